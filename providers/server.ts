@@ -12,12 +12,12 @@ import { logToEngineAndExit, logToTerminalAndExit } from "./exit-message";
 import { watchForEngineExit } from "./engine-watchdog";
 import { getEngineAddress, createEngineLog } from "./engine-log";
 import { withCurrentSettings } from "./with-current-settings";
-import { getTerminalColumns, wrapLines } from "./wrap";
+import { getEngineTerminalColumns, wrapLines } from "./wrap";
 import { MigrationError } from "../core/engine/errors";
 
 const engine = getEngineAddress();
 const log = createEngineLog(engine);
-const columns = engine === undefined ? undefined : getTerminalColumns();
+const columns = engine === undefined ? undefined : getEngineTerminalColumns();
 setProgressSink((line) => log.write(line.passing ? line : { ...line, text: wrapToTerminal(line.text) }));
 
 export const ensemble = withLogFlush(withCurrentSettings("ensemble", ensembles.ensembleLifecycle));
@@ -39,26 +39,28 @@ process.stderr.on("error", () => undefined);
  * The engine exits after the last response, so each method responds only once the engine has received all log lines.
  */
 function withLogFlush(lifecycle: Lifecycle): Lifecycle {
-  const wrapMethod = <Args extends unknown[], Answer>(method: (...args: Args) => Promise<Answer>) => {
+  const withFlushAndWrappedErrors = <Args extends unknown[], Answer>(
+    method: (...args: Args) => Promise<Answer>,
+  ) => {
     return (...args: Args) =>
       method(...args)
-        .catch(rethrowWrapped)
+        .catch(rethrowWithWrappedLines)
         .finally(() => log.flushed());
   };
   const { check, diff, create, update, read, delete: remove } = lifecycle;
   return {
-    check: wrapMethod(async (olds, news) => {
+    check: withFlushAndWrappedErrors(async (olds, news) => {
       const { inputs, failures } = await check(olds, news);
       return {
         inputs,
         failures: failures.map((failure) => ({ ...failure, reason: wrapOnNewLine(failure.reason) })),
       };
     }),
-    diff: wrapMethod(diff),
-    create: wrapMethod(create),
-    update: wrapMethod(update),
-    read: wrapMethod(read),
-    delete: wrapMethod(remove),
+    diff: withFlushAndWrappedErrors(diff),
+    create: withFlushAndWrappedErrors(create),
+    update: withFlushAndWrappedErrors(update),
+    read: withFlushAndWrappedErrors(read),
+    delete: withFlushAndWrappedErrors(remove),
   };
 }
 
@@ -72,7 +74,7 @@ function wrapOnNewLine(text: string): string {
   return columns === undefined ? text : `\n${wrapToTerminal(text)}`;
 }
 
-function rethrowWrapped(error: unknown): never {
+function rethrowWithWrappedLines(error: unknown): never {
   if (error instanceof MigrationError) error.stack = error.message = wrapOnNewLine(error.message);
   else if (error instanceof Error && "reasons" in error) error.reasons = [wrapOnNewLine(error.message)];
   throw error;

@@ -3,7 +3,7 @@ import { closeSync, constants, existsSync, openSync, readFileSync } from "node:f
 import { isatty, WriteStream } from "node:tty";
 
 /** The width of the terminal on which the engine prints. Undefined if it prints into a file or a pipe. */
-export function getTerminalColumns(): number | undefined {
+export function getEngineTerminalColumns(): number | undefined {
   try {
     const output = openSync(
       existsSync("/proc/self") ? `/proc/${findEnginePid()}/fd/1` : "/dev/tty",

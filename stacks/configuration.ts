@@ -81,8 +81,8 @@ export function readConfiguration(
   const read = readArguments(stackSchema, written);
   const wrong = "problems" in read ? read.problems : [];
   // Wrong values are reported and then left out, so that the rest can be checked too.
-  const isWrong = (key: string) => wrong.some(({ where }) => where.split(".")[0] === key);
-  const stack = Object.fromEntries(Object.entries(written).filter(([key]) => !isWrong(key)));
+  const hasInvalidValue = (key: string) => wrong.some(({ where }) => where.split(".")[0] === key);
+  const stack = Object.fromEntries(Object.entries(written).filter(([key]) => !hasInvalidValue(key)));
 
   const { sudo, configFile, ...ssh } = (stack["ssh"] ?? {}) as PlainObject;
   const secrets = {
@@ -128,7 +128,7 @@ function toComponentArguments(stack: PlainObject): PlainObject {
   const { active = "target", finalized = false, verify, reports, onCall, options, monitoring } = stack;
   const { source, target, consumers } = stack;
   const completeConsumer = (consumer: unknown, name: string) =>
-    isMap(consumer) ? withSecrets({ name, ...consumer }, stack) : consumer;
+    isMap(consumer) ? addStackSecrets({ name, ...consumer }, stack) : consumer;
   return omitUndefined({
     ...(options as PlainObject | undefined),
     ...{ active, finalized, verify, reports, onCall, source, target },
@@ -137,32 +137,35 @@ function toComponentArguments(stack: PlainObject): PlainObject {
   });
 }
 
-function withSecrets(consumer: PlainObject, stack: PlainObject): PlainObject {
+function addStackSecrets(consumer: PlainObject, stack: PlainObject): PlainObject {
   return consumerSecrets
     .filter(({ kind, key }) => kind === consumer["kind"] && stack[key] !== undefined)
-    .reduce((written, { key, path }) => withDefault(written, path, stack[key]), consumer);
+    .reduce((written, { key, path }) => setDefaultAtPath(written, path, stack[key]), consumer);
 }
 
 /** Sets the value at the path unless the user has set it. The input has not been validated yet. */
-export function withDefault(
+export function setDefaultAtPath(
   written: PlainObject,
   [key = "", ...rest]: readonly string[],
   value: unknown,
 ): PlainObject {
   if (rest.length === 0) return { [key]: value, ...written };
-  return { ...written, [key]: withDefault({ ...(written[key] as PlainObject | undefined) }, rest, value) };
+  return {
+    ...written,
+    [key]: setDefaultAtPath({ ...(written[key] as PlainObject | undefined) }, rest, value),
+  };
 }
 
 /** Applies `change` to every host in the arguments. The schema says where hosts are, also for a new kind of consumer. */
 function mapHosts(args: PlainObject, change: (where: string, host: PlainObject) => PlainObject): PlainObject {
-  const visit = (schema: unknown, map: PlainObject, path: readonly string[]): PlainObject =>
+  const mapNestedHosts = (schema: unknown, map: PlainObject, path: readonly string[]): PlainObject =>
     mapValues(map, (value, key) => {
       if (!isMap(value)) return value;
       const inner = getChildSchema(schema, map, key);
       const place = [...path, key];
-      return inner === hostSchema ? change(place.join("."), value) : visit(inner, value, place);
+      return inner === hostSchema ? change(place.join("."), value) : mapNestedHosts(inner, value, place);
     });
-  return visit(componentSchema, args, []);
+  return mapNestedHosts(componentSchema, args, []);
 }
 
 function mapValues(map: PlainObject, change: (value: unknown, key: string) => unknown): PlainObject {

@@ -55,17 +55,17 @@ export class ConnectionResolver {
       ? { ...given, ...toConnectionSettings(given, entry, login.otherwiseUser) }
       : given;
     const jumps = login.jumps + 1;
-    const connectThrough = (jump: unknown, by: Omit<Login, "jumps">) => ({
+    const addJumpHost = (jump: unknown, by: Omit<Login, "jumps">) => ({
       ...connection,
       proxy: this.completeWithLogin({ ...by, jumps }, `${where}.proxy`, jump),
     });
-    if (proxy !== undefined) return connectThrough(proxy, { ...login, shared });
+    if (proxy !== undefined) return addJumpHost(proxy, { ...login, shared });
     if (entry?.proxyCommand !== undefined) this.problems.push(proxyCommandProblem(where, entry.proxyCommand));
     const jump = jumps <= MAX_JUMP_HOSTS ? toProxyChain(entry?.jumps ?? [], given["host"]) : undefined;
     if (jump === undefined) return connection;
     // This jump host comes from OpenSSH's configuration, so its user does too.
     const { user = userInfo().username, ...others } = shared;
-    return connectThrough(jump, { shared: others, otherwiseUser: user });
+    return addJumpHost(jump, { shared: others, otherwiseUser: user });
   }
 
   private lookUpSshEntry({ host, user, port }: PlainObject): SshEntry | undefined {

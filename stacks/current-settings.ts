@@ -28,12 +28,12 @@ export function applyCurrentSettings(kind: ResourceKind, stored: Properties): Pr
   const config = stack && project ? readStackConfig(stack, project) : undefined;
   const usable = dropMissingKeyFiles(stored, (path) => existsSync(resolveLocalPath(path)));
   if (!config) return usable;
-  const current = selectArguments(kind, readConfiguration(config.texts).args, stored);
+  const current = selectResourceArguments(kind, readConfiguration(config.texts).args, stored);
   return replaceOperatorSettings(usable, current, { keepsSecrets: config.lacksSecrets });
 }
 
 /** The part of the component's arguments that a resource gets, see `components/zookeeper-migration.ts`. */
-function selectArguments(kind: ResourceKind, args: Properties, { consumer }: Properties): unknown {
+function selectResourceArguments(kind: ResourceKind, args: Properties, { consumer }: Properties): unknown {
   const target = { inheritFrom: args["source"], ...toMap(args["target"]) };
   const migration = { ...args, target };
   return {

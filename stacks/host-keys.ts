@@ -26,14 +26,14 @@ export async function printHostKeys(texts: Readonly<Record<string, string>>, log
   log(HEADER);
   const all: boolean[] = [];
   for (const [place, asked] of groupByAddress(readConfiguration(texts).connections)) {
-    const { isRight, lines } = await describeHostKey(place, asked);
+    const { isRight, lines } = await fetchAndDescribeHostKey(place, asked);
     for (const line of lines) log(line);
     all.push(isRight);
   }
   return all.every(Boolean);
 }
 
-async function describeHostKey(place: string, { names, connection }: HostAddress) {
+async function fetchAndDescribeHostKey(place: string, { names, connection }: HostAddress) {
   const title = `# ${names.join(", ")}:`;
   const unknown = findUnknownJumpHost(connection.proxy);
   if (unknown !== undefined)
@@ -65,8 +65,8 @@ async function describeHostKey(place: string, { names, connection }: HostAddress
 /** Groups the connections by their name in known_hosts. Jump hosts come before the hosts behind them. */
 function groupByAddress(all: readonly CompletedConnection[]): Map<string, HostAddress> {
   const places = new Map<string, HostAddress>();
-  const add = (name: string, connection: Connection) => {
-    if (connection.proxy) add(`jump host of ${name}`, connection.proxy);
+  const addConnection = (name: string, connection: Connection) => {
+    if (connection.proxy) addConnection(`jump host of ${name}`, connection.proxy);
     const { host, port = 22 } = connection;
     const place = port === 22 ? host : `[${host}]:${port}`;
     const asked = places.get(place) ?? { names: [], connection };
@@ -76,7 +76,7 @@ function groupByAddress(all: readonly CompletedConnection[]): Map<string, HostAd
   for (const { where, connection } of all) {
     const { data } = connectionSchema.safeParse(connection);
     if (data)
-      add(/(?:hosts|metas|host)\.(.+)\.connection$/.exec(where)?.[1] ?? where, {
+      addConnection(/(?:hosts|metas|host)\.(.+)\.connection$/.exec(where)?.[1] ?? where, {
         ...data,
         dialErrorLimit: 1,
       });

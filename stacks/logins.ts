@@ -23,7 +23,7 @@ export function checkLogins(all: readonly CompletedConnection[], shared: PlainOb
     const found = data ? checkConnection(data, where) : [];
     return found
       .filter((problem) => !(problem.where.endsWith(".hostKey") && problem.found === "nothing"))
-      .map((problem) => ({ ...problem, where: locateMistake(problem.where, written, shared) }));
+      .map((problem) => ({ ...problem, where: findFaultyArgumentPath(problem.where, written, shared) }));
   });
   return [...checkHostKeys(all.map(({ connection }) => connection)), ...mergeDuplicateProblems(problems)];
 }
@@ -31,7 +31,7 @@ export function checkLogins(all: readonly CompletedConnection[], shared: PlainOb
 /**
  * Returns the path of the faulty argument, which is either the host's own setting or the setting shared by all hosts.
  */
-function locateMistake(where: string, written: PlainObject, shared: PlainObject): string {
+function findFaultyArgumentPath(where: string, written: PlainObject, shared: PlainObject): string {
   const field = where.split(".").at(-1) ?? "";
   // A problem with the connection as a whole means that it has no login method, which belongs in the shared `ssh`
   // section.

@@ -6,7 +6,7 @@ import { defineScript } from "../../core/host/script";
 import { ensembleSchema } from "../../core/zookeeper/config/args";
 import { parseHeapKiB } from "../../core/zookeeper/steps/install/check-preflight";
 import { formatSupervisor } from "../../core/zookeeper/discovery/supervisor";
-import { withDefault } from "../../stacks/configuration";
+import { setDefaultAtPath } from "../../stacks/configuration";
 import type { PlainObject } from "../../stacks/connections";
 import { groupConsumers } from "./group-consumers";
 import { MachineRegistry, withHosts, type Machine } from "./machines";
@@ -32,13 +32,13 @@ export interface InitOptions {
 /** @throws MigrationError before any file is written */
 export async function initStack(options: InitOptions): Promise<void> {
   const operator = new OperatorPrompt(options.set ?? [], options.acceptHostKeys === true);
-  await writeStack(options, operator).finally(closeConnectionPool);
+  await discoverAndWriteStackFile(options, operator).finally(closeConnectionPool);
   const select = ["stack", "select", "--create", options.stack];
   const isSelected = runPulumi(select, { stdio: "inherit" }).status === 0;
   operator.log(`Next: ${isSelected ? "" : `pulumi ${select.join(" ")} && `}pulumi preview`);
 }
 
-async function writeStack(options: InitOptions, operator: OperatorPrompt): Promise<void> {
+async function discoverAndWriteStackFile(options: InitOptions, operator: OperatorPrompt): Promise<void> {
   const { sshUser: user, sshKey } = options;
   const file = openStackFile(options.stack);
   const ssh = {
@@ -49,7 +49,8 @@ async function writeStack(options: InitOptions, operator: OperatorPrompt): Promi
   const machines = new MachineRegistry(ssh, operator);
   const source = await findSource(options.source, machines);
   const targetMachines: Machine[] = [];
-  for (const address of options.target.split(",")) targetMachines.push(await machines.add(address.trim()));
+  for (const address of options.target.split(","))
+    targetMachines.push(await machines.logInAndRegister(address.trim()));
   const values = {
     ...(Object.keys(ssh).length > 0 && { ssh }),
     source: {
@@ -102,7 +103,7 @@ async function resolveServiceCommands(
 ): Promise<PlainObject> {
   if (machines.every(({ name }) => found.supervisors?.[name])) return {};
   const askForCommand = (verb: string) =>
-    operator.ask(`source.${verb}`, `the command that ${verb}s an old server on its own host`);
+    operator.askForSetting(`source.${verb}`, `the command that ${verb}s an old server on its own host`);
   return { ...(commands ?? { start: await askForCommand("start"), stop: await askForCommand("stop") }) };
 }
 
@@ -132,8 +133,8 @@ async function buildConsumersConfig({ consumers }: Source, operator: OperatorPro
     const name = kind in named ? `${kind}-${Object.keys(named).length + 1}` : kind;
     let consumer: PlainObject = { ...args, [hostsKey]: toHostsConfig(machines) };
     for (const [key, question] of Object.entries(questions)) {
-      const answer = await operator.ask(`consumers.${name}.${key}`, question);
-      consumer = withDefault(consumer, key.split("."), /^\d+$/.test(answer) ? Number(answer) : answer);
+      const answer = await operator.askForSetting(`consumers.${name}.${key}`, question);
+      consumer = setDefaultAtPath(consumer, key.split("."), /^\d+$/.test(answer) ? Number(answer) : answer);
     }
     named[name] = { kind, ...consumer };
   }

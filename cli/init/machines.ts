@@ -39,7 +39,7 @@ export class MachineRegistry {
    * @param address a destination as `ssh` accepts it
    * @throws MigrationError if the login fails
    */
-  async add(address: string): Promise<Machine> {
+  async logInAndRegister(address: string): Promise<Machine> {
     const earlier = this.known.find(
       (machine) => machine.addresses.has(address) || machine.host.connection.host === address,
     );

@@ -30,7 +30,7 @@ export class OperatorPrompt {
   }
 
   /** @param key the argument, such as `source.stop` */
-  async ask(key: string, question: string): Promise<string> {
+  async askForSetting(key: string, question: string): Promise<string> {
     this.asked.add(key);
     const answer = this.answers.get(key) ?? (await promptUser(`${key}, ${question}: `));
     if (answer === "") this.unanswered.push(answerMissingProblem(key, question));

@@ -11,7 +11,7 @@ import { defineScript } from "../../core/host/script";
 import { formatClient, observeClients, type Client } from "../../core/zookeeper/observation/clients";
 import type { DiscoveredExisting } from "../../core/zookeeper/discovery/complete";
 import {
-  discoverExisting,
+  discoverExistingEnsemble,
   findServer,
   buildReadOnlyEnsemble,
   type RunningServer,
@@ -43,7 +43,7 @@ const MAX_CLIENT_LOGINS = 50;
 /** @param where the `--source` option, as `HOST` or `HOST:CLIENT_PORT` */
 export async function findSource(where: string, registry: MachineRegistry): Promise<Source> {
   const [, address = where, port] = /^([^:]+):(\d+)$/.exec(where) ?? [];
-  const first = await registry.add(address);
+  const first = await registry.logInAndRegister(address);
   const { server, peers, commands } = await withHosts([first], async (hostOf) => {
     const host = hostOf(first.name);
     const server = await findServer(host, { clientPort: port === undefined ? undefined : Number(port) });
@@ -56,7 +56,7 @@ export async function findSource(where: string, registry: MachineRegistry): Prom
   });
   const machines: Machine[] = [];
   for (const { isOwn, dialled } of peers) {
-    const machine = isOwn ? first : await registry.add(dialled);
+    const machine = isOwn ? first : await registry.logInAndRegister(dialled);
     machines.push(isLoopback(dialled) ? machine : registry.withDialAddress(machine, dialled));
   }
   if (!peers.some(({ isOwn }) => isOwn)) machines.unshift(first);
@@ -100,7 +100,7 @@ async function resolvePeers(host: Host, { config, myid }: RunningServer) {
   );
 }
 
-const checkStartedBy = defineScript<{ pid: number; script: string; dataDir: string }>(
+const checkStartedByZkServerScript = defineScript<{ pid: number; script: string; dataDir: string }>(
   __dirname,
   "check-started-by.sh",
 ).returning((output) => output.has("started"));
@@ -116,7 +116,7 @@ async function detectZkServerCommands(
   const bin = /(?:^|:)(\/[^:\n]+\/bin)\/\.\.\//m.exec(process.args.join("\n"))?.[1];
   if (bin === undefined || !config.path?.startsWith("/") || config.container) return undefined;
   const script = `${bin}/zkServer.sh`;
-  const isStartedByScript = await host.query(checkStartedBy, {
+  const isStartedByScript = await host.query(checkStartedByZkServerScript, {
     pid: process.pid,
     script,
     dataDir: config.directories.dataDir,
@@ -124,16 +124,16 @@ async function detectZkServerCommands(
   const owner = isStartedByScript ? await findProcessOwner(host, process.pid) : undefined;
   if (owner === undefined) return undefined;
   const file = posix.normalize(config.path);
-  const buildCommand = (verb: string) =>
+  const buildZkServerCommand = (verb: string) =>
     quoteCommandAs(owner, [script, verb, ...(file === posix.join(bin, "../conf/zoo.cfg") ? [] : [file])]);
-  return { start: buildCommand("start"), stop: buildCommand("stop") };
+  return { start: buildZkServerCommand("start"), stop: buildZkServerCommand("stop") };
 }
 
 function observeSource(servers: readonly Machine[], clientPort: number, clients: readonly Machine[]) {
   const all = [...clients, ...servers];
   return withHosts(all, async (host) => {
     const hosts = toHostsArgument(servers);
-    const found = await discoverExisting(Object.keys(hosts).map(host), { clientPort });
+    const found = await discoverExistingEnsemble(Object.keys(hosts).map(host), { clientPort });
     const ensemble = buildReadOnlyEnsemble({ hosts, clientPort }, found).withHosts({
       host,
       hostNames: Object.keys(toHostsArgument(all)),
@@ -170,7 +170,7 @@ async function logInToClients(
   );
   const logins = new Map<string, Machine | string>();
   for (const address of [...new Set(addresses)].sort().slice(0, MAX_CLIENT_LOGINS)) {
-    const login = await registry.add(address).catch((error: unknown) => {
+    const login = await registry.logInAndRegister(address).catch((error: unknown) => {
       if (error instanceof MigrationError) return `not looked at: ${error.code}`;
       throw error;
     });

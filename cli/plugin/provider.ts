@@ -57,7 +57,7 @@ export function createPluginProvider(lifecycles: Lifecycles, { version, schema }
     async check(urn, olds: Properties, news: Properties) {
       const { lifecycle, schema } = findResourceType(urn);
       const { inputs, failures } = await lifecycle.check(unwrapProperties(olds), {
-        ...withReviewFlag(news),
+        ...unwrapAndFlagAsPreview(news),
         selfUrn: urn,
       });
       return { inputs: wrapSecrets(inputs, { schema, came: news }), failures: [...failures] };
@@ -100,7 +100,7 @@ function unwrapProperties(properties: Properties): Properties {
  * Unwraps the inputs, and marks a standalone resource (no `selfUrn`) as being previewed. Only the component can tell
  * its resources whether this is a preview, so a standalone resource always shows its plan.
  */
-function withReviewFlag(news: Properties): Properties {
+function unwrapAndFlagAsPreview(news: Properties): Properties {
   return "selfUrn" in news
     ? unwrapProperties(news)
     : { ...unwrapProperties(news), [REVIEWING_PROPERTY]: true };

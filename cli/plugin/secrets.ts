@@ -26,13 +26,14 @@ export function wrapSecrets(value: unknown, { schema, came }: SecretSources): un
   if (value === undefined || value === null) return value;
   if (runtime.isRpcSecret(came) || getFieldMetadata(schema).secret === true)
     return { [runtime.specialSigKey]: runtime.specialSecretSig, value };
-  const descend = (key: string | number): SecretSources => ({
+  const getChildSecretSources = (key: string | number): SecretSources => ({
     schema: getChildSchema(schema, value, key),
     came: isMap(came) || Array.isArray(came) ? (came as Readonly<Record<string, unknown>>)[key] : undefined,
   });
-  if (Array.isArray(value)) return value.map((element, index) => wrapSecrets(element, descend(index)));
+  if (Array.isArray(value))
+    return value.map((element, index) => wrapSecrets(element, getChildSecretSources(index)));
   if (!isMap(value)) return value;
   return Object.fromEntries(
-    Object.entries(value).map(([key, inner]) => [key, wrapSecrets(inner, descend(key))]),
+    Object.entries(value).map(([key, inner]) => [key, wrapSecrets(inner, getChildSecretSources(key))]),
   );
 }

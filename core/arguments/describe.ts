@@ -6,7 +6,7 @@ import { isMap } from "./schema-lookup";
 const MAX_SHOWN_LENGTH = 80;
 
 /** Describes an argument's value without revealing secrets or quoting long strings. */
-export function formatFound(value: unknown, { secret = false }: FieldMetadata): string {
+export function formatFoundValue(value: unknown, { secret = false }: FieldMetadata): string {
   if (value === undefined || value === null) return "nothing";
   if (Array.isArray(value)) return value.length === 0 ? "an empty list" : "a list";
   if (isMap(value)) return Object.keys(value).length === 0 ? "an empty map" : "a map";
@@ -23,7 +23,7 @@ export function formatFound(value: unknown, { secret = false }: FieldMetadata): 
  * Describes the value that the schema expects, with an example if there is one.
  * @param rule the schema's own description, which says more than its type
  */
-export function formatExpected(schema: unknown, about: FieldMetadata, rule: string | undefined): string {
+export function formatExpectedValue(schema: unknown, about: FieldMetadata, rule: string | undefined): string {
   const expected = rule ?? [formatSchemaType(schema), about.description].filter(Boolean).join(": ");
   const example = about.examples?.[0];
   const hasExample = example === undefined || /such as|for example/.test(expected);
@@ -47,9 +47,9 @@ function formatSchemaType(schema: unknown): string {
 
 function formatNumberRange({ minValue, maxValue }: z.ZodNumber): string {
   // Ignore the largest safe integers, which zod reports as the limits of an unbounded integer.
-  const toLimit = (value: number | null) =>
+  const toExplicitLimit = (value: number | null) =>
     value !== null && Math.abs(value) < Number.MAX_SAFE_INTEGER ? value : undefined;
-  const [min, max] = [toLimit(minValue), toLimit(maxValue)];
+  const [min, max] = [toExplicitLimit(minValue), toExplicitLimit(maxValue)];
   if (min !== undefined && max !== undefined) return `a number from ${min} to ${max}`;
   if (min === 0) return "a number above 0";
   return min === undefined ? "a number" : `a number, ${min} or more`;

@@ -4,7 +4,7 @@
  */
 import { z } from "zod";
 import { defineProblem, type Problem } from "../engine/errors";
-import { formatExpected, formatFound, formatAlternatives } from "./describe";
+import { formatExpectedValue, formatFoundValue, formatAlternatives } from "./describe";
 import { getFieldMetadata, isMap, resolveSchema, findClosestOption, getChildSchema } from "./schema-lookup";
 import { findClosestName } from "./suggest";
 
@@ -26,7 +26,7 @@ export function createCustomIssue(path: readonly PropertyKey[], problem: CustomP
 }
 
 export function toArgumentProblems(schema: z.ZodType, value: unknown, issue: Issue): Problem[] {
-  const location = issue.path.reduce(descend, { schema, value, where: "" });
+  const location = issue.path.reduce(getChildLocation, { schema, value, where: "" });
   switch (issue.code) {
     case "unrecognized_keys":
       return issue.keys.map((key) => unknownArgumentProblem(location, key));
@@ -49,7 +49,7 @@ export function toArgumentProblems(schema: z.ZodType, value: unknown, issue: Iss
   }
 }
 
-function descend({ schema, value, where }: ArgumentLocation, key: PropertyKey): ArgumentLocation {
+function getChildLocation({ schema, value, where }: ArgumentLocation, key: PropertyKey): ArgumentLocation {
   // Some lists may be written as maps, in which case the path uses the key instead of the index.
   const isListed = typeof key === "number" && isMap(value);
   const name = isListed ? (Object.keys(value)[key] ?? String(key)) : String(key);
@@ -67,8 +67,8 @@ function describeInvalidValue(location: ArgumentLocation, rule?: string): Proble
   return {
     code: isMissing(location.value) ? "argument-missing" : "argument-invalid",
     where: location.where || "arguments",
-    found: formatFound(location.value, about),
-    expected: formatExpected(
+    found: formatFoundValue(location.value, about),
+    expected: formatExpectedValue(
       resolved,
       about,
       rule ?? (isMissing(location.value) ? about.description : undefined),

@@ -3,8 +3,8 @@ import { distance } from "fastest-levenshtein";
 
 /** @returns undefined if no name is similar enough */
 export function findClosestName(written: string, known: readonly string[]): string | undefined {
-  const getDistance = (name: string) => distance(written.toLowerCase(), name.toLowerCase());
-  const [nearest] = [...known].sort((a, b) => getDistance(a) - getDistance(b));
+  const getEditDistance = (name: string) => distance(written.toLowerCase(), name.toLowerCase());
+  const [nearest] = [...known].sort((a, b) => getEditDistance(a) - getEditDistance(b));
   if (nearest === undefined) return undefined;
-  return getDistance(nearest) <= Math.min(3, Math.ceil(written.length / 3)) ? nearest : undefined;
+  return getEditDistance(nearest) <= Math.min(3, Math.ceil(written.length / 3)) ? nearest : undefined;
 }

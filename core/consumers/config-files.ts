@@ -4,7 +4,7 @@ import { formatUnifiedDiff, type FindSecrets } from "../editors/edit";
 import { EditError } from "../editors/errors";
 import { decodeText } from "../editors/text";
 import { defineProblem, type Problem } from "../engine/errors";
-import { readInterruptedWrite } from "../journal/in-place";
+import { readInterruptedWriteContent } from "../journal/in-place";
 import { checkReplaceable } from "../journal/replaceable";
 import type { Host } from "../host/contract";
 import type { RuntimeContext } from "../zookeeper/steps/definition/runtime";
@@ -51,9 +51,9 @@ export function loadConfigFiles(
   { runtime, host }: HostScope,
   files: readonly ConfigFile[],
 ): Promise<LoadedConfigFile[]> {
-  const read = async (path: string) => {
+  const readFileContent = async (path: string) => {
     const [cutOff, file] = await Promise.all([
-      readInterruptedWrite({ host, migration: runtime.migration, path }),
+      readInterruptedWriteContent({ host, migration: runtime.migration, path }),
       host.readFile(path, { checkLinks: true }),
     ]);
     return cutOff ?? file;
@@ -62,7 +62,7 @@ export function loadConfigFiles(
     files.map(async (file) => ({
       ...file,
       host: host.name,
-      content: file.content ?? (await read(file.path)),
+      content: file.content ?? (await readFileContent(file.path)),
     })),
   );
 }
@@ -102,7 +102,7 @@ export function diffConfigFiles(
     const path = formatFileLocation(file);
     const diff =
       content &&
-      tryEditing(() =>
+      ignoreEditError(() =>
         diffConfigFile({ ...file, path }, content, writeServerLists(file, content, toServerLists(file, to))),
       );
     return [path, diff ?? []] as const;
@@ -121,7 +121,7 @@ export function computeFileChecksums(files: readonly LoadedConfigFile[] = []): R
 }
 
 /** Runs `edit`, and returns undefined if it throws an EditError. */
-export function tryEditing<Value>(edit: () => Value): Value | undefined {
+export function ignoreEditError<Value>(edit: () => Value): Value | undefined {
   try {
     return edit();
   } catch (error) {

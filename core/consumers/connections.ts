@@ -4,7 +4,7 @@ import type { NamedSides } from "../journal/originals";
 import type { Host } from "../host/contract";
 import { listTcpConnections } from "../host/sockets";
 import type { Ensemble } from "../zookeeper/server/ensemble";
-import { isLoopback, readOwnAddresses, resolveServers, splitServer } from "../host/addresses";
+import { isLoopback, readOwnAddresses, resolveServers, splitHostAndPort } from "../host/addresses";
 
 /** The addresses of the ensemble that a consumer leaves (`from`) and of its destination (`to`). */
 export type Sides = Readonly<Record<"from" | "to", Pick<Ensemble, "addresses">>>;
@@ -23,7 +23,7 @@ export async function createAliasResolver(
   const [known, own] = await Promise.all([resolveServers(host, servers), readOwnAddresses(host)]);
   return (server) =>
     (known.get(server) ?? [server]).flatMap((resolved) => {
-      const [address, port] = splitServer(resolved);
+      const [address, port] = splitHostAndPort(resolved);
       return own.has(address) || isLoopback(address) ? [resolved, `${LOOPBACK}:${port}`] : [resolved];
     });
 }
@@ -38,12 +38,16 @@ export async function createServerClassifier(
   { from: { addresses: from }, to: { addresses: to } }: Sides,
   servers: readonly string[],
 ): Promise<(subset: readonly string[]) => NamedSides> {
-  const ports = [...new Set([...from, ...to].map((server) => splitServer(server)[1]))];
-  const addPorts = (server: string) =>
+  const ports = [...new Set([...from, ...to].map((server) => splitHostAndPort(server)[1]))];
+  const expandWithKnownPorts = (server: string) =>
     /:\d+$/.test(server) ? [server] : ports.map((port) => `${server}:${port}`);
-  const getAliases = await createAliasResolver(host, [...servers.flatMap(addPorts), ...from, ...to]);
+  const getAliases = await createAliasResolver(host, [
+    ...servers.flatMap(expandWithKnownPorts),
+    ...from,
+    ...to,
+  ]);
   return (subset) => {
-    const named = new Set(subset.flatMap(addPorts).flatMap(getAliases));
+    const named = new Set(subset.flatMap(expandWithKnownPorts).flatMap(getAliases));
     const isNamed = (side: readonly string[]) => side.flatMap(getAliases).some((alias) => named.has(alias));
     return { isTo: isNamed(to), isFrom: isNamed(from) };
   };

@@ -31,12 +31,12 @@ export interface ConsumerDeclaration {
   readonly places: Readonly<Record<string, unknown>>;
 }
 
-export function readDeclared(schema: z.ZodType, args: unknown): ConsumerDeclaration {
+export function extractConsumerDeclaration(schema: z.ZodType, args: unknown): ConsumerDeclaration {
   const fields = listFields(schema, args);
-  const selectMarked = (mark: FieldMetadata["mark"]) =>
+  const selectFieldsWithMark = (mark: FieldMetadata["mark"]) =>
     fields.filter((field) => field.mark === mark && field.value);
-  const hosts = Object.assign({}, ...selectMarked("hosts").map(({ value }) => value)) as Hosts;
-  const commands = selectMarked("command").map(({ path, value }) => [
+  const hosts = Object.assign({}, ...selectFieldsWithMark("hosts").map(({ value }) => value)) as Hosts;
+  const commands = selectFieldsWithMark("command").map(({ path, value }) => [
     path.join("."),
     typeof value === "string" ? toPerHostCommands(hosts, value) : (value as UserCommand[]),
   ]);
@@ -46,7 +46,7 @@ export function readDeclared(schema: z.ZodType, args: unknown): ConsumerDeclarat
     choices: indexByPath(choices),
     places: indexByPath(choices.filter(({ namesFiles }) => namesFiles)),
     commands: Object.fromEntries(commands) as ConsumerDeclaration["commands"],
-    accepted: selectMarked("acceptsLoss").map(({ path }) => path.join(".")),
+    accepted: selectFieldsWithMark("acceptsLoss").map(({ path }) => path.join(".")),
   };
 }
 

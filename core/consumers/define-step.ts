@@ -7,9 +7,9 @@ import {
   createStepDefiner,
   type StepContext,
 } from "../zookeeper/steps/definition/define-step";
-import { readDeclared } from "./declared";
+import { extractConsumerDeclaration } from "./declared";
 import type { ConsumerEndpoints, ConsumerArgs, ConsumerSchema } from "./driver";
-import { selectDialledEnsembles } from "./secure";
+import { selectPlainOrTlsEnsembles } from "./secure";
 
 export interface Subject<Args> extends ConsumerEndpoints<Args> {
   /**
@@ -40,12 +40,12 @@ export function createConsumerStepDefiner<Args extends ConsumerArgs>(schema: Con
       const from = args.ensemble(to === "target" ? "source" : "target");
       return {
         consumer: consumer as Args,
-        ...selectDialledEnsembles(consumer, { from, to: args.ensemble(to) }),
+        ...selectPlainOrTlsEnsembles(consumer, { from, to: args.ensemble(to) }),
       };
     },
     // Reject hosts that are not the consumer's, so that a forged journal cannot run its commands on an unrelated host.
     checkHost({ consumer }, host) {
-      const names = Object.keys(readDeclared(schema, consumer).hosts);
+      const names = Object.keys(extractConsumerDeclaration(schema, consumer).hosts);
       if (!names.includes(host)) throw new UnknownHost(host, names);
     },
   });

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { indexHandlersByKind } from "../zookeeper/steps/definition/define-step";
 import { clickhouse } from "./clickhouse/driver";
-import { readDeclared, listStackSecrets, type ConsumerDeclaration } from "./declared";
+import { extractConsumerDeclaration, listStackSecrets, type ConsumerDeclaration } from "./declared";
 import type { ConsumerArgs, ConsumerDriver, RecognizedConsumer } from "./driver";
 import { generic } from "./generic/driver";
 import { pegasus } from "./pegasus/driver";
@@ -37,7 +37,7 @@ export function getConsumerDriver({ kind }: ConsumerArgs): ConsumerDriver<Consum
 }
 
 export function getConsumerDeclaration(consumer: ConsumerArgs): ConsumerDeclaration {
-  return readDeclared(getConsumerDriver(consumer).schema, consumer);
+  return extractConsumerDeclaration(getConsumerDriver(consumer).schema, consumer);
 }
 
 /** @returns undefined if no driver knows that process */

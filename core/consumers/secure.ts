@@ -11,7 +11,7 @@ export const secureSchema = z
   .describe("whether it dials the TLS port of the ensembles (it does if the source has no other)");
 
 /** Returns both ensembles with the ports, plain or TLS, that the consumer dials. */
-export function selectDialledEnsembles(consumer: ConsumerArgs, { from, to }: EnsemblePair): EnsemblePair {
+export function selectPlainOrTlsEnsembles(consumer: ConsumerArgs, { from, to }: EnsemblePair): EnsemblePair {
   return isSecure(consumer, getSource({ from, to }))
     ? { from: from.overTls(), to: to.overTls() }
     : { from, to };
@@ -24,7 +24,7 @@ export function isSecure(consumer: ConsumerArgs, source: ClientPorts): boolean {
 
 const getSource = ({ from, to }: EnsemblePair) => (from.side === "source" ? from : to);
 
-export function checkDialledPorts(move: ConsumerEndpoints<ConsumerArgs>): Problem[] {
+export function checkConsumerPortAvailable(move: ConsumerEndpoints<ConsumerArgs>): Problem[] {
   const needsTls = isSecure(move.consumer, getSource(move));
   const lacking = [move.from, move.to].find((side) => usesTls(side) !== needsTls);
   if (!lacking) return [];

@@ -145,7 +145,7 @@ export class CommandFailed extends MigrationError {
     readonly command: string,
     { code, output }: { readonly code: number; readonly output: CommandOutput },
   ) {
-    super("command-failed", `${host}: ${command} ended with exit code ${code}: ${formatOutput(output)}`);
+    super("command-failed", `${host}: ${command} ended with exit code ${code}: ${formatOutputTail(output)}`);
     this.exitCode = code;
     this.output = [output].flat().filter(Boolean).join("\n");
   }
@@ -166,7 +166,7 @@ const MAX_OUTPUT_LINES = 6;
 /**
  * Returns the last lines of each stream separately, so that warnings on one stream cannot hide the cause on the other.
  */
-export function formatOutput(output: CommandOutput): string {
+export function formatOutputTail(output: CommandOutput): string {
   const ends = [output].flat().map((text) => text.trim().split("\n").slice(-MAX_OUTPUT_LINES).join("\n"));
   return ends.filter(Boolean).join("\n") || "(no output)";
 }

@@ -96,8 +96,8 @@ function mustNotRepeatSteps(run: Run): boolean {
 
 /** @returns the index of the stage, or the number of stages if all are done */
 function findFirstUnfinishedStage({ plan: { stages }, results, deferred }: Run): number {
-  const isPassed = ({ id }: Step) => results.has(id) || deferred.has(id);
-  const unfinished = stages.findIndex((stage) => !stage.steps.every(isPassed));
+  const isDoneOrDeferred = ({ id }: Step) => results.has(id) || deferred.has(id);
+  const unfinished = stages.findIndex((stage) => !stage.steps.every(isDoneOrDeferred));
   return unfinished === -1 ? stages.length : unfinished;
 }
 

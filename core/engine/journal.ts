@@ -145,7 +145,7 @@ export function reconstructRuns(entries: readonly Entry[], describe?: StepDescri
   }
   return [...byRun.values()]
     .map((list) =>
-      readRun(
+      reconstructRun(
         list.sort((a, b) => a.seq - b.seq),
         describe,
       ),
@@ -154,7 +154,7 @@ export function reconstructRuns(entries: readonly Entry[], describe?: StepDescri
     .sort((a, b) => (a.number ?? -1) - (b.number ?? -1) || (a.begun < b.begun ? -1 : 1));
 }
 
-function readRun(entries: readonly Entry[], describe?: StepDescriber): Run | undefined {
+function reconstructRun(entries: readonly Entry[], describe?: StepDescriber): Run | undefined {
   const first = entries[0];
   if (first?.event !== "begin") return undefined;
   const plan = fromStoredPlan(first.plan, describe);

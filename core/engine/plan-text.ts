@@ -34,12 +34,16 @@ export function describeUndo({ plan, begunSteps }: Pick<Run, "plan" | "begunStep
   });
   const { title, operation } = plan;
   stages.reverse();
-  const selectStages = (guards: boolean) =>
+  const selectStagesByGuardFlag = (guards: boolean) =>
     stages.map((stage) => ({
       ...stage,
       steps: stage.steps.filter(({ guardsUndo = false }) => guardsUndo === guards),
     }));
-  return describeSteps({ title, operation, stages: [...selectStages(true), ...selectStages(false)] });
+  return describeSteps({
+    title,
+    operation,
+    stages: [...selectStagesByGuardFlag(true), ...selectStagesByGuardFlag(false)],
+  });
 }
 
 const POINT_OF_NO_RETURN_LINE = "-- from here on, rolling back means copying the data back --";

@@ -23,11 +23,11 @@ export async function resolveServers(
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   const known = await resolveNames(
     host,
-    servers.map((server) => splitServer(server)[0]),
+    servers.map((server) => splitHostAndPort(server)[0]),
   );
   return new Map(
     servers.map((server) => {
-      const [name] = splitServer(server);
+      const [name] = splitHostAndPort(server);
       return [server, (known.get(name) ?? [name]).map((ip) => `${ip}${server.slice(name.length)}`)];
     }),
   );
@@ -64,7 +64,7 @@ export function isLoopback(address: string): boolean {
   return /^(127\.|(localhost|::1?|0\.0\.0\.0|(0:){7}[01])$)/.test(address);
 }
 
-export function splitServer(server: string): [host: string, port: string] {
+export function splitHostAndPort(server: string): [host: string, port: string] {
   const colon = server.lastIndexOf(":");
   return [server.slice(0, colon), server.slice(colon + 1)];
 }

@@ -2,12 +2,12 @@
 import { spawn } from "node:child_process";
 import type { Readable } from "node:stream";
 import type { RunResult } from "./contract";
-import { MarkedStream, createMark } from "./output";
+import { MarkedStream, createOutputMark } from "./output";
 import { STDIN_SHELL_ARGV, renderUserCommand } from "./user-command";
 
 /** Resolves with any exit code. 124 means that the command took too long. */
 export function runLocally(text: string, seconds: number, args: readonly string[] = []): Promise<RunResult> {
-  const mark = createMark();
+  const mark = createOutputMark();
   const [program, ...shellArgs] = STDIN_SHELL_ARGV;
   // The command gets its own session, so that a timeout can stop all of its children.
   const child = spawn(program, shellArgs, { stdio: "pipe", detached: true });
@@ -21,16 +21,16 @@ export function runLocally(text: string, seconds: number, args: readonly string[
     child.on("exit", (exit) => {
       code = exit ?? 1;
       // A shell that was killed by a signal prints no end mark, so do not wait for one.
-      if (exit === null) finish();
+      if (exit === null) resolveWithOutput();
       else finishIfEnded();
     });
-    child.on("close", finish);
+    child.on("close", resolveWithOutput);
 
     // A server that the command started may keep the output open. So we only wait for the command itself to end.
     function finishIfEnded(): void {
-      if (code !== undefined && stdout.ended && stderr.ended) finish();
+      if (code !== undefined && stdout.ended && stderr.ended) resolveWithOutput();
     }
-    function finish(): void {
+    function resolveWithOutput(): void {
       child.stdout.destroy();
       child.stderr.destroy();
       resolve({ code: code ?? 1, stdout: stdout.text(), stderr: stderr.text() });

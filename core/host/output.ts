@@ -9,7 +9,7 @@
  */
 import { randomBytes } from "node:crypto";
 
-export function createMark(): string {
+export function createOutputMark(): string {
   return randomBytes(8).toString("hex");
 }
 
@@ -64,7 +64,7 @@ export class MarkedStream {
   }
 
   /** What was printed before the begin mark, if the command has not begun. */
-  getNoise(): string {
+  getTextBeforeBeginMark(): string {
     return this.begun ? "" : this.held.toString("utf8");
   }
 

@@ -42,8 +42,8 @@ const JVM_OPTION_WITH_VALUE = /^(-cp|-classpath|-p|--[a-z-]+)$/;
 function getProgramName([program = "", ...args]: readonly string[]): string {
   // Keep only the first word, because sshd and others replace their arguments with a title such as `sshd: root@pts/0`.
   const name = posix.basename(program.split(/:? /)[0] ?? "");
-  const isMain = (arg: string, index: number) =>
+  const isMainClassOrJar = (arg: string, index: number) =>
     !/^[-@]/.test(arg) && !JVM_OPTION_WITH_VALUE.test(args[index - 1] ?? "");
-  const main = name === "java" ? args.find(isMain) : undefined;
+  const main = name === "java" ? args.find(isMainClassOrJar) : undefined;
   return posix.basename(main ?? name).replace(/[^\w.+$-]/g, "?") || "?";
 }

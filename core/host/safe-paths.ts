@@ -37,7 +37,7 @@ export async function removePath(host: Host, path: string): Promise<void> {
 }
 
 /** Reports the links on the way to these files or directories that `safe-paths.sh` would refuse to follow. */
-export async function checkLinks(host: Host, paths: readonly string[]): Promise<Problem[]> {
+export async function checkForUnsafeSymlinks(host: Host, paths: readonly string[]): Promise<Problem[]> {
   const descriptions = await host.query(findUnsafeLinksScript, { args: paths });
   return [...new Set(descriptions)].map((description) => unsafeLinkProblem(host.name, description));
 }

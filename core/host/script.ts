@@ -58,11 +58,15 @@ export function defineScript<Params extends ScriptParams<Params> = NoParams>(
 ): Script<Params, void> & {
   returning<Result>(parse: (output: ScriptOutput) => Result): Script<Params, Result>;
 } {
-  const script = { name, runsUserCommand, render: (params: Params) => render(join(directory, name), params) };
+  const script = {
+    name,
+    runsUserCommand,
+    render: (params: Params) => renderScriptFile(join(directory, name), params),
+  };
   return {
     ...script,
     parse: () => undefined,
-    returning: (parse) => ({ ...script, parse: (result) => parse(toOutput(result)) }),
+    returning: (parse) => ({ ...script, parse: (result) => parse(toScriptOutput(result)) }),
   };
 }
 
@@ -110,7 +114,7 @@ function inlineIncludes(path: string, included: Set<string>): string {
     .join("\n");
 }
 
-function render(path: string, params: object): ShellText {
+function renderScriptFile(path: string, params: object): ShellText {
   const body = readShellText(path);
   const declared = [...new Set(body.match(DECLARATION)?.join(" ").match(/\w+/g))];
   const { args = [], ...named } = params as { args?: readonly ScriptValue[] };
@@ -134,7 +138,7 @@ function formatValue(value: ScriptValue): string {
   return typeof value === "boolean" ? (value ? "yes" : "") : String(value ?? "");
 }
 
-function toOutput(result: RunResult): ScriptOutput {
+function toScriptOutput(result: RunResult): ScriptOutput {
   const lines = result.stdout.split("\n");
   const all = (key: string) =>
     lines.flatMap((line) => (line.startsWith(`${key}=`) ? [line.slice(key.length + 1)] : []));

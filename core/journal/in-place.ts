@@ -40,7 +40,7 @@ export async function writeInPlace(file: EditedFile, content: Buffer): Promise<v
 }
 
 /** The new content, if a write in place has stopped half way; otherwise undefined. */
-export function readInterruptedWrite(file: EditedFile): Promise<Buffer | undefined> {
+export function readInterruptedWriteContent(file: EditedFile): Promise<Buffer | undefined> {
   return file.host.readFile(getSavedContentPath(file));
 }
 

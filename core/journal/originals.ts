@@ -8,7 +8,7 @@ import { Refusal } from "../engine/errors";
 import { getMigrationDirectory } from "./state-directory";
 import {
   isMountPoint,
-  readInterruptedWrite,
+  readInterruptedWriteContent,
   getSavedContentPath,
   writeInPlace,
   type EditedFile,
@@ -66,7 +66,8 @@ export async function readOriginal(file: EditedFile): Promise<Buffer | undefined
  */
 export async function readEditedFile(file: EditedFile, what: string): Promise<Buffer> {
   const { host, path } = file;
-  const content = (await readInterruptedWrite(file)) ?? (await host.readFile(path, { checkLinks: true }));
+  const content =
+    (await readInterruptedWriteContent(file)) ?? (await host.readFile(path, { checkLinks: true }));
   if (content) return content;
   const where = `${host.name}:${path}`;
   throw new Refusal([
@@ -76,7 +77,7 @@ export async function readEditedFile(file: EditedFile, what: string): Promise<Bu
 
 /** Replaces the content of a file. Mode and owner stay. Does nothing when the file has that content already. */
 export async function replaceContent(file: EditedFile, content: Buffer): Promise<void> {
-  const isIntact = (await readInterruptedWrite(file)) === undefined;
+  const isIntact = (await readInterruptedWriteContent(file)) === undefined;
   if (isIntact && (await file.host.readFile(file.path))?.equals(content)) return;
   await rewriteFile(file, content);
 }
@@ -95,7 +96,7 @@ function getOriginalPath({ migration, path }: EditedFile): string {
 }
 
 /** Which ensembles a list of servers names, with names resolved on that host. */
-export async function findNamedSides(
+export async function findSidesInServerList(
   host: Host,
   listed: readonly string[],
   { to, from }: { readonly to: readonly string[]; readonly from: readonly string[] },
@@ -103,6 +104,6 @@ export async function findNamedSides(
   const known = await resolveServers(host, [...listed, ...to, ...from]);
   const listAddresses = (list: readonly string[]) => list.flatMap((server) => known.get(server) ?? []);
   const named = new Set(listAddresses(listed));
-  const isNamed = (side: readonly string[]) => listAddresses(side).some((address) => named.has(address));
-  return { isTo: isNamed(to), isFrom: isNamed(from) };
+  const isSideListed = (side: readonly string[]) => listAddresses(side).some((address) => named.has(address));
+  return { isTo: isSideListed(to), isFrom: isSideListed(from) };
 }

@@ -37,7 +37,7 @@ export class RemoteJournal implements JournalStore {
 
   async append(entries: readonly Entry[]): Promise<void> {
     const lines = entries.map((entry) => JSON.stringify(entry));
-    await this.runOnQuorum("write", (host) => this.appendLines(host, lines));
+    await this.runOnAllRequiringQuorum("write", (host) => this.appendLines(host, lines));
   }
 
   private async appendLines(host: Host, lines: readonly string[]): Promise<void> {
@@ -74,7 +74,7 @@ export class RemoteJournal implements JournalStore {
 
   /** Writes the missing lines to each host. @throws MigrationError when it cannot write to a majority of the hosts */
   async writeMissingLines(missed: MissingLines): Promise<void> {
-    await this.runOnQuorum("write", async (host) => {
+    await this.runOnAllRequiringQuorum("write", async (host) => {
       const lines = missed.get(host.name);
       if (!lines)
         throw new MigrationError(
@@ -89,14 +89,14 @@ export class RemoteJournal implements JournalStore {
 
   /** The journal's text on each host, in the order of the hosts; undefined for a host that does not answer. */
   private async readCopies(): Promise<(string | undefined)[]> {
-    return this.runOnQuorum("read", async (host) => {
+    return this.runOnAllRequiringQuorum("read", async (host) => {
       const file = await host.readFile(this.file);
       return file?.toString("utf8") ?? "";
     });
   }
 
   /** @returns the result on each host, in the order of the hosts; undefined for a host where it has failed */
-  private async runOnQuorum<T>(
+  private async runOnAllRequiringQuorum<T>(
     verb: string,
     operation: (host: Host) => Promise<T>,
   ): Promise<(T | undefined)[]> {

@@ -5,7 +5,7 @@
 import type { Problem } from "../engine/errors";
 import type { Host } from "../host/contract";
 import { defineScript } from "../host/script";
-import { checkLinks } from "../host/safe-paths";
+import { checkForUnsafeSymlinks } from "../host/safe-paths";
 
 const EXPECTED = "a file that can be replaced";
 
@@ -17,7 +17,7 @@ export const findObstaclesScript = defineScript<{ path: string }>(
 );
 
 export async function checkReplaceable(host: Host, path: string): Promise<Problem[]> {
-  const unsafeLinks = await checkLinks(host, [path]);
+  const unsafeLinks = await checkForUnsafeSymlinks(host, [path]);
   if (unsafeLinks.length > 0) return unsafeLinks;
   const obstacles = await host.query(findObstaclesScript, { path });
   return obstacles.map((obstacle) => ({ where: `${host.name}:${path}`, expected: EXPECTED, ...obstacle }));

@@ -241,13 +241,13 @@ function canEndWritePause(run: Run, runGroup: readonly Run[]): boolean {
 function formatResult(result: JsonObject): Record<string, string> {
   return Object.fromEntries(
     Object.entries(result).flatMap(([key, value]) =>
-      value === undefined || value === null ? [] : [[key, formatJson(value)]],
+      value === undefined || value === null ? [] : [[key, formatResultValue(value)]],
     ),
   );
 }
 
-function formatJson(value: Json): string {
-  if (Array.isArray(value)) return value.map(formatJson).join(", ");
+function formatResultValue(value: Json): string {
+  if (Array.isArray(value)) return value.map(formatResultValue).join(", ");
   return typeof value === "object" ? JSON.stringify(value) : String(value);
 }
 

@@ -20,7 +20,7 @@ import type { WrittenMigration } from "../migration/state/args";
 import { isManaged, getMigrationId } from "../migration/state/args";
 import type { MonitoringArguments } from "./monitoring-args";
 import { readMigrationEntries, withMigrationSession, withMigrationRuntime } from "../migration/session/open";
-import { findOtherOwner, formatTakenOver } from "../migration/session/owner";
+import { findOtherOwner, formatPreviousOwnerMessage } from "../migration/session/owner";
 import { getRequestedRoute } from "../migration/state/route";
 import type { Caller } from "../migration/session/progress";
 import { withRuntime } from "../migration/session/runtime";
@@ -42,7 +42,7 @@ export function reviewMonitoring(args: MonitoringArguments): {
   return { files: buildMonitoringFiles(watched), unwatched: listMonitoringGaps(watched) };
 }
 
-/** Writes the files for the active side, and makes the calling resource their owner, see {@link removeMonitoring}. */
+/** Writes the files for the active side, and makes the calling resource their owner, see {@link resetMonitoringToSource}. */
 export async function ensureMonitoring(
   args: MonitoringArguments,
   caller: Caller,
@@ -67,7 +67,7 @@ export async function ensureMonitoring(
  * Rewrites the files as if the source were active. Deleting them would break Prometheus' main configuration, which
  * names them.
  */
-export async function removeMonitoring(args: MonitoringArguments, caller: Caller): Promise<void> {
+export async function resetMonitoringToSource(args: MonitoringArguments, caller: Caller): Promise<void> {
   if (args.migration.finalized)
     return caller.log("the migration is finalized: its monitoring stays as it is");
   const migration = await discoverMigration(args.migration).catch(ignoreUserError);
@@ -76,7 +76,7 @@ export async function removeMonitoring(args: MonitoringArguments, caller: Caller
   const owner = findOtherOwner((await entries?.catch(ignoreUserError)) ?? [], "monitoring", caller);
   if (owner === undefined)
     await publishMonitoringFiles({ ...args, ...(migration && { migration }) }, "source", caller);
-  else caller.log(formatTakenOver("monitoring", owner));
+  else caller.log(formatPreviousOwnerMessage("monitoring", owner));
 }
 
 function ignoreUserError(error: unknown): undefined {

@@ -37,7 +37,7 @@ import {
 } from "./lifecycle";
 import { discoverEnsemble } from "../migration/session/discover";
 import { replaceOperatorSettings } from "./operator-settings";
-import { completeEnsemble } from "../zookeeper/discovery/complete";
+import { completeEnsembleArgs } from "../zookeeper/discovery/complete";
 import { toEnsemble } from "../zookeeper/server/build-ensemble";
 
 export const ensembleLifecycle: Lifecycle = withSchemaCheck({
@@ -47,7 +47,7 @@ export const ensembleLifecycle: Lifecycle = withSchemaCheck({
     const before =
       Object.keys(olds).length > 0 ? readArguments(ensembleSchema, extractArguments(olds)) : undefined;
     const old = before && "args" in before ? before.args : undefined;
-    const same = old !== undefined && isSameOnHosts(olds, news);
+    const same = old !== undefined && areHostArgumentsUnchanged(olds, news);
     // Even with unchanged arguments, ask the journal for pending work: Pulumi's state is stale after a killed removal.
     if (same && !(await hasPendingEnsembleWork(read.args, createCaller(getSelfUrn(news), getSelfUrn(olds)))))
       return acceptInputs(news, { plan: olds["plan"] });
@@ -58,7 +58,7 @@ export const ensembleLifecycle: Lifecycle = withSchemaCheck({
         ? checkImmutableArguments(await completeInstalledArgs(old, read.args), args)
         : [];
     if (fixed.length > 0) return refuseInputs(news, fixed);
-    const review = await reviewEnsemble(args, readInstallation(olds));
+    const review = await reviewEnsemble(args, getKnownInstallation(olds));
     if (review.problems.length > 0) {
       // With unchanged arguments, accept despite the problems, so that a broken ensemble does not block a rollback.
       return same ? acceptInputs(news, { plan: olds["plan"] }) : refuseInputs(news, review.problems);
@@ -119,7 +119,7 @@ export const ensembleLifecycle: Lifecycle = withSchemaCheck({
   },
 
   async read(id, props) {
-    const drift = await readEnsembleDrift(await resolveEnsembleArgs(props), readInstallation(props));
+    const drift = await readEnsembleDrift(await resolveEnsembleArgs(props), getKnownInstallation(props));
     logDrift(props, drift);
     return { id, props: { ...props, drift } };
   },
@@ -140,7 +140,7 @@ function resolveEnsembleArgs(properties: Properties): Promise<EnsembleArgs> {
 /**
  * Whether the arguments differ only in the operator's own settings. `files` is compared, since its content may differ.
  */
-function isSameOnHosts(olds: Properties, news: Properties): boolean {
+function areHostArgumentsUnchanged(olds: Properties, news: Properties): boolean {
   const [old, wanted] = [{ ...replaceOperatorSettings(olds, news), files: olds["files"] }, news].map(
     (properties) => readArguments(ensembleSchema, extractArguments(properties)),
   );
@@ -155,8 +155,9 @@ function isSameOnHosts(olds: Properties, news: Properties): boolean {
 
 /** Returns whether an update has anything to do on the hosts. */
 async function hasWorkOnHosts(olds: Properties, news: Properties): Promise<boolean> {
-  if (!isSameOnHosts(olds, news) || olds["incomplete"] === true || news["unsettled"] === true) return true;
-  return hasDrifted(olds) && reviewRepair(olds, news);
+  if (!areHostArgumentsUnchanged(olds, news) || olds["incomplete"] === true || news["unsettled"] === true)
+    return true;
+  return hasDrifted(olds) && previewDriftRepair(olds, news);
 }
 
 /**
@@ -164,10 +165,10 @@ async function hasWorkOnHosts(olds: Properties, news: Properties): Promise<boole
  * operator's.
  */
 async function completeInstalledArgs(old: WrittenEnsemble, wanted: WrittenEnsemble): Promise<EnsembleArgs> {
-  return completeEnsemble(old, await discoverEnsemble({ ...wanted, service: undefined }));
+  return completeEnsembleArgs(old, await discoverEnsemble({ ...wanted, service: undefined }));
 }
 
-function readInstallation(olds: Properties): KnownInstallation {
+function getKnownInstallation(olds: Properties): KnownInstallation {
   return { wasInstalled: Object.keys(olds).length > 0 && olds["neverRan"] !== true };
 }
 
@@ -180,16 +181,16 @@ function hasDrifted({ drift }: Properties): boolean {
  * @returns false if the repair is impossible and a rollback is asked for, which must work with a broken ensemble
  * @throws Refusal if the repair is impossible otherwise
  */
-async function reviewRepair(olds: Properties, news: Properties): Promise<boolean> {
+async function previewDriftRepair(olds: Properties, news: Properties): Promise<boolean> {
   const args = await resolveEnsembleArgs(news);
-  const review = await reviewEnsemble(args, readInstallation(olds)).catch(rethrowWithoutStack);
+  const review = await reviewEnsemble(args, getKnownInstallation(olds)).catch(rethrowWithoutStack);
   const { plan, problems } = review;
-  const { log: say } = createCaller(getSelfUrn(news));
-  if (plan) say(formatFacts(formatInstallRows(args, plan, review)));
+  const { log: log } = createCaller(getSelfUrn(news));
+  if (plan) log(formatFacts(formatInstallRows(args, plan, review)));
   else if (news["activeSide"] !== "source") throw stripStackTrace(new Refusal(problems));
   else
     for (const { where, found } of problems)
-      say(`not repaired, since the source is to be active: ${where}: ${found}`);
+      log(`not repaired, since the source is to be active: ${where}: ${found}`);
   return plan !== undefined;
 }
 
@@ -212,7 +213,7 @@ async function applyEnsemble(
   const timeline = await ensureEnsemble(
     args,
     createCaller(getSelfUrn(inputs), getSelfUrn(olds)),
-    readInstallation(olds),
+    getKnownInstallation(olds),
   );
   const ids = assignServerIds(args);
   const { connectString, clientPort } = toEnsemble("target", args);

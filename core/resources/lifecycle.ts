@@ -140,8 +140,8 @@ function hasUnknownValue(value: unknown): boolean {
 
 /** Logs the drift found on the hosts, because not every version of the Pulumi CLI shows changed outputs. */
 export function logDrift(props: Properties, drift: readonly string[]): void {
-  const { log: say } = createCaller(getSelfUrn(props));
-  for (const line of drift) say(line);
+  const { log: log } = createCaller(getSelfUrn(props));
+  for (const line of drift) log(line);
 }
 
 /** Adds the schema version and drops undefined values, which would make Pulumi fail and lose the finished resource. */
@@ -165,7 +165,7 @@ export function stripStackTrace(error: unknown): unknown {
 }
 
 /** Appends to the error whether writes are paused. The suggested commands are omitted if the error suggests its own. */
-export function appendWriteStatus(error: unknown): unknown {
+export function appendWritePauseStatus(error: unknown): unknown {
   const status = error instanceof MigrationError ? formatStatus() : undefined;
   if (!(error instanceof MigrationError) || status === undefined) return error;
   error.message += `\n${requiresDecision(error) ? status.replace(/\n {2}.*/g, "") : status}`;
@@ -189,14 +189,14 @@ export function toPartialFailure(error: unknown, id: string, inputs: Properties)
 export function withSchemaCheck(lifecycle: Lifecycle): Lifecycle {
   return {
     ...lifecycle,
-    diff: async (id, olds, news) => lifecycle.diff(id, checkSchemaVersion(olds), news),
-    update: async (id, olds, news) => lifecycle.update(id, checkSchemaVersion(olds), news),
-    read: async (id, props) => lifecycle.read(id, checkSchemaVersion(props)),
-    delete: async (id, props) => lifecycle.delete(id, checkSchemaVersion(props)),
+    diff: async (id, olds, news) => lifecycle.diff(id, requireSupportedSchemaVersion(olds), news),
+    update: async (id, olds, news) => lifecycle.update(id, requireSupportedSchemaVersion(olds), news),
+    read: async (id, props) => lifecycle.read(id, requireSupportedSchemaVersion(props)),
+    delete: async (id, props) => lifecycle.delete(id, requireSupportedSchemaVersion(props)),
   };
 }
 
-function checkSchemaVersion(state: Properties): Properties {
+function requireSupportedSchemaVersion(state: Properties): Properties {
   const version = state["schemaVersion"];
   if (version === undefined || version === SCHEMA_VERSION) return state;
   const problem = unsupportedFormatProblem({

@@ -9,7 +9,7 @@ import { getEnsembleId, getMigrationId } from "../migration/state/args";
 import { ROLLBACK_CLOSED } from "../migration/state/next";
 import { discoverFinalized, findFinalizedId, restoreFinalizedMarks } from "../migration/session/finalized";
 import { withMigrationSession } from "../migration/session/open";
-import { requireVerified } from "../migration/operations/verification";
+import { requireOutcomeVerified } from "../migration/operations/verification";
 import { migrationSchema } from "../migration/state/schema";
 import { moveData, rollBack } from "../migration/operations/move";
 import { planRollbackOffline } from "../migration/plan/offline";
@@ -36,7 +36,7 @@ import {
   parseResourceArgs,
   parseArgsForCheck,
   refuseInputs,
-  appendWriteStatus,
+  appendWritePauseStatus,
   getSelfUrn,
   withSchemaCheck,
 } from "./lifecycle";
@@ -142,15 +142,15 @@ export const migrationLifecycle: Lifecycle = withSchemaCheck({
       if (written.finalized) return by.log("the migration is finalized: no host is touched");
       const args = await discoverMigration(written).catch(rethrowWithDestroyHint);
       const caller = addProgressLog(by, args.reports);
-      const isLeftAlone = (touched: boolean) => !touched;
+      const wasNothingTouched = (touched: boolean) => !touched;
       const back = { ...args, active: "source" as const };
       await withReport(
         { args: back, progress: caller, destroys: true },
         () => rollBack(args, caller),
-        isLeftAlone,
+        wasNothingTouched,
       ).catch(rethrowWithDestroyHint);
     } catch (error) {
-      throw stripStackTrace(appendWriteStatus(error));
+      throw stripStackTrace(appendWritePauseStatus(error));
     }
   },
 });
@@ -192,7 +192,7 @@ async function runMove(written: WrittenMigration, inputs: Properties, by: Caller
           ),
     });
   } catch (error) {
-    throw stripStackTrace(appendWriteStatus(error));
+    throw stripStackTrace(appendWritePauseStatus(error));
   }
 }
 
@@ -241,7 +241,7 @@ async function applyMigration(
       await restoreFinalizedMarks(args, finalizedId);
       // Check the verification again, because the run that finalized the migration may have failed in it.
       const finalized = await discoverFinalized(args);
-      await withMigrationSession(finalized, caller, (session) => requireVerified(session, finalized));
+      await withMigrationSession(finalized, caller, (session) => requireOutcomeVerified(session, finalized));
       return { id: finalizedId, outs: toFinalizedOutputs(inputs) };
     }
   } catch (error) {

@@ -57,7 +57,7 @@ export const monitoringLifecycle: Lifecycle = withSchemaCheck({
 
   async delete(_id, props) {
     try {
-      const { removeMonitoring } = await importDelivery();
+      const { resetMonitoringToSource: removeMonitoring } = await importDelivery();
       await removeMonitoring(parseResourceArgs(monitoringSchema, props), createCaller(getSelfUrn(props)));
     } catch (error) {
       throw stripStackTrace(error);

@@ -23,16 +23,16 @@ export function replaceOperatorSettings(
   current: unknown,
   options: ReplaceOptions = {},
 ): Properties {
-  const replace = (old: Properties, wanted: unknown, parentKey: string): Properties => {
+  const replaceRecursively = (old: Properties, wanted: unknown, parentKey: string): Properties => {
     if (!isMap(wanted)) return old;
     if (isMap(old["connection"])) return replaceLogin(old, wanted, options);
     return mapValues(old, (value, key) => {
-      if (isMap(value)) return replace(value, wanted[key], key);
+      if (isMap(value)) return replaceRecursively(value, wanted[key], key);
       const isLocalPath = LOCAL_PATHS.has(key) || LOCAL_PATHS.has(`${parentKey}.${key}`);
       return isLocalPath ? (wanted[key] ?? value) : value;
     });
   };
-  return replace(stored, current, "");
+  return replaceRecursively(stored, current, "");
 }
 
 /** Returns `stored` without the key files that do not exist. The SSH agent and the default keys are then tried. */
@@ -45,14 +45,14 @@ export function dropMissingKeyFiles(stored: Properties, exists: (path: string) =
 function replaceLogin(stored: Properties, current: Properties, { keepsSecrets }: ReplaceOptions): Properties {
   if (findAddress(stored) !== findAddress(current)) return stored;
   return keepsSecrets
-    ? { ...current, connection: addSecrets(current["connection"], stored["connection"]) }
+    ? { ...current, connection: addStoredLoginSecrets(current["connection"], stored["connection"]) }
     : current;
 }
 
-function addSecrets(connection: unknown, stored: unknown): unknown {
+function addStoredLoginSecrets(connection: unknown, stored: unknown): unknown {
   if (!isMap(connection) || !isMap(stored)) return connection;
   const secrets = Object.entries(stored).filter(([key]) => SECRET_LOGINS.includes(key));
-  const proxy = addSecrets(connection["proxy"], stored["proxy"]);
+  const proxy = addStoredLoginSecrets(connection["proxy"], stored["proxy"]);
   return { ...Object.fromEntries(secrets), ...connection, ...(proxy !== undefined && { proxy }) };
 }
 

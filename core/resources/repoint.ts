@@ -27,7 +27,7 @@ import {
   parseArgsForCheck,
   refuseInputs,
   logDrift,
-  appendWriteStatus,
+  appendWritePauseStatus,
   getSelfUrn,
   withSchemaCheck,
 } from "./lifecycle";
@@ -44,7 +44,7 @@ export const repointLifecycle: Lifecycle = withSchemaCheck({
     const isSame =
       olds["plan"] !== undefined && "args" in before && areArgumentsEqual(before.args, read.args);
     try {
-      if (read.args.migration.finalized) return await checkFinalized(read.args, olds, news);
+      if (read.args.migration.finalized) return await checkInputsAfterFinalize(read.args, olds, news);
       if (isSame && !(await hasDrifted(read.args))) return acceptInputs(news, { plan: olds["plan"] });
       const { summary, steps, diffs } = await reviewRepoint(await discoverRepointArgs(read.args));
       if (isPreviewCheck(news) && summary.length > 0)
@@ -124,7 +124,7 @@ async function hasDrifted(args: WrittenRepoint): Promise<boolean> {
 }
 
 /** The migration refuses `finalized` until every consumer is repointed, so only a consumer that is new here is checked. */
-async function checkFinalized(
+async function checkInputsAfterFinalize(
   { migration, consumer }: WrittenRepoint,
   olds: Properties,
   news: Properties,
@@ -159,6 +159,8 @@ async function applyRepoint(id: string, inputs: Properties, olds: Properties = {
     });
   } catch (error) {
     // The consumer may be partly changed, so record the resource as incomplete, which lets destroy undo the changes.
-    throw error instanceof MigrationError ? toPartialFailure(appendWriteStatus(error), id, inputs) : error;
+    throw error instanceof MigrationError
+      ? toPartialFailure(appendWritePauseStatus(error), id, inputs)
+      : error;
   }
 }

@@ -31,11 +31,11 @@ export function findCodes(): Definition[] {
  */
 export function extractCodes(source: string): string[] {
   const codes: string[] = [];
-  const visit = (node: ts.Node): void => {
+  const collectCodes = (node: ts.Node): void => {
     if (ts.isStringLiteral(node) && CODE_PATTERN.test(node.text) && isUsedAsCode(node)) codes.push(node.text);
-    node.forEachChild(visit);
+    node.forEachChild(collectCodes);
   };
-  visit(ts.createSourceFile("source.ts", source, ts.ScriptTarget.Latest, true));
+  collectCodes(ts.createSourceFile("source.ts", source, ts.ScriptTarget.Latest, true));
   return codes;
 }
 
@@ -43,7 +43,7 @@ function isUsedAsCode(node: ts.Node): boolean {
   const { parent } = node;
   if (ts.isConditionalExpression(parent) || ts.isBinaryExpression(parent)) return isUsedAsCode(parent);
   if (ts.isPropertyAssignment(parent))
-    return parent.initializer === node && (parent.name.getText() === "code" || isInTable(parent));
+    return parent.initializer === node && (parent.name.getText() === "code" || isInErrorCodeTable(parent));
   if (ts.isVariableDeclaration(parent)) return /\bErrorCode\b/.test(parent.type?.getText() ?? "");
   if (!ts.isCallExpression(parent) && !ts.isNewExpression(parent)) return false;
   const callee = parent.expression.getText();
@@ -53,7 +53,7 @@ function isUsedAsCode(node: ts.Node): boolean {
   return takesCode && parent.arguments?.[0] === node;
 }
 
-function isInTable({ parent }: ts.PropertyAssignment): boolean {
+function isInErrorCodeTable({ parent }: ts.PropertyAssignment): boolean {
   return ts.isVariableDeclaration(parent.parent) && isUsedAsCode(parent);
 }
 

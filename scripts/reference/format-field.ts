@@ -6,7 +6,7 @@ import { capitalizeFirst } from "./model";
  * Returns a sentence such as `The port that clients dial.` The first word is not capitalized if it is one of the
  * argument's allowed values.
  */
-export function formatField({ text, example, shape, isSecret }: Field): string {
+export function formatFieldDescription({ text, example, shape, isSecret }: Field): string {
   const parts = shape.kind === "choice" ? shape.of : [shape];
   const words = parts.flatMap((part) => (part.kind === "text" && part.words) || []);
   const isWord = words.includes(text.split(" ")[0] ?? "");

@@ -3,7 +3,7 @@ import type { Field, Model, Shape } from "./model";
 import type { Output, Resource } from "./resources";
 import { OUTPUT_TYPES, RESOURCES } from "./resources";
 import { capitalizeFirst } from "./model";
-import { formatField } from "./format-field";
+import { formatFieldDescription } from "./format-field";
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -64,7 +64,7 @@ function toPropertySpecs(fields: readonly Field[]): Json {
 /** Defaults are only described here. The provider sets them, so they are the same for every language. */
 function describeFieldWithDefault(field: Field): string {
   const { standard } = field;
-  return formatField(field) + (standard === undefined ? "" : ` Default: \`${String(standard)}\`.`);
+  return formatFieldDescription(field) + (standard === undefined ? "" : ` Default: \`${String(standard)}\`.`);
 }
 
 function listRequiredKeys(fields: readonly Field[]): string[] {

@@ -3,7 +3,7 @@ import type { Field, Model, Shape } from "./model";
 import { capitalizeFirst } from "./model";
 import type { Resource } from "./resources";
 import { RESOURCES } from "./resources";
-import { formatField } from "./format-field";
+import { formatFieldDescription } from "./format-field";
 
 const PAGE_HEADER = `# Reference
 
@@ -47,7 +47,7 @@ function renderResourceSection(model: Model, { name, text, argumentsType, output
 function renderArgumentTable(fields: readonly Field[]): string {
   const rows = fields.map(
     (field) =>
-      `| \`${field.key}\` | ${formatType(field.shape)} | ${escapeTableCell(formatField(field))} | ${formatDefault(field)} |`,
+      `| \`${field.key}\` | ${formatType(field.shape)} | ${escapeTableCell(formatFieldDescription(field))} | ${formatDefault(field)} |`,
   );
   return ["| argument | type | | default |", "| --- | --- | --- | --- |", ...rows].join("\n");
 }

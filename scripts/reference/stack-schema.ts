@@ -1,7 +1,7 @@
 /** `docs/stack.schema.json`: the JSON Schema with which an editor completes and validates `Pulumi.*.yaml`. */
 import { stackSchema } from "../../stacks/configuration";
 import type { Field, Model, Shape } from "./model";
-import { formatField } from "./format-field";
+import { formatFieldDescription } from "./format-field";
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -45,7 +45,7 @@ function toObjectSchema(fields: readonly Field[]): Json {
 
 function toPropertySchema(field: Field): Json {
   const schema = toJsonSchema(field.shape);
-  const about = { description: formatField(field), default: field.standard };
+  const about = { description: formatFieldDescription(field), default: field.standard };
   // Wrap a `$ref` in `allOf`, because JSON Schema would ignore the description and default beside it.
   if ("$ref" in schema) return { ...about, allOf: [schema] };
   return field.isSecret ? { ...about, anyOf: [schema, ENCRYPTED] } : { ...about, ...schema };

@@ -1,6 +1,6 @@
 /** `providers/arguments.ts`: the argument types for TypeScript programs, with the texts that an editor shows. */
 import type { Field, Model, Shape } from "./model";
-import { formatField } from "./format-field";
+import { formatFieldDescription } from "./format-field";
 
 const FILE_HEADER = `/**
  * The arguments of the resources, with the texts that an editor shows. Generated from their schemas by \`npm run reference\`: do
@@ -20,7 +20,7 @@ export function renderArgumentTypes({ types }: Model): string {
 
 function renderProperty(field: Field): string {
   const standard = field.standard === undefined ? "" : `\n   * @default ${JSON.stringify(field.standard)}`;
-  const comment = `  /**\n   * ${formatField(field)}${standard}\n   */`;
+  const comment = `  /**\n   * ${formatFieldDescription(field)}${standard}\n   */`;
   return `${comment}\n  readonly ${field.key}${field.isRequired ? "" : "?"}: ${toTypeScriptType(field.shape)};`;
 }
 

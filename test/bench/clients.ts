@@ -81,7 +81,7 @@ async function reconnect(
   addresses: readonly string[],
 ): Promise<ZooKeeperClient> {
   const { sessionId, password, lastZxid: lastZxidSeen } = session;
-  session.abandon();
+  session.disconnectKeepingSession();
   for (;;) {
     for (const address of addresses) {
       try {

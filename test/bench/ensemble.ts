@@ -43,11 +43,11 @@ export async function startEnsemble(name: string): Promise<Ensemble> {
   const getPort = (index: number): number => ports[index] as number;
   const members = [1, 2, 3].map((id) => `server.${id}=127.0.0.1:${getPort(id + 2)}:${getPort(id + 5)}`);
   const children = [1, 2, 3].map((id) =>
-    startServer(join(directory, String(id)), release, id, getPort(id - 1), members),
+    spawnZooKeeperServer(join(directory, String(id)), release, id, getPort(id - 1), members),
   );
   const ensemble: Ensemble = {
     name,
-    hosts: [1, 2, 3].map((id) => createLocalHost(`${name}${id}`, getPort(id - 1))),
+    hosts: [1, 2, 3].map((id) => createLoopbackDialler(`${name}${id}`, getPort(id - 1))),
     servers: [1, 2, 3].map((id) => `127.0.0.1:${getPort(id - 1)}`),
     cpuSeconds: () => children.reduce((sum, { pid }) => sum + readCpuSeconds(pid), 0),
     stop: async () => {
@@ -57,7 +57,7 @@ export async function startEnsemble(name: string): Promise<Ensemble> {
   };
   const observation = await waitFor(
     async () => {
-      const modes = await Promise.all([0, 1, 2].map((index) => queryMode(getPort(index))));
+      const modes = await Promise.all([0, 1, 2].map((index) => queryServerMode(getPort(index))));
       const done = modes.filter((mode) => mode === "follower").length === 2 && modes.includes("leader");
       return { done, found: modes.join(", ") };
     },
@@ -72,7 +72,7 @@ export async function startEnsemble(name: string): Promise<Ensemble> {
   );
 }
 
-function startServer(
+function spawnZooKeeperServer(
   serverDirectory: string,
   release: string,
   id: number,
@@ -124,7 +124,7 @@ function unpackRelease(directory: string): string {
 /**
  * Represents this machine as a host with one server. It connects directly, so that SSH is not part of the measurement.
  */
-export function createLocalHost(name: string, port: number): Dialler {
+export function createLoopbackDialler(name: string, port: number): Dialler {
   const here = createDirectDialler("127.0.0.1", name);
   return { ...here, dial: () => here.dial(port) };
 }
@@ -138,7 +138,7 @@ async function findFreePorts(count: number): Promise<number[]> {
   return ports;
 }
 
-async function queryMode(port: number): Promise<string> {
+async function queryServerMode(port: number): Promise<string> {
   const socket = connect(port, "127.0.0.1");
   try {
     // Time out, because a 3.7.1 server that is queried before it has opened its database never closes the connection.

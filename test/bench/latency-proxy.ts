@@ -4,10 +4,7 @@ import { connect, createServer, type AddressInfo, type Server, type Socket } fro
 import type { Arguments } from "../lab/arguments";
 
 /** Routes the SSH connections of both ensembles through the proxies. @returns a function that closes the proxies */
-export async function delayConnections(
-  { source, target }: Arguments,
-  roundTripMs: number,
-): Promise<() => void> {
+export async function addSshLatency({ source, target }: Arguments, roundTripMs: number): Promise<() => void> {
   const proxies: Server[] = [];
   for (const host of Object.values({ ...source.hosts, ...target.hosts })) {
     const { host: address, port } = host.connection as { host: string; port: number };

@@ -20,7 +20,7 @@ import { queryServerMode, waitForLabQuorum } from "../lab/old-zookeeper";
 import { runOrThrow } from "../lab/shell";
 import { parseMigration } from "../unit/inputs";
 import { startClient } from "./clients";
-import { delayConnections } from "./latency-proxy";
+import { addSshLatency } from "./latency-proxy";
 import { median, printVerdict } from "./measurements";
 import { prioritizeRole, withLiveLab } from "./live-lab";
 import { pollUntil } from "../lab/wait";
@@ -72,7 +72,7 @@ function parseCounts(text: string): number[] {
 
 async function benchLive(options: Options): Promise<void> {
   const measured: Measurement[] = [];
-  for (const znodes of options.znodes) measured.push(await measureTreeSize(znodes, options));
+  for (const znodes of options.znodes) measured.push(await benchMoveAtTreeSize(znodes, options));
   const head = ["znodes", "leader's restart", "cutover", "rollback", "whole move", "scp and start"];
   const table = new Table({ head, style: { head: [], border: [] }, colAligns: head.map(() => "right") });
   for (const { znodes, restart, forward, back, whole, byScp } of measured) {
@@ -106,36 +106,38 @@ async function benchLive(options: Options): Promise<void> {
     process.exitCode = 1;
 }
 
-function measureTreeSize(znodes: number, { roundTrip, verbose }: Options): Promise<Measurement> {
+function benchMoveAtTreeSize(znodes: number, { roundTrip, verbose }: Options): Promise<Measurement> {
   const log = (line: string) =>
     console.log(`${new Date().toISOString().slice(14, 23)}  ${znodes} znodes  ${line}`);
   const caller = { log, show: verbose ? log : () => undefined };
   return withLiveLab(znodes, async (lab, written) => {
-    const endDelay = roundTrip > 0 ? await delayConnections(written, roundTrip) : undefined;
+    const endDelay = roundTrip > 0 ? await addSshLatency(written, roundTrip) : undefined;
     try {
       const args = parseMigration(written);
       await ensureEnsemble(args.target, caller);
       const [old, fresh] = [lab.oldEnsemble, filterByRole(lab.specs, "new-zookeeper")];
       const restarts: number[] = [];
       while (znodes < HUGE_TREE_ZNODES && restarts.length < RESTARTS)
-        restarts.push(await measurePause(old, () => restartLeader(lab)));
+        restarts.push(await measureWritePauseDuring(old, () => restartLeader(lab)));
       if (znodes < HUGE_TREE_ZNODES) log(`restarts of the leader: ${restarts.join(", ")} ms`);
       else await forceSnapshots(lab);
       await prioritizeRole(lab, "old-zookeeper");
-      const byScp = await measureSeconds(() => copyAndStart(lab, args));
+      const byScp = await measureSeconds(() => scpDataAndStartTarget(lab, args));
       await Promise.all(
         fresh.map(({ name }) => runOrThrow(lab.host(name).buildNsenterCommand(["sh", "-c", WIPE]))),
       );
-      const move = async (to: "target" | "source") =>
+      const moveAndLogTimeline = async (to: "target" | "source") =>
         log(formatTimeline((await moveData(args, to, caller)).timeline));
       let whole = NaN;
-      const forward = await measurePause(
+      const forward = await measureWritePauseDuring(
         [...old, ...fresh],
-        async () => (whole = await measureSeconds(() => move("target"))),
+        async () => (whole = await measureSeconds(() => moveAndLogTimeline("target"))),
       );
       await prioritizeRole(lab, "new-zookeeper");
       const back =
-        znodes < HUGE_TREE_ZNODES ? await measurePause([...fresh, ...old], () => move("source")) : undefined;
+        znodes < HUGE_TREE_ZNODES
+          ? await measureWritePauseDuring([...fresh, ...old], () => moveAndLogTimeline("source"))
+          : undefined;
       return {
         znodes,
         restart: znodes < HUGE_TREE_ZNODES ? median(restarts) : undefined,
@@ -150,7 +152,10 @@ function measureTreeSize(znodes: number, { roundTrip, verbose }: Options): Promi
   });
 }
 
-async function measurePause(servers: readonly HostSpec[], action: () => Promise<unknown>): Promise<number> {
+async function measureWritePauseDuring(
+  servers: readonly HostSpec[],
+  action: () => Promise<unknown>,
+): Promise<number> {
   const end = await startClient("steady", servers);
   await action().catch(async (error: unknown) => {
     await end();
@@ -184,13 +189,13 @@ async function restartLeader(lab: Lab): Promise<void> {
  */
 async function forceSnapshots(lab: Lab): Promise<void> {
   const waitOnAllHosts = (what: string, script: string) => {
-    const observe = async () => {
+    const checkScriptPassesEverywhere = async () => {
       const results = await Promise.all(
         lab.oldEnsemble.map(({ name }) => lab.host(name).exec(["sh", "-c", script])),
       );
       return results.every(({ code }) => code === 0) ? undefined : "not yet";
     };
-    return pollUntil(what, observe, 600_000);
+    return pollUntil(what, checkScriptPassesEverywhere, 600_000);
   };
   const end = await startClient("flood", lab.oldEnsemble);
   await waitOnAllHosts(
@@ -209,7 +214,7 @@ copy ${ZK_DATA_LOG_DIR}/version-2 $(ls -t ${ZK_DATA_LOG_DIR}/version-2/log.* | h
 const DATA_DIRECTORIES = `${ZK_DATA_DIR}/version-2 ${ZK_DATA_LOG_DIR}/version-2`;
 const WIPE = `pkill -9 -x java; while pgrep -x java; do sleep 0.1; done; rm -rf ${DATA_DIRECTORIES} ${ZK_DATA_DIR}/*.pid`;
 
-async function copyAndStart(lab: Lab, { target }: MigrationArgs): Promise<void> {
+async function scpDataAndStartTarget(lab: Lab, { target }: MigrationArgs): Promise<void> {
   const fresh = filterByRole(lab.specs, "new-zookeeper");
   const leader = lab.host((await findLeader(lab.oldEnsemble)).name);
   const key = lab.inventory.hosts[leader.name]?.keyPath ?? "";

@@ -64,14 +64,14 @@ async function benchPegasus({ runs, method, strategy }: Options): Promise<void> 
   try {
     for (const currentMethod of method ? [method] : METHODS) {
       await scene.reset();
-      if (currentMethod === "copy") await scene.setLease(LEASE_SECONDS);
-      await scene.observe();
+      if (currentMethod === "copy") await scene.setLeaseAndRestart(LEASE_SECONDS);
+      await scene.readStateOnceHealthy();
       const moves: Record<"forward" | "back", Move[]> = { forward: [], back: [] };
       for (let run = 1; run <= runs; run++) {
         for (const way of ["forward", "back"] as const) {
-          const move = await moveOnce(scene, { method: currentMethod, strategy, way });
+          const move = await runAndMeasureMove(scene, { method: currentMethod, strategy, way });
           moves[way].push(move);
-          console.log(`${currentMethod} ${way} ${run}: ${formatMove(currentMethod, move)}`);
+          console.log(`${currentMethod} ${way} ${run}: ${formatMoveResult(currentMethod, move)}`);
         }
       }
       for (const way of ["forward", "back"] as const) table.push(toTableRow(currentMethod, way, moves[way]));
@@ -84,7 +84,7 @@ async function benchPegasus({ runs, method, strategy }: Options): Promise<void> 
   console.log(table.toString());
 }
 
-async function moveOnce(
+async function runAndMeasureMove(
   scene: PegasusScene,
   {
     method,
@@ -97,7 +97,7 @@ async function moveOnce(
     if (strategy) args["strategy"] = strategy;
   });
   const began = performance.now();
-  const { value, ...clientImpact } = await PegasusClients.measureDuring(scene.metas, async () => {
+  const { value, ...clientImpact } = await PegasusClients.measureClientImpact(scene.metas, async () => {
     let stopped = "";
     let reportedOutageMs = 0;
     for (let tried = 1; tried <= MAX_ATTEMPTS; tried++) {
@@ -107,7 +107,7 @@ async function moveOnce(
       stopped ||= failed;
     }
     const seconds = (performance.now() - began) / 1000;
-    await scene.observe();
+    await scene.readStateOnceHealthy();
     return { stopped, seconds, reportedOutageMs };
   });
   return { ...clientImpact, ...value };
@@ -143,7 +143,7 @@ const HEAD = [
 
 function toTableRow(method: PegasusMethod, way: string, moves: readonly Move[]): (string | number)[] {
   const countMoves = (predicate: (move: Move) => boolean) => moves.filter(predicate).length;
-  const formatLongest = (getSeconds: (move: Move) => number) =>
+  const formatLongestDuration = (getSeconds: (move: Move) => number) =>
     `${Math.max(...moves.map(getSeconds)).toFixed(1)} s`;
   return [
     method,
@@ -152,14 +152,14 @@ function toTableRow(method: PegasusMethod, way: string, moves: readonly Move[]):
     countMoves(({ stopped }) => stopped !== ""),
     countMoves(({ failed }) => failed.length > 0),
     countMoves(({ lost }) => lost.length > 0),
-    formatLongest(({ stoppedMs }) => stoppedMs / 1000),
+    formatLongestDuration(({ stoppedMs }) => stoppedMs / 1000),
     method === "copy" ? "" : countMoves(exceedsReportedOutage),
-    formatLongest(({ noTablesMs }) => noTablesMs / 1000),
-    formatLongest(({ seconds }) => seconds),
+    formatLongestDuration(({ noTablesMs }) => noTablesMs / 1000),
+    formatLongestDuration(({ seconds }) => seconds),
   ];
 }
 
-function formatMove(
+function formatMoveResult(
   method: PegasusMethod,
   { stopped, failed, lost, stoppedMs, noTablesMs, seconds, requests }: Move,
 ): string {

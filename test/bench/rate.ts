@@ -17,7 +17,7 @@ import { withLiveLab } from "./live-lab";
 const FLOOD_MS = 30_000;
 const MIN_RATE_RATIO = 0.8;
 
-export function benchRate(): Promise<void> {
+export function benchRelayRate(): Promise<void> {
   return withLiveLab(20_000, async (lab, written) => {
     const args = parseMigration(written);
     const caller = { log: console.log, show: () => undefined };
@@ -26,7 +26,7 @@ export function benchRate(): Promise<void> {
     const apply = handler.apply.bind(handler);
     const measured = { transactions: 0, source: 0, relay: 0 };
     handler.apply = async (context) => {
-      Object.assign(measured, await writeBacklog(lab));
+      Object.assign(measured, await floodSourceAndMeasureRate(lab));
       const began = performance.now();
       await apply(context);
       measured.relay = (1000 * measured.transactions) / (performance.now() - began);
@@ -49,7 +49,7 @@ export function benchRate(): Promise<void> {
 }
 
 /** Floods the source with writes and returns their number and rate. The rate includes JIT warm-up, like the relay's. */
-async function writeBacklog(lab: Lab): Promise<{ transactions: number; source: number }> {
+async function floodSourceAndMeasureRate(lab: Lab): Promise<{ transactions: number; source: number }> {
   const end = await startClient("flood", lab.oldEnsemble);
   const began = performance.now();
   await sleep(FLOOD_MS);

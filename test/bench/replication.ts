@@ -27,7 +27,7 @@ import { BRIDGE_ADDRESS, filterByRole, ZK_CLIENT_PORT, type HostSpec } from "../
 import { runOrThrow } from "../lab/shell";
 import { parseMigration } from "../unit/inputs";
 import { median } from "./measurements";
-import { benchRate } from "./rate";
+import { benchRelayRate } from "./rate";
 
 const WRITERS = 4;
 /** How many znodes each writer retains. Older znodes are deleted, so that a growing tree does not look like a leak. */
@@ -52,7 +52,7 @@ export function createReplicationCommand(): Command {
       new Option("--rate <rate>", "max: compare the peak rates of source and relay instead").choices(["max"]),
     )
     .action((options: { minutes: number; rate?: "max" }) =>
-      options.rate ? benchRate() : benchReplication(options),
+      options.rate ? benchRelayRate() : benchReplication(options),
     );
 }
 
@@ -67,17 +67,20 @@ async function benchReplication({ minutes }: { readonly minutes: number }): Prom
   const doneFile = join(directory, "over");
   const lab = await bootLab({ znodes: 20_000, replace: true, log: console.log });
   try {
-    const args = buildArgs(lab, { run: `until [ -e ${doneFile} ]; do sleep 0.2; done`, minutes });
+    const args = buildLiveMigrationArgs(lab, {
+      run: `until [ -e ${doneFile} ]; do sleep 0.2; done`,
+      minutes,
+    });
     await ensureEnsemble(args.target, { log: () => undefined });
     const servers = `${lab.inventory.old},${lab.inventory.new}`;
     const writers = await Promise.all(
       Array.from({ length: WRITERS }, () => SessionWriter.start(servers, { keep: ZNODES_PER_WRITER })),
     );
     const fenced = new AbortController();
-    const begin = (phase: Phase) => phase === "fence" && fenced.abort();
-    const moved = moveData(args, "target", { log: console.log, begin });
+    const signalFencePhase = (phase: Phase) => phase === "fence" && fenced.abort();
+    const moved = moveData(args, "target", { log: console.log, begin: signalFencePhase });
     moved.catch(() => undefined);
-    const watched = once(fenced.signal, "abort").then(() => sampleMemory(lab, minutes));
+    const watched = once(fenced.signal, "abort").then(() => sampleMemoryUnderLinkFailures(lab, minutes));
     const samples = await Promise.race([watched, moved.then(throwEndedEarly)]);
     writeFileSync(doneFile, "");
     await moved;
@@ -92,7 +95,7 @@ function throwEndedEarly(): never {
   throw new Error("the move has ended, though its writers were never paused");
 }
 
-function buildArgs(
+function buildLiveMigrationArgs(
   { inventory }: Lab,
   { run, minutes }: { readonly run: string; readonly minutes: number },
 ): MigrationArgs {
@@ -108,7 +111,7 @@ function buildArgs(
 }
 
 /** Takes one sample a minute. In the second half, each network failure is injected once, for a minute. */
-async function sampleMemory(lab: Lab, minutes: number): Promise<Sample[]> {
+async function sampleMemoryUnderLinkFailures(lab: Lab, minutes: number): Promise<Sample[]> {
   const [oldLeader, newLeader] = await Promise.all(
     [lab.oldEnsemble, filterByRole(lab.specs, "new-zookeeper")].map((servers) => findLeader(lab, servers)),
   );

@@ -20,8 +20,8 @@ import { findLongestPause } from "../lab/load/ledger";
 import { Load, NEVER_PAUSED, type LoadOptions } from "../lab/load/process";
 import { runOrThrow } from "../lab/shell";
 import { pollUntil } from "../lab/wait";
-import { ageEnsemble } from "./switchover/age";
-import { buildSwitchoverArgs, pausesWriters, runOurProcedure, type Choices } from "./switchover/ours";
+import { writeUntilAllServersSnapshot } from "./switchover/age";
+import { buildSwitchoverArgs, mustPauseWriters, runOurProcedure, type Choices } from "./switchover/ours";
 import { runPublishedProcedure } from "./switchover/published";
 import type { SwitchoverMeasurement, Phases } from "./switchover/table";
 import { formatInsertsTable, formatPhasesTable } from "./switchover/table";
@@ -71,22 +71,25 @@ async function benchSwitchover(options: Options): Promise<void> {
     await Promise.all(
       lab.specs.map(({ name }) => runOrThrow(lab.host(name).buildNsenterCommand(["rm", "/root/.bashrc"]))),
     );
-    await ageEnsemble(lab);
+    await writeUntilAllServersSnapshot(lab);
     await ensureEnsemble(forward.target, { log: () => undefined });
     log("the new ensemble is installed");
     await lab.save(SAVED_LAB_NAME);
-    const published: Switchover = (to) => runPublishedProcedure(forward, lab.inventory, to);
-    const ours: Switchover = (to) => runOurProcedure(to === "target" ? forward : back, log);
+    const runPublishedSwitchover: Switchover = (to) => runPublishedProcedure(forward, lab.inventory, to);
+    const runOurSwitchover: Switchover = (to) => runOurProcedure(to === "target" ? forward : back, log);
     const bench: Bench = {
       lab,
       log,
-      rates: pausesWriters(options) ? { ...RATES, znodes: 20 } : { ...RATES, ...NEVER_PAUSED },
+      rates: mustPauseWriters(options) ? { ...RATES, znodes: 20 } : { ...RATES, ...NEVER_PAUSED },
       startTarget: () => ensureEnsemble(forward.target, { log: () => undefined }),
     };
     const publishedResults =
-      options.only === "ours" ? undefined : await measureProcedure(bench, "published", published);
+      options.only === "ours"
+        ? undefined
+        : await measureProcedure(bench, "published", runPublishedSwitchover);
     if (publishedResults) await lab.restore(SAVED_LAB_NAME);
-    const ourResults = options.only === "published" ? undefined : await measureProcedure(bench, "ours", ours);
+    const ourResults =
+      options.only === "published" ? undefined : await measureProcedure(bench, "ours", runOurSwitchover);
     printResults(options, publishedResults, ourResults);
   } finally {
     if (!options.keep) await lab.down();
@@ -114,7 +117,7 @@ async function measureProcedure(
   await startTarget();
   const replicas = lab.clickhouse.map((host) => host.name);
   const load = await Load.start(mkdtempSync(join(tmpdir(), "bench-")), rates);
-  const measureDirection = async (
+  const measureSwitchover = async (
     direction: Direction,
     to: "target" | "source",
   ): Promise<SwitchoverMeasurement> => {
@@ -132,8 +135,8 @@ async function measureProcedure(
   };
   try {
     return {
-      forward: await measureDirection("forward", "target"),
-      back: await measureDirection("back", "source"),
+      forward: await measureSwitchover("forward", "target"),
+      back: await measureSwitchover("back", "source"),
     };
   } finally {
     await load.end();
@@ -183,12 +186,12 @@ function printResults(
   );
   for (const run of runs) console.log(formatPhasesTable(run.title, run));
   console.log(formatInsertsTable(runs));
-  if (published && ours && !checkLimits(choices, published, ours)) process.exitCode = 1;
+  if (published && ours && !printLimitVerdict(choices, published, ours)) process.exitCode = 1;
 }
 
 /** Prints each direction's result and the limits, and returns whether the results are within the limits. */
-function checkLimits(choices: Choices, published: Measurements, ours: Measurements): boolean {
-  const what = pausesWriters(choices) ? "pause" : "slowest insert";
+function printLimitVerdict(choices: Choices, published: Measurements, ours: Measurements): boolean {
+  const what = mustPauseWriters(choices) ? "pause" : "slowest insert";
   const allowed = ALLOWED[what][choices.strategy === "snapshot" ? "snapshot" : "live"];
   const kept = DIRECTIONS.map((direction) => {
     const { pause, slowestInsert, inserts } = ours[direction];

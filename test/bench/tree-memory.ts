@@ -3,7 +3,7 @@
  * it, because the peak of the process that created the tree would include that work.
  */
 import { copyTree, formatTreeProgress } from "../../core/zookeeper/tree";
-import { toNamespaceByAddresses } from "./tree-seed";
+import { createNamespaceFromAddresses } from "./tree-seed";
 
 export interface MemoryReport {
   readonly znodes: number;
@@ -15,8 +15,8 @@ export interface MemoryReport {
 async function measureCopy(old: string, fresh: string): Promise<MemoryReport> {
   let progressCalls = 0;
   const { created, seconds } = await copyTree({
-    source: toNamespaceByAddresses("old", old.split(",")),
-    target: toNamespaceByAddresses("new", fresh.split(",")),
+    source: createNamespaceFromAddresses("old", old.split(",")),
+    target: createNamespaceFromAddresses("new", fresh.split(",")),
     roots: ["/memory"],
     options: {
       progress: (progress) => {

@@ -2,7 +2,7 @@
 import type { MultiOp, ZooKeeperClient } from "../../core/zookeeper/protocol/client";
 import { createNamespace, type Namespace } from "../../core/zookeeper/tree";
 import { createConnector } from "../../core/zookeeper/protocol/client/connect";
-import { createLocalHost, type Ensemble } from "./ensemble";
+import { createLoopbackDialler, type Ensemble } from "./ensemble";
 
 export interface TreeShape {
   /** Total number, including the root and the parents. */
@@ -23,8 +23,8 @@ export function toNamespace({ name, hosts }: Ensemble, servers = hosts.length): 
 }
 
 /** Creates a namespace for the ensemble whose servers are given as `127.0.0.1:PORT`. */
-export function toNamespaceByAddresses(name: string, servers: readonly string[]): Namespace {
-  const hosts = servers.map((server) => createLocalHost(server, Number(server.split(":")[1])));
+export function createNamespaceFromAddresses(name: string, servers: readonly string[]): Namespace {
+  const hosts = servers.map((server) => createLoopbackDialler(server, Number(server.split(":")[1])));
   return createNamespace({ name, servers: hosts.map((host) => createConnector({ host, port: 0 })) });
 }
 
@@ -33,7 +33,7 @@ export async function seedTree(endpoint: Namespace, root: string, shape: TreeSha
   const client = await endpoint.open();
   try {
     const began = performance.now();
-    await writeAll(client, generateCreates(root, shape));
+    await writeInBatches(client, generateCreateOps(root, shape));
     return (performance.now() - began) / 1000;
   } finally {
     await client.close();
@@ -41,7 +41,7 @@ export async function seedTree(endpoint: Namespace, root: string, shape: TreeSha
 }
 
 /** Sends several batches at once. A session keeps requests in order, so children need not wait for their parents. */
-async function writeAll(client: ZooKeeperClient, operations: Generator<MultiOp>): Promise<void> {
+async function writeInBatches(client: ZooKeeperClient, operations: Generator<MultiOp>): Promise<void> {
   const writeBatches = async () => {
     for (let batch = takeBatch(operations); batch.length > 0; batch = takeBatch(operations))
       await client.multi(batch);
@@ -59,7 +59,7 @@ function takeBatch(operations: Generator<MultiOp>): MultiOp[] {
   return batch;
 }
 
-function* generateCreates(root: string, { znodes, dataBytes }: TreeShape): Generator<MultiOp> {
+function* generateCreateOps(root: string, { znodes, dataBytes }: TreeShape): Generator<MultiOp> {
   const data = Buffer.alloc(dataBytes, "x");
   let left = znodes - 1;
   yield { kind: "create", path: root, data: null };

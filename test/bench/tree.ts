@@ -57,8 +57,8 @@ async function benchTree({ znodes, memoryZnodes }: TreeBenchOptions): Promise<vo
   try {
     const fresh = await startEnsemble("new");
     try {
-      const verdicts = await measureCopyRates(old, fresh, znodes, shell);
-      if (memoryZnodes > 0) verdicts.push(await measureMemory(old, fresh, memoryZnodes));
+      const verdicts = await benchCopyRates(old, fresh, znodes, shell);
+      if (memoryZnodes > 0) verdicts.push(await checkCopyPeakMemory(old, fresh, memoryZnodes));
       if (verdicts.includes(false)) process.exitCode = 1;
     } finally {
       await fresh.stop();
@@ -68,7 +68,7 @@ async function benchTree({ znodes, memoryZnodes }: TreeBenchOptions): Promise<vo
   }
 }
 
-async function measureCopyRates(
+async function benchCopyRates(
   old: Ensemble,
   fresh: Ensemble,
   znodes: number,
@@ -87,7 +87,9 @@ async function measureCopyRates(
     const began = readCpuSeconds(old, fresh);
     bare.push(znodes / (await seedTree(target, `/bare${round}`, { znodes, dataBytes: DATA_BYTES })));
     const between = readCpuSeconds(old, fresh);
-    copies.push(znodes / (await timeCopy(source, { ...target, chroot: `/copy${round}` }, "/bench", znodes)));
+    copies.push(
+      znodes / (await measureCopySeconds(source, { ...target, chroot: `/copy${round}` }, "/bench", znodes)),
+    );
     const ended = readCpuSeconds(old, fresh);
     atMost.push((between.all - began.all) / (ended.old + ended.fresh - between.old - between.fresh));
     reading = ((ended.old - between.old) / znodes) * 1e6;
@@ -135,7 +137,12 @@ function readCpuSeconds(old: Ensemble, fresh: Ensemble): { old: number; fresh: n
   return { ...servers, all: servers.old + servers.fresh + (user + system) / 1e6 };
 }
 
-async function timeCopy(source: Namespace, target: Namespace, root: string, znodes: number): Promise<number> {
+async function measureCopySeconds(
+  source: Namespace,
+  target: Namespace,
+  root: string,
+  znodes: number,
+): Promise<number> {
   const began = performance.now();
   const { created } = await copyTree({ source, target, roots: [root] });
   if (created !== znodes)
@@ -152,7 +159,7 @@ async function verifyCopy(source: Namespace, target: Namespace): Promise<void> {
     );
 }
 
-async function measureMemory(old: Ensemble, fresh: Ensemble, znodes: number): Promise<boolean> {
+async function checkCopyPeakMemory(old: Ensemble, fresh: Ensemble, znodes: number): Promise<boolean> {
   const shape: TreeShape = { znodes, dataBytes: DATA_BYTES };
   await seedTree(toNamespace(old), "/memory", shape);
   const child = fork(require.resolve("./tree-memory"), [old.servers[0] ?? "", fresh.servers.join(",")], {

@@ -5,7 +5,7 @@
 import { Command } from "commander";
 import { MigrationError } from "../../core/engine/errors";
 import { CASES, formatCaseName, SAMPLE } from "./versions/cases";
-import { saveRow, formatVersionTable, type Row } from "./versions/page";
+import { saveRowToVersionsPage, formatVersionTable, type Row } from "./versions/page";
 import { runRoundTrip } from "./versions/round-trip";
 
 export function createVersionsCommand(): Command {
@@ -34,7 +34,7 @@ async function runVersionMatrix(words: readonly string[], { sample }: { sample: 
       ...(await runRoundTrip(testCase)),
     };
     console.log(`${row.name}: ${row.fault ?? `${row.pauses.join(", ")} s`}`);
-    if (!sample) await saveRow(row);
+    if (!sample) await saveRowToVersionsPage(row);
     rows.push(row);
   }
   console.log(formatVersionTable(rows));

@@ -27,7 +27,7 @@ export interface PointSelection {
   readonly fault?: Fault;
 }
 
-export function choosePoints(
+export function chooseCrashPoints(
   counts: ReadonlyMap<string, number>,
   { seed, atMost, part = 0, parts = 1, fault = "kill" }: PointSelection,
 ): CrashPoint[] {
@@ -47,7 +47,7 @@ export function choosePoints(
   });
   // Points are divided among the lanes by number rather than by position, because the lanes' counts may differ
   // slightly.
-  const lanePoints = orderAsWalk(chosen.filter(({ at }) => ((at - 1) >> 2) % parts === part));
+  const lanePoints = orderToMinimizeStateChanges(chosen.filter(({ at }) => ((at - 1) >> 2) % parts === part));
   if (fault === "kill") return lanePoints;
   // The outages rotate, so that even a small sample includes every kind.
   return lanePoints.map((point, index) => ({ ...point, outage: OUTAGES[(index + seed) % OUTAGES.length] }));
@@ -70,7 +70,7 @@ export function generateKillGaps(seed: number): Generator<number, never> {
  * point, and the opposite early, because it may be short.
  * @param count crash points of the command
  */
-export function generateAlternatingGaps(seed: number, count: number): Generator<number, never> {
+export function generateAlternatingKillGaps(seed: number, count: number): Generator<number, never> {
   return generateSamples(fc.tuple(fc.integer({ min: 1, max: count }), fc.integer({ min: 1, max: 12 })), seed);
 }
 
@@ -78,7 +78,7 @@ function* generateSamples(arbitrary: fc.Arbitrary<number[]>, seed: number): Gene
   for (let round = 0; ; round++) yield* fc.sample(arbitrary, { seed: seed + round, numRuns: 50 }).flat();
 }
 
-function orderAsWalk(points: readonly CrashPoint[]): CrashPoint[] {
+function orderToMinimizeStateChanges(points: readonly CrashPoint[]): CrashPoint[] {
   const left = new Map<Direction, CrashPoint[]>(
     DIRECTIONS.map((direction) => [direction, points.filter((point) => point.direction === direction)]),
   );

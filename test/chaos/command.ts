@@ -25,7 +25,7 @@ const PROGRAMS = join(getCheckoutDir(), ".lab/chaos-programs");
 export const MOVER = join(PROGRAMS, "mover.cjs");
 
 /** Compiles {@link MOVER}. */
-export function bundleMover(): Promise<void> {
+export function bundleOperatorProgram(): Promise<void> {
   return bundlePrograms([join(__dirname, "mover.ts")], PROGRAMS, ["ssh2"]);
 }
 

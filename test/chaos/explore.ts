@@ -15,11 +15,11 @@ import { collectNewCrashes } from "../lab/clickhouse-log";
 import { saveFailureLogs } from "../lab/failure-logs";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";
 import { Load } from "../lab/load/process";
-import { bundleMover, runOperatorCommand, type Command, type CommandResult } from "./command";
-import { catchFinding, type ChaosFinding } from "./finding";
+import { bundleOperatorProgram, runOperatorCommand, type Command, type CommandResult } from "./command";
+import { catchErrorAsFinding, type ChaosFinding } from "./finding";
 import { Invariants } from "./invariants";
-import { describeLastEntry } from "./last-entry";
-import { blockSsh, unblockSsh, selectHosts, type Outage } from "./outage";
+import { describeLastJournalEntry } from "./last-entry";
+import { blockSsh, unblockSsh, selectOutageHosts, type Outage } from "./outage";
 import { INTERRUPTED_CREATE } from "./resources";
 import type { Side, Subject } from "./subject";
 import { InvariantMonitor } from "./invariant-monitor";
@@ -109,7 +109,7 @@ export class Explorer {
   static async begin(subject: Subject, directory: string): Promise<Explorer> {
     writeFileSync(join(directory, "arguments.json"), JSON.stringify(subject.args));
     rmSync(join(directory, "state.json"), { force: true });
-    await bundleMover();
+    await bundleOperatorProgram();
     await subject.lab.save(SAVED_LAB_NAME);
     const load = await Load.start(directory, subject.load);
     return new Explorer(
@@ -134,18 +134,18 @@ export class Explorer {
         throw new BaselineFailed(direction, [createStuckFinding(`${direction.command} ${ended.how}`, ended)]);
       counts.set(name, ended.crashPoints);
       this.state = direction.to;
-      const findings = await this.checkNow();
+      const findings = await this.checkInvariants();
       findings.push(...this.monitor.takeFindings());
       if (findings.length > 0) throw new BaselineFailed(direction, findings);
     }
-    const unintended = this.findUnintendedTexts();
+    const unintended = this.findUnexpectedConfigContents();
     if (unintended.length > 0) throw new Error(unintended.join("\n"));
     this.monitor.endBaseline();
     return counts;
   }
 
-  findUnintendedTexts(): string[] {
-    return this.monitor.findUnintendedTexts();
+  findUnexpectedConfigContents(): string[] {
+    return this.monitor.findUnexpectedConfigContents();
   }
 
   /**
@@ -153,7 +153,7 @@ export class Explorer {
    */
   async runKillSeries(direction: Direction, mode: SeriesMode, gaps: Iterator<number>): Promise<KillSeries> {
     const began = Date.now();
-    await this.prepareState(direction.from);
+    await this.prepareStartingState(direction.from);
     let command = direction.command;
     let kills = 0;
     for (;;) {
@@ -176,10 +176,10 @@ export class Explorer {
    * Injects a fault at one crash point, runs the recovery command and checks the invariants.
    * @returns undefined if the run ended before it reached that point: runs differ by a few points
    */
-  async explore(point: CrashPoint): Promise<Outcome | undefined> {
+  async exploreCrashPoint(point: CrashPoint): Promise<Outcome | undefined> {
     const began = Date.now();
     const { direction, at, recovery, outage } = point;
-    await this.prepareState(direction.from);
+    await this.prepareStartingState(direction.from);
     const fault = await (outage ? this.injectOutage(point, outage) : this.injectKill(point));
     if (!fault) {
       this.state = direction.to;
@@ -201,7 +201,7 @@ export class Explorer {
     const ended = await this.runCommand(command, at);
     if (ended.how === "succeeded") return undefined;
     const findings = ended.how === "killed" ? [] : [createStuckFinding(`${command} ${ended.how}`, ended)];
-    return { where: this.describePoint(at), findings };
+    return { where: this.describeCrashPoint(at), findings };
   }
 
   /**
@@ -213,10 +213,10 @@ export class Explorer {
     { direction: { command }, at }: CrashPoint,
     outage: Outage,
   ): Promise<FaultReport | undefined> {
-    const hosts = selectHosts(this.subject.lab, outage, at);
+    const hosts = selectOutageHosts(this.subject.lab, outage, at);
     let place: string | undefined;
     const ended = await this.runCommand(command, at, async () => {
-      place = this.describePoint(at);
+      place = this.describeCrashPoint(at);
       await Promise.all(hosts.map(blockSsh));
     });
     if (place === undefined) {
@@ -224,7 +224,7 @@ export class Explorer {
       return { where: "before the outage", findings: [createStuckFinding(`${command} ${ended.how}`, ended)] };
     }
     const findings =
-      ended.how === "succeeded" ? await catchFinding("stuck", () => this.load.waitForWrites()) : [];
+      ended.how === "succeeded" ? await catchErrorAsFinding("stuck", () => this.load.waitForWrites()) : [];
     if (ended.how !== "succeeded" && ended.how !== "failed")
       findings.push(createStuckFinding(`${command} ${ended.how}`, ended));
     await Promise.all(hosts.map(unblockSsh));
@@ -243,8 +243,8 @@ export class Explorer {
     };
   }
 
-  private describePoint(at: number): string {
-    return `${at % 2 === 1 ? "done, not written, after" : "written, not done:"} ${describeLastEntry(this.subject.lab)}`;
+  private describeCrashPoint(at: number): string {
+    return `${at % 2 === 1 ? "done, not written, after" : "written, not done:"} ${describeLastJournalEntry(this.subject.lab)}`;
   }
 
   /**
@@ -252,7 +252,7 @@ export class Explorer {
    * has logged as fatal. After any finding, it keeps the hosts' logs and restores the lab.
    */
   private async collectFindings(findings: ChaosFinding[]): Promise<ChaosFinding[]> {
-    if (findings.length === 0) findings.push(...(await this.checkNow()));
+    if (findings.length === 0) findings.push(...(await this.checkInvariants()));
     findings.push(...this.monitor.takeFindings());
     const crashes = collectNewCrashes();
     if (crashes) findings.push({ kind: "fatal", what: crashes.message });
@@ -263,8 +263,8 @@ export class Explorer {
   }
 
   /** Checks that everything that was ever acknowledged still exists. */
-  async end(): Promise<ChaosFinding[]> {
-    return [...this.earlier, ...(await this.checkAll())];
+  async runFinalChecks(): Promise<ChaosFinding[]> {
+    return [...this.earlier, ...(await this.verifyAllWrites())];
   }
 
   async close(): Promise<void> {
@@ -276,24 +276,24 @@ export class Explorer {
    * Brings the stack into `state`. For "nothing", also deletes the journals, saved originals and data of earlier
    * migrations.
    */
-  private async prepareState(state: State): Promise<void> {
+  private async prepareStartingState(state: State): Promise<void> {
     if (Date.now() - this.freshAt > LAB_LIFE_MS) {
-      this.earlier.push(...(await this.checkAll()));
+      this.earlier.push(...(await this.verifyAllWrites()));
       await this.restoreLab();
     }
-    await this.reachState(state);
+    await this.driveStackToState(state);
     const { lab } = this.subject;
     if (state !== "nothing") return;
-    const listTracePaths = ({ role }: HostSpec) =>
+    const listLeftoverDirectories = ({ role }: HostSpec) =>
       role === "new-zookeeper" && this.subject.movesAll
         ? [STATE_DIRECTORY, ZK_DATA_DIR, ZK_DATA_LOG_DIR]
         : [STATE_DIRECTORY];
     await Promise.all(
-      lab.specs.map((spec) => lab.host(spec.name).exec(["rm", "-rf", ...listTracePaths(spec)])),
+      lab.specs.map((spec) => lab.host(spec.name).exec(["rm", "-rf", ...listLeftoverDirectories(spec)])),
     );
   }
 
-  private async reachState(state: State): Promise<void> {
+  private async driveStackToState(state: State): Promise<void> {
     while (this.state !== state) {
       const ways = DIRECTIONS.filter((direction) => direction.from === this.state);
       const step = ways.find((direction) => direction.to === state) ?? ways[0];
@@ -336,13 +336,13 @@ export class Explorer {
     return ended;
   }
 
-  private checkAll(): Promise<ChaosFinding[]> {
+  private verifyAllWrites(): Promise<ChaosFinding[]> {
     this.monitor.stop();
-    return this.invariants.checkAll(getActiveSide(this.state));
+    return this.invariants.verifyAllWrites(getActiveSide(this.state));
   }
 
   /** Stops the monitor first, because during the check the explorer is itself a client of both sides. */
-  private async checkNow(): Promise<ChaosFinding[]> {
+  private async checkInvariants(): Promise<ChaosFinding[]> {
     this.monitor.stop();
     return this.invariants.check(getActiveSide(this.state));
   }

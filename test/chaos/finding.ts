@@ -20,7 +20,10 @@ export interface ChaosFinding {
 }
 
 /** Runs `check`, and converts an error that it throws into a finding of the given kind. */
-export async function catchFinding(kind: FindingKind, check: () => Promise<void>): Promise<ChaosFinding[]> {
+export async function catchErrorAsFinding(
+  kind: FindingKind,
+  check: () => Promise<void>,
+): Promise<ChaosFinding[]> {
   try {
     await check();
     return [];

@@ -25,7 +25,7 @@ export class InvariantMonitor {
 
   start(): void {
     this.suspects = [];
-    this.timer ??= setInterval(() => this.observe(), POLL_INTERVAL_MS);
+    this.timer ??= setInterval(() => this.pollInvariants(), POLL_INTERVAL_MS);
   }
 
   /**
@@ -43,7 +43,7 @@ export class InvariantMonitor {
   }
 
   /** Describes the configuration files that had more distinct contents during the baseline than expected. */
-  findUnintendedTexts(): string[] {
+  findUnexpectedConfigContents(): string[] {
     const { intendedTexts } = this.subject;
     return [...this.texts]
       .filter(([, texts]) => texts.size > intendedTexts)
@@ -61,7 +61,7 @@ export class InvariantMonitor {
   }
 
   /** Polls once. After {@link start}, a timer calls this. */
-  observe(): void {
+  pollInvariants(): void {
     this.checkForSplitBrain();
     for (const { host, path } of this.subject.configs) {
       const text = this.subject.lab.host(host).readFile(path)?.toString("base64") ?? NO_FILE;
@@ -78,13 +78,13 @@ export class InvariantMonitor {
   private checkForSplitBrain(): void {
     const source = this.listClients("source");
     const target = this.listClients("target");
-    const [onSource, onTarget] = [this.formatRepeatedSuspects(source), this.formatRepeatedSuspects(target)];
+    const [onSource, onTarget] = [this.formatClientsSeenTwice(source), this.formatClientsSeenTwice(target)];
     if (onSource !== "" && onTarget !== "") {
       const what = `${onSource} served by the source while ${onTarget} by the target`;
       this.addFinding({ kind: "split brain", what });
     }
     this.suspects =
-      source.length > 0 && target.length > 0 ? this.excludeForwarded([...source, ...target]) : [];
+      source.length > 0 && target.length > 0 ? this.excludeSshTunnels([...source, ...target]) : [];
   }
 
   private listClients(side: Side): LabSocketAddress[] {
@@ -94,16 +94,16 @@ export class InvariantMonitor {
   }
 
   /** Lists the addresses of the connections that were already suspects at the previous poll. */
-  private formatRepeatedSuspects(ends: readonly LabSocketAddress[]): string {
-    const seen = ends.filter((end) => isAmong(this.suspects, end));
+  private formatClientsSeenTwice(ends: readonly LabSocketAddress[]): string {
+    const seen = ends.filter((end) => includesSocketAddress(this.suspects, end));
     return [...new Set(seen.map(({ address }) => address))].sort().join(", ");
   }
 
-  private excludeForwarded(ends: readonly LabSocketAddress[]): LabSocketAddress[] {
+  private excludeSshTunnels(ends: readonly LabSocketAddress[]): LabSocketAddress[] {
     const { lab, clients } = this.subject;
     const hosts = lab.specs.filter(({ address }) => clients.includes(address));
-    const forwarded = hosts.flatMap(({ name }) => lab.host(name).listSshdEndpoints());
-    return ends.filter((end) => !isAmong(forwarded, end));
+    const forwarded = hosts.flatMap(({ name }) => lab.host(name).listSshdLocalAddresses());
+    return ends.filter((end) => !includesSocketAddress(forwarded, end));
   }
 
   private addFinding(observation: ChaosFinding): void {
@@ -111,6 +111,9 @@ export class InvariantMonitor {
   }
 }
 
-function isAmong(ends: readonly LabSocketAddress[], { address, port }: LabSocketAddress): boolean {
+function includesSocketAddress(
+  ends: readonly LabSocketAddress[],
+  { address, port }: LabSocketAddress,
+): boolean {
   return ends.some((end) => end.address === address && end.port === port);
 }

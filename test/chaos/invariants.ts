@@ -13,8 +13,8 @@ import type { LedgerEntry } from "../lab/load/ledger";
 import type { Load } from "../lab/load/process";
 import { verifyLedger } from "../lab/load/verify";
 import { pollUntil } from "../lab/wait";
-import { isEphemeral, readStats } from "../e2e/harness/tree";
-import { catchFinding, type ChaosFinding } from "./finding";
+import { isEphemeral, readAllZnodeStats } from "../e2e/harness/tree";
+import { catchErrorAsFinding, type ChaosFinding } from "./finding";
 import { waitForNoLeftovers } from "./leftovers";
 import { listClientConnections, listSideServers, type Side, type Subject } from "./subject";
 import { findForwardingLeftovers } from "../lab/forwarding";
@@ -32,26 +32,28 @@ export class Invariants {
     private readonly load: Load,
   ) {}
 
-  /** Checks everything, but verifies only the writes since the last check. {@link checkAll} verifies all writes. */
+  /** Checks everything, but verifies only the writes since the last check. {@link verifyAllWrites} verifies all writes. */
   async check(active: Side): Promise<ChaosFinding[]> {
     const { lab } = this.subject;
-    const fenced = await catchFinding("stuck", async () => {
+    const fenced = await catchErrorAsFinding("stuck", async () => {
       await this.load.waitForWrites();
-      await this.subject.untilWell(active);
+      await this.subject.waitUntilConsumersHealthy(active);
       await this.waitUntilAllServe(active);
-      if (this.isForwarded(active)) await this.waitUntilAllServe("source");
+      if (this.isClientPortForwarded(active)) await this.waitUntilAllServe("source");
     });
     const both =
-      fenced.length > 0 ? [] : await catchFinding("split brain", () => this.waitUntilOnlySideServes(active));
+      fenced.length > 0
+        ? []
+        : await catchErrorAsFinding("split brain", () => this.waitUntilOtherSideIsUnused(active));
     if (fenced.length + both.length > 0) return [...fenced, ...both];
     await this.load.sendCommand("pause");
     const entries = this.load.entries();
     const findings = [
       ...(await this.findLostWrites(entries.slice(this.checked), active)),
-      ...(await catchFinding("lost", async () => this.subject.checkOwn?.())),
+      ...(await catchErrorAsFinding("lost", async () => this.subject.verifyConsumerData?.())),
       ...(this.subject.movesAll ? await this.findHistoryRegressions(active) : []),
-      ...(await catchFinding("left over", async () =>
-        waitForNoLeftovers(lab, this.isForwarded(active) ? listSideServers(lab, "source") : []),
+      ...(await catchErrorAsFinding("left over", async () =>
+        waitForNoLeftovers(lab, this.isClientPortForwarded(active) ? listSideServers(lab, "source") : []),
       )),
       ...(this.subject.args["forwardClientPort"] && active === "source"
         ? await findForwardingLeftovers(lab)
@@ -64,7 +66,7 @@ export class Invariants {
   }
 
   /** Verifies every write that was acknowledged since the beginning. */
-  async checkAll(active: Side): Promise<ChaosFinding[]> {
+  async verifyAllWrites(active: Side): Promise<ChaosFinding[]> {
     await this.load.sendCommand("pause");
     const findings = await this.findLostWrites(this.load.entries(), active);
     await this.load.sendCommand("resume");
@@ -72,11 +74,11 @@ export class Invariants {
   }
 
   /** Whether the source hosts forward their client port to the target. */
-  private isForwarded(active: Side): boolean {
+  private isClientPortForwarded(active: Side): boolean {
     return active === "target" && this.subject.args["forwardClientPort"] === true;
   }
 
-  private async waitUntilOnlySideServes(active: Side): Promise<void> {
+  private async waitUntilOtherSideIsUnused(active: Side): Promise<void> {
     const { lab, movesAll } = this.subject;
     const others = listSideServers(lab, active === "source" ? "target" : "source");
     await pollUntil(
@@ -85,7 +87,7 @@ export class Invariants {
         for (const spec of others) {
           const left = listClientConnections(this.subject, spec).map(({ address }) => address);
           if (left.length > 0) return `${left.join(", ")} connected to ${spec.name}`;
-          const mode = movesAll && !this.isForwarded(active) ? await queryServerMode(spec) : "";
+          const mode = movesAll && !this.isClientPortForwarded(active) ? await queryServerMode(spec) : "";
           if (/leader|follower|standalone/.test(mode)) return `${spec.name} is ${mode}`;
         }
         return undefined;
@@ -117,7 +119,7 @@ export class Invariants {
   /** Compares each znode's stat with the previous check, and reports any zxid or version that has decreased. */
   private async findHistoryRegressions(active: Side): Promise<ChaosFinding[]> {
     const [server] = listSideServers(this.subject.lab, active);
-    const now = await readStats(`${server?.address}:${ZK_CLIENT_PORT}`);
+    const now = await readAllZnodeStats(`${server?.address}:${ZK_CLIENT_PORT}`);
     const findings: ChaosFinding[] = [];
     for (const [path, stat] of now) {
       const before = this.stats.get(path);

@@ -6,7 +6,7 @@ import { mkdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { bootLab } from "../lab/lab";
 import { getCheckoutDir, getInventoryFile } from "../lab/layout";
-import { choosePoints, generateKillGaps, generateAlternatingGaps, type Fault } from "./choose";
+import { chooseCrashPoints, generateKillGaps, generateAlternatingKillGaps, type Fault } from "./choose";
 import { MOVER } from "./command";
 import { DIRECTIONS, Explorer, BaselineFailed, SERIES_MODES, type Outcome, type KillSeries } from "./explore";
 import { FINDINGS_EXIT_CODE, type ChaosFinding } from "./finding";
@@ -66,38 +66,38 @@ async function exploreShard(shard: Shard, verdict: LaneResult): Promise<void> {
       directions.every((direction) => ROUND_TRIP.includes(direction)) ? ROUND_TRIP : DIRECTIONS,
     );
     log(`crash points: ${[...counts].map(([name, count]) => `${name} ${count}`).join(", ")}; seed ${seed}`);
-    const selectOwnShare = <T>(all: readonly T[]) => all.filter((_, index) => index % parts === part);
+    const selectShardItems = <T>(all: readonly T[]) => all.filter((_, index) => index % parts === part);
     const gaps = generateKillGaps(seed);
     const relays = directions.flatMap((direction) => SERIES_MODES.map((mode) => ({ direction, mode })));
     const hasFindings = () =>
       [...tried.relays, ...tried.outcomes].some(({ findings }) => findings.length > 0);
     const shouldStop = () => interrupted || (shard.bail && hasFindings());
-    for (const { direction, mode } of shard.relays && fault === "kill" ? selectOwnShare(relays) : []) {
+    for (const { direction, mode } of shard.relays && fault === "kill" ? selectShardItems(relays) : []) {
       if (shouldStop()) break;
       if (tried.hasKillSeries(direction.name, mode)) continue;
       const count = counts.get(direction.name) ?? 1;
       const series = await explorer.runKillSeries(
         direction,
         mode,
-        mode === "alternating" ? generateAlternatingGaps(seed, count) : gaps,
+        mode === "alternating" ? generateAlternatingKillGaps(seed, count) : gaps,
       );
       tried.addKillSeries(series);
       log(`kill series ${direction.name}, ${mode}, killed ${series.kills} times: ${formatFindings(series)}`);
     }
     const all = new Map(directions.map(({ name }) => [name, counts.get(name) ?? 0]));
-    const chosen = choosePoints(all, { seed, atMost: points, part, parts, fault });
+    const chosen = chooseCrashPoints(all, { seed, atMost: points, part, parts, fault });
     for (const [index, point] of chosen.entries()) {
       if (shouldStop()) break;
-      if (tried.has(point)) continue;
-      const outcome = await explorer.explore(point);
+      if (tried.hasTriedCrashPoint(point)) continue;
+      const outcome = await explorer.exploreCrashPoint(point);
       if (!outcome) continue;
-      tried.add(outcome);
+      tried.addOutcome(outcome);
       const { at, direction, recovery } = point;
       const then = recovery === "again" ? `${direction.command} again` : direction.back;
       const where = `${direction.name} ${at} (${outcome.where})`;
       log(`${index + 1}/${chosen.length} ${where}, then ${then}: ${formatFindings(outcome)}`);
     }
-    verdict.atLast = await explorer.end();
+    verdict.atLast = await explorer.runFinalChecks();
     for (const { kind, what } of verdict.atLast) log(`at the end: ${kind}: ${what}`);
   } finally {
     await explorer?.close();

@@ -13,10 +13,10 @@ interface Line {
   readonly plan?: { readonly operation: Operation };
 }
 
-export function describeLastEntry(lab: Lab): string {
+export function describeLastJournalEntry(lab: Lab): string {
   const newest = lab.specs
     .filter(({ role }) => role.endsWith("zookeeper"))
-    .flatMap(({ name }) => readLastLines(lab.host(name)))
+    .flatMap(({ name }) => readLastJournalLines(lab.host(name)))
     .reduce<Line | undefined>((a, b) => (a === undefined || b.at >= a.at ? b : a), undefined);
   if (!newest) return "nothing";
   return [newest.event, newest.step ?? (newest.plan && formatOperation(newest.plan.operation))]
@@ -25,7 +25,7 @@ export function describeLastEntry(lab: Lab): string {
 }
 
 /** The last line of each of the host's journals. */
-function readLastLines(host: LabHost): Line[] {
+function readLastJournalLines(host: LabHost): Line[] {
   const directory = host.toMachinePath(STATE_DIRECTORY);
   if (!existsSync(directory)) return [];
   return readdirSync(directory).flatMap((run) => {

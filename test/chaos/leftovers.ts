@@ -33,7 +33,7 @@ export async function waitForNoLeftovers(lab: Lab, forwarding: readonly HostSpec
             ({ line }) => line.trim() !== "sh" || !forwarding.some((keeperHost) => keeperHost.name === name),
           );
           const left = [
-            ...processes.filter(({ line }) => !EXPECTED_PROCESSES.test(line)).map(formatRunning),
+            ...processes.filter(({ line }) => !EXPECTED_PROCESSES.test(line)).map(formatRunningProcess),
             ...findTemporaryFiles(host),
             ...(await findHeldLock(host)),
           ];
@@ -53,7 +53,7 @@ export async function waitForNoLeftovers(lab: Lab, forwarding: readonly HostSpec
 const EXPECTED_PROCESSES =
   /^(sh \/etc\/lab\/init\.sh|sleep |sshd: \/usr\/sbin\/sshd|\/usr\/sbin\/sshd|.*QuorumPeerMain \/opt\/\S*zoo\.cfg|.*clickhouse-(server|service)|.*pegasus)/;
 
-function formatRunning({ pid, line }: RunningProcess): string {
+function formatRunningProcess({ pid, line }: RunningProcess): string {
   const { parent, children } = readParentAndChildren(pid);
   return `${line}(started by: ${parent || "a process that is gone"}; has started: ${children.join(", ") || "nothing"})`;
 }
@@ -76,7 +76,7 @@ function findTemporaryFiles(host: LabHost): string[] {
 }
 
 function* walkTemporaryFiles(directory: string): Generator<string> {
-  for (const entry of listEntries(directory)) {
+  for (const entry of listDirectoryEntries(directory)) {
     const path = join(directory, entry.name);
     if (TEMPORARY_FILE_NAME.test(entry.name)) yield path;
     // Skip the checkout: if it is in /tmp, it is mounted on the host, but its files are not leftovers.
@@ -86,7 +86,7 @@ function* walkTemporaryFiles(directory: string): Generator<string> {
 }
 
 /** Skips character devices, because an overlay marks a removed file with a device of the same name. */
-function listEntries(directory: string): Dirent[] {
+function listDirectoryEntries(directory: string): Dirent[] {
   try {
     return readdirSync(directory, { withFileTypes: true }).filter((entry) => !entry.isCharacterDevice());
   } catch {

@@ -49,10 +49,10 @@ async function main({ scenario, lanes, ...choices }: Options): Promise<void> {
     console.log("interrupted: finishing what is under way");
   });
   const ends: LaneExit[] = [];
-  const drainShards = async (number: number) => {
+  const runRemainingShards = async (number: number) => {
     for (let shard = shards.shift(); shard; shard = shards.shift()) ends.push(await runLane(shard, number));
   };
-  await Promise.all(Array.from({ length: lanes }, (_, number) => drainShards(LAB_NUMBER + number)));
+  await Promise.all(Array.from({ length: lanes }, (_, number) => runRemainingShards(LAB_NUMBER + number)));
   const verdicts = ends.flatMap(({ verdict }) => verdict ?? []);
   console.log(`\n${formatResultsTable(verdicts)}`);
   const hasFindings = verdicts.some(({ relays, outcomes, atLast }) =>

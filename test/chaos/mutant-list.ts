@@ -96,8 +96,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a leader that is behind the relay is accepted",
     file: "core/zookeeper/relay/log-tailer.ts",
-    text: "if (!leader || this.isAheadOf(leader)) return",
-    instead: "if (!leader || (this.last < 0n && this.isAheadOf(leader))) return",
+    text: "if (!leader || this.isAheadOfLeader(leader)) return",
+    instead: "if (!leader || (this.last < 0n && this.isAheadOfLeader(leader))) return",
     caughtBy: "test/unit/zookeeper/relay/log-tailer.test.ts",
   },
   {

@@ -45,7 +45,9 @@ function main(args: readonly string[]): boolean {
   try {
     copyCheckout(copy);
     if (!passesWithoutMutants(copy, mutants)) return false;
-    const survivors = mutants.filter((mutant) => !tryMutant(copy, mutant, args.includes(LAB_OPTION)));
+    const survivors = mutants.filter(
+      (mutant) => !applyMutantAndCheckCaught(copy, mutant, args.includes(LAB_OPTION)),
+    );
     console.log(`\n${mutants.length - survivors.length} of ${mutants.length} mutants caught`);
     for (const { name } of survivors) console.log(`NOT CAUGHT: ${name}`);
     return survivors.length === 0;
@@ -73,7 +75,7 @@ function passesWithoutMutants(copy: string, mutants: readonly Mutant[]): boolean
 }
 
 /** @returns whether the mutant was caught. A mutant that no longer matches the source counts as not caught. */
-function tryMutant(copy: string, mutant: Mutant, usesLab: boolean): boolean {
+function applyMutantAndCheckCaught(copy: string, mutant: Mutant, usesLab: boolean): boolean {
   console.log(`\n== ${mutant.name}`);
   const path = join(copy, mutant.file);
   const original = readFileSync(path, "utf8");
@@ -85,21 +87,23 @@ function tryMutant(copy: string, mutant: Mutant, usesLab: boolean): boolean {
   writeFileSync(path, pieces.join(mutant.instead));
   try {
     const needsExplorer = usesLab && mutant.foundByExplorer;
-    return compiles(copy) && breaksExpectation(copy, mutant) && (!needsExplorer || explorerFindsBug(copy));
+    return (
+      passesTypeCheck(copy) && failsTestAssertion(copy, mutant) && (!needsExplorer || explorerFindsBug(copy))
+    );
   } finally {
     writeFileSync(path, original);
   }
 }
 
 /** Type-checks the mutated copy, because a mutant that uses a stale name would fail any test merely by crashing. */
-function compiles(copy: string): boolean {
+function passesTypeCheck(copy: string): boolean {
   const { status } = spawnSync("npm", ["run", "--silent", "types"], { cwd: copy, stdio: "inherit" });
   if (status !== 0) console.log("This mutant does not compile. Correct it in test/chaos/mutant-list.ts.");
   return status === 0;
 }
 
 /** Only a failed `expect` counts. A test that crashes or times out does not show that the behaviour is checked. */
-function breaksExpectation(copy: string, { caughtBy }: Mutant): boolean {
+function failsTestAssertion(copy: string, { caughtBy }: Mutant): boolean {
   const tests = runTests(copy, [caughtBy]).testResults.flatMap(({ assertionResults }) => assertionResults);
   const failed = tests.filter(({ status }) => status === "failed");
   const catching = failed.filter((test) => /\bexpect\(.*\)\./.test(formatFailure(test)));

@@ -33,7 +33,7 @@ export function formatOutage({ side, share }: Outage): string {
 }
 
 /** @param offset the position of the first host, so that different crash points hit different hosts */
-export function selectHosts(lab: Lab, { side, share }: Outage, offset: number): LabHost[] {
+export function selectOutageHosts(lab: Lab, { side, share }: Outage, offset: number): LabHost[] {
   const servers = listSideServers(lab, side);
   const quorum = Math.floor(servers.length / 2) + 1;
   const count = share === "majority" ? quorum : servers.length - quorum;

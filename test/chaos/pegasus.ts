@@ -26,13 +26,13 @@ export function createPegasusSubject(lab: Lab, method: PegasusMethod): Subject {
     intendedTexts: CONFIG_VERSIONS[method],
     movesAll: false,
     load: { inserts: 0, znodes: 10 },
-    untilWell: async (active) => {
-      await cluster.observe();
+    waitUntilConsumersHealthy: async (active) => {
+      await cluster.readStateOnceHealthy();
       await waitForMetasOnSide(cluster, active);
       await tables.createTable();
     },
-    checkOwn: () => tables.check(),
-    forget: () => tables.forget(),
+    verifyConsumerData: () => tables.verifyTablesUnchanged(),
+    forget: () => tables.resetKnownTables(),
   };
 }
 
@@ -46,7 +46,7 @@ function buildArguments(lab: Lab, method: PegasusMethod) {
 async function waitForMetasOnSide(cluster: PegasusCluster, active: Side): Promise<void> {
   const wanted = cluster.getConnectString(active === "source" ? "old" : "new");
   await pollUntil(`every meta has loaded ${wanted}`, async () => {
-    const lists = await cluster.readHostsLists();
+    const lists = await cluster.readLoadedHostsLists();
     return lists.every((list) => list === wanted) ? undefined : lists.join("; ");
   });
 }
@@ -59,12 +59,12 @@ class Tables {
 
   async createTable(): Promise<void> {
     const name = `chaos${++this.made}`;
-    const answer = await this.cluster.runShell(`create ${name} -p 1 -e made=by_chaos`);
+    const answer = await this.cluster.runPegasusShell(`create ${name} -p 1 -e made=by_chaos`);
     if (!answer.includes(`create app "${name}" succeed`)) throw new Error(answer);
   }
 
-  async check(): Promise<void> {
-    const now = await this.cluster.observe();
+  async verifyTablesUnchanged(): Promise<void> {
+    const now = await this.cluster.readStateOnceHealthy();
     const before = this.known;
     const names = now.tables.map((line) => line.split(" ")[1]);
     const missing = [
@@ -80,7 +80,7 @@ class Tables {
     this.known = now;
   }
 
-  forget(): void {
+  resetKnownTables(): void {
     this.made = 0;
     this.known = undefined;
   }

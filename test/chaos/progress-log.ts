@@ -48,7 +48,7 @@ export class ProgressLog {
     return this.relays.some((relay) => relay.direction === direction && relay.mode === mode);
   }
 
-  has({ direction, at, recovery }: CrashPoint): boolean {
+  hasTriedCrashPoint({ direction, at, recovery }: CrashPoint): boolean {
     return this.outcomes.some(
       (outcome) => outcome.direction === direction.name && outcome.at === at && outcome.recovery === recovery,
     );
@@ -59,7 +59,7 @@ export class ProgressLog {
     appendFileSync(this.file, formatLine({ relay }));
   }
 
-  add(outcome: Outcome): void {
+  addOutcome(outcome: Outcome): void {
     this.outcomes.push(outcome);
     appendFileSync(this.file, formatLine({ outcome }));
   }

@@ -44,7 +44,7 @@ export class StackState {
   }
 
   async up(args: Arguments): Promise<void> {
-    for (const resource of listResources(args)) await this.createOrUpdate(resource);
+    for (const resource of buildStackResources(args)) await this.createOrUpdate(resource);
   }
 
   /**
@@ -55,7 +55,7 @@ export class StackState {
     for (const name of this.stored.creating) console.log(`${name}, ${INTERRUPTED_CREATE}`);
     for (const { name, id, outs } of [...this.stored.resources].reverse()) {
       await getLifecycle(name).delete(id, outs);
-      this.write({ resources: this.stored.resources.filter((recorded) => recorded.name !== name) });
+      this.saveState({ resources: this.stored.resources.filter((recorded) => recorded.name !== name) });
     }
   }
 
@@ -64,7 +64,7 @@ export class StackState {
     const { inputs, failures } = await lifecycle.check(before?.inputs ?? {}, news);
     if (failures.length > 0) throw new Error(failures.map(({ reason }) => reason).join("\n"));
     const recordResource = (id: string, outs: Properties) =>
-      this.write({
+      this.saveState({
         resources: [
           ...this.stored.resources.filter((recorded) => recorded.name !== name),
           { name, id, inputs, outs },
@@ -73,7 +73,7 @@ export class StackState {
       });
     try {
       if (!before) {
-        this.write({ creating: [...new Set([...this.stored.creating, name])] });
+        this.saveState({ creating: [...new Set([...this.stored.creating, name])] });
         const { id, outs } = await lifecycle.create(inputs);
         recordResource(id, outs);
       } else if ((await lifecycle.diff(before.id, before.outs, inputs)).changes) {
@@ -87,14 +87,14 @@ export class StackState {
     }
   }
 
-  private write(change: Partial<StoredState>): void {
+  private saveState(change: Partial<StoredState>): void {
     this.stored = { ...this.stored, ...change };
     writeFileSync(`${this.file}.new`, JSON.stringify(this.stored));
     renameSync(`${this.file}.new`, this.file);
   }
 }
 
-function listResources(args: Arguments): Resource[] {
+function buildStackResources(args: Arguments): Resource[] {
   const consumers = Object.entries(args.consumers).map(([name, consumer]) => ({ name, ...consumer }));
   const target = { inheritFrom: { hosts: args.source.hosts }, ...args.target };
   const move = { ...args, target, consumers };

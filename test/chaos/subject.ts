@@ -30,12 +30,12 @@ export interface Subject {
    * table.
    * @throws Error if they do not work in time
    */
-  untilWell(active: Side): Promise<void>;
+  waitUntilConsumersHealthy(active: Side): Promise<void>;
   /**
    * Verifies consumer-specific data, such as Pegasus's tables.
    * @throws Error that names what is missing
    */
-  checkOwn?(): Promise<void>;
+  verifyConsumerData?(): Promise<void>;
   /** Called after the lab is restored to its initial state, which discards all earlier writes. */
   forget?(): void;
 }

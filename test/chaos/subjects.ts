@@ -53,6 +53,6 @@ function createClickHouseSubject(lab: Lab, overrides: object = {}): Subject {
     intendedTexts: 2,
     movesAll: true,
     load: { inserts: 1, znodes: 5 },
-    untilWell: () => waitForWritableTables(lab.clickhouse),
+    waitUntilConsumersHealthy: () => waitForWritableTables(lab.clickhouse),
   };
 }

@@ -30,10 +30,10 @@ export function formatResultsTable(verdicts: readonly LaneResult[]): string {
           (outcome) => outcome.direction === name && outcome.recovery === recovery,
         );
         const then = recovery === "again" ? `the same command (${command})` : `the rollback (${back})`;
-        const describe = ({ outage }: Outcome) =>
+        const describeRecovery = ({ outage }: Outcome) =>
           outage ? `${then}, after losing ${formatOutage(outage)}` : then;
-        for (const text of new Set(points.map(describe))) {
-          const alike = points.filter((point) => describe(point) === text);
+        for (const text of new Set(points.map(describeRecovery))) {
+          const alike = points.filter((point) => describeRecovery(point) === text);
           addRow(text, alike.length, alike);
         }
       }

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Host } from "../../core/host/contract";
 import { ensembleSchema } from "../../core/zookeeper/config/args";
-import { completeEnsemble } from "../../core/zookeeper/discovery/complete";
+import { completeEnsembleArgs } from "../../core/zookeeper/discovery/complete";
 import { checkSecurity } from "../../core/zookeeper/security/check-security";
 import { issueCertificate, createCertificateAuthority } from "../lab/security";
 import { buildEnsembleInput, buildHostArgs } from "../unit/zookeeper/samples";
@@ -15,7 +15,7 @@ beforeAll(() => Promise.all(["ca", "other"].map((name) => createCertificateAutho
 afterEach(() => jest.useRealTimers());
 afterAll(() => rmSync(directory, { recursive: true }));
 
-async function checkCertificate(
+async function issueCertificateAndListProblems(
   issueOptions: Parameters<typeof issueCertificate>[3],
   { address = SERVER.address, days = 0 } = {},
 ): Promise<string[]> {
@@ -43,13 +43,13 @@ async function checkCertificate(
   const host = { ...SERVER, query: async () => [] } as unknown as Host;
   const problems = await checkSecurity(
     { host: () => host, hostNames: [] },
-    completeEnsemble(ensembleSchema.parse(given)),
+    completeEnsembleArgs(ensembleSchema.parse(given)),
   );
   return problems.map(({ found }) => found);
 }
 
 test("accepts a certificate for the host that the trusted authority has signed", async () =>
-  expect(await checkCertificate({})).toEqual([]));
+  expect(await issueCertificateAndListProblems({})).toEqual([]));
 
 test.each([
   ["valid only from", {}, { days: 31 }],
@@ -58,5 +58,7 @@ test.each([
   ["signed by nobody in the trust store", { authority: "other" }, {}],
   ["without the extended key usage clientAuth", { usage: "serverAuth" }, {}],
 ])("refuses a certificate that is %s", async (words, issueOptions, overrides) => {
-  expect(await checkCertificate(issueOptions, overrides)).toEqual([expect.stringContaining(words)]);
+  expect(await issueCertificateAndListProblems(issueOptions, overrides)).toEqual([
+    expect.stringContaining(words),
+  ]);
 });

@@ -4,7 +4,12 @@
  */
 import { spawn, spawnSync, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
-import { addBlock, isBlocked, removeBlock, type FirewallBlock } from "../../core/consumers/clickhouse/block";
+import {
+  addFirewallBlock,
+  isBlocked,
+  removeFirewallBlock,
+  type FirewallBlock,
+} from "../../core/consumers/clickhouse/block";
 import { findAssets } from "../lab/assets";
 import { createShellHost } from "../unit/shell";
 
@@ -50,11 +55,11 @@ describe.each([
       canConnect(0, 2181),
     ];
 
-    for (const _again of [1, 2]) await addBlock(block, CLICKHOUSE_UID, ["127.0.0.1:2181"]);
-    await removeBlock({ ...block, side: "target" });
+    for (const _again of [1, 2]) await addFirewallBlock(block, CLICKHOUSE_UID, ["127.0.0.1:2181"]);
+    await removeFirewallBlock({ ...block, side: "target" });
     expect([await isBlocked(block), ...probeConnections()]).toEqual([true, false, true, true]);
 
-    for (const _again of [1, 2]) await removeBlock(block);
+    for (const _again of [1, 2]) await removeFirewallBlock(block);
     expect([await isBlocked(block), ...probeConnections()]).toEqual([false, true, true, true]);
   });
 });

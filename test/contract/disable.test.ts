@@ -10,7 +10,10 @@ import { startZooKeeper, type Version } from "./zookeeper";
 
 const host = createShellHost("zk1");
 
-async function startAfter(version: Version, before: (dataDir: string) => Promise<void>): Promise<string> {
+async function tryStartServerAfterSetup(
+  version: Version,
+  before: (dataDir: string) => Promise<void>,
+): Promise<string> {
   try {
     const server = await startZooKeeper(version, { before });
     await server.stop();
@@ -27,12 +30,14 @@ test.each<Version>(["3.4.14", "3.7.1"])(
       mkdirSync(`${dataDir}/version-2`);
       await disableServer(host, { dataDir, dataLogDir: dataDir, alone: true });
     };
-    expect(await startAfter(version, disable)).toMatch(new RegExp(`did not start:.*${NO_LOG_DIR}`, "s"));
+    expect(await tryStartServerAfterSetup(version, disable)).toMatch(
+      new RegExp(`did not start:.*${NO_LOG_DIR}`, "s"),
+    );
     const disableAndEnable = async (dataDir: string) => {
       await disable(dataDir);
       await enableServer(host, { dataDir, dataLogDir: dataDir });
     };
-    expect(await startAfter(version, disableAndEnable)).toBe("started");
+    expect(await tryStartServerAfterSetup(version, disableAndEnable)).toBe("started");
   },
 );
 
@@ -44,7 +49,7 @@ test.each<Version>(["3.4.14", "3.7.1"])(
       const job = `touch -d '8 days ago' ./*; find . \\( -name 'log*' -o -name 'snap*' \\) -mtime +7 -delete; true`;
       execFileSync("sh", ["-c", job], { cwd: `${dataDir}/version-2`, stdio: "ignore" });
     };
-    expect(await startAfter(version, disableAndPurge)).toMatch(
+    expect(await tryStartServerAfterSetup(version, disableAndPurge)).toMatch(
       new RegExp(`did not start:.*${NO_LOG_DIR}`, "s"),
     );
   },

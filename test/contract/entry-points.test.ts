@@ -81,7 +81,7 @@ describe.each(Object.entries(entryPoints))("%s", (_, { program, secret }) => {
   const written = { ...buildEnsembleInput(), hosts, removeData: true };
   const toStruct = (properties: Properties) => Struct.fromJavaScript({ ...properties, __provider });
 
-  async function check(olds: Properties, news: Properties) {
+  async function callProviderCheck(olds: Properties, news: Properties) {
     const request = new messages.CheckRequest();
     request.setUrn(URN);
     request.setOlds(toStruct(olds));
@@ -93,7 +93,7 @@ describe.each(Object.entries(entryPoints))("%s", (_, { program, secret }) => {
     return { inputs, failures: answer.getFailuresList().map((failure) => failure.getReason()) };
   }
 
-  async function diff(olds: Properties, news: Properties) {
+  async function providerReportsChanges(olds: Properties, news: Properties) {
     const request = new messages.DiffRequest();
     request.setUrn(URN);
     request.setOlds(toStruct(olds));
@@ -105,25 +105,27 @@ describe.each(Object.entries(entryPoints))("%s", (_, { program, secret }) => {
   }
 
   test("reports an unknown input in the plan, and returns a secret unchanged", async () => {
-    const { inputs, failures } = await check({}, { ...written, version: runtime.unknownValue });
+    const { inputs, failures } = await callProviderCheck({}, { ...written, version: runtime.unknownValue });
     expect(failures).toEqual([]);
     expect(inputs["plan"]).toMatch(/^not known yet/);
     expect(inputs["hosts"]).toEqual(hosts);
   });
 
   test("refuses to change an immutable setting instead of replacing the ensemble", async () => {
-    const { failures } = await check(written, { ...written, dataDir: "/elsewhere" });
+    const { failures } = await callProviderCheck(written, { ...written, dataDir: "/elsewhere" });
     expect(failures).toEqual([
       expect.stringMatching(/^dataDir: found \/elsewhere; expected .*, as installed/),
     ]);
   });
 
   test("reports a changed argument, and reviews the repair of drift on the hosts", async () => {
-    expect(await diff({ ...written, drift: [] }, written)).toBe(false);
-    expect(await diff({ ...written, drift: [] }, { ...written, zooCfg: { snapCount: "5000" } })).toBe(true);
-    await expect(diff({ ...written, drift: ["zk1: another zoo.cfg"] }, written)).rejects.toThrow(
-      "zk1: found no SSH connection",
-    );
+    expect(await providerReportsChanges({ ...written, drift: [] }, written)).toBe(false);
+    expect(
+      await providerReportsChanges({ ...written, drift: [] }, { ...written, zooCfg: { snapCount: "5000" } }),
+    ).toBe(true);
+    await expect(
+      providerReportsChanges({ ...written, drift: ["zk1: another zoo.cfg"] }, written),
+    ).rejects.toThrow("zk1: found no SSH connection");
   });
 
   test("keeps the state and secrets of a failed creation, so that it can be resumed", async () => {
@@ -137,6 +139,6 @@ describe.each(Object.entries(entryPoints))("%s", (_, { program, secret }) => {
     const failed = messages.ErrorResourceInitFailed.deserializeBinary(detail!.getValue_asU8());
     const kept = failed.getProperties()?.toJavaScript() as Properties;
     expect(kept).toMatchObject({ hosts, incomplete: true });
-    expect(await diff(kept, written)).toBe(true);
+    expect(await providerReportsChanges(kept, written)).toBe(true);
   });
 });

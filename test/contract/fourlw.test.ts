@@ -21,7 +21,7 @@ async function startServer(...args: Parameters<typeof startZooKeeper>): Promise<
   return server;
 }
 
-async function queryText(server: ZooKeeper, word: FourLetterWord): Promise<string> {
+async function queryFourLetterWord(server: ZooKeeper, word: FourLetterWord): Promise<string> {
   const response = await sendFourLetterWord({ host: here, port: server.port }, word);
   if (response.kind !== "answered") throw new Error(`${word}: ${response.kind}`);
   return response.text;
@@ -37,12 +37,12 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
   });
 
   test("reports its version, mode, configuration and connections", async () => {
-    const srvr = parseSrvr(await queryText(server, "srvr"));
+    const srvr = parseSrvr(await queryFourLetterWord(server, "srvr"));
     expect(srvr).toMatchObject({ version, mode: "standalone", zxid: 0n, outstanding: 0 });
-    const mntr = parseMntr(await queryText(server, "mntr"));
+    const mntr = parseMntr(await queryFourLetterWord(server, "mntr"));
     expect(mntr).toMatchObject({ version, state: "standalone", znodeCount: srvr.nodeCount });
-    expect(await queryText(server, "conf")).toContain(`clientPort=${server.port}\n`);
-    expect(parseCons(await queryText(server, "cons"))).toMatchObject([{ address: "127.0.0.1" }]);
+    expect(await queryFourLetterWord(server, "conf")).toContain(`clientPort=${server.port}\n`);
+    expect(parseCons(await queryFourLetterWord(server, "cons"))).toMatchObject([{ address: "127.0.0.1" }]);
   });
 
   test("answers through a real SSH connection", async () => {
@@ -70,7 +70,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
 
 test("3.7.1 by default answers srvr only", async () => {
   const server = await startServer("3.7.1");
-  expect(parseSrvr(await queryText(server, "srvr")).version).toBe("3.7.1");
+  expect(parseSrvr(await queryFourLetterWord(server, "srvr")).version).toBe("3.7.1");
   await expect(sendFourLetterWord({ host: here, port: server.port }, "mntr")).resolves.toEqual({
     kind: "notWhitelisted",
   });

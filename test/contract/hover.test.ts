@@ -6,7 +6,7 @@ import { join } from "node:path";
 import ts from "typescript";
 import type { Field, Shape } from "../../scripts/reference/model";
 import { Model } from "../../scripts/reference/model";
-import { formatField } from "../../scripts/reference/format-field";
+import { formatFieldDescription } from "../../scripts/reference/format-field";
 
 const model = new Model();
 const entry = join(__dirname, "../../components/index.ts");
@@ -37,23 +37,23 @@ function findUndocumentedFields(types: readonly ts.Type[], fields: readonly Fiel
     // Do not descend into `proxy`: a jump host has the same type as the connection, which is already checked.
     const inner = field.key === "proxy" ? [] : written.map((property) => checker.getTypeOfSymbol(property));
     return [
-      ...(texts.includes(formatField(field)) ? [] : [place]),
-      ...findUndocumentedInShape(inner, field.shape, place),
+      ...(texts.includes(formatFieldDescription(field)) ? [] : [place]),
+      ...findUndocumentedNestedFields(inner, field.shape, place),
     ];
   });
 }
 
-function findUndocumentedInShape(types: readonly ts.Type[], shape: Shape, path: string): string[] {
+function findUndocumentedNestedFields(types: readonly ts.Type[], shape: Shape, path: string): string[] {
   // Expand unions, because each argument's type also allows a promise or a Pulumi output.
   const all = types.flatMap((type) => (type.isUnion() ? type.types : [type]));
   if (all.length === 0) return [];
   if (shape.kind === "object") return findUndocumentedFields(all, model.getType(shape.name).fields, path);
   if (shape.kind === "choice")
-    return shape.of.flatMap((option) => findUndocumentedInShape(all, option, path));
+    return shape.of.flatMap((option) => findUndocumentedNestedFields(all, option, path));
   if (shape.kind !== "map" && shape.kind !== "named" && shape.kind !== "list") return [];
   const kind = shape.kind === "list" ? ts.IndexKind.Number : ts.IndexKind.String;
   const inner = all.flatMap((type) => checker.getIndexTypeOfType(type, kind) ?? []);
-  return inner.length === 0 ? [path] : findUndocumentedInShape(inner, shape.of, path);
+  return inner.length === 0 ? [path] : findUndocumentedNestedFields(inner, shape.of, path);
 }
 
 test.each([

@@ -14,7 +14,7 @@ export function createInlineScript(
   };
 }
 
-export function execText(
+export function execInlineScript(
   host: Host,
   text: string,
   args: readonly string[] = [],

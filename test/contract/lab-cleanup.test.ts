@@ -6,7 +6,7 @@
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createKeys } from "../lab/disk";
+import { createSshKeys } from "../lab/disk";
 import { removeLab, readLabRecord, reserveLab } from "../lab/machine-state";
 import { listScenarioHosts, getLabStateDir } from "../lab/layout";
 import { createLabSecurity } from "../lab/security";
@@ -31,7 +31,7 @@ afterEach(() => rmSync(parent, { recursive: true }));
 
 async function prepareSecuredLab(): Promise<void> {
   await reserveLab(RECORD, false);
-  await createKeys(listScenarioHosts(RECORD.scenario));
+  await createSshKeys(listScenarioHosts(RECORD.scenario));
   await createLabSecurity("digest", listScenarioHosts(RECORD.scenario));
 }
 

@@ -24,7 +24,7 @@ const loads: Load[] = [];
 jest.setTimeout(180_000);
 
 afterEach(async () => {
-  await Promise.all(loads.splice(0).map((load) => load.end()));
+  await Promise.all(loads.splice(0).map((load) => load.stopAndDisconnect()));
   for (const child of processes.splice(0)) child.kill("SIGKILL");
   await Promise.all(relays.splice(0).map((relay) => relay.stop()));
   await Promise.all(ensembles.splice(0).map((ensemble) => ensemble.remove()));
@@ -73,7 +73,7 @@ function startRelayProcess(
     stdio: ["pipe", "pipe", "inherit"],
   });
   processes.push(child);
-  const toPlaces = (peers: RelayOptions["to"]) =>
+  const toPeerAddresses = (peers: RelayOptions["to"]) =>
     peers.map(({ server, quorum }) => ({
       clientPort: server.endpoint.port,
       quorum,
@@ -81,8 +81,8 @@ function startRelayProcess(
     }));
   const input: RelayInput = {
     connection: scene.sshd.connection,
-    from: toPlaces(old.servers),
-    to: toPlaces(to),
+    from: toPeerAddresses(old.servers),
+    to: toPeerAddresses(to),
     seed: String(seed),
     supportsContainers: knowsContainers,
   };
@@ -122,7 +122,7 @@ test("the trees are equal after the relay and both leaders are killed during rep
     await pause(1_000);
     await ensemble.start();
   }
-  await load.stop();
+  await load.stopWriting();
   await waitUntilCaughtUp(relay, old);
   expect(listDifferences(await readComparableTree(old), await readComparableTree(next))).toEqual([]);
 });
@@ -134,25 +134,25 @@ test("clients keep their sessions through a migration and a rollback", async () 
   const next = await createEnsemble("3.7.1");
   const relay = await startRelay(await seedDestination(old, next));
   await pause(1_000);
-  await load.stop();
-  const { lastZxid } = await relay.finish((await old.stopInOrder()).server);
+  await load.stopWriting();
+  const { lastZxid } = await relay.finish((await old.stopFollowersThenLeader()).server);
   expect(relay.progress()).toMatchObject({ position: lastZxid, behind: 0 });
   await relay.stop();
-  await load.moveTo(listClientPorts(next));
+  await load.resumeOnPorts(listClientPorts(next));
   expect(load.sessions).toEqual(sessions);
 
   // Roll back, with the same procedure in the opposite direction.
   const back = await createEnsemble("3.4.14");
   const relayBack = await startRelay(await seedDestination(next, back));
   await pause(1_000);
-  await load.stop();
+  await load.stopWriting();
   await waitUntilCaughtUp(relayBack, next);
   const [before, after] = [await readComparableTree(next), await readComparableTree(back)];
   expect(listDifferences(before, after)).toEqual([]);
   expect([...load.made].filter((path) => !after.znodes.has(path))).toEqual([]);
-  await relayBack.finish((await next.stopInOrder()).server);
+  await relayBack.finish((await next.stopFollowersThenLeader()).server);
   await relayBack.stop();
-  await load.moveTo(listClientPorts(back));
+  await load.resumeOnPorts(listClientPorts(back));
   expect(load.sessions).toEqual(sessions);
   expect(load.acknowledged).toBeGreaterThan(1_000);
 });
@@ -168,13 +168,13 @@ test("the relay catches up from far behind, detects a foreign write, and the tre
   });
   const relay = await startRelay(options);
   await waitUntilCaughtUp(relay, old);
-  await load.stop();
+  await load.stopWriting();
   await waitUntilCaughtUp(relay, old);
   expect(listDifferences(await readComparableTree(old), await readComparableTree(next))).toEqual([]);
 
   const stray = await connectZooKeeper({ host: scene.zk1, port: next.servers[0]?.clientPort ?? 0 });
   await stray.create("/stray", null);
-  stray.session.abandon();
+  stray.session.disconnectKeepingSession();
   const found = /create \/stray of 0x\w+, by session 0x\w+; expected no writer except the relay/;
   await expect(relay.waitUntilEnded()).rejects.toThrow(found);
   await relay.stop();
@@ -219,10 +219,10 @@ test("replicates a container's deletion, and a restarted relay ends the session 
   await first.stop();
 
   const second = await startRelay(options);
-  await second.finish((await old.stopInOrder()).server);
+  await second.finish((await old.stopFollowersThenLeader()).server);
   const sessions = [early, late].map(({ session }) => session.sessionId);
   expect((await second.endSessions((id) => sessions.includes(id))).brokers).toEqual([late.session.sessionId]);
   const paths = [...(await readComparableTree(next)).znodes.keys()];
   expect(paths.filter((path) => path.includes("/ids/"))).toEqual(["/kafka/brokers/ids/1"]);
-  for (const { session } of [early, late]) session.abandon();
+  for (const { session } of [early, late]) session.disconnectKeepingSession();
 });

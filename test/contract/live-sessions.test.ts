@@ -30,7 +30,7 @@ const clients: ZooKeeperClient[] = [];
 jest.setTimeout(240_000);
 
 afterEach(async () => {
-  for (const { session } of clients.splice(0)) session.abandon();
+  for (const { session } of clients.splice(0)) session.disconnectKeepingSession();
   await Promise.all(relays.splice(0).map((relay) => relay.stop()));
   await Promise.all(ensembles.splice(0).map((ensemble) => ensemble.remove()));
 });
@@ -42,7 +42,7 @@ async function connect(ensemble: Ensemble, options: ConnectOptions = {}): Promis
   return client;
 }
 
-async function holdLock(ensemble: Ensemble, path: string): Promise<ZooKeeperClient> {
+async function connectAndCreateEphemeral(ensemble: Ensemble, path: string): Promise<ZooKeeperClient> {
   const client = await connect(ensemble);
   await client.create(path, null, { mode: "ephemeral" });
   return client;
@@ -52,18 +52,18 @@ function resumeSession(ensemble: Ensemble, { session: { sessionId, password } }:
   return connect(ensemble, { resume: { sessionId, password } });
 }
 
-async function listLocks(ensemble: Ensemble): Promise<string[]> {
+async function listLockZnodes(ensemble: Ensemble): Promise<string[]> {
   const client = await connect(ensemble);
   const { children } = await client.getChildren("/").finally(() => client.close());
   return children.filter((name) => name !== "zookeeper").sort();
 }
 
-function waitForLocks(ensemble: Ensemble, expected: readonly string[]): Promise<void> {
-  const observe = async () => {
-    const locks = await listLocks(ensemble);
+function waitForLockZnodes(ensemble: Ensemble, expected: readonly string[]): Promise<void> {
+  const describeLockMismatch = async () => {
+    const locks = await listLockZnodes(ensemble);
     return locks.join() === expected.join() ? undefined : `they are ${locks.join(", ")}`;
   };
-  return pollUntil(`the locks are [${expected.join(", ")}]`, observe, EXPIRY_TIMEOUT_MS);
+  return pollUntil(`the locks are [${expected.join(", ")}]`, describeLockMismatch, EXPIRY_TIMEOUT_MS);
 }
 
 async function startRelay(options: RelayOptions): Promise<Relay> {
@@ -81,7 +81,7 @@ async function startReplication(fromVersion: string, toVersion: string) {
   const to = await Ensemble.create({ version: toVersion, host: scene.zk1 });
   ensembles.push(from, to);
   await from.start();
-  const seeded = await holdLock(from, "/seeded");
+  const seeded = await connectAndCreateEphemeral(from, "/seeded");
   const knowsContainers = gte(toVersion, "3.5.0");
   const zxid = await seedEnsemble(from, to, knowsContainers ? to : from, knowsContainers);
   await to.start();
@@ -92,7 +92,7 @@ async function startReplication(fromVersion: string, toVersion: string) {
     supportsContainers: knowsContainers,
   };
   const relay = await startRelay(options);
-  const relayed = await holdLock(from, "/relayed");
+  const relayed = await connectAndCreateEphemeral(from, "/relayed");
   return { from, to, options, relay, seeded, relayed };
 }
 
@@ -109,24 +109,24 @@ async function killLeader(ensemble: Ensemble): Promise<void> {
 
 test("on 3.7, sessions stay open until the relay releases them, and then have their own timeouts", async () => {
   const { from, to, relay, seeded, relayed } = await startReplication("3.4.14", "3.7.1");
-  await holdLock(from, "/never-reconnects");
-  await cutOver(relay, await from.stopInOrder());
+  await connectAndCreateEphemeral(from, "/never-reconnects");
+  await cutOver(relay, await from.stopFollowersThenLeader());
   await pause(PAST_TIMEOUT_MS);
   const resumed = await Promise.all([seeded, relayed].map((client) => resumeSession(to, client)));
   await relay.releaseSessions();
   // Releasing must not disturb the sessions that clients have resumed: those clients can still write.
   await Promise.all(resumed.map((client) => client.setData("/seeded", null)));
-  await waitForLocks(to, ["relayed", "seeded"]);
+  await waitForLockZnodes(to, ["relayed", "seeded"]);
 
   // Killing the leader disconnects the clients for good, so their sessions must expire and their locks disappear.
   await killLeader(to);
-  await waitForLocks(to, []);
+  await waitForLockZnodes(to, []);
 });
 
 test("a cutover that is killed keeps the sessions whose timeouts were restored before it, and can be repeated", async () => {
   const { from, to, options, relay, seeded } = await startReplication("3.7.1", "3.7.1");
   expect(await relay.restoreTimeouts((session) => session === seeded.session.sessionId, 60_000)).toBe(true);
-  const stoppedLeader = await from.stopInOrder();
+  const stoppedLeader = await from.stopFollowersThenLeader();
   await cutOver(relay, stoppedLeader);
   await relay.stop();
   await pause(PAST_TIMEOUT_MS);
@@ -137,28 +137,28 @@ test("a cutover that is killed keeps the sessions whose timeouts were restored b
   await cutOver(next, stoppedLeader);
   expect(next.openSessions).toContain(seeded.session.sessionId);
   await next.releaseSessions();
-  await waitForLocks(to, []);
+  await waitForLockZnodes(to, []);
 });
 
 test("3.4 keeps a dead client's session until it is closed, or until an election", async () => {
   const { from, to, relay, seeded } = await startReplication("3.7.1", "3.4.14");
-  await cutOver(relay, await from.stopInOrder());
+  await cutOver(relay, await from.stopFollowersThenLeader());
   await relay.releaseSessions();
   await pause(PAST_TIMEOUT_MS);
-  expect(await listLocks(to)).toEqual(["relayed", "seeded"]);
+  expect(await listLockZnodes(to)).toEqual(["relayed", "seeded"]);
 
   const holder = spawn("sleep", ["600"]);
   const sessions = [{ session: String(seeded.session.sessionId), pid: holder.pid! }];
   const { ensemble } = (await to.leader()).server;
-  const close = () =>
+  const closeSeededSession = () =>
     closeOldSessions(sessions, { host: scene.zk1, ensemble, exitTimeoutMs: 0, log: () => {} });
-  await close().finally(() => holder.kill());
-  expect(await listLocks(to)).toEqual(["relayed", "seeded"]);
+  await closeSeededSession().finally(() => holder.kill());
+  expect(await listLockZnodes(to)).toEqual(["relayed", "seeded"]);
   if (holder.signalCode === null) await once(holder, "exit");
-  await close();
-  expect(await listLocks(to)).toEqual(["relayed"]);
-  await close();
+  await closeSeededSession();
+  expect(await listLockZnodes(to)).toEqual(["relayed"]);
+  await closeSeededSession();
 
   await killLeader(to);
-  await waitForLocks(to, []);
+  await waitForLockZnodes(to, []);
 });

@@ -26,10 +26,10 @@ let prometheus: ChildProcess;
 let api: string;
 
 beforeAll(async () => {
-  const nodePort = await serveRecording("127.0.0.1", "node-exporter-1.5.0.prom");
+  const nodePort = await serveRecordedMetrics("127.0.0.1", "node-exporter-1.5.0.prom");
   const sides = {
-    old: await startSide("3.6.3", "zk-old", "idle", "127.0.1", nodePort),
-    new: await startSide("3.7.1", "zk-new", "serving", "127.0.2", nodePort),
+    old: await startFakeEnsembleExporters("3.6.3", "zk-old", "idle", "127.0.1", nodePort),
+    new: await startFakeEnsembleExporters("3.7.1", "zk-new", "serving", "127.0.2", nodePort),
   };
   const files = buildMonitoringFiles({ ...sides, onCall: [], directory: folder, scrapeInterval: "1s" });
   for (const { path, content } of files) {
@@ -88,17 +88,17 @@ async function countSeries(expr: string): Promise<number> {
   return body.data?.result.length ?? 0;
 }
 
-async function startSide(
+async function startFakeEnsembleExporters(
   version: string,
   ensemble: string,
   role: MonitoredSide["role"],
   network: string,
   nodeExporter: number,
 ): Promise<MonitoredSide> {
-  const port = await serveRecording(`${network}.1`, `zookeeper-${version}-leader.prom`);
-  await serveRecording(`${network}.2`, `zookeeper-${version}-follower.prom`, port);
+  const port = await serveRecordedMetrics(`${network}.1`, `zookeeper-${version}-leader.prom`);
+  await serveRecordedMetrics(`${network}.2`, `zookeeper-${version}-follower.prom`, port);
   // Serve node exporter metrics for the first host only. The tests tolerate that the second host's target is down.
-  await serveRecording(`${network}.1`, "node-exporter-1.5.0.prom", nodeExporter);
+  await serveRecordedMetrics(`${network}.1`, "node-exporter-1.5.0.prom", nodeExporter);
   return {
     ensemble,
     role,
@@ -109,7 +109,7 @@ async function startSide(
 }
 
 /** Serves a recorded metrics page, and returns the port. */
-async function serveRecording(address: string, recording: string, port = 0): Promise<number> {
+async function serveRecordedMetrics(address: string, recording: string, port = 0): Promise<number> {
   const text = readFileSync(join(__dirname, "../unit/monitoring/recorded", recording));
   const server = createServer((_request, response) =>
     response.setHeader("content-type", "text/plain; version=0.0.4").end(text),

@@ -93,7 +93,7 @@ describe.each(Object.entries(PARTS))(
     const intervals = [...new Set(cases.map(({ interval = "15s" }) => interval))];
     test.each(intervals)("evaluated every %s", async (every) => {
       const units = cases.filter(({ interval = "15s" }) => interval === every).map(toPromtoolTest);
-      expect(await testRules(units, every)).toEqual(SUCCESS);
+      expect(await runPromtoolRuleTests(units, every)).toEqual(SUCCESS);
     });
   },
 );
@@ -108,13 +108,13 @@ test("no alert fires in a healthy migration of a stopped 3.4 to a 3.7.1", async 
     input_series: toInputSeries(HEALTHY_MIGRATION),
     alert_rule_test: moments,
   };
-  expect(await testRules([unit], "15s")).toEqual(SUCCESS);
+  expect(await runPromtoolRuleTests([unit], "15s")).toEqual(SUCCESS);
 });
 
 /** The result of a successful promtool run. The output is matched too, so that a failing test shows promtool's diff. */
 const SUCCESS = { code: 0, output: expect.stringContaining("SUCCESS") as string };
 
-function testRules(tests: readonly unknown[], evaluation_interval: string) {
+function runPromtoolRuleTests(tests: readonly unknown[], evaluation_interval: string) {
   const path = join(folder, "tests.yml");
   const content = { rule_files: [join(folder, RULES_PATH)], evaluation_interval, tests };
   writeFileSync(path, stringify(content, { lineWidth: 0, aliasDuplicateObjects: false }));

@@ -3,10 +3,10 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createReadStream, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import type { Host } from "../../core/host/contract";
-import { drain } from "../../core/zookeeper/protocol/files/drain";
+import { drainGenerator } from "../../core/zookeeper/protocol/files/drain";
 import { createEmptyVerdict, walkLog } from "../../core/zookeeper/protocol/files/log";
 import { FRAME_BYTES } from "../../core/zookeeper/protocol/files/log-end";
-import { describeSnapshot } from "../../core/zookeeper/protocol/files/rewrite-snapshot";
+import { summarizeSnapshot } from "../../core/zookeeper/protocol/files/rewrite-snapshot";
 import {
   getCompactedPath,
   compactOffline,
@@ -58,7 +58,7 @@ test("a log that repeats transactions gives the same tree as one that has each o
     const log = readRecordedFile("3.7.1", name);
     const collectRecord = (payload: Buffer, offset: number) =>
       records.push(log.subarray(offset, offset + FRAME_BYTES + payload.length + 1));
-    await drain(walkLog(createEmptyVerdict(name), streamInChunks(log), collectRecord));
+    await drainGenerator(walkLog(createEmptyVerdict(name), streamInChunks(log), collectRecord));
   }
   const compactAndSummarize = async (name: string, log: readonly Buffer[]) => {
     const folder = scene.path(name);
@@ -66,7 +66,7 @@ test("a log that repeats transactions gives the same tree as one that has each o
     writeFileSync(`${folder}/log/version-2/log.1`, Buffer.concat([encodeLog(), ...log]));
     const set = { folder, home, settings: ["extendedTypesEnabled=true"], lastZxid: BigInt(records.length) };
     const path = getCompactedPath(folder, await compactOffline(scene.zk1, { ...LIMITS, ...set }));
-    return (await describeSnapshot(path, createReadStream(path))).summary;
+    return (await summarizeSnapshot(path, createReadStream(path))).summary;
   };
 
   const tree = await compactAndSummarize("once", records);

@@ -53,7 +53,7 @@ export class PegasusCluster {
   /** Starts meta server 0 or 1 with a config.ini of its own. */
   startMeta(index: 0 | 1, options: MetaOptions): StandIn {
     const root = options.root ?? "/pegasus/onebox";
-    return this.start("meta", this.metas[index] ?? "", `meta${index}`, [
+    return this.spawnServer("meta", this.metas[index] ?? "", `meta${index}`, [
       "[meta_server]",
       `server_list = ${this.metas.join(",")}`,
       `cluster_root = ${root}`,
@@ -84,7 +84,7 @@ export class PegasusCluster {
 
   /** @param leaseSeconds how long the server serves without an acknowledged beacon */
   startReplica(index: number, leaseSeconds = 1): StandIn {
-    return this.start("replica", this.replicas[index] ?? "", `replica${index}`, [
+    return this.spawnServer("replica", this.replicas[index] ?? "", `replica${index}`, [
       "[meta_server]",
       `server_list = ${this.metas.join(",")}`,
       "[replication]",
@@ -98,8 +98,8 @@ export class PegasusCluster {
   }
 
   /** A replica server with Pegasus's default timings, each multiplied by `scale`. */
-  startDefaultReplica(scale: number): StandIn {
-    return this.start("replica", this.replicas[0] ?? "", "replica0", [
+  startReplicaWithDefaultTimings(scale: number): StandIn {
+    return this.spawnServer("replica", this.replicas[0] ?? "", "replica0", [
       "[meta_server]",
       `server_list = ${this.metas.join(",")}`,
       "[replication]",
@@ -113,15 +113,19 @@ export class PegasusCluster {
 
   /** Runs one shell command in the cluster's directory. */
   runShell(command: string, release: "HEAD" | "2.5" = "HEAD"): Promise<ShellRun> {
-    return this.run(command, this.buildShellArgs(release));
+    return this.spawnShell(command, this.buildShellArgs(release));
   }
 
   /** Like {@link runShell}, but the shell knows every meta server and may pick one that is stopped. */
   runShellWithAllMetas(command: string): Promise<ShellRun> {
-    return this.run(command, [join(PEGASUS_BUNDLE_DIR, "shell.cjs"), "--cluster", this.metas.join(",")]);
+    return this.spawnShell(command, [
+      join(PEGASUS_BUNDLE_DIR, "shell.cjs"),
+      "--cluster",
+      this.metas.join(","),
+    ]);
   }
 
-  private async run(command: string, args: readonly string[]): Promise<ShellRun> {
+  private async spawnShell(command: string, args: readonly string[]): Promise<ShellRun> {
     const child = spawn(process.execPath, args, { cwd: this.folder, stdio: "pipe" });
     child.stdin.end(`${command}\n`);
     const code = once(child, "close").then(([exit]) => exit as number);
@@ -160,7 +164,12 @@ export class PegasusCluster {
     return [join(PEGASUS_BUNDLE_DIR, "shell.cjs"), "--cluster", metas.join(","), "--release", release];
   }
 
-  private start(role: "meta" | "replica", address: string, name: string, lines: readonly string[]): StandIn {
+  private spawnServer(
+    role: "meta" | "replica",
+    address: string,
+    name: string,
+    lines: readonly string[],
+  ): StandIn {
     const folder = join(this.folder, name);
     const config = [
       `[apps.${role}]`,

@@ -46,7 +46,7 @@ test("as recorded, a replica server loses its lease although the meta returns wi
   await once(leader, "listening");
   const scale = 0.25;
 
-  const replica = cluster.startDefaultReplica(scale);
+  const replica = cluster.startReplicaWithDefaultTimings(scale);
   await waitForValue("the beacon that finds the meta", () => beacons.length >= answers.length);
 
   const events = await waitForValue("the end of the lease", () => {

@@ -6,20 +6,20 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { readApp } from "../unit/pegasus/read-app";
-import { readConfigOption, readHttp } from "../../core/consumers/pegasus/read/http";
+import { readConfigOption, parseMetaHttpReply } from "../../core/consumers/pegasus/read/http";
 import { findUnhealthyTables, classifyRecovery } from "../../core/consumers/pegasus/read/findings";
 import { readGetMetaLevel, readSetMetaLevel } from "../../core/consumers/pegasus/read/meta-level";
-import { readRecover } from "../../core/consumers/pegasus/read/recover";
-import { readShell } from "../../core/consumers/pegasus/read/shell";
+import { parseRecoverOutput } from "../../core/consumers/pegasus/read/recover";
+import { parseShellOutput } from "../../core/consumers/pegasus/read/shell";
 import type { MetaSession } from "../lab/pegasus/meta/zookeeper";
 import { PegasusCluster, type StandIn, httpGet, waitForValue } from "./pegasus-cluster";
 import {
   type PegasusFixture,
   runShellCommand,
-  fetchApps,
+  fetchTables,
   waitUntilHealthy,
   isLeading,
-  fetchNodes,
+  fetchReplicaServers,
   openPegasusFixture,
 } from "./pegasus-fixture";
 
@@ -42,7 +42,7 @@ afterAll(() => scene?.close());
 describe("how the real servers failed", () => {
   test("the level blind refuses create, allows rename, and is reset by a restart", async () => {
     expect(await runShellCommand(cluster, "set_meta_level blind", readSetMetaLevel)).toBe("steady");
-    const create = readShell(await cluster.runShell("create t2 -p 1"), (body) => body);
+    const create = parseShellOutput(await cluster.runShell("create t2 -p 1"), (body) => body);
     expect(create).toMatchObject({ ok: false, failure: { kind: "server-error", code: "ERR_STATE_FREEZED" } });
     expect(await runShellCommand(cluster, "rename t1 t9", (body) => body)).toMatch(/^rename app ok/);
     expect(await runShellCommand(cluster, "rename t9 t1", (body) => body)).toMatch(/^rename app ok/);
@@ -61,7 +61,9 @@ describe("how the real servers failed", () => {
     cluster.readOrWriteFile("config.ini", "[stand_in]\nseed = 1\ntime_scale = 0.01\n");
     const answers = [];
     for (let tried = 0; tried < 24; tried++)
-      answers.push(readShell(await cluster.runShellWithAllMetas("set_meta_level steady"), readSetMetaLevel));
+      answers.push(
+        parseShellOutput(await cluster.runShellWithAllMetas("set_meta_level steady"), readSetMetaLevel),
+      );
     const codes = answers.flatMap((answer) =>
       answer.ok ? [] : [answer.failure.kind === "server-error" && answer.failure.code],
     );
@@ -98,7 +100,7 @@ describe("how the real servers failed", () => {
       const unreachable = { hosts: "127.0.0.1:1", sessionMs: 1000 };
       const meta = aborted.startMeta(0, unreachable);
       const reply = await waitForValue("the port", () => httpGet(meta.address, "/config?name=hosts_list"));
-      expect(readHttp(reply, readConfigOption)).toMatchObject({ value: { value: "127.0.0.1:1" } });
+      expect(parseMetaHttpReply(reply, readConfigOption)).toMatchObject({ value: { value: "127.0.0.1:1" } });
       expect(await meta.ended).toBe(134);
       expect(aborted.readLog(meta)).toContain("init meta_state_service failed, err = ERR_TIMEOUT");
 
@@ -128,7 +130,7 @@ describe("how the real servers failed", () => {
     );
     await waitForValue(
       "three beacons",
-      async () => (await fetchNodes(primary))?.filter(({ alive }) => alive).length === 3,
+      async () => (await fetchReplicaServers(primary))?.filter(({ alive }) => alive).length === 3,
     );
     for (const command of [
       "cluster_info",
@@ -139,21 +141,25 @@ describe("how the real servers failed", () => {
       "set_meta_level blind",
       "create tX",
     ]) {
-      expect(readShell(await cluster.runShell(command), (body) => body)).toMatchObject({
+      expect(parseShellOutput(await cluster.runShell(command), (body) => body)).toMatchObject({
         failure: { code: "ERR_UNDER_RECOVERY" },
       });
     }
-    expect(await fetchApps(primary)).toEqual([]);
+    expect(await fetchTables(primary)).toEqual([]);
 
-    const failed = await runShellCommand(cluster, "recover -f badport.txt", readRecover);
+    const failed = await runShellCommand(cluster, "recover -f badport.txt", parseRecoverOutput);
     expect(classifyRecovery(failed)).toEqual({
       kind: "may-be-tried-again",
       hints: [{ kind: "bad-node", node: "localhost:1", code: "ERR_NETWORK_FAILURE", skipped: false }],
     });
-    expect(classifyRecovery(await runShellCommand(cluster, "recover -f good.txt", readRecover))).toEqual({
+    expect(
+      classifyRecovery(await runShellCommand(cluster, "recover -f good.txt", parseRecoverOutput)),
+    ).toEqual({
       kind: "complete",
     });
-    expect(classifyRecovery(await runShellCommand(cluster, "recover -f good.txt", readRecover))).toEqual({
+    expect(
+      classifyRecovery(await runShellCommand(cluster, "recover -f good.txt", parseRecoverOutput)),
+    ).toEqual({
       kind: "not-waiting",
     });
     await waitUntilHealthy(primary);
@@ -173,14 +179,18 @@ describe("how the real servers failed", () => {
     );
     await waitForValue(
       "three beacons",
-      async () => (await fetchNodes(primary))?.filter(({ alive }) => alive).length === 3,
+      async () => (await fetchReplicaServers(primary))?.filter(({ alive }) => alive).length === 3,
     );
     const fewer = { kind: "fewer-replicas", partition: "2.3", has: 2, wants: 3 };
-    expect(classifyRecovery(await runShellCommand(cluster, "recover -f good.txt", readRecover))).toEqual({
+    expect(
+      classifyRecovery(await runShellCommand(cluster, "recover -f good.txt", parseRecoverOutput)),
+    ).toEqual({
       kind: "may-be-tried-again",
       hints: [{ kind: "lost-partition", partition: "1.0", skipped: false }, fewer],
     });
-    expect(classifyRecovery(await runShellCommand(cluster, "recover -f good.txt -l", readRecover))).toEqual({
+    expect(
+      classifyRecovery(await runShellCommand(cluster, "recover -f good.txt -l", parseRecoverOutput)),
+    ).toEqual({
       kind: "complete-with-losses",
       hints: [{ kind: "lost-partition", partition: "1.0", skipped: true }, fewer],
     });
@@ -208,14 +218,16 @@ describe("how the real servers failed", () => {
     await waitForValue("waiting for recovery", () =>
       /administrator should recover/.test(cluster.readLog(primary)),
     );
-    expect(classifyRecovery(await runShellCommand(cluster, "recover -f good.txt", readRecover))).toEqual({
+    expect(
+      classifyRecovery(await runShellCommand(cluster, "recover -f good.txt", parseRecoverOutput)),
+    ).toEqual({
       kind: "complete",
     });
     expect(await Promise.race(replicas.map((server) => server.ended))).toBe(134);
     await waitForValue("ignored proposals", () =>
       replicas.some((server) => /ignore \w+ proposal for invalid state/.test(cluster.readLog(server))),
     );
-    expect(findUnhealthyTables((await fetchApps(primary)) ?? [])).not.toEqual([]);
+    expect(findUnhealthyTables((await fetchTables(primary)) ?? [])).not.toEqual([]);
   });
 });
 

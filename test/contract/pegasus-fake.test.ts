@@ -6,13 +6,13 @@
  * space between columns is reduced. For the failures, see pegasus-fake-failures.test.ts.
  */
 import { readClusterInfo } from "../../core/consumers/pegasus/read/cluster-info";
-import { readShell, type ShellRun } from "../../core/consumers/pegasus/read/shell";
+import { parseShellOutput, type ShellRun } from "../../core/consumers/pegasus/read/shell";
 import {
   listRecordings,
-  readRecordedReply,
+  readRecordedHttpReply,
   readRecordedStreams,
   readRecordedText,
-  readSeparatedRun,
+  readRunWithSeparateStreams,
 } from "../unit/pegasus/recorded";
 import { PegasusCluster, httpGet, waitForValue } from "./pegasus-cluster";
 import { type PegasusFixture, openPegasusFixture } from "./pegasus-fixture";
@@ -63,8 +63,8 @@ describe("the shape of every answer", () => {
     toCase("shell_server_info_meta.txt", "server_info -t meta-server"),
     toCase("shell_server_info_replica.txt", "server_info -t replica-server"),
   ])("%s", async (name, command) => {
-    const real = readSeparatedRun(name);
-    expect(normalizeRun(await scene.cluster.runShell(command))).toEqual(normalizeRun(real));
+    const real = readRunWithSeparateStreams(name);
+    expect(normalizeShellOutput(await scene.cluster.runShell(command))).toEqual(normalizeShellOutput(real));
     const output = / -o (\S+)/.exec(command)?.[1];
     expect(normalizeLines(output === undefined ? "" : scene.cluster.readOrWriteFile(output))).toEqual(
       normalizeLines(real.written),
@@ -74,7 +74,7 @@ describe("the shape of every answer", () => {
   describe("with a table that has envs", () => {
     // Map the recordings' table names to this cluster's: their t2 (with envs) is our t1, and their t1 (without) is our
     // temp.
-    const renameTables = (command: string) =>
+    const mapRecordedTableNames = (command: string) =>
       command.replace("use t1", "use temp").replace("use t2", "use t1");
     const ENVS = "replica.slow_query_threshold 88 replica.deny_client_request reconfig*write";
     beforeAll(() => scene.cluster.runShell(`use t1\nset_app_envs ${ENVS}`));
@@ -86,7 +86,7 @@ describe("the shape of every answer", () => {
       "%s: the same bytes on each stream",
       async (name) => {
         const real = readRecordedStreams(name);
-        const ours = await scene.cluster.runShell(renameTables(real.command));
+        const ours = await scene.cluster.runShell(mapRecordedTableNames(real.command));
         const stripPreamble = ({ code, stdout, stderr }: ShellRun) => ({
           code,
           stdout: stdout.replace(/^[^]*The cluster meta list is: .*\n/, ""),
@@ -99,11 +99,11 @@ describe("the shape of every answer", () => {
 
   test("shell_unknown_command.txt: the shell aborts while it prints its help, which is longer in the real shell", async () => {
     const truncateHelp = (run: ShellRun) => ({
-      ...normalizeRun(run),
+      ...normalizeShellOutput(run),
       stdout: normalizeLines(run.stdout).slice(0, 12),
     });
     const ours = await scene.cluster.runShell("clusterinfo");
-    expect(truncateHelp(ours)).toEqual(truncateHelp(readSeparatedRun("shell_unknown_command.txt")));
+    expect(truncateHelp(ours)).toEqual(truncateHelp(readRunWithSeparateStreams("shell_unknown_command.txt")));
   });
 
   test.each([
@@ -130,7 +130,7 @@ describe("the shape of every answer", () => {
     ["http_replica_version.txt", 2, "/version"],
   ])("%s", async (name, server, path) => {
     const ours = await httpGet([...scene.cluster.metas, ...scene.cluster.replicas][server] ?? "", path);
-    const real = readRecordedReply(name);
+    const real = readRecordedHttpReply(name);
     expect(
       ours && {
         ...ours,
@@ -168,7 +168,7 @@ describe("the shape of every answer", () => {
       );
       const ls = await other.runShell("ls", "2.5");
       expect(ls.stdout).toMatch(/^app_id .* envs_count *$/m);
-      const info = readShell(await other.runShell("cluster_info", "2.5"), readClusterInfo);
+      const info = parseShellOutput(await other.runShell("cluster_info", "2.5"), readClusterInfo);
       expect(info).toMatchObject({
         ok: true,
         value: { primaryMetaServer: meta.address.replace("localhost", "127.0.0.1") },
@@ -183,7 +183,7 @@ describe("the shape of every answer", () => {
 });
 
 /** Keeps stdout and stderr separate, because the product reads answers from stdout only. */
-function normalizeRun({ code, stdout, stderr }: ShellRun) {
+function normalizeShellOutput({ code, stdout, stderr }: ShellRun) {
   return { code, stdout: normalizeLines(stdout), stderr: normalizeLines(stderr) };
 }
 

@@ -3,10 +3,10 @@
  * named as in the recordings (`stat`, `temp`, `t1`).
  */
 import { type App, readApps } from "../../core/consumers/pegasus/read/apps";
-import { readHttp } from "../../core/consumers/pegasus/read/http";
+import { parseMetaHttpReply } from "../../core/consumers/pegasus/read/http";
 import { findUnhealthyTables } from "../../core/consumers/pegasus/read/findings";
 import { type ReplicaServer, readNodes } from "../../core/consumers/pegasus/read/nodes";
-import { readShell, type Reader } from "../../core/consumers/pegasus/read/shell";
+import { parseShellOutput, type Reader } from "../../core/consumers/pegasus/read/shell";
 import { MetaSession } from "../lab/pegasus/meta/zookeeper";
 import { PegasusCluster, type StandIn, httpGet, waitForValue } from "./pegasus-cluster";
 import { startZooKeeper } from "./zookeeper";
@@ -68,26 +68,26 @@ export async function runShellCommand<T>(
   command: string,
   read: Reader<T>,
 ): Promise<T> {
-  const answer = readShell(await cluster.runShell(command), read);
+  const answer = parseShellOutput(await cluster.runShell(command), read);
   if (!answer.ok) throw new Error(`${command}: ${JSON.stringify(answer.failure)}`);
   return answer.value;
 }
 
-export async function fetchApps(meta: StandIn): Promise<readonly App[] | undefined> {
+export async function fetchTables(meta: StandIn): Promise<readonly App[] | undefined> {
   const reply = await httpGet(meta.address, "/meta/apps?detail");
-  const answer = reply && readHttp(reply, readApps);
+  const answer = reply && parseMetaHttpReply(reply, readApps);
   return answer?.kind === "ok" ? answer.value : undefined;
 }
 
-export async function fetchNodes(meta: StandIn): Promise<readonly ReplicaServer[] | undefined> {
+export async function fetchReplicaServers(meta: StandIn): Promise<readonly ReplicaServer[] | undefined> {
   const reply = await httpGet(meta.address, "/meta/nodes");
-  const answer = reply && readHttp(reply, readNodes);
+  const answer = reply && parseMetaHttpReply(reply, readNodes);
   return answer?.kind === "ok" ? answer.value : undefined;
 }
 
 export function waitUntilHealthy(meta: StandIn): Promise<unknown> {
   return waitForValue("three healthy tables", async () => {
-    const apps = await fetchApps(meta);
+    const apps = await fetchTables(meta);
     return apps?.length === 3 && findUnhealthyTables(apps).length === 0 && apps;
   });
 }

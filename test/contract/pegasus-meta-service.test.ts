@@ -14,9 +14,9 @@ import { STATE_DIRECTORY } from "../../core/journal/state-directory";
 import { findMetasUsingEnsemble } from "../../core/consumers/pegasus/destination-ensemble";
 import { observeLoadedConfig } from "../../core/consumers/pegasus/loaded-config";
 import {
-  checkTools,
+  checkRequiredTools,
   hasPendingRestart,
-  keepStopped,
+  observeStoppedAndBlockRestart,
   readAutoRestartHostsList,
   restartService,
   startService,
@@ -50,7 +50,7 @@ const [OLD, NEW] = ["127.0.0.1:1", "127.0.0.1:2"];
 class ThisMachine extends FakeHost {
   override exec<Params, Result>(script: Script<Params, Result>, params: Params): Promise<Result> {
     const { text, args } = script.render(params);
-    return (script.runsUserCommand ? runAsUserCommand : runText)(text, args).then(script.parse);
+    return (script.runsUserCommand ? runAsUserCommand : runShellScript)(text, args).then(script.parse);
   }
 
   override async readFile(path: string): Promise<Buffer | undefined> {
@@ -58,20 +58,20 @@ class ThisMachine extends FakeHost {
   }
 }
 
-function runText(text: string, args: readonly string[]): Promise<RunResult> {
-  return run(["sh", "-c", text, "sh", ...args.map(redirectStatePath)]);
+function runShellScript(text: string, args: readonly string[]): Promise<RunResult> {
+  return runProgram(["sh", "-c", text, "sh", ...args.map(redirectStatePath)]);
 }
 
 async function runAsUserCommand(text: string, args: readonly string[]): Promise<RunResult> {
   const stdin = renderUserCommand(text, { mark: "MARK", seconds: 200, args: args.map(redirectStatePath) });
-  const result = await run(STDIN_SHELL_ARGV, stdin);
+  const result = await runProgram(STDIN_SHELL_ARGV, stdin);
   return { ...result, stdout: result.stdout.replace(/.MARK./g, "") };
 }
 
 /** Redirects the migration's state directory into the test's directory. */
 const redirectStatePath = (text: string) => text.replaceAll(STATE_DIRECTORY, folder);
 
-function run([program = "", ...args]: readonly string[], stdin = ""): Promise<RunResult> {
+function runProgram([program = "", ...args]: readonly string[], stdin = ""): Promise<RunResult> {
   return new Promise((resolve, reject) => {
     const child = execFile(program, args, (error, stdout, stderr) =>
       error ? reject(new Error(error.message)) : resolve({ code: 0, stdout, stderr }),
@@ -95,15 +95,15 @@ beforeEach(async () => {
     comesBack: true,
   };
   writeConfig(OLD);
-  await startService(createOperator());
+  await startService(createOperatorContext());
 });
 afterEach(async () => {
-  await stopService(createOperator({ comesBack: false }));
+  await stopService(createOperatorContext({ comesBack: false }));
   rmSync(folder, { recursive: true });
 });
 
 /** Simulates one process of the operator. */
-function createOperator(change: Partial<MetaService> = {}) {
+function createOperatorContext(change: Partial<MetaService> = {}) {
   const ending = new AbortController();
   const runtime = { migration: "migration-1", ending: ending.signal };
   return { runtime, host, args: { ...service, ...change }, isLost: () => ending.abort() };
@@ -111,16 +111,16 @@ function createOperator(change: Partial<MetaService> = {}) {
 
 const writeConfig = (list: string, more = "") =>
   writeFileSync(service.path, `[zookeeper]\nhosts_list = ${list}\n${more}`);
-const readStarts = () => readFileSync(join(folder, "starts"), "utf8").trim().split("\n");
+const readHostsListOfEachStart = () => readFileSync(join(folder, "starts"), "utf8").trim().split("\n");
 const readLoadedConfig = (servers = NEW, left = OLD) =>
   observeLoadedConfig(host, { ...service, servers, left });
-const waitForCommandExit = () =>
-  waitForValue("the end of the command", async () => !(await hasPendingRestart(createOperator())));
+const waitForRestartCommandExit = () =>
+  waitForValue("the end of the command", async () => !(await hasPendingRestart(createOperatorContext())));
 
 async function stopMeta(change: Partial<MetaService> = {}) {
-  const meta = createOperator(change);
+  const meta = createOperatorContext(change);
   await stopService(meta);
-  expect(await keepStopped(meta)).toMatchObject({ done: true });
+  expect(await observeStoppedAndBlockRestart(meta)).toMatchObject({ done: true });
   return meta;
 }
 
@@ -128,7 +128,7 @@ describe("the last meta of a copy", () => {
   test("stays stopped while the operator is connected, then starts once with the edited file", async () => {
     const meta = await stopMeta();
     await pause((AUTO_RESTART_TIMEOUT_SECONDS + 1) * 1000);
-    expect(readStarts()).toEqual([OLD]);
+    expect(readHostsListOfEachStart()).toEqual([OLD]);
     const commandLines = readdirSync("/proc").flatMap((pid) => {
       try {
         return /^\d+$/.test(pid) ? [readFileSync(`/proc/${pid}/cmdline`, "utf8")] : [];
@@ -141,7 +141,7 @@ describe("the last meta of a copy", () => {
     writeConfig(NEW);
     await startService(meta);
 
-    expect(readStarts()).toEqual([OLD, NEW]);
+    expect(readHostsListOfEachStart()).toEqual([OLD, NEW]);
     expect(await readAutoRestartHostsList(meta)).toBeUndefined();
     // The meta server must not inherit the restart command's file lock, or the restart would still appear to be
     // pending.
@@ -166,12 +166,12 @@ describe("the last meta of a copy", () => {
         });
       expect([await findMetas(list, other), await findMetas(other, list)]).toEqual([["m"], []]);
 
-      await waitForCommandExit();
+      await waitForRestartCommandExit();
 
-      expect(readStarts()).toEqual([OLD, list]);
-      expect(await keepStopped(createOperator())).toMatchObject({ done: false });
+      expect(readHostsListOfEachStart()).toEqual([OLD, list]);
+      expect(await observeStoppedAndBlockRestart(createOperatorContext())).toMatchObject({ done: false });
       // The meta may have written to the ensemble, so it is still reported after it has exited.
-      await run(["sh", "-c", service.stop]);
+      await runProgram(["sh", "-c", service.stop]);
       await waitForValue("its end", async () => (await readLoadedConfig()) === undefined);
       expect([await findMetas(list, other), await findMetas(other, list)]).toEqual([["m"], []]);
     },
@@ -179,47 +179,49 @@ describe("the last meta of a copy", () => {
 
   test("the next run takes over a command that is still waiting", async () => {
     (await stopMeta()).isLost();
-    const next = createOperator();
-    expect(await keepStopped(next)).toMatchObject({ done: true });
+    const next = createOperatorContext();
+    expect(await observeStoppedAndBlockRestart(next)).toMatchObject({ done: true });
     await pause((AUTO_RESTART_TIMEOUT_SECONDS + 1) * 1000);
-    expect(readStarts()).toEqual([OLD]);
+    expect(readHostsListOfEachStart()).toEqual([OLD]);
     await startService(next);
-    expect(readStarts()).toEqual([OLD, OLD]);
+    expect(readHostsListOfEachStart()).toEqual([OLD, OLD]);
   });
 
   test("the meta does not count as stopped while the command is starting it", async () => {
     (await stopMeta({ start: `touch ${folder}/begun; sleep 1; ${service.start}` })).isLost();
     await waitForValue("the start", () => existsSync(join(folder, "begun")));
-    expect(await keepStopped(createOperator())).toMatchObject({ done: false });
-    expect(await readAutoRestartHostsList(createOperator())).toBe(OLD);
+    expect(await observeStoppedAndBlockRestart(createOperatorContext())).toMatchObject({ done: false });
+    expect(await readAutoRestartHostsList(createOperatorContext())).toBe(OLD);
   });
 
   test("a run that needs the meta stopped permanently cancels the restart", async () => {
     (await stopMeta()).isLost();
-    expect(await keepStopped(createOperator({ comesBack: false }))).toMatchObject({ done: true });
-    expect(await hasPendingRestart(createOperator())).toBe(false);
-    expect(readStarts()).toEqual([OLD]);
+    expect(await observeStoppedAndBlockRestart(createOperatorContext({ comesBack: false }))).toMatchObject({
+      done: true,
+    });
+    expect(await hasPendingRestart(createOperatorContext())).toBe(false);
+    expect(readHostsListOfEachStart()).toEqual([OLD]);
   });
 
   test("a meta that was already stopped is not started", async () => {
     await stopMeta({ comesBack: false });
     expect(await hasPendingRestart(await stopMeta())).toBe(false);
-    expect(readStarts()).toEqual([OLD]);
+    expect(readHostsListOfEachStart()).toEqual([OLD]);
   });
 
   test("a start that fails is reported, and the corrected command starts it", async () => {
     await expect(startService(await stopMeta({ start: "echo no disk >&2; exit 7" }))).rejects.toThrow(
       'pg-meta1: "echo no disk >&2; exit 7" ended with exit code 7, expected 0. It printed: no disk',
     );
-    await startService(createOperator());
-    expect(readStarts()).toEqual([OLD, OLD]);
+    await startService(createOperatorContext());
+    expect(readHostsListOfEachStart()).toEqual([OLD, OLD]);
   });
 });
 
 test("a host that lacks a program is refused by the preview", async () => {
-  expect(await checkTools(host)).toEqual([]);
+  expect(await checkRequiredTools(host)).toEqual([]);
   const lacking = createShellHost("pg-meta1", 'command() { [ "$2" != setsid ]; }');
-  expect(await checkTools(lacking)).toMatchObject([{ where: "pg-meta1", found: "no setsid" }]);
+  expect(await checkRequiredTools(lacking)).toMatchObject([{ where: "pg-meta1", found: "no setsid" }]);
 });
 
 describe("what a meta has loaded", () => {
@@ -227,7 +229,7 @@ describe("what a meta has loaded", () => {
     expect(await readLoadedConfig()).toEqual({ hostsList: OLD, isCertain: true, recover: false });
     writeConfig(NEW, "[meta_server]\nrecover_from_replica_server = true\n");
     expect(await readLoadedConfig()).toEqual({ hostsList: NEW, isCertain: false, recover: undefined });
-    await restartService(createOperator());
+    await restartService(createOperatorContext());
     expect(await readLoadedConfig()).toEqual({ hostsList: NEW, isCertain: true, recover: true });
   });
 
@@ -242,7 +244,7 @@ describe("what a meta has loaded", () => {
     other.destroy();
 
     writeConfig(list);
-    await restartService(createOperator());
+    await restartService(createOperatorContext());
     writeConfig(NEW);
     expect(await readLoadedConfig(NEW, list)).toEqual({
       hostsList: list,
@@ -255,7 +257,7 @@ describe("what a meta has loaded", () => {
 
 test("a restart waits for a stop command that acts again after the meta is gone", async () => {
   const stop = `${service.stop}; sleep 2; ${service.stop}; touch ${folder}/ended`;
-  await restartService(createOperator({ stop }));
+  await restartService(createOperatorContext({ stop }));
   await waitForValue("the end of the stop command", () => existsSync(join(folder, "ended")));
-  expect(await keepStopped(createOperator())).toMatchObject({ done: false });
+  expect(await observeStoppedAndBlockRestart(createOperatorContext())).toMatchObject({ done: false });
 });

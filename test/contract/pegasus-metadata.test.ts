@@ -68,9 +68,10 @@ async function applyStep(kind: string, { root, path = "/config.ini", servers, ac
   expect(await handlers[kind]!.observe({ ...context, applied: true })).toMatchObject({ done: true });
 }
 
-const runSaveStep = (more: StepOptions = {}) => applyStep("pg.saveSettings", { root: left, ...more });
-const runClearStep = () => applyStep("pg.clearRoot", { root: joined });
-const runRestoreStep = (more: StepOptions = {}) => applyStep("pg.restoreSettings", { root: joined, ...more });
+const runSaveSettingsStep = (more: StepOptions = {}) => applyStep("pg.saveSettings", { root: left, ...more });
+const runClearRootStep = () => applyStep("pg.clearRoot", { root: joined });
+const runRestoreSettingsStep = (more: StepOptions = {}) =>
+  applyStep("pg.restoreSettings", { root: joined, ...more });
 
 test("recover_loses_envs.txt: the fake loses the same settings, and the restore brings them all back", async () => {
   const cluster = await PegasusCluster.create();
@@ -114,11 +115,11 @@ test("recover_loses_envs.txt: the fake loses the same settings, and the restore 
 
     const path = "/meta0.ini";
     runtime.host("meta").files.set(path, Buffer.from(cluster.readOrWriteFile("meta0.ini")));
-    await expect(runSaveStep({ path })).rejects.toThrow(
+    await expect(runSaveSettingsStep({ path })).rejects.toThrow(
       "found the dropped table gone (5), which the recovery would restore;",
     );
-    await runSaveStep({ path, acceptLost: true });
-    await runClearStep();
+    await runSaveSettingsStep({ path, acceptLost: true });
+    await runClearRootStep();
     const recovering = cluster.startMeta(0, { hosts, root: joined, recover: true });
     await waitForValue("waiting for recovery", () =>
       cluster.readLog(recovering).includes("administrator should recover"),
@@ -132,7 +133,7 @@ test("recover_loses_envs.txt: the fake loses the same settings, and the restore 
     await waitForValue("a write that should be denied", canWrite);
 
     await cluster.stop(recovering);
-    await runRestoreStep();
+    await runRestoreSettingsStep();
     await waitForLeader(cluster.startMeta(0, { hosts, root: joined }));
     await waitForHealthyTables();
     expect(await readEnvs()).toEqual(before);
@@ -166,26 +167,26 @@ async function createTables(root: string, ...tables: JsonObject[]): Promise<void
 
 /** Writes these tables as a recovery would, runs the restore, and returns the resulting tables. */
 async function restoreTables(tables: JsonObject[], more: StepOptions = {}): Promise<JsonObject[]> {
-  await runClearStep();
+  await runClearRootStep();
   await createTables(joined, ...tables);
-  await runRestoreStep(more);
-  const data = await zookeeper.client.getDatas(tables.map((_, index) => `${joined}/apps/${index + 1}`));
+  await runRestoreSettingsStep(more);
+  const data = await zookeeper.client.getDataBatch(tables.map((_, index) => `${joined}/apps/${index + 1}`));
   return data.map((bytes) => JSON.parse(String(bytes)) as JsonObject);
 }
 
-const saveEarlierRecord = (isCurrent: boolean) =>
+const saveEarlierTableSettings = (isCurrent: boolean) =>
   saveSettings(runtime, PLACE, {
     isCurrent,
     tables: [{ id: 1, name: "then", isDropped: false, envs: { of: "then" } }],
   });
 
 test("lists everything that a recovery would lose, and nothing for an ordinary cluster", async () => {
-  const listLosses = async () =>
+  const listMetadataLostByRecovery = async () =>
     (await observeMetadata(getEnsemble(), { root: left, lock: `${left}/lock` }))?.lost;
   await createTables(left, {});
   for (const path of ["backup", "bulk_load", "lock/dsn.meta.server.leader", "apps/1/duplication"])
     await createZnode(`${left}/${path}`);
-  expect(await listLosses()).toEqual([]);
+  expect(await listMetadataLostByRecovery()).toEqual([]);
 
   await createZnode(`${left}/apps/2`, JSON.stringify({ ...REAL, partition_count: 2, quota: 5 }));
   await createZnode(`${left}/apps/3`, "garbage");
@@ -198,7 +199,7 @@ test("lists everything that a recovery would lose, and nothing for an ordinary c
     "news",
   ];
   for (const path of paths) await createZnode(`${left}/${path}`);
-  expect(await listLosses()).toEqual([
+  expect(await listMetadataLostByRecovery()).toEqual([
     "1 duplications: table 1 #77",
     "1 backup policies: daily",
     "1 bulk loads: 1",
@@ -206,17 +207,17 @@ test("lists everything that a recovery would lose, and nothing for an ordinary c
     "the ranger policies",
     `3 znodes or fields that this program does not know: ${left}/news, quota of ${left}/apps/2, ${left}/apps/3`,
   ]);
-  await expect(runSaveStep()).rejects.toThrow(/1 duplications.*acceptLost: true/);
+  await expect(runSaveSettingsStep()).rejects.toThrow(/1 duplications.*acceptLost: true/);
 });
 
 test("the abandoned ensemble overrides the earlier record, and other fields stay as recovered", async () => {
-  await saveEarlierRecord(true);
+  await saveEarlierTableSettings(true);
   await createTables(left, { envs: { users: 'ä "b"' }, atomic_idempotent: 1, init_partition_count: 7 });
-  await runSaveStep();
+  await runSaveSettingsStep();
   expect(await restoreTables([{ app_name: "before_rename", envs: { deleted: "1" } }])).toEqual([
     { ...REAL, app_name: "t1", partition_count: 1, envs: { users: 'ä "b"' }, atomic_idempotent: 1 },
   ]);
-  await runRestoreStep();
+  await runRestoreSettingsStep();
 });
 
 test("a dropped table that comes back has its last envs, and does not take the name of a live one", async () => {
@@ -225,7 +226,7 @@ test("a dropped table that comes back has its last envs, and does not take the n
     { app_name: "orders" },
     { ...DROPPED, app_name: "orders", envs: { users: "alice" } },
   );
-  await runSaveStep({ acceptLost: true });
+  await runSaveSettingsStep({ acceptLost: true });
   expect(await restoreTables([{ app_name: "orders__1" }, { app_name: "orders" }])).toMatchObject([
     { app_name: "orders" },
     { app_name: "orders__2", envs: { users: "alice" } },
@@ -235,32 +236,34 @@ test("a dropped table that comes back has its last envs, and does not take the n
 test("dropped canaries and Pegasus's own placeholders need no acceptLost", async () => {
   const names = ["pulumi_zookeeper_canary_1", "__drop_holder__2"];
   await createTables(left, ...names.map((app_name) => ({ ...DROPPED, app_name })));
-  await expect(runSaveStep()).resolves.toBeUndefined();
+  await expect(runSaveSettingsStep()).resolves.toBeUndefined();
 });
 
 test("a root that was recovered but not restored is not trusted", async () => {
-  await saveEarlierRecord(true);
+  await saveEarlierTableSettings(true);
   await createTables(left, { envs: { of: "its creation" } });
   await createZnode(`${left}/${RECOVERY_MARKER}`);
-  await runSaveStep();
+  await runSaveSettingsStep();
   expect(await restoreTables([{}])).toMatchObject([{ envs: { of: "then" } }]);
 });
 
 test("uses the leading meta's record if the abandoned ensemble dies after the metas have stopped", async () => {
-  await saveEarlierRecord(true);
-  await runSaveStep({ servers: ["dead"] });
+  await saveEarlierTableSettings(true);
+  await runSaveSettingsStep({ servers: ["dead"] });
   expect(await restoreTables([{}])).toMatchObject([{ app_name: "then", envs: { of: "then" } }]);
 });
 
 test("if the ensemble was lost earlier, with acceptLost, tables get the envs of the last move and newer tables are reported", async () => {
-  await saveEarlierRecord(false);
-  await expect(runSaveStep({ servers: ["dead"] })).rejects.toThrow(/envs that are unknown.*acceptLost: true/);
-  await runSaveStep({ servers: ["dead"], acceptLost: true });
+  await saveEarlierTableSettings(false);
+  await expect(runSaveSettingsStep({ servers: ["dead"] })).rejects.toThrow(
+    /envs that are unknown.*acceptLost: true/,
+  );
+  await runSaveSettingsStep({ servers: ["dead"], acceptLost: true });
 
   await expect(restoreTables([{}, { envs: { of: "its creation" } }])).rejects.toThrow(
     /no saved envs of table t2 \(2\).*acceptLost/,
   );
-  await runRestoreStep({ acceptLost: true });
+  await runRestoreSettingsStep({ acceptLost: true });
 
   const tables = (await observeMetadata(getEnsemble(), { root: joined, lock: joined }))?.tables;
   expect(tables).toMatchObject([{ name: "t1", envs: { of: "then" } }, { envs: { of: "its creation" } }]);
@@ -272,8 +275,8 @@ describe("recording the tables again after a copy", () => {
    * Runs the `pg.recordAgain` step on two tables.
    * @param stopped the result of the step that made sure that the meta is down
    */
-  async function recordAgain(stopped: JsonObject) {
-    await saveEarlierRecord(true);
+  async function runRecordAgainStep(stopped: JsonObject) {
+    await saveEarlierTableSettings(true);
     await createTables(joined, { envs: { of: "now" }, max_replica_count: 2 }, DROPPED);
     const params = { metas: [{ name: "meta", port: 34601, names: [] }], root: joined };
     const context = {
@@ -286,7 +289,10 @@ describe("recording the tables again after a copy", () => {
   }
 
   test("a meta has run since the fence: its tables and envs become the expectation", async () => {
-    const { done, result, saved } = await recordAgain({ ranOn: [formatConnectString()], settled: true });
+    const { done, result, saved } = await runRecordAgainStep({
+      ranOn: [formatConnectString()],
+      settled: true,
+    });
     expect(done).toBe(false);
     expect(saved).toMatchObject({ isCurrent: true, tables: [{ envs: { of: "now" } }, { isDropped: true }] });
     // The result goes into the journal, which must not hold envs.
@@ -299,7 +305,7 @@ describe("recording the tables again after a copy", () => {
   });
 
   test("no meta has run: the first record stays", async () => {
-    const { done, result, saved } = await recordAgain({});
+    const { done, result, saved } = await runRecordAgainStep({});
     expect([done, result]).toEqual([true, {}]);
     expect(saved).toMatchObject({ tables: [{ envs: { of: "then" } }] });
   });

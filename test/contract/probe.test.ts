@@ -16,7 +16,7 @@ const VERSION = "3.4.5";
 /** Timeout of the set-up, which may have to download the ZooKeeper release. */
 const SET_UP_MS = 300_000;
 
-function createServer(name: string, clientPort: number): Server {
+function createServerHandle(name: string, clientPort: number): Server {
   const hosts = { hostNames: [name], host: () => createLoopbackDialler() as Host };
   return fakeEnsemble("source", [name], { clientPort }).withHosts(hosts).server(name);
 }
@@ -36,7 +36,7 @@ beforeAll(async () => {
   // frozen clock it would never time out.
   await ensemble.start(ensemble.servers.slice(0, 2));
   await ensemble.start();
-  servers = ensemble.servers.map(({ host, clientPort }) => createServer(host.name, clientPort));
+  servers = ensemble.servers.map(({ host, clientPort }) => createServerHandle(host.name, clientPort));
 }, SET_UP_MS);
 afterAll(() => ensemble?.remove());
 
@@ -52,7 +52,7 @@ test("servers that give out the same session ids pass", async () => {
 
 test("detects a server that belongs to another ensemble", async () => {
   const other = await startZooKeeper("3.4.14");
-  const stranger = createServer("stranger", other.port);
+  const stranger = createServerHandle("stranger", other.port);
   await expect(probeWrite([...servers, stranger]).finally(() => other.stop())).rejects.toThrow(
     "stranger: a write acknowledged by the ensemble was not there 10 s later",
   );

@@ -58,11 +58,11 @@ test("refuses the tail if the staged log is purged, and copies every write after
   await client.close();
   await copyTail(second);
 
-  const before = async (folder: string) => {
+  const copyStagedFilesToDataDir = async (folder: string) => {
     for (const part of [`${staging}/data`, `${staging}/log`, brought])
       cpSync(part, folder, { recursive: true });
   };
-  const destination = await startZooKeeper("3.7.1", { before });
+  const destination = await startZooKeeper("3.7.1", { before: copyStagedFilesToDataDir });
   servers.push(destination);
   const reader = await connectZooKeeper({ host: createLoopbackDialler(), port: destination.port });
   const { children } = await reader.getChildren("/");

@@ -37,9 +37,9 @@ beforeEach(async () => {
 afterEach(() => rmSync(directory, { recursive: true }));
 
 test("after a fix of its test, only the failed part and the quick checks run, and the result shows both commits", async () => {
-  setBehaviour("faults", "false");
+  setPartScript("faults", "false");
   expect(await runRelease()).toMatchObject({ code: 1, ran: ALL, lastLine: "4 passed, 1 failed" });
-  setBehaviour("faults", "true");
+  setPartScript("faults", "true");
   const fix = await commitChange("test/e2e/faults.test.ts");
 
   const { code, ran, stdout, lastLine } = await runRelease();
@@ -91,10 +91,10 @@ test("an assumption spares only the release tier's own parts, stays visible, and
 test("a run that ends early does not count outdated passes, and keeps them for a later assumption", async () => {
   await runRelease();
   const fix = await commitChange("core/move.ts");
-  setBehaviour("lint", "false");
+  setPartScript("lint", "false");
   const { stdout } = await runRelease();
   expect(stdout).toMatch(new RegExp(`HEAD is ${fix}: [01] passed at it, 0 before .*, 0 before`));
-  setBehaviour("lint", "true");
+  setPartScript("lint", "true");
   expect((await runRelease({ assumeUnaffected: true })).ran).toEqual(["build", "lint", "live"]);
 });
 
@@ -106,9 +106,9 @@ test("an assumption does not spare a part whose own file has changed", async () 
 
 test("a failure replaces an earlier pass, and a later pass at the same commit is marked", async () => {
   await runRelease();
-  setBehaviour("faults", "false");
+  setPartScript("faults", "false");
   await runRelease({ rerun: ["faults"] });
-  setBehaviour("faults", "true");
+  setPartScript("faults", "true");
   const { ran, stdout } = await runRelease();
   expect(ran).toEqual(["build", "faults"]);
   expect(stdout).toMatch(/^passed +faults .*FLAKY/m);
@@ -139,7 +139,7 @@ test.each(["core/move.ts", "untracked.ts"])(
 );
 
 test("a part during which the checkout was edited has no result", async () => {
-  setBehaviour("live", `echo edited >>${repository}/core/move.ts`);
+  setPartScript("live", `echo edited >>${repository}/core/move.ts`);
   const { code, stdout } = await runRelease();
   expect(code).toBe(1);
   expect(stdout).toContain(
@@ -150,8 +150,8 @@ test("a part during which the checkout was edited has no result", async () => {
 test("SIGKILL ends the running part, and the next run still runs the requested parts", async () => {
   await runRelease();
   const pidFile = join(directory, "pid");
-  setBehaviour("faults", `echo $$ >${pidFile}; exec sleep 600`);
-  const [program = "", ...args] = buildCommand({ rerun: ["live", "faults", "forwarding"] });
+  setPartScript("faults", `echo $$ >${pidFile}; exec sleep 600`);
+  const [program = "", ...args] = buildReleaseCommand({ rerun: ["live", "faults", "forwarding"] });
   const runner = spawn(program, args, { stdio: "ignore" });
   await pollUntil("the part runs", async () =>
     readTextOrEmpty(pidFile).endsWith("\n") ? undefined : "no pid yet",
@@ -162,7 +162,7 @@ test("SIGKILL ends the running part, and the next run still runs the requested p
   await once(runner, "exit");
 
   await pollUntil("the part has ended", async () => readProcessStartTime(pid) && "it still runs");
-  setBehaviour("faults", "true");
+  setPartScript("faults", "true");
   expect(await runRelease()).toMatchObject({ code: 0, ran: ["build", "faults", "forwarding"] });
 });
 
@@ -175,7 +175,7 @@ interface ResumeOptions {
 async function runRelease(options: ResumeOptions = {}) {
   const names = join(directory, "ran");
   writeFileSync(names, "");
-  const output = await runAndCapture(buildCommand(options));
+  const output = await runAndCapture(buildReleaseCommand(options));
   const ran = readFileSync(names, "utf8").split("\n").filter(Boolean).sort();
   return { ...output, ran, lastLine: output.stdout.trimEnd().split("\n").at(-1) };
 }
@@ -183,7 +183,7 @@ async function runRelease(options: ResumeOptions = {}) {
 /**
  * Builds a command that runs a release with fake parts. The end-to-end parts run `alone`, for a fixed order and no lab.
  */
-function buildCommand(options: ResumeOptions): string[] {
+function buildReleaseCommand(options: ResumeOptions): string[] {
   const parts = [
     { name: "build", tier: "check", runs: "quick", prepares: true },
     { name: "lint", tier: "check", runs: "quick", reads: [""] },
@@ -192,7 +192,7 @@ function buildCommand(options: ResumeOptions): string[] {
     { name: "forwarding", tier: "release", runs: "alone", reads: ["test/e2e/forwarding.test.ts"] },
   ].map((part) => {
     const behaviour = join(directory, `${part.name}.sh`);
-    if (!existsSync(behaviour)) setBehaviour(part.name, "true");
+    if (!existsSync(behaviour)) setPartScript(part.name, "true");
     return { ...part, minutes: 1, command: `echo ${part.name} >>${directory}/ran; sh ${behaviour}` };
   });
   const scripts = pathToFileURL(join(getCheckoutDir(), "scripts/tiers")).href;
@@ -205,7 +205,7 @@ function buildCommand(options: ResumeOptions): string[] {
   return ["env", `TMPDIR=${directory}`, process.execPath, "--input-type=module", "--eval", program];
 }
 
-function setBehaviour(part: string, script: string): void {
+function setPartScript(part: string, script: string): void {
   writeFileSync(join(directory, `${part}.sh`), script);
 }
 

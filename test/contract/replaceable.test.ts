@@ -11,7 +11,7 @@ import { PLAIN_USER } from "./sshd";
 const ssh = setUpSshFixture();
 
 /** Creates a file that belongs to root, in its own directory. */
-function createRootFile(folder: string, folderMode: number, mode: number): string {
+function createRootOwnedFile(folder: string, folderMode: number, mode: number): string {
   const path = ssh.path(`${folder}/metrika.xml`);
   mkdirSync(dirname(path));
   writeFileSync(path, "<yandex/>");
@@ -20,18 +20,18 @@ function createRootFile(folder: string, folderMode: number, mode: number): strin
   return path;
 }
 
-async function listProblemsAsUser(path: string, user: string) {
-  return listProblems(await ssh.open({ user }), path);
+async function listReplacementProblemsAsUser(path: string, user: string) {
+  return listReplacementProblems(await ssh.open({ user }), path);
 }
 
-async function listProblems(host: Host, path: string) {
+async function listReplacementProblems(host: Host, path: string) {
   const problems = await checkReplaceable(host, path);
   expect(readFileSync(path, "utf8")).toBe("<yandex/>");
   return problems.map(({ where, found, fix }) => `${where.replace(path, "FILE")}: ${found}. ${fix}`);
 }
 
 test("root can replace its own file", async () => {
-  expect(await listProblemsAsUser(createRootFile("free", 0o755, 0o644), "root")).toEqual([]);
+  expect(await listReplacementProblemsAsUser(createRootOwnedFile("free", 0o755, 0o644), "root")).toEqual([]);
 });
 
 test.each([
@@ -39,16 +39,19 @@ test.each([
   ["folder", 0o755, 0o666, /no permission to create a file in \S+folder\. .*set sudo: true/],
   ["owner", 0o777, 0o666, /belongs to root, and a login that may not change owners.*Set sudo: true/],
 ])("reports the obstacle for an unprivileged user: %s", async (folder, folderMode, mode, expected) => {
-  const problems = await listProblemsAsUser(createRootFile(folder, folderMode, mode), PLAIN_USER);
+  const problems = await listReplacementProblemsAsUser(
+    createRootOwnedFile(folder, folderMode, mode),
+    PLAIN_USER,
+  );
   expect(problems).toEqual([expect.stringMatching(expected)]);
 });
 
 test.each(["the file", "its directory"])("reports the immutable attribute of %s", async (which) => {
-  const path = createRootFile(which.replace(" ", "-"), 0o755, 0o644);
+  const path = createRootOwnedFile(which.replace(" ", "-"), 0o755, 0o644);
   const locked = which === "the file" ? path : dirname(path);
   execFileSync("chattr", ["+i", locked]);
   try {
-    expect(await listProblemsAsUser(path, "root")).toEqual([
+    expect(await listReplacementProblemsAsUser(path, "root")).toEqual([
       expect.stringMatching(/with the attributes i, so it cannot be replaced.*chattr -i -a/),
     ]);
   } finally {
@@ -57,13 +60,13 @@ test.each(["the file", "its directory"])("reports the immutable attribute of %s"
 });
 
 test("reports a full disk", async () => {
-  const path = createRootFile("full", 0o755, 0o644);
+  const path = createRootOwnedFile("full", 0o755, 0o644);
   const disk = dirname(path);
   execFileSync("mount", ["-t", "tmpfs", "-o", "size=16k", "tmpfs", disk]);
   try {
     writeFileSync(path, "<yandex/>");
     // Use a local shell, because the fixture's sshd does not see file systems that were mounted after it started.
-    expect(await listProblems(createShellHost("zk1"), path)).toEqual([
+    expect(await listReplacementProblems(createShellHost("zk1"), path)).toEqual([
       expect.stringMatching(/\d+ KiB free on its disk/),
     ]);
   } finally {

@@ -38,7 +38,7 @@ import { writeToServers } from "../../core/zookeeper/server/data/write-to-server
 import { createTestContext, fakeEnsemble, FakeRuntime } from "../unit/runtime";
 import { createShellHost } from "../unit/shell";
 import { buildEnsembleArgs } from "../unit/zookeeper/samples";
-import { makeServiceDir, plantLink, SERVICE_UID } from "./service-user";
+import { makeServiceUserDirectory, createServiceUserSymlink, SERVICE_UID } from "./service-user";
 import { setUpSshFixture } from "./ssh-fixture";
 import { fetchRelease, fetchStep } from "../../core/zookeeper/steps/install/fetch";
 import { getArchivePath } from "../../core/zookeeper/steps/install/release";
@@ -59,7 +59,7 @@ beforeEach(() => {
   host = scene.zk1;
   top = mkdtempSync(scene.path("case-"));
   chmodSync(top, 0o755);
-  home = makeServiceDir(join(top, "home"));
+  home = makeServiceUserDirectory(join(top, "home"));
   etc = join(top, "etc");
   shadow = join(etc, "shadow");
   mkdirSync(etc);
@@ -76,13 +76,20 @@ const UNTRUSTED = /is a link of uid 65534 to \S+, which that user does not own/;
 
 describe("writing a file", () => {
   test.each<[string, () => string]>([
-    ["the file", () => plantLink(join(home, "zoo.cfg"), shadow)],
-    ["a file that does not exist yet", () => plantLink(join(home, "zoo.cfg"), "../etc/new")],
-    ["a directory on the way", () => join(plantLink(join(home, "conf"), etc), "shadow")],
-    ["a second link", () => plantLink(join(home, "zoo.cfg"), plantLink(join(home, "next"), shadow))],
+    ["the file", () => createServiceUserSymlink(join(home, "zoo.cfg"), shadow)],
+    ["a file that does not exist yet", () => createServiceUserSymlink(join(home, "zoo.cfg"), "../etc/new")],
+    ["a directory on the way", () => join(createServiceUserSymlink(join(home, "conf"), etc), "shadow")],
+    [
+      "a second link",
+      () =>
+        createServiceUserSymlink(join(home, "zoo.cfg"), createServiceUserSymlink(join(home, "next"), shadow)),
+    ],
     [
       "the target of root's link",
-      () => (symlinkSync(plantLink(join(home, "next"), shadow), join(top, "a")), join(top, "a")),
+      () => (
+        symlinkSync(createServiceUserSymlink(join(home, "next"), shadow), join(top, "a")),
+        join(top, "a")
+      ),
     ],
   ])("is refused if %s is a user's link to something of root's", async (_, plant) => {
     await expect(host.writeFile(plant(), "new", { owner: "nobody:" })).rejects.toMatchObject({
@@ -93,20 +100,22 @@ describe("writing a file", () => {
   });
 
   test("follows root's links, and a user's links to what that user owns", async () => {
-    const release = makeServiceDir(join(top, "a release"));
+    const release = makeServiceUserDirectory(join(top, "a release"));
     symlinkSync("../etc/shadow", join(release, "zoo.cfg"));
-    await host.writeFile(join(plantLink(join(home, "current"), release), "zoo.cfg"), "new");
+    await host.writeFile(join(createServiceUserSymlink(join(home, "current"), release), "zoo.cfg"), "new");
     expect(readFileSync(shadow, "utf8")).toBe("new");
     expect(readdirSync(etc)).toEqual(["shadow"]);
   });
 
   test("a loop of links is an error", async () => {
-    await expect(host.writeFile(plantLink(join(home, "a"), "a"), "")).rejects.toThrow("too many levels");
+    await expect(host.writeFile(createServiceUserSymlink(join(home, "a"), "a"), "")).rejects.toThrow(
+      "too many levels",
+    );
   });
 });
 
 test("a directory that is swapped for a link just before it is entered is noticed", async () => {
-  makeServiceDir(join(home, "conf"));
+  makeServiceUserDirectory(join(home, "conf"));
   const swap = `cd() { [ "$2" != ./conf ] || { rmdir conf; ln -s ${etc} conf; }; command cd "$@"; }`;
   const racing = makeDirectories(createShellHost("zk1", swap), [`${home}/conf/new`]);
   await expect(racing).rejects.toThrow("was replaced");
@@ -114,7 +123,7 @@ test("a directory that is swapped for a link just before it is entered is notice
 });
 
 test("nothing is created or removed behind a user's link", async () => {
-  const link = plantLink(join(home, "conf"), etc);
+  const link = createServiceUserSymlink(join(home, "conf"), etc);
   await expect(makeDirectories(host, [`${link}/new`])).rejects.toThrow(UNTRUSTED);
   await expect(removePath(host, `${link}/shadow`)).rejects.toThrow(UNTRUSTED);
   await removePath(host, link);
@@ -124,7 +133,7 @@ test("nothing is created or removed behind a user's link", async () => {
 
 describe("a consumer's configuration file", () => {
   test("that is a user's link to root's file is refused before it is read, kept or replaced", async () => {
-    const path = plantLink(join(home, "metrika.xml"), shadow);
+    const path = createServiceUserSymlink(join(home, "metrika.xml"), shadow);
     // The relative `migration` path redirects the saved originals from this machine's state directory into `top`.
     const file = { host, path, migration: relative(STATE_DIRECTORY, top) };
     const [problem] = await checkReplaceable(host, path);
@@ -172,7 +181,7 @@ describe("a consumer's configuration file", () => {
 });
 
 test("monitoring files are not delivered through a link of Prometheus's user", async () => {
-  const directory = plantLink(join(home, "zookeeper"), etc);
+  const directory = createServiceUserSymlink(join(home, "zookeeper"), etc);
   const prometheus = { directory, config: join(home, "prometheus.yml"), promtool: "true", reload: ["true"] };
   await expect(deliverMonitoring(host, [{ path: "shadow", content: "new" }], prometheus)).rejects.toThrow(
     UNTRUSTED,
@@ -196,7 +205,7 @@ test("a release is downloaded into a user's directory, but not through that user
   await download();
   expect(readdirSync(home)).toEqual([basename(getArchivePath(installed))]);
   rmSync(getArchivePath(installed));
-  plantLink(getArchivePath(installed), shadow);
+  createServiceUserSymlink(getArchivePath(installed), shadow);
   await expect(download()).rejects.toThrow(UNTRUSTED);
   expectRootsFilesUntouched();
 });
@@ -211,9 +220,9 @@ describe("a data directory", () => {
     [`version-2/${NO_LOG_DIR}`, "directory"],
     [RENAMED_MYID, "directory"],
   ])("is disabled and enabled although %s is a link to root's %s", async (name, kind) => {
-    makeServiceDir(join(home, "version-2"));
+    makeServiceUserDirectory(join(home, "version-2"));
     writeFileSync(join(home, "myid"), "1");
-    plantLink(join(home, name), kind === "file" ? shadow : etc);
+    createServiceUserSymlink(join(home, name), kind === "file" ? shadow : etc);
     await disableServer(host, getDirectories());
     expectRootsFilesUntouched();
     expect(await isDisabled(host, getDirectories())).toBe(true);
@@ -223,7 +232,7 @@ describe("a data directory", () => {
   });
 
   test("whose version-2 is a link to root's directory is neither filled nor emptied", async () => {
-    plantLink(join(home, "version-2"), etc);
+    createServiceUserSymlink(join(home, "version-2"), etc);
     await disableServer(host, getDirectories());
     await expect(enableWhilePortClosed({ host, port: 1 }, getDirectories())).rejects.toThrow(UNTRUSTED);
     const snapshot = writeToServers(
@@ -244,7 +253,7 @@ describe("a data directory", () => {
   });
 
   test("that the server's user has replaced by a link is not given to that user", async () => {
-    const logDir = plantLink(join(home, "logs"), etc);
+    const logDir = createServiceUserSymlink(join(home, "logs"), etc);
     const installed = buildEnsembleArgs({ runAs: "nobody", dataDir: home, dataLogDir: home, logDir });
     const runtime = new FakeRuntime([]).withArguments({ installed: () => installed });
     runtime.hosts.set("zk-new1", createShellHost("zk-new1"));
@@ -257,7 +266,7 @@ describe("a data directory", () => {
   });
 
   test("root does not write the files of the offline server", async () => {
-    plantLink(join(home, "fold.cfg"), shadow);
+    createServiceUserSymlink(join(home, "fold.cfg"), shadow);
     const limits = { maxHeap: "32m", juteMaxBuffer: 1, trustEmpty: true, settings: [], lastZxid: 0n };
     await expect(
       compactOffline(host, { folder: home, home: top, runAs: "nobody", ...limits }),
@@ -267,7 +276,7 @@ describe("a data directory", () => {
 });
 
 describe("restored files belong to the server's user", () => {
-  function writeServerLog(dataDir: string): void {
+  function writeServerOwnedTxnLog(dataDir: string): void {
     writeFileSync(join(dataDir, "version-2/log.1"), "");
     chownSync(join(dataDir, "version-2/log.1"), SERVICE_UID, SERVICE_UID);
   }
@@ -276,22 +285,22 @@ describe("restored files belong to the server's user", () => {
     ["is root's link to another disk", (dataDir) => symlinkSync(home, dataDir)],
     [
       "is root's, and only version-2 is the server's",
-      (dataDir) => makeServiceDir(join(dataDir, "version-2")),
+      (dataDir) => makeServiceUserDirectory(join(dataDir, "version-2")),
     ],
     [
       "and version-2 are root's, and open to everybody",
       (dataDir) => {
         mkdirSync(join(dataDir, "version-2"), { recursive: true });
         chmodSync(join(dataDir, "version-2"), 0o777);
-        writeServerLog(dataDir);
+        writeServerOwnedTxnLog(dataDir);
       },
     ],
     [
       "is another user's",
       (dataDir) => {
-        makeServiceDir(join(dataDir, "version-2"));
+        makeServiceUserDirectory(join(dataDir, "version-2"));
         chownSync(dataDir, 1, 1);
-        writeServerLog(dataDir);
+        writeServerOwnedTxnLog(dataDir);
       },
     ],
   ])("if dataDir %s", async (_, layOut) => {

@@ -5,14 +5,14 @@ import { chownSync, lchownSync, mkdirSync, symlinkSync } from "node:fs";
 export const SERVICE_UID = 65534;
 
 /** Creates a directory, with any missing parents, and gives the directory itself to the service's user. */
-export function makeServiceDir(path: string): string {
+export function makeServiceUserDirectory(path: string): string {
   mkdirSync(path, { recursive: true });
   chownSync(path, SERVICE_UID, SERVICE_UID);
   return path;
 }
 
 /** Creates a symbolic link as if the service's user had. */
-export function plantLink(path: string, target: string): string {
+export function createServiceUserSymlink(path: string, target: string): string {
   symlinkSync(target, path);
   lchownSync(path, SERVICE_UID, SERVICE_UID);
   return path;

@@ -1,7 +1,7 @@
 /** Repeated appends to a file, through a real sshd. */
 import { readFileSync, statSync } from "node:fs";
 import { CommandFailed, HostUnreachable } from "../../core/engine/errors";
-import { execText } from "./inline-script";
+import { execInlineScript } from "./inline-script";
 import { captureRejection } from "./rejection";
 import { setUpSshFixture } from "./ssh-fixture";
 
@@ -13,7 +13,9 @@ test("a single coprocess appends content of any size in the order of the calls",
   await Promise.all(texts.map((text) => scene.zk1.append(file, text)));
   expect(readFileSync(file, "utf8")).toBe(texts.join(""));
   expect(statSync(scene.path("migration-1")).mode & 0o777).toBe(0o700);
-  const { stdout } = await execText(scene.zk1, 'pgrep -fc "^sh -c .* sh $1"', [file], { accept: "any" });
+  const { stdout } = await execInlineScript(scene.zk1, 'pgrep -fc "^sh -c .* sh $1"', [file], {
+    accept: "any",
+  });
   // The two matches are the coprocess and the shell that runs pgrep.
   expect(Number(stdout)).toBe(2);
 });
@@ -40,7 +42,7 @@ test("after a lost connection, the next append reconnects", async () => {
 test("a connection can be pooled after an append, because the coprocess is ended", async () => {
   const first = await scene.open();
   await first.append(scene.path("left.jsonl"), "line\n");
-  const port = (await execText(first, 'echo "$SSH_CONNECTION"')).stdout;
+  const port = (await execInlineScript(first, 'echo "$SSH_CONNECTION"')).stdout;
   await first.close({ keepInPool: true });
-  expect((await execText(await scene.open(), 'echo "$SSH_CONNECTION"')).stdout).toBe(port);
+  expect((await execInlineScript(await scene.open(), 'echo "$SSH_CONNECTION"')).stdout).toBe(port);
 });

@@ -2,14 +2,14 @@
  * The connection pool, through which one operation reuses the connection of the previous operation, with a real sshd.
  */
 import type { Host } from "../../core/host/contract";
-import { execText, createInlineScript } from "./inline-script";
+import { execInlineScript, createInlineScript } from "./inline-script";
 import { setUpSshFixture } from "./ssh-fixture";
 
 const scene = setUpSshFixture();
 
 /** Identifies the SSH connection by its client port. */
 async function readConnectionId(host: Host): Promise<string> {
-  const { stdout } = await execText(host, 'echo "$SSH_CONNECTION"');
+  const { stdout } = await execInlineScript(host, 'echo "$SSH_CONNECTION"');
   return stdout;
 }
 

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Deadline } from "../../core/host/deadline";
-import { execText, createInlineScript } from "./inline-script";
+import { execInlineScript, createInlineScript } from "./inline-script";
 import { setUpSshFixture } from "./ssh-fixture";
 
 const scene = setUpSshFixture();
@@ -28,19 +28,22 @@ test("readRange returns the range, stops at the end of the file, and returns und
 
 test("after a warm-up, scripts are run by one shell, and behave as before", async () => {
   const host = scene.zk1;
-  const readSessionId = async () => (await execText(host, "ps -o sid= -p $$")).stdout;
+  const readSessionId = async () => (await execInlineScript(host, "ps -o sid= -p $$")).stdout;
   expect(await readSessionId()).not.toBe(await readSessionId());
   await host.warmUp();
   expect(await readSessionId()).toBe(await readSessionId());
 
   const odd = `it's "$(odd)" \\ ) %s 中\n`;
-  expect(await execText(host, 'printf %s "$1"; cat; echo said >&2', [odd])).toEqual({
+  expect(await execInlineScript(host, 'printf %s "$1"; cat; echo said >&2', [odd])).toEqual({
     code: 0,
     stdout: odd,
     stderr: "said",
   });
-  await expect(execText(host, "echo why >&2; exit 3")).rejects.toMatchObject({ exitCode: 3, output: "why" });
-  const atOnce = [readSessionId(), execText(host, "exit 4").catch(() => "failed"), readSessionId()];
+  await expect(execInlineScript(host, "echo why >&2; exit 3")).rejects.toMatchObject({
+    exitCode: 3,
+    output: "why",
+  });
+  const atOnce = [readSessionId(), execInlineScript(host, "exit 4").catch(() => "failed"), readSessionId()];
   expect(await Promise.all(atOnce)).toEqual([await readSessionId(), "failed", await readSessionId()]);
   const brief =
     'ps -o sid= -p $$; case $(ps -e -o args=) in *"$1"*) echo "is in a list of processes" ;; esac';
@@ -60,11 +63,11 @@ test("after a warm-up, scripts are run by one shell, and behave as before", asyn
 test("a brief command is stopped at its own timeout, and the shell keeps running", async () => {
   const host = await scene.open();
   await host.warmUp();
-  const { stdout: session } = await execText(host, "ps -o sid= -p $$");
+  const { stdout: session } = await execInlineScript(host, "ps -o sid= -p $$");
   await expect(host.userCommand("sleep 20", { isBrief: true, timeoutMs: 1000 })).rejects.toMatchObject({
     exitCode: 124,
   });
-  expect((await execText(host, "ps -o sid= -p $$")).stdout).toBe(session);
+  expect((await execInlineScript(host, "ps -o sid= -p $$")).stdout).toBe(session);
 });
 
 test("a brief command may take longer than a script if its time limit says so", async () => {
@@ -86,5 +89,7 @@ test("the warm shell runs no scripts once a later run has taken the host lock", 
   const first = lockAs("first");
   await first.warmUp();
   await lockAs("second").run(["true"]);
-  await expect(execText(first, "echo done")).rejects.toThrow("another run has started on this host: second");
+  await expect(execInlineScript(first, "echo done")).rejects.toThrow(
+    "another run has started on this host: second",
+  );
 });

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { join } from "node:path";
 import { HostUnreachable } from "../../core/engine/errors";
 import { openHost } from "../../core/host/ssh";
-import { execText, createInlineScript } from "./inline-script";
+import { execInlineScript, createInlineScript } from "./inline-script";
 import { captureRejection } from "./rejection";
 import { startSshd } from "./sshd";
 
@@ -13,14 +13,14 @@ describe("a host that dies", () => {
     const sshd = await startSshd();
     const host = await openHost("zk2", { connection: sshd.connection });
     const held = await host.spawn(createInlineScript("echo on; cat"), []);
-    async function* generateAndKill() {
+    async function* generateChunksAndKillSshd() {
       yield Buffer.alloc(4_000_000);
       await sshd.kill();
       for (;;) yield Buffer.alloc(1_000_000);
     }
     const target = join(sshd.directory, "snapshot.1");
     const began = performance.now();
-    const error = await captureRejection(host.writeStream(target, generateAndKill()));
+    const error = await captureRejection(host.writeStream(target, generateChunksAndKillSshd()));
     expect(error).toBeInstanceOf(HostUnreachable);
     expect(error.message).toMatch(/^zk2: the SSH connection was/);
     expect(performance.now() - began).toBeLessThan(3000);
@@ -29,7 +29,7 @@ describe("a host that dies", () => {
 
     await sshd.restart();
     await expect(host.run(["true"])).resolves.toMatchObject({ code: 0 });
-    await execText(host, 'while ls -A "$1" | grep -q pulumi; do sleep 0.01; done', [sshd.directory]);
+    await execInlineScript(host, 'while ls -A "$1" | grep -q pulumi; do sleep 0.01; done', [sshd.directory]);
     await host.close();
     await sshd.stop();
   });

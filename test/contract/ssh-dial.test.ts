@@ -4,7 +4,7 @@ import { createServer, type AddressInfo } from "node:net";
 import { once } from "node:events";
 import { DialFailed } from "../../core/host/contract";
 import { openHost } from "../../core/host/ssh";
-import { execText, createInlineScript } from "./inline-script";
+import { execInlineScript, createInlineScript } from "./inline-script";
 import { hashStream } from "./digest";
 import { captureRejection } from "./rejection";
 import { setUpSshFixture } from "./ssh-fixture";
@@ -60,7 +60,7 @@ describe("spawn", () => {
     const other = await open();
     await other.spawn(locker, [path("lock")]);
     await other.close();
-    const held = await execText(scene.zk1, 'flock -w 5 "$1" echo free', [path("lock")]);
+    const held = await execInlineScript(scene.zk1, 'flock -w 5 "$1" echo free', [path("lock")]);
     expect(held.stdout).toBe("free\n");
   });
 });

@@ -13,7 +13,7 @@ import {
   writeSync,
 } from "node:fs";
 import { CommandFailed, Refusal } from "../../core/engine/errors";
-import { execText } from "./inline-script";
+import { execInlineScript } from "./inline-script";
 import { hashStream } from "./digest";
 import { captureRejection } from "./rejection";
 import { buffer } from "node:stream/consumers";
@@ -150,16 +150,18 @@ describe("files", () => {
   });
 
   test("a failing source stream leaves no file behind", async () => {
-    async function* generateAndFail() {
+    async function* yieldChunkThenThrow() {
       yield Buffer.alloc(3_000_000);
       throw new Error("the source broke");
     }
     await expect(
-      captureRejection(scene.zk1.writeStream(path("never"), generateAndFail())),
+      captureRejection(scene.zk1.writeStream(path("never"), yieldChunkThenThrow())),
     ).resolves.toMatchObject({
       message: "the source broke",
     });
-    await execText(scene.zk1, "while ls -A $1 | grep -q pulumi; do sleep 0.01; done", [scene.sshd.directory]);
+    await execInlineScript(scene.zk1, "while ls -A $1 | grep -q pulumi; do sleep 0.01; done", [
+      scene.sshd.directory,
+    ]);
     expect(existsSync(path("never"))).toBe(false);
   });
 

@@ -6,7 +6,7 @@ import { existsSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { CommandFailed } from "../../core/engine/errors";
 import type { Host, HostLockOptions } from "../../core/host/contract";
 import { pollUntil } from "../lab/wait";
-import { execText } from "./inline-script";
+import { execInlineScript } from "./inline-script";
 import { captureRejection } from "./rejection";
 import { setUpSshFixture } from "./ssh-fixture";
 
@@ -14,7 +14,7 @@ const scene = setUpSshFixture();
 const { open, path } = scene;
 
 /** Opens a new connection that takes the host lock as `owner`, as a separate run would. */
-async function openAsRun(
+async function openHostWithLock(
   owner: string,
   file: string,
   overrides: Partial<HostLockOptions> = {},
@@ -31,7 +31,7 @@ async function openAsRun(
 async function startCommandAndDisconnect({ opened, host }: { opened: Host; host: Host }, gate: string) {
   await scene.zk1.run(["mkfifo", gate]);
   const begun = captureRejection(
-    execText(host, 'echo > "$1.begun"; read -r _ < "$1"; echo first >> "$1.log"', [gate]),
+    execInlineScript(host, 'echo > "$1.begun"; read -r _ < "$1"; echo first >> "$1.log"', [gate]),
   );
   await pollUntil("the command has begun", async () => (existsSync(`${gate}.begun`) ? undefined : "not yet"));
   await opened.close();
@@ -40,10 +40,10 @@ async function startCommandAndDisconnect({ opened, host }: { opened: Host; host:
 
 test("a killed run's command finishes before the next run does anything", async () => {
   const gate = path("gate-1");
-  await startCommandAndDisconnect(await openAsRun("first", "turn-1"), gate);
+  await startCommandAndDisconnect(await openHostWithLock("first", "turn-1"), gate);
   const logLines: string[] = [];
-  const { host } = await openAsRun("second", "turn-1", { log: (line) => logLines.push(line) });
-  const second = execText(host, 'echo second >> "$1"', [`${gate}.log`]);
+  const { host } = await openHostWithLock("second", "turn-1", { log: (line) => logLines.push(line) });
+  const second = execInlineScript(host, 'echo second >> "$1"', [`${gate}.log`]);
   await pollUntil("it says what it waits for", async () =>
     logLines.length > 0 ? undefined : "nothing said",
   );
@@ -59,8 +59,8 @@ test("a killed run's command finishes before the next run does anything", async 
 
 test("a command that does not end is reported, and nothing is changed", async () => {
   const gate = path("gate-2");
-  await startCommandAndDisconnect(await openAsRun("first", "turn-2"), gate);
-  const { host } = await openAsRun("second", "turn-2", { lockTimeoutSeconds: 0.2 });
+  await startCommandAndDisconnect(await openHostWithLock("first", "turn-2"), gate);
+  const { host } = await openHostWithLock("second", "turn-2", { lockTimeoutSeconds: 0.2 });
   const error = await captureRejection(host.writeFile(path("untouched"), "second"));
   expect(error).toMatchObject({ code: "earlier-command-running" });
   expect(error.message).toMatch(
@@ -73,9 +73,9 @@ test("a command that does not end is reported, and nothing is changed", async ()
 
 test("no file is read while a command of an earlier run is still running", async () => {
   const gate = path("gate-0");
-  await startCommandAndDisconnect(await openAsRun("first", "turn-0"), gate);
+  await startCommandAndDisconnect(await openHostWithLock("first", "turn-0"), gate);
   const logLines: string[] = [];
-  const { host } = await openAsRun("second", "turn-0", { log: (line) => logLines.push(line) });
+  const { host } = await openHostWithLock("second", "turn-0", { log: (line) => logLines.push(line) });
   const [read, streamed] = [host.readFile(`${gate}.log`), host.readStream(`${gate}.begun`)];
   await pollUntil("it says what it waits for", async () =>
     logLines.length > 0 ? undefined : "nothing said",
@@ -86,13 +86,16 @@ test("no file is read while a command of an earlier run is still running", async
 });
 
 test("once a later run has the lock, the earlier run's commands and writes are refused", async () => {
-  const [first, second] = [await openAsRun("first", "turn-3"), await openAsRun("second", "turn-3")];
+  const [first, second] = [
+    await openHostWithLock("first", "turn-3"),
+    await openHostWithLock("second", "turn-3"),
+  ];
   const file = path("one file");
   await first.host.writeFile(file, "first");
   await second.host.run(["true"]);
   const refused = [
     first.host.run(["rm", file]),
-    execText(first.host, 'rm "$1"', [file]),
+    execInlineScript(first.host, 'rm "$1"', [file]),
     first.host.writeFile(file, "late"),
     first.host.writeStream(file, toStream("late")),
   ];
@@ -109,17 +112,22 @@ test("once a later run has the lock, the earlier run's commands and writes are r
 });
 
 test("a daemon that a command started does not keep the host lock", async () => {
-  const first = await openAsRun("first", "turn-4");
-  const { stdout } = await execText(first.host, "setsid sleep 60 > /dev/null 2>&1 < /dev/null & echo $!");
-  const second = await openAsRun("second", "turn-4", { lockTimeoutSeconds: 0.2 });
+  const first = await openHostWithLock("first", "turn-4");
+  const { stdout } = await execInlineScript(
+    first.host,
+    "setsid sleep 60 > /dev/null 2>&1 < /dev/null & echo $!",
+  );
+  const second = await openHostWithLock("second", "turn-4", { lockTimeoutSeconds: 0.2 });
   await second.host.run(["kill", stdout.trim()]);
 });
 
 test.each([false, true])("commands behave the same under the host lock (sudo: %s)", async (sudo) => {
-  const { host } = await openAsRun("first", `turn-5-${sudo}`, {}, sudo);
+  const { host } = await openHostWithLock("first", `turn-5-${sudo}`, {}, sudo);
   await expect(host.run(["cat"], { stdin: "ü\0" })).resolves.toMatchObject({ code: 0, stdout: "ü\0" });
-  await expect(execText(host, "exit 3", [], { accept: [3] })).resolves.toMatchObject({ code: 3 });
-  await expect(execText(host, "kill -TERM $$", [], { accept: "any" })).resolves.toMatchObject({ code: 143 });
+  await expect(execInlineScript(host, "exit 3", [], { accept: [3] })).resolves.toMatchObject({ code: 3 });
+  await expect(execInlineScript(host, "kill -TERM $$", [], { accept: "any" })).resolves.toMatchObject({
+    code: 143,
+  });
   await expect(host.run(["printf", "%s|", "a b", "'", "$(x)"])).resolves.toMatchObject({
     stdout: "a b|'|$(x)|",
   });

@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync } from "node:fs";
 import { CommandFailed, HostUnreachable } from "../../core/engine/errors";
-import { execText, createInlineScript } from "./inline-script";
+import { execInlineScript, createInlineScript } from "./inline-script";
 import { captureRejection } from "./rejection";
 import { setUpSshFixture } from "./ssh-fixture";
 
@@ -40,7 +40,7 @@ describe("run", () => {
     const host = await open({}, {}, sudo);
     const { stdout } = await host.run(["printf", "%s\\0", ...listAwkwardArguments()]);
     expect(stdout.split("\0").slice(0, -1)).toEqual(listAwkwardArguments());
-    const script = await execText(host, 'printf "%s\\0" "$@"', listAwkwardArguments());
+    const script = await execInlineScript(host, 'printf "%s\\0" "$@"', listAwkwardArguments());
     expect(script.stdout.split("\0").slice(0, -1)).toEqual(listAwkwardArguments());
     expect(existsSync(getMarkerPath())).toBe(false);
   });
@@ -52,11 +52,11 @@ describe("run", () => {
 
   test("with sudo the program runs below sudo", async () => {
     const host = await open({}, {}, true);
-    expect((await execText(host, 'printf %s "$SUDO_COMMAND"')).stdout).toContain("sh -c");
+    expect((await execInlineScript(host, 'printf %s "$SUDO_COMMAND"')).stdout).toContain("sh -c");
   });
 
   test("an unaccepted exit code fails with the host, the command, the code and the output", async () => {
-    const error = await captureRejection(execText(scene.zk1, "echo out; echo oops >&2; exit 3"));
+    const error = await captureRejection(execInlineScript(scene.zk1, "echo out; echo oops >&2; exit 3"));
     expect(error).toBeInstanceOf(CommandFailed);
     expect(error).toMatchObject({ host: "zk1", exitCode: 3 });
     expect(error.message).toMatch(/^zk1: inline\.sh ended with exit code 3: oops \[command-failed\]$/);
@@ -68,8 +68,10 @@ describe("run", () => {
   });
 
   test("accepted codes are results; a signal is 128 + its number", async () => {
-    await expect(execText(scene.zk1, "exit 4", [], { accept: [0, 4] })).resolves.toMatchObject({ code: 4 });
-    await expect(execText(scene.zk1, "kill -9 $$", [], { accept: "any" })).resolves.toMatchObject({
+    await expect(execInlineScript(scene.zk1, "exit 4", [], { accept: [0, 4] })).resolves.toMatchObject({
+      code: 4,
+    });
+    await expect(execInlineScript(scene.zk1, "kill -9 $$", [], { accept: "any" })).resolves.toMatchObject({
       code: 137,
     });
     await expect(captureRejection(scene.zk1.run(["no-such-program"]))).resolves.toMatchObject({
@@ -85,7 +87,7 @@ describe("run", () => {
 
   test("standard input appears in no error", async () => {
     const error = await captureRejection(
-      execText(scene.zk1, "cat > /dev/null; exit 1", [], { stdin: "hunter2" }),
+      execInlineScript(scene.zk1, "cat > /dev/null; exit 1", [], { stdin: "hunter2" }),
     );
     expect(error.message).not.toContain("hunter2");
   });
@@ -94,12 +96,14 @@ describe("run", () => {
     const pidFile = path("sleeper");
     const began = performance.now();
     const error = await captureRejection(
-      execText(scene.zk1, `echo $$ > ${pidFile}; exec sleep 60`, [], { timeoutMs: 300 }),
+      execInlineScript(scene.zk1, `echo $$ > ${pidFile}; exec sleep 60`, [], { timeoutMs: 300 }),
     );
     expect(error).toBeInstanceOf(HostUnreachable);
     expect(error.message).toMatch(/^zk1: .* did not end within 300 ms. It may still run there/);
     expect(performance.now() - began).toBeLessThan(2000);
-    await execText(scene.zk1, 'kill "$1"', [readFileSync(pidFile, "utf8").trim()], { accept: [0, 1] });
+    await execInlineScript(scene.zk1, 'kill "$1"', [readFileSync(pidFile, "utf8").trim()], {
+      accept: [0, 1],
+    });
   });
 
   test("thirty concurrent commands share one connection, eight at a time", async () => {

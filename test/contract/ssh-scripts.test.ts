@@ -12,7 +12,7 @@ import { setUpSshFixture } from "./ssh-fixture";
 
 const scene = setUpSshFixture();
 
-const definePrintParams = (options?: ScriptOptions) =>
+const definePrintParamsScript = (options?: ScriptOptions) =>
   defineScript<{ dataDir: string; isForced: boolean; args: readonly (string | number)[] }>(
     __dirname,
     "scripts/print-params.sh",
@@ -22,7 +22,7 @@ const definePrintParams = (options?: ScriptOptions) =>
     session: output.first("session"),
     commandLine: output.first("command_line"),
   }));
-const printParams = definePrintParams();
+const printParams = definePrintParamsScript();
 const DATA_DIR = `/it's "$(odd)" \\ 中`;
 const PARAMS = { dataDir: DATA_DIR, isForced: true, args: ["a b", "", 3] };
 const PRINTED = [DATA_DIR, "yes", ["a b", "", "3"]];
@@ -78,7 +78,7 @@ test("query rejects incomplete output, even if the exit code is accepted", async
 
 test("a script that runs a user's command is hidden from the process list", async () => {
   const visible = await scene.zk1.exec(printParams, PARAMS);
-  const hidden = await scene.zk1.exec(definePrintParams({ runsUserCommand: true }), PARAMS);
+  const hidden = await scene.zk1.exec(definePrintParamsScript({ runsUserCommand: true }), PARAMS);
   expect(visible.commandLine).toContain("odd");
   expect(hidden.params).toEqual(PRINTED);
   expect(hidden.commandLine).not.toMatch(/odd|data_dir/);

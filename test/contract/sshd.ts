@@ -50,7 +50,7 @@ export async function startSshd(settings: readonly string[] = [], sudoers = ""):
   mkdirSync(join(directory, "etc/sudoers.d"), { recursive: true });
   writeFileSync(join(directory, "etc/sudoers.d/test"), sudoers, { mode: 0o440 });
 
-  let listener = await spawnListener(directory);
+  let listener = await spawnSshd(directory);
   const connection: Connection = {
     host: "127.0.0.1",
     port,
@@ -61,14 +61,14 @@ export async function startSshd(settings: readonly string[] = [], sudoers = ""):
     perDialTimeout: 5,
   };
   const signalSessions = (signal: NodeJS.Signals) => {
-    for (const pid of listSshdDescendants(listener.pid as number)) signalQuietly(pid, signal);
+    for (const pid of listSshdDescendants(listener.pid as number)) signalIfRunning(pid, signal);
   };
   const kill = async () => {
     if (listener.exitCode !== null || listener.signalCode !== null) return;
     const exit = once(listener, "exit");
     const sessions = listSshdDescendants(listener.pid as number);
     listener.kill("SIGKILL");
-    for (const pid of sessions) signalQuietly(pid, "SIGKILL");
+    for (const pid of sessions) signalIfRunning(pid, "SIGKILL");
     await exit;
   };
   return {
@@ -78,7 +78,7 @@ export async function startSshd(settings: readonly string[] = [], sudoers = ""):
     signalSessions,
     kill,
     restart: async () => {
-      listener = await spawnListener(directory);
+      listener = await spawnSshd(directory);
     },
     stop: async () => {
       await kill();
@@ -119,7 +119,7 @@ function renderSshdConfig(directory: string, port: number, settings: readonly st
   ].join("\n");
 }
 
-async function spawnListener(directory: string): Promise<ChildProcess> {
+async function spawnSshd(directory: string): Promise<ChildProcess> {
   const base = join(findAssets().labPackages, "base");
   const argv = [
     "--mount",
@@ -179,7 +179,7 @@ function listProcesses(): { pid: number; parent: number; name: string }[] {
     });
 }
 
-function signalQuietly(pid: number, signal: NodeJS.Signals): void {
+function signalIfRunning(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal);
   } catch {

@@ -12,7 +12,7 @@ import { z } from "zod";
 import {
   defineEnsembleStep,
   indexHandlersByKind,
-  alwaysApply,
+  createAlwaysApplyObserver,
 } from "../../core/zookeeper/steps/definition/define-step";
 import { OPEN_ACL, type ZooKeeperClient } from "../../core/zookeeper/protocol/client";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
@@ -87,7 +87,7 @@ async function runMove({ meanwhile, digests }: MoveOptions = {}): Promise<string
     params: z.object({}),
     describe: () => ({ action: "fence" }),
     kind: "fake.fence",
-    observe: alwaysApply("fenced", "not fenced yet"),
+    observe: createAlwaysApplyObserver("fenced", "not fenced yet"),
     apply: async () => void (await meanwhile?.()),
   });
   const steps = [fence.step({ ensemble: ensembles.source }, { id: "fence", params: {} })];
@@ -128,13 +128,14 @@ async function expectMoveToSucceed(children: readonly string[], command?: MoveOp
   expect(Number(targetPath?.slice(-10))).toBeGreaterThanOrEqual(Number(sourcePath?.slice(-10)));
 }
 
-const writeLate = (acl = OPEN_ACL) => source.create(`${root}/late`, Buffer.from("written late"), { acl });
+const createLateZnode = (acl = OPEN_ACL) =>
+  source.create(`${root}/late`, Buffer.from("written late"), { acl });
 
 test.each([
   ["keeps the copy out", OWNER_ACL, "NoAuth"],
   ["hides its digest", [...OWNER_ACL, { perms: 1, scheme: "world", id: "anyone" }], "the server hides"],
 ])("a new ACL %s: with the owner's digest, the znode arrives with it", async (_what, acl, found) => {
-  const failed = await runMove({ meanwhile: () => writeLate(acl) });
+  const failed = await runMove({ meanwhile: () => createLateZnode(acl) });
 
   expect(failed).toMatch(new RegExp(`/late: found .*${found}.* to strategy.digests, and run pulumi up`));
   await expectMoveToSucceed(["before", "late"], { digests: OWNER });
@@ -148,7 +149,7 @@ test.each([
   await source.create(`${root}/gone`, null);
   const failed = await runMove({
     async meanwhile() {
-      await Promise.all([writeLate(), source.delete(`${root}/gone`)]);
+      await Promise.all([createLateZnode(), source.delete(`${root}/gone`)]);
       await client.create(`${root}/${name}`, null, { mode: "ephemeral" });
     },
   });
@@ -160,7 +161,9 @@ test.each([
 
 test("a znode has the name that is used to raise counters: once it is deleted, the move succeeds", async () => {
   const taken = `${root}/pulumi-zookeeper-sequence`;
-  const failed = await runMove({ meanwhile: () => Promise.all([writeLate(), source.create(taken, null)]) });
+  const failed = await runMove({
+    meanwhile: () => Promise.all([createLateZnode(), source.create(taken, null)]),
+  });
 
   expect(failed).toMatch(/pulumi-zookeeper-sequence: found a znode of this name.*Delete it on both sides/);
   for (const client of [source, target]) if (await client.exists(taken)) await client.delete(taken);
@@ -169,15 +172,15 @@ test("a znode has the name that is used to raise counters: once it is deleted, t
 
 test("the target does not know the scheme of an ACL: once it has that provider, the znode arrives with it", async () => {
   const failed = await runMove({
-    meanwhile: () => writeLate([...OPEN_ACL, { perms: 31, scheme: "sasl", id: "app" }]),
+    meanwhile: () => createLateZnode([...OPEN_ACL, { perms: 31, scheme: "sasl", id: "app" }]),
   });
 
   expect(failed).toMatch(/InvalidACL.*Configure the authentication provider/);
   await target.close();
   const without = next;
-  const before = async (dataDir: string) =>
+  const copyPreviousDataDir = async (dataDir: string) =>
     cpSync(join(without.directory, "data"), dataDir, { recursive: true });
-  next = await startZooKeeper("3.7.1", { settings: SASL, before });
+  next = await startZooKeeper("3.7.1", { settings: SASL, before: copyPreviousDataDir });
   await without.stop();
   target = await connect(next);
   await expectMoveToSucceed(["before", "late"]);

@@ -112,15 +112,18 @@ test("`pulumi-zookeeper load` restores a dump once its roots are free", async ()
   const file = join(directory, "set-aside.dump.gz");
   writeFileSync(file, dump);
   const cli = ["--import", "tsx", join(__dirname, "../../cli/pulumi-zookeeper.ts")];
-  const load = () =>
+  const runLoadCommand = () =>
     runAndCapture([process.execPath, ...cli, "load", file, "--server", `127.0.0.1:${server.port}`]);
   try {
-    const refused = await load();
+    const refused = await runLoadCommand();
     expect(refused.code).toBe(1);
     expect(refused.stderr).toMatch(/^127\.0\.0\.1:\d+: \/kept: found a znode .*\n.*\n$/);
     await client.delete("/other/alive");
     await removeTree(createTestNamespace(), ROOTS);
-    expect(await load()).toMatchObject({ code: 0, stdout: expect.stringMatching(/loaded 1508 znodes/) });
+    expect(await runLoadCommand()).toMatchObject({
+      code: 0,
+      stdout: expect.stringMatching(/loaded 1508 znodes/),
+    });
     expect(await client.exists("/kept/g4/299")).toBeDefined();
   } finally {
     rmSync(directory, { recursive: true });

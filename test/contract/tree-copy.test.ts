@@ -49,14 +49,14 @@ function createTestNamespace(
   });
 }
 
-const copyRoots = (roots: string[], options: CopyOptions = {}) =>
+const copySubtrees = (roots: string[], options: CopyOptions = {}) =>
   copyTree({
     source: createTestNamespace(old),
     target: createTestNamespace(next),
     roots,
     options: { readers: 4, ...options },
   });
-const compareRoots = (roots: string[], options = {}) =>
+const compareSubtrees = (roots: string[], options = {}) =>
   compareTrees({
     source: createTestNamespace(old),
     target: createTestNamespace(next),
@@ -115,15 +115,15 @@ test("copies a whole tree, which compares equal, and a second run writes nothing
   await seedTree(source, "/whole");
   await source.create("/whole/g0/ephemeral", null, { mode: "ephemeral" });
   const progressCounts: number[] = [];
-  const result = await copyRoots(["/whole"], { progress: ({ znodes }) => progressCounts.push(znodes) });
+  const result = await copySubtrees(["/whole"], { progress: ({ znodes }) => progressCounts.push(znodes) });
   expect(result).toMatchObject({ znodes: 809, created: 809, ephemerals: 1, extras: 0, ahead: [] });
   expect(progressCounts.at(-1)).toBe(809);
-  const compared = await compareRoots(["/whole"]);
+  const compared = await compareSubtrees(["/whole"]);
   expect(compared).toMatchObject({ znodes: 809, equal: true, differences: [] });
   expect((await target.getData("/whole/g1")).data).toBeNull();
   expect((await target.getData("/whole/g2")).data).toEqual(Buffer.alloc(0));
   const before = await target.exists("/whole/g0");
-  const again = await copyRoots(["/whole"]);
+  const again = await copySubtrees(["/whole"]);
   expect(again).toMatchObject({ znodes: 809, created: 0, changed: 0, aclsChanged: 0, sequencePairs: 0 });
   expect(await target.exists("/whole/g0")).toEqual(before);
   await source.delete("/whole/g0/ephemeral");
@@ -131,7 +131,7 @@ test("copies a whole tree, which compares equal, and a second run writes nothing
 
 test("a second run copies only the differences, and removes extra znodes only when asked", async () => {
   await seedTree(source, "/differs");
-  await copyRoots(["/differs"]);
+  await copySubtrees(["/differs"]);
   await target.multi([
     { kind: "delete", path: "/differs/g1/ü5" },
     { kind: "setData", path: "/differs/g2/ü6", data: Buffer.from("9.9") },
@@ -139,22 +139,22 @@ test("a second run copies only the differences, and removes extra znodes only wh
     { kind: "create", path: "/differs/g3/ü7/more/still", data: null },
   ]);
   await target.setACL("/differs/g4", [{ perms: 1, scheme: "ip", id: "127.0.0.1" }, ...OPEN_ACL]);
-  const { differences } = await compareRoots(["/differs"]);
+  const { differences } = await compareSubtrees(["/differs"]);
   expect(differences.map(({ kind, path }) => `${kind} ${path}`).sort()).toEqual([
     "acl /differs/g4",
     "data /differs/g2/ü6",
     "extra /differs/g3/ü7/more",
     "missing /differs/g1/ü5",
   ]);
-  const kept = await copyRoots(["/differs"]);
+  const kept = await copySubtrees(["/differs"]);
   expect(kept).toMatchObject({ created: 1, changed: 1, aclsChanged: 1, extras: 1, removed: 0 });
   expect(kept.ahead.slice().sort()).toEqual(["/differs/g1", "/differs/g3/ü7"]);
   expect(await target.exists("/differs/g3/ü7/more/still")).toBeDefined();
-  const removed = await copyRoots(["/differs"], { removeExtras: true });
+  const removed = await copySubtrees(["/differs"], { removeExtras: true });
   expect(removed).toMatchObject({ created: 0, changed: 0, extras: 0, removed: 2 });
   // The trees count as equal although one parent's sequence counter is ahead on the target, where a child was deleted
   // and recreated. A higher counter is safe, because no sequence number is reused.
-  expect(await compareRoots(["/differs"])).toMatchObject({ equal: true });
+  expect(await compareSubtrees(["/differs"])).toMatchObject({ equal: true });
 });
 
 describe("sequence counters", () => {
@@ -173,9 +173,9 @@ describe("sequence counters", () => {
   });
 
   test("are copied, so the next child gets the same number as on the source", async () => {
-    const result = await copyRoots(["/queue"]);
+    const result = await copySubtrees(["/queue"]);
     expect(result.sequencePairs).toBe(1201);
-    expect(await compareRoots(["/queue"])).toMatchObject({ equal: true });
+    expect(await compareSubtrees(["/queue"])).toMatchObject({ equal: true });
     for (const parent of ["/queue", "/queue/done"]) {
       const made = await target.create(`${parent}/n-`, null, { mode: "persistentSequential" });
       expect(made).toBe(await source.create(`${parent}/n-`, null, { mode: "persistentSequential" }));
@@ -184,12 +184,12 @@ describe("sequence counters", () => {
 
   test("are also raised on a parent that already exists", async () => {
     await source.create("/queue/n-", null, { mode: "ephemeralSequential" });
-    const { differences } = await compareRoots(["/queue"]);
+    const { differences } = await compareSubtrees(["/queue"]);
     expect(differences).toEqual([
       { kind: "sequence", path: "/queue", expected: "next number 8 or above", found: "next number 7" },
     ]);
-    expect(await copyRoots(["/queue"])).toMatchObject({ created: 0, ephemerals: 1, sequencePairs: 1 });
-    expect(await compareRoots(["/queue"])).toMatchObject({ equal: true });
+    expect(await copySubtrees(["/queue"])).toMatchObject({ created: 0, ephemerals: 1, sequencePairs: 1 });
+    expect(await compareSubtrees(["/queue"])).toMatchObject({ equal: true });
   });
 
   test("the survey counts the ephemeral child", async () => {
@@ -230,13 +230,13 @@ describe("ACLs", () => {
   });
 
   test("that would block the copy are set at the end", async () => {
-    expect(await copyRoots(["/open"])).toMatchObject({ created: 2, sequencePairs: 1 });
-    expect(await compareRoots(["/open"])).toMatchObject({ equal: true });
+    expect(await copySubtrees(["/open"])).toMatchObject({ created: 2, sequencePairs: 1 });
+    expect(await compareSubtrees(["/open"])).toMatchObject({ equal: true });
     expect((await target.getACL("/open")).acl).toEqual(READ_ONLY);
   });
 
   test("that deny access stop the copy with the path, and without the secret", async () => {
-    const error = await captureRejection(copyRoots(["/closed"]));
+    const error = await captureRejection(copySubtrees(["/closed"]));
     expect(error.message).toMatch(/3\.4\.14.*\/closed: found NoAuth.*strategy\.digests/);
     expect(error.message).not.toContain("secret");
   });
@@ -249,7 +249,7 @@ describe("ACLs", () => {
     await source.create("/hidden", null, { acl: readable });
     const masked = (await source.getACL("/hidden")).acl;
     expect(masked).toContainEqual({ perms: 31, scheme: "digest", id: "owner:x" });
-    const error = await captureRejection(copyRoots(["/hidden"]));
+    const error = await captureRejection(copySubtrees(["/hidden"]));
     expect(error.message).toMatch(/\/hidden: found an ACL with a digest that the server hides/);
     expect(await target.exists("/hidden")).toBeUndefined();
     expect((await surveyTree(createTestNamespace(old), ["/hidden"])).masked).toEqual(["/hidden"]);
@@ -275,11 +275,11 @@ test("excluded znodes are neither copied nor removed", async () => {
     { kind: "create", path: "/locked/lock/zookeeper", data: null },
   ]);
   const excluded = (path: string) => path.startsWith("/locked/lock/");
-  expect(await copyRoots(["/locked"], { excluded })).toMatchObject({ created: 2 });
+  expect(await copySubtrees(["/locked"], { excluded })).toMatchObject({ created: 2 });
   await target.create("/locked/lock/mine", null);
-  expect(await copyRoots(["/locked"], { excluded, removeExtras: true })).toMatchObject({ removed: 0 });
+  expect(await copySubtrees(["/locked"], { excluded, removeExtras: true })).toMatchObject({ removed: 0 });
   expect(await target.exists("/locked/lock/mine")).toBeDefined();
-  const compared = await compareRoots(["/locked"], { excluded });
+  const compared = await compareSubtrees(["/locked"], { excluded });
   expect(compared).toMatchObject({ equal: true, znodes: 2 });
 });
 
@@ -287,18 +287,18 @@ test("znodes near the request size limit are sent separately", async () => {
   await source.create("/large", null);
   for (let count = 0; count < 6; count++)
     await source.create(`/large/${count}`, Buffer.alloc(900_000, count));
-  expect(await copyRoots(["/large"])).toMatchObject({ created: 7, bytes: 5_400_000 });
-  expect(await compareRoots(["/large"])).toMatchObject({ equal: true, bytes: 5_400_000 });
+  expect(await copySubtrees(["/large"])).toMatchObject({ created: 7, bytes: 5_400_000 });
+  expect(await compareSubtrees(["/large"])).toMatchObject({ equal: true, bytes: 5_400_000 });
 });
 
 test("refuses a missing, nested or malformed root", async () => {
-  const missing = await captureRejection(copyRoots(["/nowhere", "/whole"]));
+  const missing = await captureRejection(copySubtrees(["/nowhere", "/whole"]));
   expect(missing).toBeInstanceOf(Refusal);
   expect(missing.message).toMatch(/3\.4\.14: \/nowhere: found no such znode/);
-  expect((await captureRejection(copyRoots(["/a", "/a/b"]))).message).toMatch(
+  expect((await captureRejection(copySubtrees(["/a", "/a/b"]))).message).toMatch(
     /root \/a\/b: found it within \/a/,
   );
-  expect((await captureRejection(copyRoots(["/a/"]))).message).toMatch(/found no path/);
+  expect((await captureRejection(copySubtrees(["/a/"]))).message).toMatch(/found no path/);
 });
 
 test("removes a tree, unless it contains an ephemeral znode", async () => {

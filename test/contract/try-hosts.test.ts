@@ -1,6 +1,6 @@
 /** The problems that a preview finds by probing a host, with a real sshd. */
 import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
-import { tryHosts } from "../../core/migration/preflight/try-hosts";
+import { tryHostPrerequisites } from "../../core/migration/preflight/try-hosts";
 import type { Host } from "../../core/host/contract";
 import { captureRejection } from "./rejection";
 import { setUpSshFixture } from "./ssh-fixture";
@@ -9,7 +9,7 @@ import { PLAIN_USER } from "./sshd";
 const scene = setUpSshFixture();
 
 function probeHost(host: Host): Promise<void> {
-  return tryHosts({ host: () => host, hostNames: [host.name] });
+  return tryHostPrerequisites({ host: () => host, hostNames: [host.name] });
 }
 
 test("accepts a host that meets all requirements", async () => {

@@ -37,7 +37,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     const first = await scene.open();
     const { sessionId, password } = first.session;
     await first.create("/mine", null, { mode: "ephemeral" });
-    first.session.abandon();
+    first.session.disconnectKeepingSession();
     const second = await scene.open({ resume: { sessionId, password } });
     expect(second.session.sessionId).toBe(sessionId);
     await expect(scene.client.exists("/mine")).resolves.toMatchObject({ ephemeralOwner: sessionId });

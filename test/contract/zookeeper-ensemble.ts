@@ -70,16 +70,16 @@ export class Ensemble {
       writeFileSync(join(own, "data/myid"), `${id}\n`);
       writeFileSync(join(own, "log4j.properties"), LOG4J);
       writeFileSync(join(own, "logback.xml"), LOGBACK);
-      writeFileSync(join(own, "zoo.cfg"), [...listSettings(own, clientPort), ...peers, ""].join("\n"));
+      writeFileSync(join(own, "zoo.cfg"), [...listZooCfgLines(own, clientPort), ...peers, ""].join("\n"));
     }
     return new Ensemble(options, folder, home, servers);
   }
 
   /** Starts those servers that are not running. Resolves when one of them leads and the others follow it. */
   async start(servers = this.servers): Promise<this> {
-    for (const server of servers) if (!server.process) this.launch(server);
+    for (const server of servers) if (!server.process) this.spawnServer(server);
     await pollUntil(`${this.options.version} has a leader`, async () => {
-      const modes = await Promise.all(servers.map(queryMode));
+      const modes = await Promise.all(servers.map(queryServerMode));
       const isLed =
         modes.includes("leader") && modes.every((mode) => mode === "leader" || mode === "follower");
       return isLed ? undefined : `modes are ${modes.join(", ")}`;
@@ -106,7 +106,7 @@ export class Ensemble {
    * Stops the followers and then the leader, as a fence does.
    * @returns the former leader
    */
-  async stopInOrder(): Promise<Member> {
+  async stopFollowersThenLeader(): Promise<Member> {
     const leader = await this.leader();
     for (const server of this.servers) if (server !== leader) await this.stopServer(server, "SIGTERM");
     await this.stopServer(leader, "SIGTERM");
@@ -122,7 +122,7 @@ export class Ensemble {
     return this.options.version;
   }
 
-  private launch(server: Member): void {
+  private spawnServer(server: Member): void {
     const { version, jvm = [], env } = this.options;
     const { folder } = server;
     const classPath = [folder, join(this.home, "lib", "*"), join(this.home, `zookeeper-${version}.jar`)];
@@ -169,7 +169,7 @@ export async function seedEnsemble(
   };
   for (const { dataLogDir } of to.servers) {
     // Pose as a rollback (target to source), so that the staging directory is outside the directory that is written.
-    const ensemble = (side: "source" | "target") =>
+    const createFakeEnsemble = (side: "source" | "target") =>
       fakeEnsemble(side, ["here"], {
         dataDir: side === "target" ? to.folder : dataLogDir,
         dataLogDir,
@@ -177,10 +177,10 @@ export async function seedEnsemble(
         hostNames: ["here"],
         host: () => host,
       });
-    const move = { from: ensemble("target"), to: ensemble("source") };
+    const move = { from: createFakeEnsemble("target"), to: createFakeEnsemble("source") };
     await distribute.handler.apply({
       step: distribute.step(move, { params: { servers: ["here"], limits, isReplicating: true } }),
-      runtime: { host: () => host, ensemble } as unknown as RuntimeContext,
+      runtime: { host: () => host, ensemble: createFakeEnsemble } as unknown as RuntimeContext,
       run: "run-1",
       applied: false,
       result: (id) => results[id] ?? {},
@@ -203,7 +203,7 @@ const SMALL_JVM_OPTIONS = [
   "-Dzookeeper.forceSync=no",
 ];
 
-function listSettings(folder: string, clientPort: number): string[] {
+function listZooCfgLines(folder: string, clientPort: number): string[] {
   return [
     "tickTime=1000",
     "initLimit=20",
@@ -216,7 +216,7 @@ function listSettings(folder: string, clientPort: number): string[] {
   ];
 }
 
-async function queryMode({ server }: Peer): Promise<string> {
+async function queryServerMode({ server }: Peer): Promise<string> {
   const answer = await server.status({ quick: true });
   return answer.kind === "serving" ? answer.mode : answer.kind;
 }

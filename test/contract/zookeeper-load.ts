@@ -47,20 +47,20 @@ export class Load {
   }
 
   /** Stops writing. The sessions and their ephemerals stay. */
-  async stop(): Promise<void> {
+  async stopWriting(): Promise<void> {
     this.stopped = true;
     await Promise.all(this.running);
   }
 
   /** Drops the connections. The sessions end when they time out. */
-  async end(): Promise<void> {
+  async stopAndDisconnect(): Promise<void> {
     this.ended = true;
-    for (const { session } of this.clients) session.abandon();
-    await this.stop();
+    for (const { session } of this.clients) session.disconnectKeepingSession();
+    await this.stopWriting();
   }
 
   /** Continues on other servers after {@link stop}, in the same sessions, like clients that know both ensembles. */
-  async moveTo(ports: readonly number[]): Promise<void> {
+  async resumeOnPorts(ports: readonly number[]): Promise<void> {
     this.ports = ports;
     await Promise.all(this.clients.map((_, index) => this.reconnect(index)));
     this.startWriters();
@@ -68,15 +68,15 @@ export class Load {
 
   private startWriters(): void {
     this.stopped = false;
-    this.running = this.clients.map((_, index) => this.write(index, `/load-${index}`));
+    this.running = this.clients.map((_, index) => this.runWriterLoop(index, `/load-${index}`));
   }
 
-  private async write(index: number, root: string): Promise<void> {
+  private async runWriterLoop(index: number, root: string): Promise<void> {
     const ownPaths: string[] = [];
     for (let round = 0; !this.stopped; round++) {
       const client = this.clients[index] as ZooKeeperClient;
       try {
-        if (round === 0) await this.prepare(client, root);
+        if (round === 0) await this.ensureParentZnodes(client, root);
         await this.sendNextRequest(client, root, ownPaths, round);
         this.acknowledged++;
       } catch (error) {
@@ -86,7 +86,7 @@ export class Load {
     }
   }
 
-  private async prepare(client: ZooKeeperClient, root: string): Promise<void> {
+  private async ensureParentZnodes(client: ZooKeeperClient, root: string): Promise<void> {
     for (const path of [root, `${root}/queue`]) {
       if (!(await client.exists(path))) await client.create(path, null);
     }
@@ -95,7 +95,7 @@ export class Load {
   /** Tries one server after the other until one accepts the session. @throws SessionExpired if the session has ended */
   private async reconnect(index: number): Promise<void> {
     const { sessionId, password, lastZxid } = (this.clients[index] as ZooKeeperClient).session;
-    (this.clients[index] as ZooKeeperClient).session.abandon();
+    (this.clients[index] as ZooKeeperClient).session.disconnectKeepingSession();
     for (let round = index; !this.ended; round++) {
       const port = this.ports[round % this.ports.length] as number;
       try {

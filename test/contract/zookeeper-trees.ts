@@ -17,7 +17,7 @@ export async function readComparableTree({ servers }: { readonly servers: readon
   if (!leader) throw new Error("no leader");
   const reader = new TreeReader();
   await readServedTree(leader.peer, reader);
-  return reader.tree();
+  return reader.buildTree();
 }
 
 /** Describes up to ten differences between the trees. */
@@ -54,7 +54,7 @@ class TreeReader implements SnapshotVisitor {
     if (path !== "") this.changed.push({ path, mzxid });
   }
 
-  tree(): Tree {
+  buildTree(): Tree {
     this.changed.sort((a, b) =>
       a.mzxid === b.mzxid ? (a.path < b.path ? -1 : 1) : a.mzxid < b.mzxid ? -1 : 1,
     );

@@ -15,10 +15,10 @@ import { queryClickHouse, waitForWritableTables } from "../lab/clickhouse";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";
 import { queryServerMode, waitForLabQuorum } from "../lab/old-zookeeper";
 import { pollUntil } from "../lab/wait";
-import { crashAt, withoutFirewall } from "./direct/faults";
+import { simulateCrashAtPoint, withFailingFirewallTools } from "./direct/faults";
 import { afterStep } from "./direct/run-points";
 import { SOURCE_SERVER_SCRIPT, Scene, captureRun, type StepListener } from "./direct/scene";
-import { readTree, withZooKeeper, createZnodes } from "./direct/tree";
+import { readTree, withZooKeeperSession, createZnodes } from "./direct/tree";
 
 const METRIKA = "/etc/clickhouse-server/metrika.xml";
 
@@ -33,7 +33,7 @@ const runOnHosts = (hosts: readonly HostSpec[], script: string) =>
   Promise.all(hosts.map(({ name }) => scene.runOnHost(name, script)));
 
 /** Builds migration arguments with ClickHouse as the consumer. */
-function buildArgs(change: Readonly<Record<string, unknown>> = {}): MigrationArgs {
+function buildClickHouseMigrationArgs(change: Readonly<Record<string, unknown>> = {}): MigrationArgs {
   return scene.buildArgs((input) => {
     input.consumers = input["lab consumers"] as typeof input.consumers;
     Object.assign(input, { strategy: "auto", ...change });
@@ -41,7 +41,7 @@ function buildArgs(change: Readonly<Record<string, unknown>> = {}): MigrationArg
 }
 
 /** Returns the reasons for the refusal, or "accepted" followed by the summary. */
-async function previewAsText(wanted: MigrationArgs): Promise<string> {
+async function previewMigrationAsText(wanted: MigrationArgs): Promise<string> {
   const { output: said, failed } = await captureRun(async (log) => {
     const shown = await previewMigration(wanted, { log });
     if ("problems" in shown) throw new Error(shown.problems.map(formatProblem).join("\n"));
@@ -50,7 +50,7 @@ async function previewAsText(wanted: MigrationArgs): Promise<string> {
   return failed === "" ? `accepted\n${said}` : failed;
 }
 
-async function expectPathsExist(paths: readonly string[], side: "old" | "new"): Promise<void> {
+async function expectZnodesExist(paths: readonly string[], side: "old" | "new"): Promise<void> {
   expect(Object.keys(await readTree(scene.lab.inventory[side]))).toEqual(expect.arrayContaining([...paths]));
 }
 
@@ -61,7 +61,7 @@ async function expectServersDown(hosts: readonly HostSpec[]): Promise<void> {
 }
 
 /** Imitates a configuration management agent, which rewrites `myid` and runs the start command. */
-function runConfigAgent(): Promise<unknown> {
+function simulateConfigManagementRun(): Promise<unknown> {
   return Promise.all(
     listSourceHosts().map(({ name }, index) =>
       scene.runOnHost(name, `echo ${index + 1} >${ZK_DATA_DIR}/myid; ${SOURCE_SERVER_SCRIPT} start || true`),
@@ -82,24 +82,26 @@ async function runStandbyAndCrash(): Promise<void> {
   const log = () => {
     if (isPrepared) throw new Error("the operator's process dies here");
   };
-  const { failed } = await captureRun(() => runStandby(buildArgs(), { log, show: () => undefined, step }));
+  const { failed } = await captureRun(() =>
+    runStandby(buildClickHouseMigrationArgs(), { log, show: () => undefined, step }),
+  );
   expect(failed).toContain("dies here");
 }
 
 describe("a target that clients have written to is not undone", () => {
   test("strategy auto does not fall back to a snapshot after a live move was reviewed", async () => {
-    const result = await withoutFirewall(scene.lab.host("zk-new2"), () =>
-      scene.migrate({ ...buildArgs(), reviewed: "live" }),
+    const result = await withFailingFirewallTools(scene.lab.host("zk-new2"), () =>
+      scene.migrate({ ...buildClickHouseMigrationArgs(), reviewed: "live" }),
     );
     expect(result.failed).toMatch(/zk-new2.*use strategy snapshot.*the source serves again, untouched/s);
     expect(result.output).not.toContain("stop (leader)");
   });
 
   test("the rollback copies a write that reached the target just before the operator crashed", async () => {
-    const bySnapshot = buildArgs({ strategy: "snapshot" });
-    expect((await scene.migrate(bySnapshot, crashAt(afterStep("zk.awaitQuorum")))).failed).toContain(
-      "dies here",
-    );
+    const bySnapshot = buildClickHouseMigrationArgs({ strategy: "snapshot" });
+    expect(
+      (await scene.migrate(bySnapshot, simulateCrashAtPoint(afterStep("zk.awaitQuorum")))).failed,
+    ).toContain("dies here");
     const written = await createZnodes(scene.lab.inventory.new, "/early", 10);
 
     const rollback = await scene.up({ ...bySnapshot, active: "source" });
@@ -108,7 +110,7 @@ describe("a target that clients have written to is not undone", () => {
       failed: "",
       output: expect.stringContaining("clients have written there (create /early)"),
     });
-    await expectPathsExist(written, "old");
+    await expectZnodesExist(written, "old");
     await waitForWritableTables(scene.lab.clickhouse);
   });
 
@@ -136,36 +138,36 @@ describe("a target that clients have written to is not undone", () => {
     const rollback = await scene.moveBack(alone);
 
     expect(rollback).toMatchObject({ failed: "", output: expect.stringContaining("(create /late)") });
-    await expectPathsExist(written, "old");
+    await expectZnodesExist(written, "old");
     await runOnHosts(scene.lab.clickhouse, "clickhouse-service start");
     await waitForWritableTables(scene.lab.clickhouse);
   });
 
   test("the rollback copies the files of a target that took writes and lost its quorum before any repointing", async () => {
-    const bySnapshot = buildArgs({ strategy: "snapshot" });
+    const bySnapshot = buildClickHouseMigrationArgs({ strategy: "snapshot" });
     expect(await scene.migrate(bySnapshot)).toMatchObject({ failed: "" });
     const written = await createZnodes(scene.lab.inventory.new, "/by-hand", 10);
     await runOnHosts(scene.newEnsemble, formatServiceCommand(scene.buildTargetArgs(), "stop"));
 
     expect(await scene.up({ ...bySnapshot, active: "source" })).toMatchObject({ failed: "" });
 
-    await expectPathsExist(written, "old");
+    await expectZnodesExist(written, "old");
     await waitForWritableTables(scene.lab.clickhouse);
   });
 });
 
 describe("a source that other clients share", () => {
   const buildConsumersOnlyArgs = (change = {}) =>
-    buildArgs({ strategy: "snapshot", fence: "consumersOnly", ...change });
+    buildClickHouseMigrationArgs({ strategy: "snapshot", fence: "consumersOnly", ...change });
   const buildRollbackArgs = (change = {}) => buildConsumersOnlyArgs({ active: "source", ...change });
   let written: string[];
 
   test("is not stopped for a rollback while those clients are connected, even with acceptForeignClients", async () => {
-    expect(await previewAsText(buildConsumersOnlyArgs({ onFailure: "rollBack" }))).toContain(
+    expect(await previewMigrationAsText(buildConsumersOnlyArgs({ onFailure: "rollBack" }))).toContain(
       "onFailure: rollBack stops the source",
     );
     expect(await scene.up(buildConsumersOnlyArgs())).toMatchObject({ failed: "" });
-    await withZooKeeper(scene.lab.inventory.old, async (other) => {
+    await withZooKeeperSession(scene.lab.inventory.old, async (other) => {
       const { failed, output: said } = await scene.up(buildRollbackArgs({ acceptForeignClients: true }));
       expect(failed).toContain("[foreign-clients]");
       expect(said).toBe("");
@@ -198,14 +200,14 @@ describe("a source that other clients share", () => {
     expect(() => buildConsumersOnlyArgs({ finalized: true, cleanUpSource: true })).toThrow(
       "other clients would be deleted",
     );
-    const disguised = buildArgs({ finalized: true, cleanUpSource: true });
+    const disguised = buildClickHouseMigrationArgs({ finalized: true, cleanUpSource: true });
     const refusal = /cleanUpSource: .*left running for other clients, and create \/others/;
-    expect(await previewAsText(disguised)).toMatch(refusal);
+    expect(await previewMigrationAsText(disguised)).toMatch(refusal);
     expect((await scene.up(disguised)).failed).toMatch(refusal);
 
     await runOnHosts(listSourceHosts(), `${SOURCE_SERVER_SCRIPT} start`);
     await waitForLabQuorum(listSourceHosts());
-    await expectPathsExist(written, "old");
+    await expectZnodesExist(written, "old");
   });
 
   test("is overwritten by a rollback once the loss is accepted, and keeps their writes in a backup", async () => {
@@ -220,7 +222,7 @@ describe("a source that other clients share", () => {
 });
 
 describe("an abandoned source stays down", () => {
-  const insertEvent = (index: number, id: number) =>
+  const insertEventRow = (index: number, id: number) =>
     queryClickHouse(
       scene.lab.clickhouse[index]!,
       `INSERT INTO lab.events VALUES (today(), 'agent', ${id}, '')`,
@@ -236,21 +238,21 @@ describe("an abandoned source stays down", () => {
       listSourceHosts(),
       `sed -i '1i # Ansible managed' ${scene.lab.inventory.source.home}/conf/zoo.cfg`,
     );
-    const shown = await previewAsText(buildArgs());
+    const shown = await previewMigrationAsText(buildClickHouseMigrationArgs());
     expect(shown).toContain(`ck1, ck2: ${METRIKA} looks managed (a comment names Puppet)`);
     expect(shown).toMatch(/zk-old1, zk-old2, zk-old3: \S+zoo.cfg looks managed \(a comment names Ansible\)/);
   });
 
   test("when an agent restores myid and a consumer's file, and starts everything", async () => {
-    expect(await scene.up(buildArgs())).toMatchObject({ failed: "" });
-    await runConfigAgent();
+    expect(await scene.up(buildClickHouseMigrationArgs())).toMatchObject({ failed: "" });
+    await simulateConfigManagementRun();
     await expectServersDown(listSourceHosts());
     await scene.runOnHost("ck2", `cat /root/wanted.xml >${METRIKA}`);
-    await insertEvent(0, 1);
+    await insertEventRow(0, 1);
 
-    const [consumer] = buildArgs().consumers;
+    const [consumer] = buildClickHouseMigrationArgs().consumers;
     const repaired = await captureRun((log) =>
-      repointOrRollBack({ consumer: consumer!, migration: buildArgs() }, { log }),
+      repointOrRollBack({ consumer: consumer!, migration: buildClickHouseMigrationArgs() }, { log }),
     );
 
     expect(repaired).toMatchObject({ failed: "", output: expect.stringContaining("was changed since") });
@@ -263,21 +265,21 @@ describe("an abandoned source stays down", () => {
       `rm -r ${ZK_DATA_LOG_DIR}/version-2/log.7ffffffffffffff[ef]; ${SOURCE_SERVER_SCRIPT} start`,
     );
     await waitForLabQuorum(listSourceHosts());
-    const refusal = await previewAsText(buildArgs());
+    const refusal = await previewMigrationAsText(buildClickHouseMigrationArgs());
     expect(refusal).toMatch(/found the old ensemble serving again.*No client has written there yet/);
 
     await runOnHosts(listSourceHosts(), /on each of its hosts: (.*); then run/.exec(refusal)?.[1] ?? "false");
-    await runConfigAgent();
+    await simulateConfigManagementRun();
 
     await expectServersDown(listSourceHosts());
-    expect(await previewAsText(buildArgs())).toMatch(/^accepted/);
+    expect(await previewMigrationAsText(buildClickHouseMigrationArgs())).toMatch(/^accepted/);
   });
 
   test("when its hosts reboot during standby and lose the firewall rule", async () => {
     await runStandbyAndCrash();
-    expect(await previewAsText(buildArgs())).toMatch(/^accepted/);
+    expect(await previewMigrationAsText(buildClickHouseMigrationArgs())).toMatch(/^accepted/);
     await rebootHosts(listSourceHosts());
-    await runConfigAgent();
+    await simulateConfigManagementRun();
     await expectServersDown(listSourceHosts());
   });
 
@@ -285,31 +287,35 @@ describe("an abandoned source stays down", () => {
     await runStandbyAndCrash();
     await runOnHosts(listSourceHosts(), "nft flush ruleset");
     await createZnodes(scene.lab.inventory.old, "/stray", 3);
-    expect(await previewAsText(buildArgs())).toMatch(
+    expect(await previewMigrationAsText(buildClickHouseMigrationArgs())).toMatch(
       /serving again, and create \/stray in the source's logs/,
     );
 
-    const cleaning = buildArgs({ finalized: true, cleanUpSource: true });
+    const cleaning = buildClickHouseMigrationArgs({ finalized: true, cleanUpSource: true });
     expect((await scene.up(cleaning)).failed).toMatch(/cleanUpSource: .*create \/stray/);
 
     await expectServersDown(listSourceHosts());
     expect(
       await runOnHosts(listSourceHosts(), `grep -sl /stray ${ZK_DATA_LOG_DIR}/version-2/log.* | wc -l`),
     ).toEqual(["1", "1", "1"]);
-    expect(await scene.up(buildArgs({ active: "source", acceptDataLoss: true }))).toMatchObject({
+    expect(
+      await scene.up(buildClickHouseMigrationArgs({ active: "source", acceptDataLoss: true })),
+    ).toMatchObject({
       failed: "",
     });
   });
 
   test("after standby and finalized, with its data removed", async () => {
     await waitForWritableTables(scene.lab.clickhouse);
-    expect(await scene.up(buildArgs())).toMatchObject({ failed: "" });
+    expect(await scene.up(buildClickHouseMigrationArgs())).toMatchObject({ failed: "" });
     await runStandbyAndCrash();
 
-    expect(await scene.up(buildArgs({ finalized: true, cleanUpSource: true }))).toMatchObject({ failed: "" });
+    expect(
+      await scene.up(buildClickHouseMigrationArgs({ finalized: true, cleanUpSource: true })),
+    ).toMatchObject({ failed: "" });
 
     await rebootHosts(listSourceHosts());
-    await runConfigAgent();
+    await simulateConfigManagementRun();
     await expectServersDown(listSourceHosts());
     expect(
       await runOnHosts(
@@ -318,6 +324,6 @@ describe("an abandoned source stays down", () => {
       ),
     ).toEqual(["1", "1", "1"]);
     expect(await Promise.all(scene.newEnsemble.map(queryServerMode))).toContain("leader");
-    await insertEvent(1, 2);
+    await insertEventRow(1, 2);
   });
 });

@@ -39,16 +39,16 @@ test("repeated kills in a migration and a rollback cause no data loss, no split 
     const { kills, findings: violations } = await explorer.runKillSeries(direction, "repeated", gaps);
     expect([name, violations, kills > 3]).toEqual([name, [], true]);
   }
-  expect(explorer.findUnintendedTexts()).toEqual([]);
-  expect(await explorer.end()).toEqual([]);
+  expect(explorer.findUnexpectedConfigContents()).toEqual([]);
+  expect(await explorer.runFinalChecks()).toEqual([]);
 });
 
 test("a consumer host that is connected to both ensembles is a split brain, unless sshd forwards the provider's connection", async () => {
   const { address } = lab.host("zk-new1").spec;
   const watch = new InvariantMonitor(createSubject(lab, "clickhouse"));
-  const collectFindings = () => {
-    watch.observe();
-    watch.observe();
+  const collectInvariantViolations = () => {
+    watch.pollInvariants();
+    watch.pollInvariants();
     return watch.takeFindings();
   };
   // A fake target server that only listens.
@@ -57,13 +57,13 @@ test("a consumer host that is connected to both ensembles is a split brain, unle
   await withMigrationRuntime(parseMigration(buildLabArguments(lab.inventory)), async (runtime) => {
     const forwarded = await runtime.host("ck1").dial(ZK_CLIENT_PORT, address);
     expect(lab.host("zk-new1").listConnectedPeers(ZK_CLIENT_PORT)).toHaveLength(1);
-    expect(collectFindings()).toEqual([]);
+    expect(collectInvariantViolations()).toEqual([]);
     forwarded.destroy();
   });
 
   await holdSocketOpen("ck1", `PeerAddr => "${address}:${ZK_CLIENT_PORT}"`);
   const what = expect.stringContaining(`while ${lab.host("ck1").spec.address} by the target`);
-  expect(collectFindings()).toEqual([{ kind: "split brain", what }]);
+  expect(collectInvariantViolations()).toEqual([{ kind: "split brain", what }]);
 });
 
 /** Opens a socket on the host, which stays open until the lab is shut down. */

@@ -14,7 +14,7 @@ import { waitForWritableTables } from "../lab/clickhouse";
 import { queryServerMode } from "../lab/old-zookeeper";
 import type { Arguments } from "../lab/arguments";
 import { Scene, captureRun } from "./direct/scene";
-import { readTree, withZooKeeper, createZnodes } from "./direct/tree";
+import { readTree, withZooKeeperSession, createZnodes } from "./direct/tree";
 
 const LOG = "/var/tmp/commands.log";
 const METRIKA = "/etc/clickhouse-server/metrika.xml";
@@ -36,7 +36,7 @@ const buildLoggingCommand = (text: string) => ({ run: `echo ${text} >> ${LOG}`, 
 const readCommandLog = () => scene.runOnHost("ck1", `cat ${LOG} 2>/dev/null || true`);
 
 /** Builds arguments for ClickHouse with two writers and one check, whose commands each append a line to the log. */
-function buildRawArgs(change: (args: Arguments) => void = () => undefined): Arguments {
+function buildArgsWithWritersAndCheck(change: (args: Arguments) => void = () => undefined): Arguments {
   return scene.buildRawArgs((args) => {
     const lab = args["lab consumers"] as Arguments["consumers"];
     args.consumers = {
@@ -61,21 +61,21 @@ const buildCheckThatFailsOnTarget = () => ({
   on: "ck1",
 });
 
-const createResources = (args: Arguments) =>
-  captureProgress(async () => {
+const migrateByCreatingResources = (args: Arguments) =>
+  runAndCaptureProgress(async () => {
     await migrationLifecycle.create({ ...args });
     await repointLifecycle.create({ consumer: getClickHouseConsumer(args), migration: args });
   });
 
-const updateResourcesToSource = (args: Arguments) =>
-  captureProgress(async () => {
+const rollBackByUpdatingResources = (args: Arguments) =>
+  runAndCaptureProgress(async () => {
     const back = { ...args, active: "source" };
     await migrationLifecycle.update("", {}, back);
     await repointLifecycle.update("", {}, { consumer: getClickHouseConsumer(args), migration: back });
   });
 
-const deleteResources = (args: Arguments) =>
-  captureProgress(async () => {
+const rollBackByDeletingResources = (args: Arguments) =>
+  runAndCaptureProgress(async () => {
     await repointLifecycle.delete("", { consumer: getClickHouseConsumer(args), migration: args });
     await migrationLifecycle.delete("", { ...args });
   });
@@ -85,7 +85,7 @@ const getClickHouseConsumer = ({ consumers }: Arguments) => ({
   ...consumers["clickhouse"],
 });
 
-function captureProgress(act: () => Promise<unknown>) {
+function runAndCaptureProgress(act: () => Promise<unknown>) {
   return captureRun(async (log) => {
     setProgressSink(({ text }) => log(text));
     await act();
@@ -103,9 +103,9 @@ const isSourceServing = async () =>
   (await Promise.all(scene.lab.oldEnsemble.map(queryServerMode))).includes("standalone");
 
 test("checks run before the fence and after each repointing, and writers pause in order and resume in reverse", async () => {
-  const args = buildRawArgs();
+  const args = buildArgsWithWritersAndCheck();
 
-  expect(await createResources(args)).toMatchObject({ failed: "" });
+  expect(await migrateByCreatingResources(args)).toMatchObject({ failed: "" });
 
   const expectedLog = "checked pause-offline pause-real-time checked resume-real-time resume-offline";
   expect((await readCommandLog()).split("\n").join(" ")).toBe(expectedLog);
@@ -131,7 +131,7 @@ test("checks run before the fence and after each repointing, and writers pause i
   expect(page).not.toContain(readFileSync(scene.lab.inventory.hosts["ck1"]!.keyPath, "utf8").split("\n")[1]);
 
   const written = await createZnodes(scene.lab.inventory.new, "/since", 5);
-  expect(await deleteResources(args)).toMatchObject({ failed: "" });
+  expect(await rollBackByDeletingResources(args)).toMatchObject({ failed: "" });
 
   expect((await readCommandLog()).split("\n").slice(6).join(" ")).toBe(
     "pause-offline pause-real-time checked resume-real-time resume-offline",
@@ -146,11 +146,11 @@ test("checks run before the fence and after each repointing, and writers pause i
 });
 
 test("a check that fails before the fence stops the migration, and the report says so", async () => {
-  const args = buildRawArgs(
+  const args = buildArgsWithWritersAndCheck(
     (input) => (input["verify"] = { clickhouse: [{ run: "echo 0 rows; exit 3", on: "ck2" }] }),
   );
 
-  const { failed, output: said } = await createResources(args);
+  const { failed, output: said } = await migrateByCreatingResources(args);
 
   expect(failed).toContain("ck2: echo 0 rows; exit 3 ended with exit code 3: 0 rows");
   expect(failed).toContain("[move-undone]");
@@ -161,12 +161,12 @@ test("a check that fails before the fence stops the migration, and the report sa
 });
 
 test("with onFailure: rollBack, a failed check rolls back the data and the consumer automatically", async () => {
-  const args = buildRawArgs((input) => {
+  const args = buildArgsWithWritersAndCheck((input) => {
     input["verify"] = { clickhouse: [buildCheckThatFailsOnTarget()] };
     input["onFailure"] = "rollBack";
   });
 
-  const { failed } = await createResources(args);
+  const { failed } = await migrateByCreatingResources(args);
 
   expect(failed).toContain("[rolled-back]");
   expect(failed).toContain("Fix the cause and run pulumi up again.");
@@ -178,16 +178,16 @@ test("with onFailure: rollBack, a failed check rolls back the data and the consu
   );
   expect(readReports().at(-1)).toMatchObject({ error: expect.stringContaining("Rolled back") });
 
-  expect(await updateResourcesToSource(args)).toMatchObject({ failed: "" });
+  expect(await rollBackByUpdatingResources(args)).toMatchObject({ failed: "" });
 });
 
 test("if a pause command fails, the writers are resumed and the source is untouched", async () => {
-  const args = buildRawArgs((input) => {
+  const args = buildArgsWithWritersAndCheck((input) => {
     const { writers } = input.consumers["clickhouse"] as { writers: { pause: unknown[] } };
     writers.pause = [buildLoggingCommand("pause-offline"), { run: "echo no such job; exit 1", on: "ck1" }];
   });
 
-  const { failed, output: said } = await createResources(args);
+  const { failed, output: said } = await migrateByCreatingResources(args);
 
   expect(failed).toContain("no such job");
   expect(failed).toContain("[move-undone]");
@@ -198,9 +198,9 @@ test("if a pause command fails, the writers are resumed and the source is untouc
 });
 
 test("an ineffective pause is detected by the changing zxid, and the writers are resumed", async () => {
-  const args = buildRawArgs((input) => (input["fence"] = "consumersOnly"));
+  const args = buildArgsWithWritersAndCheck((input) => (input["fence"] = "consumersOnly"));
   const writer = { stopped: false };
-  const writing = withZooKeeper(scene.lab.inventory.old, async (session) => {
+  const writing = withZooKeeperSession(scene.lab.inventory.old, async (session) => {
     await session.create("/busy", "");
     for (let count = 0; !writer.stopped; count++) {
       await session.create(`/busy/n${count}`, "still here");
@@ -209,7 +209,7 @@ test("an ineffective pause is detected by the changing zxid, and the writers are
     }
   });
 
-  const { failed } = await createResources({ ...args, acceptForeignClients: true }).finally(
+  const { failed } = await migrateByCreatingResources({ ...args, acceptForeignClients: true }).finally(
     () => (writer.stopped = true),
   );
   await writing;
@@ -224,17 +224,17 @@ test("after a failed restart or check, ClickHouse 18.16 stays fenced, both optio
   scene = await Scene.open("clickhouse-single", { clickhouseVersion: "18.16" });
   const addFailingCheck = (input: Arguments) =>
     (input["verify"] = { clickhouse: [buildCheckThatFailsOnTarget(), buildLoggingCommand("checked")] });
-  const args = buildRawArgs(addFailingCheck);
+  const args = buildArgsWithWritersAndCheck(addFailingCheck);
   const retryRepoint = () =>
-    captureProgress(() =>
+    runAndCaptureProgress(() =>
       repointLifecycle.update("", {}, { consumer: getClickHouseConsumer(args), migration: args }),
     );
-  const wrong = buildRawArgs((input) => {
+  const wrong = buildArgsWithWritersAndCheck((input) => {
     addFailingCheck(input);
     Object.assign(input.consumers["clickhouse"]!, { restart: "echo no such unit >&2; exit 5" });
   });
 
-  expect((await createResources(wrong)).failed).toMatch(
+  expect((await migrateByCreatingResources(wrong)).failed).toMatch(
     /no such unit.*clickhouse stays fenced.*pulumi up again/s,
   );
   expect(await isSourceServing()).toBe(false);

@@ -7,9 +7,9 @@ import type { MigrationArgs } from "../../core/migration/state/args";
 import { METRIKA_XML, waitForWritableTables } from "../lab/clickhouse";
 import type { Arguments } from "../lab/arguments";
 import { queryServerMode } from "../lab/old-zookeeper";
-import { crashAt, withoutFirewall } from "./direct/faults";
+import { simulateCrashAtPoint, withFailingFirewallTools } from "./direct/faults";
 import { afterStep } from "./direct/run-points";
-import { expectWriterRows, insertRow } from "./direct/rows";
+import { expectWriterRowsOnAllReplicas, insertClickHouseRow } from "./direct/rows";
 import { Scene } from "./direct/scene";
 
 let scene: Scene;
@@ -19,7 +19,7 @@ beforeAll(async () => {
 afterAll(() => scene?.close());
 beforeEach(() => waitForWritableTables(scene.lab.clickhouse));
 
-function buildArgs(change: (input: Arguments) => void = () => undefined): MigrationArgs {
+function buildLiveMigrationArgs(change: (input: Arguments) => void = () => undefined): MigrationArgs {
   return scene.buildArgs((input) => {
     input.consumers = input["lab consumers"] as Arguments["consumers"];
     input["strategy"] = "live";
@@ -28,71 +28,75 @@ function buildArgs(change: (input: Arguments) => void = () => undefined): Migrat
 }
 
 let rows = 0;
-const insertNextRow = () => insertRow(scene.lab.clickhouse, "over", ++rows);
+const insertNextRow = () => insertClickHouseRow(scene.lab.clickhouse, "over", ++rows);
 
-const expectRows = () => expectWriterRows(scene.lab.clickhouse, "over", rows);
+const expectAllInsertedRows = () => expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "over", rows);
 
 test("a run that dies before the restart is resumed, and destroy rolls back live", async () => {
   const readClickHouseStartTime = () =>
     scene.runOnHost("ck1", "stat -c %Y /proc/$(cat /run/clickhouse-server.pid)");
   const before = await readClickHouseStartTime();
   await insertNextRow();
-  const moved = await scene.up(buildArgs(), crashAt(afterStep("ck.edit")));
+  const moved = await scene.up(buildLiveMigrationArgs(), simulateCrashAtPoint(afterStep("ck.edit")));
   expect(moved.failed).toContain("dies here");
   expect(await readClickHouseStartTime()).toBe(before);
 
-  expect(await scene.up(buildArgs())).toMatchObject({ failed: "" });
+  expect(await scene.up(buildLiveMigrationArgs())).toMatchObject({ failed: "" });
   expect(await readClickHouseStartTime()).not.toBe(before);
   await insertNextRow();
-  await expectRows();
-  const back = await scene.destroy(buildArgs());
+  await expectAllInsertedRows();
+  const back = await scene.destroy(buildLiveMigrationArgs());
   expect(back).toMatchObject({ failed: "" });
   expect(back.output).toMatch(/replicate from zk-new\d until caught up/);
-  await expectRows();
+  await expectAllInsertedRows();
 });
 
 test("a rollback before the repointing makes the replicas writable on the source again", async () => {
-  expect((await scene.migrate(buildArgs())).failed).toBe("");
-  expect(await scene.up(buildArgs((input) => (input["active"] = "source")))).toMatchObject({ failed: "" });
+  expect((await scene.migrate(buildLiveMigrationArgs())).failed).toBe("");
+  expect(await scene.up(buildLiveMigrationArgs((input) => (input["active"] = "source")))).toMatchObject({
+    failed: "",
+  });
   await waitForWritableTables(scene.lab.clickhouse);
   await insertNextRow();
-  await expectRows();
+  await expectAllInsertedRows();
   expect(await scene.runOnHost("ck1", `cat ${METRIKA_XML}`)).not.toContain(
     scene.newEnsemble[0]?.address ?? "none",
   );
 });
 
 test("by default, the rollback moves by snapshot if an old host has no firewall, and says so", async () => {
-  const byDefault = buildArgs((input) => delete input["strategy"]);
+  const byDefault = buildLiveMigrationArgs((input) => delete input["strategy"]);
   expect(await scene.up(byDefault)).toMatchObject({ failed: "" });
   await insertNextRow();
-  const back = await withoutFirewall(scene.lab.host("zk-old2"), () =>
+  const back = await withFailingFirewallTools(scene.lab.host("zk-old2"), () =>
     scene.up({ ...byDefault, active: "source" }),
   );
   expect(back.failed).toBe("");
   expect(back.output).toContain("live replication is not possible: rolling back by snapshot instead");
-  await expectRows();
+  await expectAllInsertedRows();
 });
 
 test("nothing is undone if a target server goes down after the operator crashed during the repointing", async () => {
-  const died = await scene.up(buildArgs(), crashAt(afterStep("ck.edit")));
+  const died = await scene.up(buildLiveMigrationArgs(), simulateCrashAtPoint(afterStep("ck.edit")));
   expect(died.failed).toContain("dies here");
   await scene.lab.host("zk-new2").kill();
-  const { output: said, failed } = await scene.up(buildArgs());
+  const { output: said, failed } = await scene.up(buildLiveMigrationArgs());
   expect(said).not.toMatch(/starting over|undoing/);
   await scene.lab.host("zk-new2").start();
-  if (failed !== "") expect(await scene.up(buildArgs())).toMatchObject({ failed: "" });
+  if (failed !== "") expect(await scene.up(buildLiveMigrationArgs())).toMatchObject({ failed: "" });
   await insertNextRow();
-  await expectRows();
+  await expectAllInsertedRows();
   expect(await Promise.all(scene.lab.oldEnsemble.map(queryServerMode))).not.toContain("leader");
 });
 
 test("a rollback by snapshot that is killed after its test write passes verification again", async () => {
-  const back = { ...buildArgs(), strategy: "snapshot", active: "source" } as const;
-  expect((await scene.up(back, crashAt(afterStep("zk.verifyTree")))).failed).toContain("dies here");
+  const back = { ...buildLiveMigrationArgs(), strategy: "snapshot", active: "source" } as const;
+  expect((await scene.up(back, simulateCrashAtPoint(afterStep("zk.verifyTree")))).failed).toContain(
+    "dies here",
+  );
   expect(await scene.up(back)).toMatchObject({
     failed: "",
     output: expect.stringContaining("verify: znodes"),
   });
-  await expectRows();
+  await expectAllInsertedRows();
 });

@@ -19,9 +19,9 @@ import type { Arguments } from "../lab/arguments";
 import type { LabHost } from "../lab/host";
 import { runWithFaultBetweenSteps } from "./direct/faults";
 import { afterStep, LEADER_STOPPED } from "./direct/run-points";
-import { expectWriterRows, insertRow } from "./direct/rows";
+import { expectWriterRowsOnAllReplicas, insertClickHouseRow } from "./direct/rows";
 import { Scene, captureRun, type CapturedRun } from "./direct/scene";
-import { readTree, withZooKeeper, createZnodes } from "./direct/tree";
+import { readTree, withZooKeeperSession, createZnodes } from "./direct/tree";
 import { listConnectedServers } from "./harness/connections";
 
 let scene: Scene;
@@ -42,14 +42,14 @@ function addClickHouseWithWriters(input: Arguments): void {
   });
 }
 
-function buildArgs(change: (input: Arguments) => void = () => undefined): MigrationArgs {
+function buildArgsWithWriters(change: (input: Arguments) => void = () => undefined): MigrationArgs {
   return scene.buildArgs((input) => {
     addClickHouseWithWriters(input);
     change(input);
   });
 }
 
-const readWriterCalls = async () =>
+const readPauseAndResumeLog = async () =>
   (await scene.runOnHost("ck1", "cat /var/tmp/writers 2>/dev/null || true")).split("\n");
 const readMetrikaXml = (host: string) => scene.runOnHost(host, 'cat "$1"', METRIKA_XML);
 const listAddresses = (servers: readonly { address: string }[]) => servers.map(({ address }) => address);
@@ -57,12 +57,12 @@ const listAddresses = (servers: readonly { address: string }[]) => servers.map((
 /** Runs a migration in which `victim` loses power once the source has stopped. */
 const migrateWithPowerCut = (victim: LabHost) =>
   runWithFaultBetweenSteps(
-    (onStep) => scene.migrate(buildArgs(), onStep),
+    (onStep) => scene.migrate(buildArgsWithWriters(), onStep),
     LEADER_STOPPED,
     () => victim.kill(),
   );
 
-async function repointAll(migration: MigrationArgs): Promise<CapturedRun> {
+async function repointClickHouse(migration: MigrationArgs): Promise<CapturedRun> {
   const [consumer] = migration.consumers;
   if (!consumer) throw new Error("no consumer");
   return captureRun((log) => repointOrRollBack({ consumer, migration, verify: [] }, { log }));
@@ -71,33 +71,33 @@ async function repointAll(migration: MigrationArgs): Promise<CapturedRun> {
 describe("before a move", () => {
   test("a migration that begins with the source active touches no consumer", async () => {
     const before = await readMetrikaXml("ck1");
-    const stay = buildArgs((input) => {
+    const stay = buildArgsWithWriters((input) => {
       input["active"] = "source";
       input.consumers["clickhouse"]!["restart"] = "false";
     });
     const { output: said, failed } = await scene.up(stay);
     expect([said, failed]).toEqual(["", ""]);
     expect(await readMetrikaXml("ck1")).toBe(before);
-    expect(await readWriterCalls()).toEqual([""]);
+    expect(await readPauseAndResumeLog()).toEqual([""]);
   });
 
   test("a consumer is neither repointed nor touched before its data has moved", async () => {
     const before = await readMetrikaXml("ck1");
-    const { failed } = await repointAll(buildArgs());
+    const { failed } = await repointClickHouse(buildArgsWithWriters());
     expect(failed).toContain("the migration's active side is source; expected target");
     expect(failed).toContain("No consumer was touched.");
     expect(await readMetrikaXml("ck1")).toBe(before);
     expect(await listConnectedServers(scene.lab.host("ck1"))).not.toEqual([]);
-    expect(await readWriterCalls()).toEqual([""]);
+    expect(await readPauseAndResumeLog()).toEqual([""]);
   });
 
   test("a cluster name that ClickHouse does not know is refused before the fence", async () => {
-    const wrong = buildArgs((input) =>
+    const wrong = buildArgsWithWriters((input) =>
       Object.assign(input.consumers["clickhouse"]!, { query: { cluster: "nowhere" } }),
     );
     const { failed } = await scene.migrate(wrong);
     expect(failed).toMatch(/no cluster nowhere, only lab_cluster.*\[clickhouse-cluster-missing\]/);
-    expect(await readWriterCalls()).toEqual([""]);
+    expect(await readPauseAndResumeLog()).toEqual([""]);
   });
 });
 
@@ -105,14 +105,14 @@ describe("the first move", () => {
   beforeEach(() => scene.reset());
 
   test("a migration and a rollback work with host names, distributed DDL, and ClickHouse stopped before its ensemble", async () => {
-    await insertRow(scene.lab.clickhouse, "names", 1);
+    await insertClickHouseRow(scene.lab.clickhouse, "names", 1);
     const addressHostsByName = (input: Arguments) => {
       // Removes this file's `snapshot` strategy, to test host names and `fence: stopped` with the default strategy.
       delete input["strategy"];
       for (const [name, host] of Object.entries({ ...input.source.hosts, ...input.target.hosts }))
         host.address = name;
     };
-    const stopped = buildArgs((input) => {
+    const stopped = buildArgsWithWriters((input) => {
       addressHostsByName(input);
       Object.assign(input.consumers["clickhouse"]!, { fence: "stopped", query: { cluster: "lab_cluster" } });
     });
@@ -122,11 +122,13 @@ describe("the first move", () => {
     expect(said).toContain("stop ClickHouse");
     expect(said.indexOf("stop ClickHouse")).toBeLessThan(said.indexOf("stop (follower)"));
     expect(said).toContain("the same by distributed DDL on cluster lab_cluster");
-    await expectWriterRows(scene.lab.clickhouse, "names", 1);
+    await expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "names", 1);
     expect(await readMetrikaXml("ck1")).toContain("<host>zk-new1</host>");
 
-    expect((await scene.up({ ...buildArgs(addressHostsByName), active: "source" })).failed).toBe("");
-    await expectWriterRows(scene.lab.clickhouse, "names", 1);
+    expect((await scene.up({ ...buildArgsWithWriters(addressHostsByName), active: "source" })).failed).toBe(
+      "",
+    );
+    await expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "names", 1);
   });
 
   test("if a target host loses power after the fence, the source serves again automatically and the next run succeeds", async () => {
@@ -143,21 +145,21 @@ describe("the first move", () => {
     expect(await Promise.all(scene.lab.oldEnsemble.map(queryServerMode))).toContain("leader");
     expect(await readTree(scene.lab.inventory.old, "/seed")).toEqual(before);
     await waitForWritableTables(scene.lab.clickhouse);
-    expect(await readWriterCalls()).toEqual(["pause", "resume"]);
+    expect(await readPauseAndResumeLog()).toEqual(["pause", "resume"]);
 
     await victim.start();
-    expect((await scene.migrate(buildArgs())).failed).toBe("");
-    expect((await repointAll(buildArgs())).failed).toBe("");
+    expect((await scene.migrate(buildArgsWithWriters())).failed).toBe("");
+    expect((await repointClickHouse(buildArgsWithWriters())).failed).toBe("");
     expect(await readTree(scene.lab.inventory.new, "/seed")).toEqual(before);
     await waitForWritableTables(scene.lab.clickhouse);
-    expect(await readWriterCalls()).toEqual(["pause", "resume", "pause", "resume"]);
+    expect(await readPauseAndResumeLog()).toEqual(["pause", "resume", "pause", "resume"]);
   });
 });
 
 describe("after a move", () => {
   // Each test starts with the target active. `up` does nothing if the previous test already ended on the target.
   beforeEach(async () => {
-    expect((await scene.up(buildArgs())).failed).toBe("");
+    expect((await scene.up(buildArgsWithWriters())).failed).toBe("");
     await scene.runOnHost("ck1", "rm -f /var/tmp/writers");
   });
 
@@ -178,22 +180,24 @@ describe("after a move", () => {
     const changed = `ck1:${METRIKA_XML} was changed since it was repointed: it names 10.9.9.9:2181, `;
     expect(await readDriftAndDiff()).toEqual([[expect.stringContaining(changed)], { changes: true }]);
 
-    const { output: said, failed } = await repointAll(buildArgs());
+    const { output: said, failed } = await repointClickHouse(buildArgsWithWriters());
     expect(failed).toBe("");
     expect(said).toContain(changed);
     expect(await readMetrikaXml("ck1")).toBe(moved);
     expect(await readDriftAndDiff()).toEqual([[], { changes: false }]);
-    expect(await readWriterCalls()).toEqual([""]);
+    expect(await readPauseAndResumeLog()).toEqual([""]);
   });
 
   test("a migration after an unfinished rollback keeps ClickHouse fenced until the data is verified, even if it fails", async () => {
-    const back = buildArgs((input) => {
+    const back = buildArgsWithWriters((input) => {
       input["active"] = "source";
       input.consumers["clickhouse"]!["restart"] = "false";
     });
     expect((await scene.moveBack(back)).failed).toBe("");
-    expect((await repointAll(back)).failed).toContain("clickhouse stays fenced. Continue rolling back");
-    expect(await readWriterCalls()).toEqual(["pause"]);
+    expect((await repointClickHouse(back)).failed).toContain(
+      "clickhouse stays fenced. Continue rolling back",
+    );
+    expect(await readPauseAndResumeLog()).toEqual(["pause"]);
 
     const victim = scene.lab.host("zk-new2");
     const { output: said, failed } = await migrateWithPowerCut(victim);
@@ -201,24 +205,24 @@ describe("after a move", () => {
     expect(said).toMatch(/^ck2 +stop ClickHouse/m);
     expect(failed).toContain("clickhouse fenced by a rollback that did not end");
     expect(await Promise.all(scene.lab.oldEnsemble.map(queryServerMode))).toContain("leader");
-    expect(await readWriterCalls()).toEqual(["pause", "pause"]);
+    expect(await readPauseAndResumeLog()).toEqual(["pause", "pause"]);
 
     await victim.start();
-    expect((await scene.migrate(buildArgs())).failed).toBe("");
-    expect((await repointAll(buildArgs())).failed).toBe("");
+    expect((await scene.migrate(buildArgsWithWriters())).failed).toBe("");
+    expect((await repointClickHouse(buildArgsWithWriters())).failed).toBe("");
     await waitForWritableTables(scene.lab.clickhouse);
-    expect((await readWriterCalls()).slice(-2)).toEqual(["pause", "resume"]);
+    expect((await readPauseAndResumeLog()).slice(-2)).toEqual(["pause", "resume"]);
   });
 
   test("writers are resumed if a rollback is reversed before ClickHouse was repointed", async () => {
-    expect((await scene.moveBack(buildArgs())).failed).toBe("");
-    expect((await scene.up(buildArgs())).failed).toBe("");
+    expect((await scene.moveBack(buildArgsWithWriters())).failed).toBe("");
+    expect((await scene.up(buildArgsWithWriters())).failed).toBe("");
     await waitForWritableTables(scene.lab.clickhouse);
-    expect(await readWriterCalls()).toEqual(["pause", "pause", "resume"]);
+    expect(await readPauseAndResumeLog()).toEqual(["pause", "pause", "resume"]);
   });
 
   test("the target stays stopped until ClickHouse is repointed to the source, and must be stopped again if started by hand", async () => {
-    const back = buildArgs((input) => (input["active"] = "source"));
+    const back = buildArgsWithWriters((input) => (input["active"] = "source"));
     expect((await scene.moveBack(back)).failed).toBe("");
 
     const another = scene.buildTargetArgs((target) =>
@@ -234,21 +238,21 @@ describe("after a move", () => {
 
     const [dead, ...survivors] = scene.newEnsemble;
     const start = formatServiceCommand(another, "start");
-    await Promise.all(scene.newEnsemble.map(({ name }) => scene.startDisabledServer(name, start)));
+    await Promise.all(scene.newEnsemble.map(({ name }) => scene.reenableAndStartServer(name, start)));
     await waitForLabQuorum(scene.newEnsemble);
-    const { failed } = await repointAll(back);
+    const { failed } = await repointClickHouse(back);
     const stop = formatServiceCommand(another, "stop");
     expect(failed).toContain("zk-new1, zk-new2, zk-new3: found the ensemble serving");
     expect(failed).toContain(`; ${stop}; then run the same command again`);
-    expect(await readWriterCalls()).toEqual(["pause"]);
+    expect(await readPauseAndResumeLog()).toEqual(["pause"]);
 
     await scene.lab.host(dead!.name).kill();
     const advice = /on each of its hosts: (.*); then run/.exec(failed)?.[1] ?? "false";
     await Promise.all(survivors.map(({ name }) => scene.runOnHost(name, advice)));
-    expect((await repointAll(back)).failed).toBe("");
+    expect((await repointClickHouse(back)).failed).toBe("");
     expect(await readMetrikaXml("ck1")).toBe(original);
     await waitForWritableTables(scene.lab.clickhouse);
-    expect(await readWriterCalls()).toEqual(["pause", "resume"]);
+    expect(await readPauseAndResumeLog()).toEqual(["pause", "resume"]);
 
     await scene.lab.host(dead!.name).start();
     await scene.installTarget(another);
@@ -257,19 +261,19 @@ describe("after a move", () => {
 });
 
 describe("fence consumersOnly", () => {
-  const buildConsumersOnlyArgs = () => buildArgs((input) => (input["fence"] = "consumersOnly"));
+  const buildConsumersOnlyArgs = () => buildArgsWithWriters((input) => (input["fence"] = "consumersOnly"));
   beforeAll(() => scene.reset());
 
   test("a client that keeps writing is detected, and ClickHouse runs on the source again", async () => {
-    await withZooKeeper(scene.lab.inventory.old, async (client) => {
+    await withZooKeeperSession(scene.lab.inventory.old, async (client) => {
       await client.create("/late", "");
       let writing: Promise<void> | undefined;
       let moving = true;
-      const write = async () => {
+      const createZnodesDuringMove = async () => {
         for (let n = 0; moving; n++) await client.create(`/late/n${n}`, "").then(() => sleep(100));
       };
       const { failed } = await scene.migrate(buildConsumersOnlyArgs(), (event) => {
-        if (afterStep("zk.awaitNoWrites").isAt(event)) writing = write();
+        if (afterStep("zk.awaitNoWrites").isAt(event)) writing = createZnodesDuringMove();
       });
       moving = false;
       await writing;
@@ -279,14 +283,14 @@ describe("fence consumersOnly", () => {
     await waitForWritableTables(scene.lab.clickhouse);
     const [first] = scene.lab.clickhouse;
     expect(first && (await queryClickHouse(first, "SELECT count() FROM lab.events"))).toBe("0");
-    expect(await readWriterCalls()).toEqual(["pause", "resume"]);
+    expect(await readPauseAndResumeLog()).toEqual(["pause", "resume"]);
   });
 
   test("the source keeps serving other clients, while ClickHouse uses only the target", async () => {
-    await withZooKeeper(scene.lab.inventory.old, async (client) => {
+    await withZooKeeperSession(scene.lab.inventory.old, async (client) => {
       await client.create("/others", "are at rest");
       expect((await scene.migrate(buildConsumersOnlyArgs())).failed).toBe("");
-      expect((await repointAll(buildConsumersOnlyArgs())).failed).toBe("");
+      expect((await repointClickHouse(buildConsumersOnlyArgs())).failed).toBe("");
       expect((await client.get("/others")).data.toString()).toBe("are at rest");
     });
     expect((await Promise.all(scene.lab.oldEnsemble.map(queryServerMode))).sort()).toEqual([
@@ -313,7 +317,7 @@ describe("fence consumersOnly", () => {
       const refusal = expect.stringMatching(
         /migration-\w+ on .*zk-new1.*: found another migration of these hosts, whose data is on its target: move zk-old1, zk-old2, zk-old3 to zk-new1/,
       );
-      expect((await scene.up(buildArgs(changed))).failed).toEqual(refusal);
+      expect((await scene.up(buildArgsWithWriters(changed))).failed).toEqual(refusal);
       const { failures } = await zkDataMigration.check({}, scene.buildRawArgs(changed));
       expect(failures).toEqual([expect.objectContaining({ reason: refusal })]);
     }

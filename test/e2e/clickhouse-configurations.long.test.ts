@@ -14,9 +14,9 @@ import { CLICKHOUSE_SERVICE, queryClickHouse, waitForWritableTables } from "../l
 import { ENSEMBLE_FILES, METRIKA_XML } from "../lab/clickhouse-config";
 import type { HostSpec } from "../lab/layout";
 import { pollUntil } from "../lab/wait";
-import { runWithFaultBetweenSteps, crashAt, withoutFirewall } from "./direct/faults";
+import { runWithFaultBetweenSteps, simulateCrashAtPoint, withFailingFirewallTools } from "./direct/faults";
 import { afterStep } from "./direct/run-points";
-import { expectWriterRows, insertRow } from "./direct/rows";
+import { expectWriterRowsOnAllReplicas, insertClickHouseRow } from "./direct/rows";
 import { SOURCE_SERVER_SCRIPT, Scene, captureRun } from "./direct/scene";
 
 const ZOOKEEPER_XML = ENSEMBLE_FILES["config.d"];
@@ -42,7 +42,7 @@ afterAll(async () => {
   await scene.close();
 });
 
-function buildArgs(consumer: object = {}, migration: object = {}): MigrationArgs {
+function buildClickHouseMigrationArgs(consumer: object = {}, migration: object = {}): MigrationArgs {
   return scene.buildArgs((input) => {
     input.consumers = input["lab consumers"] as Arguments["consumers"];
     Object.assign(input.consumers["clickhouse"]!, consumer);
@@ -51,7 +51,7 @@ function buildArgs(consumer: object = {}, migration: object = {}): MigrationArgs
 }
 
 /** Returns the reasons for the refusal, or the preview's summary. */
-async function previewAsText(migration = buildArgs()): Promise<string> {
+async function previewMigrationAsText(migration = buildClickHouseMigrationArgs()): Promise<string> {
   const { output: said, failed } = await captureRun(async (log) => {
     const shown = await previewMigration(migration, { log: () => undefined });
     if ("problems" in shown) shown.problems.forEach((problem) => log(`REFUSED ${formatProblem(problem)}`));
@@ -63,13 +63,13 @@ async function previewAsText(migration = buildArgs()): Promise<string> {
 const writeHostFile = ({ name }: HostSpec, path: string, text: string) =>
   scene.runOnHost(name, 'printf %s "$2" >"$1"', path, text);
 const readHostFile = ({ name }: HostSpec, path: string) => scene.runOnHost(name, 'cat "$1"', path);
-const mapBothReplicas = <T>(act: (host: HostSpec) => Promise<T>) => Promise.all([ck1, ck2].map(act));
-const reloadConfigs = () => mapBothReplicas((host) => queryClickHouse(host, "SYSTEM RELOAD CONFIG"));
-const readServerPids = () => mapBothReplicas((host) => readHostFile(host, "/run/clickhouse-server.pid"));
+const runOnBothReplicas = <T>(act: (host: HostSpec) => Promise<T>) => Promise.all([ck1, ck2].map(act));
+const reloadConfigs = () => runOnBothReplicas((host) => queryClickHouse(host, "SYSTEM RELOAD CONFIG"));
+const readServerPids = () => runOnBothReplicas((host) => readHostFile(host, "/run/clickhouse-server.pid"));
 const formatNodeXml = (address: string, port = 2181) =>
   `<node><host>${address}</host><port>${port}</port></node>`;
 const formatConfigXml = (content: string) => `<clickhouse>${content}</clickhouse>\n`;
-const listFirewallTables = () => mapBothReplicas(({ name }) => scene.runOnHost(name, "nft list tables"));
+const listFirewallTables = () => runOnBothReplicas(({ name }) => scene.runOnHost(name, "nft list tables"));
 const queryZooKeeperConnections = (host: HostSpec) =>
   queryClickHouse(host, "SELECT name, host, port FROM system.zookeeper_connection ORDER BY name");
 
@@ -88,28 +88,28 @@ async function expectUpSucceeds(migration: MigrationArgs): Promise<string> {
 async function withUnpausedLoad(act: () => Promise<unknown>): Promise<void> {
   let [rows, isRunning] = [0, true];
   const errors: string[] = [];
-  const repeatStatement = async (runStatement: () => Promise<unknown>) => {
+  const repeatStatementUntilStopped = async (runStatement: () => Promise<unknown>) => {
     while (isRunning) await runStatement().catch((error: Error) => errors.push(error.message));
   };
   const insert = `INSERT INTO lab.audit (writer, id) SELECT 'load', sleep(0.1) + `;
   const load = Promise.all([
-    repeatStatement(() => queryClickHouse(ck1, `${insert}${rows}`, 140_000).then(() => rows++)),
-    repeatStatement(() => queryClickHouse(ck2, "SELECT count(), sleep(0.1) FROM lab.audit")),
+    repeatStatementUntilStopped(() => queryClickHouse(ck1, `${insert}${rows}`, 140_000).then(() => rows++)),
+    repeatStatementUntilStopped(() => queryClickHouse(ck2, "SELECT count(), sleep(0.1) FROM lab.audit")),
   ]);
   await act().finally(() => ((isRunning = false), load));
   expect(errors).toEqual([]);
-  await expectWriterRows(scene.lab.clickhouse, "load", rows);
+  await expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "load", rows);
 }
 
 describe("the loaded configuration is queried from the server", () => {
   test("a metrika.xml that nothing includes is refused as configPath, and otherwise left alone", async () => {
     const stale = `<yandex><zookeeper-servers>${formatNodeXml(old)}</zookeeper-servers></yandex>`;
-    await mapBothReplicas((host) => writeHostFile(host, METRIKA_XML, stale));
-    expect(await previewAsText(buildArgs({ configPath: METRIKA_XML }))).toContain(
+    await runOnBothReplicas((host) => writeHostFile(host, METRIKA_XML, stale));
+    expect(await previewMigrationAsText(buildClickHouseMigrationArgs({ configPath: METRIKA_XML }))).toContain(
       `REFUSED ck1:${METRIKA_XML}: found that ClickHouse does not load this file; it takes its ZooKeeper nodes from ${ZOOKEEPER_XML} (zookeeper)`,
     );
-    expect(await previewAsText()).toContain(`Edits  ck1, ck2 ${ZOOKEEPER_XML}`);
-    await expectUpSucceeds(buildArgs());
+    expect(await previewMigrationAsText()).toContain(`Edits  ck1, ck2 ${ZOOKEEPER_XML}`);
+    await expectUpSucceeds(buildClickHouseMigrationArgs());
     expect(await readHostFile(ck1, METRIKA_XML)).toBe(stale);
   });
 
@@ -124,7 +124,7 @@ describe("the loaded configuration is queried from the server", () => {
     };
     const names = ["default", "hidden", "second"];
     for (const [path, text] of Object.entries(files))
-      await mapBothReplicas((host) => writeHostFile(host, path, text));
+      await runOnBothReplicas((host) => writeHostFile(host, path, text));
     await reloadConfigs();
     await waitForWritableTables(scene.lab.clickhouse);
     for (const name of names) {
@@ -133,18 +133,18 @@ describe("the loaded configuration is queried from the server", () => {
       for (const host of [ck1, ck2])
         await queryClickHouse(host, `CREATE TABLE lab.${name}_t (id UInt64) ENGINE = ${engine}`);
     }
-    const insertEverywhere = (id: number) =>
+    const insertIntoEachEnsembleTable = (id: number) =>
       Promise.all(names.map((name) => queryClickHouse(ck1, `INSERT INTO lab.${name}_t VALUES (${id})`)));
     const before = await readServerPids();
 
-    const said = await expectUpSucceeds(buildArgs({ element: "zookeeper" }));
+    const said = await expectUpSucceeds(buildClickHouseMigrationArgs({ element: "zookeeper" }));
     const target = scene.newEnsemble.map(({ address }) => address);
     const hosts = (await queryZooKeeperConnections(ck2)).split("\n").map((row) => row.split("\t")[1]);
     expect(hosts.filter((host) => target.includes(host ?? ""))).toHaveLength(names.length);
-    await insertEverywhere(1);
+    await insertIntoEachEnsembleTable(1);
 
-    await expectUpSucceeds(buildArgs({}, { active: "source" }));
-    await insertEverywhere(2);
+    await expectUpSucceeds(buildClickHouseMigrationArgs({}, { active: "source" }));
+    await insertIntoEachEnsembleTable(2);
     for (const [path, text] of Object.entries(files)) expect(await readHostFile(ck1, path)).toBe(text.trim());
     for (const name of names) {
       await queryClickHouse(ck2, `SYSTEM SYNC REPLICA lab.${name}_t`);
@@ -177,7 +177,7 @@ describe("the loaded configuration is queried from the server", () => {
     await writeHostFile(ck2, ZOOKEEPER_XML, formatConfigXml(included));
     await queryClickHouse(ck2, "SYSTEM RELOAD CONFIG");
 
-    const said = await previewAsText();
+    const said = await previewMigrationAsText();
     expect(said).toContain(
       `REFUSED ck1: found that it uses ${old}:2182, which is not a server of the source`,
     );
@@ -187,7 +187,7 @@ describe("the loaded configuration is queried from the server", () => {
   test("an unhealthy cluster and a user who cannot see the tables are refused with advice", async () => {
     await queryClickHouse(ck1, "CREATE USER blind");
     await queryClickHouse(ck1, "GRANT SELECT ON system.* TO blind");
-    expect(await previewAsText(buildArgs({ query: { user: "blind" } }))).toMatch(
+    expect(await previewMigrationAsText(buildClickHouseMigrationArgs({ query: { user: "blind" } }))).toMatch(
       /REFUSED ck1: .*SHOW TABLES.*GRANT SHOW ON \*\.\* TO blind/,
     );
     await scene.runOnHost("ck2", `${CLICKHOUSE_SERVICE} stop`);
@@ -195,7 +195,7 @@ describe("the loaded configuration is queried from the server", () => {
       const active = await queryClickHouse(ck1, "SELECT max(active_replicas) FROM system.replicas");
       return active === "1" ? undefined : `${active} are active`;
     });
-    const said = await previewAsText();
+    const said = await previewMigrationAsText();
     expect(said).toMatch(
       /ck1: found lab\.\w+ has 1 of 2 replicas active, like 2 more tables.*SYSTEM DROP REPLICA/,
     );
@@ -203,8 +203,8 @@ describe("the loaded configuration is queried from the server", () => {
   });
 
   test("the preview derives the impact on writers from the settings and the query log", async () => {
-    await mapBothReplicas((host) => queryClickHouse(host, "SYSTEM FLUSH LOGS"));
-    const quiet = await previewAsText();
+    await runOnBothReplicas((host) => queryClickHouse(host, "SYSTEM FLUSH LOGS"));
+    const quiet = await previewMigrationAsText();
     expect(quiet).toContain("inserts wait and do not fail, for up to 143 s (async inserts: 120 s)");
     expect(quiet).toContain("system.query_log shows none since yesterday, so no writers.pause is needed");
 
@@ -218,8 +218,8 @@ describe("the loaded configuration is queried from the server", () => {
       "CREATE TABLE lab.everywhere ON CLUSTER lab_cluster (id UInt8) ENGINE = Memory",
     );
     await queryClickHouse(ck1, "ALTER TABLE lab.events ADD COLUMN more UInt8");
-    await mapBothReplicas((host) => queryClickHouse(host, "SYSTEM FLUSH LOGS"));
-    const busy = await previewAsText();
+    await runOnBothReplicas((host) => queryClickHouse(host, "SYSTEM FLUSH LOGS"));
+    const busy = await previewMigrationAsText();
     expect(busy).toContain(
       "inserts with the settings of hasty fail, since insert_keeper_max_retries is 0 there",
     );
@@ -236,7 +236,7 @@ describe("the prerequisites of the cutover are checked before the fence", () => 
       `${CONFIG_D}/drop.xml`,
       "<clickhouse><max_table_size_to_drop>0</max_table_size_to_drop><clickhouse>",
     );
-    expect(await previewAsText()).toMatch(
+    expect(await previewMigrationAsText()).toMatch(
       new RegExp(`REFUSED ck2:${CONFIG_D}/drop.xml: found .*Repair or remove the file`),
     );
 
@@ -245,7 +245,7 @@ describe("the prerequisites of the cutover are checked before the fence", () => 
       `${CONFIG_D}/drop.xml`,
       formatConfigXml("<max_table_size_to_drop>never</max_table_size_to_drop>"),
     );
-    const { output: said, failed } = await scene.up(buildArgs());
+    const { output: said, failed } = await scene.up(buildClickHouseMigrationArgs());
     expect(failed).toMatch(/ck2: found that SYSTEM RELOAD CONFIG fails: .*never/);
     expect(said).not.toMatch(FENCED);
   });
@@ -255,14 +255,14 @@ describe("the prerequisites of the cutover are checked before the fence", () => 
     await queryClickHouse(ck1, "CREATE USER mover");
     for (const grant of grants) await queryClickHouse(ck1, `GRANT ${grant} TO mover`);
     const mover = { query: { user: "mover" } };
-    const { output: said, failed } = await scene.up(buildArgs(mover));
+    const { output: said, failed } = await scene.up(buildClickHouseMigrationArgs(mover));
     expect(failed).toContain("GRANT SYSTEM RELOAD CONFIG ON *.* TO mover");
     expect(said).not.toMatch(FENCED);
 
     await queryClickHouse(ck1, "GRANT SYSTEM RELOAD CONFIG ON *.* TO mover");
-    await expectUpSucceeds(buildArgs(mover));
+    await expectUpSucceeds(buildClickHouseMigrationArgs(mover));
     await queryClickHouse(ck1, "REVOKE SYSTEM RELOAD CONFIG ON *.* FROM mover");
-    await withUnpausedLoad(() => expectUpSucceeds(buildArgs(mover, { active: "source" })));
+    await withUnpausedLoad(() => expectUpSucceeds(buildClickHouseMigrationArgs(mover, { active: "source" })));
   });
 
   test("the HTTPS certificate is verified", async () => {
@@ -272,24 +272,26 @@ describe("the prerequisites of the cutover are checked before the fence", () => 
     const caFile = join(directory, "ca.pem");
     writeFileSync(
       caFile,
-      (await mapBothReplicas(({ name, address }) => scene.runOnHost(name, make, address))).join("\n"),
+      (await runOnBothReplicas(({ name, address }) => scene.runOnHost(name, make, address))).join("\n"),
     );
     const files =
       "<certificateFile>/etc/clickhouse-server/cert.pem</certificateFile><privateKeyFile>/etc/clickhouse-server/key.pem</privateKeyFile>";
     const https = `<https_port>8443</https_port><openSSL><server>${files}<verificationMode>none</verificationMode></server></openSSL>`;
-    await mapBothReplicas(async (host) => {
+    await runOnBothReplicas(async (host) => {
       await writeHostFile(host, `${CONFIG_D}/https.xml`, formatConfigXml(https));
       await restartClickHouse(host);
     });
     await waitForWritableTables(scene.lab.clickhouse);
 
-    expect(await previewAsText(buildArgs({ query: { https: true } }))).toMatch(
+    expect(await previewMigrationAsText(buildClickHouseMigrationArgs({ query: { https: true } }))).toMatch(
       /REFUSED ck1: .*self.signed.*query\.caFile/,
     );
     expect(
-      await previewAsText(buildArgs({ query: { https: true, caFile, serverName: "other.example.com" } })),
+      await previewMigrationAsText(
+        buildClickHouseMigrationArgs({ query: { https: true, caFile, serverName: "other.example.com" } }),
+      ),
     ).toMatch(/REFUSED ck1: .*other\.example\.com/);
-    await expectUpSucceeds(buildArgs({ query: { https: true, caFile } }));
+    await expectUpSucceeds(buildClickHouseMigrationArgs({ query: { https: true, caFile } }));
   });
 });
 
@@ -302,9 +304,11 @@ describe("the canary", () => {
     );
 
   test("runs again at once after a kill, and leaves nothing", async () => {
-    const migration = buildArgs({ query: { cluster: "lab_cluster" } });
+    const migration = buildClickHouseMigrationArgs({ query: { cluster: "lab_cluster" } });
     expect((await scene.migrate(migration)).failed).toBe("");
-    expect((await scene.up(migration, crashAt(afterStep("ck.canary")))).failed).toContain("dies here");
+    expect((await scene.up(migration, simulateCrashAtPoint(afterStep("ck.canary")))).failed).toContain(
+      "dies here",
+    );
     // Recreates the canary table that a kill in the middle of the step would leave behind.
     const name = `pulumi_zookeeper_canary_${getMigrationId(migration).replace("migration-", "")}_0badf00d`;
     await queryClickHouse(
@@ -324,7 +328,9 @@ describe("the canary", () => {
         host,
         `CREATE DATABASE rdb ENGINE = Replicated('/clickhouse/rdb', '${shard}', '{replica}')`,
       );
-    await expectUpSucceeds(buildArgs({ query: { database: "rdb", cluster: "lab_cluster" } }));
+    await expectUpSucceeds(
+      buildClickHouseMigrationArgs({ query: { database: "rdb", cluster: "lab_cluster" } }),
+    );
     // Polls, because the other replica drops its canary table a moment later.
     await pollUntil("nothing is left", async () => (await findCanaryLeftovers()) || undefined);
   });
@@ -332,20 +338,21 @@ describe("the canary", () => {
 
 describe("the configuration edit takes effect immediately", () => {
   test("after a kill just after the edit, the rollback keeps what the server wrote to the target", async () => {
-    const migration = buildArgs();
-    const { failed } = await scene.up(migration, crashAt(afterStep("ck.edit")));
+    const migration = buildClickHouseMigrationArgs();
+    const { failed } = await scene.up(migration, simulateCrashAtPoint(afterStep("ck.edit")));
     expect(failed).toContain("dies here");
-    await insertRow(scene.lab.clickhouse, "after the edit", 1);
+    await insertClickHouseRow(scene.lab.clickhouse, "after the edit", 1);
     const before = await readServerPids();
     await withUnpausedLoad(async () => expect((await scene.destroy(migration)).failed).toBe(""));
-    await expectWriterRows(scene.lab.clickhouse, "after the edit", 1);
+    await expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "after the edit", 1);
     expect(await readServerPids()).toEqual(before);
     expect(await listFirewallTables()).toEqual(["", ""]);
   });
 });
 
 describe("fence consumersOnly", () => {
-  const buildConsumersOnlyArgs = (more: object = {}) => buildArgs({}, { fence: "consumersOnly", ...more });
+  const buildConsumersOnlyArgs = (more: object = {}) =>
+    buildClickHouseMigrationArgs({}, { fence: "consumersOnly", ...more });
 
   test("a migration and a rollback stop no server and fail no insert or SELECT", async () => {
     const before = await readServerPids();
@@ -365,13 +372,13 @@ describe("fence consumersOnly", () => {
     await scene.lab.host("ck1").kill();
     await scene.lab.host("ck1").start();
     await pollUntil("ck1 takes a row", () =>
-      insertRow(scene.lab.clickhouse, "booted", 1).then(() => undefined),
+      insertClickHouseRow(scene.lab.clickhouse, "booted", 1).then(() => undefined),
     );
     expect((await scene.up(buildConsumersOnlyArgs())).failed).toMatch(
       /ck1 \(connected to .*\) was started after it was fenced/,
     );
     await expectUpSucceeds(buildConsumersOnlyArgs({ active: "source" }));
-    await expectWriterRows(scene.lab.clickhouse, "booted", 1);
+    await expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "booted", 1);
     expect(await listFirewallTables()).toEqual(["", ""]);
   });
 
@@ -388,8 +395,8 @@ describe("fence consumersOnly", () => {
   });
 
   test("a host without a firewall is stopped instead, and the preview says so", async () => {
-    await withoutFirewall(scene.lab.host("ck2"), async () => {
-      expect(await previewAsText(buildConsumersOnlyArgs())).toMatch(
+    await withFailingFirewallTools(scene.lab.host("ck2"), async () => {
+      expect(await previewMigrationAsText(buildConsumersOnlyArgs())).toMatch(
         /ck2: stopped while writes are paused.*firewall cannot be used/,
       );
       expect(await expectUpSucceeds(buildConsumersOnlyArgs())).toMatch(/^ck2 +stop ClickHouse/m);

@@ -14,9 +14,14 @@ import { CLICKHOUSE_SERVICE, METRIKA_XML, waitForWritableTables } from "../lab/c
 import type { Arguments } from "../lab/arguments";
 import { waitForLabQuorum } from "../lab/old-zookeeper";
 import { pollUntil } from "../lab/wait";
-import { crashAt, expectSuccessOrAdvice, runWithConcurrentFault, withCommandTimeout } from "./direct/faults";
+import {
+  simulateCrashAtPoint,
+  expectSuccessOrActionableError,
+  runWithConcurrentFault,
+  withCommandTimeout,
+} from "./direct/faults";
 import { afterStep } from "./direct/run-points";
-import { expectWriterRows, insertRow } from "./direct/rows";
+import { expectWriterRowsOnAllReplicas, insertClickHouseRow } from "./direct/rows";
 import { SOURCE_SERVER_SCRIPT, Scene } from "./direct/scene";
 import { CLICKHOUSE_HOST_FAULTS, moveWithLostClickHouseHost } from "./faults/clickhouse-host";
 
@@ -27,25 +32,26 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
   });
   afterAll(() => scene?.close());
 
-  const buildArgs = (active: ActiveSide) =>
+  const buildArgsForActiveSide = (active: ActiveSide) =>
     scene.buildArgs((input) => {
       input.consumers = input["lab consumers"] as Arguments["consumers"];
       input["active"] = active;
     });
 
   let row = 0;
-  const insertTestRow = (id: number) => insertRow(scene.lab.clickhouse, "faults", id);
-  const expectRows = (count: number) => expectWriterRows(scene.lab.clickhouse, "faults", count);
+  const insertTestRow = (id: number) => insertClickHouseRow(scene.lab.clickhouse, "faults", id);
+  const expectRowCountOnAllReplicas = (count: number) =>
+    expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "faults", count);
 
   test.each(CLICKHOUSE_HOST_FAULTS)("%s %s on the way to the %s", async (name, fault, to, point) => {
     const written = ++row;
     await insertTestRow(written);
-    await moveWithLostClickHouseHost(scene, buildArgs(to), { name, fault, place: point });
-    await expectRows(written);
+    await moveWithLostClickHouseHost(scene, buildArgsForActiveSide(to), { name, fault, place: point });
+    await expectRowCountOnAllReplicas(written);
   });
 
   describe("a write to the source after the copy stops the migration, and the rollback keeps the write", () => {
-    async function expectRefusalThenRollBack(
+    async function expectRollbackKeepsLateSourceWrite(
       buildSideArgs: (active: ActiveSide) => MigrationArgs,
       afterReboot: () => Promise<unknown>,
     ) {
@@ -54,7 +60,7 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
         afterStep("zk.verifyTree"),
         () => scene.lab.host("ck1").kill(),
       );
-      expectSuccessOrAdvice(result, "ck1");
+      expectSuccessOrActionableError(result, "ck1");
       await scene.lab.host("ck1").start();
       await afterReboot();
       const written = ++row;
@@ -62,22 +68,22 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
 
       const { failed } = await withCommandTimeout(scene.up(buildSideArgs("target")));
       expect(await withCommandTimeout(scene.up(buildSideArgs("source")))).toMatchObject({ failed: "" });
-      await expectRows(written);
+      await expectRowCountOnAllReplicas(written);
       return failed;
     }
 
     test("with fence consumersOnly, when a ClickHouse host reboots", async () => {
       const buildConsumersOnlyArgs = (active: ActiveSide) => ({
-        ...buildArgs(active),
+        ...buildArgsForActiveSide(active),
         fence: "consumersOnly" as const,
       });
-      const failed = await expectRefusalThenRollBack(buildConsumersOnlyArgs, async () => undefined);
+      const failed = await expectRollbackKeepsLateSourceWrite(buildConsumersOnlyArgs, async () => undefined);
       expect(failed).toContain("ck1 (connected to 10.");
       expect(failed).toContain("was started after it was fenced");
     });
 
     test("with fence stopSource, when the source host reboots and its disabled server is started by hand", async () => {
-      const failed = await expectRefusalThenRollBack(buildArgs, async () => {
+      const failed = await expectRollbackKeepsLateSourceWrite(buildArgsForActiveSide, async () => {
         for (const { name } of scene.lab.oldEnsemble) {
           await scene.lab.host(name).kill();
           await scene.lab.host(name).start();
@@ -90,7 +96,7 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
             `${name}: its server has ended`,
             async () => (await scene.runOnHost(name, "pgrep -x java || true")) || undefined,
           );
-          await scene.startDisabledServer(name, `${SOURCE_SERVER_SCRIPT} start`);
+          await scene.reenableAndStartServer(name, `${SOURCE_SERVER_SCRIPT} start`);
         }
         await waitForLabQuorum(scene.lab.oldEnsemble);
       });
@@ -101,18 +107,20 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
 
   test("a replica that never comes back blocks neither direction once it is removed from the arguments", async () => {
     const buildArgsWithoutCk2 = (active: ActiveSide) => {
-      const [clickhouse] = buildArgs(active).consumers;
+      const [clickhouse] = buildArgsForActiveSide(active).consumers;
       if (clickhouse?.kind !== "clickhouse") throw new Error("the lab's consumer is ClickHouse");
       const { ck2: _gone, ...hosts } = clickhouse.hosts;
-      return { ...buildArgs(active), consumers: [{ ...clickhouse, hosts }] };
+      return { ...buildArgsForActiveSide(active), consumers: [{ ...clickhouse, hosts }] };
     };
     const written = ++row;
     await insertTestRow(written);
-    const crash = crashAt(afterStep("ck.edit", { host: "ck2" }));
-    expect((await withCommandTimeout(scene.up(buildArgs("target"), crash))).failed).toContain("dies here");
+    const crash = simulateCrashAtPoint(afterStep("ck.edit", { host: "ck2" }));
+    expect((await withCommandTimeout(scene.up(buildArgsForActiveSide("target"), crash))).failed).toContain(
+      "dies here",
+    );
     await scene.lab.host("ck2").kill();
-    expect((await withCommandTimeout(scene.up(buildArgs("target")))).failed).toContain("ck2");
-    expect((await withCommandTimeout(scene.up(buildArgs("source")))).failed).toContain("ck2");
+    expect((await withCommandTimeout(scene.up(buildArgsForActiveSide("target")))).failed).toContain("ck2");
+    expect((await withCommandTimeout(scene.up(buildArgsForActiveSide("source")))).failed).toContain("ck2");
 
     expect(await withCommandTimeout(scene.up(buildArgsWithoutCk2("source")))).toMatchObject({ failed: "" });
     await waitForWritableTables(scene.lab.clickhouse.slice(0, 1));
@@ -120,23 +128,30 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
     // Brings ck2 back as a user would, by restoring its configuration from the provider's backup.
     await scene.runOnHost("ck2", 'cp -p /var/lib/pulumi-zookeeper/*/originals"$1" "$1"', METRIKA_XML);
     await scene.runOnHost("ck2", `${CLICKHOUSE_SERVICE} restart`);
-    await expectRows(written);
+    await expectRowCountOnAllReplicas(written);
   });
 
   test("the preview of an interrupted move says what up will do, and a move after the undo waits for ClickHouse to recover", async () => {
     const written = ++row;
     await insertTestRow(written);
-    const crash = crashAt(afterStep("zk.start"));
-    expect((await withCommandTimeout(scene.up(buildArgs("target"), crash))).failed).toContain("dies here");
-    const previewMove = (active: ActiveSide) => previewMigration(buildArgs(active), { log: () => undefined });
+    const crash = simulateCrashAtPoint(afterStep("zk.start"));
+    expect((await withCommandTimeout(scene.up(buildArgsForActiveSide("target"), crash))).failed).toContain(
+      "dies here",
+    );
+    const previewMove = (active: ActiveSide) =>
+      previewMigration(buildArgsForActiveSide(active), { log: () => undefined });
     const begun = expect.stringMatching(/^the move to the target, begun \S+ by /);
     expect(await previewMove("target")).toMatchObject({ plan: { Resumes: begun } });
     expect(await previewMove("source")).toMatchObject({
       plan: { Undoes: begun, Then: "the source serves as before" },
     });
-    expect(await withCommandTimeout(scene.up(buildArgs("source")))).toMatchObject({ failed: "" });
+    expect(await withCommandTimeout(scene.up(buildArgsForActiveSide("source")))).toMatchObject({
+      failed: "",
+    });
 
-    expect(await withCommandTimeout(scene.up(buildArgs("target")))).toMatchObject({ failed: "" });
-    await expectRows(written);
+    expect(await withCommandTimeout(scene.up(buildArgsForActiveSide("target")))).toMatchObject({
+      failed: "",
+    });
+    await expectRowCountOnAllReplicas(written);
   });
 });

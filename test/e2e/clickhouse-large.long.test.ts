@@ -31,9 +31,9 @@ const queryAuxiliarySessions = () =>
 let before: { readonly sessions: string[]; readonly main: unknown; readonly auxiliary: unknown };
 beforeAll(async () => {
   await addAuxiliaryEnsemble();
-  await createAllFeatures();
+  await createZooKeeperBackedTables();
   await waitForWritableTables(stage.clickhouse);
-  await expectEverythingWorks();
+  await expectEveryFeatureReplicates();
   const sessions = await queryAuxiliarySessions();
   for (const session of sessions) expect(session).toContain(`${getHostSpec("zk-other1").address}\t`);
   before = {
@@ -46,20 +46,20 @@ beforeAll(async () => {
 
 test("up migrates every feature without disturbing clients", async () => {
   expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
-  await expectWorkingOnEnsemble("new");
+  await expectClickHouseWorksOnEnsemble("new");
 });
 
 test("a rollback restores the configuration file exactly", async () => {
   stage.configure((config) => (config["active"] = "source"));
   expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the source is active/);
-  await expectWorkingOnEnsemble("old");
+  await expectClickHouseWorksOnEnsemble("old");
   expect(readReplicaFiles(ENSEMBLE_FILES["config.d"])).toEqual(before.main);
 });
 
 test("a second migration succeeds", async () => {
   stage.configure();
   expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
-  await expectWorkingOnEnsemble("new");
+  await expectClickHouseWorksOnEnsemble("new");
 });
 
 test("after finalizing, everything works without the source and its data", async () => {
@@ -69,15 +69,15 @@ test("after finalizing, everything works without the source and its data", async
   });
   expect(expectSuccess(await stage.pulumi.up())).toContain("remove the old ensemble's data");
   expect(await Promise.all(stage.old.map(queryServerMode))).not.toContain("leader");
-  await expectWorkingOnEnsemble("new");
+  await expectClickHouseWorksOnEnsemble("new");
 });
 
-async function expectWorkingOnEnsemble(side: "old" | "new"): Promise<void> {
+async function expectClickHouseWorksOnEnsemble(side: "old" | "new"): Promise<void> {
   // There is no need to poll, because the move has already verified that all tables are writable.
   expect(
     await queryAllReplicas("SELECT countIf(database = 'many'), sum(is_readonly) FROM system.replicas"),
   ).toEqual(["300\t0", "300\t0"]);
-  await expectEverythingWorks();
+  await expectEveryFeatureReplicates();
   await stage.expectClientsUndisturbed(side);
   expect(await queryAuxiliarySessions()).toEqual(before.sessions);
   expect(readReplicaFiles(AUXILIARY_XML)).toEqual(before.auxiliary);
@@ -91,19 +91,21 @@ async function addAuxiliaryEnsemble(): Promise<void> {
   await queryAllReplicas("SYSTEM RELOAD CONFIG");
 }
 
-async function createAllFeatures(): Promise<void> {
+async function createZooKeeperBackedTables(): Promise<void> {
   const buildCreateTableSql = (name: string, path: string) =>
     `CREATE TABLE ${name} (n UInt32) ENGINE = ReplicatedMergeTree('${path}/${name}', '{replica}') ORDER BY n`;
-  const queryReplicasInOrder = async (sql: string) => {
+  const queryEachReplicaSequentially = async (sql: string) => {
     for (const host of stage.clickhouse) await queryClickHouse(host, sql);
   };
-  await queryReplicasInOrder("CREATE DATABASE many");
-  await forEachTable((name) => queryReplicasInOrder(buildCreateTableSql(name, "/clickhouse/tables")));
-  await queryReplicasInOrder(buildCreateTableSql("lab.elsewhere", "other:/tables"));
-  await queryReplicasInOrder(
+  await queryEachReplicaSequentially("CREATE DATABASE many");
+  await forEachTableInBatches((name) =>
+    queryEachReplicaSequentially(buildCreateTableSql(name, "/clickhouse/tables")),
+  );
+  await queryEachReplicaSequentially(buildCreateTableSql("lab.elsewhere", "other:/tables"));
+  await queryEachReplicaSequentially(
     "CREATE TABLE lab.map (n UInt32, text String) ENGINE = KeeperMap('/map') PRIMARY KEY n",
   );
-  await queryReplicasInOrder(
+  await queryEachReplicaSequentially(
     "CREATE DATABASE shared ENGINE = Replicated('/clickhouse/databases/shared', '{shard}', '{replica}')",
   );
   await queryClickHouse(
@@ -114,11 +116,11 @@ async function createAllFeatures(): Promise<void> {
 
 let round = 0;
 
-async function expectEverythingWorks(): Promise<void> {
+async function expectEveryFeatureReplicates(): Promise<void> {
   const n = ++round;
   const [writer, reader] =
     n % 2 === 0 ? [getHostSpec("ck1"), getHostSpec("ck2")] : [getHostSpec("ck2"), getHostSpec("ck1")];
-  await forEachTable((name) => queryClickHouse(writer, `INSERT INTO ${name} VALUES (${n})`));
+  await forEachTableInBatches((name) => queryClickHouse(writer, `INSERT INTO ${name} VALUES (${n})`));
   for (const sql of [
     `INSERT INTO lab.elsewhere VALUES (${n})`,
     `INSERT INTO lab.map VALUES (${n}, 'text')`,
@@ -144,10 +146,13 @@ async function expectEverythingWorks(): Promise<void> {
       return found === String(count) ? undefined : `it has ${found}`;
     });
   }
-  expect([await logIn(reader, 1), await logIn(reader, n)]).toEqual(["user1", `user${n}`]);
+  expect([await logInAsNumberedUser(reader, 1), await logInAsNumberedUser(reader, n)]).toEqual([
+    "user1",
+    `user${n}`,
+  ]);
 }
 
-async function logIn({ address }: HostSpec, n: number): Promise<string> {
+async function logInAsNumberedUser({ address }: HostSpec, n: number): Promise<string> {
   const headers = { "X-ClickHouse-User": `user${n}`, "X-ClickHouse-Key": `password${n}` };
   const response = await fetch(`http://${address}:${CLICKHOUSE_HTTP_PORT}/`, {
     method: "POST",
@@ -157,7 +162,7 @@ async function logIn({ address }: HostSpec, n: number): Promise<string> {
   return (await response.text()).trim();
 }
 
-async function forEachTable(act: (tableName: string) => Promise<unknown>): Promise<void> {
+async function forEachTableInBatches(act: (tableName: string) => Promise<unknown>): Promise<void> {
   for (let index = 0; index < TABLE_NAMES.length; index += TABLE_BATCH_SIZE)
     await Promise.all(TABLE_NAMES.slice(index, index + TABLE_BATCH_SIZE).map(act));
 }

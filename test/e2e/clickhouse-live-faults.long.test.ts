@@ -4,7 +4,7 @@
  * state that the previous test left.
  */
 import type { Arguments } from "../lab/arguments";
-import { expectWriterRows, insertRow } from "./direct/rows";
+import { expectWriterRowsOnAllReplicas, insertClickHouseRow } from "./direct/rows";
 import { Scene } from "./direct/scene";
 import { CLICKHOUSE_HOST_FAULTS, moveWithLostClickHouseHost } from "./faults/clickhouse-host";
 
@@ -22,10 +22,10 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
       args.consumers = args["lab consumers"] as Arguments["consumers"];
       args["active"] = to;
     });
-    await insertRow(scene.lab.clickhouse, "faults", ++rows);
+    await insertClickHouseRow(scene.lab.clickhouse, "faults", ++rows);
     expect(await moveWithLostClickHouseHost(scene, args, { name, fault, place: point })).toMatch(
       /replicate from \S+ until caught up/,
     );
-    await expectWriterRows(scene.lab.clickhouse, "faults", rows);
+    await expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "faults", rows);
   });
 });

@@ -34,7 +34,7 @@ const writeConfigFile = (host: HostSpec, file: string, text: string) =>
   runOnHost(host, ["tee", `${CONFIG_DIRECTORY}/${file}`], text);
 const readMetrikaXml = ({ name }: HostSpec) => String(stage.lab.host(name).readFile(METRIKA_XML));
 
-async function switchToTlsPort(host: HostSpec): Promise<void> {
+async function switchClickHouseToTlsPort(host: HostSpec): Promise<void> {
   for (const file of [`${CLIENT_USER}.pem`, "ca.pem"])
     await writeConfigFile(host, file, readFileSync(join(getLabSecurity(stage.lab).folder, file), "utf8"));
   await writeConfigFile(host, "config.d/tls.xml", OPEN_SSL);
@@ -44,14 +44,14 @@ async function switchToTlsPort(host: HostSpec): Promise<void> {
   await runOnHost(host, [CLICKHOUSE_SERVICE, "restart"]);
 }
 
-function configureSecure(): void {
+function configureStackWithSecureConsumer(): void {
   stage.configure((config) => {
     Object.assign((config["consumers"] as { clickhouse: object }).clickhouse, { secure: true });
   });
 }
 
 beforeAll(async () => {
-  await Promise.all(stage.clickhouse.map(switchToTlsPort));
+  await Promise.all(stage.clickhouse.map(switchClickHouseToTlsPort));
   await waitForWritableTables(stage.clickhouse);
   for (const host of stage.clickhouse)
     expect(await queryConnectedZooKeeper(host)).toMatch(`:${ZK_SECURE_PORT}`);
@@ -75,7 +75,7 @@ test("an auxiliary ensemble on the source's plain port would stay behind, and is
   const [host] = stage.clickhouse as [HostSpec];
   const node = `<node><host>${stage.old[0]!.address}</host><port>${ZK_CLIENT_PORT}</port></node>`;
   const second = `<clickhouse><auxiliary_zookeepers><second>${node}</second></auxiliary_zookeepers></clickhouse>`;
-  configureSecure();
+  configureStackWithSecureConsumer();
   await writeConfigFile(host, "config.d/second.xml", second);
   await queryClickHouse(host, "SYSTEM RELOAD CONFIG");
   const preview = await stage.pulumi.preview();
@@ -85,7 +85,7 @@ test("an auxiliary ensemble on the source's plain port would stay behind, and is
 });
 
 test("up and destroy fail no statement, restart no server and lose no row", async () => {
-  configureSecure();
+  configureStackWithSecureConsumer();
   const before = stage.clickhouse.map(readMetrikaXml);
   await stage.startUnpausedLoad();
 

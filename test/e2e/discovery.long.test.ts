@@ -4,9 +4,9 @@ import type { Arguments } from "../lab/arguments";
 import { BRIDGE_ADDRESS, ZK_CLIENT_PORT, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../lab/layout";
 import { sendLabFourLetterWord, queryServerMode, waitForLabQuorum } from "../lab/old-zookeeper";
 import { pollUntil } from "../lab/wait";
-import { discoverArgs, runPreview } from "./direct/discovered";
+import { discoverMigrationArgs, runPreview } from "./direct/discovered";
 import { SOURCE_SERVER_SCRIPT, Scene } from "./direct/scene";
-import { readTree, withZooKeeper, createZnodes } from "./direct/tree";
+import { readTree, withZooKeeperSession, createZnodes } from "./direct/tree";
 import { closeConnectionPool } from "../../core/host/ssh/connection-pool";
 
 const CONF = "/opt/zookeeper-3.4.14/conf";
@@ -22,14 +22,14 @@ const runOnSourceHosts = (script: string, ...args: string[]) =>
   Promise.all(scene.lab.oldEnsemble.map(({ name }) => scene.runOnHost(name, script, ...args)));
 
 /** Builds arguments whose source has only its hosts and the fields of `source`. */
-function buildRawArgs(source: object = {}, more: object = {}): Arguments {
+function buildArgsWithMinimalSource(source: object = {}, more: object = {}): Arguments {
   const args = scene.buildRawArgs();
   return { ...args, ...more, source: { hosts: args.source.hosts, ...source } };
 }
 
 const SCRIPT_COMMANDS = { start: `${SOURCE_SERVER_SCRIPT} start`, stop: `${SOURCE_SERVER_SCRIPT} stop` };
 
-async function stopSourceAndRun(change: string): Promise<void> {
+async function restartSourceWithScript(change: string): Promise<void> {
   await runOnSourceHosts(`${SOURCE_SERVER_SCRIPT} stop; ${change}`);
   await waitForLabQuorum(scene.lab.oldEnsemble);
 }
@@ -39,14 +39,16 @@ const UNIT = `printf '[Service]\\nExecStart=${SOURCE_SERVER_SCRIPT} start-foregr
   systemctl daemon-reload; systemctl start zk other`;
 
 test("servers in systemd units migrate with their settings, survive a power cut of the target, and roll back", async () => {
-  await stopSourceAndRun(`printf 'tickTime=3000\\nmaxSessionTimeout=120000\\nfancy=1\\n' >>${CONF}/zoo.cfg
+  await restartSourceWithScript(`printf 'tickTime=3000\\nmaxSessionTimeout=120000\\nfancy=1\\n' >>${CONF}/zoo.cfg
     echo 'JVMFLAGS="$JVMFLAGS -Djute.maxbuffer=4194304 -Dzookeeper.skipACL=yes"' >>${CONF}/java.env; ${UNIT}`);
-  expect((await runPreview(buildRawArgs(SCRIPT_COMMANDS))).refused).toContain("[supervisor-restarts-server]");
-  expect((await runPreview(buildRawArgs({ stop: "systemctl stop other" }))).refused).toMatch(
+  expect((await runPreview(buildArgsWithMinimalSource(SCRIPT_COMMANDS))).refused).toContain(
+    "[supervisor-restarts-server]",
+  );
+  expect((await runPreview(buildArgsWithMinimalSource({ stop: "systemctl stop other" }))).refused).toMatch(
     /^source\.stop on zk-old1: .* does not run in other/,
   );
 
-  const { refused, summary } = await runPreview(buildRawArgs());
+  const { refused, summary } = await runPreview(buildArgsWithMinimalSource());
   expect(refused).toBe("");
   for (const found of [
     `dataLogDir ${ZK_DATA_LOG_DIR}`,
@@ -55,11 +57,16 @@ test("servers in systemd units migrate with their settings, survive a power cut 
     "are not inherited: fancy",
   ])
     expect(summary).toContain(found);
-  await scene.installTarget((await discoverArgs(buildRawArgs({}, { strategy: "live" }))).target);
-  expect((await scene.migrate(await discoverArgs(buildRawArgs({}, { strategy: "live" })))).failed).toBe("");
+  await scene.installTarget(
+    (await discoverMigrationArgs(buildArgsWithMinimalSource({}, { strategy: "live" }))).target,
+  );
+  expect(
+    (await scene.migrate(await discoverMigrationArgs(buildArgsWithMinimalSource({}, { strategy: "live" }))))
+      .failed,
+  ).toBe("");
   await createZnodes(scene.lab.inventory.new, "/after", 3);
   const tree = await readTree(scene.lab.inventory.new);
-  expect(await observeStatus(await discoverArgs(buildRawArgs()))).toMatchObject({
+  expect(await observeStatus(await discoverMigrationArgs(buildArgsWithMinimalSource()))).toMatchObject({
     level: "ok",
     active: "target",
   });
@@ -75,15 +82,15 @@ test("servers in systemd units migrate with their settings, survive a power cut 
   expect(await scene.runOnHost("zk-new1", "ps -ww -o args= -C java")).toContain("-Djute.maxbuffer=4194304");
 
   await scene.runOnHost("zk-new2", "systemctl stop zookeeper");
-  const { level, findings } = await observeStatus(await discoverArgs(buildRawArgs()));
+  const { level, findings } = await observeStatus(await discoverMigrationArgs(buildArgsWithMinimalSource()));
   expect([level, findings]).toMatchObject(["warning", [{ text: "zk-new2: stopped; it should serve" }]]);
   await scene.runOnHost("zk-new2", "systemctl start zookeeper");
   await waitForLabQuorum(scene.newEnsemble);
 
   // Reloads the modules to act as a new process, which knows only what is stored on the hosts.
-  let args = await discoverArgs(buildRawArgs());
+  let args = await discoverMigrationArgs(buildArgsWithMinimalSource());
   await jest.isolateModulesAsync(async () => {
-    args = await (await import("./direct/discovered")).discoverArgs(buildRawArgs());
+    args = await (await import("./direct/discovered")).discoverMigrationArgs(buildArgsWithMinimalSource());
     await (await import("../../core/host/ssh/connection-pool")).closeConnectionPool();
   });
   expect((await scene.destroy(args)).failed).toBe("");
@@ -123,21 +130,24 @@ test("servers in containers migrate and roll back live", async () => {
       'printf "%s\\n" "$1" >/usr/local/bin/container; chmod +x /usr/local/bin/container',
       CONTAINER,
     );
-    await stopSourceAndRun(`mkdir /data /datalog /conf; cp -r ${CONF} /srv/conf
+    await restartSourceWithScript(`mkdir /data /datalog /conf; cp -r ${CONF} /srv/conf
       sed -i 's|^dataDir=.*|dataDir=/data|; s|^dataLogDir=.*|dataLogDir=/datalog|; $a quorumListenOnAllIPs=true' /srv/conf/zoo.cfg
       container start`);
-    const wanted = buildRawArgs({ start: "container start", stop: "container stop" }, { strategy: "live" });
+    const wanted = buildArgsWithMinimalSource(
+      { start: "container start", stop: "container stop" },
+      { strategy: "live" },
+    );
     expect(await runPreview(wanted)).toEqual({
       refused: "",
       summary: expect.stringContaining(`dataDir ${ZK_DATA_DIR}`),
     });
-    await withZooKeeper(inventory.old, async () => {
+    await withZooKeeperSession(inventory.old, async () => {
       expect((await runPreview(wanted)).refused).toContain(
         `${BRIDGE_ADDRESS}: found 1 connection to the source`,
       );
     });
 
-    const args = await discoverArgs(wanted);
+    const args = await discoverMigrationArgs(wanted);
     await scene.installTarget(args.target);
     expect(await scene.migrate(args)).toMatchObject({
       failed: "",
@@ -165,16 +175,16 @@ test("a client on a source host is reported, whichever address it connects to", 
     await scene.runOnHost("zk-old1", 'setsid bash --norc -c "$1" >/dev/null 2>&1 &', connect);
   }
   await pollUntil("both are connected", async () => {
-    const { refused } = await runPreview(buildRawArgs(SCRIPT_COMMANDS));
+    const { refused } = await runPreview(buildArgsWithMinimalSource(SCRIPT_COMMANDS));
     return refused.includes("billing of the user root on zk-old1: found 2 connections") ? undefined : refused;
   });
 });
 
 test("a source that uses SASL is refused until the target has a JAAS file", async () => {
-  await stopSourceAndRun(`echo 'Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_app="hunter2"; };' >/etc/jaas.conf
+  await restartSourceWithScript(`echo 'Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_app="hunter2"; };' >/etc/jaas.conf
     echo authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider >>${CONF}/zoo.cfg
     echo 'JVMFLAGS="$JVMFLAGS -Djava.security.auth.login.config=/etc/jaas.conf"' >>${CONF}/java.env; ${SOURCE_SERVER_SCRIPT} start`);
-  const { refused } = await runPreview(buildRawArgs(SCRIPT_COMMANDS));
+  const { refused } = await runPreview(buildArgsWithMinimalSource(SCRIPT_COMMANDS));
   expect(refused).toMatch(/no file \/etc\/jaas.conf.*\[security-file-missing\]$/);
   expect(refused).not.toContain("hunter2");
 });
@@ -186,14 +196,14 @@ test.each(["drop", "reject with tcp reset"])(
       "zk-new2",
       `nft "table inet own { chain in { type filter hook input priority 0; iifname != lo tcp dport 4181 ${verdict}; }; }"`,
     );
-    const { refused } = await runPreview(buildRawArgs(SCRIPT_COMMANDS));
+    const { refused } = await runPreview(buildArgsWithMinimalSource(SCRIPT_COMMANDS));
     expect(refused).toContain(`zk-new1: found no connection to ${scene.newEnsemble[1]!.address}:4181`);
   },
 );
 
 test("the preview reports why Java does not start, and that sshd allows too few sessions", async () => {
   await scene.runOnHost("zk-new1", "echo export JAVA_TOOL_OPTIONS=-XX:+Nonsense >>/root/.bashrc");
-  expect((await runPreview(buildRawArgs(SCRIPT_COMMANDS))).refused).toContain(
+  expect((await runPreview(buildArgsWithMinimalSource(SCRIPT_COMMANDS))).refused).toContain(
     "zk-new1: found a Java that does not start: Unrecognized VM option",
   );
   await scene.runOnHost("zk-new1", "sed -i '$d' /root/.bashrc");
@@ -202,5 +212,7 @@ test("the preview reports why Java does not start, and that sshd allows too few 
   await scene.lab.host("zk-old3").start();
   await waitForLabQuorum(scene.lab.oldEnsemble);
   await closeConnectionPool();
-  expect((await runPreview(buildRawArgs(SCRIPT_COMMANDS))).refused).toContain("[ssh-sessions-too-few]");
+  expect((await runPreview(buildArgsWithMinimalSource(SCRIPT_COMMANDS))).refused).toContain(
+    "[ssh-sessions-too-few]",
+  );
 });

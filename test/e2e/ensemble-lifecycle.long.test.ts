@@ -3,13 +3,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { queryServerMode } from "../lab/old-zookeeper";
 import { getLabJvmFlags, ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";
 import { pollUntil } from "../lab/wait";
-import { withZooKeeper } from "./direct/tree";
-import { expectSuccess, toTargetOptions, expectRefusal } from "./harness/expect";
+import { withZooKeeperSession } from "./direct/tree";
+import { expectSuccess, buildPulumiTargetFlags, expectRefusal } from "./harness/expect";
 import { SessionWriter } from "../lab/load/session-writer";
 import { useStage } from "./harness/stage";
 
 const stage = useStage({ scenario: "zookeeper", znodes: 0 });
-const ENSEMBLE = toTargetOptions("ZooKeeperEnsemble");
+const ENSEMBLE = buildPulumiTargetFlags("ZooKeeperEnsemble");
 const HOME = "/opt/zookeeper/apache-zookeeper-3.7.1-bin";
 const ZOO_CFG = `${HOME}/conf/zoo.cfg`;
 
@@ -57,7 +57,7 @@ test("a hand-edited zoo.cfg and a dead server are shown by refresh, and fixed by
 });
 
 test("two wiped members are started only with consent, and get the data of the third", async () => {
-  await withZooKeeper(stage.lab.inventory.new, (client) => client.create("/kept", ""));
+  await withZooKeeperSession(stage.lab.inventory.new, (client) => client.create("/kept", ""));
   for (const { name } of stage.new)
     await stage.lab.host(name).exec(["pkill", "-KILL", "-f", "QuorumPeerMain"]);
   for (const { name } of stage.new.slice(0, 2))
@@ -68,13 +68,15 @@ test("two wiped members are started only with consent, and get the data of the t
   stage.configure((config) => Object.assign(config.target as object, { acceptEmptyMajority: true }));
   expectSuccess(await stage.pulumi.up(ENSEMBLE));
 
-  expect(await withZooKeeper(stage.lab.inventory.new, (client) => client.children("/"))).toContain("kept");
+  expect(await withZooKeeperSession(stage.lab.inventory.new, (client) => client.children("/"))).toContain(
+    "kept",
+  );
   stage.configure();
   expectSuccess(await stage.pulumi.up(ENSEMBLE));
 });
 
 test("a change that keeps servers from joining takes down only the first server, even when retried, and can be reverted", async () => {
-  const readSortedModes = async () => (await Promise.all(stage.new.map(queryServerMode))).sort();
+  const readSortedServerModes = async () => (await Promise.all(stage.new.map(queryServerMode))).sort();
   // With a nonexistent SOCKS proxy, a server starts but cannot reach its peers.
   const flags = [...getLabJvmFlags("target"), "-DsocksProxyHost=127.0.0.1"];
   stage.configure((config) => Object.assign((config.target as { jvm: object }).jvm, { flags }));
@@ -82,16 +84,16 @@ test("a change that keeps servers from joining takes down only the first server,
     expect(expectRefusal(await stage.pulumi.up(ENSEMBLE))).toContain(
       "wait for one leader and 2 synced followers: ",
     );
-    expect((await readSortedModes()).slice(1)).toEqual(["follower", "leader"]);
+    expect((await readSortedServerModes()).slice(1)).toEqual(["follower", "leader"]);
   }
   stage.configure((config) => Object.assign(config.target as object, { zooCfg: { maxClientCnxns: "60" } }));
   expectSuccess(await stage.pulumi.up(ENSEMBLE));
-  expect(await readSortedModes()).toEqual(["follower", "follower", "leader"]);
+  expect(await readSortedServerModes()).toEqual(["follower", "follower", "leader"]);
 });
 
 test("changing the heap and log directory restarts the followers first, and keeps the quorum and all sessions", async () => {
   const writer = await SessionWriter.start(stage.lab.inventory.new);
-  const watch = watchRunningServers();
+  const watch = trackMinimumRunningServers();
   const initialModes = await Promise.all(stage.new.map(queryServerMode));
   stage.configure((config) => {
     const jvm = { initialHeap: "256m", maxHeap: "640m", flags: getLabJvmFlags("target") };
@@ -122,7 +124,7 @@ test("changing the heap and log directory restarts the followers first, and keep
 
 test("up reinstalls after a killed destroy, and destroy warns about an ensemble whose creation was killed", async () => {
   // Kills `destroy` once the release is gone from one host. The other hosts may or may not still have the release.
-  await runAndKill(["destroy", ...ENSEMBLE], (installed) => installed < stage.new.length);
+  await runPulumiAndKillMidway(["destroy", ...ENSEMBLE], (installed) => installed < stage.new.length);
   expect((await listInstalledHosts()).length).toBeLessThan(stage.new.length);
   expectSuccess(await stage.pulumi.up(ENSEMBLE));
   expect((await Promise.all(stage.new.map(queryServerMode))).sort()).toEqual([
@@ -133,7 +135,7 @@ test("up reinstalls after a killed destroy, and destroy warns about an ensemble 
   expectSuccess(await stage.pulumi.up(["--expect-no-changes", ...ENSEMBLE]));
   expectSuccess(await stage.pulumi.destroy(ENSEMBLE));
 
-  await runAndKill(["up", ...ENSEMBLE], (installed) => installed > 0);
+  await runPulumiAndKillMidway(["up", ...ENSEMBLE], (installed) => installed > 0);
   const { output } = await stage.pulumi.destroy();
   expect(output).toContain("interrupted while creating");
   expect(await listInstalledHosts()).not.toHaveLength(0);
@@ -143,7 +145,10 @@ test("up reinstalls after a killed destroy, and destroy warns about an ensemble 
 });
 
 /** Runs a Pulumi command, and kills the CLI and the provider once `isDue` accepts the number of installed hosts. */
-async function runAndKill(command: readonly string[], isDue: (installed: number) => boolean): Promise<void> {
+async function runPulumiAndKillMidway(
+  command: readonly string[],
+  isDue: (installed: number) => boolean,
+): Promise<void> {
   const run = stage.pulumi.start([...command, "--yes", "--skip-preview"]);
   await pollUntil(
     "a host has changed",
@@ -164,14 +169,14 @@ async function listInstalledHosts(): Promise<HostSpec[]> {
 }
 
 /** Polls how many target servers are running. `end` stops polling and returns the lowest count. */
-function watchRunningServers(): { end(): Promise<number> } {
+function trackMinimumRunningServers(): { end(): Promise<number> } {
   let isWatching = true;
   let fewest = Infinity;
-  const countRunningServer = async ({ name }: HostSpec) =>
+  const countRunningServersOnHost = async ({ name }: HostSpec) =>
     (await stage.lab.host(name).exec(["pgrep", "-f", "QuorumPeerMain"])).code === 0 ? 1 : 0;
   const loop = (async () => {
     while (isWatching) {
-      const running = await Promise.all(stage.new.map(countRunningServer));
+      const running = await Promise.all(stage.new.map(countRunningServersOnHost));
       fewest = Math.min(
         fewest,
         running.reduce<number>((sum, count) => sum + count, 0),

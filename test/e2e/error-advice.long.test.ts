@@ -17,10 +17,15 @@ import { undoGuard } from "../../core/zookeeper/steps/undo/undo-guard";
 import { formatLabConnectString, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../lab/layout";
 import { queryServerMode, waitForLabQuorum } from "../lab/old-zookeeper";
 import { pollUntil } from "../lab/wait";
-import { runWithFaultBetweenSteps, cutOffFromOperator, crashAt, reconnectToOperator } from "./direct/faults";
+import {
+  runWithFaultBetweenSteps,
+  cutOffFromOperator,
+  simulateCrashAtPoint,
+  reconnectToOperator,
+} from "./direct/faults";
 import { afterStep, LEADER_STOPPED } from "./direct/run-points";
 import { SOURCE_SERVER_SCRIPT, Scene, captureRun, type StepListener, type CapturedRun } from "./direct/scene";
-import { readTree, withZooKeeper, createZnodes } from "./direct/tree";
+import { readTree, withZooKeeperSession, createZnodes } from "./direct/tree";
 
 const NEW_SERVER = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/bin/zkServer.sh";
 const SILENT = { log: () => undefined };
@@ -45,7 +50,7 @@ const buildArgs = (change: object = {}) => scene.buildArgs((input) => Object.ass
  * Runs `pulumi up` with the advised arguments. The preview and the run must succeed, and no write may be missing.
  * @param servers the connect string to read from; by default all servers of the active side
  */
-async function followAdvice(advised: MigrationArgs, servers?: string): Promise<CapturedRun> {
+async function expectAdvisedUpSucceeds(advised: MigrationArgs, servers?: string): Promise<CapturedRun> {
   expect(await previewMigration(advised, SILENT)).not.toHaveProperty("problems");
   const result = await scene.up(advised);
   expect(result).toMatchObject({ failed: "" });
@@ -57,7 +62,7 @@ async function followAdvice(advised: MigrationArgs, servers?: string): Promise<C
 }
 
 /** Makes the `start` command of the server script `script` on `host` fail while `act` runs. */
-async function withFailingStart<T>(host: string, script: string, act: () => Promise<T>): Promise<T> {
+async function withFailingServerStart<T>(host: string, script: string, act: () => Promise<T>): Promise<T> {
   await scene.runOnHost(host, `cp -p "$1" "$1.good"; sed -i '2i [ "$1" != start ] || exit 1' "$1"`, script);
   return act().finally(() => scene.runOnHost(host, 'mv "$1.good" "$1"', script));
 }
@@ -69,7 +74,7 @@ async function writeAsUndeclaredClient(names: readonly string[], parent: string)
   return createZnodes(servers.map(({ address }) => `${address}:2181`).join(","), parent, 5);
 }
 
-const switchLostHosts = (how: "kill" | "start") =>
+const killOrStartTargetMajority = (how: "kill" | "start") =>
   Promise.all(LOST_HOSTS.map((name) => scene.lab.host(name)[how]()));
 
 test("if a target server does not start and a client writes to the others, the same command resumes after the fix", async () => {
@@ -79,14 +84,14 @@ test("if a target server does not start and a client writes to the others, the s
     return undo?.(context);
   });
 
-  const { failed } = await withFailingStart("zk-new3", NEW_SERVER, () => scene.up(buildArgs()));
+  const { failed } = await withFailingServerStart("zk-new3", NEW_SERVER, () => scene.up(buildArgs()));
 
   expect(failed).toMatch(/zk-new3.*create \/early.*nothing is undone.*run the same command again/s);
-  await followAdvice(buildArgs());
+  await expectAdvisedUpSucceeds(buildArgs());
 });
 
 test("if a source server does not start and a client writes to the others, acceptDataLoss discards only those writes", async () => {
-  await withFailingStart("zk-old3", SOURCE_SERVER_SCRIPT, async () => {
+  await withFailingServerStart("zk-old3", SOURCE_SERVER_SCRIPT, async () => {
     const stopped = await scene.up(buildArgs({ active: "source" }));
     expect(stopped.failed).toContain("pulumi up with active: target makes the target serve again");
     await writeAsUndeclaredClient(["zk-old1", "zk-old2"], "/stray");
@@ -95,41 +100,43 @@ test("if a source server does not start and a client writes to the others, accep
     expect(kept.failed).toMatch(/nothing is undone.*set acceptDataLoss: true and active: target/s);
     expect(formatStatus()).toContain("Continue to source: pulumi config set active source && pulumi up");
 
-    await followAdvice(buildArgs({ acceptDataLoss: true }));
+    await expectAdvisedUpSucceeds(buildArgs({ acceptDataLoss: true }));
   });
   await scene.runOnHost("zk-old1", `grep -rq /stray/n4 ${ZK_DATA_LOG_DIR}/version-2.aside-*`);
 });
 
 test("if destroy is refused until an argument is changed, up with active: source applies the new argument", async () => {
   // Converts the properties to JSON and back, because Pulumi's engine passes them as plain JSON.
-  const destroy = (change: object) => {
+  const deleteMigrationResource = (change: object) => {
     const stored = JSON.stringify(scene.buildRawArgs((input) => Object.assign(input, { reports }, change)));
     return captureRun(() => zkDataMigration.delete("", JSON.parse(stored) as Record<string, unknown>));
   };
-  await withZooKeeper(scene.lab.inventory.new, async (client) => {
+  await withZooKeeperSession(scene.lab.inventory.new, async (client) => {
     await client.create("/foreign", "");
     acknowledged.push("/foreign");
-    expect((await destroy({})).failed).toMatch(
+    expect((await deleteMigrationResource({})).failed).toMatch(
       /acceptForeignClients.*set it and active: source, run pulumi up, and then pulumi destroy/s,
     );
 
     const changed = { acceptForeignClients: true, active: "source" };
-    await followAdvice(buildArgs(changed));
-    expect(await destroy(changed)).toMatchObject({ failed: "" });
+    await expectAdvisedUpSucceeds(buildArgs(changed));
+    expect(await deleteMigrationResource(changed)).toMatchObject({ failed: "" });
   });
 });
 
 test("if most target hosts die after a live cutover, acceptDataLoss lets the source serve again", async () => {
   const buildLiveArgs = (change = {}) => buildArgs({ strategy: "live", ...change });
-  expect((await scene.up(buildLiveArgs(), crashAt(afterStep("open")))).failed).toContain("dies here");
-  await switchLostHosts("kill");
+  expect((await scene.up(buildLiveArgs(), simulateCrashAtPoint(afterStep("open")))).failed).toContain(
+    "dies here",
+  );
+  await killOrStartTargetMajority("kill");
 
   const { failed } = await scene.up(buildLiveArgs({ active: "source" }));
 
   expect(failed).toMatch(/too few servers.*set acceptDataLoss: true and active: source/s);
-  await followAdvice(buildLiveArgs({ active: "source", acceptDataLoss: true }));
-  await switchLostHosts("start");
-  await followAdvice(buildLiveArgs({ active: "source" }));
+  await expectAdvisedUpSucceeds(buildLiveArgs({ active: "source", acceptDataLoss: true }));
+  await killOrStartTargetMajority("start");
+  await expectAdvisedUpSucceeds(buildLiveArgs({ active: "source" }));
 });
 
 test("if most target hosts lose power after a client's write, the same command keeps the write once they are back", async () => {
@@ -138,18 +145,20 @@ test("if most target hosts lose power after a client's write, the same command k
     afterStep("zk.awaitQuorum"),
     async () => {
       acknowledged.push(...(await createZnodes(scene.lab.inventory.new, "/unseen", 5)));
-      await switchLostHosts("kill");
+      await killOrStartTargetMajority("kill");
     },
   );
 
   expect(failed).toMatch(/Undoing it failed too.*Bring the hosts back, and run the same command again/s);
-  await switchLostHosts("start");
-  await followAdvice(buildArgs());
+  await killOrStartTargetMajority("start");
+  await expectAdvisedUpSucceeds(buildArgs());
 });
 
 test("if a rollback has to start over while a host is down, it keeps a client's writes once the host is back", async () => {
   const back = buildArgs({ active: "source" });
-  expect((await scene.up(back, crashAt(afterStep("zk.awaitQuorum")))).failed).toContain("dies here");
+  expect((await scene.up(back, simulateCrashAtPoint(afterStep("zk.awaitQuorum")))).failed).toContain(
+    "dies here",
+  );
   acknowledged.push(...(await createZnodes(scene.lab.inventory.old, "/meanwhile", 5)));
   await scene.lab.host("zk-new2").kill();
   await scene.runOnHost("zk-old2", `${SOURCE_SERVER_SCRIPT} stop`);
@@ -157,33 +166,37 @@ test("if a rollback has to start over while a host is down, it keeps a client's 
   expect((await scene.up(back)).failed).toContain("cannot reach zk-new2. Bring the host back");
 
   await scene.lab.host("zk-new2").start();
-  await followAdvice(back);
+  await expectAdvisedUpSucceeds(back);
 });
 
 test("if no source server starts during an undo, the same command finishes once the source is started by hand", async () => {
   const back = buildArgs({ active: "source" });
   const { oldEnsemble } = scene.lab;
-  expect((await scene.up(buildArgs(), crashAt(afterStep("zk.awaitQuorum")))).failed).toContain("dies here");
+  expect((await scene.up(buildArgs(), simulateCrashAtPoint(afterStep("zk.awaitQuorum")))).failed).toContain(
+    "dies here",
+  );
 
-  const { failed } = await withFailingStart("zk-old1", SOURCE_SERVER_SCRIPT, () =>
-    withFailingStart("zk-old2", SOURCE_SERVER_SCRIPT, () =>
-      withFailingStart("zk-old3", SOURCE_SERVER_SCRIPT, () => scene.up(back)),
+  const { failed } = await withFailingServerStart("zk-old1", SOURCE_SERVER_SCRIPT, () =>
+    withFailingServerStart("zk-old2", SOURCE_SERVER_SCRIPT, () =>
+      withFailingServerStart("zk-old3", SOURCE_SERVER_SCRIPT, () => scene.up(back)),
     ),
   );
 
   expect(failed).toContain("this may be the only copy. Start that ensemble, and run the same command again");
   await Promise.all(oldEnsemble.map(({ name }) => scene.runOnHost(name, `${SOURCE_SERVER_SCRIPT} start`)));
   await waitForLabQuorum(oldEnsemble);
-  expect((await followAdvice(back)).output).toContain("zk-new1  restore version-2");
+  expect((await expectAdvisedUpSucceeds(back)).output).toContain("zk-new1  restore version-2");
 });
 
 test("if a target server is started during an undo, the same command restores its data once it is stopped", async () => {
   const back = buildArgs({ active: "source" });
-  expect((await scene.up(buildArgs(), crashAt(afterStep("zk.awaitQuorum")))).failed).toContain("dies here");
+  expect((await scene.up(buildArgs(), simulateCrashAtPoint(afterStep("zk.awaitQuorum")))).failed).toContain(
+    "dies here",
+  );
   const { undo } = backUpData.handler;
   const meddling = jest.spyOn(backUpData.handler, "undo").mockImplementation(async (context) => {
     if (context.step.host === "zk-new1") {
-      await scene.startDisabledServer("zk-new1", buildTargetServiceCommand("start"));
+      await scene.reenableAndStartServer("zk-new1", buildTargetServiceCommand("start"));
       await waitForSrvrReply("zk-new1", "not currently serving");
     }
     return undo?.(context);
@@ -195,7 +208,7 @@ test("if a target server is started during an undo, the same command restores it
   expect(said).not.toContain("zk-new1  restore version-2");
   await scene.runOnHost("zk-new1", buildTargetServiceCommand("stop"));
   await waitForSrvrReply("zk-new1", "ECONNREFUSED");
-  expect((await followAdvice(back)).output).toContain("zk-new1  restore version-2");
+  expect((await expectAdvisedUpSucceeds(back)).output).toContain("zk-new1  restore version-2");
 });
 
 test("if the source loses its files when it stops, it is not restarted empty, and the move succeeds once they are restored", async () => {
@@ -219,8 +232,8 @@ test("if the source loses its files when it stops, it is not restarted empty, an
   expect(failed).not.toContain("serves again");
   for (const { name } of oldEnsemble) await waitForSrvrReply(name, "ECONNREFUSED");
   await runOnSourceHosts('rmdir "$dir/version-2" && mv "$dir/lost" "$dir/version-2"');
-  await followAdvice(buildLiveArgs());
-  await followAdvice(buildLiveArgs("source"));
+  await expectAdvisedUpSucceeds(buildLiveArgs());
+  await expectAdvisedUpSucceeds(buildLiveArgs("source"));
 });
 
 test("if a firewall keeps clients from the target, up fails and status is critical until the port is open", async () => {
@@ -238,15 +251,15 @@ test("if a firewall keeps clients from the target, up fails and status is critic
   expect(formatStatus()).toContain("WRITES ARE PAUSED");
   expect(await observeStatus(buildLiveArgs())).toMatchObject({ level: "critical" });
   await runOnTargetHosts("nft delete table ip other");
-  await followAdvice(buildLiveArgs());
-  await followAdvice(buildLiveArgs("source"));
+  await expectAdvisedUpSucceeds(buildLiveArgs());
+  await expectAdvisedUpSucceeds(buildLiveArgs("source"));
 });
 
 test("if a source host is lost while it replicates, the rollback waits until it is off, and its server rejoins later", async () => {
   const NAME = "zk-old2";
   const host = scene.lab.host(NAME);
   const buildLiveArgs = (active: string) => buildArgs({ strategy: "live", active });
-  await followAdvice(buildLiveArgs("target"));
+  await expectAdvisedUpSucceeds(buildLiveArgs("target"));
   acknowledged.push(...(await createZnodes(scene.lab.inventory.new, "/before-the-loss", 5)));
   const rollBack = (onStep?: StepListener) => scene.up(buildLiveArgs("source"), onStep);
   const lost = await runWithFaultBetweenSteps(rollBack, afterStep("zk.awaitQuorum"), () =>
@@ -265,7 +278,7 @@ test("if a source host is lost while it replicates, the rollback waits until it 
 
   await host.start();
   expect(await isMigrationUpToDate(buildLiveArgs("source"), SILENT)).toBe(false);
-  await followAdvice(buildLiveArgs("source"), formatLabConnectString([host.spec]));
+  await expectAdvisedUpSucceeds(buildLiveArgs("source"), formatLabConnectString([host.spec]));
   await waitForLabQuorum(scene.lab.oldEnsemble);
 });
 
@@ -273,7 +286,7 @@ describe("a target host that is unreachable at a live cutover is opened to clien
   const NAME = "zk-new3";
   const buildLiveArgs = (active = "target") => buildArgs({ strategy: "live", active });
 
-  async function migrateWithFault(fault: () => Promise<unknown>): Promise<void> {
+  async function migrateWithFaultAfterCutover(fault: () => Promise<unknown>): Promise<void> {
     const up = (onStep: StepListener) => scene.up(buildLiveArgs(), onStep);
     const result = await runWithFaultBetweenSteps(up, afterStep("zk.cutover"), fault);
 
@@ -281,7 +294,7 @@ describe("a target host that is unreachable at a live cutover is opened to clien
     expect(result.output).toContain(`${NAME}  deferred "open client port`);
   }
 
-  async function completeDeferredSteps(parent: string): Promise<void> {
+  async function expectUpCompletesDeferredSteps(parent: string): Promise<void> {
     const alone = formatLabConnectString([scene.lab.host(NAME).spec]);
     expect(JSON.stringify((await observeStatus(buildLiveArgs())).findings)).toContain("deferred");
     expect(await isMigrationUpToDate(buildLiveArgs(), SILENT)).toBe(false);
@@ -290,31 +303,33 @@ describe("a target host that is unreachable at a live cutover is opened to clien
 
     await waitForLabQuorum(scene.newEnsemble);
     acknowledged.push(...(await createZnodes(alone, parent, 5)));
-    await followAdvice(buildLiveArgs(), alone);
+    await expectAdvisedUpSucceeds(buildLiveArgs(), alone);
     expect(await observeStatus(buildLiveArgs())).toMatchObject({ level: "ok" });
   }
 
   test("after the host was cut off from the operator", async () => {
-    await migrateWithFault(() => cutOffFromOperator(scene, NAME));
+    await migrateWithFaultAfterCutover(() => cutOffFromOperator(scene, NAME));
     await reconnectToOperator(scene, NAME);
     await scene.runOnHost(NAME, "flock --wait 60 /var/lib/pulumi-zookeeper/lock true");
 
-    await completeDeferredSteps("/unanswered");
-    await followAdvice(buildLiveArgs("source"));
+    await expectUpCompletesDeferredSteps("/unanswered");
+    await expectAdvisedUpSucceeds(buildLiveArgs("source"));
   });
 
   test("after the host lost power", async () => {
     const host = scene.lab.host(NAME);
-    await migrateWithFault(() => host.kill());
+    await migrateWithFaultAfterCutover(() => host.kill());
     await host.start();
 
-    await completeDeferredSteps("/unreached");
+    await expectUpCompletesDeferredSteps("/unreached");
   });
 });
 
 test("if a rollback cannot start over because a host stays down, active: target lets the other two serve again", async () => {
   const back = buildArgs({ active: "source" });
-  expect((await scene.up(back, crashAt(afterStep("zk.awaitQuorum")))).failed).toContain("dies here");
+  expect((await scene.up(back, simulateCrashAtPoint(afterStep("zk.awaitQuorum")))).failed).toContain(
+    "dies here",
+  );
   await scene.lab.host("zk-new2").kill();
   await scene.runOnHost("zk-old2", `${SOURCE_SERVER_SCRIPT} stop`);
 
@@ -322,7 +337,7 @@ test("if a rollback cannot start over because a host stays down, active: target 
     /cannot reach zk-new2.*pulumi up with the other side active/s,
   );
 
-  await followAdvice(
+  await expectAdvisedUpSucceeds(
     buildArgs(),
     formatLabConnectString(scene.newEnsemble.filter(({ name }) => name !== "zk-new2")),
   );

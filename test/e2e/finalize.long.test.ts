@@ -10,18 +10,18 @@ const stage = useStage({ targetVersion: "3.9.4" });
 
 test("finalized rules out a rollback and allows deleting the source's data, and destroy then touches no host", async () => {
   let name = "zookeeper";
-  const enableCleanUp = (config: StackConfig) => {
+  const enableSourceCleanUp = (config: StackConfig) => {
     config["name"] = name;
     config.options["cleanUpSource"] = true;
   };
-  stage.configure(enableCleanUp);
+  stage.configure(enableSourceCleanUp);
   expectSuccess(await stage.pulumi.up());
-  expect(await checkSourceDataExists()).toEqual(["zk-old1: there", "zk-old2: there", "zk-old3: there"]);
+  expect(await describeSourceDataPresence()).toEqual(["zk-old1: there", "zk-old2: there", "zk-old3: there"]);
 
   // A new name makes Pulumi create new resources. They adopt the migration, so deleting the old resources is a no-op.
   name = "renamed";
   const moved = fingerprintDisks(stage.lab.specs, LIVE_DATA_DIRECTORIES);
-  stage.configure(enableCleanUp);
+  stage.configure(enableSourceCleanUp);
   expect(expectSuccess(await stage.pulumi.up())).toContain(
     "no host is touched: this migration now belongs to",
   );
@@ -32,7 +32,7 @@ test("finalized rules out a rollback and allows deleting the source's data, and 
   ).toEqual([]);
 
   stage.configure((config) => {
-    enableCleanUp(config);
+    enableSourceCleanUp(config);
     config.finalized = true;
   });
   const review = expectSuccess(await stage.pulumi.preview(["--diff"]));
@@ -41,15 +41,15 @@ test("finalized rules out a rollback and allows deleting the source's data, and 
   // The diff also shows the previous plan on the left, which is the only place where this text may appear.
   expect(review).not.toMatch(/(=>|\+ .*:) *"[^"]*rolling back means copying/);
   expectSuccess(await stage.pulumi.up());
-  expect(await checkSourceDataExists()).toEqual(["zk-old1: gone", "zk-old2: gone", "zk-old3: gone"]);
+  expect(await describeSourceDataPresence()).toEqual(["zk-old1: gone", "zk-old2: gone", "zk-old3: gone"]);
 
   stage.configure((config) => {
-    enableCleanUp(config);
+    enableSourceCleanUp(config);
     config.active = "source";
   });
   expect(expectRefusal(await stage.pulumi.up())).toMatch(/finalized/);
   stage.configure((config) => {
-    enableCleanUp(config);
+    enableSourceCleanUp(config);
     config.finalized = true;
   });
   expectSuccess(await stage.pulumi.up(["--expect-no-changes"]));
@@ -76,7 +76,7 @@ const LIVE_DATA_DIRECTORIES = [
   "/var/lib/clickhouse",
 ];
 
-function checkSourceDataExists(): Promise<string[]> {
+function describeSourceDataPresence(): Promise<string[]> {
   return Promise.all(
     stage.old.map(async ({ name }) => {
       const { code } = await stage.lab.host(name).exec(["test", "-e", `${ZK_DATA_DIR}/version-2`]);

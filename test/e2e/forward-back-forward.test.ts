@@ -13,7 +13,7 @@ import { METRIKA_XML, waitForWritableTables } from "../lab/clickhouse";
 import { queryServerMode } from "../lab/old-zookeeper";
 import { PulumiStack } from "../lab/pulumi";
 import { listConnectedClients, listConnectedServers } from "./harness/connections";
-import { expectSuccess, toTargetOptions } from "./harness/expect";
+import { expectSuccess, buildPulumiTargetFlags } from "./harness/expect";
 import { findFilesOnHosts } from "./harness/disks";
 import { withServerOnCopiedFiles } from "./harness/old-files";
 import { useStage } from "./harness/stage";
@@ -36,7 +36,7 @@ test("a migration preserves every persistent znode and its next sequence number"
   const leader = stage.lab.host(stage.old[modes.indexOf("leader")]?.name ?? "no leader");
 
   // Moves only the data. The consumer stays fenced, so neither side receives writes.
-  expectSuccess(await stage.pulumi.up(toTargetOptions("ZooKeeperEnsemble", "ZkDataMigration")));
+  expectSuccess(await stage.pulumi.up(buildPulumiTargetFlags("ZooKeeperEnsemble", "ZkDataMigration")));
   const target = `${stage.new[0]?.address}:2181`;
   const after = await readTree(target);
   await withServerOnCopiedFiles(leader, stage.lab.inventory.source.home, async (source) => {
@@ -94,7 +94,9 @@ test("after Pulumi's state is lost, up adopts the existing migration and restart
 test("destroy rolls back, restores the configuration files and leaves no temporary files", async () => {
   const began = Date.now();
   const destroyed = expectSuccess(await stage.pulumi.destroy());
-  console.log(`destroy took ${((Date.now() - began) / 1000).toFixed(1)} s\n${extractTimelines(destroyed)}`);
+  console.log(
+    `destroy took ${((Date.now() - began) / 1000).toFixed(1)} s\n${extractTimelineLines(destroyed)}`,
+  );
   expect(destroyed).toMatch(/DONE +the source is active/);
   await expectNoWritesLost("old");
   expect(await hashMetrikaFiles()).toEqual(originals);
@@ -125,7 +127,7 @@ async function readActiveSide(): Promise<unknown> {
  */
 async function expectNoWritesLost(side: "old" | "new"): Promise<void> {
   await load.waitForWrites();
-  await expectConnectedOnlyTo(side);
+  await expectConnectedOnlyToEnsemble(side);
   await stage.expectNoWritesLost(side);
 }
 
@@ -140,7 +142,7 @@ function hashMetrikaFiles(): Promise<string[]> {
 /**
  * Expects that both replicas are writable and use only the given ensemble, and that the other ensemble has no clients.
  */
-async function expectConnectedOnlyTo(side: "old" | "new"): Promise<void> {
+async function expectConnectedOnlyToEnsemble(side: "old" | "new"): Promise<void> {
   await waitForWritableTables(stage.clickhouse);
   const [on, off] = side === "new" ? [stage.new, stage.old] : [stage.old, stage.new];
   const wanted = on.map(({ address }) => address);
@@ -166,7 +168,7 @@ function logWritePause(what: string, outputs: Record<string, unknown>): void {
   console.log(`${what}: write pause ${JSON.stringify(outputs["writePauseSeconds"])} s`);
 }
 
-function extractTimelines(output: string): string {
+function extractTimelineLines(output: string): string {
   return output
     .split("\n")
     .filter((line) => /(fence|copy|compact) \d/.test(line))

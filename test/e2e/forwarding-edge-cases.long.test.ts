@@ -11,11 +11,11 @@ import { ZK_CLIENT_PORT } from "../lab/layout";
 import { SessionWriter } from "../lab/load/session-writer";
 import { queryServerMode } from "../lab/old-zookeeper";
 import { pollUntil } from "../lab/wait";
-import { expectNoLeftovers, listForwardedClients } from "./clients/forwarded";
-import { discoverArgs, runPreview } from "./direct/discovered";
-import { withoutFirewall } from "./direct/faults";
+import { expectNoForwardingLeftovers, listForwardedClients } from "./clients/forwarded";
+import { discoverMigrationArgs, runPreview } from "./direct/discovered";
+import { withFailingFirewallTools } from "./direct/faults";
 import { Scene } from "./direct/scene";
-import { withZooKeeper, createZnodes } from "./direct/tree";
+import { withZooKeeperSession, createZnodes } from "./direct/tree";
 import { openHost } from "../../core/host/ssh";
 import {
   beginForwarding,
@@ -29,14 +29,14 @@ beforeAll(async () => {
 });
 afterAll(() => scene?.close());
 
-function buildRawArgs(more: object = {}, target: object = {}): Arguments {
+function buildForwardingArgs(more: object = {}, target: object = {}): Arguments {
   return scene.buildRawArgs((args) => {
     Object.assign(args, { forwardClientPort: true }, more);
     Object.assign(args.target, target);
   });
 }
 
-const previewRefusal = async (wanted = buildRawArgs()) => (await runPreview(wanted)).refused;
+const getPreviewRefusalText = async (wanted = buildForwardingArgs()) => (await runPreview(wanted)).refused;
 const getAddress = (name: string) => scene.lab.host(name).spec.address;
 const isServing = async (name: string) =>
   /leader|follower/.test(await queryServerMode(scene.lab.host(name).spec));
@@ -44,23 +44,25 @@ const waitUntilServing = (name: string) =>
   pollUntil(`${name} answers`, async () => ((await isServing(name)) ? undefined : "not yet"));
 
 /** Whether app1 can reach sshd on the host `to` when it routes through the host `router`. */
-async function canRouteThrough(router: string, to: string): Promise<boolean> {
+async function canRouteThroughHost(router: string, to: string): Promise<boolean> {
   const dial = `ip route add "$1" via "$2"; timeout 1 bash -c 'exec 3<>"/dev/tcp/$0/22"' "$1" >/dev/null 2>&1 && echo yes; ip route del "$1"`;
   return (await scene.runOnHost("app1", dial, getAddress(to), getAddress(router))) === "yes";
 }
 
 describe("the preview refuses", () => {
-  afterEach(() => expectNoLeftovers(scene));
+  afterEach(() => expectNoForwardingLeftovers(scene));
 
   test("a move by snapshot", async () => {
-    expect(await previewRefusal(buildRawArgs({ strategy: "snapshot" }))).toContain("[forwarding-needs-live]");
+    expect(await getPreviewRefusalText(buildForwardingArgs({ strategy: "snapshot" }))).toContain(
+      "[forwarding-needs-live]",
+    );
   });
 
   test("more connections than the new servers take from one address", () =>
-    withZooKeeper(scene.lab.inventory.old, async () => {
-      expect(await previewRefusal(buildRawArgs({}, { zooCfg: { maxClientCnxns: "1" } }))).toContain(
-        "[forwarding-too-many-connections]",
-      );
+    withZooKeeperSession(scene.lab.inventory.old, async () => {
+      expect(
+        await getPreviewRefusalText(buildForwardingArgs({}, { zooCfg: { maxClientCnxns: "1" } })),
+      ).toContain("[forwarding-too-many-connections]");
     }));
 
   test("a firewall that drops forwarded packets", async () => {
@@ -68,29 +70,32 @@ describe("the preview refuses", () => {
       "zk-old2",
       "nft 'table ip docker { chain forward { type filter hook forward priority 0; policy drop; }; }'",
     );
-    const refused = await previewRefusal().finally(() =>
+    const refused = await getPreviewRefusalText().finally(() =>
       scene.runOnHost("zk-old2", "nft delete table ip docker"),
     );
     expect(refused).toMatch(/^zk-old2: [^\n]*\[forwarding-blocked\]$/);
   });
 
   test("a host without nftables", async () => {
-    expect(await withoutFirewall(scene.lab.host("zk-old3"), previewRefusal)).toMatch(
+    expect(await withFailingFirewallTools(scene.lab.host("zk-old3"), getPreviewRefusalText)).toMatch(
       /zk-old3: .*\[forwarding-not-possible\]/,
     );
   });
 });
 
 test("the forwarding trial works despite a table that a killed rollback left behind", async () => {
-  const host = await openHost("zk-old1", (await discoverArgs(buildRawArgs())).source.hosts["zk-old1"]!);
+  const host = await openHost(
+    "zk-old1",
+    (await discoverMigrationArgs(buildForwardingArgs())).source.hosts["zk-old1"]!,
+  );
   const pairs = [[ZK_CLIENT_PORT, ZK_CLIENT_PORT]] as const;
   const left = { host, port: ZK_CLIENT_PORT, toAddress: getAddress("zk-new1"), pairs };
   await beginForwarding(left);
   await stopForwarding(left);
-  const refused = await previewRefusal();
+  const refused = await getPreviewRefusalText();
   await removeForwarding(left).finally(() => host.close());
   expect(refused).toBe("");
-  await expectNoLeftovers(scene);
+  await expectNoForwardingLeftovers(scene);
 });
 
 test("an ip: ACL that is newer than the last snapshot is refused before the pause", async () => {
@@ -101,7 +106,7 @@ test("an ip: ACL that is newer than the last snapshot is refused before the paus
   await client.create("/by-address", null, {
     acl: [...OPEN_ACL, { perms: 31, scheme: "ip", id: "192.0.2.7" }],
   });
-  const args = await discoverArgs(buildRawArgs());
+  const args = await discoverMigrationArgs(buildForwardingArgs());
   await scene.installTarget(args.target);
   const { failed, output: said } = await scene.up(args);
   expect(failed).toMatch(/ip: ACL, for example \/by-address.*\[forwarding-ip-acl\]/);
@@ -115,14 +120,14 @@ describe("after the move", () => {
 
   test("the preview has warned of a reboot, and a client keeps its session", async () => {
     writer = await SessionWriter.start(scene.lab.inventory.old);
-    expect((await runPreview(buildRawArgs())).summary).toContain(
+    expect((await runPreview(buildForwardingArgs())).summary).toContain(
       "without systemd, a reboot of zk-old1, zk-old2, zk-old3",
     );
-    expect((await scene.up(await discoverArgs(buildRawArgs()))).failed).toBe("");
+    expect((await scene.up(await discoverMigrationArgs(buildForwardingArgs()))).failed).toBe("");
   });
 
   test("status does not mistake forwarded servers for the source, or four-letter words for clients", async () => {
-    const args = await discoverArgs(buildRawArgs());
+    const args = await discoverMigrationArgs(buildForwardingArgs());
     await scene.runOnHost(
       "app2",
       `bash -c 'exec 3<>/dev/tcp/${getAddress("zk-old1")}/2181; echo srvr >&3; grep Mode <&3'`,
@@ -135,7 +140,7 @@ describe("after the move", () => {
   });
 
   test("forwardClientPort cannot be changed", async () => {
-    expect(await previewRefusal(buildRawArgs({ forwardClientPort: false }))).toContain(
+    expect(await getPreviewRefusalText(buildForwardingArgs({ forwardClientPort: false }))).toContain(
       "[forwarding-changed]",
     );
   });
@@ -143,15 +148,18 @@ describe("after the move", () => {
   test("a source host does not route other traffic, even while its firewall is flushed", async () => {
     const setting = "/proc/sys/net/ipv4/conf/eth0/forwarding";
     await scene.runOnHost("app2", `echo 1 >${setting}`);
-    expect(await canRouteThrough("app2", "zk-new2")).toBe(true);
+    expect(await canRouteThroughHost("app2", "zk-new2")).toBe(true);
     await scene.runOnHost("app2", `echo 0 >${setting}`);
-    for (const name of ["app2", "zk-new1"]) expect(await canRouteThrough("zk-old1", name)).toBe(false);
+    for (const name of ["app2", "zk-new1"]) expect(await canRouteThroughHost("zk-old1", name)).toBe(false);
     const keeper = "/run/pulumi-zookeeper/forward-2181/lock";
     await scene.runOnHost(
       "zk-old1",
       `setsid flock ${keeper} sh -c 'nft flush ruleset; touch /tmp/flushed; while [ -e /tmp/flushed ]; do sleep 0.1; done' >/dev/null 2>&1 & until [ -e /tmp/flushed ]; do sleep 0.05; done`,
     );
-    expect([await isServing("zk-old1"), await canRouteThrough("zk-old1", "app2")]).toEqual([false, false]);
+    expect([await isServing("zk-old1"), await canRouteThroughHost("zk-old1", "app2")]).toEqual([
+      false,
+      false,
+    ]);
     await scene.runOnHost("zk-old1", "rm /tmp/flushed");
   });
 
@@ -164,7 +172,7 @@ describe("after the move", () => {
       "its server has exited",
       async () => (await scene.runOnHost("zk-old3", "pgrep -x java || true")) || undefined,
     );
-    const args = await discoverArgs(buildRawArgs());
+    const args = await discoverMigrationArgs(buildForwardingArgs());
     expect((await observeStatus(args)).findings).toEqual([
       { level: "warning", text: expect.stringMatching(/^zk-old3: .*pulumi up/) },
     ]);
@@ -173,7 +181,7 @@ describe("after the move", () => {
   });
 
   test("while a target server is down, its forwarded address refuses connections and clients use the others", async () => {
-    const args = await discoverArgs(buildRawArgs());
+    const args = await discoverMigrationArgs(buildForwardingArgs());
     await scene.runOnHost("zk-new2", formatServiceCommand(args.target, "stop"));
     await waitUntilServing("zk-old1");
     expect(await isServing("zk-old2")).toBe(false);
@@ -182,9 +190,12 @@ describe("after the move", () => {
   });
 
   test("a rollback by snapshot leaves no rule behind", async () => {
-    expect((await scene.destroy(await discoverArgs(buildRawArgs({ strategy: "snapshot" })))).failed).toBe("");
-    await expectNoLeftovers(scene);
-    await withZooKeeper(scene.lab.inventory.old, async (session) =>
+    expect(
+      (await scene.destroy(await discoverMigrationArgs(buildForwardingArgs({ strategy: "snapshot" }))))
+        .failed,
+    ).toBe("");
+    await expectNoForwardingLeftovers(scene);
+    await withZooKeeperSession(scene.lab.inventory.old, async (session) =>
       expect(await session.children("/meanwhile")).toHaveLength(3),
     );
   });

@@ -7,12 +7,12 @@ import type { Arguments } from "../lab/arguments";
 import { BRIDGE_ADDRESS, filterByRole } from "../lab/layout";
 import { queryServerMode } from "../lab/old-zookeeper";
 import { pollUntil } from "../lab/wait";
-import { expectNoLeftovers, listForwardedClients } from "./clients/forwarded";
+import { expectNoForwardingLeftovers, listForwardedClients } from "./clients/forwarded";
 import { KAFKA_CONFIG, readKafkaLog, startKafka, Witness } from "./clients/real-clients";
-import { discoverArgs, runPreview } from "./direct/discovered";
+import { discoverMigrationArgs, runPreview } from "./direct/discovered";
 import { Scene } from "./direct/scene";
-import { withZooKeeper } from "./direct/tree";
-import { testWrongClaims } from "./direct/wrong-claims";
+import { withZooKeeperSession } from "./direct/tree";
+import { registerWrongArgumentTests } from "./direct/wrong-claims";
 
 let scene: Scene;
 let java: Witness;
@@ -27,7 +27,7 @@ beforeAll(async () => {
   });
   const { old } = scene.lab.inventory;
   await startKafka(scene, old);
-  java = await Witness.startJava(scene, old);
+  java = await Witness.startCuratorAndKafkaClient(scene, old);
   kazoos = await Promise.all([
     Witness.startKazoo(scene, old),
     Witness.startKazoo(scene, "127.0.0.1:2181", "zk-old2"),
@@ -40,12 +40,12 @@ afterAll(() => {
 
 const listBrokers = () => filterByRole(scene.lab.specs, "app");
 
-function buildRawArgs(more: object = {}): Arguments {
+function buildForwardingArgs(more: object = {}): Arguments {
   return scene.buildRawArgs((args) => Object.assign(args, { forwardClientPort: true }, more));
 }
 
 function buildArgsWithKafka(more: object = {}): Arguments {
-  const { connection } = buildRawArgs().source.hosts["zk-old1"]!;
+  const { connection } = buildForwardingArgs().source.hosts["zk-old1"]!;
   const hosts = listBrokers().map(({ name, address: host }) => {
     const { hostKey } = scene.lab.inventory.hosts[name]!;
     return [name, { connection: { ...connection, host, hostKey } }] as const;
@@ -57,12 +57,12 @@ function buildArgsWithKafka(more: object = {}): Arguments {
     restart: "systemctl restart kafka",
     stop: "systemctl stop kafka",
   };
-  return buildRawArgs({ consumers: { kafka }, ...more });
+  return buildForwardingArgs({ consumers: { kafka }, ...more });
 }
 
 async function previewAndUp(wanted: Arguments): Promise<{ args: MigrationArgs; output: string }> {
   expect((await runPreview(wanted)).refused).toBe("");
-  const args = await discoverArgs(wanted);
+  const args = await discoverMigrationArgs(wanted);
   await scene.installTarget(args.target);
   const { failed, output: said } = await scene.up(args);
   expect(failed).toBe("");
@@ -70,17 +70,17 @@ async function previewAndUp(wanted: Arguments): Promise<{ args: MigrationArgs; o
 }
 
 test("the refusal of unknown clients suggests forwarding first, and the forwarding trial leaves no rules", async () => {
-  expect((await runPreview(buildRawArgs({ forwardClientPort: false }))).refused).toMatch(
+  expect((await runPreview(buildForwardingArgs({ forwardClientPort: false }))).refused).toMatch(
     /will be stopped\. Set forwardClientPort: true/,
   );
   expect((await runPreview(buildArgsWithKafka())).refused).toBe("");
-  await expectNoLeftovers(scene);
+  await expectNoForwardingLeftovers(scene);
 });
 
-describe("wrong arguments", () => testWrongClaims(buildArgsWithKafka, { areOfKafka: true }));
+describe("wrong arguments", () => registerWrongArgumentTests(buildArgsWithKafka, { areOfKafka: true }));
 
 test("after up, status lists every forwarded client by address and session", async () => {
-  const { args } = await previewAndUp(buildRawArgs());
+  const { args } = await previewAndUp(buildForwardingArgs());
   const addresses = [BRIDGE_ADDRESS, "127.0.0.1", ...listBrokers().map(({ address }) => address)];
   await pollUntil("all six sessions are listed", async () => {
     const clients = (await listForwardedClients(args)).filter(({ session }) => session);
@@ -105,28 +105,28 @@ test("an old host that reboots forwards again, and its server stays down", async
 });
 
 test("a rollback leaves no rule behind", async () => {
-  await previewAndUp(buildRawArgs({ active: "source" }));
-  await expectNoLeftovers(scene);
+  await previewAndUp(buildForwardingArgs({ active: "source" }));
+  await expectNoForwardingLeftovers(scene);
 });
 
 test("after a second migration, every client still has its first session", async () => {
-  await previewAndUp(buildRawArgs());
+  await previewAndUp(buildForwardingArgs());
   for (const kazoo of kazoos) await kazoo.expectNoFaults("end kazoo");
   await java.expectNoFaults("end curator");
   for (const { name } of listBrokers()) expect(readKafkaLog(scene, name)).not.toContain("Session expired");
 });
 
 test("finalized is refused while the brokers come through the old addresses", async () => {
-  const { refused } = await runPreview(buildRawArgs({ finalized: true }));
+  const { refused } = await runPreview(buildForwardingArgs({ finalized: true }));
   for (const { address } of listBrokers())
     expect(refused).toMatch(new RegExp(`found ${address} through .*old-addresses-in-use`));
-  expect((await scene.up(await discoverArgs(buildRawArgs({ finalized: true })))).failed).toContain(
-    "old-addresses-in-use",
-  );
+  expect(
+    (await scene.up(await discoverMigrationArgs(buildForwardingArgs({ finalized: true })))).failed,
+  ).toContain("old-addresses-in-use");
 });
 
-async function expectRepointed(active: "target" | "source"): Promise<void> {
-  const controller = await withZooKeeper(scene.lab.inventory.old, async (session) =>
+async function expectUpRepointsKafka(active: "target" | "source"): Promise<void> {
+  const controller = await withZooKeeperSession(scene.lab.inventory.old, async (session) =>
     /"brokerid":(\d)/.exec(String((await session.get("/kafka/controller")).data)),
   );
   const { output: said } = await previewAndUp(buildArgsWithKafka({ active }));
@@ -145,20 +145,20 @@ async function expectRepointed(active: "target" | "source"): Promise<void> {
   await java.waitForInSyncReplicas();
 }
 
-test("Kafka is repointed one broker at a time, the controller last", () => expectRepointed("target"));
+test("Kafka is repointed one broker at a time, the controller last", () => expectUpRepointsKafka("target"));
 
 test("a rollback repoints Kafka in the same order, while the target hosts forward", async () => {
-  await expectRepointed("source");
-  await expectNoLeftovers(scene);
+  await expectUpRepointsKafka("source");
+  await expectNoForwardingLeftovers(scene);
 });
 
 test("another migration repoints Kafka in the same order, and no message is lost", async () => {
-  await expectRepointed("target");
+  await expectUpRepointsKafka("target");
   await java.expectNoFaults("end kafka");
 });
 
 test("finalized removes the forwarding once no client uses it", async () => {
-  const args = await discoverArgs(buildArgsWithKafka());
+  const args = await discoverMigrationArgs(buildArgsWithKafka());
   await pollUntil(
     "nobody comes",
     async () => ((await listForwardedClients(args)).length > 0 ? "somebody does" : undefined),
@@ -168,5 +168,5 @@ test("finalized removes the forwarding once no client uses it", async () => {
     "came through the old addresses in the last week",
   );
   await previewAndUp(buildArgsWithKafka({ finalized: true }));
-  await expectNoLeftovers(scene);
+  await expectNoForwardingLeftovers(scene);
 });

@@ -52,10 +52,10 @@ beforeAll(async () => {
     await host.exec(["sh", "-c", `clickhouse-service stop; ${jars}; ${SERVICE} restart`]);
   }
   await expectMembersRegistered(stage.old);
-  await takeServiceCalls();
+  await readAndClearServiceCallLog();
 });
 
-function configureStack(more: Record<string, unknown> = {}): void {
+function configureStackWithGenericConsumer(more: Record<string, unknown> = {}): void {
   stage.configure((config) => {
     const { clickhouse } = config["consumers"] as { clickhouse: { hosts: object } };
     const app = {
@@ -85,13 +85,13 @@ async function expectMembersRegistered(side: readonly HostSpec[]): Promise<void>
 }
 
 /** Returns the commands that the service script received on each host since the last call. */
-function takeServiceCalls(): Promise<string[]> {
+function readAndClearServiceCallLog(): Promise<string[]> {
   const read = "touch /var/log/member.calls; xargs < /var/log/member.calls; rm /var/log/member.calls";
   return Promise.all(listAppHosts().map(async (host) => (await host.exec(["sh", "-c", read])).stdout.trim()));
 }
 
 test("a file that names other servers is refused, and a failing health command stops the move before the fence", async () => {
-  configureStack();
+  configureStackWithGenericConsumer();
   writePropertiesFile("ck2", renderProperties(stage.clickhouse));
   expect(expectRefusal(await stage.pulumi.preview())).toMatch(
     /ck2:\/etc\/member.properties: [^]*config-names-other-servers/,
@@ -103,7 +103,7 @@ test("a file that names other servers is refused, and a failing health command s
   await stage.lab.host("ck2").exec(["rm", UNHEALTHY_FILE]);
   expect(up).toContain(`${SERVICE} health`);
   expect(up).not.toContain("WRITES PAUSED");
-  expect(await takeServiceCalls()).toEqual(["", ""]);
+  expect(await readAndClearServiceCallLog()).toEqual(["", ""]);
 });
 
 test("the preview shows the edit and no other line; up restarts one host after the other", async () => {
@@ -114,7 +114,7 @@ test("the preview shows the edit and no other line; up restarts one host after t
   expectSuccess(await stage.pulumi.up());
   expect(readPropertiesFiles()).toEqual([renderProperties(stage.new), renderProperties(stage.new)]);
   await expectMembersRegistered(stage.new);
-  expect(await takeServiceCalls()).toEqual(["restart", "restart"]);
+  expect(await readAndClearServiceCallLog()).toEqual(["restart", "restart"]);
 });
 
 test("up corrects a file that has drifted, and restarts only that host", async () => {
@@ -125,24 +125,24 @@ test("up corrects a file that has drifted, and restarts only that host", async (
   expectSuccess(await stage.pulumi.up());
   expect(readPropertiesFiles()).toEqual([renderProperties(stage.new), renderProperties(stage.new)]);
   await expectMembersRegistered(stage.new);
-  expect(await takeServiceCalls()).toEqual(["", "restart"]);
+  expect(await readAndClearServiceCallLog()).toEqual(["", "restart"]);
 });
 
 test("a rollback restores the connect string, and keeps lines that were added to the file since", async () => {
   writePropertiesFile("ck2", `${renderProperties(stage.new)}added=since\n`);
-  configureStack({ active: "source" });
+  configureStackWithGenericConsumer({ active: "source" });
   expectSuccess(await stage.pulumi.up());
   expect(readPropertiesFiles()).toEqual([
     renderProperties(stage.old),
     `${renderProperties(stage.old)}added=since\n`,
   ]);
   await expectMembersRegistered(stage.old);
-  expect(await takeServiceCalls()).toEqual(["restart", "restart"]);
+  expect(await readAndClearServiceCallLog()).toEqual(["restart", "restart"]);
 });
 
 test("if the old ensemble keeps serving, every host is stopped before the data moves", async () => {
-  configureStack({ options: { fence: "consumersOnly" } });
+  configureStackWithGenericConsumer({ options: { fence: "consumersOnly" } });
   expectSuccess(await stage.pulumi.up());
   await expectMembersRegistered(stage.new);
-  expect(await takeServiceCalls()).toEqual(["stop restart", "stop restart"]);
+  expect(await readAndClearServiceCallLog()).toEqual(["stop restart", "stop restart"]);
 });

@@ -1,8 +1,8 @@
 /** Tests hardened or tuned hosts. Each must be refused in the preview, or be migrated successfully. */
 import { queryClickHouse } from "../lab/clickhouse";
-import { discoverArgs, runPreview } from "./direct/discovered";
+import { discoverMigrationArgs, runPreview } from "./direct/discovered";
 import { SOURCE_SERVER_SCRIPT, Scene } from "./direct/scene";
-import { readTree, withZooKeeper, createZnodes } from "./direct/tree";
+import { readTree, withZooKeeperSession, createZnodes } from "./direct/tree";
 import { BRIDGE_ADDRESS } from "../lab/layout";
 
 let scene: Scene;
@@ -17,21 +17,21 @@ const buildRawArgs = () =>
     args.target["startsWithData"] = true;
   });
 
-const buildBashrcCommands = (line: string) =>
+const buildBashrcEditAndUndoCommands = (line: string) =>
   [`echo '${line}' >>/root/.bashrc`, "sed -i '$d' /root/.bashrc"] as const;
-const buildMountCommands = (options: string, directory: string) =>
+const buildMountAndUnmountCommands = (options: string, directory: string) =>
   [
     `mkdir -p ${directory}; mount -t tmpfs -o size=4g,mode=755,${options} tmpfs ${directory}`,
     `umount ${directory}; rmdir ${directory}`,
   ] as const;
 
 test.each([
-  ["free inodes", ...buildMountCommands("nr_inodes=5", "/opt/zookeeper/data")],
-  ["noexec", ...buildMountCommands("noexec", "/opt/zookeeper")],
-  ["read-only", ...buildMountCommands("ro", "/alidata1")],
+  ["free inodes", ...buildMountAndUnmountCommands("nr_inodes=5", "/opt/zookeeper/data")],
+  ["noexec", ...buildMountAndUnmountCommands("noexec", "/opt/zookeeper")],
+  ["read-only", ...buildMountAndUnmountCommands("ro", "/alidata1")],
   ["/opt, which the servers' user may not enter", "chmod 700 /opt", "chmod 755 /opt"],
-  ["ulimit -f", ...buildBashrcCommands("ulimit -f 2048")],
-  ["_JAVA_OPTIONS", ...buildBashrcCommands("export _JAVA_OPTIONS=-Xmx64m")],
+  ["ulimit -f", ...buildBashrcEditAndUndoCommands("ulimit -f 2048")],
+  ["_JAVA_OPTIONS", ...buildBashrcEditAndUndoCommands("export _JAVA_OPTIONS=-Xmx64m")],
 ])("the preview reports a host that is unfit because of %s", async (words, setUp, tearDown) => {
   await scene.runOnHost("zk-new2", setUp);
   const { refused } = await runPreview(buildRawArgs()).finally(() => scene.runOnHost("zk-new2", tearDown));
@@ -43,15 +43,15 @@ test("a migration and a rollback survive a strict umask, a watchdog, dropped lar
   const fromOld = lab.oldEnsemble.map(({ address }) => address).join();
   const drops = `table ip own { chain in { type filter hook input priority 0; ip saddr { ${fromOld} } ip length > 1400 drop; }; }`;
   for (const { name } of scene.newEnsemble)
-    await scene.runOnHost(name, `${buildBashrcCommands("umask 077")[0]}; nft '${drops}'`);
+    await scene.runOnHost(name, `${buildBashrcEditAndUndoCommands("umask 077")[0]}; nft '${drops}'`);
   const watchdog = `while sleep 3; do pgrep -f Quorum[P]eerMain || ${SOURCE_SERVER_SCRIPT} start; done`;
   for (const { name } of lab.oldEnsemble)
     await scene.runOnHost(
       name,
-      `${buildBashrcCommands("umask 077")[0]}; setsid sh -c '${watchdog}' >/dev/null 2>&1 &`,
+      `${buildBashrcEditAndUndoCommands("umask 077")[0]}; setsid sh -c '${watchdog}' >/dev/null 2>&1 &`,
     );
   await createZnodes(lab.inventory.old, "/limited", 8);
-  await withZooKeeper(lab.inventory.old, async (session) => {
+  await withZooKeeperSession(lab.inventory.old, async (session) => {
     await session.create("/zookeeper/quota/limited", "");
     await session.create("/zookeeper/quota/limited/zookeeper_limits", "count=5,bytes=-1");
     await session.create("/zookeeper/quota/limited/zookeeper_stats", "count=0,bytes=0");
@@ -62,7 +62,7 @@ test("a migration and a rollback survive a strict umask, a watchdog, dropped lar
   await queryClickHouse(lab.clickhouse[0]!, "INSERT INTO lab.events VALUES (today(), 'odd', 1, '')");
 
   expect((await runPreview(buildRawArgs())).refused).toBe("");
-  const args = await discoverArgs(buildRawArgs());
+  const args = await discoverMigrationArgs(buildRawArgs());
   await scene.installTarget(args.target);
   expect((await scene.up(args)).failed).toBe("");
   expect(JSON.stringify(await readTree(lab.inventory.new))).toContain("/by-ip");

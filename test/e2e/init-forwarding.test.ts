@@ -8,7 +8,7 @@ import { BRIDGE_ADDRESS } from "../lab/layout";
 import { buildInitOptions } from "../lab/stack-config";
 import { pollUntil } from "../lab/wait";
 import { openNativeSession, type ZooKeeperSession } from "../lab/zookeeper-session";
-import { withZooKeeper } from "./direct/tree";
+import { withZooKeeperSession } from "./direct/tree";
 import { expectSuccess } from "./harness/expect";
 import { useStage } from "./harness/stage";
 
@@ -69,7 +69,7 @@ async function expectSessionSurvived(side: "old" | "new", path: string): Promise
   // The C client never replaces an expired session, so a successful request proves that it still has the first one.
   await pollUntil("the client has reconnected", () => client.get(LOCK).then(() => undefined, String));
   await client.create(path, "", "ephemeral");
-  await withZooKeeper(stage.lab.inventory[side], async (reader) => {
+  await withZooKeeperSession(stage.lab.inventory[side], async (reader) => {
     await reader.sync("/");
     expect(await reader.get(LOCK)).toEqual({ data: Buffer.from("held"), ephemeral: true });
     expect(await reader.get(path)).toMatchObject({ ephemeral: true });

@@ -4,7 +4,7 @@ import { METRIKA_XML } from "../lab/clickhouse";
 import { BRIDGE_ADDRESS, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../lab/layout";
 import { PEGASUS_SERVICE } from "../lab/pegasus-hosts";
 import { buildInitOptions, STACK_CONFIG } from "../lab/stack-config";
-import { withZooKeeper } from "./direct/tree";
+import { withZooKeeperSession } from "./direct/tree";
 import { expectSuccess } from "./harness/expect";
 import { useStage } from "./harness/stage";
 import { formatEnableCommand } from "../../core/zookeeper/server/disable";
@@ -26,7 +26,7 @@ test("init overwrites nothing, accepts no key by itself, and asks for what it ca
 
 test("the stack file that init writes migrates without edits", async () => {
   const answers = ["start", "stop"].map((verb) => `consumers.pegasus.${verb}=${PEGASUS_SERVICE} ${verb}`);
-  const wrote = await withZooKeeper(stage.lab.inventory.old, () =>
+  const wrote = await withZooKeeperSession(stage.lab.inventory.old, () =>
     runInit("--accept-host-keys", "--set", ...answers),
   );
   expect(wrote).toMatchObject({ code: 0, stdout: expect.stringContaining("Consumers: clickhouse, pegasus") });

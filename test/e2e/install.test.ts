@@ -25,15 +25,23 @@ test("the release is downloaded, verified, run by systemd, updated server by ser
     const installed = await captureRun((log) => ensureEnsemble(buildArgs("512m"), { log }));
     expect(installed.failed).toBe("");
     expect(installed.output).toContain(`fetch ${url}, check its SHA-512`);
-    await expectServing("-Xmx512m");
-    expect(await readUnitProperties()).toMatchObject({ ActiveState: "active", UnitFileState: "enabled" });
+    await expectTargetServesWithHeapFlag("-Xmx512m");
+    expect(await readSystemdUnitProperties()).toMatchObject({
+      ActiveState: "active",
+      UnitFileState: "enabled",
+    });
 
     expect((await captureRun((log) => ensureEnsemble(buildArgs("448m"), { log }))).failed).toBe("");
-    await expectServing("-Xmx448m");
-    expect((await readUnitProperties())["MainPID"]).toBe(await scene.runOnHost("zk-new1", "pgrep -x java"));
+    await expectTargetServesWithHeapFlag("-Xmx448m");
+    expect((await readSystemdUnitProperties())["MainPID"]).toBe(
+      await scene.runOnHost("zk-new1", "pgrep -x java"),
+    );
 
     expect((await captureRun((log) => removeEnsemble(buildArgs("448m"), { log }))).failed).toBe("");
-    expect(await readUnitProperties()).toMatchObject({ LoadState: "not-found", ActiveState: "inactive" });
+    expect(await readSystemdUnitProperties()).toMatchObject({
+      LoadState: "not-found",
+      ActiveState: "inactive",
+    });
     for (const { name } of scene.newEnsemble) {
       expect(await scene.runOnHost(name, `ls -d ${UNIT} /opt/zookeeper/apache-* 2>/dev/null || true`)).toBe(
         "",
@@ -66,7 +74,7 @@ test("removal skips a dead host, but fails if a running host is only cut off fro
 });
 
 /** Expects one leader and two followers, each running with the given heap flag as the user `zookeeper`. */
-async function expectServing(heap: string): Promise<void> {
+async function expectTargetServesWithHeapFlag(heap: string): Promise<void> {
   const modes = await Promise.all(scene.newEnsemble.map(queryServerMode));
   expect(modes.sort()).toEqual(["follower", "follower", "leader"]);
   for (const { name } of scene.newEnsemble) {
@@ -77,7 +85,7 @@ async function expectServing(heap: string): Promise<void> {
 }
 
 /** Returns the properties of the systemd unit on zk-new1. */
-async function readUnitProperties(): Promise<Record<string, string>> {
+async function readSystemdUnitProperties(): Promise<Record<string, string>> {
   const lines = (await scene.runOnHost("zk-new1", "systemctl show zookeeper")).split("\n");
   return Object.fromEntries(lines.map((line) => line.split("=", 2) as [string, string]));
 }

@@ -2,7 +2,7 @@
 import { runOrThrow } from "../lab/shell";
 import { getCheckoutDir } from "../lab/layout";
 import { waitForLabQuorum } from "../lab/old-zookeeper";
-import { discoverArgs, runPreview } from "./direct/discovered";
+import { discoverMigrationArgs, runPreview } from "./direct/discovered";
 import { SOURCE_SERVER_SCRIPT, Scene } from "./direct/scene";
 import { readTree, createZnodes } from "./direct/tree";
 
@@ -34,7 +34,7 @@ test("a live migration and a rollback by snapshot work on Java 8", async () => {
   });
   const readJavaExecutable = (name: string) => scene.runOnHost(name, 'readlink "/proc/$(pgrep -x java)/exe"');
   expect((await runPreview(written)).refused).toBe("");
-  const args = await discoverArgs(written);
+  const args = await discoverMigrationArgs(written);
   await scene.installTarget(args.target);
   expect((await scene.migrate(args)).failed).toBe("");
   expect(await readJavaExecutable("zk-new1")).toContain("/opt/java-8/");

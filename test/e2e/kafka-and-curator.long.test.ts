@@ -1,11 +1,11 @@
 /** Curator's recipes and two Kafka brokers that know both ensembles, through a live move and a live rollback. */
 import { pollUntil } from "../lab/wait";
 import { restartBroker, startKafka, Witness } from "./clients/real-clients";
-import { discoverArgs, runPreview } from "./direct/discovered";
+import { discoverMigrationArgs, runPreview } from "./direct/discovered";
 import { runWithFaultBetweenSteps } from "./direct/faults";
 import { afterStep } from "./direct/run-points";
 import { Scene } from "./direct/scene";
-import { withZooKeeper } from "./direct/tree";
+import { withZooKeeperSession } from "./direct/tree";
 
 let scene: Scene;
 let witness: Witness;
@@ -18,10 +18,10 @@ beforeAll(async () => {
     systemd: true,
     metrics: false,
   });
-  await scene.restartSource({ flags: "-Dznode.container.checkIntervalMs=1000" });
+  await scene.restartSourceWithSettings({ flags: "-Dznode.container.checkIntervalMs=1000" });
   const both = `${scene.lab.inventory.old},${scene.lab.inventory.new}`;
   await startKafka(scene, both);
-  witness = await Witness.startJava(scene, both);
+  witness = await Witness.startCuratorAndKafkaClient(scene, both);
 }, 900_000);
 afterAll(() => {
   witness?.kill();
@@ -35,7 +35,7 @@ const buildRawArgs = () =>
   });
 
 /** Restarts each broker, and expects the partition leaders to take it back into their in-sync replicas. */
-async function expectBrokersWork(): Promise<void> {
+async function expectBrokersResyncAfterRestart(): Promise<void> {
   for (const name of ["app1", "app2"]) {
     await witness.waitForInSyncReplicas();
     await restartBroker(scene, name);
@@ -44,8 +44,8 @@ async function expectBrokersWork(): Promise<void> {
 }
 
 /** Waits until the leader deletes an empty container znode. The witness keeps recreating the same 50 containers. */
-function expectContainersDeleted(side: "old" | "new"): Promise<void> {
-  return withZooKeeper(scene.lab.inventory[side], async (session) => {
+function expectEmptyContainerZnodeDeleted(side: "old" | "new"): Promise<void> {
+  return withZooKeeperSession(scene.lab.inventory[side], async (session) => {
     const before = await session.children("/curator/once").catch((): string[] => []);
     await pollUntil("an empty container is deleted", async () => {
       const now = await session.children("/curator/once").catch((): string[] => []);
@@ -60,7 +60,7 @@ test.each(["target", "source"] as const)(
   async (active) => {
     const wanted = { ...buildRawArgs(), active };
     if (active === "target") expect((await runPreview(wanted)).refused).toBe("");
-    const args = await discoverArgs(wanted);
+    const args = await discoverMigrationArgs(wanted);
     if (active === "target") await scene.installTarget(args.target);
     const { failed, output: said } = await runWithFaultBetweenSteps(
       (onStep) => scene.up(args, onStep),
@@ -69,8 +69,8 @@ test.each(["target", "source"] as const)(
     );
     expect(failed).toBe("");
     expect(said.match(/its Kafka broker registered during the move/g)).toHaveLength(1);
-    await expectContainersDeleted(active === "target" ? "new" : "old");
-    await expectBrokersWork();
+    await expectEmptyContainerZnodeDeleted(active === "target" ? "new" : "old");
+    await expectBrokersResyncAfterRestart();
   },
 );
 

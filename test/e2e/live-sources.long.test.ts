@@ -7,7 +7,7 @@ import type { Arguments } from "../lab/arguments";
 import { ZK_CLIENT_PORT, type HostSpec } from "../lab/layout";
 import { SessionWriter } from "../lab/load/session-writer";
 import { pollUntil } from "../lab/wait";
-import { discoverArgs, runPreview } from "./direct/discovered";
+import { discoverMigrationArgs, runPreview } from "./direct/discovered";
 import { runWithFaultBetweenSteps } from "./direct/faults";
 import { afterStep } from "./direct/run-points";
 import { Scene } from "./direct/scene";
@@ -29,7 +29,7 @@ async function expectLiveMigrationAndSnapshotRollback(written: Arguments, why: s
     "",
     expect.stringMatching(new RegExp(`a rollback is by snapshot.*${why}`)),
   ]);
-  const args = await discoverArgs(written);
+  const args = await discoverMigrationArgs(written);
   await scene.installTarget(args.target);
   // Repeats the first address, because ZooKeeper's C client needs an odd number of addresses.
   const all = `${old},${target}`.split(",");
@@ -52,13 +52,13 @@ const connectToServer = ({ address }: HostSpec) =>
 
 test("container and TTL znodes that are created during replication are not deleted early by the target's leader", async () => {
   scene = await Scene.openWithoutTarget({ scenario: "zookeeper", sourceVersion: "3.6.4", metrics: false });
-  await scene.restartSource({
+  await scene.restartSourceWithSettings({
     flags: "-Dznode.container.checkIntervalMs=20000",
     settings: ["extendedTypesEnabled=true"],
   });
   const written = buildLiveArgs();
   (written.target["jvm"] as { flags: string[] }).flags.push("-Dznode.container.checkIntervalMs=100");
-  const args = await discoverArgs(written);
+  const args = await discoverMigrationArgs(written);
   await scene.installTarget(args.target);
 
   const createExpiringZnodes = async () => {

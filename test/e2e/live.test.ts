@@ -12,7 +12,7 @@ import { getCheckoutDir, ZK_CLIENT_PORT } from "../lab/layout";
 import { STACK_NAME } from "../lab/stack-config";
 import type { Load } from "../lab/load/process";
 import { pollUntil } from "../lab/wait";
-import { withoutFirewall } from "./direct/faults";
+import { withFailingFirewallTools } from "./direct/faults";
 import { expectSuccess } from "./harness/expect";
 import { useStage } from "./harness/stage";
 
@@ -26,7 +26,7 @@ const started: ChildProcess[] = [];
 afterEach(() => started.splice(0).forEach((child) => child.kill("SIGKILL")));
 
 test("if a host has no firewall, the preview says that the data will move by snapshot", async () => {
-  const preview = await withoutFirewall(stage.lab.host("zk-old2"), () => stage.pulumi.preview());
+  const preview = await withFailingFirewallTools(stage.lab.host("zk-old2"), () => stage.pulumi.preview());
   expect(expectSuccess(preview)).toMatch(
     /Warning +by snapshot, with a longer pause than live, because of zk-old2: /,
   );
@@ -54,7 +54,7 @@ test("standby keeps the rollback ready, even after a kill, and the rollback then
   await waitForOutput(second, READY);
   expect(second.output).toMatch(/resuming: move to the source/);
   expect(expectSuccess(await stage.pulumi.preview())).toMatch(/\d+ unchanged/);
-  await rebootHost("zk-old2");
+  await rebootHostAndWaitForStandby("zk-old2");
 
   setActiveSide("source");
   const back = expectSuccess(await stage.pulumi.up());
@@ -86,15 +86,16 @@ function startStandby() {
 }
 
 function waitForOutput(run: { readonly output: string }, pattern: RegExp): Promise<void> {
-  const checkOutput = async () => (pattern.test(run.output) ? undefined : `it has printed:\n${run.output}`);
-  return pollUntil(`standby prints ${pattern}`, checkOutput, 180_000);
+  const checkOutputForPattern = async () =>
+    pattern.test(run.output) ? undefined : `it has printed:\n${run.output}`;
+  return pollUntil(`standby prints ${pattern}`, checkOutputForPattern, 180_000);
 }
 
 /**
  * Reboots a host with ZooKeeper's boot service disabled, so that `standby` has to restart the server and close its
  * port.
  */
-async function rebootHost(name: string): Promise<void> {
+async function rebootHostAndWaitForStandby(name: string): Promise<void> {
   const host = stage.lab.host(name);
   await host.exec(["touch", "/etc/lab/boot.d/zookeeper.disabled"]);
   await host.kill();

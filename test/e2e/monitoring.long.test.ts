@@ -13,7 +13,7 @@ import { BOTH_SIDES } from "../unit/monitoring/args";
 import { listAllQueries, parseMetricNames, findQueryMetricNames } from "../unit/monitoring/metric-names";
 import { Prometheus, PROMETHEUS_HOST } from "./direct/prometheus";
 import { SOURCE_SERVER_SCRIPT, Scene } from "./direct/scene";
-import { withZooKeeper, createZnodes } from "./direct/tree";
+import { withZooKeeperSession, createZnodes } from "./direct/tree";
 
 let scene: Scene;
 let prometheus: Prometheus;
@@ -28,7 +28,7 @@ beforeAll(async () => {
   );
   await scene.installTarget(scene.buildTargetArgs());
   prometheus = new Prometheus(scene, files);
-  prometheus.install();
+  prometheus.copyBinariesToHosts();
   // Deploys first, because that generates the textfile script that the source hosts need instead of a metrics port.
   await prometheus.deployMonitoring("source");
   await Promise.all(scene.lab.oldEnsemble.map(({ name }) => prometheus.installTextfileScript(name)));
@@ -52,13 +52,13 @@ async function waitForSeriesCounts(wanted: Readonly<Record<string, number>>): Pr
 }
 
 /** Waits for `seconds` of Prometheus's time, so that any pending alert can fire. */
-async function waitForScrapes(seconds: number): Promise<void> {
+async function waitForPrometheusSeconds(seconds: number): Promise<void> {
   const began = Date.now() / 1000;
   await waitForSeriesCounts({ [`vector(time()) > ${began + seconds}`]: 1 });
 }
 
 test("a healthy migration fires only the announced alerts", async () => {
-  await waitForScrapes(5);
+  await waitForPrometheusSeconds(5);
   expect([...(await prometheus.listFiredAlerts("1h"))]).toEqual([]);
 
   expect(await scene.migrate()).toMatchObject({ failed: "" });
@@ -66,7 +66,7 @@ test("a healthy migration fires only the announced alerts", async () => {
   await createZnodes(scene.lab.inventory.new, "/after", 50);
 
   // Waits long enough for any alert on clients, writes or stopped servers to fire. Their longest `for` is 30 s here.
-  await waitForScrapes(35);
+  await waitForPrometheusSeconds(35);
   expect([...(await prometheus.listFiredAlerts("1h", ',announced=""'))]).toEqual([]);
   expect([...(await prometheus.listFiredAlerts("3s"))]).toEqual([]);
 });
@@ -121,9 +121,11 @@ test("files that promtool rejects are replaced by the previous files, which stay
 
 test("alerts fire if the source is started again and a client connects to it", async () => {
   const old = scene.lab.oldEnsemble;
-  await Promise.all(old.map(({ name }) => scene.startDisabledServer(name, `${SOURCE_SERVER_SCRIPT} start`)));
+  await Promise.all(
+    old.map(({ name }) => scene.reenableAndStartServer(name, `${SOURCE_SERVER_SCRIPT} start`)),
+  );
   await waitForSeriesCounts({ "zookeeper_srvr_up == 1": 3 });
-  const alerts = await withZooKeeper(scene.lab.inventory.old, async (session) => {
+  const alerts = await withZooKeeperSession(scene.lab.inventory.old, async (session) => {
     await session.create("/left-behind", "");
     return prometheus.waitUntilFiring({ ZooKeeperStoppedServerRuns: 3, ZooKeeperClientOnUnusedEnsemble: 1 });
   });

@@ -23,8 +23,8 @@ afterAll(() => secrets?.end());
 
 test("one up moves both, one destroy brings both back, and no secret is left or shown", async () => {
   const pegasus = new PegasusCluster(stage.lab);
-  const before = await pegasus.observe();
-  const originals = [await pegasus.hashConfigs(), await hashMetrikaFiles()];
+  const before = await pegasus.readStateOnceHealthy();
+  const originals = [await pegasus.hashMetaConfigs(), await hashMetrikaFiles()];
   const load = await stage.startLoad();
   await load.waitForWrites();
 
@@ -50,12 +50,12 @@ test("one up moves both, one destroy brings both back, and no secret is left or 
     JSON.stringify(await stage.pulumi.outputs()),
   ]);
 
-  await pegasus.runShell("create made_on_new -p 4");
-  const withMore = await pegasus.observe();
+  await pegasus.runPegasusShell("create made_on_new -p 4");
+  const withMore = await pegasus.readStateOnceHealthy();
   secrets.expectNoLeaks([expectSuccess(await stage.pulumi.destroy(["--diff"]))]);
   await pegasus.expectHealthyOnEnsemble("old", withMore);
   await expectNoWritesLost(load, "old");
-  expect([await pegasus.hashConfigs(), await hashMetrikaFiles()]).toEqual(originals);
+  expect([await pegasus.hashMetaConfigs(), await hashMetrikaFiles()]).toEqual(originals);
 });
 
 async function expectNoWritesLost(load: Load, side: "old" | "new"): Promise<void> {

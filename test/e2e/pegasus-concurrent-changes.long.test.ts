@@ -8,12 +8,12 @@ import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import type { HostSpec } from "../lab/layout";
 import { PEGASUS_ROOT } from "../lab/pegasus-hosts";
 import { pollUntil } from "../lab/wait";
-import { dialDirectly } from "./direct/dial";
+import { createLabHostDialler } from "./direct/dial";
 import {
   runWithFaultBetweenSteps,
   cutOffFromOperator,
-  crashAt,
-  expectSuccessOrAdvice,
+  simulateCrashAtPoint,
+  expectSuccessOrActionableError,
   reconnectToOperator,
   withCommandTimeout,
 } from "./direct/faults";
@@ -29,8 +29,8 @@ let before: PegasusClusterState;
 let originals: string[];
 beforeAll(async () => {
   pegasus = await PegasusScene.open("pegasus-single");
-  before = await pegasus.observe();
-  originals = await pegasus.hashConfigs();
+  before = await pegasus.readStateOnceHealthy();
+  originals = await pegasus.hashMetaConfigs();
 });
 afterAll(() => pegasus?.close());
 
@@ -55,10 +55,10 @@ test.each<[PegasusMethod, ActiveSide, RunPoint]>([
       point,
       () => faults["loses its power"].begin("pg-meta2"),
     );
-    expectSuccessOrAdvice(result, "pg-meta2");
+    expectSuccessOrActionableError(result, "pg-meta2");
     await faults["loses its power"].end("pg-meta2");
-    await pegasus.observe();
-    expect(await pegasus.runShell("cluster_info")).toContain(pegasus.getConnectString(abandoned));
+    await pegasus.readStateOnceHealthy();
+    expect(await pegasus.runPegasusShell("cluster_info")).toContain(pegasus.getConnectString(abandoned));
     await createTable(table);
 
     expect(await withCommandTimeout(pegasus.scene.up(args))).toMatchObject({ failed: "" });
@@ -80,7 +80,7 @@ test("a run that starts over restores the original meta level, not the level tha
   );
   expect(result.failed).toContain(primary);
   await reconnectToOperator(pegasus.scene, primary);
-  await pegasus.controlService(backup, "start");
+  await pegasus.startOrStopServer(backup, "start");
 
   const again = await withCommandTimeout(pegasus.scene.up(args));
   expect(again).toMatchObject({ failed: "", output: expect.stringContaining("starting over") });
@@ -94,14 +94,14 @@ test("if a meta is started after all were stopped, the run starts over and keeps
   const args = buildArgs("copy", "source");
   await createTable("after_the_move");
   const { backup } = await pegasus.findMetaRoles();
-  const crash = crashAt(PRIMARY_META_STOPPED);
+  const crash = simulateCrashAtPoint(PRIMARY_META_STOPPED);
   expect((await withCommandTimeout(pegasus.scene.up(args, crash))).failed).toContain("dies here");
-  await pegasus.controlService(backup, "start");
+  await pegasus.startOrStopServer(backup, "start");
 
   const again = await withCommandTimeout(pegasus.scene.up(args));
   expect(again).toMatchObject({ failed: "", output: expect.stringContaining("starting over") });
   await pegasus.expectHealthyOnEnsemble("old", before);
-  const first = await readFirstDump("zk-old1", "set-aside-*-2.dump.gz");
+  const first = await readFirstAttemptZnodeDump("zk-old1", "set-aside-*-2.dump.gz");
   // The first dump must still hold the data from before the first attempt, and therefore not the new table.
   expect(first).toContain('"app_name":"stat"');
   expect(first).not.toContain("after_the_move");
@@ -123,22 +123,27 @@ test("if a client writes to the abandoned ensemble, the same command copies its 
   expect((await withCommandTimeout(pegasus.scene.up(buildArgs("recover", "target")))).failed).toContain(
     FOREIGN_ZNODE,
   );
-  const client = await connectZooKeeper({ host: dialDirectly(pegasus.lab.oldEnsemble[0]), port: 2181 });
+  const client = await connectZooKeeper({
+    host: createLabHostDialler(pegasus.lab.oldEnsemble[0]),
+    port: 2181,
+  });
   await client.delete(FOREIGN_ZNODE).finally(() => client.close());
 });
 
 test("if a meta is started before the recovery, the run starts over and keeps its first backup of the root", async () => {
   const args = buildArgs("recover", "target");
-  const crash = crashAt(afterStep("pg.edit", { host: "pg-meta2" }));
+  const crash = simulateCrashAtPoint(afterStep("pg.edit", { host: "pg-meta2" }));
   expect((await withCommandTimeout(pegasus.scene.up(args, crash))).failed).toContain("dies here");
-  await pegasus.controlService("pg-meta1", "start");
+  await pegasus.startOrStopServer("pg-meta1", "start");
 
   const again = await withCommandTimeout(pegasus.scene.up(args));
   expect(again).toMatchObject({ failed: "", output: expect.stringContaining("starting over") });
   await pegasus.expectHealthyOnEnsemble("new", before);
-  expect(await readFirstDump("pg-meta1", "pegasus-root-*-2.dump.gz")).toContain('"app_name":"stat"');
+  expect(await readFirstAttemptZnodeDump("pg-meta1", "pegasus-root-*-2.dump.gz")).toContain(
+    '"app_name":"stat"',
+  );
 
-  const waits = crashAt(afterStep("start for recovery"));
+  const waits = simulateCrashAtPoint(afterStep("start for recovery"));
   expect(
     (await withCommandTimeout(pegasus.scene.up(buildArgs("recover", "source"), waits))).failed,
   ).toContain("dies here");
@@ -160,7 +165,7 @@ test("a table that is dropped after it was recorded stops the repointing until a
   const result = await runWithFaultBetweenSteps(
     (onStep) => pegasus.scene.up(buildArgs("copy", "target"), onStep),
     afterStep("pg.record"),
-    () => pegasus.runShell("drop to_be_dropped"),
+    () => pegasus.runPegasusShell("drop to_be_dropped"),
   );
   expect(result.failed).toMatch(/table to_be_dropped .* is gone.*acceptLost: true/);
 
@@ -168,7 +173,7 @@ test("a table that is dropped after it was recorded stops the repointing until a
   expect(await withCommandTimeout(pegasus.scene.up({ ...accepting, active: "target" }))).toMatchObject({
     failed: "",
   });
-  before = { ...(await pegasus.observe()), level: before.level };
+  before = { ...(await pegasus.readStateOnceHealthy()), level: before.level };
   await pegasus.expectHealthyOnEnsemble("new", before);
 });
 
@@ -177,7 +182,7 @@ test("if too few replica servers are ALIVE in a rollback, the same command resto
   const dead = ["pg-rep1", "pg-rep2"];
   await Promise.all(dead.map(faults["loses its power"].begin));
   await pollUntil("a freezed cluster", async () => {
-    const info = await pegasus.runShell("cluster_info");
+    const info = await pegasus.runPegasusShell("cluster_info");
     return info.includes(": freezed") ? undefined : info;
   });
 
@@ -186,7 +191,7 @@ test("if too few replica servers are ALIVE in a rollback, the same command resto
   await Promise.all(dead.map(faults["loses its power"].end));
   expect(await withCommandTimeout(pegasus.scene.up(args))).toMatchObject({ failed: "" });
 
-  before = { ...before, replicaServers: (await pegasus.observe()).replicaServers };
+  before = { ...before, replicaServers: (await pegasus.readStateOnceHealthy()).replicaServers };
   await pegasus.expectHealthyOnEnsemble("old", before);
 });
 
@@ -197,7 +202,7 @@ test("a table that is created after the rollback's copy survives, because the ne
   expect(await withCommandTimeout(pegasus.scene.moveBack(buildArgs("copy", "source")))).toMatchObject({
     failed: "",
   });
-  await pegasus.controlService("pg-meta2", "start");
+  await pegasus.startOrStopServer("pg-meta2", "start");
   await createTable("after_the_way_back");
 
   const moved = await withCommandTimeout(pegasus.scene.up(buildArgs("copy", "target")));
@@ -212,16 +217,16 @@ test("a table that is created after the cluster was recorded is not overwritten 
   expect(await withCommandTimeout(pegasus.scene.moveBack(buildArgs("copy", "source")))).toMatchObject({
     failed: "",
   });
-  await keepMetasDown();
+  await stopMetasAndCancelAutoRestart();
   let backup = "";
   const crash: StepListener = (event) => {
     backup = event.step.host;
-    crashAt(BACKUP_META_STOPPED)(event);
+    simulateCrashAtPoint(BACKUP_META_STOPPED)(event);
   };
   expect((await withCommandTimeout(pegasus.scene.up(buildArgs("copy", "target"), crash))).failed).toContain(
     "dies here",
   );
-  await pegasus.controlService(backup, "start");
+  await pegasus.startOrStopServer(backup, "start");
   await createTable("after_the_record");
 
   const refused = await withCommandTimeout(pegasus.scene.up(buildArgs("copy", "target")));
@@ -241,14 +246,14 @@ test("a table that is created by an already edited meta after a failed repointin
     afterStep("pg.copyAgain"),
     () => faults["loses its power"].begin(primary),
   );
-  expectSuccessOrAdvice(result, primary);
+  expectSuccessOrActionableError(result, primary);
   expect(result.failed).not.toBe("");
   await pegasus.scene.lab.host(primary).start();
-  await pegasus.controlService(primary, "stop");
-  await pegasus.controlService(backup, "start");
+  await pegasus.startOrStopServer(primary, "stop");
+  await pegasus.startOrStopServer(backup, "start");
   await createTable("by_the_edited_one");
   // The next run stops this meta server, but dies before its journal says so.
-  const crash = crashAt(afterStep("pg.ensureStopped"));
+  const crash = simulateCrashAtPoint(afterStep("pg.ensureStopped"));
   expect((await withCommandTimeout(pegasus.scene.up(buildArgs("copy", "target"), crash))).failed).toContain(
     "dies here",
   );
@@ -258,17 +263,17 @@ test("a table that is created by an already edited meta after a failed repointin
     failed: "",
   });
   await pegasus.expectHealthyOnEnsemble("old", before);
-  expect(await pegasus.hashConfigs()).toEqual(originals);
+  expect(await pegasus.hashMetaConfigs()).toEqual(originals);
 });
 
 /** Stops the meta servers and cancels the primary's automatic restart, as if their hosts had rebooted without them. */
-async function keepMetasDown(): Promise<void> {
+async function stopMetasAndCancelAutoRestart(): Promise<void> {
   const script = `for folder in /var/lib/pulumi-zookeeper/*/meta-34601; do
     [ ! -d "$folder" ] || { touch "$folder/cancel" && flock "$folder/runs" rm -r "$folder"; }
   done`;
   for (const { name } of pegasus.metas) {
     await pegasus.scene.runOnHost(name, script);
-    await pegasus.controlService(name, "stop");
+    await pegasus.startOrStopServer(name, "stop");
   }
 }
 
@@ -276,7 +281,7 @@ async function keepMetasDown(): Promise<void> {
  * Returns the znode data in the first attempt's dump.
  * @param second a glob for the dump of the restarted run
  */
-async function readFirstDump(host: string, second: string): Promise<string> {
+async function readFirstAttemptZnodeDump(host: string, second: string): Promise<string> {
   const script = `set -- $(ls -t /var/lib/pulumi-zookeeper/*/${second}) && zcat "\${1%-2.dump.gz}.dump.gz"`;
   const lines = (await pegasus.scene.runOnHost(host, script))
     .split("\n")
@@ -286,7 +291,7 @@ async function readFirstDump(host: string, second: string): Promise<string> {
 
 /** Writes below the cluster's root as fast as the server accepts it, to a znode that no meta server reads. */
 async function startForeignWriter(server: HostSpec | undefined): Promise<{ stop: () => Promise<void> }> {
-  const client = await connectZooKeeper({ host: dialDirectly(server), port: 2181 });
+  const client = await connectZooKeeper({ host: createLabHostDialler(server), port: 2181 });
   await client.create(FOREIGN_ZNODE, Buffer.from("0"));
   let stopped = false;
   const writing = (async () => {
@@ -304,8 +309,8 @@ async function startForeignWriter(server: HostSpec | undefined): Promise<{ stop:
 
 /** Creates a table through the leading meta server, and adds it to the state that later checks expect. */
 async function createTable(table: string): Promise<void> {
-  await pegasus.observe();
-  expect(await pegasus.runShell(`create ${table} -p 4`)).toContain("succeed");
-  before = { ...(await pegasus.observe()), level: before.level };
+  await pegasus.readStateOnceHealthy();
+  expect(await pegasus.runPegasusShell(`create ${table} -p 4`)).toContain("succeed");
+  before = { ...(await pegasus.readStateOnceHealthy()), level: before.level };
   expect(before.tables.join("\n")).toContain(table);
 }

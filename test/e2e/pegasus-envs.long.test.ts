@@ -4,7 +4,7 @@
  * each continues from the state that the previous test left.
  */
 import type { ActiveSide } from "../../core/engine/operation";
-import { runWithFaultBetweenSteps, crashAt } from "./direct/faults";
+import { runWithFaultBetweenSteps, simulateCrashAtPoint } from "./direct/faults";
 import { afterStep } from "./direct/run-points";
 import { PegasusScene, type PegasusMethod } from "./direct/pegasus";
 
@@ -13,7 +13,9 @@ const ALLOWED = "replica_access_controller.allowed_users";
 let pegasus: PegasusScene;
 beforeAll(async () => {
   pegasus = await PegasusScene.open("pegasus-single");
-  await pegasus.runShell("create orders -p 1 -e replica.write_throttling=1000*delay*100,business.info=old");
+  await pegasus.runPegasusShell(
+    "create orders -p 1 -e replica.write_throttling=1000*delay*100,business.info=old",
+  );
 });
 afterAll(() => pegasus?.close());
 
@@ -22,23 +24,23 @@ function buildArgs(method: PegasusMethod, active: ActiveSide, choices: Record<st
   return { ...pegasus.buildArgs(method, (consumer) => Object.assign(consumer, change)), active };
 }
 
-const runOnOrdersTable = (command: string) => pegasus.runShell(`use orders\n${command}`);
+const runShellCommandOnOrdersTable = (command: string) => pegasus.runPegasusShell(`use orders\n${command}`);
 
 /** Lists the tables that have not been dropped, which must never include a canary table. */
 async function listLiveTables(): Promise<string[]> {
-  return (await pegasus.observe()).tables.filter((line) => !line.includes(" DROPPED "));
+  return (await pegasus.readStateOnceHealthy()).tables.filter((line) => !line.includes(" DROPPED "));
 }
 
 test("a migration by recovery keeps added, changed and deleted envs, including a change just before the metas stop", async () => {
-  await runOnOrdersTable(`set_app_envs replica.write_throttling 5000*delay*10 ${ALLOWED} alice`);
-  await runOnOrdersTable("del_app_envs business.info");
+  await runShellCommandOnOrdersTable(`set_app_envs replica.write_throttling 5000*delay*10 ${ALLOWED} alice`);
+  await runShellCommandOnOrdersTable("del_app_envs business.info");
   let before: string[] = [];
 
   const { output: said, failed } = await runWithFaultBetweenSteps(
     (onStep) => pegasus.scene.up(buildArgs("recover", "target"), onStep),
     afterStep("pg.record"),
     async () => {
-      await runOnOrdersTable(`set_app_envs ${ALLOWED} alice,mallory`);
+      await runShellCommandOnOrdersTable(`set_app_envs ${ALLOWED} alice,mallory`);
       before = await listLiveTables();
     },
   );
@@ -54,28 +56,28 @@ test("a migration by recovery keeps added, changed and deleted envs, including a
 });
 
 test("a rollback by recovery is refused for what it would lose, and once accepted resumes after a kill", async () => {
-  await runOnOrdersTable(`set_app_envs ${ALLOWED} bob`);
-  await pegasus.runShell("add_dup orders other_cluster");
+  await runShellCommandOnOrdersTable(`set_app_envs ${ALLOWED} bob`);
+  await pegasus.runPegasusShell("add_dup orders other_cluster");
   const before = await listLiveTables();
   const refused = await pegasus.scene.up(buildArgs("recover", "source"));
   expect(refused.failed).toMatch(/1 duplications: table 4 #\d+.*acceptLost: true/s);
   expect(refused.output).not.toContain("stop (");
 
   const back = buildArgs("recover", "source", { acceptLost: true });
-  expect((await pegasus.scene.up(back, crashAt(afterStep("stop recovered meta")))).failed).toContain(
-    "dies here",
-  );
+  expect(
+    (await pegasus.scene.up(back, simulateCrashAtPoint(afterStep("stop recovered meta")))).failed,
+  ).toContain("dies here");
   expect((await pegasus.scene.up(back)).failed).toBe("");
 
   expect(await listLiveTables()).toEqual(before);
 });
 
 test("a rollback ignores the envs of a recovery that was killed before it restored them", async () => {
-  await runOnOrdersTable(`set_app_envs ${ALLOWED} carol`);
+  await runShellCommandOnOrdersTable(`set_app_envs ${ALLOWED} carol`);
   const before = await listLiveTables();
   const killed = await pegasus.scene.up(
     buildArgs("recover", "target"),
-    crashAt(afterStep("stop recovered meta")),
+    simulateCrashAtPoint(afterStep("stop recovered meta")),
   );
   expect(killed.failed).toContain("dies here");
 
@@ -90,7 +92,7 @@ test("with method copy, an env with another value stops the repointing until acc
   const { failed } = await runWithFaultBetweenSteps(
     (onStep) => pegasus.scene.up(buildArgs("copy", "target"), onStep),
     afterStep("pg.record"),
-    () => runOnOrdersTable(`set_app_envs ${ALLOWED} mallory`),
+    () => runShellCommandOnOrdersTable(`set_app_envs ${ALLOWED} mallory`),
   );
 
   expect(failed).toMatch(/table orders \(4\): the env \S+allowed_users has another value.*acceptLost: true/s);

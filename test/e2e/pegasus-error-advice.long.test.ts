@@ -12,11 +12,11 @@ import {
   PEGASUS_ROOT,
   PEGASUS_RUN,
   PEGASUS_SERVICE,
-  formatMetaList,
+  formatMetaServerList,
 } from "../lab/pegasus-hosts";
 import { waitForLabQuorum } from "../lab/old-zookeeper";
 import { pollUntil } from "../lab/wait";
-import { dialDirectly } from "./direct/dial";
+import { createLabHostDialler } from "./direct/dial";
 import { runWithFaultBetweenSteps } from "./direct/faults";
 import { afterStep } from "./direct/run-points";
 import { PegasusScene, type PegasusClusterState, type PegasusMethod } from "./direct/pegasus";
@@ -45,31 +45,31 @@ beforeAll(async () => {
   const put =
     'printf %s "$1" >/root/wrapped-shell; printf %s "$2" >/root/wrapped-start; chmod +x /root/wrapped-*';
   await runOnMetas(put, SHELL_WRAPPER, START_WRAPPER);
-  before = await pegasus.observe();
-  originals = await pegasus.hashConfigs();
+  before = await pegasus.readStateOnceHealthy();
+  originals = await pegasus.hashMetaConfigs();
 });
 afterAll(() => pegasus?.close());
 beforeEach(() => runOnMetas("rm -f /root/starts /root/say-*"));
 afterEach(async () => {
-  expect(await pegasus.observe()).toEqual(before);
+  expect(await pegasus.readStateOnceHealthy()).toEqual(before);
   const old = pegasus.getConnectString("old");
-  expect(await pegasus.readHostsLists()).toEqual([old, old]);
-  expect(await pegasus.hashConfigs()).toEqual(originals);
+  expect(await pegasus.readLoadedHostsLists()).toEqual([old, old]);
+  expect(await pegasus.hashMetaConfigs()).toEqual(originals);
 });
 
-const buildWrappedArgs = (
+const buildArgsWithWrapperScripts = (
   method: PegasusMethod,
   change: (consumer: Record<string, unknown>) => void = () => undefined,
 ) =>
   pegasus.buildArgs(method, (consumer) => {
-    const shell = `/root/wrapped-shell --cluster ${formatMetaList(pegasus.lab.specs)}`;
+    const shell = `/root/wrapped-shell --cluster ${formatMetaServerList(pegasus.lab.specs)}`;
     Object.assign(consumer, { shell, start: "/root/wrapped-start" });
     change(consumer);
   });
 const runOnMetas = (script: string, ...args: string[]) =>
   Promise.all(pegasus.metas.map(({ name }) => pegasus.scene.runOnHost(name, script, ...args)));
 
-const createUpCommand = (args: MigrationArgs) => (onStep?: StepListener) => pegasus.scene.up(args, onStep);
+const createUpRunner = (args: MigrationArgs) => (onStep?: StepListener) => pegasus.scene.up(args, onStep);
 const expectRollbackSucceeds = async (args: MigrationArgs) =>
   expect((await pegasus.scene.up({ ...args, active: "source" })).failed).toBe("");
 
@@ -84,7 +84,7 @@ const restoreShellOutput = (word: string) => runOnMetas(`rm -f /root/say-${word}
 
 async function waitForNodeState(state: "ALIVE" | "UNALIVE", node: string): Promise<void> {
   await pollUntil(`${node} ${state}`, async () => {
-    const listed = await pegasus.runShell("nodes");
+    const listed = await pegasus.runPegasusShell("nodes");
     return new RegExp(`^${node}\\S* +${state}`, "m").test(listed) ? undefined : listed;
   });
 }
@@ -93,32 +93,34 @@ test.each(["copy", "recover"] as const)(
   "with an UNALIVE node, %s is refused before anything is touched",
   async (method) => {
     const { replicaServers } = before;
-    const processes = await Promise.all(pegasus.metas.map(({ name }) => pegasus.readProcessIdentity(name)));
-    await pegasus.controlService("pg-rep3", "stop");
+    const processes = await Promise.all(
+      pegasus.metas.map(({ name }) => pegasus.readServerPidAndStartTime(name)),
+    );
+    await pegasus.startOrStopServer("pg-rep3", "stop");
     await waitForNodeState("UNALIVE", "pg-rep3");
 
-    const { failed } = await pegasus.scene.up(buildWrappedArgs(method));
+    const { failed } = await pegasus.scene.up(buildArgsWithWrapperScripts(method));
 
     expect(failed).toContain("replica server pg-rep3:34801 is UNALIVE");
     expect(failed).toContain("expected every node ALIVE and every partition fully healthy");
-    expect(await Promise.all(pegasus.metas.map(({ name }) => pegasus.readProcessIdentity(name)))).toEqual(
-      processes,
-    );
-    await pegasus.controlService("pg-rep3", "start");
-    before = { ...(await pegasus.observe()) };
+    expect(
+      await Promise.all(pegasus.metas.map(({ name }) => pegasus.readServerPidAndStartTime(name))),
+    ).toEqual(processes);
+    await pegasus.startOrStopServer("pg-rep3", "start");
+    before = { ...(await pegasus.readStateOnceHealthy()) };
     expect(before.replicaServers.slice(0, 2)).toEqual(replicaServers.slice(0, 2));
   },
 );
 
 test("a shell error with exit code 0 is detected, and the move is refused or undone", async () => {
   await stubShellOutput("cluster_info", "list nodes failed, error=ERR_NETWORK_FAILURE");
-  expect((await pegasus.scene.up(buildWrappedArgs("copy"))).failed).toContain(
+  expect((await pegasus.scene.up(buildArgsWithWrapperScripts("copy"))).failed).toContain(
     "list nodes failed, error=ERR_NETWORK_FAILURE",
   );
   await restoreShellOutput("cluster_info");
 
   await stubShellOutput("set_meta_level", "control meta level got error ERR_TIMEOUT");
-  const { failed } = await pegasus.scene.up(buildWrappedArgs("copy"));
+  const { failed } = await pegasus.scene.up(buildArgsWithWrapperScripts("copy"));
   expect(failed).toContain("set_meta_level blind: control meta level got error ERR_TIMEOUT");
   expect(failed).toContain("[move-undone]");
   await restoreShellOutput("set_meta_level");
@@ -126,48 +128,48 @@ test("a shell error with exit code 0 is detected, and the move is refused or und
 
 test("if the primary does not stop, the move is undone and the meta level is restored", async () => {
   const { primary } = await pegasus.findMetaRoles();
-  await pegasus.runShell("set_meta_level lively");
+  await pegasus.runPegasusShell("set_meta_level lively");
 
   const { failed } = await pegasus.scene.up(
-    buildWrappedArgs("copy", (consumer) => {
+    buildArgsWithWrapperScripts("copy", (consumer) => {
       consumer["stop"] = `[ "$(hostname)" = ${primary} ] && exit 0; ${PEGASUS_SERVICE} stop`;
     }),
   );
 
   expect(failed).toMatch(new RegExp(`${primary}: still runs 30 s after`));
   expect(failed).toContain("[move-undone]");
-  expect((await pegasus.observe()).level).toBe("lively");
-  await pegasus.runShell("set_meta_level steady");
+  expect((await pegasus.readStateOnceHealthy()).level).toBe("lively");
+  await pegasus.runPegasusShell("set_meta_level steady");
 });
 
 test("if recover fails with ERR_TRY_AGAIN, nothing was written and the rollback needs no recovery", async () => {
-  const args = buildWrappedArgs("recover");
+  const args = buildArgsWithWrapperScripts("recover");
   const { failed } = await runWithFaultBetweenSteps(
-    createUpCommand(args),
+    createUpRunner(args),
     afterStep("start for recovery"),
-    () => pegasus.controlService("pg-rep3", "stop"),
+    () => pegasus.startOrStopServer("pg-rep3", "stop"),
   );
 
   expect(failed).toContain(
     "recover: ERR_TRY_AGAIN, nothing was written: node pg-rep3:34801 answered ERR_NETWORK_FAILURE",
   );
   expect(failed).toContain("[consumer-stays-fenced]");
-  await pegasus.controlService("pg-rep3", "start");
+  await pegasus.startOrStopServer("pg-rep3", "start");
   const { output: said, failed: backFailed } = await pegasus.scene.up({ ...args, active: "source" });
   expect(backFailed).toBe("");
   expect(said).not.toContain("recover -f");
-  before = { ...before, replicaServers: (await pegasus.observe()).replicaServers };
+  before = { ...before, replicaServers: (await pegasus.readStateOnceHealthy()).replicaServers };
   // The root on the target was empty, so meta servers may only have been started there in recovery mode.
-  expect(await listRecoveryFlags(pegasus.getConnectString("new"))).toEqual(["true"]);
+  expect(await listRecoveryFlagsOfMetaStarts(pegasus.getConnectString("new"))).toEqual(["true"]);
 });
 
 test("a lost partition stops the recovery, which resumes once its replica is back", async () => {
-  const args = buildWrappedArgs("recover");
+  const args = buildArgsWithWrapperScripts("recover");
   const directory = "/pegasus/data/replica/reps/1.0.pegasus";
   const runOnReplicaServers = (script: string) =>
     Promise.all(pegasus.replicaServers.map(({ name }) => pegasus.scene.runOnHost(name, script)));
   const { failed } = await runWithFaultBetweenSteps(
-    createUpCommand(args),
+    createUpRunner(args),
     afterStep("start for recovery"),
     async () => {
       await runOnReplicaServers(
@@ -184,15 +186,19 @@ test("a lost partition stops the recovery, which resumes once its replica is bac
   );
   await waitForReplicaServerPorts();
   expect((await pegasus.scene.up(args)).failed).toBe("");
-  before = { ...before, replicaServers: (await pegasus.observe()).replicaServers };
-  expect(await listRecoveryFlags(pegasus.getConnectString("new"))).toEqual(["false", "false", "true"]);
+  before = { ...before, replicaServers: (await pegasus.readStateOnceHealthy()).replicaServers };
+  expect(await listRecoveryFlagsOfMetaStarts(pegasus.getConnectString("new"))).toEqual([
+    "false",
+    "false",
+    "true",
+  ]);
   await expectRollbackSucceeds(args);
 });
 
 test("if the target's root was filled meanwhile, the meta exits and the rollback still works", async () => {
-  const args = buildWrappedArgs("recover");
-  const { failed } = await runWithFaultBetweenSteps(createUpCommand(args), afterStep("pg.awaitLeases"), () =>
-    copyTree({ source: openNamespace("old"), target: openNamespace("new"), roots: [PEGASUS_ROOT] }),
+  const args = buildArgsWithWrapperScripts("recover");
+  const { failed } = await runWithFaultBetweenSteps(createUpRunner(args), afterStep("pg.awaitLeases"), () =>
+    copyTree({ source: connectToEnsemble("old"), target: connectToEnsemble("new"), roots: [PEGASUS_ROOT] }),
   );
 
   expect(failed).toContain("the meta server ended by itself after it was started");
@@ -203,12 +209,12 @@ test("if the target's root was filled meanwhile, the meta exits and the rollback
 test.each(["up with active: source", "destroy"])(
   "if the target is unreachable when the metas start, %s brings the cluster back",
   async (command) => {
-    const args = buildWrappedArgs("recover");
+    const args = buildArgsWithWrapperScripts("recover");
     try {
       const { failed } = await runWithFaultBetweenSteps(
-        createUpCommand(args),
+        createUpRunner(args),
         afterStep("pg.awaitLeases"),
-        () => controlTargetServers("stop"),
+        () => startOrStopTargetServers("stop"),
       );
       expect(failed).toContain("the meta server ended by itself after it was started");
       expect(failed).toContain("ERR_TIMEOUT means an ensemble that it cannot reach");
@@ -220,18 +226,18 @@ test.each(["up with active: source", "destroy"])(
       expect(backFailed).toBe("");
       expect(said).not.toContain("recover -f");
     } finally {
-      await controlTargetServers("start");
+      await startOrStopTargetServers("start");
     }
   },
 );
 
 test("a backup meta that cannot reach the target does not count as started", async () => {
-  const args = buildWrappedArgs("copy");
+  const args = buildArgsWithWrapperScripts("copy");
   const { backup } = await pegasus.findMetaRoles();
   const changeBlackholeRoute = (verb: string) =>
     pegasus.scene.runOnHost(backup, `ip route ${verb} blackhole ${pegasus.scene.newEnsemble[0]?.address}/32`);
 
-  const { failed } = await runWithFaultBetweenSteps(createUpCommand(args), afterStep("pg.checkStopped"), () =>
+  const { failed } = await runWithFaultBetweenSteps(createUpRunner(args), afterStep("pg.checkStopped"), () =>
     changeBlackholeRoute("add"),
   );
   await changeBlackholeRoute("del");
@@ -242,9 +248,9 @@ test("a backup meta that cannot reach the target does not count as started", asy
 });
 
 test("skipping the wait for the leases breaks the cluster, and the move does not report success", async () => {
-  const args = buildWrappedArgs("recover", (consumer) => (consumer["healthTimeoutSeconds"] = 15));
-  await pegasus.setLease(60);
-  originals = await pegasus.hashConfigs();
+  const args = buildArgsWithWrapperScripts("recover", (consumer) => (consumer["healthTimeoutSeconds"] = 15));
+  await pegasus.setLeaseAndRestart(60);
+  originals = await pegasus.hashMetaConfigs();
   const waiting = handlers["pg.awaitLeases"];
   if (!waiting) throw new Error("nobody waits for the leases");
   const noWait = { ...waiting, apply: async () => undefined };
@@ -260,42 +266,44 @@ test("skipping the wait for the leases breaks the cluster, and the move does not
     ),
   );
   expect(died.join("\n")).toContain("not running");
-  await pegasus.setLease(3);
+  await pegasus.setLeaseAndRestart(3);
   await waitForReplicaServerPorts();
   await expectRollbackSucceeds(args);
-  originals = await pegasus.hashConfigs();
-  before = { ...before, replicaServers: (await pegasus.observe()).replicaServers };
+  originals = await pegasus.hashMetaConfigs();
+  before = { ...before, replicaServers: (await pegasus.readStateOnceHealthy()).replicaServers };
 });
 
 test("if a meta is started while the leases run out, the same command recovers once it is stopped", async () => {
-  const args = buildWrappedArgs("recover");
+  const args = buildArgsWithWrapperScripts("recover");
   const { failed } = await runWithFaultBetweenSteps(
-    createUpCommand(args),
+    createUpRunner(args),
     afterStep("pg.ensureStopped"),
     async () => {
-      await pegasus.controlService("pg-meta2", "start");
-      await pegasus.observe();
+      await pegasus.startOrStopServer("pg-meta2", "start");
+      await pegasus.readStateOnceHealthy();
     },
   );
 
   expect(failed).toMatch(/pg-meta2: .*the leases had to run out. Stop it, and run the same command again/);
-  await pegasus.controlService("pg-meta2", "stop");
-  await followAdviceAndRollBack(args);
+  await pegasus.startOrStopServer("pg-meta2", "stop");
+  await expectAdvisedUpAndRollbackSucceed(args);
 });
 
 test("if a recovery finds two replicas of three, acceptLost resumes it and every table becomes healthy", async () => {
   const { failed } = await recoverWithLostReplicas(["pg-rep3"]);
 
   expect(failed).toMatch(/ERR_OK, but partition 1.0 had only 2 of 3 replicas.*set acceptLost: true/s);
-  await followAdviceAndRollBack(buildWrappedArgs("recover", (consumer) => (consumer["acceptLost"] = true)));
+  await expectAdvisedUpAndRollbackSucceed(
+    buildArgsWithWrapperScripts("recover", (consumer) => (consumer["acceptLost"] = true)),
+  );
 });
 
 test("if a partition is lost permanently, skipLostPartitions resumes the recovery and reports only that partition", async () => {
   const { failed } = await recoverWithLostReplicas(pegasus.replicaServers.map(({ name }) => name));
 
   expect(failed).toContain("skipLostPartitions: true (-l)");
-  const said = await followAdviceAndRollBack(
-    buildWrappedArgs("recover", (consumer) => (consumer["skipLostPartitions"] = true)),
+  const said = await expectAdvisedUpAndRollbackSucceed(
+    buildArgsWithWrapperScripts("recover", (consumer) => (consumer["skipLostPartitions"] = true)),
   );
   expect(said.match(/partition \S+ (has no replica|had only).*/g)).toEqual([
     "partition 1.0 has no replica left, now empty",
@@ -303,40 +311,44 @@ test("if a partition is lost permanently, skipLostPartitions resumes the recover
 });
 
 test("acceptLost repeats a recovery that has already run", async () => {
-  expect((await recoverTwice()).failed).toMatch(/ERR_SERVICE_ALREADY_RUNNING.*set acceptLost: true/s);
+  expect((await migrateWithDuplicateRecoverCommand()).failed).toMatch(
+    /ERR_SERVICE_ALREADY_RUNNING.*set acceptLost: true/s,
+  );
 
-  const said = await followAdviceAndRollBack(
-    buildWrappedArgs("recover", (consumer) => (consumer["acceptLost"] = true)),
+  const said = await expectAdvisedUpAndRollbackSucceed(
+    buildArgsWithWrapperScripts("recover", (consumer) => (consumer["acceptLost"] = true)),
   );
   expect(said).toContain("recover -f");
 });
 
 test("active: source restores the cluster after a recovery that has already run", async () => {
-  expect((await recoverTwice()).failed).toMatch(/ERR_SERVICE_ALREADY_RUNNING.*the other side active/s);
+  expect((await migrateWithDuplicateRecoverCommand()).failed).toMatch(
+    /ERR_SERVICE_ALREADY_RUNNING.*the other side active/s,
+  );
 
-  await expectRollbackSucceeds(buildWrappedArgs("recover"));
+  await expectRollbackSucceeds(buildArgsWithWrapperScripts("recover"));
 });
 
 /** Migrates by recovery, but sends `recover` twice, as if the first reply had been lost. */
-async function recoverTwice(): Promise<CapturedRun> {
+async function migrateWithDuplicateRecoverCommand(): Promise<CapturedRun> {
   const real = handlers["pg.recover"];
   if (!real) throw new Error("nobody recovers");
   const apply: typeof real.apply = (context) => real.apply(context).then(() => real.apply(context));
   const replaced = jest.replaceProperty(handlers, "pg.recover", { ...real, apply });
-  return pegasus.scene.up(buildWrappedArgs("recover")).finally(() => replaced.restore());
+  return pegasus.scene.up(buildArgsWithWrapperScripts("recover")).finally(() => replaced.restore());
 }
 
 /** Migrates by recovery, after deleting the replica of partition 1.0 on the given servers just before `recover`. */
 async function recoverWithLostReplicas(names: readonly string[]): Promise<CapturedRun> {
   const lose = `${PEGASUS_SERVICE} stop && rm -r /pegasus/data/replica/reps/1.0.pegasus && ${PEGASUS_SERVICE} start`;
   return runWithFaultBetweenSteps(
-    createUpCommand(buildWrappedArgs("recover")),
+    createUpRunner(buildArgsWithWrapperScripts("recover")),
     afterStep("start for recovery"),
     async () => {
       await Promise.all(names.map((name) => pegasus.scene.runOnHost(name, lose)));
       await waitForReplicaServerPorts();
       const replicaServers = await Promise.all(
-        pegasus.replicaServers.map(({ name }) => pegasus.readProcessIdentity(name)),
+        pegasus.replicaServers.map(({ name }) => pegasus.readServerPidAndStartTime(name)),
       );
       before = { ...before, replicaServers };
     },
@@ -347,7 +359,7 @@ async function recoverWithLostReplicas(names: readonly string[]): Promise<Captur
  * Runs `pulumi up` with the advised arguments, expects an unchanged cluster on the target, and rolls back.
  * @returns the output of the migration
  */
-async function followAdviceAndRollBack(advised: MigrationArgs): Promise<string> {
+async function expectAdvisedUpAndRollbackSucceed(advised: MigrationArgs): Promise<string> {
   const { output: said, failed } = await pegasus.scene.up(advised);
   expect(failed).toBe("");
   await pegasus.expectHealthyOnEnsemble("new", before);
@@ -359,7 +371,7 @@ async function followAdviceAndRollBack(advised: MigrationArgs): Promise<string> 
  * Returns the value of `recover_from_replica_server` (`-` if unset) for each time that a meta server was started with
  * `list` as its `hosts_list`.
  */
-async function listRecoveryFlags(list: string): Promise<string[]> {
+async function listRecoveryFlagsOfMetaStarts(list: string): Promise<string[]> {
   const notes = (await runOnMetas("cat /root/starts 2>/dev/null || true")).flatMap((text) =>
     text.split("\n"),
   );
@@ -384,15 +396,15 @@ async function waitForReplicaServerPorts(): Promise<void> {
   });
 }
 
-function openNamespace(side: "old" | "new") {
+function connectToEnsemble(side: "old" | "new") {
   const specs = side === "old" ? pegasus.scene.lab.oldEnsemble : pegasus.scene.newEnsemble;
   return createNamespace({
     name: side,
-    servers: specs.map((spec) => createConnector({ host: dialDirectly(spec), port: 2181 })),
+    servers: specs.map((spec) => createConnector({ host: createLabHostDialler(spec), port: 2181 })),
   });
 }
 
-async function controlTargetServers(verb: "start" | "stop"): Promise<void> {
+async function startOrStopTargetServers(verb: "start" | "stop"): Promise<void> {
   const command = formatServiceCommand(pegasus.scene.buildTargetArgs(), verb);
   await Promise.all(
     pegasus.scene.newEnsemble.map(({ name }) => pegasus.scene.runOnHost(name, `${command} 2>&1`)),

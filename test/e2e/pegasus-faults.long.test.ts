@@ -5,7 +5,7 @@
  * whatever config.ini contains by then, or does not start at all.
  */
 import type { ActiveSide } from "../../core/engine/operation";
-import { expectSuccessOrAdvice, runWithConcurrentFault, withCommandTimeout } from "./direct/faults";
+import { expectSuccessOrActionableError, runWithConcurrentFault, withCommandTimeout } from "./direct/faults";
 import { afterStep, BACKUP_META_STOPPED, PRIMARY_META_STOPPED, type RunPoint } from "./direct/run-points";
 import { PegasusScene, type PegasusClusterState, type PegasusMethod } from "./direct/pegasus";
 import { createPegasusFaults, buildShortTimeoutArgs } from "./direct/pegasus-faults";
@@ -15,8 +15,8 @@ let before: PegasusClusterState;
 let originals: string[];
 beforeAll(async () => {
   pegasus = await PegasusScene.open();
-  before = await pegasus.observe();
-  originals = await pegasus.hashConfigs();
+  before = await pegasus.readStateOnceHealthy();
+  originals = await pegasus.hashMetaConfigs();
 });
 afterAll(() => pegasus?.close());
 
@@ -50,14 +50,14 @@ test.each<[string, keyof typeof faults, PegasusMethod, ActiveSide, RunPoint]>([
     () => faults[fault].begin(name),
   );
   await faults[fault].end(name);
-  expectSuccessOrAdvice(result, name);
+  expectSuccessOrActionableError(result, name);
   expect(await withCommandTimeout(pegasus.scene.up(args))).toMatchObject({ failed: "" });
 
   // Updates the expected process ids, because a replica server that lost power has been restarted.
   if (name.startsWith("pg-rep"))
-    before = { ...before, replicaServers: (await pegasus.observe()).replicaServers };
+    before = { ...before, replicaServers: (await pegasus.readStateOnceHealthy()).replicaServers };
   await pegasus.expectHealthyOnEnsemble(active === "target" ? "new" : "old", before);
-  if (active === "source") expect(await pegasus.hashConfigs()).toEqual(originals);
+  if (active === "source") expect(await pegasus.hashMetaConfigs()).toEqual(originals);
 });
 
 test.each<[PegasusMethod, ActiveSide, string]>([
@@ -80,6 +80,6 @@ test.each<[PegasusMethod, ActiveSide, string]>([
     } finally {
       for (const name of dead) await end(name);
     }
-    if (active === "source") expect(await pegasus.hashConfigs()).toEqual(originals);
+    if (active === "source") expect(await pegasus.hashMetaConfigs()).toEqual(originals);
   },
 );

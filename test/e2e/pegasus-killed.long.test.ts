@@ -14,7 +14,7 @@ import { bundlePrograms } from "../lab/bundle";
 import { getCheckoutDir, LAB_NUMBER } from "../lab/layout";
 import { queryClusterView } from "../lab/pegasus-hosts";
 import { pollUntil } from "../lab/wait";
-import { runWithFaultBetweenSteps, crashAt } from "./direct/faults";
+import { runWithFaultBetweenSteps, simulateCrashAtPoint } from "./direct/faults";
 import { PegasusScene, type PegasusClusterState } from "./direct/pegasus";
 import { afterStep, PRIMARY_META_STOPPED, type RunPoint } from "./direct/run-points";
 
@@ -30,8 +30,8 @@ beforeAll(async () => {
   mkdirSync(WORK_DIRECTORY, { recursive: true });
   await bundlePrograms([join(__dirname, "direct/killed.ts")], WORK_DIRECTORY, ["ssh2"]);
   pegasus = await PegasusScene.open("pegasus-single");
-  before = await pegasus.observe();
-  originals = await pegasus.hashConfigs();
+  before = await pegasus.readStateOnceHealthy();
+  originals = await pegasus.hashMetaConfigs();
 });
 afterAll(() => pegasus?.close());
 
@@ -48,7 +48,7 @@ test.each(["target", "source"] as const)(
     const madeOn = new Set<string>();
     let known = 0;
 
-    while (await runUntilNextKill()) {
+    while (await runUpUntilNextKillPoint()) {
       const points = readFileSync(POINTS, "utf8").trim().split("\n").slice(known);
       known += points.length;
       const { side, seconds } = await waitForLeadingMeta(points.join(", "));
@@ -76,7 +76,7 @@ test("a kill at every journal entry of the undo of the stops leaves a meta that 
   for (;;) {
     expect(await pegasus.scene.up(buildArgs("source"))).toMatchObject({ failed: "" });
     expect(await pegasus.scene.migrate(buildArgs("target"))).toMatchObject({ failed: "" });
-    if (!(await runUntilNextKill())) break;
+    if (!(await runUpUntilNextKillPoint())) break;
     const point = readFileSync(POINTS, "utf8").trim().split("\n").at(-1) ?? "";
     const { side, seconds } = await waitForLeadingMeta(point);
     process.stdout.write(`${point}: a meta leads on the ${side} ensemble after ${seconds} s\n`);
@@ -96,7 +96,9 @@ test.each<[string, ActiveSide, RunPoint]>([
   async (_, active, place) => {
     const other = active === "target" ? "source" : "target";
     expect(await pegasus.scene.up(buildArgs(other))).toMatchObject({ failed: "" });
-    expect((await pegasus.scene.up(buildArgs(active), crashAt(place))).failed).toContain("dies here");
+    expect((await pegasus.scene.up(buildArgs(active), simulateCrashAtPoint(place))).failed).toContain(
+      "dies here",
+    );
     await waitForLeadingMeta(place.name);
     await createTable(`reversed_${before.tables.length}`);
 
@@ -108,7 +110,7 @@ test.each<[string, ActiveSide, RunPoint]>([
 test("after a crash once all files are edited, the meta restarts on the target and a rollback keeps its writes", async () => {
   expect(await pegasus.scene.up(buildArgs("source"))).toMatchObject({ failed: "" });
   const { primary } = await pegasus.findMetaRoles();
-  const dies = crashAt(afterStep("pg.edit", { host: primary }));
+  const dies = simulateCrashAtPoint(afterStep("pg.edit", { host: primary }));
   expect((await pegasus.scene.up(buildArgs("target"), dies)).failed).toContain("dies here");
   expect(await waitForLeadingMeta("the edit")).toMatchObject({ side: "new" });
   await createTable("on_the_target");
@@ -124,7 +126,7 @@ test("if the primary is started after the last copy, its file is not edited and 
     (onStep) => pegasus.scene.up(buildArgs("target"), onStep),
     afterStep("pg.copyAgain"),
     async () => {
-      await pegasus.controlService(primary, "start");
+      await pegasus.startOrStopServer(primary, "start");
       await waitForLeadingMeta("its start");
       await createTable("after_the_last_copy");
     },
@@ -140,11 +142,11 @@ test("an env that is changed on a meta that has come back is kept, and the same 
   expect(await pegasus.scene.up(buildArgs("source"))).toMatchObject({ failed: "" });
   for (const active of ["target", "source"] as const) {
     expect(
-      (await pegasus.scene.up(buildArgs(active), crashAt(afterStep("pg.ensureStopped")))).failed,
+      (await pegasus.scene.up(buildArgs(active), simulateCrashAtPoint(afterStep("pg.ensureStopped")))).failed,
     ).toContain("dies here");
     await waitForLeadingMeta("the kill");
-    await pegasus.runShell(`use t1\nset_app_envs business.info ${active}`);
-    before = { ...before, tables: (await pegasus.observe()).tables };
+    await pegasus.runPegasusShell(`use t1\nset_app_envs business.info ${active}`);
+    before = { ...before, tables: (await pegasus.readStateOnceHealthy()).tables };
 
     expect(await pegasus.scene.up(buildArgs(active))).toMatchObject({ failed: "" });
     await expectClusterOnSide(active);
@@ -156,7 +158,7 @@ test("if a meta restarts by itself, writes and stops, the same command copies it
   expect(await pegasus.scene.migrate(buildArgs("target"))).toMatchObject({ failed: "" });
   await waitForLeadingMeta("the move");
   await createTable("before_it_ended");
-  await pegasus.controlService((await pegasus.findMetaRoles()).primary, "stop");
+  await pegasus.startOrStopServer((await pegasus.findMetaRoles()).primary, "stop");
 
   expect(await pegasus.scene.up(buildArgs("target"))).toMatchObject({ failed: "" });
   await expectClusterOnSide("target");
@@ -166,7 +168,7 @@ test("if a meta restarts by itself, writes and stops, the same command copies it
  * Runs `up` until it kills itself at the next untried point.
  * @returns false if it finished instead
  */
-async function runUntilNextKill(): Promise<boolean> {
+async function runUpUntilNextKillPoint(): Promise<boolean> {
   const child = spawn(process.execPath, [join(WORK_DIRECTORY, "killed.cjs"), ARGS, POINTS], {
     stdio: ["ignore", "pipe", "inherit"],
   });
@@ -187,7 +189,7 @@ async function waitForLeadingMeta(after: string): Promise<{ side: string; second
   );
   const seconds = ((performance.now() - began) / 1000).toFixed(1);
   // Skips the health check at meta level `blind`, which forbids the table that the check would try to create.
-  if ((await queryClusterView(pegasus.metas)).view?.level !== "blind") await pegasus.observe();
+  if ((await queryClusterView(pegasus.metas)).view?.level !== "blind") await pegasus.readStateOnceHealthy();
   const results = await Promise.allSettled(pegasus.metas.map((meta) => readLeaderHostsList([meta])));
   const lists = results.flatMap((result) =>
     result.status === "fulfilled" && result.value ? [result.value] : [],
@@ -197,12 +199,12 @@ async function waitForLeadingMeta(after: string): Promise<{ side: string; second
 }
 
 async function createTable(table: string): Promise<void> {
-  expect(await pegasus.runShell(`create ${table} -p 1`)).toContain("succeed");
+  expect(await pegasus.runPegasusShell(`create ${table} -p 1`)).toContain("succeed");
   before = { ...before, tables: [...before.tables, `${before.tables.length + 1} ${table} AVAILABLE 1/3 {}`] };
-  await pegasus.observe();
+  await pegasus.readStateOnceHealthy();
 }
 
 async function expectClusterOnSide(active: ActiveSide): Promise<void> {
   await pegasus.expectHealthyOnEnsemble(active === "target" ? "new" : "old", before);
-  if (active === "source") expect(await pegasus.hashConfigs()).toEqual(originals);
+  if (active === "source") expect(await pegasus.hashMetaConfigs()).toEqual(originals);
 }

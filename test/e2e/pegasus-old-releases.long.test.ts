@@ -11,9 +11,9 @@ test.each([
 ] as const)(
   "Pegasus %s (HTTP enabled: %s) migrates and rolls back by both methods",
   async (release, http) => {
-    await pegasus.setRelease(release, { http });
-    const before = await pegasus.observe();
-    const originals = await pegasus.hashConfigs();
+    await pegasus.setReleaseAndRestart(release, { http });
+    const before = await pegasus.readStateOnceHealthy();
+    const originals = await pegasus.hashMetaConfigs();
 
     for (const method of ["copy", "recover"] as const) {
       const args = pegasus.buildArgs(method);
@@ -22,7 +22,7 @@ test.each([
 
       expect(await pegasus.scene.up({ ...args, active: "source" })).toMatchObject({ failed: "" });
       await pegasus.expectHealthyOnEnsemble("old", before);
-      expect(await pegasus.hashConfigs()).toEqual(originals);
+      expect(await pegasus.hashMetaConfigs()).toEqual(originals);
     }
   },
 );

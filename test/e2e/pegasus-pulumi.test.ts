@@ -8,13 +8,15 @@ const stage = useStage({ znodes: 300, scenario: "pegasus" });
 test("method recover is refused for what it would lose, and once accepted migrates with up and rolls back with destroy", async () => {
   const pegasus = new PegasusCluster(stage.lab);
   // Changes an env of table t1, to check that the move keeps it: a plain recovery would restore the original value.
-  await pegasus.runShell("use t1\nset_app_envs rocksdb.usage_scenario prefer_write");
-  const before = await pegasus.observe();
+  await pegasus.runPegasusShell("use t1\nset_app_envs rocksdb.usage_scenario prefer_write");
+  const before = await pegasus.readStateOnceHealthy();
   expect(before.tables.at(-1)).toContain("prefer_write");
-  const originals = await pegasus.hashConfigs();
-  await pegasus.runShell("add_dup t1 other_cluster");
-  await pegasus.runShell("add_backup_policy -p every_day -b local_service -a 3 -i 86400 -s 01:00 -c 3");
-  configureRecovery();
+  const originals = await pegasus.hashMetaConfigs();
+  await pegasus.runPegasusShell("add_dup t1 other_cluster");
+  await pegasus.runPegasusShell(
+    "add_backup_policy -p every_day -b local_service -a 3 -i 86400 -s 01:00 -c 3",
+  );
+  configureStackWithRecoverMethod();
 
   const refusal = await stage.pulumi.preview();
   expect(refusal.code).not.toBe(0);
@@ -22,7 +24,7 @@ test("method recover is refused for what it would lose, and once accepted migrat
   expect(refusal.output).toContain("1 backup policies: every_day");
   expect(refusal.output).toContain("set acceptLost: true");
 
-  configureRecovery({ acceptLost: true });
+  configureStackWithRecoverMethod({ acceptLost: true });
   const text = expectSuccess(await stage.pulumi.preview()) + (await stage.readPlan());
   expectClusterSummary(text);
   expectHostsListDiff(text);
@@ -53,13 +55,13 @@ test("method recover is refused for what it would lose, and once accepted migrat
 
   expectSuccess(await stage.pulumi.destroy());
   await pegasus.expectHealthyOnEnsemble("old", before);
-  expect(await pegasus.hashConfigs()).toEqual(originals);
+  expect(await pegasus.hashMetaConfigs()).toEqual(originals);
 });
 
 test("method copy previews every step, migrates with up, and rolls back with active: source", async () => {
   const pegasus = new PegasusCluster(stage.lab);
-  const before = await pegasus.observe();
-  const originals = await pegasus.hashConfigs();
+  const before = await pegasus.readStateOnceHealthy();
+  const originals = await pegasus.hashMetaConfigs();
   stage.configure();
 
   const text = expectSuccess(await stage.pulumi.preview()) + (await stage.readPlan());
@@ -85,10 +87,10 @@ test("method copy previews every step, migrates with up, and rolls back with act
   stage.configure((config) => (config["active"] = "source"));
   expectSuccess(await stage.pulumi.up());
   await pegasus.expectHealthyOnEnsemble("old", before);
-  expect(await pegasus.hashConfigs()).toEqual(originals);
+  expect(await pegasus.hashMetaConfigs()).toEqual(originals);
 });
 
-function configureRecovery(choices: Record<string, unknown> = {}): void {
+function configureStackWithRecoverMethod(choices: Record<string, unknown> = {}): void {
   stage.configure((config) => {
     config["options"] = { strategy: { kind: "none" } };
     const { pegasus } = config["consumers"] as Record<string, Record<string, unknown>>;

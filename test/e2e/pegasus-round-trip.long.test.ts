@@ -16,15 +16,20 @@ import type { MigrationArgs } from "../../core/migration/state/args";
 import { PegasusClients } from "../lab/pegasus/clients";
 import { PEGASUS_CONFIG } from "../lab/pegasus-hosts";
 import { pollUntil } from "../lab/wait";
-import { fetchFromMeta, PegasusScene, parseOutageMs, type PegasusClusterState } from "./direct/pegasus";
+import {
+  httpGetFromMetaServer,
+  PegasusScene,
+  parseOutageMs,
+  type PegasusClusterState,
+} from "./direct/pegasus";
 
 const ORIGINAL_HOSTS_LIST = "zk-old2:2181, zk-old1:2181";
 
 let pegasus: PegasusScene;
 beforeAll(async () => {
   pegasus = await PegasusScene.open();
-  for (const { name } of pegasus.metas) await setHostsList(name, ORIGINAL_HOSTS_LIST);
-  expect(await pegasus.observe()).toMatchObject({
+  for (const { name } of pegasus.metas) await setMetaHostsList(name, ORIGINAL_HOSTS_LIST);
+  expect(await pegasus.readStateOnceHealthy()).toMatchObject({
     tables: [
       "1 stat AVAILABLE 4/3 {}",
       "2 temp AVAILABLE 8/3 {}",
@@ -40,25 +45,25 @@ afterAll(() => pegasus?.close());
 // server, like real servers with default settings. `recover` uses a short lease, because it waits for the lease to
 // expire.
 test.each([
-  ["copy", 16, expectNothingFailed],
-  ["recover", 3, expectNothingLost],
+  ["copy", 16, expectNoClientFailuresDuringMove],
+  ["recover", 3, expectOutageWithoutLostWrites],
 ] as const)(
   "method %s migrates and rolls back twice, and corrects a hosts_list that has drifted",
   async (method, lease, expectClientImpact) => {
-    await pegasus.setLease(lease);
+    await pegasus.setLeaseAndRestart(lease);
     const args = pegasus.buildArgs(method);
-    const before = await pegasus.observe();
-    const originals = await pegasus.hashConfigs();
+    const before = await pegasus.readStateOnceHealthy();
+    const originals = await pegasus.hashMetaConfigs();
     await expectRolledBack(before, originals);
 
     await expectClientImpact(() => expectUpSucceeds(args));
     await pegasus.expectHealthyOnEnsemble("new", before);
 
     const table = `made_after_${method}`;
-    expect(await pegasus.runShell(`create ${table} -p 4 -e region=eu`)).toContain(
+    expect(await pegasus.runPegasusShell(`create ${table} -p 4 -e region=eu`)).toContain(
       `create app "${table}" succeed`,
     );
-    const withMore = await pegasus.observe();
+    const withMore = await pegasus.readStateOnceHealthy();
     expect(withMore.tables).toEqual([
       ...before.tables,
       `${before.tables.length + 1} ${table} AVAILABLE 4/3 {"region":"eu"}`,
@@ -70,10 +75,10 @@ test.each([
     await expectUpSucceeds(args);
     await pegasus.expectHealthyOnEnsemble("new", withMore);
 
-    const moved = await pegasus.hashConfigs();
-    await setHostsList("pg-meta1", "10.9.9.9:2181");
+    const moved = await pegasus.hashMetaConfigs();
+    await setMetaHostsList("pg-meta1", "10.9.9.9:2181");
     expect(await expectUpSucceeds(args)).toContain(`pg-meta1:${PEGASUS_CONFIG} was changed`);
-    expect(await pegasus.hashConfigs()).toEqual(moved);
+    expect(await pegasus.hashMetaConfigs()).toEqual(moved);
     await pegasus.expectHealthyOnEnsemble("new", withMore);
 
     expect((await pegasus.scene.destroy(args)).failed).toBe("");
@@ -82,8 +87,8 @@ test.each([
 );
 
 test("a copy succeeds after a rollback by recovery has advanced the sequence counter of the metas' lock", async () => {
-  const before = await pegasus.observe();
-  const originals = await pegasus.hashConfigs();
+  const before = await pegasus.readStateOnceHealthy();
+  const originals = await pegasus.hashMetaConfigs();
   await expectUpSucceeds(pegasus.buildArgs("copy"));
   await expectUpSucceeds({ ...pegasus.buildArgs("recover"), active: "source" });
   await expectRolledBack(before, originals);
@@ -94,11 +99,11 @@ test("a copy succeeds after a rollback by recovery has advanced the sequence cou
 test("no move has requested /meta/* from a meta server that was starting, which would have crashed it", async () => {
   expect(await pegasus.readMetaOutput()).not.toContain(CRASH_MESSAGE);
   const { backup } = await pegasus.findMetaRoles();
-  await pegasus.controlService(backup, "stop");
-  await pegasus.controlService(backup, "start");
+  await pegasus.startOrStopServer(backup, "stop");
+  await pegasus.startOrStopServer(backup, "start");
   const address = pegasus.metas.find(({ name }) => name === backup)?.address ?? "";
   await pollUntil("the meta that was asked too early to end", async () => {
-    await fetchFromMeta(address, "/meta/cluster").catch(() => "nobody listens yet, or it has ended");
+    await httpGetFromMetaServer(address, "/meta/cluster").catch(() => "nobody listens yet, or it has ended");
     return (await pegasus.readMetaOutput()).includes(CRASH_MESSAGE) ? undefined : "it has not";
   });
 });
@@ -108,14 +113,14 @@ async function expectRolledBack(
   expectedState: PegasusClusterState,
   originals: readonly string[],
 ): Promise<void> {
-  expect(await pegasus.observe()).toEqual(expectedState);
-  expect(await pegasus.readHostsLists()).toEqual([ORIGINAL_HOSTS_LIST, ORIGINAL_HOSTS_LIST]);
-  expect(await pegasus.hashConfigs()).toEqual(originals);
+  expect(await pegasus.readStateOnceHealthy()).toEqual(expectedState);
+  expect(await pegasus.readLoadedHostsLists()).toEqual([ORIGINAL_HOSTS_LIST, ORIGINAL_HOSTS_LIST]);
+  expect(await pegasus.hashMetaConfigs()).toEqual(originals);
 }
 
 const CRASH_MESSAGE = "got signal id: 11";
 
-function setHostsList(meta: string, list: string): Promise<string> {
+function setMetaHostsList(meta: string, list: string): Promise<string> {
   return pegasus.scene.runOnHost(meta, `sed -i "s/^\\( *hosts_list *=\\).*/\\1 $1/" ${PEGASUS_CONFIG}`, list);
 }
 
@@ -125,13 +130,13 @@ async function expectUpSucceeds(args: MigrationArgs): Promise<string> {
   return said;
 }
 
-async function expectNothingFailed(move: () => Promise<string>): Promise<void> {
-  const { failed, lost } = await PegasusClients.measureDuring(pegasus.metas, move);
+async function expectNoClientFailuresDuringMove(move: () => Promise<string>): Promise<void> {
+  const { failed, lost } = await PegasusClients.measureClientImpact(pegasus.metas, move);
   expect({ failed, lost }).toEqual({ failed: [], lost: [] });
 }
 
-async function expectNothingLost(move: () => Promise<string>): Promise<void> {
-  const { lost, stoppedMs, value: said } = await PegasusClients.measureDuring(pegasus.metas, move);
+async function expectOutageWithoutLostWrites(move: () => Promise<string>): Promise<void> {
+  const { lost, stoppedMs, value: said } = await PegasusClients.measureClientImpact(pegasus.metas, move);
   expect(lost).toEqual([]);
   expect(stoppedMs).toBeGreaterThan(0);
   expect(parseOutageMs(said)).toBeGreaterThan(0);

@@ -25,7 +25,7 @@ jest.mock("../../core/host/ssh", () => {
   return {
     ...real,
     openHost: async (...args: Parameters<typeof real.openHost>) =>
-      interceptHost(await real.openHost(...args)),
+      wrapHostWithFailureInjection(await real.openHost(...args)),
   };
 });
 
@@ -56,14 +56,14 @@ const EMPTY_RESULTS: Readonly<Record<string, (script: AnyScript) => unknown>> = 
 };
 
 /** Names an observation so that the same script, file or port counts once for all hosts of a role. */
-function nameObservation(host: Host, method: string, what: unknown): string {
+function buildObservationKey(host: Host, method: string, what: unknown): string {
   if (typeof what === "object" && what !== null && "render" in what)
-    return nameObservation(host, method, (what as AnyScript).name);
+    return buildObservationKey(host, method, (what as AnyScript).name);
   const text = typeof what === "number" ? `${what}` : String(what).replace(/tmp\.\w+|\d\w*/g, "N");
   return `${host.name.replace(/\d+$/, "")} ${method} ${text}`;
 }
 
-function interceptHost(host: Host): Host {
+function wrapHostWithFailureInjection(host: Host): Host {
   return new Proxy(host, {
     get(_, method: string) {
       const own: unknown = Reflect.get(host, method);
@@ -71,7 +71,7 @@ function interceptHost(host: Host): Host {
       const nothing = EMPTY_RESULTS[method];
       if (!nothing) return own.bind(host) as unknown;
       return async (...args: unknown[]) => {
-        const name = nameObservation(host, method, args[0]);
+        const name = buildObservationKey(host, method, args[0]);
         if (!injectedFailure) observations.add(name);
         if (injectedFailure?.to !== name) return own.apply(host, args) as unknown;
         if (injectedFailure.how === "answers nothing") return nothing(args[0] as AnyScript);

@@ -7,7 +7,7 @@ import { readArguments } from "../../core/arguments/read";
 import { migrationSchema } from "../../core/migration/state/schema";
 import { reviewEnsemble } from "../../core/migration/operations/install";
 import { readHistory } from "../../core/migration/state/history";
-import { checkForward, observeForward } from "../../core/migration/plan/forward";
+import { checkForwardMove, observeForwardFacts } from "../../core/migration/plan/forward";
 import { withMigrationRuntime } from "../../core/migration/session/open";
 import { queryClickHouse } from "../lab/clickhouse";
 import { BRIDGE_ADDRESS } from "../lab/layout";
@@ -16,7 +16,7 @@ import type { Arguments, Ensemble } from "../lab/arguments";
 import { withDownloadServer } from "./direct/download";
 import { Scene, captureRun } from "./direct/scene";
 import { ensureEnsemble } from "../../core/migration/operations/install";
-import { withZooKeeper } from "./direct/tree";
+import { withZooKeeperSession } from "./direct/tree";
 import { getRequestedRoute } from "../../core/migration/state/route";
 
 const METRIKA = "/etc/clickhouse-server/metrika.xml";
@@ -25,14 +25,14 @@ let before: string;
 
 beforeAll(async () => {
   scene = await Scene.openWithoutTarget();
-  before = await fingerprintHosts();
+  before = await checksumHostFiles();
 });
 afterAll(() => scene?.close());
 
 /**
  * Returns checksums of every file that the provider could change on any host: installation, state and configuration.
  */
-async function fingerprintHosts(): Promise<string> {
+async function checksumHostFiles(): Promise<string> {
   const lines = await Promise.all(
     scene.lab.specs.map(async ({ name }) => {
       const script = `find /opt/zookeeper /var/lib/pulumi-zookeeper /etc/clickhouse-server /alidata1 -type f ! -path "*/version-2/*" ! -name "*.pid" 2>/dev/null | sort | xargs -r sha256sum; id zookeeper 2>/dev/null; true`;
@@ -43,7 +43,7 @@ async function fingerprintHosts(): Promise<string> {
 }
 
 /** Returns the problems that the preview of the target ensemble reports. */
-async function previewTargetProblems(change: (target: Ensemble) => void): Promise<string> {
+async function getTargetPreviewProblems(change: (target: Ensemble) => void): Promise<string> {
   const { output: said, failed } = await captureRun(async (log) => {
     const { problems } = await reviewEnsemble(scene.buildTargetArgs(change));
     problems.forEach((problem) => log(formatProblem(problem)));
@@ -52,13 +52,13 @@ async function previewTargetProblems(change: (target: Ensemble) => void): Promis
 }
 
 /** Returns the problems that the preview of the migration reports. */
-async function previewMoveProblems(change: (args: Arguments) => void): Promise<string> {
+async function getMigrationPreviewProblems(change: (args: Arguments) => void): Promise<string> {
   const { output: said, failed } = await captureRun(async (log) => {
     const args = scene.buildArgs(change);
     const problems = await withMigrationRuntime(args, async (runtime) =>
-      checkForward(
+      checkForwardMove(
         args,
-        await observeForward({ runtime, args, history: readHistory([]) }),
+        await observeForwardFacts({ runtime, args, history: readHistory([]) }),
         getRequestedRoute(args, "target"),
       ),
     );
@@ -67,7 +67,9 @@ async function previewMoveProblems(change: (args: Arguments) => void): Promise<s
   return `${said}${failed}`;
 }
 
-function withClickHouse(change: (consumer: Record<string, unknown>) => void = () => undefined) {
+function createClickHouseConsumerAdder(
+  change: (consumer: Record<string, unknown>) => void = () => undefined,
+) {
   return (args: Arguments) => {
     const clickhouse = structuredClone((args["lab consumers"] as Arguments["consumers"])["clickhouse"] ?? {});
     change(clickhouse);
@@ -94,14 +96,14 @@ const extractErrorCodes = (output: string) =>
   output.split("\n").map((line) => /\[([\w-]+)\]$/.exec(line)?.[1]);
 
 test("the unmodified lab passes all checks", async () => {
-  expect(await previewTargetProblems(() => undefined)).toBe("");
-  expect(await previewMoveProblems(withClickHouse())).toBe("");
+  expect(await getTargetPreviewProblems(() => undefined)).toBe("");
+  expect(await getMigrationPreviewProblems(createClickHouseConsumerAdder())).toBe("");
 });
 
 describe("the target's hosts", () => {
   test("a wrong host key is refused", async () => {
     const other = scene.lab.inventory.hosts["zk-new1"]?.hostKey;
-    const output = await previewTargetProblems((target) => {
+    const output = await getTargetPreviewProblems((target) => {
       getHost(target, "zk-new2").connection["hostKey"] = other;
     });
     expect(output).toContain("hosts.zk-new2.connection.hostKey");
@@ -109,7 +111,7 @@ describe("the target's hosts", () => {
   });
 
   test("a missing host key is refused with the command that fetches it", async () => {
-    const output = await previewTargetProblems((target) => {
+    const output = await getTargetPreviewProblems((target) => {
       delete getHost(target, "zk-new2").connection["hostKey"];
     });
     expect(output).toContain("hosts.zk-new2.connection.hostKey");
@@ -117,7 +119,7 @@ describe("the target's hosts", () => {
   });
 
   test("a port that is in use is refused", async () => {
-    const output = await previewTargetProblems((target) => {
+    const output = await getTargetPreviewProblems((target) => {
       target["electionPort"] = 22;
     });
     expect(output).toMatch(/zk-new1: found port 22 taken by .*sshd.*; expected electionPort free/);
@@ -129,7 +131,7 @@ describe("the target's hosts", () => {
       "zk-new3",
       "which -a java > /run/javas; for java in $(cat /run/javas); do mount --bind /etc/hostname $java; done",
     );
-    const output = await previewTargetProblems(() => undefined);
+    const output = await getTargetPreviewProblems(() => undefined);
     // A binary that has two names was mounted over twice, so every name is unmounted.
     await scene.runOnHost("zk-new3", "for java in $(cat /run/javas); do umount $java; done; java -version");
     expect(extractErrorCodes(output)).toEqual(["java-missing"]);
@@ -141,14 +143,14 @@ describe("the target's hosts", () => {
       "zk-new2",
       "mkdir -p /alidata1/log && mount -t tmpfs -o size=20m tmpfs /alidata1/log",
     );
-    const output = await previewTargetProblems(() => undefined);
+    const output = await getTargetPreviewProblems(() => undefined);
     await scene.runOnHost("zk-new2", "umount /alidata1/log && rmdir -p /alidata1/log 2>/dev/null || true");
     expect(extractErrorCodes(output)).toEqual(["install-disk-full"]);
     expect(output).toContain("zk-new2:/alidata1/log/zookeeper: found 20 MiB free");
   });
 
   test("a host that does not exist is refused", async () => {
-    const output = await previewTargetProblems((target) => {
+    const output = await getTargetPreviewProblems((target) => {
       const host = getHost(target, "zk-new3");
       host.connection["host"] = String(host.connection["host"]).replace(/\d+$/, "99");
     });
@@ -157,14 +159,14 @@ describe("the target's hosts", () => {
   });
 
   test("a loopback address is refused, such as the published procedure's typo of 127 for 172", async () => {
-    const output = await previewTargetProblems((target) => {
+    const output = await getTargetPreviewProblems((target) => {
       getHost(target, "zk-new3").connection["host"] = "127.26.64.168";
     });
     expect(extractErrorCodes(output)).toEqual(["address-is-loopback"]);
   });
 
   test("two servers with the same myid are refused", async () => {
-    const output = await previewTargetProblems((target) => {
+    const output = await getTargetPreviewProblems((target) => {
       target["myIds"] = { "zk-new1": 1, "zk-new2": 2, "zk-new3": 2 };
     });
     expect(extractErrorCodes(output)).toEqual(["myid-used-twice"]);
@@ -179,7 +181,7 @@ describe("the source and its clients", () => {
       "zk-old2",
       `cp -p ${config} /run/zoo.cfg && echo server.4=${address}:2888:3888 >> ${config}`,
     );
-    const output = await previewMoveProblems(() => undefined);
+    const output = await getMigrationPreviewProblems(() => undefined);
     await scene.runOnHost("zk-old2", `cat /run/zoo.cfg > ${config}`);
     expect(output).toContain(`zk-old2:`);
     expect(output).toContain(`found server.4=${address}:2888:3888`);
@@ -187,13 +189,13 @@ describe("the source and its clients", () => {
   });
 
   test("a client that is not a consumer is refused unless acceptForeignClients is set", async () => {
-    await withZooKeeper(scene.lab.inventory.old, async () => {
-      const output = await previewMoveProblems(withClickHouse());
+    await withZooKeeperSession(scene.lab.inventory.old, async () => {
+      const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
       expect(output).toContain(`${BRIDGE_ADDRESS}: found 1 connection`);
       expect(extractErrorCodes(output)).toEqual(["foreign-clients"]);
       expect(output).toContain("acceptForeignClients: true");
-      const accepted = await previewMoveProblems((args) => {
-        withClickHouse()(args);
+      const accepted = await getMigrationPreviewProblems((args) => {
+        createClickHouseConsumerAdder()(args);
         args["acceptForeignClients"] = true;
       });
       expect(accepted).toBe("");
@@ -202,26 +204,26 @@ describe("the source and its clients", () => {
 });
 
 test("a consumer that is declared by host name is recognized by the address from which it connects", async () => {
-  const byName = withClickHouse((consumer) => {
+  const byName = createClickHouseConsumerAdder((consumer) => {
     for (const [name, host] of Object.entries((consumer as unknown as Ensemble).hosts)) host.address = name;
   });
-  expect(await previewMoveProblems(byName)).toBe("");
+  expect(await getMigrationPreviewProblems(byName)).toBe("");
 });
 
 describe("ClickHouse", () => {
   test("a table with an inactive replica is refused", async () => {
     const ck2 = scene.lab.host("ck2").spec;
     await queryClickHouse(ck2, "DETACH TABLE lab.events");
-    const output = await previewMoveProblems(withClickHouse());
+    const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
     await queryClickHouse(ck2, "ATTACH TABLE lab.events");
     expect(output).toContain("ck1: found lab.events has 1 of 2 replicas active");
     expect(extractErrorCodes(output)).toContain("clickhouse-replica-inactive");
   });
 
   test("a read-only replica is refused", async () => {
-    const buildRouteCommands = (verb: string) =>
+    const buildBlackholeRouteCommands = (verb: string) =>
       scene.lab.oldEnsemble.map(({ address }) => `ip route ${verb} blackhole ${address}`).join("; ");
-    await scene.runOnHost("ck2", buildRouteCommands("add"));
+    await scene.runOnHost("ck2", buildBlackholeRouteCommands("add"));
     await pollUntil("lab.audit is read-only", async () => {
       const [ck2] = scene.lab.clickhouse.slice(1);
       if (!ck2) return "no ck2";
@@ -229,8 +231,8 @@ describe("ClickHouse", () => {
       return (await queryClickHouse(ck2, sql)) === "1" ? undefined : "it is not";
     });
 
-    const output = await previewMoveProblems(withClickHouse());
-    await scene.runOnHost("ck2", buildRouteCommands("del"));
+    const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
+    await scene.runOnHost("ck2", buildBlackholeRouteCommands("del"));
     await scene.lab.waitUntilReady();
 
     expect(output).toContain("ck2: found lab.audit is read-only, like 2 more tables");
@@ -238,9 +240,11 @@ describe("ClickHouse", () => {
   });
 
   test("a replica that is not among the consumer's hosts is refused", async () => {
-    const output = await previewMoveProblems((args) => {
+    const output = await getMigrationPreviewProblems((args) => {
       args["acceptForeignClients"] = true;
-      withClickHouse((consumer) => delete (consumer as unknown as Ensemble).hosts["ck2"])(args);
+      createClickHouseConsumerAdder((consumer) => delete (consumer as unknown as Ensemble).hosts["ck2"])(
+        args,
+      );
     });
     expect(output).toMatch(/^ck2: found ck2, a replica of lab\.\w+/);
     expect(extractErrorCodes(output)).toContain("clickhouse-replica-undeclared");
@@ -248,7 +252,7 @@ describe("ClickHouse", () => {
 
   test("ZooKeeper nodes that partly come from another file are refused", async () => {
     const directory = "/etc/clickhouse-server/config.d";
-    const writeNodeFile = (file: string, node: string) =>
+    const writeZooKeeperNodeXml = (file: string, node: string) =>
       scene.runOnHost(
         "ck1",
         'mkdir -p "$1"; printf %s "$3" > "$1/$2"',
@@ -256,10 +260,10 @@ describe("ClickHouse", () => {
         file,
         `<yandex><zookeeper>${node}<port>2181</port></node></zookeeper></yandex>`,
       );
-    await writeNodeFile("one.xml", '<node index="1"><host>10.9.9.1</host>');
-    await writeNodeFile("two.xml", "<node><host>10.9.9.2</host>");
+    await writeZooKeeperNodeXml("one.xml", '<node index="1"><host>10.9.9.1</host>');
+    await writeZooKeeperNodeXml("two.xml", "<node><host>10.9.9.2</host>");
     await waitForConfigReload((config) => config.includes("10.9.9.2"));
-    const output = await previewMoveProblems(withClickHouse());
+    const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
     await scene.runOnHost("ck1", 'rm "$1"/one.xml "$1"/two.xml', directory);
     await waitForConfigReload((config) => !config.includes("10.9.9.2"));
     expect(output).toContain(
@@ -271,7 +275,7 @@ describe("ClickHouse", () => {
 
   test("a configuration file that cannot be written is refused", async () => {
     await scene.runOnHost("ck1", 'mount --bind "$1" "$1" && mount -o remount,bind,ro "$1"', METRIKA);
-    const output = await previewMoveProblems(withClickHouse());
+    const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
     await scene.runOnHost("ck1", 'umount "$1"', METRIKA);
     expect(output).toContain(
       `ck1:${METRIKA}: found a file that cannot be opened for writing: Read-only file system`,
@@ -282,7 +286,7 @@ describe("ClickHouse", () => {
   test("a replica that cannot reach the target is refused", async () => {
     const { address = "" } = scene.lab.inventory.hosts["zk-new2"] ?? {};
     await scene.runOnHost("ck2", 'ip route add unreachable "$1"', address);
-    const output = await previewMoveProblems(withClickHouse());
+    const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
     await scene.runOnHost("ck2", 'ip route del unreachable "$1"', address);
     expect(output).toContain(`ck2: found no connection to ${address}:2181: No route to host`);
     expect(extractErrorCodes(output)).toContain("consumer-cannot-reach-target");
@@ -291,15 +295,17 @@ describe("ClickHouse", () => {
   test("a host whose sshd forbids TCP forwarding is refused", async () => {
     const setTcpForwarding = (value: string) => scene.runOnHost("ck1", ALLOW_FORWARDING, value);
     await setTcpForwarding("no");
-    const output = await previewMoveProblems(withClickHouse());
+    const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
     await setTcpForwarding("yes");
     expect(output).toMatch(/^ck1: found cannot connect to .*:8123 from the host/);
     expect(extractErrorCodes(output)).toEqual(["ssh-forwarding-forbidden"]);
   });
 
   test("a wrong password is refused", async () => {
-    const output = await previewMoveProblems(
-      withClickHouse((consumer) => (consumer["query"] = { user: "default", password: "wrong" })),
+    const output = await getMigrationPreviewProblems(
+      createClickHouseConsumerAdder(
+        (consumer) => (consumer["query"] = { user: "default", password: "wrong" }),
+      ),
     );
     expect(output).toMatch(
       /^ck1: found ClickHouse refused the user default: Code: \d+.*Authentication failed/,
@@ -309,8 +315,8 @@ describe("ClickHouse", () => {
   });
 
   test("an element that is not in the file is refused", async () => {
-    const output = await previewMoveProblems(
-      withClickHouse((consumer) => {
+    const output = await getMigrationPreviewProblems(
+      createClickHouseConsumerAdder((consumer) => {
         consumer["element"] = "zookeeper-server";
       }),
     );
@@ -324,7 +330,7 @@ describe("ClickHouse", () => {
       "ck2",
       `cp -p ${METRIKA} /run/m.xml && sed 's,</yandex>,${twin}</yandex>,' /run/m.xml > ${METRIKA}`,
     );
-    const output = await previewMoveProblems(withClickHouse());
+    const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
     await scene.runOnHost("ck2", `cat /run/m.xml > ${METRIKA}`);
     expect(output).toContain(`ck2:${METRIKA}: found`);
     expect(output).not.toContain("ck1:");
@@ -336,7 +342,7 @@ describe("the release", () => {
 
   test("a wrong SHA-512 of an uploaded file is refused in the preview", async () => {
     const { path, sha512 } = scene.lab.inventory.distribution;
-    const output = await previewTargetProblems((target) => {
+    const output = await getTargetPreviewProblems((target) => {
       target["distribution"] = { path, sha512: WRONG_SHA512 };
     });
     expect(output).toContain(
@@ -363,9 +369,11 @@ test("a misspelled argument is refused with a suggestion", () => {
 });
 
 test("the refusals have changed nothing on any host, except the journals of the two installations", async () => {
-  const listComparableLines = (text: string) =>
+  const listLinesOutsideJournalDirectory = (text: string) =>
     text.split("\n").filter((line) => line !== "" && !line.includes("/var/lib/pulumi-zookeeper/"));
-  expect(listComparableLines(await fingerprintHosts())).toEqual(listComparableLines(before));
+  expect(listLinesOutsideJournalDirectory(await checksumHostFiles())).toEqual(
+    listLinesOutsideJournalDirectory(before),
+  );
 });
 
 /**

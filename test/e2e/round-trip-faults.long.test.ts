@@ -1,4 +1,4 @@
 /** Network, disk and clock faults and dead hosts during moves with the default strategy, which is live here. */
-import { testRoundTripFaults } from "./faults/round-trip";
+import { registerRoundTripFaultTests } from "./faults/round-trip";
 
-testRoundTripFaults(undefined);
+registerRoundTripFaultTests(undefined);

@@ -1,4 +1,4 @@
 /** Network, disk and clock faults and dead hosts during moves by snapshot. */
-import { testRoundTripFaults } from "./faults/round-trip";
+import { registerRoundTripFaultTests } from "./faults/round-trip";
 
-testRoundTripFaults("snapshot");
+registerRoundTripFaultTests("snapshot");

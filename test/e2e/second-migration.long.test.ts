@@ -4,7 +4,7 @@ import { removeEnsemble } from "../../core/migration/operations/install";
 import { previewMigration } from "../../core/migration/operations/preview";
 import { PegasusCluster } from "./direct/pegasus";
 import { Scene } from "./direct/scene";
-import { withZooKeeper } from "./direct/tree";
+import { withZooKeeperSession } from "./direct/tree";
 
 const caller = { log: () => undefined };
 let scene: Scene;
@@ -13,7 +13,7 @@ let cluster: PegasusCluster;
 beforeAll(async () => {
   scene = await Scene.openWithoutTarget({ scenario: "pegasus-single", metrics: false, znodes: 20 });
   cluster = new PegasusCluster(scene.lab);
-  await withZooKeeper(scene.lab.inventory.old, (client) => client.create("/other-application", ""));
+  await withZooKeeperSession(scene.lab.inventory.old, (client) => client.create("/other-application", ""));
 });
 afterAll(() => scene.close());
 
@@ -28,13 +28,13 @@ function buildArgs(strategy: "auto" | "tree"): MigrationArgs {
  * Does what `pulumi preview` and `pulumi up` do.
  * @returns the children of the target's root znode
  */
-async function migrate(args: MigrationArgs): Promise<string[]> {
+async function migrateAndListRootZnodes(args: MigrationArgs): Promise<string[]> {
   expect(await previewMigration(args, caller)).not.toHaveProperty("problems");
   await scene.installTarget(args.target);
   expect((await scene.up(args)).failed).toBe("");
-  await cluster.observe();
-  expect(new Set(await cluster.readHostsLists())).toEqual(new Set([cluster.getConnectString("new")]));
-  return withZooKeeper(scene.lab.inventory.new, (client) => client.children("/"));
+  await cluster.readStateOnceHealthy();
+  expect(new Set(await cluster.readLoadedHostsLists())).toEqual(new Set([cluster.getConnectString("new")]));
+  return withZooKeeperSession(scene.lab.inventory.new, (client) => client.children("/"));
 }
 
 async function rollBackAndUninstall(args: MigrationArgs): Promise<void> {
@@ -43,21 +43,21 @@ async function rollBackAndUninstall(args: MigrationArgs): Promise<void> {
 }
 
 test("a subtree migration after a full migration starts the target without the outdated copy", async () => {
-  expect(await migrate(buildArgs("auto"))).toContain("other-application");
+  expect(await migrateAndListRootZnodes(buildArgs("auto"))).toContain("other-application");
   await rollBackAndUninstall(buildArgs("auto"));
-  expect((await migrate(buildArgs("tree"))).sort()).toEqual(["pegasus", "zookeeper"]);
+  expect((await migrateAndListRootZnodes(buildArgs("tree"))).sort()).toEqual(["pegasus", "zookeeper"]);
 });
 
 test("a subtree migration succeeds after another subtree migration", async () => {
   await rollBackAndUninstall(buildArgs("tree"));
-  await migrate(buildArgs("tree"));
+  await migrateAndListRootZnodes(buildArgs("tree"));
 });
 
 test("a full migration succeeds after a subtree migration, unless another client has written to the target", async () => {
   await rollBackAndUninstall(buildArgs("tree"));
   await scene.installTarget(buildArgs("auto").target);
-  await withZooKeeper(scene.lab.inventory.new, (client) => client.create("/pegasus/theirs", ""));
+  await withZooKeeperSession(scene.lab.inventory.new, (client) => client.create("/pegasus/theirs", ""));
   expect((await scene.up(buildArgs("auto"))).failed).toContain("did not put there: /pegasus/theirs;");
-  await withZooKeeper(scene.lab.inventory.new, (client) => client.remove("/pegasus/theirs"));
-  expect(await migrate(buildArgs("auto"))).toContain("other-application");
+  await withZooKeeperSession(scene.lab.inventory.new, (client) => client.remove("/pegasus/theirs"));
+  expect(await migrateAndListRootZnodes(buildArgs("auto"))).toContain("other-application");
 });

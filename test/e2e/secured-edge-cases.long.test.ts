@@ -12,21 +12,21 @@ import {
   type SecurityKind,
 } from "../lab/security";
 import { pollUntil } from "../lab/wait";
-import { buildLoginCommand, Witness } from "./clients/real-clients";
+import { buildAuthenticatedClientCommand, Witness } from "./clients/real-clients";
 import {
-  expectLoggedIn,
-  readWithoutLogin,
+  expectAuthenticatedSessionIntact,
+  getUnauthenticatedReadError,
   getLabSecurity,
   buildSecuredConnectString,
 } from "./clients/secured";
-import { discoverArgs, runPreview } from "./direct/discovered";
+import { discoverMigrationArgs, runPreview } from "./direct/discovered";
 import { Scene } from "./direct/scene";
 
 let scene: Scene;
 let client: Witness | undefined;
 afterEach(() => client?.kill());
 
-function useLab(security: SecurityKind, sourceVersion?: string, targetVersion?: string): void {
+function useSecuredLab(security: SecurityKind, sourceVersion?: string, targetVersion?: string): void {
   beforeAll(async () => {
     scene = await Scene.openWithoutTarget({
       scenario: "apps",
@@ -53,7 +53,7 @@ function buildRawArgs(
   });
 }
 
-const previewRefusal = async (...args: Parameters<typeof buildRawArgs>) =>
+const getPreviewRefusalText = async (...args: Parameters<typeof buildRawArgs>) =>
   (await runPreview(buildRawArgs(...args))).refused;
 const getLocalSecurityPath = (name: string) => join(getLabSecurity(scene.lab).folder, name);
 
@@ -61,9 +61,12 @@ const getLocalSecurityPath = (name: string) => join(getLabSecurity(scene.lab).fo
  * Migrates and rolls back.
  * @param between runs while the target is active
  */
-async function expectRoundTrip(given: Arguments, between: () => Promise<unknown>): Promise<void> {
+async function expectMigrationAndRollbackSucceed(
+  given: Arguments,
+  between: () => Promise<unknown>,
+): Promise<void> {
   expect((await runPreview(given)).refused).toBe("");
-  const args = await discoverArgs(given);
+  const args = await discoverMigrationArgs(given);
   await scene.installTarget(args.target);
   expect((await scene.up(args)).failed).toBe("");
   await between();
@@ -71,7 +74,7 @@ async function expectRoundTrip(given: Arguments, between: () => Promise<unknown>
 }
 
 /** Applies the sed script `edit` to zoo.cfg on every source host, and restarts the servers. */
-async function editAndRestartSource(edit: string): Promise<void> {
+async function editZooCfgAndRestartSource(edit: string): Promise<void> {
   const script = 'cd "$1" && sed -i "$2" conf/zoo.cfg && "$1/bin/zkServer.sh" restart';
   await Promise.all(
     scene.lab.oldEnsemble.map(({ name }) =>
@@ -81,22 +84,22 @@ async function editAndRestartSource(edit: string): Promise<void> {
 }
 
 describe("DIGEST-MD5", () => {
-  useLab("digest", "3.6.4");
+  useSecuredLab("digest", "3.6.4");
 
   test("a JAAS file that is missing, has another password, or would replace a file of the host is refused", async () => {
     const { password } = getLabSecurity(scene.lab);
-    expect(await previewRefusal({}, (files) => delete files["jaas-conf"])).toMatch(
+    expect(await getPreviewRefusalText({}, (files) => delete files["jaas-conf"])).toMatch(
       /zk-new1: found no file \/etc\/zookeeper\/jaas.conf.*\[security-file-missing\]/,
     );
     const text = readFileSync(getLocalSecurityPath("zk-new1.jaas"), "utf8").replace(password, "another");
-    const refused = await previewRefusal(
+    const refused = await getPreviewRefusalText(
       {},
       (files) => (files["jaas-conf"] = { path: `${SECURITY_DIR}/jaas.conf`, text }),
     );
     expect(refused).toMatch(/no password, or another one, for app.*\[logins-differ\]/);
     expect(refused).not.toContain(password);
     expect(
-      await previewRefusal({}, (files) => (files["other"] = { path: "/etc/hosts", text: "" })),
+      await getPreviewRefusalText({}, (files) => (files["other"] = { path: "/etc/hosts", text: "" })),
     ).toContain("[file-belongs-to-host]");
   });
 
@@ -104,24 +107,29 @@ describe("DIGEST-MD5", () => {
     "ensembles that require a login move by %s, and still require it",
     async (strategy) => {
       await scene.reset();
-      await scene.restartSource({
+      await scene.restartSourceWithSettings({
         settings: ["sessionRequireClientSASLAuth=true", "4lw.commands.whitelist=*"],
       });
-      await expectRoundTrip(buildRawArgs({ strategy }), async () => {
-        client = await Witness.startLogin(scene.lab, buildSecuredConnectString(scene.lab, "new", "old"));
-        await expectLoggedIn(scene.lab, client);
-        expect(await readWithoutLogin(scene.newEnsemble[0]!)).toContain("SessionClosedRequireSaslAuth");
+      await expectMigrationAndRollbackSucceed(buildRawArgs({ strategy }), async () => {
+        client = await Witness.startAuthenticatedClient(
+          scene.lab,
+          buildSecuredConnectString(scene.lab, "new", "old"),
+        );
+        await expectAuthenticatedSessionIntact(scene.lab, client);
+        expect(await getUnauthenticatedReadError(scene.newEnsemble[0]!)).toContain(
+          "SessionClosedRequireSaslAuth",
+        );
       });
-      if (strategy === "live") await expectLoggedIn(scene.lab, client!);
+      if (strategy === "live") await expectAuthenticatedSessionIntact(scene.lab, client!);
     },
   );
 });
 
 describe("DIGEST-MD5 to 3.9, which is in FIPS mode by default", () => {
-  useLab("digest", undefined, "3.9.4");
+  useSecuredLab("digest", undefined, "3.9.4");
 
   test("a login between the servers is refused", async () => {
-    expect(await previewRefusal()).toContain("[digest-in-fips-mode]");
+    expect(await getPreviewRefusalText()).toContain("[digest-in-fips-mode]");
   });
 
   const QUORUM_SASL_SETTINGS = ["enableSasl", "learnerRequireSasl", "serverRequireSasl"].map(
@@ -131,30 +139,33 @@ describe("DIGEST-MD5 to 3.9, which is in FIPS mode by default", () => {
     "the ensemble migrates with %j",
     async (more) => {
       await scene.reset();
-      client = await Witness.startLogin(scene.lab, buildSecuredConnectString(scene.lab, "old", "new"));
-      await expectRoundTrip(
-        buildRawArgs({}, (_, { target }) => Object.assign(target, more)),
-        () => expectLoggedIn(scene.lab, client!),
+      client = await Witness.startAuthenticatedClient(
+        scene.lab,
+        buildSecuredConnectString(scene.lab, "old", "new"),
       );
-      await expectLoggedIn(scene.lab, client);
+      await expectMigrationAndRollbackSucceed(
+        buildRawArgs({}, (_, { target }) => Object.assign(target, more)),
+        () => expectAuthenticatedSessionIntact(scene.lab, client!),
+      );
+      await expectAuthenticatedSessionIntact(scene.lab, client);
     },
   );
 });
 
 describe("Kerberos", () => {
-  useLab("kerberos");
+  useSecuredLab("kerberos");
 
   test("another host's keytab, an address that is not in the principal, and forwarding are refused", async () => {
     expect(
-      await previewRefusal(
+      await getPreviewRefusalText(
         {},
         (files) => (files["own-keytab"]!.localPath = getLocalSecurityPath("zk-new1.keytab")),
       ),
     ).toMatch(/^zk-new2:\S+: found keys of zookeeper\/zk-new1@.*\[principal-not-in-keytab\]/);
-    expect(await previewRefusal({}, (_, { target }) => delete target.hosts["zk-new3"]!.address)).toContain(
-      "[address-not-in-principal]",
-    );
-    expect(await previewRefusal({ forwardClientPort: true })).toContain("[forwarding-kerberos]");
+    expect(
+      await getPreviewRefusalText({}, (_, { target }) => delete target.hosts["zk-new3"]!.address),
+    ).toContain("[address-not-in-principal]");
+    expect(await getPreviewRefusalText({ forwardClientPort: true })).toContain("[forwarding-kerberos]");
   });
 
   test("a keytab that the KDC does not know is found before anything is stopped", async () => {
@@ -162,7 +173,7 @@ describe("Kerberos", () => {
     await runKadmin(security, [`ktadd -k ${getLocalSecurityPath("other-zk-new2.keytab")} zookeeper/zk-new2`]);
     for (const name of ["zk-new1", "zk-new3"])
       copyFileSync(getLocalSecurityPath(`${name}.keytab`), getLocalSecurityPath(`other-${name}.keytab`));
-    const args = await discoverArgs(
+    const args = await discoverMigrationArgs(
       buildRawArgs(
         { strategy: "snapshot" },
         (files) => (files["own-keytab"]!.localPath = getLocalSecurityPath("other-{host}.keytab")),
@@ -177,59 +188,64 @@ describe("Kerberos", () => {
   });
 
   test("with the right keytab, the ensemble also migrates by snapshot", async () => {
-    await expectRoundTrip(buildRawArgs({ strategy: "snapshot" }), async () => {
-      client = await Witness.startLogin(scene.lab, buildSecuredConnectString(scene.lab, "new"));
-      await expectLoggedIn(scene.lab, client);
+    await expectMigrationAndRollbackSucceed(buildRawArgs({ strategy: "snapshot" }), async () => {
+      client = await Witness.startAuthenticatedClient(scene.lab, buildSecuredConnectString(scene.lab, "new"));
+      await expectAuthenticatedSessionIntact(scene.lab, client);
       client.kill();
     });
   });
 });
 
 describe("TLS", () => {
-  useLab("tls");
-  const useKeyStore = (name: string) => (files: Record<string, File>) =>
+  useSecuredLab("tls");
+  const createKeyStoreOverride = (name: string) => (files: Record<string, File>) =>
     (files["own-p12"]!.localPath = getLocalSecurityPath(name));
 
   test("a client on the TLS port is seen, and a wrong password, name or authority is refused", async () => {
     const security = getLabSecurity(scene.lab);
-    client = await Witness.startLogin(scene.lab, buildSecuredConnectString(scene.lab, "old"));
+    client = await Witness.startAuthenticatedClient(scene.lab, buildSecuredConnectString(scene.lab, "old"));
     const app = filterByRole(scene.lab.specs, "app")[0]!;
-    expect(await previewRefusal({ acceptForeignClients: false })).toContain(
+    expect(await getPreviewRefusalText({ acceptForeignClients: false })).toContain(
       `${app.address}: found 1 connection to the source`,
     );
-    expect(await previewRefusal({}, (_, { target }) => delete target["secretSettings"])).toContain(
+    expect(await getPreviewRefusalText({}, (_, { target }) => delete target["secretSettings"])).toContain(
       "[tls-store-unreadable]",
     );
-    expect(await previewRefusal({}, useKeyStore("zk-new1.p12"))).toMatch(
+    expect(await getPreviewRefusalText({}, createKeyStoreOverride("zk-new1.p12"))).toMatch(
       /^zk-new[23]:\S+: found a certificate for zk-new1, .* and not for/,
     );
     await createCertificateAuthority(security.folder, "other");
     await issueCertificate(security, "stranger", scene.newEnsemble, { authority: "other" });
-    expect(await previewRefusal({}, useKeyStore("stranger.p12"))).toContain("[tls-trust-differs]");
+    expect(await getPreviewRefusalText({}, createKeyStoreOverride("stranger.p12"))).toContain(
+      "[tls-trust-differs]",
+    );
   });
 
   test("both ports are forwarded once the certificates have the old names", async () => {
-    expect(await previewRefusal({ forwardClientPort: true })).toContain("[forwarding-certificate]");
+    expect(await getPreviewRefusalText({ forwardClientPort: true })).toContain("[forwarding-certificate]");
     await issueCertificate(getLabSecurity(scene.lab), "both", [
       ...scene.lab.oldEnsemble,
       ...scene.newEnsemble,
     ]);
-    client = await Witness.startLogin(scene.lab, buildSecuredConnectString(scene.lab, "old"));
-    await expectRoundTrip(
-      buildRawArgs({ forwardClientPort: true, acceptForeignClients: false }, useKeyStore("both.p12")),
+    client = await Witness.startAuthenticatedClient(scene.lab, buildSecuredConnectString(scene.lab, "old"));
+    await expectMigrationAndRollbackSucceed(
+      buildRawArgs(
+        { forwardClientPort: true, acceptForeignClients: false },
+        createKeyStoreOverride("both.p12"),
+      ),
       async () => {
-        await expectLoggedIn(scene.lab, client!);
-        expect(await readWithoutLogin(scene.lab.oldEnsemble[0]!)).toContain("NoAuth");
+        await expectAuthenticatedSessionIntact(scene.lab, client!);
+        expect(await getUnauthenticatedReadError(scene.lab.oldEnsemble[0]!)).toContain("NoAuth");
       },
     );
-    await expectLoggedIn(scene.lab, client);
+    await expectAuthenticatedSessionIntact(scene.lab, client);
     expect(await findForwardingLeftovers(scene.lab)).toEqual([]);
   });
 
   test("a consumer on the TLS port is repointed to the TLS port", async () => {
     await scene.reset();
     const stop = "while pkill -x java; do sleep 0.1; done; rm -f /run/app.out";
-    const program = (await buildLoginCommand(scene.lab, '"$ZK"')).map((word) =>
+    const program = (await buildAuthenticatedClientCommand(scene.lab, '"$ZK"')).map((word) =>
       word.includes("*") ? `'${word}'` : word,
     );
     const restart = `${stop}; . /etc/app.env; sleep 3600 | ${program.join(" ")} >/run/app.out 2>/dev/null &`;
@@ -254,7 +270,7 @@ describe("TLS", () => {
       };
     });
     const readAppEnv = () => scene.runOnHost("app1", "cat /etc/app.env");
-    await expectRoundTrip(given, async () =>
+    await expectMigrationAndRollbackSucceed(given, async () =>
       expect(await readAppEnv()).toBe(`ZK=${scene.lab.inventory.new.replaceAll("2181", "2281")}`),
     );
     expect(await readAppEnv()).toBe(`ZK=${buildSecuredConnectString(scene.lab, "old")}`);
@@ -267,16 +283,19 @@ describe("TLS", () => {
     "a source with %s migrates live, and the target exposes no additional port",
     async (_, edit, clientPort) => {
       await scene.reset();
-      await editAndRestartSource(edit);
-      client = await Witness.startLogin(scene.lab, buildSecuredConnectString(scene.lab, "old", "new"));
-      await expectRoundTrip(
+      await editZooCfgAndRestartSource(edit);
+      client = await Witness.startAuthenticatedClient(
+        scene.lab,
+        buildSecuredConnectString(scene.lab, "old", "new"),
+      );
+      await expectMigrationAndRollbackSucceed(
         buildRawArgs({}, (_files, { source }) => (source["clientPort"] = clientPort)),
         async () => {
-          await expectLoggedIn(scene.lab, client!);
-          expect(await readWithoutLogin(scene.newEnsemble[0]!)).toMatch(/refused/i);
+          await expectAuthenticatedSessionIntact(scene.lab, client!);
+          expect(await getUnauthenticatedReadError(scene.newEnsemble[0]!)).toMatch(/refused/i);
         },
       );
-      await expectLoggedIn(scene.lab, client);
+      await expectAuthenticatedSessionIntact(scene.lab, client);
     },
   );
 });

@@ -7,13 +7,18 @@ import { join } from "node:path";
 import { SECURITY_FILES, SECURITY_KINDS, SECURITY_DIR, type Security } from "../lab/security";
 import { Witness } from "./clients/real-clients";
 import {
-  expectLoggedIn,
-  readWithoutLogin,
+  expectAuthenticatedSessionIntact,
+  getUnauthenticatedReadError,
   getLabSecurity,
   buildSecuredConnectString,
 } from "./clients/secured";
 import { expectSuccess } from "./harness/expect";
-import { findSecretsInDirectory, findSecretsOnHosts, setSecret, watchCommandLines } from "./harness/secrets";
+import {
+  findSecretsInDirectory,
+  findSecretsOnHosts,
+  setPulumiConfigSecret,
+  watchCommandLinesForSecrets,
+} from "./harness/secrets";
 import { useStage } from "./harness/stage";
 
 /**
@@ -37,7 +42,7 @@ const LABS = [...SECURITY_KINDS.map((kind) => [kind, "3.7.1"] as const), ["tls",
 describe.each(LABS)("%s, to %s", (kind, targetVersion) => {
   const stage = useStage({ scenario: "apps", security: kind, targetVersion });
   let client: Witness | undefined;
-  let watch: ReturnType<typeof watchCommandLines> | undefined;
+  let watch: ReturnType<typeof watchCommandLinesForSecrets> | undefined;
   afterAll(() => [client?.kill(), watch?.end()]);
 
   test("up and destroy keep the client's session, reject unauthenticated clients, and leak no secret", async () => {
@@ -53,16 +58,17 @@ describe.each(LABS)("%s, to %s", (kind, targetVersion) => {
       for (const { name } of stage.new) target.files[name] = { path, hosts: [name] };
       config.options = { strategy: "live", acceptForeignClients: true };
     });
-    for (const key of passwords) setSecret(stage, `target.secretSettings["${key}"]`, security.password);
+    for (const key of passwords)
+      setPulumiConfigSecret(stage, `target.secretSettings["${key}"]`, security.password);
     for (const { name } of stage.new)
-      setSecret(stage, `target.files.${name}.base64`, readSecretFileAsBase64(security, name));
+      setPulumiConfigSecret(stage, `target.files.${name}.base64`, readSecretFileAsBase64(security, name));
     const content = readSecretFileAsBase64(security, "zk-new1");
     const keyLine = kind === "tls" ? [Buffer.from(content, "base64").toString().split("\n")[2]!] : [];
     const secrets = [security.password, content.slice(100, 160), ...keyLine];
     const planted = findSecretsOnHosts(stage, secrets);
-    watch = watchCommandLines(secrets);
-    client = await Witness.startLogin(lab, buildSecuredConnectString(lab, "old", "new"));
-    expect(await readWithoutLogin(stage.old[0]!)).toContain("NoAuth");
+    watch = watchCommandLinesForSecrets(secrets);
+    client = await Witness.startAuthenticatedClient(lab, buildSecuredConnectString(lab, "old", "new"));
+    expect(await getUnauthenticatedReadError(stage.old[0]!)).toContain("NoAuth");
 
     const preview = expectSuccess(
       await pulumi.preview(["--diff", `--save-plan=${join(pulumi.folder, "plan.json")}`], {
@@ -71,8 +77,8 @@ describe.each(LABS)("%s, to %s", (kind, targetVersion) => {
     );
     const up = expectSuccess(await pulumi.up());
     console.log(/DONE.*/.exec(up)?.[0]);
-    await expectLoggedIn(lab, client);
-    expect(await readWithoutLogin(stage.new[0]!)).toContain("NoAuth");
+    await expectAuthenticatedSessionIntact(lab, client);
+    expect(await getUnauthenticatedReadError(stage.new[0]!)).toContain("NoAuth");
     const added = findSecretsOnHosts(stage, secrets).filter((location) => !planted.includes(location));
     expect(
       added.filter((location) => !location.endsWith(path) && !location.endsWith("/conf/zoo.cfg")),
@@ -84,8 +90,8 @@ describe.each(LABS)("%s, to %s", (kind, targetVersion) => {
 
     const destroy = expectSuccess(await pulumi.destroy());
     expect(destroy).toMatch(/replicate from zk-new\d until caught up/);
-    await expectLoggedIn(lab, client);
-    expect(await readWithoutLogin(stage.old[0]!)).toContain("NoAuth");
+    await expectAuthenticatedSessionIntact(lab, client);
+    expect(await getUnauthenticatedReadError(stage.old[0]!)).toContain("NoAuth");
     expect(lab.host("zk-new1").readFile(path)).toBeUndefined();
     expect({
       printed: secrets.filter((secret) =>

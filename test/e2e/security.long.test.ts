@@ -62,12 +62,12 @@ afterAll(async () => {
 test("the sudoers list of SECURITY.md is enough, modes and owners are right, and nothing in a path is run", async () => {
   const asUser = ["setpriv", "--reuid", PLAIN_USER, "--clear-groups", "sudo", "-n", "cat", "/etc/shadow"];
   expect((await scene.lab.host("zk-new1").exec(asUser)).stderr).toMatch(/password is required|not allowed/);
-  const [args, back] = [buildArgs("target"), buildArgs("source")];
+  const [args, back] = [buildUnprivilegedUserArgs("target"), buildUnprivilegedUserArgs("source")];
   const before = await readTree(scene.lab.inventory.old);
   const config = await readModeAndOwner("ck1", METRIKA_XML);
 
   await scene.installTarget(args.target);
-  const elsewhere = buildArgs("target", (args) =>
+  const elsewhere = buildUnprivilegedUserArgs("target", (args) =>
     Object.assign(args.source, { dataDir: DATA, dataLogDir: LOGS }),
   );
   // The symlinked paths are refused, because the arguments must name the same directories as the servers' zoo.cfg.
@@ -95,7 +95,7 @@ test("the sudoers list of SECURITY.md is enough, modes and owners are right, and
 });
 
 test("a run that root on one source host has forged is refused and not replicated, and the move works once it is removed", async () => {
-  const args = buildArgs("target");
+  const args = buildUnprivilegedUserArgs("target");
   const journal = `${getMigrationDirectory(getMigrationId(args))}/journal.jsonl`;
   const here = join(mkdtempSync(join(tmpdir(), "forged-")), "pwned");
   const undo = [{ run: `touch ${here}` }, { run: "touch /pwned", on: "ck1" }];
@@ -120,7 +120,7 @@ test("a run that root on one source host has forged is refused and not replicate
   await scene.runOnHost("zk-new1", "mkdir -p /srv/precious");
   await scene.runOnHost("zk-old3", 'printf "\\n%s\\n" "$2" >> "$1"', journal, lines.join("\n"));
 
-  const { failed } = await scene.up(buildArgs("source"));
+  const { failed } = await scene.up(buildUnprivilegedUserArgs("source"));
   const hasRunHere = existsSync(here);
   rmSync(dirname(here), { recursive: true });
   expect({ hasRunHere, there: await findFilesOnHosts(scene.lab, "-name pwned") }).toEqual({
@@ -140,7 +140,7 @@ test("a run that root on one source host has forged is refused and not replicate
 });
 
 test("every genuine run in the journal passes the check for forged runs", async () => {
-  const args = buildArgs("target");
+  const args = buildUnprivilegedUserArgs("target");
   const entries = await withMigrationRuntime(args, (runtime) => readMigrationEntries(runtime, args));
   const begins = entries.filter((entry) => entry.event === "begin");
   expect(begins.length).toBeGreaterThan(3);
@@ -173,7 +173,10 @@ done`;
 const FIND_UNSAFE_FILES_SCRIPT = `find /opt/zookeeper /var/lib/pulumi-zookeeper /etc/clickhouse-server \\
   \\( -user "$1" -o -perm /022 -not -type l \\) 2>/dev/null; true`;
 
-function buildArgs(active: "target" | "source", change?: (args: Arguments) => void): MigrationArgs {
+function buildUnprivilegedUserArgs(
+  active: "target" | "source",
+  change?: (args: Arguments) => void,
+): MigrationArgs {
   return scene.buildArgs((args) => {
     args.consumers = args["lab consumers"] as Arguments["consumers"];
     args["active"] = active;

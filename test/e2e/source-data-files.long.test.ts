@@ -3,9 +3,9 @@
  * message that names the file while the source keeps serving.
  */
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
-import { dialDirectly } from "./direct/dial";
+import { createLabHostDialler } from "./direct/dial";
 import { SOURCE_SERVER_SCRIPT, Scene } from "./direct/scene";
-import { readTree, withZooKeeper, createZnodes } from "./direct/tree";
+import { readTree, withZooKeeperSession, createZnodes } from "./direct/tree";
 import { queryServerMode, waitForLabQuorum } from "../lab/old-zookeeper";
 import { pollUntil } from "../lab/wait";
 
@@ -199,7 +199,7 @@ describe("a znode above the default jute.maxbuffer", () => {
     }
     await waitForLabQuorum(scene.lab.oldEnsemble);
     const client = await connectZooKeeper(
-      { host: dialDirectly(scene.lab.oldEnsemble[0]), port: 2181 },
+      { host: createLabHostDialler(scene.lab.oldEnsemble[0]), port: 2181 },
       {
         maxRequestBytes: 4_000_000,
       },
@@ -220,7 +220,7 @@ describe("a znode above the default jute.maxbuffer", () => {
     });
     await scene.installTarget(args.target);
     expect(await scene.migrate(args)).toMatchObject({ failed: "" });
-    const client = await connectZooKeeper({ host: dialDirectly(scene.newEnsemble[0]), port: 2181 });
+    const client = await connectZooKeeper({ host: createLabHostDialler(scene.newEnsemble[0]), port: 2181 });
     expect((await client.exists("/big"))?.dataLength).toBe(BIG_ZNODE_BYTES);
     await client.close();
   });
@@ -234,7 +234,7 @@ test("a rollback to 3.4 needs acceptDataLoss to make TTL and container znodes pe
   });
   await scene.installTarget(args.target);
   expect(await scene.migrate(args)).toMatchObject({ failed: "" });
-  const client = await connectZooKeeper({ host: dialDirectly(scene.newEnsemble[0]), port: 2181 });
+  const client = await connectZooKeeper({ host: createLabHostDialler(scene.newEnsemble[0]), port: 2181 });
   await client.create2("/lease", Buffer.from("x"), { mode: { ttlMs: 3_600_000 } });
   await client.create("/box", null, { mode: "container" });
   await client.create("/box/child", null);
@@ -257,5 +257,5 @@ test("a rollback to 3.4 needs acceptDataLoss to make TTL and container znodes pe
   // /box must have become persistent. Otherwise 3.4 would delete it as an ephemeral of a dead session, orphaning its
   // child.
   expect(tree).toHaveProperty(["/box/child"]);
-  await withZooKeeper(getSourceConnectString(), (session) => session.remove("/kept"));
+  await withZooKeeperSession(getSourceConnectString(), (session) => session.remove("/kept"));
 });

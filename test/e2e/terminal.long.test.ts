@@ -15,7 +15,7 @@ import { readCommandLine, listSessionPids, readProcessStartTime } from "../lab/p
 import { TerminalRun } from "../lab/terminal";
 import { pollUntil } from "../lab/wait";
 import { expectSuccess } from "./harness/expect";
-import { createHold, WAIT_WHILE_HELD } from "./harness/hold";
+import { createMigrationHold, WAIT_WHILE_HELD } from "./harness/hold";
 import { waitForRunPoint } from "./harness/journal";
 import { afterStep } from "./direct/run-points";
 import { useStage } from "./harness/stage";
@@ -60,13 +60,13 @@ async function expectRunSucceeds(started: TerminalRun): Promise<TerminalRun> {
 const runInTerminal = (args: readonly string[], columns?: number) =>
   expectRunSucceeds(startInTerminal(args, columns));
 
-function startRecording(args: readonly string[]): TerminalRun {
+function startInTerminalWithEventLog(args: readonly string[]): TerminalRun {
   rmSync(events, { force: true });
   return startInTerminal([...args, "--event-log", events]);
 }
 
 /** Replays the recorded events at each terminal width, and returns the finished runs. */
-async function replayAtAllWidths(command = ""): Promise<TerminalRun[]> {
+async function replayEventsAtAllWidths(command = ""): Promise<TerminalRun[]> {
   const kind = { preview: ["update", "--preview"], destroy: ["destroy"] }[command] ?? ["update"];
   const screens: TerminalRun[] = [];
   for (const columns of WIDTHS)
@@ -82,7 +82,10 @@ async function runAndExpectScreens(
   args: readonly string[],
   ...patterns: readonly RegExp[]
 ): Promise<TerminalRun[]> {
-  const screens = [await expectRunSucceeds(startRecording(args)), ...(await replayAtAllWidths(args[0]))];
+  const screens = [
+    await expectRunSucceeds(startInTerminalWithEventLog(args)),
+    ...(await replayEventsAtAllWidths(args[0])),
+  ];
   expectScreensMatch(screens, patterns);
   return screens;
 }
@@ -122,8 +125,8 @@ test("the review fits on a screen, and its lines break between words", async () 
 });
 
 test("^C in the pause reports that writes are paused, up resumes, and each direction ends with a status summary", async () => {
-  const hold = await createHold(stage.lab, stage.old);
-  const up = startRecording(["up", "--yes", "--skip-preview"]);
+  const hold = await createMigrationHold(stage.lab, stage.old);
+  const up = startInTerminalWithEventLog(["up", "--yes", "--skip-preview"]);
   await hold.waitUntilReached();
   // The notice is checked in the log, because the resource's row on the screen is too narrow for it.
   expect(readFileSync(join(stage.pulumi.reports, "progress.log"), "utf8")).toContain("WRITES PAUSED");
@@ -132,7 +135,7 @@ test("^C in the pause reports that writes are paused, up resumes, and each direc
   up.interrupt();
   expect(await up.done).not.toBe(0);
   expectScreensMatch(
-    [up, ...(await replayAtAllWidths("up"))],
+    [up, ...(await replayEventsAtAllWidths("up"))],
     [
       /WRITES ARE PAUSED: clickhouse cannot write/,
       /Continue to target: run the same command again\./,
@@ -163,7 +166,7 @@ test("^C in the pause reports that writes are paused, up resumes, and each direc
 
 test("a second operator is refused during a run, and the next up resumes after only the CLI is killed", async () => {
   await runInTerminal(["config", "set", "active", "target"]);
-  const hold = await createHold(stage.lab, stage.old);
+  const hold = await createMigrationHold(stage.lab, stage.old);
   const since = new Date();
   const up = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
   await waitForRunPoint(stage.lab, afterStep("zk.checkLeader"), since);
@@ -191,7 +194,7 @@ test("a second operator is refused during a run, and the next up resumes after o
 });
 
 test("destroy continues after the first ^C and stops at the second, and the next destroy finishes", async () => {
-  const hold = await createHold(stage.lab, stage.clickhouse);
+  const hold = await createMigrationHold(stage.lab, stage.clickhouse);
   const since = new Date();
   const destroy = stage.pulumi.start(["destroy", "--yes", "--skip-preview"]);
   await waitForRunPoint(stage.lab, afterStep("zk.stage"), since);

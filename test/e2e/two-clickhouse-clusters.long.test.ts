@@ -2,7 +2,7 @@
 import { CLICKHOUSE_SERVICE, METRIKA_XML, queryClickHouse, waitForWritableTables } from "../lab/clickhouse";
 import { listScenarioHosts } from "../lab/layout";
 import { buildInitOptions } from "../lab/stack-config";
-import { withZooKeeper } from "./direct/tree";
+import { withZooKeeperSession } from "./direct/tree";
 import { expectSuccess } from "./harness/expect";
 import { useStage } from "./harness/stage";
 
@@ -12,7 +12,7 @@ beforeAll(async () => {
   const ck2 = listScenarioHosts("clickhouse").filter(({ name }) => name === "ck2");
   const addRoot = `text=$(sed 's,</zookeeper-servers>,<root>/second</root>&,' "$1") && echo "$text" > "$1"`;
   await queryClickHouse(ck2[0]!, "DROP DATABASE lab SYNC");
-  await withZooKeeper(stage.lab.inventory.old, (session) => session.create("/second", ""));
+  await withZooKeeperSession(stage.lab.inventory.old, (session) => session.create("/second", ""));
   await stage.lab.host("ck2").exec(["sh", "-c", addRoot, "sh", METRIKA_XML]);
   await stage.lab.host("ck2").exec([CLICKHOUSE_SERVICE, "restart"]);
   await waitForWritableTables(ck2);

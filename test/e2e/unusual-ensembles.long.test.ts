@@ -10,11 +10,11 @@ import { formatServiceCommand } from "../../core/zookeeper/server/build-ensemble
 import type { Arguments } from "../lab/arguments";
 import { BRIDGE_ADDRESS, ZK_CLIENT_PORT, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../lab/layout";
 import { queryServerMode, waitForLabQuorum } from "../lab/old-zookeeper";
-import { dialDirectly } from "./direct/dial";
+import { createLabHostDialler } from "./direct/dial";
 import { runWithFaultBetweenSteps } from "./direct/faults";
 import { afterStep } from "./direct/run-points";
 import { SOURCE_SERVER_SCRIPT, Scene } from "./direct/scene";
-import { readTree, withZooKeeper, createZnodes } from "./direct/tree";
+import { readTree, withZooKeeperSession, createZnodes } from "./direct/tree";
 
 const ZOO_CFG = "/opt/zookeeper-3.4.14/conf/zoo.cfg";
 
@@ -36,7 +36,7 @@ function buildArgs(strategy: "live" | "snapshot", change?: (args: Arguments) => 
 }
 
 /** Returns the reasons for the refusal, or "accepted". */
-async function previewAsText(args: MigrationArgs): Promise<string> {
+async function previewMigrationAsText(args: MigrationArgs): Promise<string> {
   const shown = await previewMigration(args, { log: () => undefined });
   return "problems" in shown ? shown.problems.map(formatProblem).join("\n") : "accepted";
 }
@@ -56,7 +56,7 @@ test("undeclared members are reported, even if zoo.cfg no longer lists them", as
       );
     });
 
-  const alone = await previewAsText(buildArgsWithSourceHosts(leader));
+  const alone = await previewMigrationAsText(buildArgsWithSourceHosts(leader));
   for (const { address } of [follower!, missing!])
     expect(alone).toContain(`=${address}:2888:3888, a member that is not in source.hosts`);
   expect((await scene.migrate(buildArgsWithSourceHosts(leader, follower!.name))).failed).toContain(
@@ -64,7 +64,7 @@ test("undeclared members are reported, even if zoo.cfg no longer lists them", as
   );
 
   await runOnSourceHosts(`sed -i '/=${missing!.address}:/d' ${ZOO_CFG}`);
-  expect(await previewAsText(buildArgsWithSourceHosts(leader, follower!.name))).toContain(
+  expect(await previewMigrationAsText(buildArgsWithSourceHosts(leader, follower!.name))).toContain(
     `followed from ${missing!.address},`,
   );
 });
@@ -73,7 +73,7 @@ test("a containerized server whose data is not in the declared directory is refu
   const leader = await scene.findSourceLeader();
   const follower = scene.lab.oldEnsemble.find(({ name }) => name !== leader)!;
   const { name, address } = follower;
-  const startInContainer = (enter: string, config: string) =>
+  const startServerInContainer = (enter: string, config: string) =>
     scene.runOnHost(
       name,
       `printf '${config}' > /srv/zoo.cfg; mkdir -p /conf /srv/data; rm -f ${ZK_DATA_DIR}/zookeeper_server.pid
@@ -84,7 +84,7 @@ test("a containerized server whose data is not in the declared directory is refu
   await scene.runOnHost(name, `${SOURCE_SERVER_SCRIPT} stop`);
   await scene.runOnHost(name, PUBLISH_BY_NAT, address, address.replace(/\d+$/, "249"));
   try {
-    await startInContainer(
+    await startServerInContainer(
       "nsenter --net=/run/netns/container",
       `dataDir=/srv/data\\nclientPort=${ZK_CLIENT_PORT}\\n`,
     );
@@ -115,17 +115,20 @@ test("servers configured by zookeeper.properties migrate and roll back live, and
     `${SOURCE_SERVER_SCRIPT} stop; mkdir -p /etc/kafka; mv ${ZOO_CFG} ${file}; ${SOURCE_SERVER_SCRIPT} start ${file}`,
   );
   await waitForLabQuorum(scene.lab.oldEnsemble);
-  const usePropertiesFile = ({ source }: Arguments) =>
+  const addPropertiesFileToSourceCommands = ({ source }: Arguments) =>
     Object.assign(source, {
       start: `${SOURCE_SERVER_SCRIPT} start ${file}`,
       stop: `${SOURCE_SERVER_SCRIPT} stop ${file}`,
     });
-  const withoutLogs = buildArgs("live", (args) => delete usePropertiesFile(args)["dataLogDir"]);
-  expect(await previewAsText(withoutLogs)).toContain(`${file}: found dataLogDir=${ZK_DATA_LOG_DIR}`);
+  const withoutLogs = buildArgs(
+    "live",
+    (args) => delete addPropertiesFileToSourceCommands(args)["dataLogDir"],
+  );
+  expect(await previewMigrationAsText(withoutLogs)).toContain(`${file}: found dataLogDir=${ZK_DATA_LOG_DIR}`);
 
-  const args = buildArgs("live", usePropertiesFile);
+  const args = buildArgs("live", addPropertiesFileToSourceCommands);
   const acceptedAddresses: string[] = [];
-  const createConnectProbe = (name: string) => async () =>
+  const createLocalClientPortProbe = (name: string) => async () =>
     acceptedAddresses.push(
       await scene.runOnHost(
         name,
@@ -138,7 +141,7 @@ test("servers configured by zookeeper.properties migrate and roll back live, and
   const migration = await runWithFaultBetweenSteps(
     (onStep) => scene.migrate(args, onStep),
     afterStep("zk.verifyTree"),
-    createConnectProbe("zk-new2"),
+    createLocalClientPortProbe("zk-new2"),
   );
   expect([migration.failed, acceptedAddresses]).toEqual(["", [""]]);
   await createZnodes(getTargetConnectString(), "/after", 3);
@@ -146,11 +149,11 @@ test("servers configured by zookeeper.properties migrate and roll back live, and
   const back = await runWithFaultBetweenSteps(
     (onStep) => scene.moveBack(args, onStep),
     afterStep("zk.verifyTree"),
-    createConnectProbe("zk-old2"),
+    createLocalClientPortProbe("zk-old2"),
   );
   expect([back.failed, acceptedAddresses]).toEqual(["", ["", ""]]);
   expect(await readTree(getSourceConnectString())).toEqual(tree);
-  await createConnectProbe("zk-old2")();
+  await createLocalClientPortProbe("zk-old2")();
   expect(acceptedAddresses[2]).toContain("127.0.0.1");
 });
 
@@ -162,31 +165,32 @@ done`;
 test("a migration, a rollback and a second migration by snapshot need no permission on / or /zookeeper", async () => {
   await createZnodes(getSourceConnectString(), "/app", 1);
   const admin = await connectZooKeeper({
-    host: dialDirectly(scene.lab.oldEnsemble[0]),
+    host: createLabHostDialler(scene.lab.oldEnsemble[0]),
     port: ZK_CLIENT_PORT,
   });
   for (const path of ["/zookeeper/quota", "/zookeeper", "/"])
     await admin.setACL(path, [{ perms: 31, scheme: "digest", id: "admin:x1nq8J5GOJVPY6zgzhtTtA9izLc=" }]);
   await admin.close();
   const args = buildArgs("snapshot");
-  const listAppChildren = (servers: string) => withZooKeeper(servers, (session) => session.children("/app"));
+  const listAppZnodeChildren = (servers: string) =>
+    withZooKeeperSession(servers, (session) => session.children("/app"));
 
   expect(await scene.migrate(args)).toMatchObject({ failed: "" });
   await createZnodes(getTargetConnectString(), "/app/after", 1);
   expect(await scene.moveBack(args)).toMatchObject({ failed: "" });
-  expect(await listAppChildren(getSourceConnectString())).toContain("after");
+  expect(await listAppZnodeChildren(getSourceConnectString())).toContain("after");
   expect(await scene.migrate(args)).toMatchObject({ failed: "" });
-  expect(await listAppChildren(getTargetConnectString())).toContain("after");
+  expect(await listAppZnodeChildren(getTargetConnectString())).toContain("after");
 });
 
 test("a target that others use is not overwritten, running or not, until its data directories are renamed", async () => {
   const args = buildArgs("snapshot");
   await runOnTargetHosts(formatServiceCommand(args.target, "start"));
   await waitForLabQuorum(scene.newEnsemble);
-  expect(await previewAsText(args)).toBe("accepted");
+  expect(await previewMigrationAsText(args)).toBe("accepted");
 
-  await withZooKeeper(getTargetConnectString(), async () => {
-    expect(await previewAsText(args)).toContain(`found clients of the target: ${BRIDGE_ADDRESS};`);
+  await withZooKeeperSession(getTargetConnectString(), async () => {
+    expect(await previewMigrationAsText(args)).toContain(`found clients of the target: ${BRIDGE_ADDRESS};`);
   });
   await createZnodes(getTargetConnectString(), "/theirs", 1);
   const refusal = /znodes that this migration did not put there: \/theirs;.*kind: tree/;
@@ -194,9 +198,9 @@ test("a target that others use is not overwritten, running or not, until its dat
   expect(await readTree(getTargetConnectString())).toHaveProperty(["/theirs/n0"]);
 
   await runOnTargetHosts(formatServiceCommand(args.target, "stop"));
-  expect(await previewAsText(args)).toMatch(refusal);
+  expect(await previewMigrationAsText(args)).toMatch(refusal);
   await runOnTargetHosts(
     `for dir in ${ZK_DATA_DIR} ${ZK_DATA_LOG_DIR}; do mv $dir/version-2 $dir/theirs; done`,
   );
-  expect(await previewAsText(args)).toBe("accepted");
+  expect(await previewMigrationAsText(args)).toBe("accepted");
 });

@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expectSuccess } from "./harness/expect";
-import { createHold, WAIT_WHILE_HELD } from "./harness/hold";
+import { createMigrationHold, WAIT_WHILE_HELD } from "./harness/hold";
 import { useStage } from "./harness/stage";
 
 const stage = useStage();
@@ -19,7 +19,7 @@ test("if up is killed while writes are paused, the next up resumes and loses no 
     { withLoad: true },
   );
   await stage.startLoad();
-  const hold = await createHold(stage.lab, [{ name: "ck1" }]);
+  const hold = await createMigrationHold(stage.lab, [{ name: "ck1" }]);
 
   const killed = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
   await hold.waitUntilReached().finally(() => killed.end());

@@ -2,7 +2,7 @@
 import type { Arguments } from "../lab/arguments";
 import { runPreview } from "./direct/discovered";
 import { Scene } from "./direct/scene";
-import { testWrongClaims } from "./direct/wrong-claims";
+import { registerWrongArgumentTests } from "./direct/wrong-claims";
 
 const MEMBERS = ["pg-rep1", "pg-rep2"];
 
@@ -52,4 +52,4 @@ test("the right arguments are accepted", async () => {
   expect((await runPreview(buildValidArgs())).refused).toBe("");
 });
 
-testWrongClaims(buildValidArgs);
+registerWrongArgumentTests(buildValidArgs);

@@ -40,7 +40,7 @@ export function renderClickHouseConfig(replica: Replica): Record<string, string>
   ];
   return {
     ...(replica.version === "18.16"
-      ? renderDebianConfig(hostSettings)
+      ? renderLegacyDebianConfig(hostSettings)
       : renderModernConfig(hostSettings, replica.layout)),
     ...(replica.layout === "metrika"
       ? { [METRIKA_XML]: renderMetrikaXml(replica) }
@@ -61,7 +61,7 @@ const MIXED_VERSION_CONFIG = `<clickhouse>
 `;
 
 /** Debian's config.xml, with cache sizes for a small machine. */
-function renderDebianConfig(hostSettings: readonly string[]): Record<string, string> {
+function renderLegacyDebianConfig(hostSettings: readonly string[]): Record<string, string> {
   const config = readFileSync(join(layout.getLayersDir(), "clickhouse", CONFIG_DIR, "config.xml"), "utf8")
     .replace("<level>warning</level>", "<level>information</level>")
     .replace(/<uncompressed_cache_size>\d+/, "<uncompressed_cache_size>67108864")

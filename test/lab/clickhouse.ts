@@ -80,7 +80,7 @@ export function installClickHouse(
   // 18.16 comes as an overlay layer. A modern binary is almost a gigabyte, so it is mounted instead of copied.
   if (server.version !== "18.16") {
     disk.mountReadOnly(PROGRAM_DIR, server.folder);
-    disk.link(SERVER, `${PROGRAM_DIR}/clickhouse`);
+    disk.createSymlink(SERVER, `${PROGRAM_DIR}/clickhouse`);
   }
   const ensembleFile = ENSEMBLE_FILES[servers.layout];
   const files = renderClickHouseConfig({
@@ -149,7 +149,9 @@ export async function createTables(
   await Promise.all(
     TABLES.map(async (table) => {
       for (const host of hosts)
-        await pollUntil(`${host.name}: lab.${table} is created`, () => createTable(host, table, oldEnsemble));
+        await pollUntil(`${host.name}: lab.${table} is created`, () =>
+          tryCreateTable(host, table, oldEnsemble),
+        );
     }),
   );
 }
@@ -159,7 +161,7 @@ export async function createTables(
  * because ClickHouse would refuse every retry.
  * @returns the reason to retry, or undefined on success
  */
-async function createTable(host: layout.HostSpec, table: string, oldEnsemble: readonly layout.HostSpec[]) {
+async function tryCreateTable(host: layout.HostSpec, table: string, oldEnsemble: readonly layout.HostSpec[]) {
   try {
     await queryClickHouse(
       host,

@@ -17,7 +17,7 @@ interface Connection {
 const ESTABLISHED = "01";
 
 /** The established connections in the network namespace of `pid`, or an empty list if that process does not exist. */
-export function readNamespaceConnections(pid: number | undefined): Connection[] {
+export function readNamespaceTcpConnections(pid: number | undefined): Connection[] {
   const lines = ["tcp", "tcp6"].flatMap((table) => readTextOrEmpty(`/proc/${pid}/net/${table}`).split("\n"));
   return lines.flatMap((line) => {
     const [, local = "", remote = "", state, ...more] = line.trim().split(/\s+/);

@@ -48,7 +48,7 @@ async function main(keep: boolean): Promise<void> {
     await runPulumi(stack, "preview");
     const moves = [await runMove(demo, "up")];
     if (!keep) moves.push(await runMove(demo, "destroy"));
-    await logResult(demo, moves);
+    await printAndVerifyResult(demo, moves);
     if (keep) printExplorationHints(lab, stack);
   } finally {
     await load?.end();
@@ -107,7 +107,7 @@ async function runPulumi(stack: PulumiStack, command: "preview" | Move["command"
  * Prints the summary table.
  * @throws MigrationError afterwards, if a statement failed, a row is missing or a server restarted
  */
-async function logResult({ lab, load }: Demo, moves: readonly Move[]): Promise<void> {
+async function printAndVerifyResult({ lab, load }: Demo, moves: readonly Move[]): Promise<void> {
   const { rows, missing } = await load.verify(lab.inventory, lab.inventory.old);
   printHeading("What the clients noticed");
   console.log(formatResultTable(moves));

@@ -82,7 +82,7 @@ export class Disk {
     this.write(path, readFileSync(from, "utf8"), mode);
   }
 
-  link(path: string, target: string): void {
+  createSymlink(path: string, target: string): void {
     this.makeDirectory(dirname(path));
     symlinkSync(target, this.resolvePath(path));
   }
@@ -103,7 +103,7 @@ export class Disk {
    * Empties the disk and writes the files common to all hosts: accounts, keys, /etc/hosts, and the sshd and init
    * configuration.
    */
-  async wipe(allHosts: readonly HostSpec[]): Promise<void> {
+  async resetToBaseFiles(allHosts: readonly HostSpec[]): Promise<void> {
     const directory = getHostDir(this.host);
     for (const part of ["upper", "work"]) rmSync(join(directory, part), { recursive: true, force: true });
     for (const part of ["upper", "work", "root"]) mkdirSync(join(directory, part), { recursive: true });
@@ -162,7 +162,7 @@ export const getClientKeyFile = (user: string) => join(getKeysDir(), `client-${u
 export const getHostKeyFile = (host: string) => join(getKeysDir(), `host-${host}`);
 
 /** Creates one key for each user and each host. A wiped disk gets the same keys, so that an inventory stays valid. */
-export async function createKeys(hosts: readonly HostSpec[]): Promise<void> {
+export async function createSshKeys(hosts: readonly HostSpec[]): Promise<void> {
   mkdirSync(getKeysDir(), { recursive: true, mode: 0o700 });
   const files = ["root", PLAIN_USER]
     .map(getClientKeyFile)

@@ -8,7 +8,7 @@ import { spawn } from "node:child_process";
 import { openSync, closeSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
-import { readNamespaceConnections, listProcessSockets, type LabSocketAddress } from "./connections";
+import { readNamespaceTcpConnections, listProcessSockets, type LabSocketAddress } from "./connections";
 import { getHostDir, getLayersDir, SSH_PORT, getLabStateDir, type HostSpec } from "./layout";
 import { getNamespaceName, plugInHost, unplugHost } from "./network";
 import { ROLE_SETUPS } from "./roles";
@@ -149,7 +149,7 @@ export class LabHost {
 
   /** Lists the remote addresses connected to a port of the host. Reads /proc, so no command runs on the host. */
   listConnectedPeers(port: number): LabSocketAddress[] {
-    const connections = readNamespaceConnections(this.findInitPid());
+    const connections = readNamespaceTcpConnections(this.findInitPid());
     return connections.filter(({ local }) => local.port === port).map(({ remote }) => remote);
   }
 
@@ -157,12 +157,12 @@ export class LabHost {
    * Lists the local address of each connection that the host's sshd holds, including the tunnels that it opens for the
    * operator.
    */
-  listSshdEndpoints(): LabSocketAddress[] {
+  listSshdLocalAddresses(): LabSocketAddress[] {
     const processes = groupProcessesByNamespace().get(this.getPidNamespace() ?? "") ?? [];
     const sockets = processes
       .filter(({ line }) => line.startsWith("sshd"))
       .flatMap(({ pid }) => listProcessSockets(pid));
-    const connections = readNamespaceConnections(this.findInitPid());
+    const connections = readNamespaceTcpConnections(this.findInitPid());
     return connections.filter(({ socket }) => sockets.includes(socket)).map(({ local }) => local);
   }
 

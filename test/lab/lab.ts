@@ -12,7 +12,7 @@ import { closeConnectionPool } from "../../core/host/ssh/connection-pool";
 import { ensureAssets, ensureClickHouse, type Versions } from "./assets";
 import { chooseClickHouseServers, createTables, type ClickHouseOptions } from "./clickhouse";
 import { withCrashCheck } from "./clickhouse-log";
-import { createKeys, Disk } from "./disk";
+import { createSshKeys, Disk } from "./disk";
 import {
   removeLab,
   copyLayersToMemory,
@@ -88,7 +88,7 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
     log(`Pegasus's shells pick metas by the seed ${SHELL_SEED} (PULUMI_ZOOKEEPER_LAB_SEED)`);
   await Promise.all([
     copyLayersToMemory(assets, versions.includes("18.16")),
-    createKeys(specs),
+    createSshKeys(specs),
     createNetwork(specs),
   ]);
   const security = options.security && (await createLabSecurity(options.security, specs));
@@ -175,7 +175,7 @@ export class Lab {
     const host = this.host(name);
     await host.kill();
     const disk = new Disk(name);
-    await withCrashCheck(() => disk.wipe(this.specs));
+    await withCrashCheck(() => disk.resetToBaseFiles(this.specs));
     const { source, clickhouse, security } = this.inventory;
     const context = { everyHost: this.specs, znodes: this.znodes, source, clickhouse };
     ROLE_SETUPS[host.spec.role].put(disk, host.spec, context);

@@ -44,7 +44,7 @@ export function installPegasus(
 }
 
 /** Formats the meta servers for the shell's `--cluster` option, such as `pg-meta1:34601,pg-meta2:34601`. */
-export function formatMetaList(
+export function formatMetaServerList(
   hosts: readonly { readonly name: string; readonly role: layout.Role }[],
 ): string {
   return hosts
@@ -129,7 +129,7 @@ ports = ${layout.PEGASUS_REPLICA_PORT}
   pause_on_start = false
 
 [meta_server]
-  server_list = ${formatMetaList(allHosts)}
+  server_list = ${formatMetaServerList(allHosts)}
   cluster_root = ${PEGASUS_ROOT}
   meta_state_service_type = meta_state_service_zookeeper
   distributed_lock_service_parameters = ${PEGASUS_ROOT}/lock

@@ -184,7 +184,7 @@ async function createKerberosRealm(made: Security, servers: readonly HostSpec[])
   );
   mkdirSync(join(folder, "kdc"));
   writeFileSync(join(folder, "kdc.conf"), renderKdcConf(join(folder, "kdc"), kdc));
-  await runKerberos(security, ["kdb5_util", "create", "-s"], `${password}\n${password}\n`);
+  await runKerberosTool(security, ["kdb5_util", "create", "-s"], `${password}\n${password}\n`);
   const principals = [
     ...servers.map(({ name }) => [name, `zookeeper/${name}`] as const),
     [CLIENT_USER, CLIENT_USER] as const,
@@ -210,7 +210,7 @@ async function createKerberosRealm(made: Security, servers: readonly HostSpec[])
 
 /** Runs kadmin commands on the lab's master database. The hosts' KDCs keep the copies that they were given earlier. */
 export function runKadmin(security: Security, commands: readonly string[]): Promise<string> {
-  return runKerberos(
+  return runKerberosTool(
     security,
     ["kadmin.local", "-p", "lab"],
     commands.map((command) => `${command}\n`).join(""),
@@ -220,7 +220,7 @@ export function runKadmin(security: Security, commands: readonly string[]): Prom
 const getLibraryDir = (home: string) =>
   `${home}/usr/lib/${process.arch === "arm64" ? "aarch64" : "x86_64"}-linux-gnu`;
 
-function runKerberos(
+function runKerberosTool(
   { folder, kdc = "" }: Security,
   [program, ...args]: readonly string[],
   input: string,

@@ -35,8 +35,10 @@ export class SeedConnection {
 
   private constructor(private readonly socket: Socket) {
     socket.on("data", (chunk: Buffer) => this.receiveChunk(chunk));
-    socket.on("close", () => this.rejectWaiting(new Error("the server closed the seed's connection")));
-    socket.on("error", (error) => this.rejectWaiting(error));
+    socket.on("close", () =>
+      this.rejectPendingRequests(new Error("the server closed the seed's connection")),
+    );
+    socket.on("error", (error) => this.rejectPendingRequests(error));
   }
 
   /** @param server `HOST:PORT` */
@@ -56,7 +58,7 @@ export class SeedConnection {
   }
 
   /** Creates the znodes atomically, in one multi. @throws Error with ZooKeeper's code */
-  async createAll(znodes: readonly NewZnode[]): Promise<void> {
+  async createZnodes(znodes: readonly NewZnode[]): Promise<void> {
     const reply = await this.send(
       Buffer.concat([
         encodeInt32(this.xid++),
@@ -99,7 +101,7 @@ export class SeedConnection {
     }
   }
 
-  private rejectWaiting(error: Error): void {
+  private rejectPendingRequests(error: Error): void {
     for (const { reject } of this.waiting.splice(0)) reject(error);
   }
 }

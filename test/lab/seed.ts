@@ -22,9 +22,9 @@ export async function seedZnodes(connectString: string, znodes: number): Promise
   );
   const [first] = connections as [SeedConnection];
   const parents = Math.ceil((znodes - 1) / (CHILDREN_PER_PARENT + 1));
-  await first.createAll([{ path: SEED_ROOT, data: "" }]);
+  await first.createZnodes([{ path: SEED_ROOT, data: "" }]);
   for (const batch of generateBatches(parents, (index) => ({ path: getParentPath(index), data: "" })))
-    await first.createAll(batch);
+    await first.createZnodes(batch);
 
   const leaves = generateBatches(Math.max(0, znodes - 1 - parents), (index) => ({
     path: getLeafPath(index) + (RARE_NAMES[index % RARE_KIND_EVERY] ?? ""),
@@ -32,7 +32,8 @@ export async function seedZnodes(connectString: string, znodes: number): Promise
     closed: index % RARE_KIND_EVERY === 4,
   }));
   const sendRemainingBatches = async (connection: SeedConnection) => {
-    for (let next = leaves.next(); !next.done; next = leaves.next()) await connection.createAll(next.value);
+    for (let next = leaves.next(); !next.done; next = leaves.next())
+      await connection.createZnodes(next.value);
   };
   await Promise.all(
     connections.flatMap((connection) =>

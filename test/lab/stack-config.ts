@@ -8,7 +8,13 @@ import { stringify } from "yaml";
 import { ENSEMBLE_FILES } from "./clickhouse-config";
 import type { Inventory, InventoryHost } from "./inventory";
 import * as layout from "./layout";
-import { formatMetaList, PEGASUS_CONFIG, PEGASUS_ROOT, PEGASUS_RUN, PEGASUS_SERVICE } from "./pegasus-hosts";
+import {
+  formatMetaServerList,
+  PEGASUS_CONFIG,
+  PEGASUS_ROOT,
+  PEGASUS_RUN,
+  PEGASUS_SERVICE,
+} from "./pegasus-hosts";
 import { getSecureTargetArgs } from "./security";
 
 /** The name of the lab's Pulumi stack: `lab` for lab 0, and `labN` for lab N. */
@@ -104,7 +110,7 @@ function buildConsumerConfig(
     configPath: PEGASUS_CONFIG,
     start: `${PEGASUS_SERVICE} start`,
     stop: `${PEGASUS_SERVICE} stop`,
-    shell: `${PEGASUS_RUN} shell --cluster ${formatMetaList(Object.values(hosts))}`,
+    shell: `${PEGASUS_RUN} shell --cluster ${formatMetaServerList(Object.values(hosts))}`,
     method: "copy",
   };
   switch (scenario) {

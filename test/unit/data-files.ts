@@ -20,14 +20,14 @@ export function toDataFiles(sizes: Readonly<Record<string, number>> = {}): DataF
 
 /** Gives the host an empty data directory without a backup, whose server is enabled. Changes succeed and have no effect. */
 export function fakeDataDirectory(host: FakeHost): FakeHost {
-  const ignore = () => undefined;
+  const doNothing = () => undefined;
   return host
     .on(listFilesScript, () => toDataFiles())
     .on(hasBackupScript, () => false)
-    .on(backUpScript, ignore)
-    .on(restoreScript, ignore)
+    .on(backUpScript, doNothing)
+    .on(restoreScript, doNothing)
     .on(isDisabledScript, () => false)
-    .on(disableServerScript, ignore)
-    .on(enableServerScript, ignore)
-    .on(unmarkClosedScript, ignore);
+    .on(disableServerScript, doNothing)
+    .on(enableServerScript, doNothing)
+    .on(unmarkClosedScript, doNothing);
 }

@@ -5,7 +5,7 @@ import { migrationSchema, type repointSchema } from "../../core/migration/state/
 import type { monitoringSchema } from "../../core/resources/monitoring-args";
 import { type ensembleSchema, existingEnsembleSchema } from "../../core/zookeeper/config/args";
 import { completeMigration } from "../../core/migration/state/args";
-import { completeExisting } from "../../core/zookeeper/discovery/complete";
+import { completeExistingArgs } from "../../core/zookeeper/discovery/complete";
 
 export type EnsembleInput = z.input<typeof ensembleSchema>;
 export type ConsumerInput = z.input<typeof consumerSchema>;
@@ -26,4 +26,5 @@ interface MigrationProperty {
  * @throws ZodError, Refusal
  */
 export const parseMigration = (written: unknown) => completeMigration(migrationSchema.parse(written));
-export const parseExisting = (written: unknown) => completeExisting(existingEnsembleSchema.parse(written));
+export const parseExistingEnsemble = (written: unknown) =>
+  completeExistingArgs(existingEnsembleSchema.parse(written));

@@ -46,7 +46,7 @@ export interface Sockets {
  */
 export function fakeIdleHost(host: FakeHost): FakeHost {
   fakeSockets(host, {});
-  fakeNames(host, {});
+  fakeNameResolution(host, {});
   return host
     .on(findAllServersScript, () => [])
     .on(findSupervisorScript, () => ({}))
@@ -56,15 +56,15 @@ export function fakeIdleHost(host: FakeHost): FakeHost {
 
 /** Replaces all sockets of the host. If `sockets` is a function, it is called again for each query. */
 export function fakeSockets(host: FakeHost, sockets: Sockets | (() => Sockets)): void {
-  const read = () => (typeof sockets === "function" ? sockets() : sockets);
+  const getCurrentSockets = () => (typeof sockets === "function" ? sockets() : sockets);
   host
-    .on(readSocketsScript, (params) => selectSockets(read(), params))
-    .on(findListenersScript, ({ args }) => selectListeners(read(), args))
-    .on(findServerProcessesScript, ({ port }) => selectListeners(read(), [port]));
+    .on(readSocketsScript, (params) => selectSockets(getCurrentSockets(), params))
+    .on(findListenersScript, ({ args }) => selectListeners(getCurrentSockets(), args))
+    .on(findServerProcessesScript, ({ port }) => selectListeners(getCurrentSockets(), [port]));
 }
 
 /** Makes the host resolve each host name in `addresses` to the given IP addresses. Other names do not resolve. */
-export function fakeNames(
+export function fakeNameResolution(
   host: FakeHost,
   addresses: Readonly<Record<string, string | readonly string[]>>,
 ): void {
@@ -94,7 +94,7 @@ export function fakeServerProcess(host: FakeHost, view: ProcessView = {}): void 
 /**
  * Builds the content of /proc/net/fib_trie, the kernel file that lists local IP addresses, for a host with `address`.
  */
-export const formatOwnAddress = (address: string) => Buffer.from(`  |-- ${address}\n     /32 host LOCAL\n`);
+export const formatFibTrie = (address: string) => Buffer.from(`  |-- ${address}\n     /32 host LOCAL\n`);
 
 /** Computes what find-listeners.sh would return for these fake sockets and the queried ports. */
 export function selectListeners({ listener, ports, args = [] }: Sockets, queriedPorts: readonly number[]) {
@@ -111,22 +111,25 @@ export function selectSockets(
 ): SocketTable {
   const { connections = [], peers = [], processes = [] } = fake;
   const listeners = selectListeners(fake, fake.ports ?? parseNumbers(ownPorts));
-  const matches = (list: string | undefined, value: number) => !list || parseNumbers(list).includes(value);
+  const matchesFilter = (list: string | undefined, value: number) =>
+    !list || parseNumbers(list).includes(value);
   const sockets = [
-    ...listeners.map(({ port, pid }) => createSocket([`0.0.0.0:${port}`, "0.0.0.0:0"], [pid])),
-    ...connections.map((connection) => createSocket(connection, [])),
-    ...peers.map((peer) => createSocket(["10.0.0.9:40000", peer], [])),
+    ...listeners.map(({ port, pid }) => createSocketEntry([`0.0.0.0:${port}`, "0.0.0.0:0"], [pid])),
+    ...connections.map((connection) => createSocketEntry(connection, [])),
+    ...peers.map((peer) => createSocketEntry(["10.0.0.9:40000", peer], [])),
     ...processes.flatMap(({ pid, sockets: held }) =>
-      held.map((connection) => createSocket(connection, [pid])),
+      held.map((connection) => createSocketEntry(connection, [pid])),
     ),
   ].filter(
     ({ isListening, own, peer }) =>
       states.includes(isListening ? SOCKET_STATES.listening : SOCKET_STATES.established) &&
-      matches(ownPorts, own.port) &&
-      matches(peerPorts, peer.port),
+      matchesFilter(ownPorts, own.port) &&
+      matchesFilter(peerPorts, peer.port),
   );
   if (!owners) return { sockets: sockets.map((socket) => ({ ...socket, pids: [] })), processes: [] };
-  const owned = sockets.filter(({ pids }) => pids.some((pid) => owners === "all" || matches(owners, pid)));
+  const owned = sockets.filter(({ pids }) =>
+    pids.some((pid) => owners === "all" || matchesFilter(owners, pid)),
+  );
   return {
     sockets: owned,
     processes: processes
@@ -135,7 +138,7 @@ export function selectSockets(
   };
 }
 
-function createSocket(connection: Connection, pids: readonly number[]): Socket {
+function createSocketEntry(connection: Connection, pids: readonly number[]): Socket {
   const [own, peer] = [parseSocketAddress(connection[0]), parseSocketAddress(connection[1])];
   return { own, peer, uid: 1000, isListening: peer.port === 0, pids };
 }

@@ -14,7 +14,7 @@ import type { Endpoint, Host } from "../../host/contract";
 import { findListeners, findListeningUids } from "../../host/sockets";
 import { applyRules, hasRules, probeRules, removeRules } from "../../host/firewall";
 import type { Rule, Ruleset } from "../../host/firewall/ruleset";
-import { splitServer } from "../../host/addresses";
+import { splitHostAndPort } from "../../host/addresses";
 import { createAliasResolver, LOOPBACK } from "../connections";
 
 /** Identifies the rules that block one consumer from one ensemble on one host. */
@@ -29,7 +29,9 @@ export interface FirewallBlock {
 export type Blockable = { readonly uid: number } | { readonly whyNot: string };
 
 export async function observeBlockable(server: Endpoint<Host>): Promise<Blockable> {
-  const sample = toRuleset({ migration: "", consumer: "", side: "source" }, [toRule(1, "192.0.2.1", 2181)]);
+  const sample = toRuleset({ migration: "", consumer: "", side: "source" }, [
+    toRejectRule(1, "192.0.2.1", 2181),
+  ]);
   try {
     const [[uid = 0, ...others], listeners, failure] = await Promise.all([
       findListeningUids(server),
@@ -52,13 +54,17 @@ export async function observeBlockable(server: Endpoint<Host>): Promise<Blockabl
 }
 
 /** @param servers the `host:port` of each ZooKeeper server to block */
-export async function addBlock(block: FirewallBlock, uid: number, servers: readonly string[]): Promise<void> {
+export async function addFirewallBlock(
+  block: FirewallBlock,
+  uid: number,
+  servers: readonly string[],
+): Promise<void> {
   const { host } = block;
   const aliases = new Set(servers.flatMap(await createAliasResolver(host, servers)));
-  const rules = [...aliases].map(splitServer).flatMap(([address, port]) => {
+  const rules = [...aliases].map(splitHostAndPort).flatMap(([address, port]) => {
     if (address === LOOPBACK)
-      return ["127.0.0.0/8", "::1"].map((loopback) => toRule(uid, loopback, Number(port)));
-    return isIP(address) === 0 ? [] : [toRule(uid, address, Number(port))];
+      return ["127.0.0.0/8", "::1"].map((loopback) => toRejectRule(uid, loopback, Number(port)));
+    return isIP(address) === 0 ? [] : [toRejectRule(uid, address, Number(port))];
   });
   const failure = await applyRules(host, toRuleset(block, rules));
   if (failure !== undefined)
@@ -70,7 +76,7 @@ export function isBlocked(block: FirewallBlock): Promise<boolean> {
 }
 
 /** Removes the block's firewall rules. Does nothing if there are none. */
-export async function removeBlock(block: FirewallBlock): Promise<void> {
+export async function removeFirewallBlock(block: FirewallBlock): Promise<void> {
   await removeRules(block.host, [toRuleset(block)]);
 }
 
@@ -82,6 +88,6 @@ function toRuleset(
   return { name: `pulumi_zookeeper_b${hash.slice(0, 8)}`, rules, dedicatedChain: "output" };
 }
 
-function toRule(uid: number, address: string, port: number): Rule {
+function toRejectRule(uid: number, address: string, port: number): Rule {
   return { hook: "output", uid, address, ports: [port], verdict: "reject" };
 }

@@ -48,8 +48,9 @@ export async function runClickHouseCanary(
   const replicas = await Promise.all(
     servers.map(async (server) => ({ server, engine: (await readDatabaseEngine(server, database)) ?? "" })),
   );
-  const dropAll = () => runOnReplicas(replicas, (replica) => dropTables(replica, { database, name: prefix }));
-  await dropAll();
+  const dropCanaryTables = () =>
+    runOnReplicas(replicas, (replica) => dropTablesWithPrefix(replica, { database, name: prefix }));
+  await dropCanaryTables();
   const table = { database, name: `${prefix}${randomBytes(4).toString("hex")}` };
   const found = await exerciseTable(replicas, table, options).catch(async (error: unknown) => {
     // An unreachable replica makes statements time out, so probe every server. Report an unreachable host if the probe
@@ -57,11 +58,11 @@ export async function runClickHouseCanary(
     const [answers] = await Promise.allSettled([
       Promise.all(servers.map((server) => query(server, "SELECT 1"))),
       // If this cleanup fails, the next attempt drops the remaining tables.
-      dropAll(),
+      dropCanaryTables(),
     ]);
     throw answers.status === "rejected" && answers.reason instanceof HostUnreachable ? answers.reason : error;
   });
-  await dropAll();
+  await dropCanaryTables();
   return found;
 }
 
@@ -133,7 +134,7 @@ async function runOnReplicas(
 }
 
 /** Drops the tables whose names start with `name`. */
-async function dropTables({ server, engine }: Replica, { database, name }: Table): Promise<void> {
+async function dropTablesWithPrefix({ server, engine }: Replica, { database, name }: Table): Promise<void> {
   const sql = `SELECT name FROM system.tables WHERE database = ${quoteSqlString(database)} AND match(name, '^${name}[0-9a-z_]+$')`;
   for (const [table] of await query(server, sql))
     await query(
@@ -194,8 +195,8 @@ async function testDistributedDdl(
   if (!first) return;
   const runOnCluster = (verb: string, rest: string) =>
     query(first.server, `${verb} ${table} ON CLUSTER '${cluster}'${rest}`, STATEMENT_TIMEOUT_MS);
-  const drop = () => runOnCluster("DROP TABLE IF EXISTS", getSyncClause(first.engine));
-  await drop();
+  const dropTestTable = () => runOnCluster("DROP TABLE IF EXISTS", getSyncClause(first.engine));
+  await dropTestTable();
   // Stop here for a Replicated database, which rejects CREATE TABLE … ON CLUSTER. The DROP above has already exercised
   // the DDL queue.
   if (first.engine === REPLICATED_ENGINE) return;
@@ -210,7 +211,7 @@ async function testDistributedDdl(
       );
     }
   } finally {
-    await drop();
+    await dropTestTable();
   }
 }
 

@@ -19,10 +19,10 @@ export interface ConfiguredServer {
 /**
  * Finds the problems that prevent writing the nodes. Applies to migrations and rollbacks, whatever the server's health.
  */
-export function checkEditable({ name, configuration }: ConfiguredServer): Problem[] {
+export function checkFilesEditable({ name, configuration }: ConfiguredServer): Problem[] {
   return configuration.edited.flatMap(({ path, content, elements }) => {
     if (!content) return [missingFileProblem(`${name}:${path}`)];
-    return elements.flatMap((element) => checkWritable(name, content, { path, element }));
+    return elements.flatMap((element) => checkNodesWritable(name, content, { path, element }));
   });
 }
 
@@ -141,7 +141,7 @@ function checkAllNodesEditable(
   const isEdited = (place: ConfigLocation) =>
     edited.some(({ path, elements }) => path === place.path && elements.includes(place.element));
   const own = places.filter((place) => place.element === element && !isEdited(place));
-  const unwritable = own.flatMap((place) => checkWritable(name, place.content, place));
+  const unwritable = own.flatMap((place) => checkNodesWritable(name, place.content, place));
   if (unwritable.length > 0) return unwritable;
   const candidates = places
     .filter(isEdited)
@@ -183,7 +183,7 @@ export function checkDeclaredLocation(
 ): Problem[] {
   if (!loaded || edited.length === 0) return [];
   const actual = edited.map(({ path, elements }) => `${path} (${elements.join(", ")})`).join(" and ");
-  const refuse = (path: string, what: string): Problem[] => [
+  const toWrongLocationProblems = (path: string, what: string): Problem[] => [
     {
       code: "clickhouse-config-path-wrong",
       where: `${name}:${path}`,
@@ -193,22 +193,22 @@ export function checkDeclaredLocation(
     },
   ];
   if (configPath !== undefined && claimed === undefined)
-    return refuse(configPath, "ClickHouse does not load this file");
+    return toWrongLocationProblems(configPath, "ClickHouse does not load this file");
   const matchingFiles = edited.filter(({ path }) => claimed === undefined || path === claimed);
   const path = configPath ?? edited[0]?.path ?? "";
   if (matchingFiles.length === 0)
-    return refuse(path, "ClickHouse loads no server of the source from this file");
+    return toWrongLocationProblems(path, "ClickHouse loads no server of the source from this file");
   const matchesElement = (candidate: string) =>
     element === undefined || `/${candidate}`.endsWith(`/${element}`);
   if (matchingFiles.some(({ elements }) => elements.some(matchesElement))) return [];
   const exists = files.some(({ elements }) => [...elements.keys()].some(matchesElement));
-  return refuse(
+  return toWrongLocationProblems(
     path,
     `the element ${element} ${exists ? "names no server of the source there" : "has no nodes"}`,
   );
 }
 
-function checkWritable(host: string, content: Buffer, place: ConfigLocation): Problem[] {
+function checkNodesWritable(host: string, content: Buffer, place: ConfigLocation): Problem[] {
   try {
     writeNodes(content, place, [{ host: "probe", port: 2181 }]);
     return [];

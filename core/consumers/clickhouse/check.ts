@@ -4,7 +4,7 @@ import { isRollback, type ConsumerEndpoints } from "../driver";
 import type { Problem } from "../../engine/errors";
 import {
   checkDeclaredLocation,
-  checkEditable,
+  checkFilesEditable,
   checkFilesLoadable,
   checkUsesSource,
   nodesNotFoundProblem,
@@ -24,7 +24,11 @@ export function checkClickHouse(
 ): Problem[] {
   const problems = move.facts.servers.flatMap((server) => checkServer(move, server, healthMatters));
   if (!healthMatters) return problems;
-  return [...problems, ...(isRollback(move) ? [] : checkSingleCluster(move)), ...checkUndeclared(move.facts)];
+  return [
+    ...problems,
+    ...(isRollback(move) ? [] : checkSingleCluster(move)),
+    ...checkUndeclaredReplicas(move.facts),
+  ];
 }
 
 /**
@@ -71,12 +75,12 @@ function checkServer(
       ? [
           ...checkUsesSource(configured, preflight),
           ...checkDeclaredLocation(configured, consumer, preflight),
-          ...checkDatabase(name, consumer, preflight),
-          ...checkCluster(name, consumer, preflight),
+          ...checkCanaryDatabaseExists(name, consumer, preflight),
+          ...checkQueryClusterExists(name, consumer, preflight),
         ]
       : [];
   const files = [
-    ...checkEditable(configured),
+    ...checkFilesEditable(configured),
     ...listPathsToChange(configuration, move).flatMap((path) => server.obstacles?.get(path) ?? []),
     // In a rollback, skip this check for an unhealthy server, so that the server cannot block the rollback.
     ...(preflight && (healthMatters || isServerHealthy(server))
@@ -94,18 +98,22 @@ function checkServer(
 
 /** Returns the paths of the edited files that do not yet name the destination's servers. */
 function listPathsToChange({ edited, files, classifyNodes }: Configuration, { to }: EnsemblePair): string[] {
-  const mustChange = (path: string, element: string) => {
+  const mustElementChange = (path: string, element: string) => {
     const nodes = files.find((file) => file.path === path)?.elements.get(element) ?? [];
     return isRollback({ to })
       ? classifyNodes(nodes).isFrom
       : !isDeepStrictEqual(toServerAddresses(nodes), to.addresses);
   };
   return edited.flatMap(({ path, elements }) =>
-    elements.some((element) => mustChange(path, element)) ? [path] : [],
+    elements.some((element) => mustElementChange(path, element)) ? [path] : [],
   );
 }
 
-function checkDatabase(where: string, { canary, query }: ClickHouseArgs, { engine }: Preflight): Problem[] {
+function checkCanaryDatabaseExists(
+  where: string,
+  { canary, query }: ClickHouseArgs,
+  { engine }: Preflight,
+): Problem[] {
   if (!canary || engine !== undefined) return [];
   return [
     {
@@ -118,7 +126,11 @@ function checkDatabase(where: string, { canary, query }: ClickHouseArgs, { engin
   ];
 }
 
-function checkCluster(where: string, { query }: ClickHouseArgs, { clusters }: Preflight): Problem[] {
+function checkQueryClusterExists(
+  where: string,
+  { query }: ClickHouseArgs,
+  { clusters }: Preflight,
+): Problem[] {
   if (query.cluster === undefined || !clusters || clusters.includes(query.cluster)) return [];
   return [
     {
@@ -139,7 +151,7 @@ function checkHealth({ name: where, replicas, queryProblem: silence }: ReplicaSe
   return problems.map(({ code, found, fix }) => ({ code, where, found, expected, fix }));
 }
 
-function checkUndeclared({ undeclared = [] }: ClickHouseFacts): Problem[] {
+function checkUndeclaredReplicas({ undeclared = [] }: ClickHouseFacts): Problem[] {
   return undeclared.map(({ table, replica, host }) => ({
     code: "clickhouse-replica-undeclared",
     where: host,

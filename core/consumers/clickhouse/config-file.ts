@@ -12,7 +12,7 @@ import { findYamlEnsemble, listYamlEnsembles } from "../../editors/yaml/find-ens
 import { setYamlNodes } from "../../editors/yaml/set-zookeeper-nodes";
 import type { NamedSides } from "../../journal/originals";
 import type { Host } from "../../host/contract";
-import { splitServer } from "../../host/addresses";
+import { splitHostAndPort } from "../../host/addresses";
 import type { ConfigFile } from "../config-files";
 import { createServerClassifier, type Sides } from "../connections";
 
@@ -32,7 +32,7 @@ export interface ConfigLocation {
  * Returns the nodes of every element that has any, keyed by the element's path below the root.
  * @throws EditError if the file does not parse
  */
-export function listNodes(config: Buffer, path: string): ReadonlyMap<string, readonly Node[]> {
+export function listNodesByElement(config: Buffer, path: string): ReadonlyMap<string, readonly Node[]> {
   const { text } = decodeText(config);
   return isYaml(path) ? listYamlEnsembles(text) : listEnsembles(text);
 }
@@ -50,9 +50,9 @@ export function writeNodes(
   { path, element }: ConfigLocation,
   nodes: readonly Node[],
 ): Buffer {
-  const edit = (text: string): readonly Edit[] =>
+  const computeNodeEdits = (text: string): readonly Edit[] =>
     isYaml(path) ? setYamlNodes(text, element, nodes) : setZooKeeperNodes(text, element, nodes);
-  return editBytes(config, edit);
+  return editBytes(config, computeNodeEdits);
 }
 
 /** A configuration file, and the elements in it that the migration edits. */
@@ -71,7 +71,7 @@ export function toConfigFile({ path, content, elements }: EditedConfig): ConfigF
     settings: elements,
     read: (config, element) => toServerAddresses(readNodes(config, { path, element })),
     write: (config, element, servers) =>
-      writeNodes(config, { path, element }, servers.map(splitServer).map(toNode)),
+      writeNodes(config, { path, element }, servers.map(splitHostAndPort).map(toNode)),
     findSecrets: isYaml(path) ? findLineSecrets : findXmlSecrets,
   };
 }

@@ -9,11 +9,11 @@ import { z } from "zod";
 import { EditError } from "../../editors/errors";
 import { MigrationError } from "../../engine/errors";
 import { getMigrationDirectory, createMigrationDirectory } from "../../journal/state-directory";
-import { readInterruptedWrite } from "../../journal/in-place";
+import { readInterruptedWriteContent } from "../../journal/in-place";
 import { readOriginal } from "../../journal/originals";
 import type { Host } from "../../host/contract";
 import {
-  listNodes,
+  listNodesByElement,
   createNodeClassifier,
   type ConfigLocation,
   type EditedConfig,
@@ -65,7 +65,7 @@ export async function readConfiguration(context: ConfigContext): Promise<Configu
   const { migration } = context.runtime;
   const { configPath: path = DEFAULT_LOCATION.path, element = DEFAULT_LOCATION.element } = context.consumer;
   const [asked, recorded] = await Promise.all([
-    tryReadLoaded(toClickHouseServer(context)),
+    tryReadLoadedConfig(toClickHouseServer(context)),
     loadConfigLocations(context),
   ]);
   const known = recorded ?? [{ path, element }];
@@ -114,7 +114,9 @@ function groupByFile(places: readonly ConfigLocation[], files: readonly ParsedFi
   });
 }
 
-async function tryReadLoaded(server: ClickHouseServer): Promise<Pick<Configuration, "loaded" | "unread">> {
+async function tryReadLoadedConfig(
+  server: ClickHouseServer,
+): Promise<Pick<Configuration, "loaded" | "unread">> {
   try {
     return { loaded: await readLoadedConfig(server) };
   } catch (error) {
@@ -128,20 +130,20 @@ export function readConfigFiles(
   migration: string,
   paths: readonly string[],
 ): Promise<ParsedFile[]> {
-  const read = async (path: string): Promise<ParsedFile> => {
+  const readAndParseFile = async (path: string): Promise<ParsedFile> => {
     const [cutOff, file] = await Promise.all([
-      readInterruptedWrite({ host, migration, path }),
+      readInterruptedWriteContent({ host, migration, path }),
       host.readFile(path),
     ]);
     const content = cutOff ?? file;
     try {
-      return { path, content, elements: content ? listNodes(content, path) : new Map() };
+      return { path, content, elements: content ? listNodesByElement(content, path) : new Map() };
     } catch (error) {
       if (error instanceof EditError) return { path, content, elements: new Map(), error };
       throw error;
     }
   };
-  return Promise.all([...new Set(paths)].map(read));
+  return Promise.all([...new Set(paths)].map(readAndParseFile));
 }
 
 const recordSchema = z.array(z.object({ path: z.string().startsWith("/"), element: z.string() })).min(1);
@@ -153,7 +155,7 @@ export async function saveConfigLocations(
   const places = edited.flatMap(({ path, elements }) => elements.map((element) => ({ path, element })));
   const { host, runtime } = context;
   await createMigrationDirectory(host, runtime.migration);
-  await host.writeFile(getRecordPath(context), `${JSON.stringify(places)}\n`, { mode: "0600" });
+  await host.writeFile(getConfigLocationsPath(context), `${JSON.stringify(places)}\n`, { mode: "0600" });
 }
 
 /**
@@ -161,7 +163,7 @@ export async function saveConfigLocations(
  * preflight rewrites it.
  */
 async function loadConfigLocations(context: ConfigContext): Promise<ConfigLocation[] | undefined> {
-  const file = await context.host.readFile(getRecordPath(context));
+  const file = await context.host.readFile(getConfigLocationsPath(context));
   try {
     return file && recordSchema.safeParse(JSON.parse(file.toString("utf8"))).data;
   } catch (error) {
@@ -170,6 +172,6 @@ async function loadConfigLocations(context: ConfigContext): Promise<ConfigLocati
   }
 }
 
-function getRecordPath({ runtime, consumer }: ConfigContext): string {
+function getConfigLocationsPath({ runtime, consumer }: ConfigContext): string {
   return `${getMigrationDirectory(runtime.migration)}/${consumer.name}-config-files.json`;
 }

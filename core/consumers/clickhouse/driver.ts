@@ -17,7 +17,7 @@ import { tryCanary } from "./steps/try-canary";
 import { tryEdit } from "./steps/try-edit";
 import { tryReload } from "./steps/try-reload";
 import { verifyHealthy } from "./steps/verify-healthy";
-import { canReloadZooKeeper, canRetryInserts } from "./version";
+import { canReloadZooKeeperConfig, canRetryInserts } from "./version";
 import { isClickHouse, recognizeClickHouse } from "./recognize";
 
 export const clickhouse = {
@@ -56,26 +56,26 @@ function describeImpact(move: Move): string[] {
   if (fence === "stopped") return ["inserts and SELECTs fail while writes are paused"];
   const stopped = servers.filter(({ blockable }) => isKeptOut && !(blockable && "uid" in blockable));
   const running = servers.filter((server) => !stopped.includes(server));
-  const restarted = running.filter(({ version }) => !canReloadZooKeeper(version));
+  const restarted = running.filter(({ version }) => !canReloadZooKeeperConfig(version));
   const failing = running.filter(({ version }) => version !== undefined && !canRetryInserts(version));
   const impacts = running.flatMap(({ name, impact }) => (impact ? [[name, impact] as const] : []));
   const whyNot = new Set(
     stopped.flatMap(({ blockable }) => (blockable && "whyNot" in blockable ? [blockable.whyNot] : [])),
   );
-  const formatForServers = (subset: readonly ReplicaServerFacts[], line: string) =>
+  const prefixWithServerNames = (subset: readonly ReplicaServerFacts[], line: string) =>
     subset.length === 0
       ? []
       : [subset.length === servers.length ? line : `${subset.map(({ name }) => name).join(", ")}: ${line}`];
   return [
-    ...formatForServers(
+    ...prefixWithServerNames(
       stopped,
       `stopped while writes are paused, so inserts and SELECTs fail${whyNot.size > 0 ? ` (${[...whyNot].join("; ")})` : ""}`,
     ),
-    ...formatForServers(
+    ...prefixWithServerNames(
       failing,
       "inserts fail during the pause, since ClickHouse retries them only from 23.8 on",
     ),
-    ...formatForServers(restarted, "SELECTs fail while the replicas restart, all at the same time"),
+    ...prefixWithServerNames(restarted, "SELECTs fail while the replicas restart, all at the same time"),
     ...formatImpact(new Map(impacts), writers.pause.length > 0),
   ];
 }

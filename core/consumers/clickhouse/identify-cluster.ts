@@ -13,13 +13,13 @@ import { query, type ClickHouseServer } from "./query";
  */
 export async function identifyCluster(server: ClickHouseServer, pid: number): Promise<ClusterIdentity> {
   const [id, links] = await Promise.all([
-    readRoot(server, pid).catch(ignoreUnreadable),
-    readLinks(server).catch(ignoreUnreadable),
+    readRootZnode(server, pid).catch(ignoreUnreadable),
+    readSharedTablesAndHosts(server).catch(ignoreUnreadable),
   ]);
   return { id, links };
 }
 
-async function readRoot(server: ClickHouseServer, pid: number): Promise<string | undefined> {
+async function readRootZnode(server: ClickHouseServer, pid: number): Promise<string | undefined> {
   const statusFile = await server.host.query(findStatusFile, { pid });
   const { roots } = await readLoadedConfig(server, statusFile && `${posix.dirname(statusFile)}/`);
   return roots.get(MAIN_ENSEMBLE);
@@ -30,7 +30,7 @@ export const findStatusFile = defineScript<{ pid: number }>(
   "scripts/find-status-file.sh",
 ).returning((output) => output.first("status"));
 
-async function readLinks(server: ClickHouseServer): Promise<string[]> {
+async function readSharedTablesAndHosts(server: ClickHouseServer): Promise<string[]> {
   const [tables, members] = await Promise.all([
     query(server, "SELECT DISTINCT zookeeper_path FROM system.replicas"),
     query(server, "SELECT cluster, host_name, host_address, is_local FROM system.clusters"),

@@ -45,13 +45,13 @@ export async function observeImpact(server: ClickHouseServer): Promise<Impact> {
   const names = [RETRIES, FIRST_BACKOFF, MAX_BACKOFF, ASYNC_TIMEOUT].map((name) => `'${name}'`).join(", ");
   const [settings, profiles, atRisk] = await Promise.all([
     query(server, `SELECT name, value FROM system.settings WHERE name IN (${names})`),
-    catchAsReason(readProfiles(server)),
-    catchAsReason(readAtRiskStatements(server)),
+    catchErrorAsText(readProfileRetries(server)),
+    catchErrorAsText(readAtRiskStatements(server)),
   ]);
   return { settings: new Map(settings.map(([name = "", value]) => [name, Number(value)])), profiles, atRisk };
 }
 
-async function readProfiles(server: ClickHouseServer): Promise<Impact["profiles"]> {
+async function readProfileRetries(server: ClickHouseServer): Promise<Impact["profiles"]> {
   const rows = await query(
     server,
     "SELECT coalesce(profile_name, user_name, role_name), value FROM system.settings_profile_elements " +
@@ -73,7 +73,7 @@ async function readAtRiskStatements(server: ClickHouseServer): Promise<Impact["a
   return new Map(rows.map(([kind = ""]) => [kind, listUsers(kind)]));
 }
 
-async function catchAsReason<T>(pending: Promise<T>): Promise<T | string> {
+async function catchErrorAsText<T>(pending: Promise<T>): Promise<T | string> {
   try {
     return await pending;
   } catch (error) {
@@ -93,7 +93,7 @@ export function formatImpact(impacts: ReadonlyMap<string, Impact>, pauses: boole
   const kinds = Object.keys(AT_RISK_CONDITIONS).join(", ");
   return [
     formatInsertWait(all),
-    ...formatProfiles(impacts),
+    ...formatProfilesWithFewerRetries(impacts),
     `these can fail: ${kinds}; ${formatAtRiskStatements(impacts, pauses)}`,
   ];
 }
@@ -116,7 +116,7 @@ function computeRetrySeconds({ settings }: Impact, retries: number): number {
   return Math.ceil((total + left * Math.min(backoff, limit)) / 1000);
 }
 
-function formatProfiles(impacts: ReadonlyMap<string, Impact>): string[] {
+function formatProfilesWithFewerRetries(impacts: ReadonlyMap<string, Impact>): string[] {
   const lines = [...impacts].flatMap(([host, impact]) => {
     const { profiles, settings } = impact;
     if (typeof profiles === "string") return [`other profiles on ${host} are unknown (${profiles})`];

@@ -7,7 +7,7 @@
  */
 import { EditError } from "../../editors/errors";
 import { decodeText } from "../../editors/text";
-import { listEnsembles, listRoots } from "../../editors/xml/list-ensembles";
+import { listEnsembles, listChroots } from "../../editors/xml/list-ensembles";
 import { Refusal } from "../../engine/errors";
 import { waitFor } from "../../engine/wait";
 import { defineScript } from "../../host/script";
@@ -99,7 +99,7 @@ async function readMergedConfig(
       const name = toEnsembleName(element);
       return name === undefined ? [] : [[name, nodes] as const];
     });
-    const written = listRoots(text);
+    const written = listChroots(text);
     const roots = new Map(used.map(([name]) => [name, written.get(toElementPath(name)) || "/"]));
     return { ensembles: new Map(used), roots, files };
   } catch (error) {
@@ -151,7 +151,7 @@ export interface Session {
  * @returns undefined for versions without `system.zookeeper_connection`
  * @throws QueryFailed if the main ensemble does not answer
  */
-export async function readSessions(server: ClickHouseServer): Promise<Session[] | undefined> {
+export async function readZooKeeperSessions(server: ClickHouseServer): Promise<Session[] | undefined> {
   const rows = await query(server, "SELECT name, host, port FROM system.zookeeper_connection").catch(
     ignoreUnknownIdentifier,
   );

@@ -19,10 +19,10 @@ import type { ClickHouseArgs } from "./args";
 import { checkSeesAllTables, explainQueryFailure, findReplicaProblems, readReplicas } from "./health";
 import type { ReplicaFacts, QueryProblem } from "./health";
 import { observeImpact, type Impact } from "./impact";
-import { MAIN_ENSEMBLE, readSessions, type Session } from "./loaded-config";
+import { MAIN_ENSEMBLE, readZooKeeperSessions, type Session } from "./loaded-config";
 import { query, QueryFailed, type ClickHouseServer } from "./query";
 import { findUndeclaredReplicas, type UndeclaredReplica } from "./undeclared-replicas";
-import { readVersion, canReloadZooKeeper, canRetryInserts } from "./version";
+import { readVersion, canReloadZooKeeperConfig, canRetryInserts } from "./version";
 
 /** What was observed on one server. An offline plan has only `name`. */
 export interface ReplicaServerFacts {
@@ -110,12 +110,12 @@ async function observeServer(server: ClickHouseServer, context: Context): Promis
       readConfiguration({ ...context, host }),
       readVersion(server),
     ]);
-    const known = { name, configuration, version, ...partitionEnsembles(configuration) };
+    const known = { name, configuration, version, ...splitMovingAndStayingEnsembles(configuration) };
     const [obstacles, blockable, answers] = await Promise.all([
       Promise.all(
         configuration.edited.map(async ({ path }) => [path, await checkReplaceable(host, path)] as const),
       ),
-      operation === "move" && canReloadZooKeeper(version) ? observeBlockable(server) : undefined,
+      operation === "move" && canReloadZooKeeperConfig(version) ? observeBlockable(server) : undefined,
       // Skip the tables when planning a repointing: the writers are paused, and that plan does not depend on the
       // tables.
       operation === "repoint" ? {} : observeTables(server, known, context),
@@ -127,7 +127,7 @@ async function observeServer(server: ClickHouseServer, context: Context): Promis
   }
 }
 
-function partitionEnsembles({
+function splitMovingAndStayingEnsembles({
   loaded,
   classifyNodes,
 }: Configuration): Pick<ReplicaServerFacts, "moving" | "staying"> {
@@ -222,7 +222,7 @@ async function observeConnection(
   sides: Context,
 ): Promise<Pick<Preflight, "sessions" | "unconnected">> {
   try {
-    const sessions = await readSessions(server);
+    const sessions = await readZooKeeperSessions(server);
     if (sessions) {
       const classifyNodes = await createNodeClassifier(
         server.host,

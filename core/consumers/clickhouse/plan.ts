@@ -26,7 +26,7 @@ import { stopServerStep } from "./steps/stop-server";
 import { tryCanarySteps } from "./steps/try-canary";
 import { tryEditStep, type TrialTime } from "./steps/try-edit";
 import { tryReloadStep } from "./steps/try-reload";
-import { canReloadZooKeeper } from "./version";
+import { canReloadZooKeeperConfig } from "./version";
 
 export type Move = ConsumerMove<ClickHouseArgs, ClickHouseFacts>;
 
@@ -43,14 +43,18 @@ export function listServerFacts({ consumer, facts, earlierFacts }: Move): readon
 export function planPreflight(move: Move): Stage[] {
   const servers = listServerFacts(move);
   return [
-    ...planFileTrials(move, servers, "first"),
+    ...planTrialEditsAndReloads(move, servers, "first"),
     ...buildStages("prepare", tryCanarySteps(move, servers, `canary ${move.consumer.name} before`)),
   ];
 }
 
-function planFileTrials(move: Move, servers: readonly ReplicaServerFacts[], when: TrialTime): Stage[] {
+function planTrialEditsAndReloads(
+  move: Move,
+  servers: readonly ReplicaServerFacts[],
+  when: TrialTime,
+): Stage[] {
   const reloading = servers.filter(
-    ({ version }) => canReloadZooKeeper(version) && move.consumer.fence !== "stopped",
+    ({ version }) => canReloadZooKeeperConfig(version) && move.consumer.fence !== "stopped",
   );
   return buildStages(
     "prepare",
@@ -71,7 +75,7 @@ export function planFence(move: Move): Stage[] {
     ...(hasSharedEnsemble(route) ? [from.side] : []),
     ...(canJoinDestinationEarly(move) ? [to.side] : []),
   ];
-  const fence = (server: ReplicaServerFacts): Step[] => {
+  const planServerFence = (server: ReplicaServerFacts): Step[] => {
     const { blockable } = server;
     if (consumer.fence === "readOnly" && blockable && "uid" in blockable)
       return closed.map((side) => blockServerStep(move, server, { side, ...blockable }));
@@ -81,8 +85,8 @@ export function planFence(move: Move): Stage[] {
   // that they cannot block a rollback.
   const working = servers.filter((server) => isServerHealthy(server) && server.configuration?.loaded);
   return [
-    ...(past?.fencedBy === undefined ? planFileTrials(move, working, "again") : []),
-    ...buildStages("fence", servers.flatMap(fence)),
+    ...(past?.fencedBy === undefined ? planTrialEditsAndReloads(move, working, "again") : []),
+    ...buildStages("fence", servers.flatMap(planServerFence)),
   ];
 }
 

@@ -21,7 +21,7 @@ export const readInstalledVersion = defineScript(__dirname, "scripts/read-instal
 );
 
 /** Since 20.10, ClickHouse reloads the ZooKeeper section while it runs. Older servers read it only when they start. */
-export function canReloadZooKeeper(version: string | undefined): boolean {
+export function canReloadZooKeeperConfig(version: string | undefined): boolean {
   return isAtLeast(version, 20, 10);
 }
 

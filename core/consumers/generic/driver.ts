@@ -60,12 +60,13 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
   schema: Schema & ConsumerSchema<Args>,
   { listFiles: filesOf, health, observe, needsZooKeeperToStop }: ProgramKind<Args>,
 ): ConsumerDriver<Args, Facts> & { readonly schema: Schema } {
-  const isStopped = ({ consumer, route }: Move) =>
+  const mustStopForMove = ({ consumer, route }: Move) =>
     consumer.fence === "stopped" ||
     hasSharedEnsemble(route) ||
     (needsZooKeeperToStop === true && !route.forwards);
-  const keepsWorking = (move: Move) => move.route.forwards === true && !isStopped(move);
-  const isFenced = (move: Move) => isStopped(move) || (canJoinDestinationEarly(move) && !keepsWorking(move));
+  const keepsWorkingDuringMove = (move: Move) => move.route.forwards === true && !mustStopForMove(move);
+  const isFenced = (move: Move) =>
+    mustStopForMove(move) || (canJoinDestinationEarly(move) && !keepsWorkingDuringMove(move));
   const kind = schema.shape.kind.value;
   const files = {
     schema,
@@ -119,16 +120,18 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
     planFence: (move) => buildStages("fence", isFenced(move) ? planPerHost(move, service.stop) : []),
     planRepoint(move) {
       const { consumer, route } = move;
-      const isLast = (host: string) => Number(host === move.facts?.last);
-      const hosts = listHostNames(consumer.hosts).sort((a, b) => isLast(a) - isLast(b));
-      const mayRun = !isStopped(move) && !(move.past?.fencedBy !== undefined && isFenced(move));
+      const rankLastHost = (host: string) => Number(host === move.facts?.last);
+      const hosts = listHostNames(consumer.hosts).sort((a, b) => rankLastHost(a) - rankLastHost(b));
+      const mayRun = !mustStopForMove(move) && !(move.past?.fencedBy !== undefined && isFenced(move));
       const groups = mayRun && consumer.rollout !== "allAtOnce" ? hosts.map((host) => [host]) : [hosts];
       // A program with a reload command may also watch its files, so treat its edit as the point of no return.
       const loads = consumer.reload === undefined ? "atStart" : "unknown";
       const flags = loads === "atStart" ? {} : ({ pointOfNoReturn: true } as const);
       const { past } = move;
       const oldSessions =
-        keepsWorking(move) && past?.fencedBy ? findSessionsClosedOnRestart(past.findLastResult) : [];
+        keepsWorkingDuringMove(move) && past?.fencedBy
+          ? findSessionsClosedOnRestart(past.findLastResult)
+          : [];
       const repoint = buildStages(
         "repoint",
         route.fromKeepsServing ? planPerHost(move, service.checkStopped) : [],
@@ -138,7 +141,10 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
         ...service.rolling(move, groups, { mayReload: mayRun, oldSessions }),
       );
       return [
-        ...buildStages("release", keepsWorking(move) ? planPerHost(move, service.stillHealthy) : []),
+        ...buildStages(
+          "release",
+          keepsWorkingDuringMove(move) ? planPerHost(move, service.stillHealthy) : [],
+        ),
         ...repoint,
       ];
     },
@@ -146,7 +152,7 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
       impact: [
         isFenced(move)
           ? "stopped on all hosts while writes are paused"
-          : `${keepsWorking(move) ? "is forwarded" : "without ZooKeeper"} until it is restarted, ${move.consumer.rollout === "allAtOnce" ? "on all hosts at once" : "one host after the other"}`,
+          : `${keepsWorkingDuringMove(move) ? "is forwarded" : "without ZooKeeper"} until it is restarted, ${move.consumer.rollout === "allAtOnce" ? "on all hosts at once" : "one host after the other"}`,
       ],
     }),
     // The program keeps working during a repair, so only the hosts with a changed file are restarted, one by one.

@@ -23,13 +23,14 @@ export function listDeclaredFiles({ files }: Pick<GenericArgs, "files">): Config
     const own = files.filter((file) => file.path === path);
     const format = own.find((file) => file.format)?.format ?? FORMAT_BY_EXTENSION[extname(path)] ?? "env";
     const settings = [...new Set(own.map(({ key }) => key))];
-    const toPlace = (key: string): SettingLocation => ({ format, key });
+    const toSettingLocation = (key: string): SettingLocation => ({ format, key });
     return {
       path,
       settings,
-      read: (content, key) => readServers(decodeText(content).text, toPlace(key)),
-      write: (content, key, servers) => editBytes(content, (text) => setServers(text, toPlace(key), servers)),
-      findSecrets: (text) => findSpansOutsideSettings(text, settings.map(toPlace)),
+      read: (content, key) => readServers(decodeText(content).text, toSettingLocation(key)),
+      write: (content, key, servers) =>
+        editBytes(content, (text) => setServers(text, toSettingLocation(key), servers)),
+      findSecrets: (text) => findSpansOutsideSettings(text, settings.map(toSettingLocation)),
       context: 0,
     };
   });

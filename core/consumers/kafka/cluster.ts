@@ -28,13 +28,16 @@ export interface Cluster {
  * Reads a broker's id and chroot from its configuration. A generated id is read from the data directory instead.
  * @throws MigrationError if no id is found
  */
-export async function readBroker(host: Host, configPath: string): Promise<Broker> {
-  const read = async (path: string) => readProperties(String((await host.readFile(path)) ?? ""));
-  const config = await read(configPath);
+export async function readBrokerIdAndChroot(host: Host, configPath: string): Promise<Broker> {
+  const readPropertiesFile = async (path: string) =>
+    readProperties(String((await host.readFile(path)) ?? ""));
+  const config = await readPropertiesFile(configPath);
   const [directory = ""] = (config.get("log.dirs") ?? config.get("log.dir") ?? "/tmp/kafka-logs").split(",");
   const written = config.get("broker.id")?.trim() ?? "-1";
   const id =
-    written === "-1" ? (await read(`${directory.trim()}/meta.properties`)).get("broker.id") : written;
+    written === "-1"
+      ? (await readPropertiesFile(`${directory.trim()}/meta.properties`)).get("broker.id")
+      : written;
   if (id === undefined)
     throw new MigrationError(
       "kafka-broker-id-missing",
@@ -97,7 +100,7 @@ async function readJsonZnodes<Value>(
   paths: readonly string[],
   schema: z.ZodType<Value>,
 ): Promise<(Value | undefined)[]> {
-  return (await client.getDatas(paths)).map((data, index) => {
+  return (await client.getDataBatch(paths)).map((data, index) => {
     try {
       return data ? schema.parse(JSON.parse(String(data))) : undefined;
     } catch (cause) {

@@ -14,7 +14,7 @@ import type { ConsumerContext, ConsumerDriver, RecognizedConsumer } from "../dri
 import { defineGenericDriver, type Facts } from "../generic/driver";
 import { listDeclaredFiles } from "../generic/files";
 import { kafkaSchema, type KafkaArgs } from "./args";
-import { readBroker, readCluster, explainUnhealthy } from "./cluster";
+import { readBrokerIdAndChroot, readCluster, explainUnhealthy } from "./cluster";
 import { checkSingleRoot } from "../single-root";
 
 const MAIN_CLASS = "kafka.Kafka";
@@ -26,7 +26,7 @@ export const kafka: ConsumerDriver<KafkaArgs, Facts> & { readonly schema: typeof
     health: {
       describe: () => "registered, and no partition under-replicated",
       async observe({ host, consumer }, serving) {
-        const broker = await readBroker(host, consumer.configPath);
+        const broker = await readBrokerIdAndChroot(host, consumer.configPath);
         const why = explainUnhealthy(broker, await readCluster(serving, broker.chroot));
         return { done: why === undefined, found: why ?? "healthy" };
       },
@@ -44,7 +44,7 @@ async function observeCluster({ runtime, consumer, from, to, past, operation }: 
   const isMoved = operation === "repoint" && (past.fencedBy !== undefined || past.worked.on === to.side);
   try {
     const brokers = await Promise.all(
-      names.map((name) => readBroker(runtime.host(name), consumer.configPath)),
+      names.map((name) => readBrokerIdAndChroot(runtime.host(name), consumer.configPath)),
     );
     const roots = brokers.map(({ chroot }, index) => ({ host: names[index] ?? "", root: chroot || "/" }));
     const mixed = checkSingleRoot(consumer.name, "chroot in zookeeper.connect", roots);
@@ -86,7 +86,7 @@ async function recognizeBroker(
   const supervisor = getKnownValue(await findSupervisor(host, pid));
   const { restart, stop } = supervisor ? buildSupervisorCommands(supervisor) : {};
   const configPath = posix.resolve(directory.trim(), file);
-  const broker = await readBroker(host, configPath).catch((error: unknown) => {
+  const broker = await readBrokerIdAndChroot(host, configPath).catch((error: unknown) => {
     if (error instanceof MigrationError) return undefined;
     throw error;
   });

@@ -1,7 +1,7 @@
 /** Preflight checks for a Pegasus cluster, and its description in the preview. Pure. */
 import { defineProblem, type Problem } from "../../engine/errors";
 import { movesWholeEnsemble, type Route } from "../../engine/route";
-import { checkConfig, parseChroot, readLockPath, readSettings } from "./config";
+import { checkConfigEditable, parseChroot, readLockPath, readZooKeeperSettings } from "./config";
 import type { PegasusArgs } from "./args";
 import type { ClusterState, PegasusMove, PegasusFacts } from "./observe";
 import type { LeaseWindow } from "./leases";
@@ -14,8 +14,8 @@ export function checkPegasus({ consumer, facts, route }: PegasusMove, healthMatt
     // Report problems with replacing config.ini or restarting a meta only for a migration. A rollback may not need to
     // change the file.
     ...(healthMatters ? facts.metas.flatMap(({ obstacles = [] }) => obstacles) : []),
-    ...checkRoot(consumer, facts),
-    ...checkStrategy(consumer, facts, route),
+    ...checkClusterRootMatches(consumer, facts),
+    ...checkStrategyFitsMethod(consumer, facts, route),
     ...(healthMatters ? checkHealth(consumer, facts) : []),
     ...checkRecoveryLosses(consumer, facts),
   ];
@@ -25,7 +25,7 @@ export function checkPegasus({ consumer, facts, route }: PegasusMove, healthMatt
  * Refuses a `clusterRoot` that differs from the root that Pegasus reports. A recovery clears that root, so a wrong
  * value would delete another application's znodes.
  */
-function checkRoot({ name, clusterRoot }: PegasusArgs, { cluster }: PegasusFacts): Problem[] {
+function checkClusterRootMatches({ name, clusterRoot }: PegasusArgs, { cluster }: PegasusFacts): Problem[] {
   const [given, real] = [clusterRoot, cluster?.info.zookeeperRoot].map((root) => root?.replace(/\/+$/, ""));
   if (given === undefined || real === undefined || given === real) return [];
   return [
@@ -113,13 +113,13 @@ function checkMeta(consumer: PegasusArgs, meta: PegasusFacts["metas"][number]): 
       },
     ];
   }
-  return checkConfig(meta.config, where);
+  return checkConfigEditable(meta.config, where);
 }
 
-function checkStrategy(consumer: PegasusArgs, facts: PegasusFacts, route: Route): Problem[] {
+function checkStrategyFitsMethod(consumer: PegasusArgs, facts: PegasusFacts, route: Route): Problem[] {
   const where = `${consumer.name}.method`;
   const config = facts.metas.find((meta) => meta.config)?.config;
-  const chroot = config ? parseChroot(readSettings(config).hostsList) : "";
+  const chroot = config ? parseChroot(readZooKeeperSettings(config).hostsList) : "";
   if (consumer.method === "recover") {
     if (chroot !== "") {
       return [
@@ -147,7 +147,7 @@ function checkStrategy(consumer: PegasusArgs, facts: PegasusFacts, route: Route)
   if (movesWholeEnsemble(route)) return [];
   const below = getClusterRoot(consumer, facts);
   const root = below === undefined ? undefined : `${chroot}${below}`;
-  const covered = root !== undefined && route.roots?.some((copiedRoot) => isBelow(root, copiedRoot));
+  const covered = root !== undefined && route.roots?.some((copiedRoot) => isAtOrBelow(root, copiedRoot));
   if (covered || root === undefined) return [];
   return [
     {
@@ -225,7 +225,7 @@ const UNKNOWN_LOSS =
  * Lists what the next recovery would lose, in either direction. A recovery in progress checks this in
  * `saveTableSettings` instead.
  */
-function findLosses({ method }: PegasusArgs, facts: PegasusFacts): string[] {
+function findRecoveryLosses({ method }: PegasusArgs, facts: PegasusFacts): string[] {
   const isUnderWay = facts.fencedBy !== undefined && facts.record?.recovers === true;
   if (method !== "recover" || !facts.leftHasNewest || isUnderWay || facts.returning === undefined) return [];
   return [...(facts.recoveryLosses ?? [UNKNOWN_LOSS]), ...facts.returning];
@@ -236,14 +236,14 @@ export function formatRecoveryImpact(consumer: PegasusArgs, facts: PegasusFacts)
   if (consumer.method !== "recover") return [];
   return [
     "tables keep their envs; a replica server may use older ones until its next config sync (config_sync_interval_ms)",
-    ...(consumer.acceptLost ? findLosses(consumer, facts) : []).map(
+    ...(consumer.acceptLost ? findRecoveryLosses(consumer, facts) : []).map(
       (what) => `accepted with acceptLost: ${what}`,
     ),
   ];
 }
 
 function checkRecoveryLosses(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
-  const found = consumer.acceptLost ? [] : findLosses(consumer, facts);
+  const found = consumer.acceptLost ? [] : findRecoveryLosses(consumer, facts);
   return found.map((what) => ({
     code: "pegasus-recovery-would-lose",
     where: consumer.name,
@@ -266,7 +266,7 @@ export function getClusterZnodes(
   const config = facts.metas.find((meta) => meta.config)?.config;
   const root = getClusterRoot(consumer, facts);
   if (!config || root === undefined) return undefined;
-  const chroot = parseChroot(readSettings(config).hostsList);
+  const chroot = parseChroot(readZooKeeperSettings(config).hostsList);
   return {
     root: `${chroot}${root}`,
     queue: `${chroot}${readLockPath(config, root).replace(/\/+$/, "")}/dsn.meta.server.leader`,
@@ -282,6 +282,6 @@ export function listLockQueuePaths(consumer: PegasusArgs, facts: PegasusFacts): 
   return znodes ? [znodes.queue] : [];
 }
 
-function isBelow(path: string, root: string): boolean {
+function isAtOrBelow(path: string, root: string): boolean {
   return root === "/" || path === root || path.startsWith(`${root}/`);
 }

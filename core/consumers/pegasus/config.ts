@@ -15,7 +15,7 @@ export interface ZooKeeperSettings {
 
 export const DEFAULT_META_PORT = 34601;
 
-export function readSettings(config: Buffer): ZooKeeperSettings {
+export function readZooKeeperSettings(config: Buffer): ZooKeeperSettings {
   const { text } = decodeText(config);
   return {
     hostsList: getIniValue(text, "zookeeper", "hosts_list") ?? "",
@@ -29,7 +29,7 @@ export function isRecoveryEnabled({ recover }: ZooKeeperSettings): boolean {
 }
 
 /** Returns the file with these values. If it already has them, not a byte changes. @throws EditError */
-export function writeSettings(config: Buffer, settings: ZooKeeperSettings): Buffer {
+export function applyZooKeeperSettings(config: Buffer, settings: ZooKeeperSettings): Buffer {
   const changes: IniChange[] = [{ section: "zookeeper", key: "hosts_list", value: settings.hostsList }];
   if (settings.recover !== undefined) {
     changes.push({ section: "meta_server", key: "recover_from_replica_server", value: settings.recover });
@@ -63,9 +63,9 @@ export function readExplicitHostAddress(config: Buffer): string | undefined {
 }
 
 /** Finds the problems that prevent editing the file, or would prevent the server from loading it. */
-export function checkConfig(config: Buffer, where: string): Problem[] {
+export function checkConfigEditable(config: Buffer, where: string): Problem[] {
   try {
-    writeSettings(config, { hostsList: "probe:2181", recover: "true" });
+    applyZooKeeperSettings(config, { hostsList: "probe:2181", recover: "true" });
     return [];
   } catch (error) {
     if (error instanceof EditError) return [{ where, ...error.problem }];

@@ -7,13 +7,13 @@ import { ifReachable } from "../../engine/errors";
 import { readUnexpectedStarts } from "../../journal/unexpected-starts";
 import type { Host } from "../../host/contract";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { readSettings } from "./config";
+import { readZooKeeperSettings } from "./config";
 import type { PegasusArgs } from "./args";
 import { observeLoadedConfig } from "./loaded-config";
 import { hasPendingRestart, readAutoRestartHostsList } from "./meta-service";
 import { hasSameServers, isSameHostsList } from "./read/findings";
 import type { MetaPort } from "./running-metas";
-import { readUserConfig } from "./user-config";
+import { readOriginalUserConfig } from "./user-config";
 
 /** The ensemble that the metas are repointed to. */
 export interface DestinationEnsemble {
@@ -59,8 +59,8 @@ export async function isHostsListOfEnsemble(
 ): Promise<boolean> {
   if (hasSameServers(hostsList, ensemble.servers)) return true;
   if (!ensemble.restore) return false;
-  const userConfig = await readUserConfig(on.host, on.runtime.migration, ensemble);
-  return userConfig !== undefined && isSameHostsList(hostsList, readSettings(userConfig).hostsList);
+  const userConfig = await readOriginalUserConfig(on.host, on.runtime.migration, ensemble);
+  return userConfig !== undefined && isSameHostsList(hostsList, readZooKeeperSettings(userConfig).hostsList);
 }
 
 /**
@@ -99,7 +99,7 @@ async function collectHostsLists(
     readUnexpectedStarts(runtime, { ...ensemble, host: name }),
   ]);
   const unsettled = starts && !starts.settled ? starts.on : [];
-  return [file && readSettings(file).hostsList, loaded?.hostsList, cameBack, ...unsettled].filter(
+  return [file && readZooKeeperSettings(file).hostsList, loaded?.hostsList, cameBack, ...unsettled].filter(
     (list) => list !== undefined,
   );
 }

@@ -81,16 +81,16 @@ export const pegasus = {
     return observePegasus(runtime, consumer, {
       from,
       newest,
-      record: findLastRecord(consumer, past),
+      record: findLastClusterRecord(consumer, past),
       fencedBy: past.fencedBy,
     });
   },
   check: checkPegasus,
-  planPreflight: (move) => planPreflight(ensureFacts(move)),
-  planFence: (move) => planFence(ensureFacts(move)),
-  planRepoint: (move) => planRepoint(ensureFacts(move)),
+  planPreflight: (move) => planPreflight(fillMissingFacts(move)),
+  planFence: (move) => planFence(fillMissingFacts(move)),
+  planRepoint: (move) => planRepoint(fillMissingFacts(move)),
   describe(move) {
-    const { consumer, facts, route } = ensureFacts(move);
+    const { consumer, facts, route } = fillMissingFacts(move);
     return {
       found: describePegasus(consumer, facts),
       impact: [
@@ -126,7 +126,7 @@ export const pegasus = {
  * Returns the cluster's last record from the journal. If that move was undone, marks the record `older`, because the
  * restarted metas may have created tables since.
  */
-function findLastRecord(
+function findLastClusterRecord(
   { name }: PegasusArgs,
   { findLastResult: lastDone }: ConsumerHistory,
 ): ClusterRecord | undefined {
@@ -134,7 +134,7 @@ function findLastRecord(
   return last && { ...recordCluster.parseResult(last), ...(last.stands ? {} : { older: true }) };
 }
 
-function ensureFacts(move: ConsumerMove<PegasusArgs, PegasusFacts>): PegasusMove {
+function fillMissingFacts(move: ConsumerMove<PegasusArgs, PegasusFacts>): PegasusMove {
   return { ...move, facts: resolveFacts(move) };
 }
 
@@ -146,6 +146,6 @@ function resolveFacts({
   past,
 }: ConsumerState<PegasusArgs, PegasusFacts>): PegasusFacts {
   if (facts) return facts;
-  const record = earlierFacts?.record ?? (past && findLastRecord(consumer, past));
+  const record = earlierFacts?.record ?? (past && findLastClusterRecord(consumer, past));
   return buildOfflineFacts(consumer, record?.leaseSeconds ?? earlierFacts?.leaseWindow.stoppedAfter);
 }

@@ -8,9 +8,14 @@ import { EditError } from "../../editors/errors";
 import { Refusal } from "../../engine/errors";
 import { shouldSaveOriginal, readOriginal } from "../../journal/originals";
 import type { Host } from "../../host/contract";
-import { replaceHostsListServers, readSettings, writeSettings, type ZooKeeperSettings } from "./config";
+import {
+  replaceHostsListServers,
+  readZooKeeperSettings,
+  applyZooKeeperSettings,
+  type ZooKeeperSettings,
+} from "./config";
 import type { DestinationEnsemble } from "./destination-ensemble";
-import { readUserConfig, classifyHostsList } from "./user-config";
+import { readOriginalUserConfig, classifyHostsList } from "./user-config";
 
 export interface ConfigEdit extends DestinationEnsemble {
   readonly host: Host;
@@ -21,14 +26,14 @@ export interface ConfigEdit extends DestinationEnsemble {
 
 export async function computeEditedConfig(edit: ConfigEdit, current: Buffer): Promise<Buffer> {
   const { recover } = edit;
-  const hostsList = replaceHostsListServers(edit.servers, readSettings(current).hostsList);
-  const userConfig = edit.restore ? await readUserConfig(edit.host, edit.migration, edit) : undefined;
+  const hostsList = replaceHostsListServers(edit.servers, readZooKeeperSettings(current).hostsList);
+  const userConfig = edit.restore ? await readOriginalUserConfig(edit.host, edit.migration, edit) : undefined;
   if (!userConfig) return writeSettingsOrRefuse(edit, current, { hostsList, recover });
-  const userSettings = readSettings(userConfig);
+  const userSettings = readZooKeeperSettings(userConfig);
   if (recover === "true")
     return writeSettingsOrRefuse(edit, current, { hostsList: userSettings.hostsList, recover });
   const onlyOursChanged = isDeepStrictEqual(
-    writeSettingsOrRefuse(edit, userConfig, readSettings(current)),
+    writeSettingsOrRefuse(edit, userConfig, readZooKeeperSettings(current)),
     current,
   );
   return onlyOursChanged
@@ -40,14 +45,15 @@ export async function computeEditedConfig(edit: ConfigEdit, current: Buffer): Pr
 }
 
 /** Whether the current file must be saved as the original before it is edited. */
-export async function isOriginal(edit: ConfigEdit, current: Buffer): Promise<boolean> {
+export async function mustSaveAsOriginal(edit: ConfigEdit, current: Buffer): Promise<boolean> {
   // In a rollback, save the file only if it is still the user's own. That happens if enabling the recovery is its first
   // edit.
-  if (edit.restore) return (await readUserConfig(edit.host, edit.migration, edit))?.equals(current) === true;
+  if (edit.restore)
+    return (await readOriginalUserConfig(edit.host, edit.migration, edit))?.equals(current) === true;
   if (
     !(await shouldSaveOriginal(
       edit,
-      await classifyHostsList(edit.host, readSettings(current).hostsList, edit),
+      await classifyHostsList(edit.host, readZooKeeperSettings(current).hostsList, edit),
     ))
   )
     return false;
@@ -61,10 +67,11 @@ export async function isOriginal(edit: ConfigEdit, current: Buffer): Promise<boo
 async function isHalfRestored(edit: ConfigEdit, current: Buffer): Promise<boolean> {
   const original = await readOriginal(edit);
   if (!original) return false;
-  const { hostsList } = readSettings(original);
-  return writeSettingsOrRefuse(edit, original, { hostsList, recover: readSettings(current).recover }).equals(
-    current,
-  );
+  const { hostsList } = readZooKeeperSettings(original);
+  return writeSettingsOrRefuse(edit, original, {
+    hostsList,
+    recover: readZooKeeperSettings(current).recover,
+  }).equals(current);
 }
 
 function writeSettingsOrRefuse(
@@ -73,7 +80,7 @@ function writeSettingsOrRefuse(
   settings: ZooKeeperSettings,
 ): Buffer {
   try {
-    return writeSettings(config, settings);
+    return applyZooKeeperSettings(config, settings);
   } catch (error) {
     if (!(error instanceof EditError)) throw error;
     throw new Refusal([{ where: `${host.name}:${path}`, ...error.problem }]);

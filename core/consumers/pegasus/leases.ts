@@ -87,7 +87,7 @@ export function computeLeaseWindow(leases: readonly Lease[], metas: number): Lea
  * Reads the lease settings from a config.ini, which metas and replica servers usually share. Returns the defaults
  * without a file.
  */
-export function readLease(config: Buffer | undefined): Lease {
+export function readLeaseSettings(config: Buffer | undefined): Lease {
   if (!config) return DEFAULT_LEASE;
   const { text } = decodeText(config);
   return parseLease((key) => getIniValue(text, "replication", key), DEFAULT_LEASE);
@@ -122,9 +122,9 @@ export async function observeLeases(
 }
 
 function parseLease(getValue: (key: Key) => string | undefined, fallback: Lease): Lease {
-  const read = (key: Key) => {
+  const parseLeaseEntry = (key: Key) => {
     const value = Number(getValue(key) || fallback[key]);
     return [key, Number.isFinite(value) ? value : fallback[key]] as const;
   };
-  return Object.fromEntries(KEYS.map(read)) as Record<Key, number>;
+  return Object.fromEntries(KEYS.map(parseLeaseEntry)) as Record<Key, number>;
 }

@@ -8,7 +8,7 @@
 import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
 import { listProcessConnections, findListeners } from "../../host/sockets";
-import { isRecoveryEnabled, readSettings } from "./config";
+import { isRecoveryEnabled, readZooKeeperSettings } from "./config";
 import { classifyHostsList } from "./user-config";
 
 /**
@@ -55,7 +55,7 @@ export async function observeLoadedConfig(
   ]);
   const age = await host.query(compareFileAge, { pid, path: meta.path });
   if (age === "ended") return undefined;
-  const file = config && readSettings(config);
+  const file = config && readZooKeeperSettings(config);
   const recover = file && age === "older" ? isRecoveryEnabled(file) : undefined;
   const peers = connections.map(({ peer }) => `${peer.address}:${peer.port}`);
   const { isTo, isFrom } = await classifyHostsList(host, peers.join(","), meta);

@@ -6,14 +6,14 @@
  * which waits between stop and start for as long as this process keeps sending `hold`.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { MigrationError, type Problem, formatOutput } from "../../engine/errors";
+import { MigrationError, type Problem, formatOutputTail } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { getMigrationDirectory } from "../../journal/state-directory";
 import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { observePortFree, stopServer } from "../../zookeeper/server/stop-server";
-import { readSettings } from "./config";
+import { readZooKeeperSettings } from "./config";
 import * as restart from "./restart-command";
 
 /**
@@ -53,7 +53,7 @@ export const findMissingTools = defineScript<{ args: readonly string[] }>(
 ).returning(({ stdout }) => stdout.split("\n").filter(Boolean));
 
 /** Checks that the host has the programs needed to restart a meta and inspect its process. */
-export async function checkTools(host: Host): Promise<Problem[]> {
+export async function checkRequiredTools(host: Host): Promise<Problem[]> {
   const missing = await host.query(findMissingTools, { args: ["setsid", "flock", "timeout", "getconf"] });
   if (missing.length === 0) return [];
   return [
@@ -71,15 +71,15 @@ export async function checkTools(host: Host): Promise<Problem[]> {
  * Observes whether the meta is stopped, and prevents a pending restart. A start in progress is awaited first. A restart
  * that is still waiting is held until this operation ends if `comesBack` is set, and is cancelled otherwise.
  */
-export async function keepStopped(meta: Meta): Promise<Observation<never>> {
+export async function observeStoppedAndBlockRestart(meta: Meta): Promise<Observation<never>> {
   const { host, args } = meta;
   if (!args.comesBack) await sendRestartSignal(meta, "cancel");
-  else if ((await sendRestartSignal(meta, "hold")) === "waits") void keepHolding(meta);
+  else if ((await sendRestartSignal(meta, "hold")) === "waits") void keepPostponingAutoRestart(meta);
   return observePortFree({ host, port: args.port });
 }
 
 /**
- * Stops the meta and waits until its process has exited. Call {@link keepStopped} immediately afterwards.
+ * Stops the meta and waits until its process has exited. Call {@link observeStoppedAndBlockRestart} immediately afterwards.
  * @throws MigrationError if the process does not exit
  */
 export async function stopService(meta: Meta): Promise<void> {
@@ -121,10 +121,10 @@ export async function hasPendingRestart(meta: MetaAtPort): Promise<boolean> {
  */
 export async function readAutoRestartHostsList(meta: MetaAtPort): Promise<string | undefined> {
   const config = await meta.host.readFile(`${getRestartDirectory(meta)}/${restart.AUTO_RESTART_CONFIG_FILE}`);
-  return config && readSettings(config).hostsList;
+  return config && readZooKeeperSettings(config).hostsList;
 }
 
-async function keepHolding(meta: Meta): Promise<void> {
+async function keepPostponingAutoRestart(meta: Meta): Promise<void> {
   try {
     do await pause(HOLD_INTERVAL_MS, undefined, { ref: false });
     while (!meta.runtime.ending.aborted && (await sendRestartSignal(meta, "hold again")) === "waits");
@@ -136,7 +136,7 @@ async function keepHolding(meta: Meta): Promise<void> {
 
 async function launchRestartTask(meta: Meta, task: restart.Task): Promise<void> {
   const directory = getRestartDirectory(meta);
-  const restartScript = restart.renderRestart(directory, task, meta.args);
+  const restartScript = restart.renderRestartScript(directory, task, meta.args);
   throwIfFailed(
     meta,
     await meta.host.exec(restart.launchRestart, { directory, restartScript }, RESTART_EXEC_OPTIONS),
@@ -155,7 +155,7 @@ function sendRestartSignal(meta: MetaAtPort, word: restart.Signal): Promise<stri
 function throwIfFailed({ host, args }: Meta, output: string): void {
   const [what = "", ...rest] = output.split("\n");
   const details = rest.join("; ");
-  const formatPrinted = (lines: readonly string[]) => `It printed: ${formatOutput(lines.join("\n"))}`;
+  const formatPrinted = (lines: readonly string[]) => `It printed: ${formatOutputTail(lines.join("\n"))}`;
   const failures: Readonly<Record<string, string>> = {
     "not stopped": `still runs ${restart.STOP_TIMEOUT_SECONDS} s after "${args.stop}": ${details}`,
     "not started": `"${args.start}" ended with exit code ${rest[0]}, expected 0. ${formatPrinted(rest.slice(1))}`,

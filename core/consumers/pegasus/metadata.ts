@@ -25,7 +25,7 @@ export const RECOVERY_MARKER = "pulumi-zookeeper-recovering";
  * Runs `use` with a synced client of the first reachable server.
  * @throws the last server's error if no server is reachable
  */
-export async function withEnsemble<T>(
+export async function withEnsembleClient<T>(
   { servers }: Ensemble,
   use: (client: ZooKeeperClient) => Promise<T>,
 ): Promise<T> {
@@ -114,7 +114,7 @@ export async function observeMetadata(
   where: { readonly root: string; readonly lock: string },
 ): Promise<Metadata | undefined> {
   try {
-    return await withEnsemble(ensemble, (client) => readMetadata(client, where));
+    return await withEnsembleClient(ensemble, (client) => readMetadata(client, where));
   } catch (error) {
     if (error instanceof MigrationError) return undefined;
     throw error;

@@ -14,9 +14,9 @@ import type { ConsumerMove } from "../driver";
 import { defineScript } from "../../host/script";
 import { readExplicitHostAddress, readLockPath, readMetaPort, DEFAULT_META_PORT } from "./config";
 import type { PegasusArgs } from "./args";
-import { readLease, observeLeases, computeLeaseWindow, type LeaseWindow } from "./leases";
+import { readLeaseSettings, observeLeases, computeLeaseWindow, type LeaseWindow } from "./leases";
 import { findResurrectedTables, isDropped, observeMetadata } from "./metadata";
-import { checkTools, hasPendingRestart } from "./meta-service";
+import { checkRequiredTools, hasPendingRestart } from "./meta-service";
 import { formatShellFailure } from "./read/answer";
 import { CLUSTER_STATE_QUERY, type Cluster } from "./read/cluster";
 import type { ClusterRecord } from "./record";
@@ -98,7 +98,7 @@ export async function observePegasus(
   const root = consumer.clusterRoot ?? seen?.info.zookeeperRoot ?? record?.root;
   const configured = metas.find((meta) => meta.config);
   const config = configured?.config;
-  const lease = readLease(config);
+  const lease = readLeaseSettings(config);
   const leases =
     seen && configured ? await observeLeases(runtime.host(configured.name), seen.nodes, lease) : [lease];
   const settings = seen && (await observeSettings(runtime, shell, seen.apps));
@@ -145,7 +145,7 @@ async function observeMeta(runtime: RuntimeContext, consumer: PegasusArgs, name:
     const [config, fileProblems, toolProblems, hostNames] = await Promise.all([
       host.readFile(consumer.configPath),
       checkReplaceable(host, consumer.configPath),
-      checkTools(host),
+      checkRequiredTools(host),
       host.query(readHostNames, {}),
     ]);
     const port = config ? readMetaPort(config) : DEFAULT_META_PORT;

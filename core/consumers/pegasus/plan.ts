@@ -26,7 +26,7 @@ import type { MetaFacts, PegasusMove, PegasusFacts } from "./observe";
 import { checkNoMetaOnDestinationSteps } from "./steps/check-no-meta-on-destination";
 import { clearRootStep } from "./steps/clear-root";
 import { copyAgainStep } from "./steps/copy-again";
-import { editConfigSteps, endRecoverySteps, trialWrite } from "./steps/edit-config";
+import { editConfigSteps, disableRecoveryFlagSteps, trialWrite } from "./steps/edit-config";
 import { ensureMetaIsDownStep } from "./steps/ensure-meta-is-down";
 import { verifyHealthyStep } from "./steps/verify-healthy";
 import { recordClusterStep } from "./steps/record-cluster";
@@ -88,7 +88,7 @@ export function planRepoint(pegasus: PegasusMove): Stage[] {
   const recover = needsRecovery(pegasus);
   const comesBack = canCopyBeOutdated(pegasus);
   const znodes = comesBack ? getClusterZnodes(consumer, facts) : undefined;
-  const getDownUntilStepId = (meta: MetaFacts) => {
+  const getStepIdEndingDowntime = (meta: MetaFacts) => {
     if (!recover) return getStartStepId(primary.name);
     return meta === primary ? getStartForRecoveryStepId(meta.name) : getStopRecoveredMetaStepId(primary.name);
   };
@@ -96,7 +96,7 @@ export function planRepoint(pegasus: PegasusMove): Stage[] {
     "repoint",
     facts.metas.map((meta) =>
       ensureMetaIsDownStep(pegasus, meta, {
-        until: getDownUntilStepId(meta),
+        until: getStepIdEndingDowntime(meta),
         comesBack: comesBack && meta === primary,
       }),
     ),
@@ -142,7 +142,7 @@ function planRecovery(pegasus: PegasusMove, primary: MetaFacts): Step[][] {
     [recoverMetadataStep(pegasus, primary)],
     [stopRecoveredMetaStep(pegasus, primary)],
     [restoreTableSettingsStep(pegasus)],
-    endRecoverySteps(pegasus),
+    disableRecoveryFlagSteps(pegasus),
   ];
 }
 

@@ -2,7 +2,7 @@
 import { MigrationError } from "../../engine/errors";
 import { DialFailed, type Endpoint } from "../../host/contract";
 import { requestText } from "../../host/http";
-import { readConfigOption, readHttp } from "./read/http";
+import { readConfigOption, parseMetaHttpReply } from "./read/http";
 
 /**
  * Returns undefined if the server does not report the option because it is stopped, is older than 2.5, or has HTTP
@@ -12,7 +12,7 @@ export async function queryConfigOption(server: Endpoint, option: string): Promi
   try {
     const reply = await requestText(server, `/config?name=${option}`, { timeoutMs: 3000 });
     const headers = { location: reply.headers.location };
-    const answer = readHttp({ status: reply.status, headers, body: reply.body }, readConfigOption);
+    const answer = parseMetaHttpReply({ status: reply.status, headers, body: reply.body }, readConfigOption);
     return answer.kind === "ok" ? answer.value.value : undefined;
   } catch (error) {
     // A stopped server is an expected outcome rather than an error.

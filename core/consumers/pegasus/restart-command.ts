@@ -35,7 +35,7 @@ export type Task = "start" | "stop and start" | "stop and wait";
 export type Signal = "hold" | "hold again" | "go" | "cancel" | "look";
 
 /** The shell text of the detached command, for {@link launchRestart}. */
-export function renderRestart(
+export function renderRestartScript(
   directory: string,
   task: Task,
   meta: { readonly port: number; readonly path: string; readonly start: string; readonly stop: string },

@@ -7,7 +7,7 @@ import type { Host } from "../../host/contract";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { isAcceptingConnections } from "../../host/sockets";
 import { observePortFree } from "../../zookeeper/server/stop-server";
-import { splitServer } from "../../host/addresses";
+import { splitHostAndPort } from "../../host/addresses";
 
 export interface MetaPort {
   /** The name of the meta's host. */
@@ -50,7 +50,7 @@ async function isReachableFromHost(
   host: Host,
   { port, names }: { readonly port: number; readonly names: readonly string[] },
 ): Promise<boolean> {
-  const addresses = names.map((name) => splitServer(name)[0]);
+  const addresses = names.map((name) => splitHostAndPort(name)[0]);
   return (
     await Promise.all(addresses.map((address) => isAcceptingConnections({ host, port, address }, 3000)))
   ).includes(true);

@@ -18,7 +18,7 @@ import { pingScript } from "../../host/reachable";
 import { defineScript, renderCommand } from "../../host/script";
 import type { PegasusArgs } from "./args";
 import type { ShellAnswer } from "./read/answer";
-import { readShell, type Reader } from "./read/shell";
+import { parseShellOutput, type Reader } from "./read/shell";
 import { selectQueryableMetas } from "./running-metas";
 
 /** Where the shell is run: on a host, or on the operator's machine if `on` is absent. */
@@ -109,7 +109,10 @@ export async function queryShellOnce<T>(
   );
   const { command: input, file, timeoutSeconds = SHELL_TIMEOUT_SECONDS } = question;
   const params = { shellCommand, input, hasFile: file !== undefined, fileContent: file };
-  return readShell(await runScript(runtime, place, { params, timeoutSeconds }), question.read);
+  return parseShellOutput(
+    await runPegasusShellScript(runtime, place, { params, timeoutSeconds }),
+    question.read,
+  );
 }
 
 interface ShellParams {
@@ -137,7 +140,7 @@ export function removeMetasFromCommand(run: string, metas: readonly Pick<MetaEnd
   });
 }
 
-async function runScript(
+async function runPegasusShellScript(
   runtime: RuntimeContext,
   place: ShellLocation,
   { params, timeoutSeconds }: { readonly params: ShellParams; readonly timeoutSeconds: number },

@@ -105,7 +105,7 @@ export async function observeSettings(
       .slice(envs.length, envs.length + MAX_TABLES_PER_QUERY)
       .map(({ name }) => name);
     const answer = await queryShell(runtime, shell, buildAppEnvsQuery(names));
-    if (!answer.ok) return `get_app_envs: ${formatWithoutEnvs(answer.failure)}`;
+    if (!answer.ok) return `get_app_envs: ${formatFailureWithoutEnvs(answer.failure)}`;
     envs.push(...answer.value);
   }
   const envsById = new Map(tablesWithEnvs.map(({ id }, index) => [id, envs[index]]));
@@ -119,7 +119,7 @@ export async function observeSettings(
 }
 
 /** Omits the text of failures that quote the shell's output, which may contain envs. */
-function formatWithoutEnvs(failure: ShellFailure): string {
+function formatFailureWithoutEnvs(failure: ShellFailure): string {
   if (failure.kind === "server-error") return failure.code;
   if (failure.kind === "aborted") return `the shell ended early with exit code ${failure.exitCode}`;
   return formatShellFailure(failure);

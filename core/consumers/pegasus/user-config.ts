@@ -1,7 +1,7 @@
 /** Finds the user's original config.ini for the source, which may use host names or list only some of the servers. */
-import { readOriginal, type NamedSides, findNamedSides } from "../../journal/originals";
+import { readOriginal, type NamedSides, findSidesInServerList } from "../../journal/originals";
 import type { Host } from "../../host/contract";
-import { isRecoveryEnabled, readSettings } from "./config";
+import { isRecoveryEnabled, readZooKeeperSettings } from "./config";
 
 /**
  * Returns the original that was saved before the first edit. Without an original, either the file was never edited, or
@@ -9,7 +9,7 @@ import { isRecoveryEnabled, readSettings } from "./config";
  * names the source.
  * @param options the connect strings of the source (`servers`) and the target (`left`)
  */
-export async function readUserConfig(
+export async function readOriginalUserConfig(
   host: Host,
   migration: string,
   options: { readonly path: string; readonly servers: string; readonly left: string },
@@ -19,7 +19,7 @@ export async function readUserConfig(
   if (original) return original;
   const file = await host.readFile(path);
   if (!file) return undefined;
-  const settings = readSettings(file);
+  const settings = readZooKeeperSettings(file);
   // Only the migration enables the recovery flag, so a file with the flag is not the user's original.
   if (isRecoveryEnabled(settings)) return undefined;
   const named = await classifyHostsList(host, settings.hostsList, options);
@@ -32,7 +32,7 @@ export function classifyHostsList(
   hostsList: string,
   { servers, left }: { readonly servers: string; readonly left: string },
 ): Promise<NamedSides> {
-  return findNamedSides(host, parseHostsList(hostsList), {
+  return findSidesInServerList(host, parseHostsList(hostsList), {
     to: parseHostsList(servers),
     from: parseHostsList(left),
   });

@@ -114,9 +114,11 @@ export async function verifyCluster(
   // record was lost.
   const tables = new Map([...before.apps, ...recordedAgain].map((table) => [table.id, table]));
   // Ignore dropped tables that the recovery has restored, if the user has accepted that.
-  const hasReturned = ({ id }: App) => expected.mayReturn && tables.get(id)?.status === "DROPPED";
+  const isResurrectedTable = ({ id }: App) => expected.mayReturn && tables.get(id)?.status === "DROPPED";
   const allowsNewTables = before.older === true || workedSince;
-  const apps = cluster.apps.filter((app) => !hasReturned(app) && (!allowsNewTables || tables.has(app.id)));
+  const apps = cluster.apps.filter(
+    (app) => !isResurrectedTable(app) && (!allowsNewTables || tables.has(app.id)),
+  );
   const settings = expected.mayChange === true ? undefined : await loadSettings(runtime, expected);
   const saved = settings?.isCurrent ? settings.tables : undefined;
   // Prefer the names in the saved settings, which are newer than the record and are what a recovery restores.

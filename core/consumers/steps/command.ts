@@ -8,7 +8,11 @@ import { z } from "zod";
 import { isRemovedHostError, MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import type { UserCommand } from "../../host/contract";
-import { nameParam, alwaysApply, createStepDefiner } from "../../zookeeper/steps/definition/define-step";
+import {
+  nameParam,
+  createAlwaysApplyObserver,
+  createStepDefiner,
+} from "../../zookeeper/steps/definition/define-step";
 import type { ConsumerArgs } from "../driver";
 
 /** A consumer and the user's `verify` commands for that consumer. */
@@ -60,7 +64,7 @@ export const userCommand = defineCommandStep({
       verifies: ROLES[list] === "verify" ? "the business's own check passes" : undefined,
     };
   },
-  observe: alwaysApply("it succeeded", "not run by this process"),
+  observe: createAlwaysApplyObserver("it succeeded", "not run by this process"),
   async apply(context) {
     const command = getCommand(context);
     const { code, stdout } = await context.runtime.command(command);

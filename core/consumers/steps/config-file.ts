@@ -8,7 +8,7 @@ import { EditError } from "../../editors/errors";
 import { isRemovedHostError, Refusal } from "../../engine/errors";
 import { editResultSchema, type EditResult } from "../../engine/file-edit";
 import type { Observation } from "../../engine/step";
-import { readInterruptedWrite, type EditedFile } from "../../journal/in-place";
+import { readInterruptedWriteContent, type EditedFile } from "../../journal/in-place";
 import {
   shouldSaveOriginal,
   saveOriginal,
@@ -16,7 +16,7 @@ import {
   replaceContent,
   rewriteFile,
 } from "../../journal/originals";
-import { alwaysApply } from "../../zookeeper/steps/definition/define-step";
+import { createAlwaysApplyObserver } from "../../zookeeper/steps/definition/define-step";
 import {
   diffConfigFile,
   loadConfigFiles,
@@ -24,7 +24,7 @@ import {
   toServerLists,
   formatFileLocation,
   readServerLists,
-  tryEditing,
+  ignoreEditError,
   writeServerLists,
 } from "../config-files";
 import type { ConfigFile, LoadedConfigFile, HostScope, ServerLists } from "../config-files";
@@ -49,7 +49,7 @@ interface Files<Args> {
  */
 export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: Files<Args>) {
   const computeChanges = async (context: HostContext<Args>, direction: Direction) =>
-    readChanges(context, await files.configFiles(context), direction);
+    computeFileChanges(context, await files.configFiles(context), direction);
   const planChanges = (context: HostContext<Args>) =>
     computeChanges(context, { from: context.from, to: context.to, restores: isRollback(context) });
   return createConsumerStepDefiner(files.schema)({
@@ -71,7 +71,7 @@ export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: F
       // correct files untouched.
       if (context.params.loads === "atOnce" && !context.applied && !context.has(context.step.id))
         return { done: false, found: "not edited yet" };
-      const all = await Promise.all((await planChanges(context)).map(observeChange));
+      const all = await Promise.all((await planChanges(context)).map(observeChangeApplied));
       return all.find(({ done }) => !done) ?? { done: true, found: all[0]?.found ?? "" };
     },
     async apply(context) {
@@ -101,7 +101,7 @@ export function defineTrialWriteStep<Args extends ConsumerArgs>(kind: string, fi
     describe: ({ consumer, shown = files.formatFiles(consumer) }) => ({
       action: `rewrite ${shown} unchanged, to test write access`,
     }),
-    observe: alwaysApply("it was written", "not tried yet"),
+    observe: createAlwaysApplyObserver("it was written", "not tried yet"),
     async apply(context) {
       for (const file of await loadConfigFiles(context, await files.configFiles(context)))
         await rewriteFile(toEditedFile(context, file), requireContent(file));
@@ -131,9 +131,14 @@ interface FileChange extends FileState {
   readonly isOriginal: boolean;
 }
 
-async function observeChange({ file, stored, servers, wanted }: FileChange): Promise<Observation<never>> {
+async function observeChangeApplied({
+  file,
+  stored,
+  servers,
+  wanted,
+}: FileChange): Promise<Observation<never>> {
   const where = formatFileLocation(file);
-  if (await readInterruptedWrite(stored)) return { done: false, where, found: "an interrupted write" };
+  if (await readInterruptedWriteContent(stored)) return { done: false, where, found: "an interrupted write" };
   const lists = file.settings.map((setting) => [servers, wanted].map((all) => all.get(setting)?.join(", ")));
   const [has, should] = lists.find(([actual, desired]) => actual !== desired) ?? lists[0] ?? [];
   return { done: has === should, where, found: `it names ${has}${has === should ? "" : `, not ${should}`}` };
@@ -153,7 +158,7 @@ async function writeChanges(changes: readonly FileChange[]): Promise<EditResult>
 }
 
 /** @throws Refusal if any file cannot be edited, before any file is written */
-async function readChanges(
+async function computeFileChanges(
   scope: HostScope,
   files: readonly ConfigFile[],
   direction: Direction,
@@ -205,7 +210,7 @@ async function planRestore(current: FileState, sides: EnsemblePair): Promise<Fil
   const originalServers = new Map(
     file.settings.map((setting) => [
       setting,
-      (original && tryEditing(() => file.read(original, setting))) ?? [],
+      (original && ignoreEditError(() => file.read(original, setting))) ?? [],
     ]),
   );
   const classifyServers = await createServerClassifier(

@@ -202,9 +202,9 @@ export function defineServiceSteps<Args extends ServiceArgs>(
     async apply(context) {
       const { consumer, params, from, to, maxWaitMs = Infinity } = context;
       const seconds = Math.min(consumer.healthTimeoutSeconds, maxWaitMs / 1000);
-      const tryOnce = () =>
+      const observeHealthOnce = () =>
         observeToleratingErrors(() => health.observe(context, params.beforeMove ? from : to));
-      const { done, found } = await waitFor(tryOnce, { timeoutMs: seconds * 1000, everyMs: 500 });
+      const { done, found } = await waitFor(observeHealthOnce, { timeoutMs: seconds * 1000, everyMs: 500 });
       if (done) return;
       throw new MigrationError(
         "service-unhealthy",
@@ -293,10 +293,10 @@ async function runAndAwaitReconnect(
 ): Promise<Observation<never>> {
   const { ports: before } = await observeServiceConnections(context);
   await runServiceCommand(context.host, command);
-  const observe = async () => {
+  const observeNewConnection = async () => {
     const { done, found, ports } = await observeServiceConnections(context);
     const isNew = ports.some((port) => !before.includes(port));
     return { done: done && isNew, found: done && !isNew ? `${found}, as before` : found };
   };
-  return waitFor(observe, { timeoutMs });
+  return waitFor(observeNewConnection, { timeoutMs });
 }

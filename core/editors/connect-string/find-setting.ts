@@ -50,12 +50,13 @@ function findPropertiesSetting(text: string, key: string): Setting[] {
 function findXmlSetting(text: string, key: string): Setting[] {
   const getElementPath = ({ parent, name }: Element): string =>
     `${parent ? getElementPath(parent) : ""}/${name}`;
-  const isKey = (name: Element) => name.name === "name" && readElementText(text, name) === key;
-  const isValue = (element: Element) =>
+  const isMatchingNameElement = (name: Element) =>
+    name.name === "name" && readElementText(text, name) === key;
+  const holdsSettingValue = (element: Element) =>
     element.name === "value" && element.parent?.name === "property"
-      ? listChildren(element.parent).some(isKey)
+      ? listChildren(element.parent).some(isMatchingNameElement)
       : findAttribute(element, "name")?.value === key || getElementPath(element).endsWith(`/${key}`);
-  return [...iterateDescendants(parseXml(text))].filter(isValue).map((element) => ({
+  return [...iterateDescendants(parseXml(text))].filter(holdsSettingValue).map((element) => ({
     value: listChildren(element).length === 0 ? readElementText(text, element) : undefined,
     ...trimRange(text, { start: element.contentStart, end: element.contentEnd }),
     whole: { start: element.start, end: element.end },

@@ -31,7 +31,7 @@ export interface IniEdits {
  * @throws `ini-malformed`, `section-not-found`, `value-not-expressible`, `edit-not-verified`
  */
 export function setIniValues(text: string, changes: readonly IniChange[]): IniEdits {
-  changes.forEach(assertExpressible);
+  changes.forEach(assertWritableAsIni);
   assertNoDuplicateChanges(changes);
   const sections = parseIni(text);
   const edits: Edit[] = [];
@@ -99,7 +99,7 @@ function escapeCommentMarkers(value: string): string {
   return value.replace(/[#;]/g, "^$&");
 }
 
-function assertExpressible({ section, key, value }: IniChange): void {
+function assertWritableAsIni({ section, key, value }: IniChange): void {
   const controlCharacter = /[\0-\x1f\x7f]/;
   if (
     section !== trimIniWhitespace(section) ||

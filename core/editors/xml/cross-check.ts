@@ -31,8 +31,8 @@ export function crossCheckNodes(
   if (!isDeepStrictEqual(location, getPathFromRoot(newEnsemble.element)))
     throw editNotVerifiedError("our own reader", "another element");
   const sameCount = oldEnsemble.nodes.length === newEnsemble.nodes.length;
-  const [seenBefore] = extractNodes(parseWithXml2js(before), location, sameCount);
-  const [seenAfter, nodes] = extractNodes(parseWithXml2js(after), location, sameCount);
+  const [seenBefore] = splitOffZooKeeperNodes(parseWithXml2js(before), location, sameCount);
+  const [seenAfter, nodes] = splitOffZooKeeperNodes(parseWithXml2js(after), location, sameCount);
   if (!isDeepStrictEqual(seenBefore, seenAfter))
     throw editNotVerifiedError("xml2js", "a change outside the nodes");
   const expectedNodes = wanted.map(({ host, port }) => `${host} ${port}`).sort();
@@ -76,7 +76,7 @@ function parseWithXml2js(text: string): ParsedXml {
  * Removes the ZooKeeper nodes from the parsed document, and returns the remainder and each node's host and port.
  * @param keepShape leaves the nodes in place, without host and port: for an edit that adds and removes none
  */
-function extractNodes(
+function splitOffZooKeeperNodes(
   parsedXml: ParsedXml,
   path: readonly PathPart[],
   keepShape: boolean,

@@ -24,7 +24,7 @@ export function listEnsembles(text: string): Map<string, { host: string; port: n
  * Returns the `<root>` (ZooKeeper's chroot) of each element that has one, by the element's path, without a trailing slash.
  * @throws `xml-malformed`
  */
-export function listRoots(text: string): Map<string, string> {
+export function listChroots(text: string): Map<string, string> {
   return new Map(
     [...iterateDescendants(parseXml(text))].flatMap((element) => {
       const root =

@@ -62,7 +62,7 @@ function appendNodes(text: string, nodes: readonly FoundNode[], wanted: readonly
   const last = nodes.at(-1);
   if (!last || wanted.length === 0) return [];
   const separator = text.slice(findWhitespaceStart(text, last.element.start), last.element.start);
-  const serial = findHighestSerial(nodes);
+  const serial = findHighestNodeNumber(nodes);
   const copies = wanted.map((next, index) => {
     const changes = [...rewriteNode(text, last, next), ...renumberNode(text, last, serial + index + 1)];
     return separator + copyNode(text, last, changes);
@@ -108,7 +108,7 @@ function renumberNode(text: string, { element }: FoundNode, serial: number): Edi
 const NUMBER_PATTERN = /^[0-9]{1,9}$/;
 const NUMBERED_NODE_PATTERN = /^node([0-9]{1,9})$/;
 
-function findHighestSerial(nodes: readonly FoundNode[]): number {
+function findHighestNodeNumber(nodes: readonly FoundNode[]): number {
   const serials = nodes.flatMap(({ index, element }) => [
     index,
     NUMBERED_NODE_PATTERN.exec(element.name)?.[1],

@@ -67,7 +67,9 @@ export function parseXml(text: string): Element {
     const element = { name: node.name, attributes, parent, content, start, contentStart, contentEnd, end };
     for (const child of node.children)
       content.push(
-        child instanceof XmlElement ? toElement(child, element, depth + 1) : toPiece(child, getRange(child)),
+        child instanceof XmlElement
+          ? toElement(child, element, depth + 1)
+          : toTextPiece(child, getRange(child)),
       );
     return element;
   }
@@ -105,7 +107,7 @@ export function* iterateDescendants(element: Element): Generator<Element> {
   for (const child of listChildren(element)) yield* iterateDescendants(child);
 }
 
-function toPiece(node: XmlNode, range: TextRange): TextPiece {
+function toTextPiece(node: XmlNode, range: TextRange): TextPiece {
   if (!(node instanceof XmlText)) return { kind: "other", value: "", ...range };
   return { kind: node instanceof XmlCdata ? "cdata" : "text", value: node.text, ...range };
 }

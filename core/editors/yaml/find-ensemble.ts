@@ -47,7 +47,7 @@ export function findYamlEnsemble(text: string, path: string): readonly FoundYaml
   const element = findElement(text, readYaml(text), path);
   const line = getLineNumber(text, element.range?.[0] ?? 0);
   refuseSubstitutedNodes(path, element, line);
-  const nodes = element.items.filter(isNodePair).flatMap(({ value }) => {
+  const nodes = element.items.filter(isZooKeeperNodeEntry).flatMap(({ value }) => {
     const inList = isSeq(value);
     const items = inList ? value.items : [value];
     return items.map((item) => ({ ...readNode(text, item, line), inList }));
@@ -63,18 +63,21 @@ export function findYamlEnsemble(text: string, path: string): readonly FoundYaml
  */
 export function listYamlEnsembles(text: string): Map<string, { host: string; port: number }[]> {
   const found = new Map<string, { host: string; port: number }[]>();
-  const visit = (map: YAMLMap, path: readonly string[]) => {
-    const nodes = map.items.filter(isNodePair).flatMap(({ value }) => (isSeq(value) ? value.items : [value]));
+  const collectEnsembles = (map: YAMLMap, path: readonly string[]) => {
+    const nodes = map.items
+      .filter(isZooKeeperNodeEntry)
+      .flatMap(({ value }) => (isSeq(value) ? value.items : [value]));
     const servers = nodes.filter((node) => isMap(node) && node.has("host"));
     if (servers.length > 0)
       found.set(
         path.join("/"),
         servers.flatMap((node) => tryReadServer(text, node)),
       );
-    for (const { key, value } of map.items) if (isMap(value)) visit(value, [...path, getKeyName(key)]);
+    for (const { key, value } of map.items)
+      if (isMap(value)) collectEnsembles(value, [...path, getKeyName(key)]);
   };
   // Skip a file that has only comments: ClickHouse accepts it, but `readYaml` would throw.
-  if (/^\s*[^\s#-]/m.test(text)) visit(readYaml(text), []);
+  if (/^\s*[^\s#-]/m.test(text)) collectEnsembles(readYaml(text), []);
   return found;
 }
 
@@ -101,7 +104,7 @@ export function readYaml(text: string): YAMLMap {
 }
 
 /** Whether ClickHouse reads this child of an ensemble as a node. */
-export function isNodePair({ key }: Pair): boolean {
+export function isZooKeeperNodeEntry({ key }: Pair): boolean {
   return getKeyName(key).startsWith("node");
 }
 
@@ -121,7 +124,7 @@ function findElement(text: string, root: YAMLMap, path: string): YAMLMap {
 
 function listEnsembleNames(root: YAMLMap): string[] {
   return root.items.flatMap(({ key, value }) =>
-    isMap(value) && value.items.some(isNodePair) ? [getKeyName(key)] : [],
+    isMap(value) && value.items.some(isZooKeeperNodeEntry) ? [getKeyName(key)] : [],
   );
 }
 

@@ -8,7 +8,7 @@ import type { Host } from "../contract";
 import { defineScript, type ScriptOutput } from "../script";
 import {
   renderIptables,
-  renderIptablesMarkers,
+  renderIptablesPresenceChecks,
   renderIptablesProbe,
   renderIptablesRemoval,
 } from "./iptables";
@@ -84,7 +84,7 @@ export function probeRules(
 export function hasRules(host: Host, variants: Variants): Promise<boolean> {
   return host.query(checkRulesScript, {
     table: variants[0].name,
-    iptablesCommands: renderIptablesMarkers(variants),
+    iptablesCommands: renderIptablesPresenceChecks(variants),
   });
 }
 

@@ -27,7 +27,7 @@ export function renderIptables(ruleset: Ruleset): string {
 }
 
 /** Renders one check per ruleset, which succeeds if that ruleset is in place. */
-export function renderIptablesMarkers(rulesets: readonly Ruleset[]): string {
+export function renderIptablesPresenceChecks(rulesets: readonly Ruleset[]): string {
   const markers = rulesets.flatMap((ruleset) =>
     listCommands(ruleset)
       .filter(({ tool }) => tool === "iptables")
@@ -39,12 +39,17 @@ export function renderIptablesMarkers(rulesets: readonly Ruleset[]): string {
 /** Commands that remove whatever exists of the rulesets. IPv4 comes last, because it holds the marker. */
 export function renderIptablesRemoval(rulesets: readonly Ruleset[]): string {
   const commands = rulesets.flatMap(listCommands);
-  const invert = (tool: Tool, from: Command["action"], action: Command["action"]): Command[] =>
+  const buildInverseCommands = (tool: Tool, from: Command["action"], action: Command["action"]): Command[] =>
     commands
       .filter((command) => command.tool === tool && command.action === from)
       .map(({ args }) => ({ condition: "always", tool, action, args }));
   const tools = ["ip6tables", "iptables"] as const;
-  return formatCommands(tools.flatMap((tool) => [...invert(tool, "-I", "-D"), ...invert(tool, "-N", "-X")]));
+  return formatCommands(
+    tools.flatMap((tool) => [
+      ...buildInverseCommands(tool, "-I", "-D"),
+      ...buildInverseCommands(tool, "-N", "-X"),
+    ]),
+  );
 }
 
 /** Commands that change nothing, and fail if the tools cannot be used for the ruleset. */
@@ -67,7 +72,7 @@ function listCommands({ name, rules, dedicatedChain }: Ruleset): Command[] {
       ),
     );
   const families = [OPTIONAL_IPV6, IPV4];
-  const appendRule = (rule: Rule) =>
+  const buildAppendCommands = (rule: Rule) =>
     families.flatMap(({ tool, condition }) =>
       renderRule(rule, tool).map((spec): Command => {
         // A remote IPv6 address must be covered, so its rule is never skipped.
@@ -78,7 +83,7 @@ function listCommands({ name, rules, dedicatedChain }: Ruleset): Command[] {
   const jump = `${toChain(dedicatedChain)} -j ${name}`;
   return [
     ...families.map((family): Command => ({ ...family, action: "-N", args: name })),
-    ...rules.flatMap(appendRule),
+    ...rules.flatMap(buildAppendCommands),
     ...families.map((family): Command => ({ ...family, action: "-I", args: jump })),
   ];
 }

@@ -24,7 +24,7 @@ export function listAuthMethods(connection: Connection): AuthMethod[] {
   const agent = findAgentSocket(connection);
   return [
     ...toKeyAuthMethods("publickey", connection.privateKey, connection),
-    ...listKeyFiles(connection).flatMap((file) => toKeyAuthMethods(file, readKey(file), connection)),
+    ...listKeyFiles(connection).flatMap((file) => toKeyAuthMethods(file, tryReadKeyFile(file), connection)),
     ...(agent === undefined ? [] : [toNamedAuthMethod("agent")]),
     ...(connection.password === undefined
       ? []
@@ -44,9 +44,9 @@ export function selectCredentials(
   const prefersAgent = privateKeyFile === undefined && findAgentSocket(connection) !== undefined;
   const privateKey = [
     connection.privateKey,
-    ...(prefersAgent ? [] : listKeyFiles(connection).map(readKey)),
-  ].find((text) => text !== undefined && checkKey(text, privateKeyPassword) === undefined);
-  const isLocked = privateKey !== undefined && checkKey(privateKey, undefined) !== undefined;
+    ...(prefersAgent ? [] : listKeyFiles(connection).map(tryReadKeyFile)),
+  ].find((text) => text !== undefined && findPrivateKeyDefect(text, privateKeyPassword) === undefined);
+  const isLocked = privateKey !== undefined && findPrivateKeyDefect(privateKey, undefined) !== undefined;
   return {
     password,
     privateKey,
@@ -92,7 +92,7 @@ function toKeyAuthMethods(
 }
 
 /** Returns undefined if the file cannot be read. */
-export function readKey(file: string): string | undefined {
+export function tryReadKeyFile(file: string): string | undefined {
   try {
     return readFileSync(resolveLocalPath(file), "utf8");
   } catch {
@@ -101,7 +101,7 @@ export function readKey(file: string): string | undefined {
 }
 
 /** Returns undefined for a private key. For any other text, says what it is, without quoting any of it. */
-export function checkKey(text: string, passphrase: string | undefined): string | undefined {
+export function findPrivateKeyDefect(text: string, passphrase: string | undefined): string | undefined {
   const key = parseKeyCached(text, passphrase);
   if (key instanceof Error) return `text that cannot be read: ${key.message}`;
   return key?.isPrivateKey() ? undefined : "a public key";

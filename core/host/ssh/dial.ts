@@ -88,38 +88,39 @@ function login(connection: Connection, context: DialContext, socket: Duplex | un
   let presentedKey: Buffer | undefined;
   let agentError: Error | undefined;
   return new Promise<Client>((resolve, reject) => {
-    const fail = (error: Error) => {
+    const destroyAndReject = (error: Error) => {
       // ssh2 reports a lost connection more than once. Without a listener, the second report would end the process.
       client.removeAllListeners().on("error", () => {});
-      context.signal.removeEventListener("abort", stop);
+      context.signal.removeEventListener("abort", failOnAbort);
       client.destroy();
       reject(error);
     };
-    const stop = () => fail(new ConnectFailed("the host was closed in the meantime"));
-    context.signal.addEventListener("abort", stop);
+    const failOnAbort = () => destroyAndReject(new ConnectFailed("the host was closed in the meantime"));
+    context.signal.addEventListener("abort", failOnAbort);
     client
       // Disable Nagle's algorithm, which would delay some of the handshake's small packets by 40 ms.
       .on("connect", () => client.setNoDelay(true))
       .on("ready", () => {
         client.removeAllListeners("error").removeAllListeners("close");
-        context.signal.removeEventListener("abort", stop);
+        context.signal.removeEventListener("abort", failOnAbort);
         resolve(client);
       })
       .on("error", (error: Error & { level?: string }) => {
         if (presentedKey)
-          fail(new Refusal([hostKeyMismatchProblem(connection, context.where, presentedKey)]));
-        else if (error.level === "handshake") fail(createAlgorithmError(connection, context, error));
+          destroyAndReject(new Refusal([hostKeyMismatchProblem(connection, context.where, presentedKey)]));
+        else if (error.level === "handshake")
+          destroyAndReject(createAlgorithmError(connection, context, error));
         // Only remember an agent's error, because ssh2 continues with the next login method.
         else if (error.level === "agent") agentError = error;
-        else if (error.level !== "client-authentication") fail(new ConnectFailed(error.message));
+        else if (error.level !== "client-authentication") destroyAndReject(new ConnectFailed(error.message));
         else
-          fail(
+          destroyAndReject(
             agentError
               ? createAgentError(connection, context, agentError)
               : createLoginRefusedError(connection, context),
           );
       })
-      .on("close", () => fail(new ConnectFailed("the connection was closed before the login")))
+      .on("close", () => destroyAndReject(new ConnectFailed("the connection was closed before the login")))
       .on("keyboard-interactive", (_name, _text, ...[, prompts, finish]) => {
         finish(prompts.map((prompt) => (prompt.echo ? "" : (connection.password ?? ""))));
       })

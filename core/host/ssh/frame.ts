@@ -5,7 +5,7 @@
  * That shell runs until the command ends, and holds the host lock in the meantime.
  */
 import { join } from "node:path";
-import { createMark } from "../output";
+import { createOutputMark } from "../output";
 import { readShellText, toArgv } from "../script";
 import { STDIN_SHELL_ARGV, renderUserCommand } from "../user-command";
 import { quote, abbreviateCommand } from "../quote";
@@ -21,10 +21,13 @@ export interface FramedCommand {
 /**
  * @param hostLock the file and the owner of the host lock. The command then runs only while that owner has the lock.
  */
-export function frameCommand(argv: readonly string[], hostLock?: readonly [string, string]): FramedCommand {
+export function wrapWithMarksAndLock(
+  argv: readonly string[],
+  hostLock?: readonly [string, string],
+): FramedCommand {
   const [program] = argv;
   if (!program || program.startsWith("-")) throw new TypeError(`not a program: ${JSON.stringify(program)}`);
-  const mark = createMark();
+  const mark = createOutputMark();
   const text = readShellText(join(__dirname, "scripts/frame.sh"));
   return {
     argv: toArgv({ text, args: [mark, ...(hostLock ?? ["", ""]), ...argv] }),
@@ -44,7 +47,7 @@ export function frameUserCommand(
   text: string,
   { args, seconds, hostLock }: UserCommandFrame,
 ): FramedCommand & { readonly stdin: string } {
-  const mark = createMark();
+  const mark = createOutputMark();
   const enter = hostLock && renderHostLockCheck(hostLock);
   const stdin = renderUserCommand(text, { mark, seconds, args, enter });
   return { argv: STDIN_SHELL_ARGV, mark, description: abbreviateCommand(["sh", "-c", text]), stdin };

@@ -58,10 +58,10 @@ export class SshHostLock implements HostLock {
 
   private async waitForLock(): Promise<void> {
     const { name } = this.host.connection;
-    const { log: say, lockTimeoutSeconds = LOCK_TIMEOUT_SECONDS } = this.options;
+    const { log: log, lockTimeoutSeconds = LOCK_TIMEOUT_SECONDS } = this.options;
     const first = await this.tryLock(Math.min(QUICK_LOCK_TIMEOUT_SECONDS, lockTimeoutSeconds));
     if (first === undefined) return;
-    say?.(`${name}  waiting for a command of an earlier run that is still running: ${first}`);
+    log?.(`${name}  waiting for a command of an earlier run that is still running: ${first}`);
     const second = await this.tryLock(lockTimeoutSeconds);
     if (second !== undefined) throw createStillRunningError(name, second, lockTimeoutSeconds);
   }

@@ -79,11 +79,11 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
         script.render(params),
         runOptions,
       );
-      return script.parse(await withScriptName(script.name, running));
+      return script.parse(await withScriptNameInErrors(script.name, running));
     },
     query: async (script, params, runOptions = {}) => {
       const { text, args } = script.render(params);
-      const result = await withScriptName(
+      const result = await withScriptNameInErrors(
         script.name,
         runShellText(writer, { text: `(\n${text}\n)${PRINT_END}`, args }, runOptions),
       );
@@ -94,7 +94,10 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
     userCommand: (text, runOptions = {}) => runViaStdin(writer, { text, args: [] }, runOptions),
     spawn: (script, params, input) => {
       const argv = toArgv(script.render(params));
-      return withScriptName(script.name, spawnHeldProcess(reader, argv, { input, timeoutMs: dialTimeoutMs }));
+      return withScriptNameInErrors(
+        script.name,
+        spawnHeldProcess(reader, argv, { input, timeoutMs: dialTimeoutMs }),
+      );
     },
     warmUp: async () => {
       await shell.end();
@@ -130,7 +133,10 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
     },
     dial: async (port, target = address) => {
       const link = await connection.open();
-      return new ChannelSocket(await link.forward(target, port, new Deadline(dialTimeoutMs)), link.lost);
+      return new ChannelSocket(
+        await link.openForwardedConnection(target, port, new Deadline(dialTimeoutMs)),
+        link.lost,
+      );
     },
     withHostLock: (lockOptions) => createHost({ ...reader, hostLock: new SshHostLock(reader, lockOptions) }),
     close: async ({ keepInPool = false } = {}) => {
@@ -149,7 +155,7 @@ const END_LINE = "end-of-query\n";
 const PRINT_END = `\nset -- $?; echo ${END_LINE}exit "$1"`;
 
 /** Makes a {@link CommandFailed} show the script's name, which is more helpful than the beginning of its text. */
-async function withScriptName<Result>(scriptName: string, running: Promise<Result>): Promise<Result> {
+async function withScriptNameInErrors<Result>(scriptName: string, running: Promise<Result>): Promise<Result> {
   try {
     return await running;
   } catch (error) {

@@ -58,7 +58,7 @@ export class SshLink {
    * Starts `command` through the login shell. Rejects when the connection is lost or the deadline has passed.
    * @param description the command as messages show it
    */
-  async start(command: string, description: string, deadline: Deadline): Promise<ProgramChannel> {
+  async startCommand(command: string, description: string, deadline: Deadline): Promise<ProgramChannel> {
     const slot = this.acquireSlot();
     try {
       await deadline.race(slot, () =>
@@ -76,7 +76,7 @@ export class SshLink {
     try {
       for (let refusals = 0; ; refusals++) {
         try {
-          const { channel, exitCode } = await this.exec(command, description, deadline);
+          const { channel, exitCode } = await this.openExecChannel(command, description, deadline);
           channel.once("close", free);
           return { channel, exitCode, free };
         } catch (error) {
@@ -94,7 +94,7 @@ export class SshLink {
   }
 
   /** A TCP connection made by the host. Rejects with {@link DialFailed}, or with the reason of {@link lost}. */
-  async forward(address: string, port: number, deadline: Deadline): Promise<ClientChannel> {
+  async openForwardedConnection(address: string, port: number, deadline: Deadline): Promise<ClientChannel> {
     const target = `${address}:${port}`;
     const { client } = this.dialled;
     const opening = this.openChannel<ClientChannel>((done) =>
@@ -116,7 +116,7 @@ export class SshLink {
     }
   }
 
-  private async exec(
+  private async openExecChannel(
     command: string,
     description: string,
     deadline: Deadline,
@@ -156,11 +156,13 @@ export class SshLink {
     for (const jumpClient of through) jumpClient.destroy();
   }
 
-  private openChannel<T>(start: (done: (error: Error | undefined, channel: T) => void) => void): Promise<T> {
+  private openChannel<T>(
+    startCommand: (done: (error: Error | undefined, channel: T) => void) => void,
+  ): Promise<T> {
     return new Promise((resolve, reject) => {
       this.lost.throwIfAborted();
       // Called inside the promise, so that it rejects if ssh2 throws because the socket is half closed.
-      start((error, channel) => (error ? reject(error) : resolve(channel)));
+      startCommand((error, channel) => (error ? reject(error) : resolve(channel)));
     });
   }
 

@@ -9,7 +9,7 @@ import type { Problem } from "../../engine/errors";
 import type { Connection } from "../contract";
 import { resolveLocalPath } from "../local-path";
 import { checkHostKey, listHostKeyAlgorithms } from "./host-key";
-import { findAgentSocket, checkKey, readKey, listAuthMethods } from "./auth-methods";
+import { findAgentSocket, findPrivateKeyDefect, tryReadKeyFile, listAuthMethods } from "./auth-methods";
 
 /** All problems about a connection and its jump hosts; `where` is for example `hosts.zk1.connection`. */
 export function checkConnection(connection: Connection, where: string): Problem[] {
@@ -57,7 +57,7 @@ export function buildLoginConfig(connection: Connection, deadAfterMs: number): C
 function checkCredentials(connection: Connection, where: string): Problem[] {
   const { privateKey, privateKeyFile, privateKeyPassword } = connection;
   if (privateKey !== undefined) {
-    const found = checkKey(privateKey, privateKeyPassword);
+    const found = findPrivateKeyDefect(privateKey, privateKeyPassword);
     const expected = "the text of a private key in PEM or OpenSSH form (not a path)";
     const fix = "Set the key's text, and privateKeyPassword if it has one.";
     return found === undefined
@@ -78,11 +78,11 @@ function checkCredentials(connection: Connection, where: string): Problem[] {
 }
 
 function checkKeyFile(file: string, connection: Connection, where: string): Problem[] {
-  const key = readKey(file);
+  const key = tryReadKeyFile(file);
   const found =
     key === undefined
       ? `no file ${resolveLocalPath(file)} that can be read`
-      : checkKey(key, connection.privateKeyPassword);
+      : findPrivateKeyDefect(key, connection.privateKeyPassword);
   // Accept a key that cannot be opened without its passphrase if there is an agent, which may hold it unlocked.
   const isForAgent = key !== undefined && connection.privateKeyPassword === undefined;
   if (found === undefined || (isForAgent && findAgentSocket(connection) !== undefined)) return [];

@@ -10,7 +10,7 @@ import { CommandFailed, HostUnreachable } from "../../engine/errors";
 import { Deadline, formatMs } from "../deadline";
 import { MarkedStream } from "../output";
 import type { HostConnection } from "./connection";
-import { frameCommand, type FramedCommand } from "./frame";
+import { wrapWithMarksAndLock, type FramedCommand } from "./frame";
 import type { SshLink, ProgramChannel } from "./link";
 import { explainStartFailure, type Login } from "./start-failure";
 import { buildCommandLine } from "../quote";
@@ -65,19 +65,19 @@ export function startProgram(
   argv: readonly string[],
   createDeadline: () => Deadline,
 ): Promise<{ program: RemoteProgram; deadline: Deadline }> {
-  return startFramedProgram(host, frameCommand(argv, host.hostLock?.args), createDeadline);
+  return startFramedProgram(host, wrapWithMarksAndLock(argv, host.hostLock?.args), createDeadline);
 }
 
 /** Like {@link startProgram}, but for a command that already has its frame. */
 export async function startFramedProgram(
   { connection, sudo, hostLock }: ExecContext,
-  { argv, mark, description: said }: FramedCommand,
+  { argv, mark, description: description }: FramedCommand,
   createDeadline: () => Deadline,
 ): Promise<{ program: RemoteProgram; deadline: Deadline }> {
   await hostLock?.acquire();
   const link = await connection.open();
   const deadline = createDeadline();
-  const started = await link.start(buildCommandLine(argv, sudo), said, deadline);
+  const started = await link.startCommand(buildCommandLine(argv, sudo), description, deadline);
   const { channel } = started;
   let stderr = "";
   const decoder = new StringDecoder("utf8");
@@ -90,11 +90,11 @@ export async function startFramedProgram(
   };
   channel.stderr.on("data", (chunk: Buffer) => streams.err.push(chunk));
   channel.on("error", () => {});
-  const ended = waitForExit({ started, link, streams, login: connection, description: said });
+  const ended = waitForExit({ started, link, streams, login: connection, description: description });
   ended.catch(() => {});
   const program: RemoteProgram = {
     channel,
-    description: said,
+    description: description,
     ended,
     read(next) {
       listener = next;
@@ -102,7 +102,7 @@ export async function startFramedProgram(
     },
     stderr: () => stderr,
     createExitError: (code, stdout) =>
-      new CommandFailed(connection.name, said, {
+      new CommandFailed(connection.name, description, {
         code,
         output: stderr.trim() || stdout?.toString("utf8") || "",
       }),
@@ -126,7 +126,7 @@ export async function startFramedProgram(
     createTimeoutError: ({ ms }) =>
       new HostUnreachable(connection.name, {
         code: "command-timeout",
-        reason: `\`${said}\` did not end within ${formatMs(ms)}`,
+        reason: `\`${description}\` did not end within ${formatMs(ms)}`,
         fix: "It may still run there: check with ps before you run it again.",
       }),
   };
@@ -150,7 +150,7 @@ function waitForExit({
   link,
   streams: { out, err },
   login,
-  description: said,
+  description: description,
 }: RunningProgram): Promise<number> {
   const { channel } = started;
   return new Promise((resolve, reject) => {
@@ -173,13 +173,19 @@ function waitForExit({
       err.finish();
       if (code !== undefined && (out.begun || err.begun)) resolve(code);
       else if (code !== undefined)
-        reject(explainStartFailure(login, code, `${out.getNoise()}\n${err.getNoise()}`));
+        reject(
+          explainStartFailure(
+            login,
+            code,
+            `${out.getTextBeforeBeginMark()}\n${err.getTextBeforeBeginMark()}`,
+          ),
+        );
       else if (link.lost.aborted) reject(link.lost.reason);
       else
         reject(
           new HostUnreachable(login.name, {
             code: "ssh-channel-closed",
-            reason: `the SSH server closed the channel of \`${said}\``,
+            reason: `the SSH server closed the channel of \`${description}\``,
             fix: "Check on the host whether it has run.",
           }),
         );

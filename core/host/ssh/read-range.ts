@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import type { ByteRange } from "../contract";
-import { createMark } from "../output";
+import { createOutputMark } from "../output";
 import { readShellText } from "../script";
 import type { ExecContext } from "./program";
 import { Coprocess } from "./coprocess";
@@ -12,7 +12,7 @@ import { Coprocess } from "./coprocess";
 export class RangeReader extends Coprocess {
   constructor(
     host: ExecContext,
-    private readonly mark = createMark(),
+    private readonly mark = createOutputMark(),
   ) {
     super(host, readShellText(join(__dirname, "scripts/read-range.sh")), mark);
   }

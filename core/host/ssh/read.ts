@@ -9,7 +9,7 @@ import { Readable } from "node:stream";
 import { HostUnreachable, Refusal } from "../../engine/errors";
 import type { ReadOptions } from "../contract";
 import { Deadline } from "../deadline";
-import { frameCommand } from "./frame";
+import { wrapWithMarksAndLock } from "./frame";
 import { startProgram, type RemoteProgram, type ExecContext } from "./program";
 import { collectOutput } from "./run";
 import { UNSAFE_LINK_EXIT_CODE, unsafeLinkProblem } from "../safe-paths";
@@ -43,7 +43,7 @@ export async function readFile(
   const argv = ["env", "LC_ALL=C", ...reader];
   const { code, stdout, stderr, createExitError } = await collectOutput(
     host,
-    frameCommand(argv, host.hostLock?.args),
+    wrapWithMarksAndLock(argv, host.hostLock?.args),
     {
       timeoutMs: stallMs,
       accept: "any",

@@ -5,7 +5,7 @@ import { HostUnreachable, CommandFailed } from "../../engine/errors";
 import type { HeldProcess, RunOptions, RunResult } from "../contract";
 import { Deadline } from "../deadline";
 import { KILL_GRACE_SECONDS } from "../user-command";
-import { frameCommand, frameUserCommand, type FramedCommand } from "./frame";
+import { wrapWithMarksAndLock, frameUserCommand, type FramedCommand } from "./frame";
 import { startFramedProgram, startProgram, type RemoteProgram, type ExecContext } from "./program";
 
 /** More output than this must be a mistake in the command, and would fill our memory. */
@@ -17,7 +17,7 @@ export async function runProgram(
   argv: readonly string[],
   options: RunOptions = {},
 ): Promise<RunResult> {
-  return toRunResult(await collectOutput(host, frameCommand(argv, host.hostLock?.args), options));
+  return toRunResult(await collectOutput(host, wrapWithMarksAndLock(argv, host.hostLock?.args), options));
 }
 
 /** Implements {@link Host.userCommand}. The host stops the command when its time is up, so we wait a little longer. */

@@ -5,7 +5,7 @@
 import { setImmediate } from "node:timers/promises";
 import { CommandFailed } from "../../engine/errors";
 import type { RunResult } from "../contract";
-import { createMark } from "../output";
+import { createOutputMark } from "../output";
 import { abbreviateCommand, quote } from "../quote";
 import { renderHostLockCheck } from "./frame";
 import type { ExecContext, HostLock } from "./program";
@@ -40,7 +40,7 @@ export class WarmShell extends Coprocess {
   async run(request: Request): Promise<RunResult> {
     if (!this.batch) {
       const requests: Request[] = [];
-      this.batch = { requests, results: setImmediate().then(() => this.send(requests)) };
+      this.batch = { requests, results: setImmediate().then(() => this.sendBatch(requests)) };
     }
     const index = this.batch.requests.push(request) - 1;
     const result = (await this.batch.results)[index] as RunResult;
@@ -50,10 +50,10 @@ export class WarmShell extends Coprocess {
     throw new CommandFailed(this.starter.connection.name, abbreviateCommand(request.argv), { code, output });
   }
 
-  private async send(requests: readonly Request[]): Promise<RunResult[]> {
+  private async sendBatch(requests: readonly Request[]): Promise<RunResult[]> {
     [this.batch, this.isFree] = [undefined, false];
     await Promise.all(requests.flatMap(({ hostLock }) => hostLock?.acquire() ?? []));
-    const mark = createMark();
+    const mark = createOutputMark();
     let received = Buffer.alloc(0);
     const parseResponse = (chunk: Buffer) => {
       received = Buffer.concat([received, chunk]);

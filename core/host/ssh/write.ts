@@ -56,7 +56,7 @@ export async function writeFileAtomically(
     const deadline = new Deadline(stallMs);
     const code = await deadline.race(program.ended, () => program.createTimeoutError(deadline));
     if (code === 22) throw createChecksumRefusal(`${host.connection.name}:${path}`, written, printed.trim());
-    if (code !== 0) throw explainFailure(program, code);
+    if (code !== 0) throw toWriteError(program, code);
     return written;
   } catch (error) {
     // Closing the channel makes the script on the host remove its temporary file.
@@ -76,13 +76,13 @@ async function sendContent(
   let endError: Error | undefined;
   let pending: ((error: Error) => void) | undefined;
   // ssh2 never calls back for a write to a channel that was closed. So the end of the program stops the wait.
-  const stop = (error: Error) => {
+  const failPendingWrite = (error: Error) => {
     endError = error;
     pending?.(error);
   };
-  program.ended.then((code) => stop(explainFailure(program, code)), stop);
+  program.ended.then((code) => failPendingWrite(toWriteError(program, code)), failPendingWrite);
   const stalled = setTimeout(() => {
-    if (pending) stop(program.createTimeoutError(new Deadline(stallMs)));
+    if (pending) failPendingWrite(program.createTimeoutError(new Deadline(stallMs)));
     else stalled.refresh();
   }, stallMs);
   try {
@@ -106,7 +106,7 @@ async function sendContent(
   return { bytes, sha256: hash.digest("hex") };
 }
 
-function explainFailure(program: RemoteProgram, code: number): Error {
+function toWriteError(program: RemoteProgram, code: number): Error {
   const failure = program.createExitError(code);
   return code === UNSAFE_LINK_EXIT_CODE
     ? new Refusal([unsafeLinkProblem(failure.host, program.stderr())])

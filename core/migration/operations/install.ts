@@ -24,17 +24,21 @@ import { planRemoval } from "../../zookeeper/steps/install/plan-removal";
 import { formatEnableCommand } from "../../zookeeper/server/disable";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { listServerNames, type Ensemble } from "../../zookeeper/server/ensemble";
-import { countByClient, formatConnections, observeClients } from "../../zookeeper/observation/clients";
-import { tryPorts } from "../../zookeeper/steps/install/try-ports";
+import {
+  countConnectionsByClient,
+  formatConnectionCount,
+  observeClients,
+} from "../../zookeeper/observation/clients";
+import { testPortConnectivity } from "../../zookeeper/steps/install/try-ports";
 import { getEnsembleId } from "../state/args";
 import { findLostData, NO_LOST_DATA, type KnownInstallation } from "./lost-data";
-import { checkRemovedData } from "./removed-data";
+import { checkRemovalLosesNoWrites } from "./removed-data";
 import { findMigrationsOnHosts, type FoundMigration } from "../preflight/found-migrations";
 import { isStoppedByMove, isMigrationOver, listRemainingConsumers } from "../session/other-migrations";
-import { findOtherOwner, formatTakenOver } from "../session/owner";
+import { findOtherOwner, formatPreviousOwnerMessage } from "../session/owner";
 import type { Caller } from "../session/progress";
 import { readJournal, withSession } from "../session/session";
-import { withQuickDial, withRuntime } from "../session/runtime";
+import { shortenConnectTimeouts, withRuntime } from "../session/runtime";
 import { deleteEnsembleDiscovery, saveEnsembleDiscovery } from "../session/discover";
 import { findHighestZxid } from "../../zookeeper/protocol/srvr";
 import { requireServing } from "./verification";
@@ -76,7 +80,7 @@ export async function ensureEnsemble(
  */
 export async function hasPendingEnsembleWork(args: WrittenEnsemble, caller: Caller): Promise<boolean> {
   return withRuntime(
-    { migration: getEnsembleId(args), hosts: [withQuickDial(args.hosts)] },
+    { migration: getEnsembleId(args), hosts: [shortenConnectTimeouts(args.hosts)] },
     async (runtime) => {
       const entries = await readJournal(runtime, listHostNames(args.hosts)).catch((error: unknown) => {
         if (error instanceof MigrationError) return [];
@@ -108,7 +112,7 @@ export async function reviewEnsemble(
     const { observed, problems, leftDown, lostData } = await observeInstallation(runtime, args, known);
     if (!observed) return { problems, diffs: {} };
     const isNew = observed.servers.some(({ unpacked }) => !unpacked);
-    const portProblems = isNew ? (await tryPorts(runtime.ensemble("target"), args)).problems : [];
+    const portProblems = isNew ? (await testPortConnectivity(runtime.ensemble("target"), args)).problems : [];
     if (portProblems.length > 0) return { problems: portProblems, diffs: {} };
     const plan = planEnsemble(args, observed, leftDown !== undefined);
     const checks = await runPreviewChecks(runtime, plan);
@@ -124,14 +128,14 @@ function buildFileDiffs(args: EnsembleArgs, observed: ObservedInstallation): Rec
       const where = `${state.name}:${file.path}`;
       const change = { before: state.files.get(file.path) ?? "", after: file.content };
       diffs[where] = file.secret
-        ? formatSecret(state.files.has(file.path))
+        ? formatMaskedSecretDiff(state.files.has(file.path))
         : formatUnifiedDiff(where, change, findLineSecrets);
     }
   }
   return diffs;
 }
 
-function formatSecret(exists: boolean): string[] {
+function formatMaskedSecretDiff(exists: boolean): string[] {
   return [...(exists ? ["-(secret)"] : []), "+(secret)"];
 }
 
@@ -175,7 +179,7 @@ export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promis
         const { runtime } = session;
         const owner = await session.findOtherOwner("ensemble");
         if (owner !== undefined) {
-          caller.log(formatTakenOver("ensemble", owner));
+          caller.log(formatPreviousOwnerMessage("ensemble", owner));
           return false;
         }
         const migrations = await findMigrationsOnHosts(runtime, listHostNames(args.hosts));
@@ -186,13 +190,13 @@ export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promis
           caller.log(
             `${name}  gone: the others are removed without it. What was installed on it stays there.`,
           );
-        const ensemble = whole.only(listServerNames(whole).filter((name) => !gone.includes(name)));
+        const ensemble = whole.selectServers(listServerNames(whole).filter((name) => !gone.includes(name)));
         const facts = await observeEnsemble(ensemble);
-        const foreign = countByClient((await observeClients(ensemble, facts)).named);
+        const foreign = countConnectionsByClient((await observeClients(ensemble, facts)).named);
         if (foreign.size > 0)
           throw new Refusal([...foreign].map(([address, n]) => ensembleHasClientsProblem(address, n)));
         const histories = migrations.map(({ history }) => history);
-        const lost = args.removeData ? await checkRemovedData(ensemble, histories) : [];
+        const lost = args.removeData ? await checkRemovalLosesNoWrites(ensemble, histories) : [];
         if (lost.length > 0) throw new Refusal(lost);
         await session.run(planRemoval(args, ensemble, facts));
         await deleteEnsembleDiscovery(runtime, args, listServerNames(ensemble));
@@ -300,7 +304,7 @@ const ensembleHasClientsProblem = defineProblem(
   "ensemble-has-clients",
   (address: string, connections: number) => ({
     where: address,
-    found: `${formatConnections(connections)} to the ensemble`,
+    found: `${formatConnectionCount(connections)} to the ensemble`,
     expected: "no clients, before the servers are removed",
     fix: "Nothing was changed. Stop the client or let it use another ensemble, then run the same command again.",
   }),

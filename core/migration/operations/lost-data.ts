@@ -9,8 +9,8 @@ import type { EnsembleArgs } from "../../zookeeper/config/args";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { awaitQuorum } from "../../zookeeper/steps/service/await-quorum";
 import {
-  checkAheadOfLeader,
-  checkEmptyMajority,
+  checkNoMemberAheadOfLeader,
+  checkMajorityHasData,
   describeMissingData,
   hasData,
   hasTransactions,
@@ -49,7 +49,7 @@ export async function findLostData(
   if (empty.length > 0 && !(await hasHeldData(runtime, members, wasInstalled))) return NO_LOST_DATA;
   return {
     findings: empty.map((member) => `${member.name}: ${describeMissingData(member)}`),
-    problems: [...checkEmptyMajority(ensemble, members), ...checkAheadOfLeader(ensemble, members)],
+    problems: [...checkMajorityHasData(ensemble, members), ...checkNoMemberAheadOfLeader(ensemble, members)],
   };
 }
 

@@ -25,7 +25,7 @@ import type { ActiveSide } from "../../engine/operation";
 import type { Session } from "../session/session";
 import { hasFenced, readHistory } from "../state/history";
 import type { MigrationArgs } from "../state/args";
-import { requireVerified } from "./verification";
+import { requireOutcomeVerified } from "./verification";
 
 export interface MoveRecoveryOptions {
   readonly args: MigrationArgs;
@@ -51,20 +51,21 @@ export async function withMoveRecovery(
     if (!failed) throw error;
     // If only client writes prevent the undo, the operator may choose to discard them.
     const mayGiveUp = !isPastPointOfNoReturn({ ...failed, kept: false });
-    if (isPastPointOfNoReturn(failed)) throw createPastReturnError(error, to, mayGiveUp);
-    if (to === "source" && hasFenced(failed) && !isRefusal(error)) throw createStoppedFencedError(error);
+    if (isPastPointOfNoReturn(failed)) throw createPastPointOfNoReturnError(error, to, mayGiveUp);
+    if (to === "source" && hasFenced(failed) && !isRefusal(error))
+      throw createRollbackStoppedFencedError(error);
     session.progress.log(`${error.text}; undoing what was done`);
-    const leftOvers = await undoIgnoringDestination(session, failed, destinationHosts).catch(
+    const leftOvers = await undoToleratingDestinationFailures(session, failed, destinationHosts).catch(
       (second: Error) => {
         if (!(second instanceof CannotUndo)) throw createUndoFailedError(error, second, to);
-        throw createPastReturnError(
+        throw createPastPointOfNoReturnError(
           new MigrationError(second.code, `${error.message}\n${second.message}`, { cause: error }),
           to,
           true,
         );
       },
     );
-    await requireVerified(session, args, error);
+    await requireOutcomeVerified(session, args, error);
     const { awaitsRepointing, isReleased } = readHistory(await session.runs());
     const undone = {
       cause: error,
@@ -82,7 +83,7 @@ export async function withMoveRecovery(
  * Undoes a run. Failures on destination hosts are logged and left for the next run.
  * @throws UndoFailed if the undo fails on any other host
  */
-export async function undoIgnoringDestination(
+export async function undoToleratingDestinationFailures(
   session: Session,
   run: Run,
   destinationHosts: ReadonlySet<string>,
@@ -112,7 +113,7 @@ export function isRefusal(error: MigrationError): boolean {
  * The error for a move that failed after the destination was opened to clients.
  * @param mayGiveUp whether `acceptDataLoss` would still allow an undo
  */
-function createPastReturnError(cause: Error, to: ActiveSide, mayGiveUp: boolean): RunFailedError {
+function createPastPointOfNoReturnError(cause: Error, to: ActiveSide, mayGiveUp: boolean): RunFailedError {
   const giveUp = mayGiveUp ? ` If the ${to} cannot be repaired, ${formatDataLossAdvice(to)}` : "";
   return new RunFailedError("past-point-of-no-return", {
     facts: `${cause.message}\nThe ${to} has all the data, and clients may write there already. So nothing is undone.`,
@@ -141,7 +142,7 @@ export function createMoveUndoneError({ cause, leftOvers, fenced }: UndoOutcome)
         ];
   return new RunFailedError("move-undone", {
     facts: `${cause.message}\nNo consumer was repointed: the source serves again, untouched, and its consumers ${consumers}.`,
-    advice: `${advice}${formatLeftOvers(leftOvers)}`,
+    advice: `${advice}${formatPendingCleanUp(leftOvers)}`,
     cause,
   });
 }
@@ -157,7 +158,7 @@ export class RollbackRefused extends RunFailedError {
         : `Still fenced since the move forward: ${fenced.join(", ")}; pulumi up with active: target resumes them there. `;
     super("rollback-refused", {
       facts: `${cause.message}\nNothing was moved: the target still serves, with all its data, and the writers that this run paused were resumed.`,
-      advice: `${stay}Decide as described above, then run the same command again.${formatLeftOvers(leftOvers)}`,
+      advice: `${stay}Decide as described above, then run the same command again.${formatPendingCleanUp(leftOvers)}`,
       cause,
     });
     this.hadFenced = hadFenced;
@@ -203,7 +204,7 @@ function createUndoFailedError(cause: Error, second: Error, to: ActiveSide): Run
 }
 
 /** The error for a rollback that failed after its fence, while moving the only complete copy of the data. */
-function createStoppedFencedError(cause: Error): RunFailedError {
+function createRollbackStoppedFencedError(cause: Error): RunFailedError {
   const advice =
     "Repeating the command resumes the rollback; pulumi up with active: target makes the target serve again, " +
     "even if a host is gone for good; then rolling back is planned without it.";
@@ -214,7 +215,7 @@ function createStoppedFencedError(cause: Error): RunFailedError {
   });
 }
 
-function formatLeftOvers(leftOvers: readonly string[]): string {
+function formatPendingCleanUp(leftOvers: readonly string[]): string {
   if (leftOvers.length === 0) return "";
   return `\nLeft for the next run to clean up (the active side does not need these hosts): ${leftOvers.join("; ")}`;
 }

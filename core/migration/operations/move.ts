@@ -21,11 +21,11 @@ import { mayHaveWritten } from "../state/consumers";
 import type { RepointResult } from "./repoint";
 import { repointConsumer, StaysFenced, toRepointRequest } from "./repoint";
 import { withMigrationSession } from "../session/open";
-import { formatTakenOver } from "../session/owner";
+import { formatPreviousOwnerMessage } from "../session/owner";
 import type { Caller } from "../session/progress";
 import type { Session } from "../session/session";
 import type { MigrationContext } from "../state/context";
-import { attachChoices } from "../plan/choices";
+import { attachArgumentFingerprint } from "../plan/choices";
 import type { History, OperationRun } from "../state/history";
 import { readHistory } from "../state/history";
 import type { Action } from "../state/next";
@@ -39,13 +39,13 @@ import {
   withMoveRecovery,
   createRollbackFailedError,
   createRolledBackError,
-  undoIgnoringDestination,
+  undoToleratingDestinationFailures,
 } from "./move-recovery";
-import { chooseMigrationRoute, observeForward, planForward } from "../plan/forward";
+import { chooseMigrationRoute, observeForwardFacts, planForward } from "../plan/forward";
 import { summarizeFacts } from "../review/review";
 import { planRollback } from "../plan/rollback";
 import { getRequestedRoute, hasStoppedSource, mayFallBack } from "../state/route";
-import { requireVerified } from "./verification";
+import { requireOutcomeVerified } from "./verification";
 import { isReplicationRefusal } from "./fallback";
 import { dropCachedDiscovery, deleteMigrationDiscovery, saveMigrationDiscovery } from "../session/discover";
 import { planDeferred } from "../plan/deferred";
@@ -68,7 +68,7 @@ export async function moveData(args: MigrationArgs, to: ActiveSide, caller: Call
     const moved = await activateSide(session, { ...args, active: to });
     // Maintenance is postponed while fenced consumers are waiting to be repointed.
     if (moved.timeline.length === 0 || args.consumers.length === 0) await runMaintenance(session, args);
-    await requireVerified(session, args);
+    await requireOutcomeVerified(session, args);
     return moved;
   });
 }
@@ -82,7 +82,7 @@ export async function rollBack(args: MigrationArgs, caller: Caller): Promise<boo
   return withMigrationSession({ ...args, active: "source" }, caller, async (session) => {
     const owner = await session.findOtherOwner("migration");
     if (owner !== undefined) {
-      caller.log(formatTakenOver("migration", owner));
+      caller.log(formatPreviousOwnerMessage("migration", owner));
       return false;
     }
     await returnToSource(session, args);
@@ -118,7 +118,7 @@ export async function repointOrRollBack(args: RepointArgs, caller: Caller): Prom
     // The next consumer may still be fenced, so only the last repointing verifies.
     const { awaitsRepointing } = readHistory(await session.runs());
     if (!migration.consumers.some(({ name }) => awaitsRepointing(name)))
-      await requireVerified(session, migration);
+      await requireOutcomeVerified(session, migration);
     return repointed;
   });
 }
@@ -131,17 +131,17 @@ async function returnToSource(session: Session, args: MigrationArgs): Promise<vo
     await repointConsumer(session, { consumer, migration: args, to: "source" });
   }
   await runMaintenance(session, args);
-  await requireVerified(session, args);
+  await requireOutcomeVerified(session, args);
 }
 
 async function runMaintenance(session: Session, args: MigrationArgs): Promise<void> {
-  await runIfDue(session, args, planDeferred);
-  await runIfDue(session, args, planMaintenance);
+  await runPlanIfDue(session, args, planDeferred);
+  await runPlanIfDue(session, args, planMaintenance);
   if (args.active === "source") dropCachedDiscovery(session.runtime.migration);
 }
 
 /** Plans work that may or may not be due, and runs it if it is. */
-export async function runIfDue(
+export async function runPlanIfDue(
   session: Session,
   args: MigrationArgs,
   planDueWork: (context: MigrationContext) => Promise<Plan | undefined>,
@@ -154,7 +154,7 @@ export async function runIfDue(
 /** Runs the actions that {@link decideNextActions} returns for `args`. */
 async function activateSide(session: Session, args: MigrationArgs): Promise<MoveResult> {
   const actions = decideNextActions(readHistory(await session.runs()), toGoal(args));
-  if (actions.length > 0) await runIfDue(session, args, planDeferred);
+  if (actions.length > 0) await runPlanIfDue(session, args, planDeferred);
   let last: Run | undefined;
   try {
     for (const action of actions) last = await runAction(session, args, action);
@@ -183,7 +183,7 @@ async function runAction(session: Session, args: MigrationArgs, action: Action):
       );
     case "undo":
     case "tidy":
-      await undoPending(session, args, action.run);
+      await undoPendingMove(session, args, action.run);
       return undefined;
     case "move":
       return runMove(session, args, action.to);
@@ -205,13 +205,13 @@ async function runMove(session: Session, args: MigrationArgs, to: ActiveSide): P
   if (how.kind === "undo") {
     progress.log("nobody has used the target yet: the source continues with its own, unchanged files");
     for (const run of history.partialRepointings) await session.undoRun(run);
-    await undoIgnoringDestination(session, how.run, listSideHosts(args, "target"));
+    await undoToleratingDestinationFailures(session, how.run, listSideHosts(args, "target"));
     return undefined;
   }
-  const context = await finishLastMove(session, { runtime, args, history }, to);
+  const context = await repointConsumersStartedWhileFenced(session, { runtime, args, history }, to);
   const runPlan = (planned: Plan) =>
     withMoveRecovery(session, buildRecoveryOptions(args, to), () =>
-      session.run(attachChoices(planned, args)),
+      session.run(attachArgumentFingerprint(planned, args)),
     );
   if (to === "target") {
     const planned = await planForwardMove(context);
@@ -234,7 +234,7 @@ async function runMove(session: Session, args: MigrationArgs, to: ActiveSide): P
  * A move to that side would overwrite those writes, so the consumer's repointing, which copies them, is finished first.
  * @returns the updated context
  */
-async function finishLastMove(
+async function repointConsumersStartedWhileFenced(
   session: Session,
   context: MigrationContext,
   to: ActiveSide,
@@ -257,7 +257,7 @@ async function finishLastMove(
 
 async function planForwardMove(context: MigrationContext): Promise<Plan> {
   const { args } = context;
-  const facts = await observeForward(context);
+  const facts = await observeForwardFacts(context);
   const { route } = await chooseMigrationRoute(context, facts);
   return { ...planForward(args, facts, route), found: summarizeFacts(args, facts, route) };
 }
@@ -271,10 +271,14 @@ function listSideHosts(args: MigrationArgs, side: ActiveSide): ReadonlySet<strin
 }
 
 /** Undoes an unfinished move that goes in the wrong direction or no longer matches the arguments. */
-async function undoPending(session: Session, args: MigrationArgs, run: OperationRun<Move>): Promise<void> {
+async function undoPendingMove(
+  session: Session,
+  args: MigrationArgs,
+  run: OperationRun<Move>,
+): Promise<void> {
   const { to } = run.plan.operation;
   try {
-    await undoIgnoringDestination(session, run, listSideHosts(args, to));
+    await undoToleratingDestinationFailures(session, run, listSideHosts(args, to));
   } catch (error) {
     // Tolerate the failed undo if the target is down and another rollback follows, which can work from the target's
     // files.

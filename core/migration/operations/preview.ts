@@ -14,14 +14,14 @@ import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { ShownPlan } from "../review/plan-page";
 import { writePlanPage } from "../review/plan-page";
 import { toHistory, readMigrationEntries, readMigrationHistory, withMigrationRuntime } from "../session/open";
-import { findOtherOwner, formatTakesOver } from "../session/owner";
+import { findOtherOwner, formatTakeoverNotice } from "../session/owner";
 import type { Caller } from "../session/progress";
-import { tryHosts } from "../preflight/try-hosts";
+import { tryHostPrerequisites } from "../preflight/try-hosts";
 import { checkSourceStopped } from "../preflight/abandoned-side";
 import { checkBeforeFinalize, checkBeforeResume, checkMigration } from "./checks";
 import { reviewEnsemble } from "./install";
 import {
-  formatLeftToUp,
+  formatSkippedChecks,
   runPreviewChecks,
   type CheckOptions,
   type CheckResults,
@@ -34,8 +34,8 @@ import { isTargetUnused } from "../state/unused";
 import { toGoal } from "../session/goal";
 import type { MigrationArgs } from "../state/args";
 import { planFinalize, reviewFinalize } from "../plan/finalize";
-import { checkForward, chooseMigrationRoute, observeForward, planForward } from "../plan/forward";
-import { reviewForward } from "../review/review";
+import { checkForwardMove, chooseMigrationRoute, observeForwardFacts, planForward } from "../plan/forward";
+import { reviewForwardMove } from "../review/review";
 import { planRollback } from "../plan/rollback";
 import { isAutoStrategy } from "../state/route";
 import { observeServers, formatStatusRows } from "./status";
@@ -75,8 +75,8 @@ export async function previewMigration(
       previewActions(context, actions, caller),
       planDeferred(context),
     ]);
-    if (deferred && !("problems" in preview)) return prependDeferred(deferred, preview);
-    return "isSettled" in preview ? { ...preview, takesOver: owner && formatTakesOver(owner) } : preview;
+    if (deferred && !("problems" in preview)) return prependDeferredSteps(deferred, preview);
+    return "isSettled" in preview ? { ...preview, takesOver: owner && formatTakeoverNotice(owner) } : preview;
   });
 }
 
@@ -90,7 +90,7 @@ async function previewActions(
   switch (first?.kind) {
     case undefined:
     case "tidy": {
-      const leftOver = await findReachableLeftOver(context, actions);
+      const leftOver = await findUnfinishedUndoOnReachableHosts(context, actions);
       if (leftOver) return previewUndo(leftOver, args, formatNextAction(undefined, args));
       const due = await planMaintenance(context);
       if (due) return buildStepsPreview([["Plan", due.title]], describeSteps(due));
@@ -106,18 +106,18 @@ async function previewActions(
       const { problems, leftToUp } = await runCheckSteps(context, planFinalize(args, history));
       if (problems.length > 0) return { problems };
       const { summary, steps } = await reviewFinalize(context);
-      return buildStepsPreview(summary, steps, formatLeftToUp(leftToUp));
+      return buildStepsPreview(summary, steps, formatSkippedChecks(leftToUp));
     }
     case "move": {
       const how = await chooseMoveMethod(history, first.to, () => isTargetUnused(context));
       if (how.kind === "undo") return previewUndo(how.run, args, "nothing: nobody has used the target yet");
-      return first.to === "target" ? previewForward(context, caller) : previewRollback(context, caller);
+      return first.to === "target" ? previewForwardMove(context, caller) : previewRollback(context, caller);
     }
   }
 }
 
 /** Returns a move that was undone except on unreachable hosts, if any of those hosts is reachable again. */
-async function findReachableLeftOver(
+async function findUnfinishedUndoOnReachableHosts(
   { runtime }: MigrationContext,
   [first]: readonly Action[],
 ): Promise<Run | undefined> {
@@ -128,7 +128,7 @@ async function findReachableLeftOver(
 }
 
 /** Puts the deferred steps at the start of the preview, because `up` runs them first. */
-function prependDeferred(deferred: Plan, preview: Exclude<Preview, { problems: unknown }>): Preview {
+function prependDeferredSteps(deferred: Plan, preview: Exclude<Preview, { problems: unknown }>): Preview {
   const steps = describeSteps(deferred);
   if ("isSettled" in preview) return buildStepsPreview([["Plan", deferred.title]], steps);
   return {
@@ -138,28 +138,28 @@ function prependDeferred(deferred: Plan, preview: Exclude<Preview, { problems: u
   };
 }
 
-async function previewForward(context: PreviewContext, progress: Caller): Promise<Preview> {
+async function previewForwardMove(context: PreviewContext, progress: Caller): Promise<Preview> {
   const { runtime, args } = context;
-  await tryHosts(runtime);
-  const facts = await observeForward(context, { isPreview: true });
+  await tryHostPrerequisites(runtime);
+  const facts = await observeForwardFacts(context, { isPreview: true });
   const { route, instead } = await chooseMigrationRoute(context, facts);
   const { consumers } = facts;
   const install = await reviewEnsemble(args.target);
-  const refuse = async (problems: readonly Problem[]) => {
+  const writePlanPageWithProblems = async (problems: readonly Problem[]) => {
     await writePlanPage({ args, route, install, problems, consumers }, progress);
     return { problems };
   };
-  const planningProblems = checkForward(args, facts, route);
-  if (planningProblems.length > 0) return refuse(planningProblems);
+  const planningProblems = checkForwardMove(args, facts, route);
+  if (planningProblems.length > 0) return writePlanPageWithProblems(planningProblems);
   const plan = planForward(args, facts, route);
   const isInstallPending = async () => install.plan?.stages.length !== 0;
   const { problems, leftToUp } = await runCheckSteps(context, plan, { isInstallPending });
-  const { review, brief } = await reviewForward({ runtime, args, route, instead }, facts, plan).catch(
+  const { review, brief } = await reviewForwardMove({ runtime, args, route, instead }, facts, plan).catch(
     (error: unknown) => {
       throw error instanceof Refusal ? new Refusal([...error.problems, ...problems]) : error;
     },
   );
-  if (problems.length > 0) return refuse(problems);
+  if (problems.length > 0) return writePlanPageWithProblems(problems);
   const chosen = isAutoStrategy(args) ? route.strategy : undefined;
   return {
     plan: review,
@@ -191,7 +191,7 @@ async function previewResumption(context: PreviewContext, run: Run): Promise<Pre
   ]);
   return buildStepsPreview([["Resumes", `the ${formatRun(run)}`]], describeSteps(run.plan), [
     ...concealSecrets(warnings, collectMigrationSecrets(context.args)),
-    ...formatLeftToUp(leftToUp),
+    ...formatSkippedChecks(leftToUp),
   ]);
 }
 
@@ -237,7 +237,7 @@ export async function isMigrationUpToDate(args: MigrationArgs, caller: Caller): 
     if (!isSettled(actions) || owner !== undefined) return false;
     const context = { runtime, args, history };
     const due = await Promise.all([
-      findReachableLeftOver(context, actions),
+      findUnfinishedUndoOnReachableHosts(context, actions),
       planDeferred(context),
       planMaintenance(context),
     ]);

@@ -11,7 +11,7 @@ import { readWritesSince } from "../../zookeeper/server/writes-since";
  * @param ensemble excludes the hosts that are gone, because nothing is deleted on them
  * @param histories the histories of all migrations on the ensemble's hosts
  */
-export async function checkRemovedData(
+export async function checkRemovalLosesNoWrites(
   ensemble: Ensemble,
   histories: readonly History[],
 ): Promise<Problem[]> {

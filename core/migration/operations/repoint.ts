@@ -20,7 +20,7 @@ import {
 } from "../../engine/timeline";
 import type { Row } from "../../report/model";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { hasSameChoices } from "../plan/choices";
+import { matchesArgumentFingerprint } from "../plan/choices";
 import type { MigrationArgs, RepointArgs } from "../state/args";
 import type { History } from "../state/history";
 import { readHistory } from "../state/history";
@@ -98,12 +98,12 @@ async function readRepointState(runtime: RuntimeContext, request: RepointRequest
 }
 
 export function toRepointRequest(args: RepointArgs): RepointRequest {
-  const migration = applyConsumerChecks(args);
+  const migration = applyConsumerVerifyCommands(args);
   return { consumer: args.consumer, migration, to: migration.active };
 }
 
 /** The consumer's own verify commands replace the migration's. */
-function applyConsumerChecks({ consumer, migration, verify }: RepointArgs): MigrationArgs {
+function applyConsumerVerifyCommands({ consumer, migration, verify }: RepointArgs): MigrationArgs {
   if (!verify) return migration;
   return { ...migration, verify: { ...migration.verify, [consumer.name]: verify } };
 }
@@ -164,7 +164,7 @@ function planRepair(plan: Plan, { consumer }: RepointRequest, { hosts }: Drift):
 
 function decideAction({ consumer, migration, to }: RepointRequest, history: History): RepointAction {
   const isStillWanted = (run: Run) =>
-    hasSameChoices(run.plan, migration) && !getConsumerDriver(consumer).mustReplan?.(run);
+    matchesArgumentFingerprint(run.plan, migration) && !getConsumerDriver(consumer).mustReplan?.(run);
   return decideRepointAction(history, { consumer: consumer.name, to }, isStillWanted);
 }
 

@@ -18,21 +18,21 @@ import { ensureClientPortClosed } from "../../zookeeper/server/port-rule";
 import type { Relay } from "../../zookeeper/relay/relay";
 import { getRunningRelay } from "../../zookeeper/steps/cutover/running-relay";
 import type { MigrationArgs } from "../state/args";
-import { attachChoices } from "../plan/choices";
+import { attachArgumentFingerprint } from "../plan/choices";
 import { toGoal } from "../session/goal";
 import type { History } from "../state/history";
 import { readHistory } from "../state/history";
 import { chooseMoveMethod } from "../state/next";
 import { isTargetUnused } from "../state/unused";
-import { withMoveRecovery, undoIgnoringDestination } from "./move-recovery";
-import { buildRecoveryOptions, runIfDue } from "./move";
+import { withMoveRecovery, undoToleratingDestinationFailures } from "./move-recovery";
+import { buildRecoveryOptions, runPlanIfDue } from "./move";
 import { planDeferred } from "../plan/deferred";
 import { planRollback } from "../plan/rollback";
 import { withMigrationSession } from "../session/open";
 import type { Caller } from "../session/progress";
 import type { Session } from "../session/session";
 import { restoreTimeouts } from "../../zookeeper/steps/cutover/timeout-steps";
-import { listServersWithExpiry } from "../../zookeeper/server/expiry";
+import { listServersWithExpiryMode } from "../../zookeeper/server/expiry";
 
 /** The standby stops before the fence, where the write pause would begin. */
 const UNTIL_FENCE = { before: "fence" } as const;
@@ -49,7 +49,7 @@ export async function runStandby(asked: MigrationArgs, caller: Caller): Promise<
     if (history.finalized) return caller.log("the migration is finalized: there is no rollback to prepare");
     if (history.active === "source") return caller.log("the data is on the source: nothing to prepare");
     if (history.pendingMove) throw new Refusal([unfinishedMoveProblem(history.pendingMove.plan.operation)]);
-    await runIfDue(session, args, planDeferred);
+    await runPlanIfDue(session, args, planDeferred);
     await prepareRollback(session, args, history);
     caller.log("ready: the source follows, and pulumi up or pulumi destroy can roll back at any time");
     await replicateUntilTakeover(session);
@@ -64,7 +64,7 @@ async function prepareRollback(session: Session, args: MigrationArgs, history: H
     await withMoveRecovery(session, guarded, () => session.resume(standby, UNTIL_FENCE));
     return;
   }
-  if (standby) await undoIgnoringDestination(session, standby, guarded.destinationHosts);
+  if (standby) await undoToleratingDestinationFailures(session, standby, guarded.destinationHosts);
   const how = await chooseMoveMethod(history, "source", () => isTargetUnused({ runtime, args, history }));
   if (how.kind === "undo") throw new Refusal([TARGET_UNUSED_PROBLEM]);
   const { plan, route } = await planRollback({ runtime, args, history });
@@ -74,7 +74,7 @@ async function prepareRollback(session: Session, args: MigrationArgs, history: H
   // lasts, so only the cutover restores them.
   const stages = plan.stages.filter((stage) => !restoreTimeouts.isIn({ stages: [stage] }));
   await withMoveRecovery(session, guarded, () =>
-    session.run(attachChoices({ ...plan, operation, stages }, args), UNTIL_FENCE),
+    session.run(attachArgumentFingerprint({ ...plan, operation, stages }, args), UNTIL_FENCE),
   );
 }
 
@@ -95,7 +95,7 @@ async function replicateUntilTakeover(session: Session): Promise<never> {
     const minute = pause(LOG_INTERVAL_MS, undefined, { signal: session.lost }).catch(() => undefined);
     await Promise.race([ended, minute]);
     session.lost.throwIfAborted();
-    const suspendsExpiry = (await listServersWithExpiry(replica, "suspended")).length > 0;
+    const suspendsExpiry = (await listServersWithExpiryMode(replica, "suspended")).length > 0;
     await Promise.all(replica.servers.map((server) => keepReplicaRunning(server, suspendsExpiry, progress)));
     showProgress(progress, formatProgress(before, sampleProgress(relay)));
   }

@@ -62,12 +62,12 @@ export async function observeServers(context: MigrationContext): Promise<Servers
   const [{ servers, findings }, forwarded, unforwarded] = await Promise.all([
     verifyMigration(context),
     listForwardedClients(context),
-    checkForwards(context),
+    checkPortForwardingActive(context),
   ]);
   return { servers, forwarded, findings: [...findings, ...unforwarded] };
 }
 
-async function checkForwards({ runtime, history }: MigrationContext): Promise<Finding[]> {
+async function checkPortForwardingActive({ runtime, history }: MigrationContext): Promise<Finding[]> {
   const { servers } = runtime.ensemble("source");
   const states = await Promise.all(
     isForwarding(history) ? servers.map(({ endpoint }) => ifReachable(readForwardingState(endpoint))) : [],

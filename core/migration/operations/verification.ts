@@ -30,7 +30,7 @@ import {
 import type { MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
 import { readHistory, type History } from "../state/history";
-import { listDeferred } from "../plan/deferred";
+import { listDeferredSteps } from "../plan/deferred";
 import { checkAbandonedSide, findAbandonedSide } from "../preflight/abandoned-side";
 import type { Session } from "../session/session";
 import { recordOutage } from "../session/status";
@@ -57,7 +57,7 @@ export async function verifyMigration(
   const observers = side === "source" ? readEarlierMove(history.findLastMoveTo("target"))?.observers : [];
   const retired = history.finalized ? listHostNames(args.source.hosts) : [];
   const [serving, inactive] = await Promise.all([
-    verifyServing(runtime.ensemble(side).with({ observers }), {
+    verifyServing(runtime.ensemble(side).withTraits({ observers }), {
       clientHosts: runtime.hostNames
         .filter((name) => !retired.includes(name))
         .map((name) => runtime.host(name)),
@@ -77,7 +77,7 @@ export async function verifyMigration(
         bySide[name] ? [[name, formatModes(bySide[name])]] : [],
       ),
     ),
-    findings: [...serving.findings, ...(inactive?.findings ?? []), ...describeDeferred(context)],
+    findings: [...serving.findings, ...(inactive?.findings ?? []), ...describeDeferredSteps(context)],
   };
 }
 
@@ -87,7 +87,11 @@ export async function verifyMigration(
  * @param failure the error that made the operation undo its move, if there was one
  * @throws MigrationError `outcome-not-verified` if a finding is critical
  */
-export async function requireVerified(session: Session, args: MigrationArgs, failure?: Error): Promise<void> {
+export async function requireOutcomeVerified(
+  session: Session,
+  args: MigrationArgs,
+  failure?: Error,
+): Promise<void> {
   const { runtime, progress } = session;
   const history = readHistory(await session.runs());
   // Nothing was ever changed, so there is no outcome to report.
@@ -125,7 +129,7 @@ async function reportReconnectedClients(
   for (const line of result ? describeReconnected(result) : []) session.progress.log(line);
 }
 
-/** Like {@link requireVerified}, for an installation, a rolling change or a repair of the target. */
+/** Like {@link requireOutcomeVerified}, for an installation, a rolling change or a repair of the target. */
 export async function requireServing(
   { runtime, progress }: Session,
   acknowledgedZxid: bigint | undefined,
@@ -201,9 +205,9 @@ function hasAcceptedLoss({ entries }: Run): boolean {
   );
 }
 
-function describeDeferred(context: MigrationContext): Finding[] {
+function describeDeferredSteps(context: MigrationContext): Finding[] {
   const { active } = context.history;
-  const steps = listDeferred(context).flat();
+  const steps = listDeferredSteps(context).flat();
   const command = active === "target" ? "pulumi up" : formatActivateCommand(active);
   return [...new Set(steps.map(({ host }) => host))].map((host) => {
     const descriptions = steps.filter((step) => step.host === host).map(({ description }) => description);

@@ -9,11 +9,11 @@ export function roundUpToBound(value: number): number {
   return [1, 2, 5, 10].map((factor) => factor * power).find((bound) => bound > value) ?? 10 * power;
 }
 
-export function formatCount(value: number): string {
+export function formatCountUpperBound(value: number): string {
   return roundUpToBound(value).toLocaleString("en").replaceAll(",", " ");
 }
 
-export function formatBytes(value: number): string {
+export function formatBytesUpperBound(value: number): string {
   const bound = roundUpToBound(value);
   if (bound >= 1e9) return `${bound / 1e9} GB`;
   if (bound >= 1e6) return `${bound / 1e6} MB`;

@@ -19,15 +19,15 @@ import { planOperationOffline } from "./offline";
 const SIDES = ["source", "target"] as const;
 
 /** Adds the choices and places to the plan of a move or a repointing, for the journal. */
-export function attachChoices(plan: Plan, args: MigrationArgs): Plan {
+export function attachArgumentFingerprint(plan: Plan, args: MigrationArgs): Plan {
   return {
     ...plan,
     choices: fingerprintChoices(args, plan.operation),
-    places: collectPlaces(args, plan.operation),
+    places: collectPathAndPortArguments(args, plan.operation),
   };
 }
 
-export function hasSameChoices({ choices, operation }: Plan, args: MigrationArgs): boolean {
+export function matchesArgumentFingerprint({ choices, operation }: Plan, args: MigrationArgs): boolean {
   return choices === fingerprintChoices(args, operation);
 }
 
@@ -43,7 +43,7 @@ function fingerprintChoices(args: MigrationArgs, operation: Operation): string {
       kind,
       params,
     ]),
-    places: collectPlaces(args, operation),
+    places: collectPathAndPortArguments(args, operation),
     roots: typeof strategy !== "string" && strategy.kind === "tree" ? strategy.roots : [],
     // Include these properties of the target, because the copied data is converted to suit them.
     target: isMove ? [version, membership, juteMaxBuffer, extendedTypes] : [],
@@ -58,7 +58,10 @@ function fingerprintChoices(args: MigrationArgs, operation: Operation): string {
 }
 
 /** Returns the places as JSON values, keyed by argument path. Only a repointing touches a consumer's files. */
-export function collectPlaces(args: MigrationArgs, operation: Operation): Record<string, string> {
+export function collectPathAndPortArguments(
+  args: MigrationArgs,
+  operation: Operation,
+): Record<string, string> {
   const ofEnsembles = SIDES.flatMap((side) => {
     const { dataDir, dataLogDir = dataDir, clientPort } = args[side];
     return toPrefixedEntries(side, { dataDir, dataLogDir, clientPort });

@@ -60,7 +60,9 @@ function stripUndo(stages: readonly Stage[]): Stage[] {
 export function planRepointStages(args: MigrationArgs, state: ConsumerState, route: Route): Stage[] {
   const move = buildConsumerMove(args, state, route);
   const stages = getConsumerDriver(state.consumer).planRepoint(move);
-  const guard = route.fromKeepsServing ? [] : [checkFencedStep(move.from, findLastDependentStep(stages)?.id)];
+  const guard = route.fromKeepsServing
+    ? []
+    : [checkFencedStep(move.from, findLastStepNeedingFence(stages)?.id)];
   const resumeAt = stages.findLastIndex(({ phase }) => phase === "release") + 1 || stages.length;
   return [
     ...buildStages("repoint", guard),
@@ -74,7 +76,7 @@ export function planRepointStages(args: MigrationArgs, state: ConsumerState, rou
  * Finds the step until which `from` must stay stopped. In a rolling restart, hosts that are not restarted yet would
  * still write to `from`.
  */
-function findLastDependentStep(stages: readonly Stage[]): Step | undefined {
+function findLastStepNeedingFence(stages: readonly Stage[]): Step | undefined {
   const restarts = stages.flatMap(({ steps }) => steps.find((step) => step.role === "restart") ?? []);
   return restarts.length > 1
     ? restarts.at(-1)

@@ -21,7 +21,7 @@ type Sources = Pick<MigrationContext, "runtime" | "history">;
 /** @returns undefined if nothing is deferred, or if all the hosts concerned are still unreachable */
 export async function planDeferred(context: Sources): Promise<Plan | undefined> {
   const { runtime, history } = context;
-  const stages = listDeferred(context);
+  const stages = listDeferredSteps(context);
   const hosts = new Set(stages.flat().map(({ host }) => host));
   const reachable = await findReachable([...hosts].map((name) => runtime.host(name)));
   if (reachable.size === 0) return undefined;
@@ -29,7 +29,7 @@ export async function planDeferred(context: Sources): Promise<Plan | undefined> 
   // Start each server before opening its port. A replicating server does not start on boot, so it may be down by now.
   const starts = due
     .flat()
-    .filter(opensServer)
+    .filter(isOpenPortStep)
     .map(({ host }) => startStep(runtime.ensemble(history.active), { name: host }, { servesOthers: true }));
   return {
     title: `complete the steps deferred on ${[...reachable].join(", ")}`,
@@ -41,17 +41,17 @@ export async function planDeferred(context: Sources): Promise<Plan | undefined> 
 }
 
 /** All outstanding work, as the steps of consecutive stages. Contacts no host. */
-export function listDeferred({ runtime, history }: Sources): (readonly Step[])[] {
+export function listDeferredSteps({ runtime, history }: Sources): (readonly Step[])[] {
   const { active, finalized, standby, isSettledOn, findLastMoveTo: lastMoveTo } = history;
   // Defer nothing during a move or a standby, which control the hosts' state, or after finalizing.
   if (finalized || standby || !isSettledOn(active)) return [];
   const observers = active === "source" ? readEarlierMove(lastMoveTo("target"))?.observers : [];
-  const ensemble = runtime.ensemble(active).with({ observers });
+  const ensemble = runtime.ensemble(active).withTraits({ observers });
   return [
     ...history.deferred.map(({ steps }) => steps),
     ...listDeferredUndo(ensemble, history),
     listStagingToRemove({ runtime, history }),
-    ...listRejoins(ensemble, history),
+    ...listRejoinSteps(ensemble, history),
   ];
 }
 
@@ -65,7 +65,7 @@ function listDeferredUndo(
 ): Step[][] {
   const move = lastMoveTo(active);
   const laterRuns = runs.slice(move ? runs.indexOf(move) + 1 : 0);
-  const replace = (kind: string, createStep: (name: string) => Step) => {
+  const planDeferredUndoOfKind = (kind: string, createStep: (name: string) => Step) => {
     const steps = laterRuns.flatMap((run) =>
       listSteps(run.plan)
         .filter(
@@ -77,8 +77,8 @@ function listDeferredUndo(
     return [...new Map(steps.map((step) => [step.id, step])).values()];
   };
   return [
-    replace(stop.kind, (name) => startStep(ensemble, { name }, { servesOthers: true })),
-    replace(closePort.kind, (name) => releaseClientsStep(ensemble.server(name))),
+    planDeferredUndoOfKind(stop.kind, (name) => startStep(ensemble, { name }, { servesOthers: true })),
+    planDeferredUndoOfKind(closePort.kind, (name) => releaseClientsStep(ensemble.server(name))),
   ];
 }
 
@@ -94,7 +94,10 @@ function listStagingToRemove({ runtime, history: { runs } }: Sources): Step[] {
 }
 
 /** Returns the steps with which the source servers that missed a rollback rejoin their ensemble, one at a time. */
-function listRejoins(ensemble: Ensemble, { runs, active, findLastMoveTo: lastMoveTo }: History): Step[][] {
+function listRejoinSteps(
+  ensemble: Ensemble,
+  { runs, active, findLastMoveTo: lastMoveTo }: History,
+): Step[][] {
   const move = lastMoveTo(active);
   if (!move || !start.isIn(move.plan)) return [];
   const started = listSteps(move.plan).flatMap(({ kind, host }) => (kind === start.kind ? host : []));
@@ -104,6 +107,6 @@ function listRejoins(ensemble: Ensemble, { runs, active, findLastMoveTo: lastMov
   return leftOut.map((server) => [rejoinStep(server, leftOut)]);
 }
 
-function opensServer({ kind, params }: Step): boolean {
+function isOpenPortStep({ kind, params }: Step): boolean {
   return kind === openPort.kind && !params["silent"];
 }

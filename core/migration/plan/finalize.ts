@@ -53,7 +53,7 @@ async function describeDeletions({ runtime, args }: MigrationContext): Promise<R
 export async function checkFinalize(context: MigrationContext): Promise<Problem[]> {
   return [
     ...checkNoForwardedClients((await listForwardedClients(context)) ?? []),
-    ...(await checkCleanUp(context)),
+    ...(await checkSourceCleanUpSafe(context)),
   ];
 }
 
@@ -61,7 +61,7 @@ export async function checkFinalize(context: MigrationContext): Promise<Problem[
  * Returns the problems that forbid `cleanUpSource`. No argument overrides them, because no copy of the data would
  * remain.
  */
-async function checkCleanUp(context: MigrationContext): Promise<Problem[]> {
+async function checkSourceCleanUpSafe(context: MigrationContext): Promise<Problem[]> {
   const { args, history } = context;
   if (!args.cleanUpSource) return [];
   const writes = await readWritesSinceAbandoned(context, "source");

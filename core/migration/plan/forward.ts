@@ -24,9 +24,9 @@ import {
 } from "../state/consumers";
 import { checkBeforeMove } from "../preflight/check-ensembles";
 import { findStoppedTarget } from "../preflight/target-data";
-import { checkCommands } from "../preflight/check-commands";
+import { checkUserCommands } from "../preflight/check-commands";
 import { checkTargetVersion } from "../preflight/check-move";
-import { tryPorts } from "../../zookeeper/steps/install/try-ports";
+import { testPortConnectivity } from "../../zookeeper/steps/install/try-ports";
 import type { MigrationContext } from "../state/context";
 import { findFencedConsumers } from "../state/context";
 import type { MigrationArgs } from "../state/args";
@@ -45,7 +45,7 @@ import { checkClientPorts, compareSecurity } from "../preflight/compare-security
 const RECONNECT_TIMEOUT_MS = 60_000;
 
 /** Observes the hosts before a migration. The target need not be installed yet. */
-export async function observeForward(
+export async function observeForwardFacts(
   context: MigrationContext,
   { isPreview = false } = {},
 ): Promise<ForwardFacts> {
@@ -60,7 +60,7 @@ export async function observeForward(
     classifyClients(context, source, ensemble),
     observeSettings(source, ensemble),
     findCrossReferences(runtime, ensemble, target),
-    checkCommands(runtime, args),
+    checkUserCommands(runtime, args),
     getRequestedRoute(args, "target").fromKeepsServing ? [] : checkServiceCommands(source, ensemble),
   ]);
   const requested = getRequestedRoute(args, "target");
@@ -74,7 +74,7 @@ export async function observeForward(
   ];
   const ofForwarding = forwards ? await checkForwarding(context, { source, target, ensemble, clients }) : [];
   // Probe the ports last, so that no other check mistakes the probe's listeners for servers.
-  const ports = await tryPorts(target, args.target, {
+  const ports = await testPortConnectivity(target, args.target, {
     clients: listConsumerEndpoints(context),
     listens: isPreview,
   });
@@ -124,7 +124,7 @@ export function chooseMigrationRoute(context: MigrationContext, facts: ForwardFa
 }
 
 /** Returns every problem that prevents the migration. */
-export function checkForward(args: MigrationArgs, facts: ForwardFacts, route: Route): Problem[] {
+export function checkForwardMove(args: MigrationArgs, facts: ForwardFacts, route: Route): Problem[] {
   const { ensemble, clients, consumers } = facts;
   return [
     ...STRATEGIES[route.strategy].check(args, facts),
@@ -146,7 +146,7 @@ export function checkForward(args: MigrationArgs, facts: ForwardFacts, route: Ro
 /** @throws Refusal with every problem */
 export function planForward(args: MigrationArgs, facts: ForwardFacts, route: Route): Plan {
   const { source, target, consumers, fenced } = facts;
-  const problems = checkForward(args, facts, route);
+  const problems = checkForwardMove(args, facts, route);
   if (problems.length > 0) throw new Refusal(problems);
   const sides = { route, from: source, to: target };
   const plan = STRATEGIES[route.strategy].plan(

@@ -9,16 +9,16 @@
 import { type Problem, Refusal } from "../../engine/errors";
 import { formatServers, type Ensemble } from "../../zookeeper/server/ensemble";
 import {
-  checkContainers,
-  checkQuorumPort,
-  checkQuotas,
-  checkSchemes,
+  checkContainersCanBlockClients,
+  checkTargetNotStandalone,
+  checkQuotaEnforcementMatches,
+  checkAclSchemesSupported,
   findReplicationBlocker,
 } from "../preflight/check-live";
 import { checkReservedAddress } from "../preflight/check-reserved-address";
 import {
-  formatEndingSessions,
-  canKeepDeadSessions,
+  formatSessionLossWarnings,
+  mayLeaveDeadSessionsOpen,
   formatDeadSessionsWarning,
 } from "../../zookeeper/steps/cutover/keep-sessions";
 import { checkFirewalls } from "../../zookeeper/server/port-rule";
@@ -26,18 +26,18 @@ import { isManaged, type MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
 import { describeNewestSnapshot, checkSource, reviewTree, snapshot } from "./snapshot-strategy";
 import { memoizePerObservation, type ForwardFacts } from "../preflight/facts";
-import { checkLoad } from "./load";
+import { checkReplicationCanKeepUp } from "./load";
 import type { Strategy } from "./strategy";
 import { tryQuorumPort } from "../preflight/try-quorum-port";
 import { getConsumerDriver } from "../../consumers/drivers";
 import { hasExpiringZnodes, type TreeSummary } from "../../zookeeper/protocol/files/tree-summary";
 import type { ConsumerState } from "../../consumers/driver";
 import { collectRebootWarnings } from "../../zookeeper/steps/forwarding/try-forwarding";
-import { checkAddressAcls } from "../../zookeeper/steps/seed/server-limits";
+import { checkNoIpAcls } from "../../zookeeper/steps/seed/server-limits";
 
 export const live: Strategy = {
   ...snapshot,
-  check: (args, facts) => [...checkSource(args, facts), ...checkSettings(args, facts)],
+  check: (args, facts) => [...checkSource(args, facts), ...checkSettingsAllowLive(args, facts)],
   async review(context, facts, route) {
     const { args } = context;
     const problems = [
@@ -47,7 +47,7 @@ export const live: Strategy = {
     if (problems.length > 0) throw new Refusal(problems);
     const review = await reviewTree(context, facts);
     const ending =
-      args.acceptForeignClients && !route.forwards ? await formatEndingSessions(facts.source) : [];
+      args.acceptForeignClients && !route.forwards ? await formatSessionLossWarnings(facts.source) : [];
     const keepsSession = ({ consumer }: ConsumerState) =>
       route.forwards && getConsumerDriver(consumer).keepsSession?.(consumer);
     const restarted = facts.consumers
@@ -75,7 +75,7 @@ async function checkForwardedAcls(
   facts: ForwardFacts,
 ): Promise<Problem[]> {
   const tree = await describeNewestSnapshot(runtime, facts);
-  return tree ? checkAddressAcls(formatServers(facts.source), tree) : [];
+  return tree ? checkNoIpAcls(formatServers(facts.source), tree) : [];
 }
 
 function collectWarnings(
@@ -93,7 +93,7 @@ function collectWarnings(
   return [
     ...(isExpiring ? [ROLLING_RESTART_WARNING] : []),
     ...(why ? [`a rollback is by snapshot, with a longer pause, and ends all sessions: ${why}`] : []),
-    ...(rollbackKeepsSessions && canKeepDeadSessions(source)
+    ...(rollbackKeepsSessions && mayLeaveDeadSessionsOpen(source)
       ? [formatDeadSessionsWarning("a rollback")]
       : []),
   ];
@@ -107,34 +107,34 @@ export async function checkLiveSupport(
   context: Pick<MigrationContext, "runtime" | "args">,
   facts: ForwardFacts,
 ): Promise<Problem[]> {
-  const problems = checkSettings(context.args, facts);
+  const problems = checkSettingsAllowLive(context.args, facts);
   return problems.length > 0 ? problems : checkHosts(context, facts);
 }
 
-function checkSettings({ target }: MigrationArgs, { ensemble, clients }: ForwardFacts): Problem[] {
+function checkSettingsAllowLive({ target }: MigrationArgs, { ensemble, clients }: ForwardFacts): Problem[] {
   return [
-    ...checkContainers(ensemble, clients.named),
-    ...checkQuorumPort(target),
-    ...checkQuotas(ensemble, target),
+    ...checkContainersCanBlockClients(ensemble, clients.named),
+    ...checkTargetNotStandalone(target),
+    ...checkQuotaEnforcementMatches(ensemble, target),
   ];
 }
 
-const checkHosts = memoizePerObservation(checkHostsUncached);
+const checkHosts = memoizePerObservation(checkHostsAllowLiveUncached);
 
-async function checkHostsUncached(
+async function checkHostsAllowLiveUncached(
   { runtime, args }: Pick<MigrationContext, "runtime" | "args">,
   facts: ForwardFacts,
 ): Promise<Problem[]> {
   const { source, target } = facts;
   const tree = await describeNewestSnapshot(runtime, facts);
   return [
-    ...(tree ? checkSchemes(formatServers(source), tree, args.target) : []),
-    ...(await checkLoad(facts)),
+    ...(tree ? checkAclSchemesSupported(formatServers(source), tree, args.target) : []),
+    ...(await checkReplicationCanKeepUp(facts)),
     // Check both sides, because the rollback needs the firewall too.
     ...(await checkFirewalls([...source.servers, ...target.servers])),
     ...(findReplicationBlocker(source) ? [] : await tryQuorumPort(source, facts.ensemble)),
     ...(await checkReservedAddress(
-      findReplicationBlocker(source) && !source.mayForward ? source.only([]) : source,
+      findReplicationBlocker(source) && !source.mayForward ? source.selectServers([]) : source,
       args.target,
     )),
   ];

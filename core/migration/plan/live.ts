@@ -38,11 +38,11 @@ import { computeExpectedTreeStep } from "../../zookeeper/steps/verify/compute-ex
 import { verifyTreeStep } from "../../zookeeper/steps/verify/verify-tree";
 import {
   buildPlan,
-  planElection,
+  planLeaderElectionWait,
   planFence,
   planSeeding,
   planStopForwarding,
-  requireQuorum,
+  buildStageQuorum,
 } from "./shared-stages";
 
 export function planLiveMove(move: MoveArgs, facts: MoveFacts): Plan {
@@ -69,7 +69,7 @@ export function planLiveMove(move: MoveArgs, facts: MoveFacts): Plan {
         computeExpectedTreeStep(move, facts),
       ],
     },
-    ...planElection(destination, { isReplicating: true }),
+    ...planLeaderElectionWait(destination, { isReplicating: true }),
     { phase: "start", steps: [verifyTreeStep(move, facts)] },
 
     // 3. Replicate until the lag is small. The relay keeps running in the background until the cutover, and compares
@@ -126,7 +126,7 @@ export function planLiveMove(move: MoveArgs, facts: MoveFacts): Plan {
         ...planStopForwarding(move, facts),
         ...(hasOtherClients ? [] : [undoGuardStep(move, facts)]),
       ],
-      quorum: requireQuorum(destination, facts),
+      quorum: buildStageQuorum(destination, facts),
     },
 
     // 8. Send the waiting clients to the destination: forward the old addresses if asked to, lift the hold on every

@@ -3,8 +3,8 @@ import type { Problem } from "../../engine/errors";
 import { formatMegabytes } from "../../engine/progress";
 import {
   checkRelayCanCatchUp,
-  measureLink,
-  measureWrites,
+  measureLinkSpeed,
+  measureWriteRate,
   type LinkSpeed,
   type WriteRate,
 } from "../../zookeeper/relay/measure";
@@ -31,19 +31,19 @@ const measureLoad = memoizePerObservation(async (_: undefined, facts): Promise<L
   const [first] = target.servers;
   if (!ensemble.leader || !seen || !first) return undefined;
   const leader = source.server(ensemble.leader.name);
-  const writes = await measureWrites(leader, seen);
+  const writes = await measureWriteRate(leader, seen);
   if (!writes && countZnodes(ensemble) < LARGE_TREE_ZNODES) return undefined;
   const bytes = Math.max(0, ...seen.snapshots.map((file) => file.bytes));
-  return { leader: leader.name, writes, bytes, link: await measureLink(leader, first.host) };
+  return { leader: leader.name, writes, bytes, link: await measureLinkSpeed(leader, first.host) };
 });
 
-export async function checkLoad(facts: ForwardFacts): Promise<Problem[]> {
+export async function checkReplicationCanKeepUp(facts: ForwardFacts): Promise<Problem[]> {
   const load = await measureLoad(undefined, facts);
   return load?.writes ? checkRelayCanCatchUp(load.leader, load.writes, load.link) : [];
 }
 
 /** Formats the estimate, such as `about 90 s, at 40 MB/s; the source takes 1200 writes a second`. */
-export async function formatPreparation(facts: ForwardFacts): Promise<string | undefined> {
+export async function estimatePreparationTime(facts: ForwardFacts): Promise<string | undefined> {
   const load = await measureLoad(undefined, facts);
   if (!load) return undefined;
   const { bytes, link, writes } = load;

@@ -11,7 +11,7 @@ import {
   keepForwardingStep,
   removeForwardingStep,
 } from "../../zookeeper/steps/forwarding/steps";
-import { listServersWithExpiry } from "../../zookeeper/server/expiry";
+import { listServersWithExpiryMode } from "../../zookeeper/server/expiry";
 import { findReachable } from "../../host/reachable";
 import { readEarlierMove } from "../state/earlier-move";
 import type { MigrationContext } from "../state/context";
@@ -72,8 +72,8 @@ async function planExpiryRestarts({ runtime, history }: MigrationContext): Promi
   const interrupted =
     earlier && !earlier.outcome ? (resumeExpiry.findParams(earlier.plan)?.servers ?? []) : [];
   const [reachable, suspended] = await Promise.all([
-    findReachable(ensemble.only(interrupted).servers.map(({ host }) => host)),
-    listServersWithExpiry(ensemble, "suspended"),
+    findReachable(ensemble.selectServers(interrupted).servers.map(({ host }) => host)),
+    listServersWithExpiryMode(ensemble, "suspended"),
   ]);
   const due = ensemble.servers.filter((server) => reachable.has(server.name) || suspended.includes(server));
   return due.length > 0 ? [resumeExpiryStep(ensemble, listServerNames({ servers: due }))] : [];

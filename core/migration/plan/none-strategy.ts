@@ -2,7 +2,7 @@
  * The `none` strategy moves no data, because the consumer rebuilds its own. The abandoned ensemble need not be serving.
  */
 import { checkQuorumServes } from "../../zookeeper/observation/donor";
-import { findNonServing, applyObservedTraits } from "../state/sides";
+import { findNonServingServerNames, applyObservedTraits } from "../state/sides";
 import type { Strategy } from "./strategy";
 import { planPartialMove, planPartialMigration } from "./tree-strategy";
 
@@ -14,7 +14,7 @@ export const none: Strategy = {
     return {
       problems: checkQuorumServes(source),
       source: applyObservedTraits(runtime.ensemble("source"), source),
-      plan: (move) => planPartialMove(move, findNonServing(source, target)),
+      plan: (move) => planPartialMove(move, findNonServingServerNames(source, target)),
     };
   },
   async review() {

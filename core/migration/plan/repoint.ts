@@ -5,7 +5,7 @@ import type { ActiveSide, Repointing } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
 import type { Plan } from "../../engine/step";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { attachChoices } from "./choices";
+import { attachArgumentFingerprint } from "./choices";
 import type { MigrationArgs } from "../state/args";
 import type { History } from "../state/history";
 import { planRepointStages } from "./consumer-stages";
@@ -38,5 +38,5 @@ export async function planRepoint(
     operation,
     stages: insertVerifyStages(planRepointStages(migration, observed, route), migration, consumer),
   };
-  return { plan: attachChoices(plan, migration), observed };
+  return { plan: attachArgumentFingerprint(plan, migration), observed };
 }

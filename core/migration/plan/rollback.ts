@@ -6,7 +6,7 @@ import type { Plan } from "../../engine/step";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { checkConsumer, buildConsumerMove, observeConsumers } from "../state/consumers";
 import { checkBeforeRollback } from "../preflight/check-ensembles";
-import { checkCommands } from "../preflight/check-commands";
+import { checkUserCommands } from "../preflight/check-commands";
 import { checkForeignClients, classifyClients } from "../preflight/clients";
 import type { MigrationContext } from "../state/context";
 import { findFencedConsumers } from "../state/context";
@@ -40,7 +40,7 @@ export async function planRollback(
     ...rollback.problems,
     ...(movesWholeEnsemble(route) ? await checkBeforeRollback(context, { source, target }) : []),
     ...consumers.flatMap((state) => checkConsumer(buildConsumerMove(args, state, route), false)),
-    ...(await checkCommands(runtime, args)),
+    ...(await checkUserCommands(runtime, args)),
   ];
   if (problems.length > 0) throw new Refusal(problems);
   const move = { args, route, from, to: rollback.source };

@@ -40,20 +40,20 @@ export function buildPlan(
  * one snapshot, and distributes that to every destination server.
  */
 export function planSeeding(move: MoveArgs, facts: MoveFacts): Stage[] {
-  const { servers } = move.to.only(facts.reachableTo);
-  const stop = (server: Server) =>
+  const { servers } = move.to.selectServers(facts.reachableTo);
+  const planServerStop = (server: Server) =>
     stopStep(move.to, server, {
       note: "its data is replaced",
       ...MAY_BE_LOST,
       servesOthers: servesOtherClients(move, facts, server.name),
     });
   // Have the backup check a running server's logs again, because the server may have accepted a write since planning.
-  const backUp = (server: Server) =>
+  const planDataBackup = (server: Server) =>
     backUpDataStep(move, server, facts.runningTo?.includes(server.name) ? facts.toUnchangedSince : undefined);
   return [
-    { phase: "prepare", steps: servers.map(stop) },
+    { phase: "prepare", steps: servers.map(planServerStop) },
     { phase: "prepare", steps: move.route.forwards ? [tryForwardingStep(move)] : [] },
-    { phase: "prepare", steps: servers.map(backUp) },
+    { phase: "prepare", steps: servers.map(planDataBackup) },
     { phase: "prepare", steps: [stageStep(move, facts)] },
     { phase: "compact", steps: [compactStep(move, facts)] },
     { phase: "compact", steps: [distributeStep(move, facts)] },
@@ -61,7 +61,7 @@ export function planSeeding(move: MoveArgs, facts: MoveFacts): Stage[] {
 }
 
 /** Waits until the started servers have a leader, and makes sure that they hand out distinct session ids. */
-export function planElection(
+export function planLeaderElectionWait(
   started: Ensemble,
   { isReplicating }: { isReplicating?: boolean } = {},
 ): Stage[] {
@@ -76,12 +76,13 @@ export function planElection(
  * @param options.kill sends SIGKILL rather than waiting for the stop command, because clients are waiting
  */
 export function planFence({ from }: MoveArgs, facts: MoveFacts, { kill }: { kill: boolean }): Stage[] {
-  const stop = (name: string, note: string) => fenceStep(from, { name }, { note, ...MAY_BE_LOST, kill });
+  const planServerFence = (name: string, note: string) =>
+    fenceStep(from, { name }, { note, ...MAY_BE_LOST, kill });
   const followers = facts.reachableFrom.filter((name) => name !== facts.donor);
   return [
     { phase: "fence", steps: sessionIdsOnUndoSteps(from) },
-    { phase: "fence", steps: followers.map((name) => stop(name, "follower")) },
-    { phase: "fence", steps: [stop(facts.donor, facts.donorDescription)] },
+    { phase: "fence", steps: followers.map((name) => planServerFence(name, "follower")) },
+    { phase: "fence", steps: [planServerFence(facts.donor, facts.donorDescription)] },
   ];
 }
 
@@ -104,15 +105,15 @@ export function planFenceOfUnreachable(
 
 /** Plans removing the port forwarding to `from` that an earlier move may have left on the destination's hosts. */
 export function planStopForwarding({ to }: MoveArgs, { reachableTo }: ReachableHosts): Step[] {
-  return to.mayForward ? to.only(reachableTo).servers.map(stopForwardingStep) : [];
+  return to.mayForward ? to.selectServers(reachableTo).servers.map(stopForwardingStep) : [];
 }
 
 /**
  * Returns a stage quorum that requires a majority of the destination's voters. Servers that were unreachable during
  * planning cannot count towards it.
  */
-export function requireQuorum(to: Ensemble, { reachableTo }: ReachableHosts): StageQuorum {
-  return { hosts: listServerNames(to.only(reachableTo).voters), needs: to.quorum };
+export function buildStageQuorum(to: Ensemble, { reachableTo }: ReachableHosts): StageQuorum {
+  return { hosts: listServerNames(to.selectServers(reachableTo).voters), needs: to.quorum };
 }
 
 /** Whether a destination server runs for clients outside the migration, so that an undo must leave it running. */

@@ -9,17 +9,17 @@ import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { hasProcess, type EnsembleFacts } from "../../zookeeper/observation/observe";
-import { checkEmptyMajority, toMemberData } from "../../zookeeper/server/member-data";
+import { checkMajorityHasData, toMemberData } from "../../zookeeper/server/member-data";
 import { distribute } from "../../zookeeper/steps/seed/distribute";
 import type { MoveArgs } from "../../zookeeper/steps/definition/move";
 import type { DonorChoice } from "../../zookeeper/observation/donor";
 import { chooseRollbackDonor } from "../../zookeeper/observation/donor";
-import { planOwnFiles } from "./snapshot";
+import { planRestartOnOwnFiles } from "./snapshot";
 import { planMove } from "./whole-ensemble";
 import { tail } from "../../zookeeper/steps/tail/tail";
 import type { MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
-import { checkQuorum } from "../preflight/check-move";
+import { checkQuorumReachable } from "../preflight/check-move";
 import { checkOverwrittenWrites, findLastCopiedZxid } from "../preflight/abandoned-writes";
 import { checkDisconnectedClients, checkForeignClients, classifyClients } from "../preflight/clients";
 import { checkStrayServers } from "../preflight/stray-servers";
@@ -57,8 +57,8 @@ export async function observeSnapshotRollback(
       ...checkDataLoss(choice, args, forward),
       ...(choice.chosen
         ? []
-        : checkEmptyMajority(source, members, fenceZxid === undefined ? undefined : BigInt(fenceZxid))),
-      ...checkQuorum(source, hosts.reachableTo),
+        : checkMajorityHasData(source, members, fenceZxid === undefined ? undefined : BigInt(fenceZxid))),
+      ...checkQuorumReachable(source, hosts.reachableTo),
       ...(await checkStrayServers(history, source, hosts.reachableTo)),
       ...(await checkSourceClients(context, source, ensembles.source)),
       ...(await checkOverwrittenWrites(context, "source")),
@@ -74,7 +74,7 @@ export async function observeSnapshotRollback(
     plan(move) {
       const { chosen } = choice;
       const wanted = toMoveArgs({ ...move, clients });
-      if (!chosen) return planOwnFiles(wanted, hosts, members);
+      if (!chosen) return planRestartOnOwnFiles(wanted, hosts, members);
       return planMove(wanted, {
         ...chosen,
         ...hosts,

@@ -7,7 +7,7 @@ import type { Plan } from "../../engine/step";
 import { listServerNames, type Ensemble, formatServers } from "../../zookeeper/server/ensemble";
 import { BrokenFileError } from "../../zookeeper/protocol/files/broken-file";
 import { parseFileName } from "../../zookeeper/protocol/files/file-name";
-import { describeSnapshot } from "../../zookeeper/protocol/files/rewrite-snapshot";
+import { summarizeSnapshot } from "../../zookeeper/protocol/files/rewrite-snapshot";
 import type { TreeSummary } from "../../zookeeper/protocol/files/tree-summary";
 import { decompressSnapshot } from "../../zookeeper/protocol/files/unpack";
 import { type ObservedServer, countZnodes } from "../../zookeeper/observation/observe";
@@ -21,16 +21,16 @@ import {
 import { planMove } from "./whole-ensemble";
 import {
   checkTreeLoadable,
-  listUnsupportedKinds,
+  listUnsupportedZnodeKinds,
   getServerLimits,
 } from "../../zookeeper/steps/seed/server-limits";
 import type { MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
-import { formatBytes, formatCount, roundUpToBound } from "./bounds";
-import { checkHeap, checkSessionIds } from "../preflight/check-move";
+import { formatBytesUpperBound, formatCountUpperBound, roundUpToBound } from "./bounds";
+import { checkHeapFitsTree, checkSessionIdsFitExtendedTypes } from "../preflight/check-move";
 import { toMoveArgs, observeSnapshotRollback } from "./snapshot-rollback";
 import { memoizePerObservation, type ForwardFacts } from "../preflight/facts";
-import { formatPreparation } from "./load";
+import { estimatePreparationTime } from "./load";
 import type { DataMove, DataReview, Strategy } from "./strategy";
 import { parseMntr } from "../../zookeeper/protocol/four-letter-words";
 import { getDataFilePath } from "../../zookeeper/server/data/data-directory";
@@ -62,7 +62,7 @@ export function checkSource(args: MigrationArgs, { ensemble, source }: ForwardFa
     ...chooseMigrationDonor(ensemble).problems,
     ...checkDataDirArguments(ensemble, source),
     ...checkLeaderHasSnapshot(ensemble),
-    ...checkSessionIds(args, ensemble),
+    ...checkSessionIdsFitExtendedTypes(args, ensemble),
   ];
 }
 
@@ -92,16 +92,19 @@ export async function reviewTree(
   const znodes = Math.max(countZnodes(facts.ensemble), tree?.znodes ?? 0);
   const unfit = [
     ...(tree ? checkTreeLoadable(formatServers(facts.target), limits, tree) : []),
-    ...checkHeap(args.target, { znodes, bytes: Math.max(tree?.dataBytes ?? 0, await queryDataSize(facts)) }),
+    ...checkHeapFitsTree(args.target, {
+      znodes,
+      bytes: Math.max(tree?.dataBytes ?? 0, await queryDataSize(facts)),
+    }),
   ];
   if (unfit.length > 0) throw new Refusal(unfit);
-  const bytes = tree ? `, under ${formatBytes(tree.dataBytes)} in the newest snapshot` : "";
+  const bytes = tree ? `, under ${formatBytesUpperBound(tree.dataBytes)} in the newest snapshot` : "";
   return {
-    size: `under ${formatCount(znodes)} znodes${bytes}`,
-    data: formatData(znodes, tree),
-    cannotMove: tree && listUnsupportedKinds(limits).has("ttl") ? formatTtls(tree) : [],
-    ...formatPause(znodes),
-    preparation: await formatPreparation(facts),
+    size: `under ${formatCountUpperBound(znodes)} znodes${bytes}`,
+    data: formatDataSize(znodes, tree),
+    cannotMove: tree && listUnsupportedZnodeKinds(limits).has("ttl") ? formatTtlLossNotice(tree) : [],
+    ...formatPauseEstimate(znodes),
+    preparation: await estimatePreparationTime(facts),
   };
 }
 
@@ -110,24 +113,24 @@ export async function reviewTree(
  * used.
  */
 async function queryDataSize({ source, ensemble: { leader } }: ForwardFacts): Promise<number> {
-  const answer = leader && (await source.server(leader.name).ask("mntr"));
+  const answer = leader && (await source.server(leader.name).sendFourLetterWord("mntr"));
   return (
     (answer?.kind === "answered" ? parseMntr(answer.text).numbers.get("zk_approximate_data_size") : 0) ?? 0
   );
 }
 
-function formatData(znodes: number, tree: TreeSummary | undefined): string {
+function formatDataSize(znodes: number, tree: TreeSummary | undefined): string {
   const inSnapshot = tree
-    ? `in the newest snapshot under ${formatBytes(tree.dataBytes)}, largest under ${formatBytes(tree.largest.bytes)} ${tree.largest.path}`
+    ? `in the newest snapshot under ${formatBytesUpperBound(tree.dataBytes)}, largest under ${formatBytesUpperBound(tree.largest.bytes)} ${tree.largest.path}`
     : "no whole snapshot yet, all of it in logs";
-  return `under ${formatCount(znodes)} znodes; ${inSnapshot}`;
+  return `under ${formatCountUpperBound(znodes)} znodes; ${inSnapshot}`;
 }
 
 /**
  * Notes for the preview that TTL znodes become persistent. The user has accepted that, or the move would have been
  * refused.
  */
-function formatTtls({ ttls }: TreeSummary): string[] {
+function formatTtlLossNotice({ ttls }: TreeSummary): string[] {
   if (ttls.count === 0) return [];
   return [`the expiry of TTL znodes, for example ${ttls.paths[0]}: they become persistent, as accepted`];
 }
@@ -137,7 +140,7 @@ function formatTtls({ ttls }: TreeSummary): string[] {
  * constant for stopping, electing and reconnecting, plus the time to load the tree. Copying the log's tail is not
  * included, because its size is not known in advance.
  */
-function formatPause(znodes: number): Pick<DataReview, "pause" | "pauseParts"> {
+function formatPauseEstimate(znodes: number): Pick<DataReview, "pause" | "pauseParts"> {
   const start = Math.ceil(4 + roundUpToBound(znodes) / 150_000);
   const total = 2 + 1 + start + 6;
   return {
@@ -159,7 +162,7 @@ async function readNewestSnapshot(
   const stream = await runtime.host(leader.server.name).readStream(getDataFilePath(source.dataDir, newest));
   try {
     const plain = decompressSnapshot(newest, stream as AsyncIterable<Buffer>);
-    return (await describeSnapshot(newest, plain)).summary;
+    return (await summarizeSnapshot(newest, plain)).summary;
   } catch (error) {
     // Do without a summary if the snapshot is truncated or still being written. Staging will use an older snapshot.
     if (error instanceof BrokenFileError) return undefined;

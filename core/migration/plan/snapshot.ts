@@ -7,13 +7,13 @@
  */
 import { BEST_EFFORT, type Plan, type Stage } from "../../engine/step";
 import { formatServers } from "../../zookeeper/server/ensemble";
-import { orderMembers, type MemberData } from "../../zookeeper/server/member-data";
-import { findPrematureVoters, JOIN_TIMEOUT_MS } from "../../zookeeper/server/start-order";
+import { computeStartOrder, type MemberData } from "../../zookeeper/server/member-data";
+import { findRunningMembersWithoutData, JOIN_TIMEOUT_MS } from "../../zookeeper/server/start-order";
 import type { MoveArgs, MoveFacts, ReachableHosts } from "../../zookeeper/steps/definition/move";
 import { awaitNoWritesStep } from "../../zookeeper/steps/fence/await-no-writes";
 import { checkLeaderStep } from "../../zookeeper/steps/fence/check-leader";
 import { cleanStagingStep } from "../../zookeeper/steps/seed/clean-staging";
-import { planJoins } from "../../zookeeper/steps/service/await-quorum";
+import { planEmptyMemberJoins } from "../../zookeeper/steps/service/await-quorum";
 import { startStep } from "../../zookeeper/steps/service/start";
 import { fenceStep, stopStep } from "../../zookeeper/steps/service/stop";
 import { checkNoWritesSinceStep } from "../../zookeeper/steps/tail/check-no-writes-since";
@@ -24,18 +24,18 @@ import { computeExpectedTreeStep } from "../../zookeeper/steps/verify/compute-ex
 import { verifyTreeStep } from "../../zookeeper/steps/verify/verify-tree";
 import {
   buildPlan,
-  planElection,
+  planLeaderElectionWait,
   planFence,
   planFenceOfUnreachable,
   planSeeding,
   planStopForwarding,
-  requireQuorum,
+  buildStageQuorum,
   servesOtherClients,
 } from "./shared-stages";
 
 export function planSnapshotMove(move: MoveArgs, facts: MoveFacts): Plan {
   const { fromKeepsServing } = move.route;
-  const destination = move.to.only(facts.reachableTo);
+  const destination = move.to.selectServers(facts.reachableTo);
 
   const stages: Stage[] = [
     // 1. Seed. `from` serves as usual. Every destination server gets the same compacted snapshot of the donor.
@@ -66,10 +66,10 @@ export function planSnapshotMove(move: MoveArgs, facts: MoveFacts): Plan {
         undoGuardStep(move, facts),
       ],
     },
-    ...planElection(destination, { isReplicating: false }),
+    ...planLeaderElectionWait(destination, { isReplicating: false }),
     { phase: "start", steps: [verifyTreeStep(move, facts)] },
     { phase: "start", steps: fromKeepsServing ? [checkNoWritesSinceStep(move, facts)] : [] },
-    { phase: "start", steps: planStopForwarding(move, facts), quorum: requireQuorum(move.to, facts) },
+    { phase: "start", steps: planStopForwarding(move, facts), quorum: buildStageQuorum(move.to, facts) },
 
     // 5. Clean up. The consumers stay paused until their own resources have repointed them.
     { phase: "clean up", steps: [cleanStagingStep(move, facts)], quorum: BEST_EFFORT },
@@ -84,30 +84,38 @@ export function planSnapshotMove(move: MoveArgs, facts: MoveFacts): Plan {
  *
  * @param members the data of each reachable server of `to`
  */
-export function planOwnFiles(move: MoveArgs, hosts: ReachableHosts, members: readonly MemberData[]): Plan {
+export function planRestartOnOwnFiles(
+  move: MoveArgs,
+  hosts: ReachableHosts,
+  members: readonly MemberData[],
+): Plan {
   const { from, to } = move;
-  const order = orderMembers(members);
-  const start = (name: string, data: { readonly ownFiles: true } | { readonly withoutData: true }) =>
-    startStep(to, { name }, { ...data, servesOthers: servesOtherClients(move, hosts, name) });
+  const order = computeStartOrder(members);
+  const planServerStart = (
+    name: string,
+    data: { readonly ownFiles: true } | { readonly withoutData: true },
+  ) => startStep(to, { name }, { ...data, servesOthers: servesOtherClients(move, hosts, name) });
 
   const stages: Stage[] = [
     ...move.consumerFence,
     {
       phase: "fence",
-      steps: from.only(hosts.reachableFrom).servers.map((server) => fenceStep(from, server)),
+      steps: from.selectServers(hosts.reachableFrom).servers.map((server) => fenceStep(from, server)),
     },
     // Members without data must not vote before the members with data have elected a leader.
     {
       phase: "start",
-      steps: findPrematureVoters(order).map((member) => stopStep(to, member, { note: "no quorum" })),
+      steps: findRunningMembersWithoutData(order).map((member) =>
+        stopStep(to, member, { note: "no quorum" }),
+      ),
     },
-    { phase: "start", steps: order.first.map(({ name }) => start(name, { ownFiles: true })) },
-    ...planJoins(to, order, {
-      planStart: (name) => [{ phase: "start", steps: [start(name, { withoutData: true })] }],
+    { phase: "start", steps: order.first.map(({ name }) => planServerStart(name, { ownFiles: true })) },
+    ...planEmptyMemberJoins(to, order, {
+      planStart: (name) => [{ phase: "start", steps: [planServerStart(name, { withoutData: true })] }],
       timeoutMs: JOIN_TIMEOUT_MS,
     }),
-    ...planElection(to.only(hosts.reachableTo)),
-    { phase: "start", steps: planStopForwarding(move, hosts), quorum: requireQuorum(to, hosts) },
+    ...planLeaderElectionWait(to.selectServers(hosts.reachableTo)),
+    { phase: "start", steps: planStopForwarding(move, hosts), quorum: buildStageQuorum(to, hosts) },
     ...planFenceOfUnreachable(move, hosts),
   ];
   const title = `let ${formatServers(to)} continue with their own files; what ${formatServers(from)} took is lost`;

@@ -8,11 +8,11 @@ import { createNamespace, maskedAclError, surveyTree } from "../../zookeeper/tre
 import { planTreeMove } from "./tree";
 import { planTargetStart } from "../../zookeeper/steps/tree/start-target";
 import type { ForwardFacts } from "../preflight/facts";
-import { formatBytes, formatCount, roundUpToBound } from "./bounds";
-import { findNonServing, applyObservedTraits } from "../state/sides";
+import { formatBytesUpperBound, formatCountUpperBound, roundUpToBound } from "./bounds";
+import { findNonServingServerNames, applyObservedTraits } from "../state/sides";
 import type { DataMove, Strategy } from "./strategy";
 import { createMoveOperation } from "../../engine/operation";
-import { createDigestReader } from "../../zookeeper/steps/tree/tree-args";
+import { createDigestCredentialsReader } from "../../zookeeper/steps/tree/tree-args";
 
 export const tree: Strategy = {
   check: (_args, { ensemble }) => checkQuorumServes(ensemble),
@@ -22,18 +22,22 @@ export const tree: Strategy = {
     return {
       problems: [...checkQuorumServes(source), ...checkQuorumServes(target).map(addRecoveryAdvice)],
       source: applyObservedTraits(runtime.ensemble("source"), source),
-      plan: (move) => planPartialMove(move, findNonServing(source, target)),
+      plan: (move) => planPartialMove(move, findNonServingServerNames(source, target)),
     };
   },
   async review({ runtime }, { consumers }, { roots = [] }) {
     const { servers } = runtime.ensemble("source");
-    const namespace = createNamespace({ name: "source", servers, digest: createDigestReader(runtime) });
+    const namespace = createNamespace({
+      name: "source",
+      servers,
+      digest: createDigestCredentialsReader(runtime),
+    });
     const left = new Set(consumers.flatMap(listExcludedPaths));
     const survey = await surveyTree(namespace, roots, { excluded: (path) => left.has(path) });
     if (survey.masked.length > 0)
       throw new Refusal(survey.masked.flatMap((path) => maskedAclError(namespace, path).problems));
     const copy = Math.ceil(8 + roundUpToBound(survey.znodes) / 20_000);
-    const size = `under ${formatCount(survey.znodes)} znodes, under ${formatBytes(survey.bytes)}`;
+    const size = `under ${formatCountUpperBound(survey.znodes)} znodes, under ${formatBytesUpperBound(survey.bytes)}`;
     return {
       size: `${roots.join(", ")}: ${size}`,
       data: `below ${roots.join(", ")}: ${size}; ephemerals stay behind`,
@@ -45,7 +49,7 @@ export const tree: Strategy = {
 };
 
 export function planPartialMigration(move: DataMove, { ensemble, stoppedTarget }: ForwardFacts): Plan {
-  const plan = planPartialMove(move, findNonServing(ensemble));
+  const plan = planPartialMove(move, findNonServingServerNames(ensemble));
   return stoppedTarget
     ? { ...plan, stages: [...planTargetStart(move.to, stoppedTarget), ...plan.stages] }
     : plan;

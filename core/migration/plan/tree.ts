@@ -33,21 +33,21 @@ export interface TreeMoveArgs {
 export function planTreeMove(whole: TreeMoveArgs): Plan {
   const isServing = ({ name }: Server) => !whole.silent?.has(name);
   const selectServing = (ensemble: Ensemble) =>
-    ensemble.only(listServerNames({ servers: ensemble.servers.filter(isServing) }));
+    ensemble.selectServers(listServerNames({ servers: ensemble.servers.filter(isServing) }));
   const { roots, excluded, fence, operation } = whole;
   const [from, to] = [selectServing(whole.from), selectServing(whole.to)];
   const part = { from, to, roots, excluded };
   const copies = roots.length > 0;
   const via = to.servers[0];
   if (!via) throw new Error("an ensemble without servers");
-  const keepIfCopying = (steps: readonly Step[]): readonly Step[] => (copies ? steps : []);
+  const keepStepsIfCopying = (steps: readonly Step[]): readonly Step[] => (copies ? steps : []);
   const stages: Stage[] = [
     { phase: "prepare", steps: [awaitQuorumStep(to, via, 60_000)] },
     ...fence.check,
-    { phase: "prepare", steps: keepIfCopying([backUpDataStep(part)]) },
-    { phase: "prepare", steps: keepIfCopying([copyBulkStep(part)]) },
+    { phase: "prepare", steps: keepStepsIfCopying([backUpDataStep(part)]) },
+    { phase: "prepare", steps: keepStepsIfCopying([copyBulkStep(part)]) },
     ...fence.stop,
-    { phase: "copy", steps: keepIfCopying([verifyCopyStep(part)]) },
+    { phase: "copy", steps: keepStepsIfCopying([verifyCopyStep(part)]) },
   ];
   const asked = [...(copies ? whole.from.servers : []), ...whole.to.servers];
   const servers = asked.filter((server) => !isServing(server));

@@ -7,7 +7,7 @@ import { observeServer } from "../../zookeeper/observation/client-access";
 import type { ServerStatus } from "../../zookeeper/server/ensemble";
 import { isPortClosed } from "../../zookeeper/server/port-rule";
 import { probeAllAddresses } from "../../zookeeper/server/stopped";
-import { formatStopInstructions, formatSupervisors } from "../../zookeeper/steps/fence/check-fenced";
+import { formatStopInstructions, formatSupervisorStopHints } from "../../zookeeper/steps/fence/check-fenced";
 import { findHighestZxid, hasLeader } from "../../zookeeper/protocol/srvr";
 import type { MigrationContext } from "../state/context";
 import { isUndoneExceptOnDestination } from "../state/history";
@@ -44,7 +44,7 @@ export async function checkAbandonedSide(
   if (where === "" || (side === "target" && isReinstalled(context, servers))) return [];
   const { runtime, history } = context;
   const ensemble = runtime.ensemble(side);
-  const stopIt = `${await formatSupervisors(ensemble)}${formatStopInstructions(ensemble)}`;
+  const stopIt = `${await formatSupervisorStopHints(ensemble)}${formatStopInstructions(ensemble)}`;
   if (side === "target") {
     return [
       {

@@ -18,7 +18,7 @@ import type { History } from "../state/history";
 import {
   collectWrites,
   formatWriteList,
-  readReplicaWrites,
+  readClientWritesOnReplica,
   readServerWrites,
   type Writes,
 } from "../../zookeeper/server/writes-since";
@@ -43,7 +43,7 @@ export async function readWritesSinceAbandoned(
   side: ActiveSide,
 ): Promise<Writes> {
   const observers = side === "source" ? readEarlierMove(history.findLastMoveTo("target"))?.observers : [];
-  const ensemble = runtime.ensemble(side).with({ observers });
+  const ensemble = runtime.ensemble(side).withTraits({ observers });
   const { dataDir, dataLogDir } = ensemble;
   const unfinished = history.pendingMove ?? history.standby;
   const own = findLastCopiedZxid(history, side);
@@ -51,7 +51,7 @@ export async function readWritesSinceAbandoned(
     if (unfinished && (await hasBackup(server.host, { dataDir, dataLogDir, run: unfinished.id }))) {
       // The unfinished move has replaced this server's data, so check the copy. The original files were checked before
       // their backup.
-      return readWritesInCopy(server, unfinished);
+      return readClientWritesInCopiedData(server, unfinished);
     }
     // Report no writes for a target that no rollback has copied: it was either never abandoned, or its loss was
     // accepted.
@@ -63,9 +63,9 @@ export async function readWritesSinceAbandoned(
  * Reads client writes in the copy on a server that is still replicating. After the cutover, and for a snapshot move,
  * reports none, because the move's undo checks those cases.
  */
-async function readWritesInCopy(server: Server, { plan, found: results }: Run): Promise<Writes> {
+async function readClientWritesInCopiedData(server: Server, { plan, found: results }: Run): Promise<Writes> {
   const isReplicating = replicate.isIn(plan) && !tail.findResult({ results });
-  return isReplicating ? readReplicaWrites(server, stage.findResult({ results })?.lastZxid) : ABSENT;
+  return isReplicating ? readClientWritesOnReplica(server, stage.findResult({ results })?.lastZxid) : ABSENT;
 }
 
 /** Refuses a move that would replace client writes on the given side. */

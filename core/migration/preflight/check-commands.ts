@@ -35,7 +35,7 @@ interface DeclaredCommand extends Pick<UserCommand, "run" | "on"> {
   readonly where: string;
 }
 
-export async function checkCommands(runtime: RuntimeContext, args: MigrationArgs): Promise<Problem[]> {
+export async function checkUserCommands(runtime: RuntimeContext, args: MigrationArgs): Promise<Problem[]> {
   const commands = listUserCommands(args);
   const places = [...new Set(commands.map(({ on }) => on))];
   const missing = await Promise.all(
@@ -47,7 +47,7 @@ export async function checkCommands(runtime: RuntimeContext, args: MigrationArgs
       ),
     ),
   );
-  return groupIntoProblems([...commands.flatMap(checkVerb), ...missing.flat()]);
+  return groupIntoProblems([...commands.flatMap(checkServiceVerb), ...missing.flat()]);
 }
 
 /** The verbs that are acceptable in a command, by the name of its argument. */
@@ -59,7 +59,7 @@ const VERBS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Detects a wrong verb, as in `stop: service zookeeper start`. Compound commands are not checked. */
-function checkVerb(command: DeclaredCommand): FailedCommand[] {
+function checkServiceVerb(command: DeclaredCommand): FailedCommand[] {
   const { where, run } = command;
   const [, name = ""] = /^(?:source|consumers\..*)\.(\w+)$/.exec(where) ?? [];
   const words = /[;&|\n]/.test(run) ? [] : (parseShellCommands(run)[0] ?? []);
@@ -99,9 +99,9 @@ function listUserCommands({ source, consumers, verify }: MigrationArgs): Declare
 
 function listSourceCommands(source: ExistingArgs) {
   const { servers, getCommands: commandsOn } = toEnsemble("source", source);
-  const listForEachServer = (verb: "start" | "stop") =>
+  const listCommandPerServer = (verb: "start" | "stop") =>
     servers.map(({ name }) => ({ run: commandsOn(name)[verb], on: name }));
-  return { start: listForEachServer("start"), stop: listForEachServer("stop") };
+  return { start: listCommandPerServer("start"), stop: listCommandPerServer("stop") };
 }
 
 function toDeclaredCommands(
@@ -127,19 +127,19 @@ async function checkCommandsOnHost(
   const args = commands.flatMap(({ run }, index) => [
     "command",
     String(index),
-    ...parseShellCommands(run).flatMap(listChecks),
+    ...parseShellCommands(run).flatMap(buildProgramCheckArgs),
   ]);
-  const failAll = (why: string) => commands.map((command) => ({ ...command, why }));
+  const markAllCommandsFailed = (why: string) => commands.map((command) => ({ ...command, why }));
   try {
-    const failures = await runChecks(runtime, on, args);
-    if (!failures) return failAll(UNCHECKED);
+    const failures = await runCommandCheckScript(runtime, on, args);
+    if (!failures) return markAllCommandsFailed(UNCHECKED);
     return failures.flatMap(({ index, why }) => {
       const command = commands[index];
       return command ? [{ ...command, why }] : [];
     });
   } catch (error) {
-    if (error instanceof UnknownHost) return failAll("no host of the migration");
-    if (error instanceof CommandFailed) return failAll(UNCHECKED);
+    if (error instanceof UnknownHost) return markAllCommandsFailed("no host of the migration");
+    if (error instanceof CommandFailed) return markAllCommandsFailed(UNCHECKED);
     // Ignore problems with the host itself, such as a failed login, because the host checks report them.
     if (error instanceof MigrationError) return [];
     throw error;
@@ -147,7 +147,11 @@ async function checkCommandsOnHost(
 }
 
 /** @param on the host, or undefined for the machine that runs Pulumi */
-async function runChecks(runtime: RuntimeContext, on: string | undefined, args: readonly string[]) {
+async function runCommandCheckScript(
+  runtime: RuntimeContext,
+  on: string | undefined,
+  args: readonly string[],
+) {
   if (on !== undefined)
     return runtime.host(on).exec(checkCommandsScript, { args }, { timeoutMs: CHECK_TIMEOUT_SECONDS * 1000 });
   const script = checkCommandsScript.render({ args });
@@ -155,18 +159,18 @@ async function runChecks(runtime: RuntimeContext, on: string | undefined, args: 
 }
 
 /** The arguments with which scripts/check-commands.sh checks one program of a command. */
-function listChecks(words: CommandWords): string[] {
+function buildProgramCheckArgs(words: CommandWords): string[] {
   const [program, ...args] = words;
   const isInstalled = ["program", program];
-  if (program !== "sudo") return [...isInstalled, ...listUnitChecks(words)];
+  if (program !== "sudo") return [...isInstalled, ...buildUnitCheckArgs(words)];
   const [bySudo, ...itsArgs] = args.slice(args.findIndex((arg) => arg !== "-n"));
   // Test the permission with `sudo -l` only for a plain, literal command: sudo's other options may conflict with `-l`.
   if (bySudo === undefined || bySudo.startsWith("-") || !areLiteralArgs(args)) return isInstalled;
   const isAllowed = ["sudo", [bySudo, ...itsArgs].map(quote).join(" ")];
-  return [...isInstalled, ...isAllowed, ...listUnitChecks([bySudo, ...itsArgs])];
+  return [...isInstalled, ...isAllowed, ...buildUnitCheckArgs([bySudo, ...itsArgs])];
 }
 
-function listUnitChecks([program, ...args]: CommandWords): string[] {
+function buildUnitCheckArgs([program, ...args]: CommandWords): string[] {
   const [verb = "", ...units] = args.filter((arg) => !arg.startsWith("-"));
   if (
     program !== "systemctl" ||

@@ -1,7 +1,7 @@
 /** Compares what the arguments claim about both ensembles with what their servers show. */
 import type { Problem } from "../../engine/errors";
 import { checkMembers } from "./check-members";
-import { checkConfigsKnown, checkVisible } from "./check-visible";
+import { checkConfigsKnown, checkServerProcessesVisible } from "./check-visible";
 import type { MigrationContext } from "../state/context";
 import { getRequestedRoute } from "../state/route";
 import type { Ensembles } from "./facts";
@@ -24,9 +24,9 @@ export async function checkBeforeMove(
   const ofDirectories =
     replaces || !route.fromKeepsServing ? await checkDataDirectories(source, ensembles.source) : [];
   const problems = await Promise.all([
-    checkVisible(source, ensembles.source),
+    checkServerProcessesVisible(source, ensembles.source),
     checkMembers(source, ensembles.source),
-    checkStoppable(context, ensembles, "target"),
+    checkAllMembersStoppable(context, ensembles, "target"),
     checkAddresses(source, ensembles.source),
     checkAddresses(target, ensembles.target),
     replaces || stoppedTarget?.outdated.length === target.servers.length
@@ -44,17 +44,17 @@ export async function checkBeforeRollback(
   ensembles: Ensembles,
 ): Promise<Problem[]> {
   const sides = ["source", "target"] as const;
-  return (await Promise.all(sides.map((side) => checkStoppable(context, ensembles, side)))).flat();
+  return (await Promise.all(sides.map((side) => checkAllMembersStoppable(context, ensembles, side)))).flat();
 }
 
-async function checkStoppable(
+async function checkAllMembersStoppable(
   { runtime }: MigrationContext,
   ensembles: Ensembles,
   side: keyof Ensembles,
 ): Promise<Problem[]> {
   const ensemble = runtime.ensemble(side);
   const problems = await Promise.all([
-    checkVisible(ensemble, ensembles[side]),
+    checkServerProcessesVisible(ensemble, ensembles[side]),
     checkMembers(ensemble, ensembles[side], { onlyUndeclared: true }),
   ]);
   return problems.flat();

@@ -23,7 +23,7 @@ export function checkConnectionLimit(clients: readonly Client[], limit: number):
   ];
 }
 
-export function checkIpv4(clients: readonly Client[]): Problem[] {
+export function checkClientsUseIpv4(clients: readonly Client[]): Problem[] {
   const others = clients.filter(({ own }) => !isIPv4(own.address)).map(formatClient);
   return [...new Set(others)].map((client) =>
     cannotForwardProblem(client, "a client that connects over IPv6"),

@@ -20,7 +20,7 @@ type Target = Pick<EnsembleArgs, "hosts" | "zooCfg" | "jvm">;
 const USE_SNAPSHOT_ADVICE = "Use strategy snapshot.";
 
 /** Refuses a single-host target: the relay connects to the leader's quorum port, which a standalone server lacks. */
-export function checkQuorumPort(target: Target): Problem[] {
+export function checkTargetNotStandalone(target: Target): Problem[] {
   if (Object.keys(target.hosts).length > 1) return [];
   return [
     {
@@ -43,15 +43,15 @@ export function findReplicationBlocker({ servers }: Ensemble): string | undefine
  * cannot block clients in the container's own network, and the server must be able to see the marker file of the closed
  * port (`disable.ts`).
  */
-export function checkContainers(source: EnsembleFacts, clients: readonly Client[]): Problem[] {
+export function checkContainersCanBlockClients(source: EnsembleFacts, clients: readonly Client[]): Problem[] {
   return source.servers.flatMap(({ server, seen }): Problem[] => {
     const container = getKnownValue(seen?.config)?.container;
     if (!container) return [];
     const near = new BlockList();
     for (const [network = "", bits] of container.subnets.map((subnet) => subnet.split("/")))
       near.addSubnet(network, Number(bits));
-    const isNear = ({ peer: { address } }: Client) => !isIPv4(address) || near.check(address);
-    const direct = clients.find((client) => client.server === server.name && isNear(client));
+    const isInContainerNetwork = ({ peer: { address } }: Client) => !isIPv4(address) || near.check(address);
+    const direct = clients.find((client) => client.server === server.name && isInContainerNetwork(client));
     if (!direct && container.sharesRun) return [];
     return [
       {
@@ -73,7 +73,7 @@ export function checkContainers(source: EnsembleFacts, clients: readonly Client[
  * Refuses a target that enforces quotas if the source does not, because it would reject writes that the source
  * accepted.
  */
-export function checkQuotas(source: EnsembleFacts, target: Target): Problem[] {
+export function checkQuotaEnforcementMatches(source: EnsembleFacts, target: Target): Problem[] {
   const enforces = source.servers.every(({ seen }) => isEnabled(getConfigEntries(seen), "enforceQuota"));
   if (enforces || !isEnabled(getCustomSettings(target), "enforceQuota")) return [];
   return [
@@ -92,7 +92,11 @@ export function checkQuotas(source: EnsembleFacts, target: Target): Problem[] {
  * (`PrepRequestProcessor.fixupACL`). A provider is recognised by the scheme in its class name, as in
  * `SASLAuthenticationProvider`.
  */
-export function checkSchemes(where: string, { aclSchemes }: TreeSummary, target: Target): Problem[] {
+export function checkAclSchemesSupported(
+  where: string,
+  { aclSchemes }: TreeSummary,
+  target: Target,
+): Problem[] {
   const providers = listAuthProviders(target).join(" ").toLowerCase();
   return [...aclSchemes]
     .filter(([scheme]) => scheme !== "ip" && !providers.includes(scheme.toLowerCase()))

@@ -42,20 +42,20 @@ export async function checkMembers(
   { onlyUndeclared = false } = {},
 ): Promise<Problem[]> {
   if (!facts.servers.some(isMember)) return [];
-  const found = ensemble.with({
+  const found = ensemble.withTraits({
     observers: listObserverNames({ servers: facts.servers.map(({ server }) => server) }),
   });
   const hosts = await Promise.all(
-    facts.servers.map((member) => observeDeclared(found.server(member.server.name), member)),
+    facts.servers.map((member) => observeDeclaredHost(found.server(member.server.name), member)),
   );
   const leader = hosts.find((host) => isMember(host) && host.server.name === facts.leader?.name);
-  const read = hosts.filter(isMember).map((host) => ifReachable(readViews(host)));
+  const read = hosts.filter(isMember).map((host) => ifReachable(readMembershipViews(host)));
   const views = (await Promise.all(read)).flatMap((hostViews) => hostViews ?? []);
-  const undeclared = checkUndeclared(views, hosts, ensemble);
+  const undeclared = checkUndeclaredMembers(views, hosts, ensemble);
   if (undeclared.length > 0) return undeclared;
   return [
-    ...((leader && (await ifReachable(checkLeader(leader, hosts)))) ?? []),
-    ...(onlyUndeclared ? [] : checkUnlisted(views, hosts, ensemble)),
+    ...((leader && (await ifReachable(checkLeaderHasNoUndeclaredPeers(leader, hosts)))) ?? []),
+    ...(onlyUndeclared ? [] : checkHostsListedAsMembers(views, hosts, ensemble)),
   ];
 }
 
@@ -67,7 +67,7 @@ function isMember({ seen }: ServerFacts): boolean {
   return seen?.config.state === "known" && !isAlone;
 }
 
-async function observeDeclared(server: Server, facts: ServerFacts): Promise<DeclaredHost> {
+async function observeDeclaredHost(server: Server, facts: ServerFacts): Promise<DeclaredHost> {
   const { host, address } = server;
   const found =
     facts.seen && (await ifReachable(Promise.all([resolveNames(host, [address]), readOwnAddresses(host)])));
@@ -76,10 +76,10 @@ async function observeDeclared(server: Server, facts: ServerFacts): Promise<Decl
 }
 
 /** Reads the membership from the server's configuration files and, from 3.5 on, from its answer to `conf`. */
-async function readViews(owner: DeclaredHost): Promise<MembershipView[]> {
+async function readMembershipViews(owner: DeclaredHost): Promise<MembershipView[]> {
   const { server, seen } = owner;
   const { host } = server;
-  const answer = seen?.answer.kind === "serving" ? await server.ask("conf") : undefined;
+  const answer = seen?.answer.kind === "serving" ? await server.sendFourLetterWord("conf") : undefined;
   const conf = answer?.kind === "answered" ? answer.text : undefined;
   const inMemory = parseMembers(readProperties((conf?.match(/^server\.\d+=[^\\\n]*/gm) ?? []).join("\n")));
   const views = [
@@ -93,11 +93,11 @@ async function readViews(owner: DeclaredHost): Promise<MembershipView[]> {
     host,
     views.flatMap(({ members }) => members.flatMap(({ hosts }) => hosts)),
   );
-  const resolve = (member: Member) => ({
+  const resolveMemberHosts = (member: Member) => ({
     ...member,
     hosts: member.hosts.flatMap((name) => known.get(name) ?? []),
   });
-  return views.map(({ where, members }) => ({ owner, where, members: members.map(resolve) }));
+  return views.map(({ where, members }) => ({ owner, where, members: members.map(resolveMemberHosts) }));
 }
 
 /** Whether a `server.N` line from one of the views refers to the given host. */
@@ -118,17 +118,17 @@ function refersToHost(member: Member, host: DeclaredHost, views: readonly Member
   );
 }
 
-function checkUndeclared(
+function checkUndeclaredMembers(
   views: readonly MembershipView[],
   hosts: readonly DeclaredHost[],
   { side }: Declaration,
 ): Problem[] {
   const problems = views.flatMap((view) => {
-    const isMeant = (member: Member, host: DeclaredHost) => refersToHost(member, host, views);
-    const unknown = view.members.filter((member) => !hosts.some((host) => isMeant(member, host)));
+    const isMemberOnHost = (member: Member, host: DeclaredHost) => refersToHost(member, host, views);
+    const unknown = view.members.filter((member) => !hosts.some((host) => isMemberOnHost(member, host)));
     // Allow one unknown member for each unreachable host, which may be that member under another address.
     const unasked = hosts.filter(
-      (host) => !host.seen && !view.members.some((member) => isMeant(member, host)),
+      (host) => !host.seen && !view.members.some((member) => isMemberOnHost(member, host)),
     );
     return (unknown.length > unasked.length ? unknown : []).map(({ id, line }) => ({
       id,
@@ -157,7 +157,7 @@ const undeclaredMemberProblem = defineProblem(
  * Refuses declared hosts that are not listed as members. A voter must appear in every server's configuration, and an
  * observer at least in its own.
  */
-function checkUnlisted(
+function checkHostsListedAsMembers(
   views: readonly MembershipView[],
   hosts: readonly DeclaredHost[],
   { side }: Declaration,
@@ -183,14 +183,17 @@ function checkUnlisted(
 }
 
 /** Finds members that no configuration file lists, which is possible because a leader accepts any observer. */
-async function checkLeader(leader: DeclaredHost, hosts: readonly DeclaredHost[]): Promise<Problem[]> {
+async function checkLeaderHasNoUndeclaredPeers(
+  leader: DeclaredHost,
+  hosts: readonly DeclaredHost[],
+): Promise<Problem[]> {
   const { server, seen, addresses } = leader;
   const { host } = server;
   const { side } = server.ensemble;
   const own = parseMembers(getConfigEntries(seen)).find(({ id }) => id === seen?.myid);
   const [connections, answer] = await Promise.all([
     own ? listTcpConnections(host, { own: own.quorumPort }, getKnownValue(seen?.process)?.pid) : [],
-    server.ask("mntr"),
+    server.sendFourLetterWord("mntr"),
   ]);
   const mntr = answer.kind === "answered" ? parseMntr(answer.text) : undefined;
   const toProblems = (found: string) => [undeclaredMemberProblem(server.name, found, side)];

@@ -30,7 +30,7 @@ export function checkTargetVersion(
  * then fails to start. Servers before 3.4.6 have issued such ids since 2022 (ZOOKEEPER-1622), as does any server whose
  * id is 255.
  */
-export function checkSessionIds(
+export function checkSessionIdsFitExtendedTypes(
   { target }: Pick<MigrationArgs, "target">,
   ensemble: EnsembleFacts,
 ): Problem[] {
@@ -54,7 +54,7 @@ export function checkSessionIds(
 const BYTES_PER_ZNODE = 300;
 
 /** A server keeps the whole tree in its heap. */
-export function checkHeap(
+export function checkHeapFitsTree(
   { jvm: { maxHeap } }: MigrationArgs["target"],
   { znodes, bytes }: { readonly znodes: number; readonly bytes: number },
 ): Problem[] {
@@ -71,7 +71,7 @@ export function checkHeap(
   ];
 }
 
-export function checkQuorum(ensemble: Ensemble, reachable: readonly string[]): Problem[] {
+export function checkQuorumReachable(ensemble: Ensemble, reachable: readonly string[]): Problem[] {
   const voters = ensemble.voters.servers;
   const reached = voters.filter(({ name }) => reachable.includes(name));
   if (reached.length >= ensemble.quorum) return [];

@@ -31,12 +31,12 @@ type Verb = keyof Commands;
 export async function checkServiceCommands(ensemble: Ensemble, facts: EnsembleFacts): Promise<Problem[]> {
   if (ensemble.managed) return [];
   const results = facts.servers.map(async ({ server: { name }, seen }) =>
-    seen?.process.state === "known" ? ifReachable(checkServer(ensemble.server(name), seen)) : [],
+    seen?.process.state === "known" ? ifReachable(checkServerCommands(ensemble.server(name), seen)) : [],
   );
   return (await Promise.all(results)).flatMap((problems) => problems ?? []);
 }
 
-async function checkServer(server: Server, seen: ObservedServer): Promise<Problem[]> {
+async function checkServerCommands(server: Server, seen: ObservedServer): Promise<Problem[]> {
   const commands = server.ensemble.getCommands(server.name);
   const supervisor = getKnownValue(seen.supervisor);
   if (supervisor?.restarts && /\b(zkServer(\.sh)?|p?kill|killall)\b/.test(commands.stop))

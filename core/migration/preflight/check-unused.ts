@@ -4,7 +4,7 @@
  */
 import { defineProblem, formatTruncatedList, ifReachable, type Problem } from "../../engine/errors";
 import type { Host } from "../../host/contract";
-import { countByClient, type Client } from "../../zookeeper/observation/clients";
+import { countConnectionsByClient, type Client } from "../../zookeeper/observation/clients";
 import { type Ensemble, formatServers } from "../../zookeeper/server/ensemble";
 import { parseFileZxid } from "../../zookeeper/protocol/files/file-name";
 import { validateSnapshot, type SnapshotVisitor } from "../../zookeeper/protocol/files/snapshot";
@@ -26,7 +26,7 @@ const USE_TREE_ADVICE = "To add to what is there, use strategy { kind: tree, roo
 /** @param clients the target's clients, except those that this migration has repointed or forwarded */
 export function checkNoClients(clients: readonly Client[]): Problem[] {
   return [...new Set(clients.map(({ server }) => server))].map((where) => {
-    const named = [...countByClient(clients.filter(({ server }) => server === where)).keys()];
+    const named = [...countConnectionsByClient(clients.filter(({ server }) => server === where)).keys()];
     return {
       code: "target-has-clients",
       where,
@@ -110,15 +110,15 @@ async function readForeignZnodes(
   /** Maps each path to the session that owns the znode, or to 0. */
   const owners = new Map<string, bigint>();
   const copiedTops = new Set(copies.flatMap(({ roots }) => roots.map((root) => root.split("/")[1])));
-  const isListed = (path: string) =>
+  const isPathToInspect = (path: string) =>
     path.lastIndexOf("/") === 0
       ? path !== "/zookeeper"
       : copiedTops.size > 0 && copiedTops.has(path.split("/")[1]);
   const visitor: SnapshotVisitor = {
     onNode(node) {
-      if (!isListed(node.path)) return;
+      if (!isPathToInspect(node.path)) return;
       const { mtime, ephemeralOwner } = node.stat;
-      if (!isCopied(copies, node, mtime)) owners.set(node.path, ephemeralOwner);
+      if (!isFromEarlierCopy(copies, node, mtime)) owners.set(node.path, ephemeralOwner);
     },
   };
   const { snapshots, logs } = await listServerFiles(host, directories);
@@ -142,9 +142,10 @@ async function readForeignZnodes(
     (txn, file) => {
       if (txn.type === OpCode.closeSession)
         for (const [path, owner] of owners) if (owner === txn.clientId) owners.delete(path);
-      for (const change of listTxnChanges(file, txn).filter(({ path }) => isListed(path))) {
+      for (const change of listTxnChanges(file, txn).filter(({ path }) => isPathToInspect(path))) {
         if (change.kind === "setACL") continue;
-        if (change.kind === "delete" || isCopied(copies, change, txn.time)) owners.delete(change.path);
+        if (change.kind === "delete" || isFromEarlierCopy(copies, change, txn.time))
+          owners.delete(change.path);
         else
           owners.set(
             change.path,
@@ -161,14 +162,14 @@ async function readForeignZnodes(
  * written later.
  * @param writtenAtMs by the leader's clock
  */
-function isCopied(
+function isFromEarlierCopy(
   copies: readonly CopiedTree[],
   { path, data }: { readonly path: string; readonly data: Buffer | null },
   writtenAtMs: bigint,
 ): boolean {
-  const isPart = (root: string) =>
+  const belongsToCopiedRoot = (root: string) =>
     `${path}/`.startsWith(`${root}/`) || (root.startsWith(`${path}/`) && !data?.length);
-  return copies.some(({ roots, copiedAtMs }) => writtenAtMs <= copiedAtMs && roots.some(isPart));
+  return copies.some(({ roots, copiedAtMs }) => writtenAtMs <= copiedAtMs && roots.some(belongsToCopiedRoot));
 }
 
 const MAX_LISTED_ITEMS = 10;

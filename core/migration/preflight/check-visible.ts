@@ -11,7 +11,10 @@ import { findServerProcesses } from "../../zookeeper/discovery/process";
 import { STOP_PROBE_TIMEOUT_MS } from "../../zookeeper/server/stopped";
 
 /** Refuses servers whose process cannot be seen on their host. Skips unreachable hosts, which other checks report. */
-export async function checkVisible(ensemble: Ensemble, facts: EnsembleFacts): Promise<Problem[]> {
+export async function checkServerProcessesVisible(
+  ensemble: Ensemble,
+  facts: EnsembleFacts,
+): Promise<Problem[]> {
   const reasons = await Promise.all(
     facts.servers.map((server) => ifReachable(explainInvisibility(ensemble, server))),
   );

@@ -4,20 +4,20 @@ import { isSecure } from "../../consumers/secure";
 import { ifReachable, type Problem } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
 import {
-  countByClient,
-  formatConnections,
+  countConnectionsByClient,
+  formatConnectionCount,
   observeClients,
   type Client,
   type Clients,
 } from "../../zookeeper/observation/clients";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
-import { listOutgoingAddresses, type EnsembleFacts } from "../../zookeeper/observation/observe";
+import { listOutgoingSourceAddresses, type EnsembleFacts } from "../../zookeeper/observation/observe";
 import { selectConsumerClients } from "../../zookeeper/observation/client-processes";
 import { listConsumerHosts, type MigrationArgs } from "../state/args";
 import { listClientHosts, getAllConsumerHosts } from "../state/consumers";
 import type { MigrationContext } from "../state/context";
 import { listHostAddresses } from "../../zookeeper/observation/forwarded-clients";
-import { getForwardingPartner } from "../../zookeeper/server/forwarding-pairs";
+import { getForwardingDestination } from "../../zookeeper/server/forwarding-pairs";
 import { listClientPorts, type ClientPorts } from "../../zookeeper/config/client-ports";
 
 export interface ClassifiedClients extends Clients {
@@ -47,7 +47,9 @@ export async function classifyClients(
   // Add the addresses that the host really connects from, which may differ from its declared name or address.
   const observeAddresses = async ({ name, address }: { name: string; address: string }) => {
     const seen = await ifReachable(
-      Promise.all(listClientPorts(ensemble).map((port) => listOutgoingAddresses(runtime.host(name), port))),
+      Promise.all(
+        listClientPorts(ensemble).map((port) => listOutgoingSourceAddresses(runtime.host(name), port)),
+      ),
     );
     return [address, ...(seen ?? []).flat()];
   };
@@ -95,7 +97,9 @@ async function listSourceAddresses({ ensemble }: MigrationContext["runtime"]): P
   const move = { from: ensemble("source"), to: ensemble("target") };
   return (
     await Promise.all(
-      move.from.servers.map((server) => listHostAddresses(server, getForwardingPartner(move, server.name))),
+      move.from.servers.map((server) =>
+        listHostAddresses(server, getForwardingDestination(move, server.name)),
+      ),
     )
   ).flat();
 }
@@ -128,10 +132,10 @@ export function checkDisconnectedClients(
   const mayServeOn = !isRollback;
   const expected = `only the consumers' clients, since the ${left} will be stopped`;
   const accept = "set acceptForeignClients: true and run pulumi up, to cut";
-  const ofNamed = [...countByClient(foreign)].map(([where, count]): Problem => ({
+  const ofNamed = [...countConnectionsByClient(foreign)].map(([where, count]): Problem => ({
     code: "foreign-clients",
     where,
-    found: `${formatConnections(count)} to the ${left}, and no consumer that ${count === 1 ? "it belongs" : "they belong"} to`,
+    found: `${formatConnectionCount(count)} to the ${left}, and no consumer that ${count === 1 ? "it belongs" : "they belong"} to`,
     expected,
     fix:
       (mayServeOn
@@ -144,7 +148,7 @@ export function checkDisconnectedClients(
     if (more.state === "absent" || (more.state === "unknown" && !mayServeOn)) return [];
     const found =
       more.state === "known"
-        ? `that it counts ${formatConnections(more.value)} more than its host shows`
+        ? `that it counts ${formatConnectionCount(more.value)} more than its host shows`
         : more.reason;
     const fix = `Compare its answer to srvr with ss -tnp on that host, and try again. Or ${accept} off whoever is there.`;
     return [{ code: "clients-unknown", where, found, expected, fix }];
@@ -190,10 +194,10 @@ export function checkSecureSetting(
         consumers.every((consumer) => isSecure(consumer, source) !== isOnTls),
     );
     const [dialled, claimed] = isOnTls ? ["TLS", "plain"] : ["plain", "TLS"];
-    return [...countByClient(unclaimed)].map(([where, count]): Problem => ({
+    return [...countConnectionsByClient(unclaimed)].map(([where, count]): Problem => ({
       code: "consumer-on-other-port",
       where,
-      found: `${formatConnections(count)} to the source's ${dialled} port`,
+      found: `${formatConnectionCount(count)} to the source's ${dialled} port`,
       expected: `only the ${claimed} port, which is the one that is repointed for its consumer`,
       fix: `${isOnTls ? "Set secure: true for" : "Make it dial the TLS port, or take secure out of"} that consumer. If it uses both ports, first make it use one. If this is another program, set runAs of the consumer.`,
     }));

@@ -8,7 +8,7 @@ import { getKnownValue } from "../../engine/fact";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import { parseClientPorts, formatClientPorts, usesTls } from "../../zookeeper/config/client-ports";
 import type { Ensemble, EnsemblePair } from "../../zookeeper/server/ensemble";
-import { getForwardingPartner } from "../../zookeeper/server/forwarding-pairs";
+import { getForwardingDestination } from "../../zookeeper/server/forwarding-pairs";
 import { isLoopback } from "../../host/addresses";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
 import { JAAS } from "../../zookeeper/config/settings";
@@ -17,7 +17,7 @@ import {
   isTrusted,
   allowsClientAuth,
   listCertificateNames,
-  needsCertificate,
+  requiresClientCertificate,
   getPrincipal,
   collectRefusalProblems,
   isPrincipalForHost,
@@ -58,13 +58,13 @@ export function compareSecurity(move: SecurityComparison): Promise<Problem[]> {
       ? await Promise.all(news.map((credentials) => compareLogins(olds, credentials)))
       : [];
     const checkForwardedIdentity = (old: Credentials) => {
-      const { name } = getForwardingPartner(move, old.server.host.name);
-      return checkOldName(old, news.find(({ server }) => server.host.name === name) as Credentials);
+      const { name } = getForwardingDestination(move, old.server.host.name);
+      return checkKeepsOldIdentity(old, news.find(({ server }) => server.host.name === name) as Credentials);
     };
     return [
-      ...olds.flatMap((old) => checkOwnCertificate(move.from, old)),
+      ...olds.flatMap((old) => checkAcceptsOwnCertificate(move.from, old)),
       ...logins.flat(),
-      ...(isCompared(TRUST_STORE) ? news.flatMap((credentials) => compareTrust(olds, credentials)) : []),
+      ...(isCompared(TRUST_STORE) ? news.flatMap((credentials) => compareTlsTrust(olds, credentials)) : []),
       ...(move.forwards ? olds.flatMap(checkForwardedIdentity) : []),
     ];
   });
@@ -148,7 +148,10 @@ const TRUST_STORE = "ssl.trustStore.location";
  * The clients' trust stores are not visible, so assume that clients trust what the old servers trust, plus the old
  * servers' issuers.
  */
-function compareTrust(olds: readonly Credentials[], { server, tls: { ssl: gets } }: Credentials): Problem[] {
+function compareTlsTrust(
+  olds: readonly Credentials[],
+  { server, tls: { ssl: gets } }: Credentials,
+): Problem[] {
   const had = olds.flatMap(({ tls }) => tls.ssl ?? []);
   if (!gets || had.length === 0) return [];
   const isAccepted = had.some(
@@ -159,8 +162,9 @@ function compareTrust(olds: readonly Credentials[], { server, tls: { ssl: gets }
     .flatMap(({ trusted = [] }) => trusted)
     .find((authority) => !isTrusted([authority], gets.trusted ?? []));
   const faults = [
-    !isAccepted && `a certificate of ${formatName(gets.own.issuer)}, whom the old servers do not know`,
-    lost && `a trust store without ${formatName(lost.subject)}`,
+    !isAccepted &&
+      `a certificate of ${formatDistinguishedName(gets.own.issuer)}, whom the old servers do not know`,
+    lost && `a trust store without ${formatDistinguishedName(lost.subject)}`,
   ];
   return faults.flatMap((found): Problem[] =>
     found
@@ -178,7 +182,7 @@ function compareTrust(olds: readonly Credentials[], { server, tls: { ssl: gets }
   );
 }
 
-function formatName(name: string): string {
+function formatDistinguishedName(name: string): string {
   return name.replaceAll("\n", ", ");
 }
 
@@ -186,8 +190,8 @@ function formatName(name: string): string {
  * To query a TLS-only server, we present the server's own certificate, so the server must accept that certificate from
  * a client.
  */
-function checkOwnCertificate(source: Ensemble, { server, tls: { ssl } }: Credentials): Problem[] {
-  if (!ssl || !usesTls(source) || !needsCertificate(server.settings)) return [];
+function checkAcceptsOwnCertificate(source: Ensemble, { server, tls: { ssl } }: Credentials): Problem[] {
+  if (!ssl || !usesTls(source) || !requiresClientCertificate(server.settings)) return [];
   if (allowsClientAuth(ssl.own) && isTrusted(ssl.chain, ssl.trusted)) return [];
   return [
     {
@@ -205,7 +209,7 @@ function checkOwnCertificate(source: Ensemble, { server, tls: { ssl } }: Credent
  * Checks that a new server has the Kerberos principal and certificate names of the old server that forwards to it,
  * because forwarded clients still expect the old host.
  */
-function checkOldName(old: Credentials, partner: Credentials): Problem[] {
+function checkKeepsOldIdentity(old: Credentials, partner: Credentials): Problem[] {
   const { host } = old.server;
   const isOtherPrincipal =
     old.login && isKerberos(old.login) && !(partner.login && isSamePrincipal(old.login, partner.login));

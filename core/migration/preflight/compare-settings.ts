@@ -2,7 +2,7 @@
 import { defineProblem, type Problem } from "../../engine/errors";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import { getConfiguredSettings } from "../../zookeeper/config/config-files";
-import { withTlsProtocol } from "../../zookeeper/security/credentials";
+import { pinDefaultTlsProtocol } from "../../zookeeper/security/credentials";
 import type { EnsembleSettings, SettingKind, Settings } from "../../zookeeper/config/settings";
 import {
   selectInheritedSettings,
@@ -30,7 +30,7 @@ export interface SettingsComparison {
 }
 
 export function compareSettings(source: EnsembleSettings, target: EnsembleArgs): SettingsComparison {
-  const targetSettings = withTlsProtocol(getConfiguredSettings(target), target.version);
+  const targetSettings = pinDefaultTlsProtocol(getConfiguredSettings(target), target.version);
   const servers = [...source.servers.values()];
   const all = servers.flatMap((settings) =>
     [...settings].map(([key, value]) => ({ key, value, kind: classifySetting(key, value, source.version) })),
@@ -38,23 +38,23 @@ export function compareSettings(source: EnsembleSettings, target: EnsembleArgs):
   const lacking = all.filter(
     (setting) => setting.kind !== "own" && !isSatisfiedByTarget(setting, targetSettings),
   );
-  const isChosen = ({ key }: Setting) =>
+  const isOverriddenByUser = ({ key }: Setting) =>
     target.notInherited.includes(key) ||
     (targetSettings.has(key) && !isAuthProviderKey(key) && key !== "clientPort");
-  const isVital = (setting: Setting) =>
-    (setting.kind === "access" || setting.kind === "site") && !isChosen(setting);
-  const isNoticed = ({ key, kind }: Setting) =>
+  const isRequiredOnTarget = (setting: Setting) =>
+    (setting.kind === "access" || setting.kind === "site") && !isOverriddenByUser(setting);
+  const deservesWarning = ({ key, kind }: Setting) =>
     kind !== "unknown" && !(key in CLIENT_LIMITS) && !TICK_SETTINGS.includes(key);
   const vital = lacking
-    .filter(isVital)
+    .filter(isRequiredOnTarget)
     .filter((setting, index, list) => list.findIndex(({ key }) => key === setting.key) === index);
   return {
     problems: vital.map((setting) => missingSettingProblem([...source.servers.keys()].join(", "), setting)),
     warnings: sortUnique([
-      ...servers.flatMap((settings) => formatLowered(settings, targetSettings)),
+      ...servers.flatMap((settings) => formatLoweredLimits(settings, targetSettings)),
       ...lacking
-        .filter((setting) => isNoticed(setting) && !isVital(setting))
-        .map((setting) => formatDiffering(setting, targetSettings)),
+        .filter((setting) => deservesWarning(setting) && !isRequiredOnTarget(setting))
+        .map((setting) => formatSettingDifference(setting, targetSettings)),
     ]),
     inherited: Object.entries(selectInheritedSettings(source).inherited)
       .filter(
@@ -76,18 +76,18 @@ interface Setting {
 function isSatisfiedByTarget({ key, value, kind }: Setting, target: Settings): boolean {
   if (isAuthProviderKey(key))
     return [...target].some(([other, name]) => isAuthProviderKey(other) && name === value);
-  if (key === WHITELIST_KEY) return listMissingWords(value, target).length === 0;
+  if (key === WHITELIST_KEY) return listMissingFourLetterWords(value, target).length === 0;
   // Secrets, paths and ports differ on the new hosts, so only their presence is compared.
   if (!isInherited(kind) || isPathOrPortSetting(key)) return target.has(key);
   return isSameValue(key, target.get(key), value);
 }
 
-function listMissingWords(list: string, target: Settings): string[] {
+function listMissingFourLetterWords(list: string, target: Settings): string[] {
   const allowed = parseWhitelist(target.get(WHITELIST_KEY));
   return allowed.includes("*") ? [] : parseWhitelist(list).filter((word) => !allowed.includes(word));
 }
 
-function formatLowered(source: Settings, target: Settings): string[] {
+function formatLoweredLimits(source: Settings, target: Settings): string[] {
   return Object.entries(CLIENT_LIMITS).flatMap(([key, limitIn]) => {
     const [had, gets] = [limitIn(source), limitIn(target)];
     if (had <= gets) return [];
@@ -96,9 +96,9 @@ function formatLowered(source: Settings, target: Settings): string[] {
   });
 }
 
-function formatDiffering({ key, value, kind }: Setting, target: Settings): string {
+function formatSettingDifference({ key, value, kind }: Setting, target: Settings): string {
   if (key === WHITELIST_KEY)
-    return `the new servers do not answer ${listMissingWords(value, target).join(", ")} (${WHITELIST_KEY})`;
+    return `the new servers do not answer ${listMissingFourLetterWords(value, target).join(", ")} (${WHITELIST_KEY})`;
   if (!isInherited(kind)) return `the old servers have ${sanitizeKey(key)}, and the new ones do not`;
   return `${key} is ${value} on the old servers, and ${target.get(key) ?? "not set"} on the new ones`;
 }

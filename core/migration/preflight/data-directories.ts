@@ -6,7 +6,7 @@ import { posix } from "node:path";
 import { defineProblem, ifReachable, Refusal, type Problem } from "../../engine/errors";
 import { getKnownValue } from "../../engine/fact";
 import type { Host } from "../../host/contract";
-import { checkLinks } from "../../host/safe-paths";
+import { checkForUnsafeSymlinks } from "../../host/safe-paths";
 import { defineScript } from "../../host/script";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { containsPath } from "../../zookeeper/config/own-directories";
@@ -45,19 +45,21 @@ export const readUnitScript = defineScript<{ pid: number; dataDir: string; dataL
  *   which would destroy the data.
  */
 export async function checkDataDirectories(ensemble: Ensemble, facts: EnsembleFacts): Promise<Problem[]> {
-  const checkEach = async (check: (host: Host, seen: ObservedServer) => Promise<Problem[]>) => {
+  const checkEachServer = async (check: (host: Host, seen: ObservedServer) => Promise<Problem[]>) => {
     const problems = facts.servers.map(
       async ({ server, seen }) => (seen && (await check(ensemble.server(server.name).host, seen))) ?? [],
     );
     return (await Promise.all(problems)).flat();
   };
-  const transient = await checkEach(checkOutlivesServer);
+  const transient = await checkEachServer(checkDataOutlivesServer);
   if (transient.length > 0) throw new Refusal(transient);
   const versionDirs = [ensemble.dataDir, ensemble.dataLogDir].map(getVersionDir);
-  return checkEach(async (host) => (await ifReachable(checkLinks(host, versionDirs))) ?? []);
+  return checkEachServer(
+    async (host) => (await ifReachable(checkForUnsafeSymlinks(host, versionDirs))) ?? [],
+  );
 }
 
-async function checkOutlivesServer(host: Host, seen: ObservedServer): Promise<Problem[]> {
+async function checkDataOutlivesServer(host: Host, seen: ObservedServer): Promise<Problem[]> {
   const [pid, config] = [getKnownValue(seen.process)?.pid, getKnownValue(seen.config)];
   if (pid === undefined || !config) return [];
   const { directories: folders, entries, hiddenDirectories: hiddenFolders = [] } = config;

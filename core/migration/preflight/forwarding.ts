@@ -7,7 +7,7 @@ import { getConfiguredSettings } from "../../zookeeper/config/config-files";
 import {
   cannotForwardProblem,
   checkConnectionLimit,
-  checkIpv4,
+  checkClientsUseIpv4,
   checkPortsForwarded,
 } from "./check-forwarding";
 import {
@@ -15,7 +15,7 @@ import {
   observeForwardedClients,
   type ForwardedClient,
 } from "../../zookeeper/observation/forwarded-clients";
-import { formatEndingSessions } from "../../zookeeper/steps/cutover/keep-sessions";
+import { formatSessionLossWarnings } from "../../zookeeper/steps/cutover/keep-sessions";
 import { listConsumerHosts, type MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
 import type { History } from "../state/history";
@@ -37,11 +37,11 @@ export async function checkForwarding(
       : []),
   ]);
   const endsSessions = listConsumerHosts(args).some(({ keepsSession }) => !keepsSession);
-  const silent = endsSessions ? await formatEndingSessions(source) : [];
+  const silent = endsSessions ? await formatSessionLossWarnings(source) : [];
   return [
     ...ofServers,
     ...checkPortsForwarded({ from: source, to: target }, clients.named),
-    ...checkIpv4(clients.named),
+    ...checkClientsUseIpv4(clients.named),
     ...checkConnectionLimit(clients.named, readInteger(getConfiguredSettings(args.target), "maxClientCnxns")),
     ...(silent.length > 0 ? [CONS_REQUIRED_PROBLEM] : []),
   ];

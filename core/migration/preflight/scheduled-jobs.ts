@@ -34,7 +34,7 @@ export async function warnOfScheduledJobs({ servers }: Ensemble): Promise<string
 
 async function describeJobs(server: Server): Promise<string | undefined> {
   const jobs = getKnownValue(
-    await ifReachable(tryObserve("its scheduled jobs", findJobs(server).then(knownFact))),
+    await ifReachable(tryObserve("its scheduled jobs", findJobsTouchingData(server).then(knownFact))),
   );
   if (!jobs) return "could not check whether a scheduled job touches the data directory";
   if (jobs.length === 0) return undefined;
@@ -42,16 +42,22 @@ async function describeJobs(server: Server): Promise<string | undefined> {
 }
 
 /** The crontabs, timers and tmpfiles.d files that mention the server's directories, directly or in a script that they run. */
-async function findJobs({ host, directories: folders }: Server): Promise<string[]> {
+async function findJobsTouchingData({ host, directories: folders }: Server): Promise<string[]> {
   const { realPaths, commands, tmpfilesRules } = await host.query(listScheduledJobsScript, {
     dataDir: folders.data,
     dataLogDir: folders.log,
   });
   const versionDirs = [folders.data, folders.log, ...realPaths].map(getVersionDir);
-  const select = (lines: readonly JobLine[], touches: (line: string, dataPath: string) => boolean) =>
+  const selectFilesTouchingData = (
+    lines: readonly JobLine[],
+    touches: (line: string, dataPath: string) => boolean,
+  ) =>
     lines.flatMap(({ file, line }) => (versionDirs.some((dataPath) => touches(line, dataPath)) ? file : []));
   return [
-    ...new Set([...select(commands, commandTouches), ...select(tmpfilesRules, tmpfilesRuleTouches)]),
+    ...new Set([
+      ...selectFilesTouchingData(commands, doesCommandTouchData),
+      ...selectFilesTouchingData(tmpfilesRules, doesTmpfilesRuleDeleteData),
+    ]),
   ].sort();
 }
 
@@ -60,12 +66,12 @@ function parseJobLine(entry: string): JobLine {
   return { file, line: words.join(" ") };
 }
 
-function commandTouches(command: string, dataPath: string): boolean {
+function doesCommandTouchData(command: string, dataPath: string): boolean {
   if (/\b(zkCleanup|PurgeTxnLog|version-2)\b/.test(command)) return true;
   // A command that merely names a directory above the data, as `df /var` does, is of no interest.
   const descends = /\b(find|rm|tmpwatch|tmpreaper)\b/.test(command);
   return (command.match(/(?<![\w.}/-])\/[\w.*?@+/-]+/g) ?? []).some((path) => {
-    const levels = countLevelsAbove(path, dataPath);
+    const levels = countLevelsAboveData(path, dataPath);
     return levels !== undefined && (levels <= 1 || descends);
   });
 }
@@ -75,19 +81,19 @@ function commandTouches(command: string, dataPath: string): boolean {
  * boot, and a directory rule with an age deletes daily.
  * @see tmpfiles.d(5)
  */
-function tmpfilesRuleTouches(rule: string, dataPath: string): boolean {
+function doesTmpfilesRuleDeleteData(rule: string, dataPath: string): boolean {
   const [type = "", path = "", , , , age = "-"] = rule.trim().split(/\s+/);
   const removes = /^[DrR]/.test(type) || (/^[devqQC]/.test(type) && age !== "-");
-  return removes && countLevelsAbove(path, dataPath) !== undefined;
+  return removes && countLevelsAboveData(path, dataPath) !== undefined;
 }
 
 /**
  * How many levels a path or glob lies above `version-2`: 1 for the data directory, 0 or less for `version-2` and its content.
  * @returns undefined for an unrelated path, for the root directory, and for a leading wildcard, as in `"$DIR"/*`
  */
-function countLevelsAbove(glob: string, dataPath: string): number | undefined {
-  const split = (path: string) => path.split("/").filter((name) => name !== "" && name !== ".");
-  const [patterns, names] = [split(glob), split(dataPath)];
+function countLevelsAboveData(glob: string, dataPath: string): number | undefined {
+  const splitPath = (path: string) => path.split("/").filter((name) => name !== "" && name !== ".");
+  const [patterns, names] = [splitPath(glob), splitPath(dataPath)];
   const isRelated = patterns.slice(0, names.length).every((pattern, index) => {
     const source = pattern
       .replace(/[^\w*?]/g, "\\$&")

@@ -27,7 +27,7 @@ export async function checkStrayServers(
     .filter(({ plan, outcome }) => plan.operation.kind === "move" && outcome === undefined)
     .flatMap(({ begunSteps }) => begunSteps)
     .flatMap(({ kind, host }) => (kind === start.kind ? host : []));
-  const peers = ensemble.only(reachable).servers;
+  const peers = ensemble.selectServers(reachable).servers;
   const suspects = ensemble.servers.filter(
     ({ name }) => leftRunning.includes(name) && !reachable.includes(name),
   );

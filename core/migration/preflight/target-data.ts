@@ -35,7 +35,9 @@ export async function checkTargetReplaceable(
     findHistories(context),
     classifyClients(context, target, facts),
   ]);
-  const history = context.history.pendingMove ? context.history : findCopyOwner(histories, facts);
+  const history = context.history.pendingMove
+    ? context.history
+    : findMigrationThatFilledTarget(histories, facts);
   return history
     ? [...checkNoClients(foreign), ...(await checkOverwrittenWrites({ ...context, history }, "target"))]
     : [...checkNoClients(named), ...(await checkNoZnodes(target, facts, histories.flatMap(listCopiedTrees)))];
@@ -69,13 +71,13 @@ export async function findStoppedTarget({
 /** Returns the history of this migration, and of other migrations to these hosts that are back on their source. */
 async function findHistories({ runtime, args, history }: MigrationContext): Promise<History[]> {
   const { hosts } = args.target;
-  const joinsTarget = (run: Run) =>
+  const isMoveToTheseHosts = (run: Run) =>
     isMoveToTarget(run) &&
     listSteps(run.plan).some(({ kind, host }) => kind === awaitQuorum.kind && host in hosts);
   const others = (await findMigrationsOnHosts(runtime, listHostNames(hosts)))
     .filter(({ folder }) => folder !== getMigrationDirectory(runtime.migration))
     .map((migration) => migration.history)
-    .filter((other) => other.isSettledOn("source") && other.runs.some(joinsTarget));
+    .filter((other) => other.isSettledOn("source") && other.runs.some(isMoveToTheseHosts));
   return [history, ...others];
 }
 
@@ -83,7 +85,10 @@ async function findHistories({ runtime, args, history }: MigrationContext): Prom
  * Returns the migration whose whole-ensemble copy is on the target. An undone move has restored the previous data, and
  * a target that was emptied since has only lower zxids.
  */
-function findCopyOwner(histories: readonly History[], { servers }: EnsembleFacts): History | undefined {
+function findMigrationThatFilledTarget(
+  histories: readonly History[],
+  { servers }: EnsembleFacts,
+): History | undefined {
   const [latest] = histories
     .flatMap((history) =>
       history.runs
@@ -114,10 +119,12 @@ function isMoveToTarget({ plan: { operation } }: Run): boolean {
  */
 function listCopiedTrees({ runs }: History): CopiedTree[] {
   return runs.flatMap((run) => {
-    const isCopy = (step: string) => step === verifyCopy.id || (step === copyBulk.id && isMoveToTarget(run));
+    const isCopyStep = (step: string) =>
+      step === verifyCopy.id || (step === copyBulk.id && isMoveToTarget(run));
     const end = run.entries.findLast(
       (entry) =>
-        (entry.event === "done" || (entry.event === "failed" && isMoveToTarget(run))) && isCopy(entry.step),
+        (entry.event === "done" || (entry.event === "failed" && isMoveToTarget(run))) &&
+        isCopyStep(entry.step),
     );
     const roots = run.plan.route?.roots;
     return end && roots ? [{ roots, copiedAtMs: Date.parse(end.at) }] : [];

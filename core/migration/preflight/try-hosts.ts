@@ -20,12 +20,16 @@ const awaitBarrierScript = defineScript<{ directory: string; index: number; coun
 ).returning((output) => output.has("met"));
 
 /** @throws Refusal with the problems of all hosts. Unreachable hosts are reported by other checks. */
-export async function tryHosts(runtime: Pick<RuntimeContext, "host" | "hostNames">): Promise<void> {
-  const found = await Promise.all(runtime.hostNames.map((name) => tryHost(runtime.host(name))));
+export async function tryHostPrerequisites(
+  runtime: Pick<RuntimeContext, "host" | "hostNames">,
+): Promise<void> {
+  const found = await Promise.all(
+    runtime.hostNames.map((name) => tryPrerequisitesOnHost(runtime.host(name))),
+  );
   if (found.flat().length > 0) throw new Refusal(found.flat());
 }
 
-async function tryHost(host: Host): Promise<readonly Problem[]> {
+async function tryPrerequisitesOnHost(host: Host): Promise<readonly Problem[]> {
   try {
     const { isRoot, user, folder } = await host.exec(beginTrialScript, {});
     if (!folder.startsWith("/"))

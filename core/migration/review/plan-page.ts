@@ -24,7 +24,7 @@ import { getMigrationId } from "../state/args";
 import type { ReviewBrief, Review } from "./review";
 import { listAcceptedRisks, formatMigrationFacts, formatOnCallRows, describeRollback } from "./report-facts";
 import { writePage } from "./report-files";
-import { findPauseSteps, buildSummary, collectEnsembleWarnings, type EnsembleReview } from "./summary";
+import { findPauseStepRange, buildSummary, collectEnsembleWarnings, type EnsembleReview } from "./summary";
 import type { Route } from "../../engine/route";
 import { collectMigrationSecrets } from "../session/secrets";
 
@@ -96,7 +96,7 @@ function buildPlanReview({
     refused: [...(problems ?? []), ...(install?.problems ?? [])],
     accepted: listAcceptedRisks(args, route),
     chapters,
-    pause: findPauseSteps(chapters),
+    pause: findPauseStepRange(chapters),
     warnings: install ? collectEnsembleWarnings(args.target) : [],
     diffs: [
       ...moves.flatMap(({ files, to }) => toDiffList(diffConfigFiles(files, to))),

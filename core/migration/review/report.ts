@@ -64,7 +64,7 @@ async function writeReport(
     const last = runs[runs.length - 1];
     // The operation was refused before it did anything, so there is nothing to report.
     if (!last || (failure && getLastEntryTime(last) < failure.since)) return undefined;
-    const report = makeReport(args, runs, failure?.error);
+    const report = buildLatestMoveReport(args, runs, failure?.error);
     const moveRuns = findLatestMoveRuns(runs);
     const name = `${formatTimestamp(report)}-${getOperationLabel(moveRuns[0])}`;
     const page = await writePage(args, name, { html: renderReportPage(report), data: report });
@@ -83,7 +83,7 @@ async function writeReport(
 }
 
 /** Builds the report about the latest move and its repointings. */
-function makeReport(args: MigrationArgs, runs: readonly Run[], error: string | undefined): Report {
+function buildLatestMoveReport(args: MigrationArgs, runs: readonly Run[], error: string | undefined): Report {
   const moveRuns = findLatestMoveRuns(runs);
   const history = readHistory(runs);
   const forward = findMigrationRoute(history);

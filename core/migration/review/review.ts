@@ -7,7 +7,7 @@
 import { computeFileChecksums } from "../../consumers/config-files";
 import { describeSteps } from "../../engine/plan-text";
 import type { Plan } from "../../engine/step";
-import { countByClient } from "../../zookeeper/observation/clients";
+import { countConnectionsByClient } from "../../zookeeper/observation/clients";
 import { countZnodes } from "../../zookeeper/observation/observe";
 import { warnOfConfigManagement } from "../preflight/config-management";
 import { describeConsumer, buildConsumerMove } from "../state/consumers";
@@ -50,7 +50,7 @@ export interface ReviewBrief {
 }
 
 /** @throws Refusal if the target could not load the data */
-export async function reviewForward(
+export async function reviewForwardMove(
   context: Pick<MigrationContext, "runtime" | "args"> & RouteChoice,
   facts: ForwardFacts,
   plan: Plan,
@@ -67,14 +67,14 @@ export async function reviewForward(
   const sourceNote = movesWholeEnsemble(route) ? "" : "; source keeps serving";
   const review = {
     moves:
-      `${ensemble.version ?? "?"} ${formatWithLeader(source, ensemble.leader?.name)} → ` +
-      `${args.target.version} ${formatWithLeader(target)}${sourceNote}`,
+      `${ensemble.version ?? "?"} ${formatServersMarkingLeader(source, ensemble.leader?.name)} → ` +
+      `${args.target.version} ${formatServersMarkingLeader(target)}${sourceNote}`,
     from: source.connectString,
     to: target.connectString,
     ...data,
     pause: pauseParts === undefined ? pause : `${pause}: ${pauseParts}`,
     clients: formatClients(facts, args, route),
-    discovered: formatDiscovered(args, source),
+    discovered: formatDiscoveredArguments(args, source),
     inherited: settings.inherited,
     warnings: [
       ...(instead === undefined ? [] : [`by snapshot, with a longer pause than live, because of ${instead}`]),
@@ -121,7 +121,7 @@ function warnOfSharedSource(args: MigrationArgs, route: Route): string[] {
   ];
 }
 
-function formatDiscovered({ source: args }: MigrationArgs, source: Ensemble): string[] {
+function formatDiscoveredArguments({ source: args }: MigrationArgs, source: Ensemble): string[] {
   return (isManaged(args) ? [] : (args.discovered ?? [])).map((key) => {
     if (key !== "start" && key !== "stop") return `${key} ${source[key]}`;
     return `${key} ${[...new Set(source.servers.map(({ name }) => source.getCommands(name)[key]))].join(" or ")}`;
@@ -150,7 +150,7 @@ export function summarizeFacts(
 }
 
 /** Formats the servers as `zk-old1 zk-old2 (leader) zk-old3`. */
-function formatWithLeader({ servers }: Ensemble, leader?: string): string {
+function formatServersMarkingLeader({ servers }: Ensemble, leader?: string): string {
   return servers.map(({ name }) => (name === leader ? `${name} (leader)` : name)).join(" ");
 }
 
@@ -174,5 +174,7 @@ function formatOtherClients(facts: ForwardFacts, args: MigrationArgs, route: Rou
     more.state === "absent" ? [] : `whoever else uses ${name}`,
   );
   // Hosts that could not be checked come first, because the terminal shows only the first entries.
-  return [...uncounted, ...[...countByClient(foreign).keys()].sort()].map((client) => `${client}: ${fate}`);
+  return [...uncounted, ...[...countConnectionsByClient(foreign).keys()].sort()].map(
+    (client) => `${client}: ${fate}`,
+  );
 }

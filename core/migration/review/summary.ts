@@ -22,7 +22,7 @@ import type { MigrationArgs } from "../state/args";
 import type { ReviewBrief, Review } from "./review";
 import { mayFallBack } from "../state/route";
 import type { Route } from "../../engine/route";
-import { formatLeftToUp } from "../session/preview-checks";
+import { formatSkippedChecks } from "../session/preview-checks";
 import type { Problem } from "../../engine/errors";
 
 export interface SummaryInput {
@@ -74,7 +74,9 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
     [
       "Edits",
       joinNonEmpty(
-        repointings.map(({ stages }) => formatRows([{ phase: "repoint", steps: findLastEdits(stages) }])),
+        repointings.map(({ stages }) =>
+          formatStepsOnOneLine([{ phase: "repoint", steps: findLastEdits(stages) }]),
+        ),
       ),
     ],
     ["Restarts", joinNonEmpty(repointings.map(({ stages }) => formatRestarts(stages)))],
@@ -82,7 +84,7 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
       "Checks",
       joinNonEmpty([...new Set(repointings.flatMap(({ state, stages }) => listChecks(args, state, stages)))]),
     ],
-    ...formatLeftToUp(reviewed.leftToUp),
+    ...formatSkippedChecks(reviewed.leftToUp),
     ...warnings.map((warning): Row => ["Warning", warning]),
     formatRollbackRow(active),
   ];
@@ -93,7 +95,7 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
  * Returns the numbers of the steps that begin and end the write pause. A consumer's pause ends at its release step, or
  * else at its last step before the clean-up.
  */
-export function findPauseSteps(chapters: readonly Chapter[]): PlanReview["pause"] {
+export function findPauseStepRange(chapters: readonly Chapter[]): PlanReview["pause"] {
   const rows = chapters.flatMap((chapter) => chapter.rows);
   const from = rows.findIndex(({ phase }) => phase === "fence");
   const last = chapters.flatMap(({ rows: own }) => {
@@ -106,7 +108,7 @@ export function findPauseSteps(chapters: readonly Chapter[]): PlanReview["pause"
 
 /** Formats the pause as `about 14 s, from step 9 to step 22`. */
 function formatPause(chapters: readonly Chapter[], brief: ReviewBrief | undefined): string {
-  const pause = findPauseSteps(chapters);
+  const pause = findPauseStepRange(chapters);
   const steps = pause ? [`from step ${pause.from} to step ${pause.to}`] : [];
   return [...(brief ? [brief.pause] : []), ...steps].join(", ");
 }
@@ -122,7 +124,7 @@ function formatClients({ consumerHosts: known, otherClients: others }: ReviewBri
  * restart)`.
  */
 function formatRestarts(stages: readonly Stage[]): string {
-  return formatRows(
+  return formatStepsOnOneLine(
     stages.map(({ phase, steps }) => ({ phase, steps: steps.filter(({ role }) => role === "restart") })),
   );
 }
@@ -135,7 +137,7 @@ function listChecks({ verify }: MigrationArgs, state: ConsumerState, stages: rea
   return [...builtIn, ...own];
 }
 
-function formatRows(stages: readonly Stage[]): string {
+function formatStepsOnOneLine(stages: readonly Stage[]): string {
   const steps = listSteps({ stages }).map((step): Step => ({
     ...step,
     description: step.brief ?? step.description,
@@ -228,7 +230,7 @@ export function formatInstallRows(
     ],
     ...lostData.map((finding) => ["Data", finding] as const),
     ...groupFileChanges(diffs).map(([where, lines]) => ["Edit", `${where}\n${lines.join("\n")}`] as const),
-    ...formatLeftToUp(leftToUp),
+    ...formatSkippedChecks(leftToUp),
     ...collectEnsembleWarnings(args).map((warning) => ["Warning", warning] as const),
   ];
 }

@@ -21,7 +21,7 @@ import type { DefinedHandler } from "../../zookeeper/steps/definition/define-ste
 import type { MigrationArgs } from "../state/args";
 import { toStepArguments, listHostMaps, getMigrationId } from "../state/args";
 import { handlers, isStepKindAllowed } from "./handlers";
-import { collectPlaces } from "../plan/choices";
+import { collectPathAndPortArguments } from "../plan/choices";
 
 /**
  * Returns a function that derives a stored step's descriptions from the arguments, or undefined if the step does not
@@ -89,7 +89,9 @@ function requireStepsMatch(run: Run, args: MigrationArgs, steps: readonly Step[]
       .map(([id, result]) => `the result ${JSON.stringify(result)} of ${JSON.stringify(id)}`),
   ];
   const problems =
-    mismatches.length > 0 ? [untrustedJournalProblem(run, args, mismatches)] : checkPlaces(run, args);
+    mismatches.length > 0
+      ? [untrustedJournalProblem(run, args, mismatches)]
+      : checkPathsAndPortsUnchanged(run, args);
   if (problems.length > 0) throw new Refusal(problems);
 }
 
@@ -102,8 +104,8 @@ function findHandler({ kind }: StoredStep, operation: Operation): DefinedHandler
   return isStepKindAllowed(operation, kind) ? handlers[kind] : undefined;
 }
 
-function checkPlaces(run: Run, args: MigrationArgs): Problem[] {
-  const now = collectPlaces(args, run.plan.operation);
+function checkPathsAndPortsUnchanged(run: Run, args: MigrationArgs): Problem[] {
+  const now = collectPathAndPortArguments(args, run.plan.operation);
   return Object.entries(run.plan.places ?? {}).flatMap(([where, then]) => {
     const found = Object.hasOwn(now, where) ? now[where] : undefined;
     return found === undefined || found === then ? [] : [placeChangedProblem(run, where, { found, then })];

@@ -12,7 +12,7 @@ const crashAt = Number(process.env["PULUMI_ZOOKEEPER_CRASH_AT"] ?? "0");
 const signal = process.env["PULUMI_ZOOKEEPER_CRASH_SIGNAL"] ?? "SIGKILL";
 let passed = 0;
 
-export function crashPoint(): void {
+export function crashHereIfRequested(): void {
   passed += 1;
   if (passed === crashAt) kill(pid, signal);
 }

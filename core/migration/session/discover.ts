@@ -15,12 +15,12 @@ import { defineScript } from "../../host/script";
 import { getReleaseDirectory, type EnsembleArgs, type WrittenEnsemble } from "../../zookeeper/config/args";
 import type { DiscoveredEnsemble } from "../../zookeeper/discovery/complete";
 import {
-  completeEnsemble,
+  completeEnsembleArgs,
   discoveredEnsembleSchema,
   discoveredExistingSchema,
 } from "../../zookeeper/discovery/complete";
 import { UNIT_PATH } from "../../zookeeper/config/config-files";
-import { discoverExisting, buildReadOnlyEnsemble } from "../../zookeeper/observation/discover";
+import { discoverExistingEnsemble, buildReadOnlyEnsemble } from "../../zookeeper/observation/discover";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { observeSettings } from "../../zookeeper/observation/observe-settings";
 import { selectInheritedSettings } from "../../zookeeper/config/settings";
@@ -28,8 +28,8 @@ import type { EitherEnsemble, MigrationArgs, WrittenMigration } from "../state/a
 import { completeMigration, getEnsembleId, isManaged, getMigrationId } from "../state/args";
 import { readHistory } from "../state/history";
 import { readMigrationEntries } from "./open";
-import { withQuickDial, withRuntime } from "./runtime";
-import { tryHosts } from "../preflight/try-hosts";
+import { shortenConnectTimeouts, withRuntime } from "./runtime";
+import { tryHostPrerequisites } from "../preflight/try-hosts";
 
 export const inspectInstallationScript = defineScript<{ home: string; unitPath: string }>(
   __dirname,
@@ -65,7 +65,9 @@ export async function discoverMigration(written: WrittenMigration): Promise<Migr
         return earlier;
       }
       const [ofSource, ofTarget] = await Promise.all([
-        isManaged(source) ? inspectEnsemble(runtime, source) : discoverExisting(old, source, earlier?.source),
+        isManaged(source)
+          ? inspectEnsemble(runtime, source)
+          : discoverExistingEnsemble(old, source, earlier?.source),
         inspectEnsemble(runtime, target),
       ]);
       return { source: ofSource, target: ofTarget };
@@ -78,7 +80,7 @@ export async function discoverMigration(written: WrittenMigration): Promise<Migr
     if (error instanceof Refusal)
       await withRuntime({ migration, hosts: [source.hosts] }, async (runtime) => {
         await gatherOrRefuse(getEnsembleHosts(runtime, source).map((host) => host.run(["true"])));
-        await tryHosts(runtime);
+        await tryHostPrerequisites(runtime);
       });
     throw error;
   }
@@ -88,7 +90,7 @@ export async function discoverMigration(written: WrittenMigration): Promise<Migr
 async function isBackOnSource(written: WrittenMigration): Promise<boolean> {
   const options = {
     migration: getMigrationId(written),
-    hosts: [written.source.hosts, written.target.hosts].map(withQuickDial),
+    hosts: [written.source.hosts, written.target.hosts].map(shortenConnectTimeouts),
   };
   try {
     const entries = await withRuntime(options, (runtime) => readMigrationEntries(runtime, written));
@@ -132,7 +134,7 @@ export async function deleteMigrationDiscovery(
 
 export async function discoverEnsemble(written: WrittenEnsemble): Promise<EnsembleArgs> {
   const options = { migration: getEnsembleId(written), hosts: [written.hosts] };
-  return completeEnsemble(
+  return completeEnsembleArgs(
     written,
     await withRuntime(options, (runtime) => inspectEnsemble(runtime, written)),
   );
@@ -183,7 +185,7 @@ async function inspectEnsemble(runtime: Connections, written: WrittenEnsemble): 
 function findInheritedSettings(from: { hosts: Hosts; clientPort?: number }): Promise<Record<string, string>> {
   return withRuntime({ migration: "", hosts: [from.hosts] }, async (runtime) => {
     const hosts = getEnsembleHosts(runtime, from);
-    const found = await discoverExisting(hosts, from);
+    const found = await discoverExistingEnsemble(hosts, from);
     if (found.dataDir === undefined) return {};
     const ensemble = buildReadOnlyEnsemble(from, found).withHosts(runtime);
     return selectInheritedSettings(await observeSettings(ensemble, await observeEnsemble(ensemble)))

@@ -35,11 +35,11 @@ export async function findFinalizedId(written: WrittenMigration): Promise<string
 
 /** Marks the hosts that an interrupted run has missed, or that were rebuilt since. Unreachable hosts are left as they are. */
 export async function restoreFinalizedMarks(written: WrittenMigration, id: string): Promise<void> {
-  const restore = async (host: Host) => {
+  const restoreMarkIfMissing = async (host: Host) => {
     if ((await readFinalizedMark(host)).id === undefined) await writeFinalizedMark(host, id);
   };
   await withTargetRuntime(written, (_, hosts) =>
-    gatherOrRefuse(hosts.map((host) => ifReachable(restore(host)))),
+    gatherOrRefuse(hosts.map((host) => ifReachable(restoreMarkIfMissing(host)))),
   );
 }
 

@@ -63,7 +63,7 @@ export function withMigrationSession<T>(
 ): Promise<T> {
   const { acceptDataLoss } = args;
   const consumers = args.consumers.map(({ name }) => name);
-  const watch = (journal: JournalStore) =>
+  const trackMigrationJournal = (journal: JournalStore) =>
     trackJournal(journal, { migration: getMigrationId(args), consumers, active: args.active });
   const trust: RunValidator = {
     describe: createStepDescriber(args),
@@ -77,7 +77,15 @@ export function withMigrationSession<T>(
   };
   return withMigrationRuntime(args, (opened) =>
     withSession(
-      { opened, ...hosts, caller, concealed: collectMigrationSecrets(args), trust, watch, acceptDataLoss },
+      {
+        opened,
+        ...hosts,
+        caller,
+        concealed: collectMigrationSecrets(args),
+        trust,
+        watch: trackMigrationJournal,
+        acceptDataLoss,
+      },
       act,
     ),
   );

@@ -21,7 +21,7 @@ export function findOtherOwner(
 }
 
 /** The message shown when a previous owner is deleted. */
-export function formatTakenOver(what: string, owner: string): string {
+export function formatPreviousOwnerMessage(what: string, owner: string): string {
   return (
     `no host is touched: this ${what} now belongs to ${owner}, probably because the resource was renamed without aliases. ` +
     "To remove it, destroy that resource. Or run pulumi up here first: then it belongs to this one again."
@@ -29,6 +29,6 @@ export function formatTakenOver(what: string, owner: string): string {
 }
 
 /** The text of the "Takes over" row in the new owner's preview. */
-export function formatTakesOver(owner: string): string {
+export function formatTakeoverNotice(owner: string): string {
   return `it from ${owner}; deleting that resource then changes no host`;
 }

@@ -41,13 +41,13 @@ export async function runPreviewChecks(
   const leftToUp = new Set<string>();
   let pendingInstall: Promise<boolean> | undefined;
   for (const { stage, checks, followsChanges } of listChecks(plan, earlier)) {
-    const runOrSkip = async ({ step, name, runs }: PlannedCheck) => {
+    const runOrSkipCheck = async ({ step, name, runs }: PlannedCheck) => {
       const canRun =
         runs === "always" ||
         (runs === "unlessHostsChange" && !followsChanges && !(await (pendingInstall ??= isInstallPending())));
       return canRun ? { problems: await runCheck(runtime, step, stage) } : { skipped: name };
     };
-    for (const outcome of await Promise.all(checks.map(runOrSkip))) {
+    for (const outcome of await Promise.all(checks.map(runOrSkipCheck))) {
       if (outcome.problems) problems.push(...outcome.problems);
       else leftToUp.add(outcome.skipped);
     }
@@ -56,7 +56,7 @@ export async function runPreviewChecks(
 }
 
 /** Returns the summary's row about the checks that were not run, if there are any. */
-export function formatLeftToUp(leftToUp: readonly string[] = []): Row[] {
+export function formatSkippedChecks(leftToUp: readonly string[] = []): Row[] {
   return leftToUp.length > 0 ? [["Left to up", leftToUp.join("; ")]] : [];
 }
 
@@ -72,13 +72,13 @@ function listChecks({ stages }: Pick<Plan, "stages">, earlier: CheckOptions["ear
   const lastFenceIndex = stages.findLastIndex(({ phase }) => phase === "fence");
   const candidates = lastFenceIndex === -1 ? stages : stages.slice(0, lastFenceIndex + 1);
   // A resumed run repeats the steps that start something.
-  const isAhead = (step: Step) => !earlier?.results.has(step.id) || step.startsAgain === true;
+  const isStillToRun = (step: Step) => !earlier?.results.has(step.id) || step.startsAgain === true;
   return candidates.map((stage, index) => ({
     stage,
-    checks: stage.steps.filter(isAhead).flatMap((step) => toPlannedCheck(step, stage)),
+    checks: stage.steps.filter(isStillToRun).flatMap((step) => toPlannedCheck(step, stage)),
     followsChanges: candidates
       .slice(0, index)
-      .some(({ steps }) => steps.some((step) => isAhead(step) && !isCheck(step))),
+      .some(({ steps }) => steps.some((step) => isStillToRun(step) && !isCheck(step))),
   }));
 }
 

@@ -74,7 +74,7 @@ export async function withRuntime<T>(
 const QUICK_DIAL_SECONDS = 5;
 
 /** Returns the same hosts with one short connection attempt, for a query that must not wait for hosts that are down. */
-export function withQuickDial(hosts: Hosts): Hosts {
+export function shortenConnectTimeouts(hosts: Hosts): Hosts {
   return Object.fromEntries(
     Object.entries(hosts).map(([name, host]) => {
       const perDialTimeout = Math.min(

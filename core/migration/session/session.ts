@@ -31,7 +31,7 @@ import { cacheJournal } from "../../journal/journal-cache";
 import { RemoteJournal } from "../../journal/remote-journal";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { concealJournal, concealProgress } from "./conceal-secrets";
-import { crashPoint } from "./crash-point";
+import { crashHereIfRequested } from "./crash-point";
 import { getOperationHandlers } from "./handlers";
 import { findOtherOwner } from "./owner";
 import type { Caller } from "./progress";
@@ -144,18 +144,18 @@ export async function readJournal(
  * to a single host, which may be down at the next read.
  */
 function requireLockForWrites(journal: RemoteJournal, lock: Lock, { isTrusted }: RunValidator): JournalStore {
-  const write = async (act: () => Promise<void>) => {
+  const writeUnderLock = async (act: () => Promise<void>) => {
     lock.lost.throwIfAborted();
-    crashPoint();
+    crashHereIfRequested();
     await act();
-    crashPoint();
+    crashHereIfRequested();
   };
   return {
-    append: (entries) => write(() => journal.append(entries)),
+    append: (entries) => writeUnderLock(() => journal.append(entries)),
     async read() {
       const { entries, missed } = await journal.readWithMissingLines(isTrusted);
       const isLacking = [...missed.values()].some((lines) => lines.length > 0);
-      if (isLacking) await write(() => journal.writeMissingLines(missed));
+      if (isLacking) await writeUnderLock(() => journal.writeMissingLines(missed));
       return entries;
     },
   };
@@ -181,14 +181,14 @@ function openSession({
   const progress = caller;
   const getCurrentTime = () => new Date();
   const readRuns = async () => reconstructRuns(await store.read(), trust.describe);
-  const reread = async (id: string) => {
+  const rereadRun = async (id: string) => {
     const run = (await readRuns()).find((candidate) => candidate.id === id);
     if (!run) throw new Error(`run ${id} vanished from the journal`);
     return run;
   };
   // Plans made by this session need no validation, so a failed move can always be undone.
   const planned = new Set<string>();
-  const isOwn = ({ entries: [first] }: Run) =>
+  const isPlannedByThisSession = ({ entries: [first] }: Run) =>
     first?.event === "begin" && planned.has(computeFingerprint(first.plan));
   return {
     runtime,
@@ -208,10 +208,10 @@ function openSession({
         progress,
         ...part,
       });
-      return reread(run);
+      return rereadRun(run);
     },
     async resume(run, part) {
-      if (!isOwn(run)) trust.checkResume(run);
+      if (!isPlannedByThisSession(run)) trust.checkResume(run);
       progress.log(`resuming: ${formatRun(run)}`);
       const journal = Journal.resume(store, run, getCurrentTime);
       await execute({
@@ -224,10 +224,12 @@ function openSession({
         acceptDataLoss,
         ...part,
       });
-      return reread(run.id);
+      return rereadRun(run.id);
     },
     async undoRun(read) {
-      const { run, skipped } = isOwn(read) ? { run: read, skipped: [] } : trust.checkUndo(read);
+      const { run, skipped } = isPlannedByThisSession(read)
+        ? { run: read, skipped: [] }
+        : trust.checkUndo(read);
       for (const { host, id } of skipped)
         progress.log(
           `${host}  ${JSON.stringify(id)} is not undone: this host was removed from the arguments`,

@@ -74,7 +74,7 @@ export function formatWriteStatus(history: History, requested: RequestedState): 
   if (pendingMove && hasFenced(pendingMove)) {
     const { operation } = pendingMove.plan;
     const who = consumers.join(", ") || "everything that uses ZooKeeper";
-    return formatPaused(
+    return formatWritesPausedMessage(
       `${who} cannot write, because the ${formatOperation(operation)} is half done`,
       operation.to,
       requested,
@@ -82,14 +82,14 @@ export function formatWriteStatus(history: History, requested: RequestedState): 
   }
   const behind = consumers.filter((name) => history.awaitsRepointing(name) && !history.isReleased(name));
   if (behind.length === 0) return WRITES_NOT_PAUSED;
-  return formatPaused(
+  return formatWritesPausedMessage(
     `the data is on the ${active}, and ${behind.join(", ")} is not repointed to it yet`,
     active,
     requested,
   );
 }
 
-function formatPaused(why: string, to: ActiveSide, { active }: RequestedState): string {
+function formatWritesPausedMessage(why: string, to: ActiveSide, { active }: RequestedState): string {
   const other = getOppositeSide(to);
   const formatCommand = (side: ActiveSide) =>
     side === active ? "run the same command again." : formatActivateCommand(side);

@@ -24,7 +24,7 @@ import { toEnsemble } from "../../zookeeper/server/build-ensemble";
 import type { Consumer } from "../../consumers/drivers";
 import { consumerSchema, getConsumerDeclaration, getConsumerDriver } from "../../consumers/drivers";
 import type { DiscoveredEnsemble, DiscoveredExisting } from "../../zookeeper/discovery/complete";
-import { completeEnsemble, completeExisting } from "../../zookeeper/discovery/complete";
+import { completeEnsembleArgs, completeExistingArgs } from "../../zookeeper/discovery/complete";
 import type { ActiveSide } from "../../engine/operation";
 import type { ConsumerHost } from "../../zookeeper/observation/client-processes";
 
@@ -176,9 +176,9 @@ export function completeMigration(
   return {
     ...written,
     source: isManaged(source)
-      ? completeEnsemble(source, found.source)
-      : completeExisting(source, found.source),
-    target: completeEnsemble(target, found.target),
+      ? completeEnsembleArgs(source, found.source)
+      : completeExistingArgs(source, found.source),
+    target: completeEnsembleArgs(target, found.target),
   };
 }
 
@@ -226,7 +226,7 @@ export function getEnsembleId(args: WrittenEnsemble): string {
 /** Converts the migration's arguments to the lookup interface that steps use. */
 export function toStepArguments(args: MigrationArgs): Arguments {
   const buildEnsemble = (side: ActiveSide) =>
-    toEnsemble(side, args[side]).with({ mayForward: args.forwardClientPort || undefined });
+    toEnsemble(side, args[side]).withTraits({ mayForward: args.forwardClientPort || undefined });
   const ensembles = { source: buildEnsemble("source"), target: buildEnsemble("target") };
   return {
     ensemble: (side) => ensembles[side],

@@ -14,7 +14,7 @@ import type { History } from "./history";
 import type { Consumer } from "../../consumers/drivers";
 import { getConsumerDeclaration, getConsumerDriver } from "../../consumers/drivers";
 import type { Endpoint, Host } from "../../host/contract";
-import { checkDialledPorts, selectDialledEnsembles } from "../../consumers/secure";
+import { checkConsumerPortAvailable, selectPlainOrTlsEnsembles } from "../../consumers/secure";
 
 /** Observes all consumers concurrently, before a move to the given side. */
 export function observeConsumers(context: MigrationContext, to: ActiveSide): Promise<ConsumerState[]> {
@@ -62,14 +62,14 @@ export function predictStateAfterMove({ consumer, facts }: ConsumerState): Consu
 
 /** Builds the input from which a driver plans its steps. */
 export function buildConsumerMove(args: MigrationArgs, state: ConsumerState, route: Route): ConsumerMove {
-  return { ...state, ...selectDialledEnsembles(state.consumer, getMoveEnsembles(args, route.to)), route };
+  return { ...state, ...selectPlainOrTlsEnsembles(state.consumer, getMoveEnsembles(args, route.to)), route };
 }
 
 /** Returns no problems for an offline plan, which has no observed facts. */
 export function checkConsumer({ facts, ...move }: ConsumerMove, healthMatters: boolean): Problem[] {
   if (!facts) return [];
   return [
-    ...(healthMatters ? checkDialledPorts(move) : []),
+    ...(healthMatters ? checkConsumerPortAvailable(move) : []),
     ...getConsumerDriver(move.consumer).check({ ...move, facts }, healthMatters),
   ];
 }
@@ -102,7 +102,7 @@ function buildConsumerContext(
   consumer: Consumer,
   { kind: operation, to: side }: Pick<Move | Repointing, "kind" | "to">,
 ): ConsumerContext<Consumer> {
-  const { from, to } = selectDialledEnsembles(consumer, getMoveEnsembles(args, side));
+  const { from, to } = selectPlainOrTlsEnsembles(consumer, getMoveEnsembles(args, side));
   return {
     runtime,
     consumer,
@@ -136,7 +136,7 @@ export function listConsumerEndpoints({
   args,
 }: Pick<MigrationContext, "runtime" | "args">): Endpoint<Host>[] {
   const all = args.consumers.flatMap((consumer) => {
-    const port = selectDialledEnsembles(consumer, getMoveEnsembles(args, "target")).to.clientPort;
+    const port = selectPlainOrTlsEnsembles(consumer, getMoveEnsembles(args, "target")).to.clientPort;
     return listClientHosts(consumer).map(
       ({ name }) => [`${name} ${port}`, { host: runtime.host(name), port }] as const,
     );

@@ -102,13 +102,13 @@ export function readHistory(runs: readonly Run[]): History {
     fencedBy: findFencingMoveId,
     awaitsRepointing,
     finalized,
-    deferred: moved && !finalized ? findDeferred(moved, runs) : [],
+    deferred: moved && !finalized ? findOutstandingDeferredStages(moved, runs) : [],
     findLastRepointing: (consumer) =>
       repointings.findLast((run) => getConsumerName(run) === consumer && run.outcome !== "undone"),
     isReleased: (consumer) => {
       const last = repointedSince.findLast((run) => getConsumerName(run) === consumer);
       const repointing = last?.outcome === undefined && last?.plan.operation.to === active ? last : undefined;
-      if (repointing && hasReleased(repointing)) return true;
+      if (repointing && hasResumedWriters(repointing)) return true;
       const isStoppedForRestart = repointing?.begunSteps.some(({ role }) => role === "fence") ?? false;
       return moved !== undefined && isConsumerForwarded(moved, consumer) && !isStoppedForRestart;
     },
@@ -131,7 +131,7 @@ export function isCompletedSince(runs: readonly Run[], run: Run, stepId: string)
     .some(({ plan, results }) => plan.operation.kind === "maintenance" && results.has(stepId));
 }
 
-function findDeferred(move: Run, runs: readonly Run[]): Stage[] {
+function findOutstandingDeferredStages(move: Run, runs: readonly Run[]): Stage[] {
   const isOutstanding = ({ id }: Step) => move.deferred.has(id) && !isCompletedSince(runs, move, id);
   return move.plan.stages
     .map((stage) => ({ ...stage, steps: stage.steps.filter(isOutstanding) }))
@@ -196,7 +196,7 @@ export function isUndoneExceptOnDestination({ isUndoing, begunSteps }: Run): boo
   return isUndoing && begunSteps.every((step) => step.undo === undefined || isDestinationSetupStep(step));
 }
 
-function hasReleased({ plan, results }: Run): boolean {
+function hasResumedWriters({ plan, results }: Run): boolean {
   const release = listPhaseSteps(plan, "release");
   return release.length > 0 && release.every(({ id }) => results.has(id));
 }

@@ -39,7 +39,7 @@ export type Action =
  * @throws Refusal if the goal is impossible, or not possible yet
  */
 export function decideNextActions(history: History, goal: Goal): readonly Action[] {
-  const problem = checkFinalized(history, goal);
+  const problem = checkGoalAgainstFinalization(history, goal);
   if (problem) throw new Refusal([problem]);
   const { pendingMove, standby } = history;
   // A standby keeps waiting for as long as the target should serve.
@@ -117,7 +117,10 @@ function predictHistory({ runs }: History, { kind, run }: UnfinishedMoveAction):
   return readHistory(runs.map((candidate) => (candidate === run ? settled : candidate)));
 }
 
-function checkFinalized(history: History, { active, finalized, consumers }: Goal): Problem | undefined {
+function checkGoalAgainstFinalization(
+  history: History,
+  { active, finalized, consumers }: Goal,
+): Problem | undefined {
   if (history.finalized) return active === "target" ? undefined : ROLLBACK_CLOSED;
   if (!finalized) return undefined;
   const found = findFinalizeBlocker(history, active, consumers);

@@ -110,7 +110,7 @@ export function chooseRollbackRoute(args: RouteArgs, forward: Route | undefined)
 export function checkRollbackRoute(route: Route, forward: Route | undefined): Problem[] {
   // Allow `tree` after `none`, because the data that a consumer has rebuilt on the target is safe to copy back.
   const isRebuilt = forward?.strategy === "none" && route.strategy === "tree";
-  return isRebuilt ? [] : checkCopied(route, forward);
+  return isRebuilt ? [] : checkRouteMatchesCopiedData(route, forward);
 }
 
 /**
@@ -135,10 +135,10 @@ export function chooseRepointRoute(args: RouteArgs, moves: MoveHistory, to: Acti
 
 /** A consumer must not be repointed to data that the move has not copied. */
 export function checkRouteAfterMove(route: Route, moves: MoveHistory): Problem[] {
-  return checkCopied(route, findRecordedRoute(moves, route.to));
+  return checkRouteMatchesCopiedData(route, findRecordedRoute(moves, route.to));
 }
 
-function checkCopied(route: Route, taken: Route | undefined): Problem[] {
+function checkRouteMatchesCopiedData(route: Route, taken: Route | undefined): Problem[] {
   if (!taken || movesWholeEnsemble(taken) || route.strategy === "none") return [];
   const formatRoots = ({ roots = [] }: Route) => [...new Set(roots)].sort().join("\n");
   if (route.strategy === taken.strategy && formatRoots(route) === formatRoots(taken)) return [];

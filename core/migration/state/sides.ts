@@ -18,7 +18,7 @@ export function getMoveEnsembles(args: MigrationArgs, to: ActiveSide): EnsembleP
 }
 
 /** Returns the names of the servers that are not serving, including unreachable servers. */
-export function findNonServing(...ensembles: readonly EnsembleFacts[]): ReadonlySet<string> {
+export function findNonServingServerNames(...ensembles: readonly EnsembleFacts[]): ReadonlySet<string> {
   const all = ensembles.flatMap(({ servers }) => servers);
   return new Set(all.filter(({ seen }) => seen?.answer.kind !== "serving").map(({ server }) => server.name));
 }
@@ -27,7 +27,7 @@ export function findNonServing(...ensembles: readonly EnsembleFacts[]): Readonly
 export function applyObservedTraits(ensemble: Ensemble, facts: EnsembleFacts): Ensemble {
   const configs = facts.servers.flatMap(({ seen }) => getKnownValue(seen?.config) ?? []);
   if (ensemble.managed || configs.length === 0) return ensemble;
-  return ensemble.with({
+  return ensemble.withTraits({
     observers: listObserverNames({ servers: facts.servers.map(({ server }) => server) }),
     version: facts.version,
     juteMaxBuffer: Math.min(
@@ -49,5 +49,9 @@ export function applyRecordedTraits(
   const { traits, observers } = readEarlierMove(forward) ?? {};
   // Fall back to the recorded version even if servers run, because a server without a quorum does not report its
   // version.
-  return source.with({ ...(isRunning ? {} : traits), version: source.version ?? traits?.version, observers });
+  return source.withTraits({
+    ...(isRunning ? {} : traits),
+    version: source.version ?? traits?.version,
+    observers,
+  });
 }

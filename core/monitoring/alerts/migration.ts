@@ -11,14 +11,14 @@ export function buildMigrationAlerts(monitoring: Monitoring): Alert[] {
   const kinds = new Set(listMonitoredSides(monitoring).map((side) => side.metrics.kind));
   const byPort = kinds.has("prometheus");
   const byText = kinds.has("textfile");
-  const joinExpressions = (port: string, text: string) =>
+  const joinAvailableExpressions = (port: string, text: string) =>
     [...(byPort ? [port] : []), ...(byText ? [text] : [])].join(" or ");
   if (!byPort && !byText) return [];
   return [
     {
       name: "ZooKeeperClientOnUnusedEnsemble",
       severity: "critical",
-      expr: joinExpressions(
+      expr: joinAvailableExpressions(
         'num_alive_connections{role!="serving"} > 0',
         'zookeeper_srvr_clients{role!="serving"} > 0',
       ),
@@ -39,7 +39,7 @@ export function buildMigrationAlerts(monitoring: Monitoring): Alert[] {
     {
       name: "ZooKeeperStoppedServerRuns",
       severity: "warning",
-      expr: joinExpressions(
+      expr: joinAvailableExpressions(
         'up{job="zookeeper",role="stopped"} == 1',
         'zookeeper_srvr_up{role="stopped"} == 1',
       ),

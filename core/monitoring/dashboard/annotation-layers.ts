@@ -6,7 +6,10 @@ import { type AnnotationQuery, AnnotationQueryBuilder } from "@grafana/grafana-f
 const STARTED_SERVING_QUERY =
   'count by (ensemble) (up{role="serving"}) unless count by (ensemble) (up{role="serving"} offset 2m)';
 
-export function buildServiceAnnotation(prometheus: { type: string; uid: string }): Builder<AnnotationQuery> {
+export function buildStartedServingAnnotation(prometheus: {
+  type: string;
+  uid: string;
+}): Builder<AnnotationQuery> {
   return new AnnotationQueryBuilder()
     .name("comes into service")
     .datasource(prometheus)

@@ -19,7 +19,7 @@ import {
 import { DataqueryBuilder } from "@grafana/grafana-foundation-sdk/prometheus";
 import { PanelBuilder as Stat } from "@grafana/grafana-foundation-sdk/stat";
 import { PanelBuilder as Line } from "@grafana/grafana-foundation-sdk/timeseries";
-import { buildServiceAnnotation } from "./annotation-layers";
+import { buildStartedServingAnnotation } from "./annotation-layers";
 import { type Chart, DASHBOARD_ROWS } from "./panels";
 
 export const DASHBOARD_UID = "pulumi-zookeeper";
@@ -49,7 +49,7 @@ export function buildDashboard(): Dashboard {
         .includeAll(true)
         .current({ selected: true, text: "All", value: "$__all" }),
     )
-    .annotations([buildServiceAnnotation(PROMETHEUS)]);
+    .annotations([buildStartedServingAnnotation(PROMETHEUS)]);
   for (const row of DASHBOARD_ROWS) {
     builder.withRow(new RowBuilder(row.title));
     for (const chart of row.charts) builder.withPanel(buildPanel(chart));

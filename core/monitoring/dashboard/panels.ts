@@ -29,7 +29,7 @@ export const DASHBOARD_ROWS: readonly DashboardRow[] = [
   {
     title: "Migration: old and new side by side",
     charts: [
-      ...buildChartPair((side) =>
+      ...buildOldAndNewCharts((side) =>
         buildLineChart({
           title: `Clients, ${side} side`,
           unit: "short",
@@ -38,7 +38,7 @@ export const DASHBOARD_ROWS: readonly DashboardRow[] = [
           description: "None on the side that is out of use.",
         }),
       ),
-      ...buildChartPair((side) =>
+      ...buildOldAndNewCharts((side) =>
         buildLineChart({
           title: `Writes, ${side} side`,
           unit: "wps",
@@ -47,7 +47,7 @@ export const DASHBOARD_ROWS: readonly DashboardRow[] = [
           description: "Zero on the side that is out of use, and on both sides during the pause.",
         }),
       ),
-      ...buildChartPair((side) =>
+      ...buildOldAndNewCharts((side) =>
         buildLineChart({
           title: `Znodes, ${side} side`,
           unit: "short",
@@ -296,7 +296,7 @@ export const DASHBOARD_ROWS: readonly DashboardRow[] = [
   },
 ];
 
-function buildChartPair(buildChart: (side: "old" | "new") => Chart): Chart[] {
+function buildOldAndNewCharts(buildChart: (side: "old" | "new") => Chart): Chart[] {
   return [buildChart("old"), buildChart("new")];
 }
 

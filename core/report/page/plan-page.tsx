@@ -108,8 +108,8 @@ export function renderPlanPage(review: PlanReview): string {
 }
 
 function moveWritePauseFirst(summary: readonly Row[]): Row[] {
-  const isPause = ([name]: Row) => name === WRITE_PAUSE_LABEL;
-  return [...summary.filter(isPause), ...summary.filter((fact) => !isPause(fact))];
+  const isWritePauseRow = ([name]: Row) => name === WRITE_PAUSE_LABEL;
+  return [...summary.filter(isWritePauseRow), ...summary.filter((fact) => !isWritePauseRow(fact))];
 }
 
 function sum(counts: readonly number[]): number {
@@ -124,9 +124,12 @@ interface StepsProps extends Pick<PlanReview, "pause"> {
 
 function Steps({ rows, before, pause }: StepsProps) {
   const noReturn = rows.findIndex((row) => row.pointOfNoReturn);
-  const isPaused = (number: number) => pause !== undefined && pause.from <= number && number <= pause.to;
+  const isStepInWritePause = (number: number) =>
+    pause !== undefined && pause.from <= number && number <= pause.to;
   const getRowClass = (index: number) =>
-    [isPaused(before + index + 1) ? "paused" : "", index === noReturn ? "noreturn" : ""].join(" ").trim();
+    [isStepInWritePause(before + index + 1) ? "paused" : "", index === noReturn ? "noreturn" : ""]
+      .join(" ")
+      .trim();
   return (
     <div class="card">
       <table>

@@ -105,7 +105,7 @@ function Verifications({ report }: { report: Report }) {
             <dt>found</dt>
             <dd>{verification.found}</dd>
             {Object.entries(verification.compared)
-              .map(formatCompared)
+              .map(formatComparedField)
               .map(([name, value]) => (
                 <>
                   <dt>{name}</dt>
@@ -120,7 +120,7 @@ function Verifications({ report }: { report: Report }) {
 }
 
 /** Formats a compared value for display: the key as words (`aclDigest` becomes "acl digest"), and a zxid in hex. */
-function formatCompared([key, value]: readonly [string, string]): readonly [string, string] {
+function formatComparedField([key, value]: readonly [string, string]): readonly [string, string] {
   const name = key.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
   return [name, name === "zxid" && /^\d+$/.test(value) ? `0x${BigInt(value).toString(16)}` : value];
 }

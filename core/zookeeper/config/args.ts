@@ -209,8 +209,8 @@ export const ensembleSchema = z
     acceptEmptyMajority,
   })
   .superRefine((args, context) => {
-    const unsafe = [...findSecrets(args), ...findSystemDirectories(args)];
-    for (const { path, ...details } of [...findInconsistencies(args), ...unsafe])
+    const unsafe = [...findSecretsInPlainConfig(args), ...findSystemDirectories(args)];
+    for (const { path, ...details } of [...findConflictingArgs(args), ...unsafe])
       context.addIssue(createCustomIssue(path, details));
   })
   .describe("the ensemble to install");
@@ -306,8 +306,8 @@ export function getReleaseDirectory(args: Pick<WrittenEnsemble, "installDir" | "
 }
 
 /** Reports secrets in `zooCfg` and `jvm.flags`, which are printed in previews and stored in journals. */
-function findSecrets(args: Pick<WrittenEnsemble, "zooCfg" | "jvm">): ArgumentProblem[] {
-  const isSecret = (key: string) => /passw|secret|passphrase|superDigest/i.test(key);
+function findSecretsInPlainConfig(args: Pick<WrittenEnsemble, "zooCfg" | "jvm">): ArgumentProblem[] {
+  const isSecretKey = (key: string) => /passw|secret|passphrase|superDigest/i.test(key);
   const details: Omit<CustomProblem, "found"> = {
     code: "secret-in-configuration",
     expected: "no secret, since this is printed in previews",
@@ -315,10 +315,10 @@ function findSecrets(args: Pick<WrittenEnsemble, "zooCfg" | "jvm">): ArgumentPro
   };
   return [
     ...Object.keys(args.zooCfg)
-      .filter((key) => isSecret(key) && !/(path|file|location)$/i.test(key))
+      .filter((key) => isSecretKey(key) && !/(path|file|location)$/i.test(key))
       .map((key) => ({ path: ["zooCfg", key], found: "a secret in zoo.cfg", ...details })),
     ...args.jvm.flags.flatMap((flag, index) =>
-      flag.split(/\s+/).some((token) => isSecret(token.split("=")[0] ?? ""))
+      flag.split(/\s+/).some((token) => isSecretKey(token.split("=")[0] ?? ""))
         ? [{ path: ["jvm", "flags", String(index)], found: "a secret among the JVM's flags", ...details }]
         : [],
     ),
@@ -327,8 +327,9 @@ function findSecrets(args: Pick<WrittenEnsemble, "zooCfg" | "jvm">): ArgumentPro
 
 function findSystemDirectories(args: Pick<WrittenEnsemble, DirectoryArgument>): ArgumentProblem[] {
   // Skip malformed paths, which the schema already reports.
-  const isRefused = (path: string) => installedPath.safeParse(path).success && isSystemDirectory(path);
-  return DIRECTORY_ARGUMENTS.filter((argument) => isRefused(args[argument])).map((argument) => ({
+  const isValidSystemPath = (path: string) =>
+    installedPath.safeParse(path).success && isSystemDirectory(path);
+  return DIRECTORY_ARGUMENTS.filter((argument) => isValidSystemPath(args[argument])).map((argument) => ({
     code: "system-folder",
     path: [argument],
     found: `the system's folder ${args[argument]}`,
@@ -350,7 +351,7 @@ interface ArgumentProblem extends CustomProblem {
   readonly path: string[];
 }
 
-function findInconsistencies(args: ComparedArgs): ArgumentProblem[] {
+function findConflictingArgs(args: ComparedArgs): ArgumentProblem[] {
   const problems: ArgumentProblem[] = [];
   const names = listHostNames(args.hosts);
   const ids = assignServerIds(args);
@@ -399,7 +400,7 @@ function findInconsistencies(args: ComparedArgs): ArgumentProblem[] {
       });
     }
   }
-  problems.push(...checkFiles(args));
+  problems.push(...checkFileDestinations(args));
   const ports = [args.clientPort, args.peerPort, args.electionPort];
   if (args.metrics !== false) ports.push(args.metrics.port);
   for (const key of Object.keys(args.zooCfg)) {
@@ -425,7 +426,7 @@ function findInconsistencies(args: ComparedArgs): ArgumentProblem[] {
   return problems;
 }
 
-function checkFiles({ hosts, files }: ComparedArgs): ArgumentProblem[] {
+function checkFileDestinations({ hosts, files }: ComparedArgs): ArgumentProblem[] {
   const names = listHostNames(hosts);
   const details = {
     code: "file-place-unclear",
@@ -434,9 +435,11 @@ function checkFiles({ hosts, files }: ComparedArgs): ArgumentProblem[] {
   } as const;
   return Object.entries(files).flatMap(([key, file]) => {
     const unknown = file.hosts?.find((name) => !names.includes(name));
-    const isOther = ({ name, path }: { name: string; path: string }) =>
+    const isEarlierFileAtSamePath = ({ name, path }: { name: string; path: string }) =>
       path === file.path && name < `files.${key}`;
-    const twice = (file.hosts ?? names).find((name) => listFilesForHost(files, name).some(isOther));
+    const twice = (file.hosts ?? names).find((name) =>
+      listFilesForHost(files, name).some(isEarlierFileAtSamePath),
+    );
     const found =
       unknown === undefined ? twice && `a second ${file.path} for ${twice}` : `the unknown host ${unknown}`;
     return found ? [{ path: ["files", key], found, ...details }] : [];

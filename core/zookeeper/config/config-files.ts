@@ -101,11 +101,11 @@ export function getCustomSettings({ zooCfg, jvm }: Pick<EnsembleArgs, "zooCfg" |
 function renderZooCfg(args: EnsembleArgs): string {
   const entries = buildZooCfgEntries(args);
   if (entries["clientPort"] === NO_PORT) delete entries["clientPort"];
-  return formatEntries(entries);
+  return formatJavaProperties(entries);
 }
 
 /** Formats entries as a Java properties file. */
-export function formatEntries(entries: Readonly<Record<string, string>>): string {
+export function formatJavaProperties(entries: Readonly<Record<string, string>>): string {
   return joinLines(Object.entries(entries).map(([key, value]) => `${key}=${value.replaceAll("\\", "\\\\")}`));
 }
 

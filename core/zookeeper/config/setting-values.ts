@@ -42,39 +42,39 @@ function isKeyOf<Table extends object>(table: Table, key: string): key is keyof 
  * Parses like `Boolean.parseBoolean` and `QuorumPeerConfig.parseBoolean`: only `true`, in any case, turns the switch
  * on.
  */
-const parseOffByDefault = (text: string | undefined) => text?.toLowerCase() === "true";
-const parseOnByDefault = (text: string | undefined) => parseOffByDefault(text ?? "true");
-const requireExactWord = (word: string) => (text: string | undefined) => text === word;
+const parseBooleanDefaultFalse = (text: string | undefined) => text?.toLowerCase() === "true";
+const parseBooleanDefaultTrue = (text: string | undefined) => parseBooleanDefaultFalse(text ?? "true");
+const createExactWordMatcher = (word: string) => (text: string | undefined) => text === word;
 
 const SWITCHES = {
   // Read by ZooKeeper's QuorumPeerConfig class.
-  sslQuorum: parseOffByDefault,
-  portUnification: parseOffByDefault,
-  "quorum.auth.enableSasl": parseOffByDefault,
-  "quorum.auth.serverRequireSasl": parseOffByDefault,
-  "quorum.auth.learnerRequireSasl": parseOffByDefault,
+  sslQuorum: parseBooleanDefaultFalse,
+  portUnification: parseBooleanDefaultFalse,
+  "quorum.auth.enableSasl": parseBooleanDefaultFalse,
+  "quorum.auth.serverRequireSasl": parseBooleanDefaultFalse,
+  "quorum.auth.learnerRequireSasl": parseBooleanDefaultFalse,
   // Read by ZooKeeper's NettyServerCnxnFactory, EphemeralType and QuorumPeer.
-  "client.portUnification": parseOffByDefault,
-  extendedTypesEnabled: parseOffByDefault,
-  emulate353TTLNodes: parseOffByDefault,
-  "-Dreadonlymode.enabled": parseOffByDefault,
+  "client.portUnification": parseBooleanDefaultFalse,
+  extendedTypesEnabled: parseBooleanDefaultFalse,
+  emulate353TTLNodes: parseBooleanDefaultFalse,
+  "-Dreadonlymode.enabled": parseBooleanDefaultFalse,
   // Read by ZooKeeper's ZooKeeperServer class.
-  enforceQuota: parseOffByDefault,
-  allowSaslFailedClients: parseOffByDefault,
-  "digest.enabled": parseOnByDefault,
-  skipACL: requireExactWord("yes"),
+  enforceQuota: parseBooleanDefaultFalse,
+  allowSaslFailedClients: parseBooleanDefaultFalse,
+  "digest.enabled": parseBooleanDefaultTrue,
+  skipACL: createExactWordMatcher("yes"),
   // Read by ZooKeeper's Leader class.
   leaderServes: (text: string | undefined) => text !== "no",
   // Read by ZooKeeper's AuthenticationHelper, DigestAuthenticationProvider and SaslServerCallbackHandler.
-  sessionRequireClientSASLAuth: parseOffByDefault,
-  "enforce.auth.enabled": parseOffByDefault,
-  "DigestAuthenticationProvider.enabled": parseOnByDefault,
-  "kerberos.removeHostFromPrincipal": requireExactWord("true"),
-  "kerberos.removeRealmFromPrincipal": requireExactWord("true"),
+  sessionRequireClientSASLAuth: parseBooleanDefaultFalse,
+  "enforce.auth.enabled": parseBooleanDefaultFalse,
+  "DigestAuthenticationProvider.enabled": parseBooleanDefaultTrue,
+  "kerberos.removeHostFromPrincipal": createExactWordMatcher("true"),
+  "kerberos.removeRealmFromPrincipal": createExactWordMatcher("true"),
   // Read by ZooKeeper's X509Util. From 3.9 on, FIPS mode defaults to on, so callers must check the version.
-  "ssl.hostnameVerification": parseOnByDefault,
-  "ssl.quorum.hostnameVerification": parseOnByDefault,
-  "fips-mode": parseOffByDefault,
+  "ssl.hostnameVerification": parseBooleanDefaultTrue,
+  "ssl.quorum.hostnameVerification": parseBooleanDefaultTrue,
+  "fips-mode": parseBooleanDefaultFalse,
 };
 
 const INTEGERS = {

@@ -136,11 +136,11 @@ export function selectInheritedSettings({ version, servers }: EnsembleSettings) 
   const all = [...servers.values()];
   const candidates = new Map(all.flatMap((item) => [...item]).sort(([a], [b]) => a.localeCompare(b, "en")));
   const wanted = [...candidates].filter(([key, value]) => isInherited(classifySetting(key, value, version)));
-  const isAgreed = ([key, value]: [string, string]) =>
+  const isSameOnAllServers = ([key, value]: [string, string]) =>
     all.every((settings) => isSameValue(key, settings.get(key), value));
   return {
-    inherited: Object.fromEntries(wanted.filter(isAgreed)),
-    differing: wanted.filter((item) => !isAgreed(item)).map(([key]) => key),
+    inherited: Object.fromEntries(wanted.filter(isSameOnAllServers)),
+    differing: wanted.filter((item) => !isSameOnAllServers(item)).map(([key]) => key),
   };
 }
 

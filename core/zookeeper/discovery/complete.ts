@@ -46,7 +46,7 @@ export type DiscoveredExisting = z.output<typeof discoveredExistingSchema>;
 export type DiscoveredEnsemble = z.output<typeof discoveredEnsembleSchema>;
 
 /** @throws Refusal if a required argument was neither given nor discovered */
-export function completeExisting(written: WrittenExisting, found: DiscoveredExisting = {}): ExistingArgs {
+export function completeExistingArgs(written: WrittenExisting, found: DiscoveredExisting = {}): ExistingArgs {
   const { inContainers, tls, supervisors = {} } = found;
   const isLocal = tls?.isPlainLocal && written.clientPort === tls.plainPort;
   const dataDir = written.dataDir ?? found.dataDir;
@@ -88,11 +88,12 @@ const commandsUnknownProblem = defineProblem(
 );
 
 /** Tick settings that are neither given nor inherited default to the values of the published procedure. */
-export function completeEnsemble(written: WrittenEnsemble, found: DiscoveredEnsemble = {}): EnsembleArgs {
+export function completeEnsembleArgs(written: WrittenEnsemble, found: DiscoveredEnsemble = {}): EnsembleArgs {
   const { inheritFrom, ...own } = written;
   const inherited = (inheritFrom !== false && found.inherited) || {};
   const applied = new Map(Object.entries(inherited).filter(([key]) => !isSetByUser(written, key)));
-  if (applied.has(WHITELIST_KEY)) applied.set(WHITELIST_KEY, addRequiredWords(applied.get(WHITELIST_KEY)));
+  if (applied.has(WHITELIST_KEY))
+    applied.set(WHITELIST_KEY, addRequiredFourLetterWords(applied.get(WHITELIST_KEY)));
   const getTickSetting = (key: string, fallback: number) => Number(applied.get(key) ?? fallback);
   const entries = [...applied].filter(([key]) => !isJvmFlag(key) && !TICK_SETTINGS.includes(key));
   const flags = [...applied].filter(([key]) => isJvmFlag(key)).map(([key, value]) => `${key}=${value}`);
@@ -121,7 +122,7 @@ export function isSetByUser(written: WrittenEnsemble, key: string): boolean {
   );
 }
 
-function addRequiredWords(list: string | undefined): string {
+function addRequiredFourLetterWords(list: string | undefined): string {
   const words = parseWhitelist(list);
   return words.includes("*") ? "*" : [...new Set([...REQUIRED_FOUR_LETTER_WORDS, ...words])].join(",");
 }

@@ -77,11 +77,13 @@ export async function readRunningConfig(
   host: Host,
   server: Listener | undefined,
 ): Promise<Fact<RunningConfig>> {
-  return server ? tryObserve(`the configuration of pid ${server.pid}`, readConfig(host, server)) : ABSENT;
+  return server
+    ? tryObserve(`the configuration of pid ${server.pid}`, readProcessConfig(host, server))
+    : ABSENT;
 }
 
-async function readConfig(host: Host, server: Listener): Promise<Fact<RunningConfig>> {
-  const files = await readFiles(host, server);
+async function readProcessConfig(host: Host, server: Listener): Promise<Fact<RunningConfig>> {
+  const files = await readServerConfigFiles(host, server);
   if (files.state !== "known") return files;
   const { path, entries } = files.value;
   const dataDir = entries.get("dataDir") ?? "";
@@ -103,13 +105,13 @@ async function readConfig(host: Host, server: Listener): Promise<Fact<RunningCon
     path,
     entries: new Map([...jvmProperties.entries, ...entries]),
     properties: jvmProperties.properties,
-    directories: { dataDir: trimSlash(onHost), dataLogDir: trimSlash(logsOnHost) },
+    directories: { dataDir: trimTrailingSlash(onHost), dataLogDir: trimTrailingSlash(logsOnHost) },
     ...(hiddenDirectories.length > 0 && { hiddenDirectories }),
     ...(container && { container }),
   });
 }
 
-async function readFiles(
+async function readServerConfigFiles(
   host: Host,
   server: Listener,
 ): Promise<Fact<Pick<RunningConfig, "path" | "entries">>> {
@@ -120,12 +122,14 @@ async function readFiles(
     const given = Object.entries({ clientPort: path, dataDir, tickTime, maxClientCnxns });
     return knownFact({ entries: new Map(given.flatMap(([key, value]) => (value ? [[key, value]] : []))) });
   }
-  const entries = await readEntries(host, server, path);
+  const entries = await readPropertiesFile(host, server, path);
   if (!entries) return unknownFact(`a configuration file that cannot be read, ${path}`);
   if (!entries.has("dataDir"))
     return unknownFact(`no dataDir in ${path}, although no server starts without one`);
   const dynamicPath = entries.get("dynamicConfigFile");
-  const dynamic = dynamicPath ? await readEntries(host, server, dynamicPath) : new Map<string, string>();
+  const dynamic = dynamicPath
+    ? await readPropertiesFile(host, server, dynamicPath)
+    : new Map<string, string>();
   if (!dynamic || (dynamicPath && dynamic.size === 0))
     return unknownFact(`a dynamicConfigFile that cannot be read, ${dynamicPath}`);
   return knownFact({ path, entries: new Map([...entries, ...dynamic]) });
@@ -150,7 +154,7 @@ export function resolveProcessPath(pid: number, path: string): string {
  * Reads a properties file and trims keys and values, as ZooKeeper does.
  * @returns undefined if the file is missing or cannot be read
  */
-async function readEntries(
+async function readPropertiesFile(
   host: Host,
   { pid }: Listener,
   path: string,
@@ -167,7 +171,7 @@ async function readEntries(
   }
 }
 
-export function trimSlash(path: string): string {
+export function trimTrailingSlash(path: string): string {
   return posix.normalize(path).replace(/(?<=.)\/+$/, "");
 }
 

@@ -53,7 +53,7 @@ export function formatSupervisor({ kind, unit }: Supervisor): string {
 
 /** @returns absent if no known supervisor runs the process, as after `zkServer.sh start` */
 export function findSupervisor(host: Host, pid: number): Promise<Fact<Supervisor>> {
-  const observe = async () => {
+  const querySupervisor = async () => {
     const { kind, unit, restarts, parent } = await host.query(findSupervisorScript, { pid });
     if (kind === undefined) return ABSENT;
     const user = parent === undefined ? "root" : await findProcessOwner(host, parent);
@@ -68,5 +68,5 @@ export function findSupervisor(host: Host, pid: number): Promise<Fact<Supervisor
       ? knownFact(data)
       : unknownFact(`that ${kind} runs pid ${pid} under a name that we cannot use`);
   };
-  return tryObserve(`the supervisor of pid ${pid}`, observe());
+  return tryObserve(`the supervisor of pid ${pid}`, querySupervisor());
 }

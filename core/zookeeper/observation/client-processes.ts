@@ -41,7 +41,7 @@ export interface HostScan {
 }
 
 /** Lists the processes of each host that are connected to one of `ports`, at any address. */
-export function scanHosts(hosts: readonly Host[], ports: readonly number[]): Promise<HostScan[]> {
+export function scanHostsForClients(hosts: readonly Host[], ports: readonly number[]): Promise<HostScan[]> {
   const distinct = new Map(hosts.map((host) => [host.name, host]));
   return Promise.all(
     [...distinct.values()].map(async (host) => {
@@ -62,7 +62,7 @@ export function scanHosts(hosts: readonly Host[], ports: readonly number[]): Pro
  * Adds the client's process and host to each connection. A socket that matches several connections equally well is
  * ignored.
  */
-export function identifyConnections<Connection extends ServerConnection>(
+export function matchConnectionsToProcesses<Connection extends ServerConnection>(
   connections: readonly Connection[],
   scans: readonly HostScan[],
 ): (Connection & ClientIdentity)[] {
@@ -72,7 +72,7 @@ export function identifyConnections<Connection extends ServerConnection>(
 
   const matched = new Map<Connection, ClientSocket>();
   const unmatched = new Set(scans.flatMap(listSockets));
-  for (const matches of [isSameSocket, isBehindNat, isForwarded]) {
+  for (const matches of [isSameSocket, isSameSocketBehindNat, isSameSocketForwarded]) {
     for (const socket of unmatched) {
       const [connection, ...others] = (byPort.get(socket.own.port) ?? []).filter(
         (candidate) => !matched.has(candidate) && matches(candidate, socket),
@@ -129,14 +129,14 @@ function isFromHost({ peer, server }: ServerConnection, { host, addresses }: Hos
 function isSameSocket(connection: ServerConnection, socket: ClientSocket): boolean {
   const { own, peer } = connection;
   return (
-    isBehindNat(connection, socket) &&
+    isSameSocketBehindNat(connection, socket) &&
     socket.own.address === peer.address &&
     socket.peer.address === own.address
   );
 }
 
 /** Matches a connection with a socket when either end is in a container, whose address the other end never sees. */
-function isBehindNat(connection: ServerConnection, socket: ClientSocket): boolean {
+function isSameSocketBehindNat(connection: ServerConnection, socket: ClientSocket): boolean {
   const { own, peer } = connection;
   if (own.port !== undefined && own.port !== socket.peer.port) return false;
   return (
@@ -148,7 +148,7 @@ function isBehindNat(connection: ServerConnection, socket: ClientSocket): boolea
  * A connection is forwarded if the address that the process dialled is the address that the server sees as the
  * client's.
  */
-function isForwarded({ peer }: ServerConnection, socket: ClientSocket): boolean {
+function isSameSocketForwarded({ peer }: ServerConnection, socket: ClientSocket): boolean {
   return !isLoopback(peer.address) && socket.peer.address === peer.address;
 }
 

@@ -8,7 +8,12 @@ import { ifReachable } from "../../engine/errors";
 import { ABSENT, tryObserve, getKnownValue, knownFact, unknownFact, type Fact } from "../../engine/fact";
 import type { Host } from "../../host/contract";
 import { listTcpConnections, type TcpConnection } from "../../host/sockets";
-import { identifyConnections, scanHosts, type HostScan, type ClientIdentity } from "./client-processes";
+import {
+  matchConnectionsToProcesses,
+  scanHostsForClients,
+  type HostScan,
+  type ClientIdentity,
+} from "./client-processes";
 import type { Ensemble, Server } from "../server/ensemble";
 import { isLoopback } from "../../host/addresses";
 import type { EnsembleFacts, ObservedServer } from "./observe";
@@ -46,14 +51,14 @@ export async function observeClients(
   );
   const countsByServer = await Promise.all(
     running.map(async ({ server, seen }) => {
-      const counted = await ifReachable(tryObserve("its clients", countClients(server, seen)));
+      const counted = await ifReachable(tryObserve("its clients", listAndCountClients(server, seen)));
       return { name: server.name, counted: counted ?? unknownFact("that its host no longer answers") };
     }),
   );
   const connected = countsByServer.flatMap(({ counted }) => getKnownValue(counted)?.named ?? []);
   const scanned = connected.length > 0 ? [...running.map(({ server }) => server.host), ...hosts] : [];
-  const scans = await scanHosts(scanned, [...new Set(connected.map(({ own }) => own.port))]);
-  const identified = identifyConnections(connected, scans);
+  const scans = await scanHostsForClients(scanned, [...new Set(connected.map(({ own }) => own.port))]);
+  const identified = matchConnectionsToProcesses(connected, scans);
   const closed = await Promise.all(
     running.map(({ server, seen }) => findClosedConnections(server, seen, identified)),
   );
@@ -82,7 +87,7 @@ async function findClosedConnections(
   const unidentified = clients.filter(
     (client) => client.server === server.name && client.origin !== undefined && !client.program,
   );
-  const open = unidentified.length > 0 ? await ifReachable(listConnections(server, seen)) : undefined;
+  const open = unidentified.length > 0 ? await ifReachable(readTcpConnectionsByKey(server, seen)) : undefined;
   return open ? unidentified.filter((client) => !open.has(toConnectionKey(client))) : [];
 }
 
@@ -109,14 +114,14 @@ const MAX_COUNT_ATTEMPTS = 4;
  * Counts only the connections that stay open while the server answers `srvr`, which excludes other tools' four-letter
  * words.
  */
-async function countClients(
+async function listAndCountClients(
   server: Server,
   seen: ObservedServer,
 ): Promise<Fact<{ readonly named: Client[]; readonly unnamed: Fact<number> }>> {
-  let before = await listConnections(server, seen);
+  let before = await readTcpConnectionsByKey(server, seen);
   for (let tries = 1; ; tries++) {
     const answer = await server.status();
-    const after = await listConnections(server, seen);
+    const after = await readTcpConnectionsByKey(server, seen);
     const named = [...after].flatMap(([key, { own, peer }]) =>
       // Skip connections to the reserved loopback address, which only this tool uses.
       before.has(key) && own.address !== RESERVED_ADDRESS ? [{ server: server.name, own, peer }] : [],
@@ -135,7 +140,10 @@ async function countClients(
   }
 }
 
-async function listConnections(server: Server, seen: ObservedServer): Promise<Map<string, TcpConnection>> {
+async function readTcpConnectionsByKey(
+  server: Server,
+  seen: ObservedServer,
+): Promise<Map<string, TcpConnection>> {
   const pid = getKnownValue(seen.process)?.pid;
   const connections = await listTcpConnections(server.host, { own: listConfiguredPorts(server, seen) }, pid);
   return new Map(connections.map((connection) => [toConnectionKey(connection), connection]));
@@ -155,13 +163,13 @@ export function formatClient({ peer, program, server }: Client): string {
 }
 
 /** Counts the connections of each client, keyed by {@link formatClient}. */
-export function countByClient(clients: readonly Client[]): Map<string, number> {
+export function countConnectionsByClient(clients: readonly Client[]): Map<string, number> {
   const counts = new Map<string, number>();
   for (const client of clients.map(formatClient)) counts.set(client, (counts.get(client) ?? 0) + 1);
   return counts;
 }
 
 /** Returns `1 connection`, `2 connections` and so on. */
-export function formatConnections(count: number): string {
+export function formatConnectionCount(count: number): string {
   return `${count} connection${count === 1 ? "" : "s"}`;
 }

@@ -7,10 +7,10 @@ import { tryObserve, getKnownValue, knownFact } from "../../engine/fact";
 import type { Host } from "../../host/contract";
 import { findListeners, type Listener } from "../../host/sockets";
 import { DEFAULT_CLIENT_PORT, type WrittenExisting } from "../config/args";
-import { completeExisting, type DiscoveredExisting } from "../discovery/complete";
+import { completeExistingArgs, type DiscoveredExisting } from "../discovery/complete";
 import { readMyid } from "../server/disable";
 import { findAllServerProcesses, canBeZooKeeper } from "../discovery/process";
-import { readRunningConfig, trimSlash, type RunningConfig } from "../discovery/running-config";
+import { readRunningConfig, trimTrailingSlash, type RunningConfig } from "../discovery/running-config";
 import { findSupervisor } from "../discovery/supervisor";
 import type { Ensemble } from "../server/ensemble";
 import { toEnsemble } from "../server/build-ensemble";
@@ -38,7 +38,7 @@ export interface RunningServer extends ClientPorts {
  */
 export async function findServer(host: Host, hints: DiscoveryHints): Promise<RunningServer | undefined> {
   const found = await tryObserve("its servers", listRunningServers(host, hints.clientPort).then(knownFact));
-  const server = chooseServer(getKnownValue(found) ?? [], hints);
+  const server = chooseServerByHints(getKnownValue(found) ?? [], hints);
   return server && { ...server, supervisor: getKnownValue(await findSupervisor(host, server.process.pid)) };
 }
 
@@ -60,21 +60,23 @@ async function listRunningServers(host: Host, port: number | undefined): Promise
   return (await Promise.all(inspections)).flat();
 }
 
-function chooseServer(
+function chooseServerByHints(
   all: readonly RunningServer[],
   { clientPort, dataDir }: DiscoveryHints,
 ): RunningServer | undefined {
-  const pickIfUnique = (candidates: readonly RunningServer[]) =>
+  const pickIfSingleDataDir = (candidates: readonly RunningServer[]) =>
     new Set(candidates.map(({ config }) => config.directories.dataDir)).size === 1
       ? candidates[0]
       : undefined;
   const filterByPort = (port: number) => all.filter((server) => listClientPorts(server).includes(port));
-  if (dataDir === undefined) return pickIfUnique(clientPort === undefined ? all : filterByPort(clientPort));
-  const hasDataDir = (server: RunningServer) => server.config.directories.dataDir === trimSlash(dataDir);
+  if (dataDir === undefined)
+    return pickIfSingleDataDir(clientPort === undefined ? all : filterByPort(clientPort));
+  const hasDataDir = (server: RunningServer) =>
+    server.config.directories.dataDir === trimTrailingSlash(dataDir);
   const listening = filterByPort(clientPort ?? DEFAULT_CLIENT_PORT);
   // A server with a different `dataDir` is accepted too, so that the preflight checks can name the wrong argument.
   if (listening.length > 0 || clientPort !== undefined)
-    return listening.find(hasDataDir) ?? pickIfUnique(listening);
+    return listening.find(hasDataDir) ?? pickIfSingleDataDir(listening);
   return all.find(hasDataDir);
 }
 
@@ -82,7 +84,7 @@ function chooseServer(
  * Discovers the settings of an existing ensemble, skipping unreachable hosts.
  * @param earlier a previous result, used only for facts that stopped servers cannot provide
  */
-export async function discoverExisting(
+export async function discoverExistingEnsemble(
   hosts: readonly Host[],
   hints: DiscoveryHints,
   earlier: DiscoveredExisting = {},
@@ -115,5 +117,5 @@ export function buildReadOnlyEnsemble(
   place: Pick<WrittenExisting, "hosts" | "clientPort">,
   found: DiscoveredExisting,
 ): Ensemble {
-  return toEnsemble("source", completeExisting({ ...place, start: "false", stop: "false" }, found));
+  return toEnsemble("source", completeExistingArgs({ ...place, start: "false", stop: "false" }, found));
 }

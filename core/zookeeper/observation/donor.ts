@@ -11,7 +11,7 @@ import { type Ensemble, type Member, getQuorumSize } from "../server/ensemble";
 import { isStartOfHistory } from "../protocol/files/choose-file-set";
 import { parseFileName, formatZxid } from "../protocol/files/file-name";
 import { getConfigEntries, type EnsembleFacts, type ServerFacts } from "./observe";
-import { trimSlash } from "../discovery/running-config";
+import { trimTrailingSlash } from "../discovery/running-config";
 import { type DataDirectories } from "../server/data/data-directory";
 import { checkFilesUsable } from "../server/data/inspect-files";
 import { isEnabled } from "../config/setting-values";
@@ -30,7 +30,7 @@ export interface DonorChoice {
  * syncLimit ticks (ZooKeeper's `Leader.lead`), but can no longer acknowledge writes.
  */
 export function chooseMigrationDonor(facts: EnsembleFacts): DonorChoice {
-  const problems = [...checkUnreachable(facts), ...checkLeaderServes(facts)];
+  const problems = [...listUnreachableHostProblems(facts), ...checkLeaderServesSetting(facts)];
   if (problems.length > 0) return { problems };
   const leader = findLeaderWithQuorum(facts);
   if (leader) return { chosen: toLeaderDonor(leader), problems: [] };
@@ -43,14 +43,14 @@ export function chooseMigrationDonor(facts: EnsembleFacts): DonorChoice {
  */
 export function checkQuorumServes(facts: EnsembleFacts): Problem[] {
   if (findLeaderWithQuorum(facts)) return [];
-  const hiddenLeader = checkLeaderServes(facts);
-  if (hiddenLeader.length > 0) return [...checkUnreachable(facts), ...hiddenLeader];
+  const hiddenLeader = checkLeaderServesSetting(facts);
+  if (hiddenLeader.length > 0) return [...listUnreachableHostProblems(facts), ...hiddenLeader];
   return [
-    ...checkUnreachable(facts),
+    ...listUnreachableHostProblems(facts),
     {
       code: "ensemble-without-leader",
       where: facts.servers.map(({ server }) => server.name).join(", "),
-      found: `${facts.leader ? "no quorum" : "no single leader"}: ${facts.servers.map(formatMode).join(", ")}`,
+      found: `${facts.leader ? "no quorum" : "no single leader"}: ${facts.servers.map(formatServerNameAndMode).join(", ")}`,
       expected: "one leader and its followers",
       fix: "Fix that ensemble first. A move would not fix it.",
     },
@@ -62,7 +62,7 @@ export function checkQuorumServes(facts: EnsembleFacts): Problem[] {
  * server with the connection factory), so neither its role nor its zxid can be read. Followers are checked too, because
  * they may be elected after an undo.
  */
-function checkLeaderServes({ servers }: EnsembleFacts): Problem[] {
+function checkLeaderServesSetting({ servers }: EnsembleFacts): Problem[] {
   const names = servers
     .filter(({ server, seen }) => !server.observer && !isEnabled(getConfigEntries(seen), "leaderServes"))
     .map(({ server }) => server.name);
@@ -105,16 +105,18 @@ export async function chooseRollbackDonor(
   ensemble: Ensemble,
   { acceptDataLoss, ...facts }: EnsembleFacts & { readonly acceptDataLoss: boolean },
 ): Promise<DonorChoice> {
-  const inspect = async ({ server, seen }: ServerFacts) => ({
+  const checkServerFiles = async ({ server, seen }: ServerFacts) => ({
     server,
     files: await checkFilesUsable(ensemble.server(server.name).host, ensemble, seen),
   });
   const leader = findLeaderWithQuorum(facts);
   // Check even a serving leader's files: it serves from memory, so they may be missing or broken.
-  if (leader && (await inspect(leader)).files.kind === "usable") {
+  if (leader && (await checkServerFiles(leader)).files.kind === "usable") {
     return { chosen: toLeaderDonor(leader), problems: [] };
   }
-  const inspected = await Promise.all(facts.servers.filter((candidate) => candidate.seen).map(inspect));
+  const inspected = await Promise.all(
+    facts.servers.filter((candidate) => candidate.seen).map(checkServerFiles),
+  );
   const usable = inspected.flatMap(({ server, files }) =>
     files.kind === "usable" ? [{ server, lastZxid: files.lastZxid }] : [],
   );
@@ -125,7 +127,7 @@ export async function chooseRollbackDonor(
   const unusable = inspected.flatMap(({ server, files }) =>
     files.kind === "usable" ? [] : [unusableFilesProblem(server, files.why, leader?.server)],
   );
-  if (!best) return { problems: [...unusable, ...checkUnreachable(facts)] };
+  if (!best) return { problems: [...unusable, ...listUnreachableHostProblems(facts)] };
   const chosen = {
     donor: best.server.name,
     donorDescription: `last zxid ${formatZxid(best.lastZxid)}`,
@@ -200,7 +202,7 @@ export function checkDataDirArguments(facts: EnsembleFacts, side: DataDirectorie
     const config = getKnownValue(seen?.config);
     if (!config) return [];
     return (["dataDir", "dataLogDir"] as const)
-      .filter((key) => config.directories[key] !== trimSlash(side[key]))
+      .filter((key) => config.directories[key] !== trimTrailingSlash(side[key]))
       .map((key) => ({
         code: "data-folder-differs",
         where: `${server.name}:${config.path ?? "zoo.cfg"}`,
@@ -211,7 +213,7 @@ export function checkDataDirArguments(facts: EnsembleFacts, side: DataDirectorie
   });
 }
 
-function checkUnreachable({ servers }: EnsembleFacts): Problem[] {
+function listUnreachableHostProblems({ servers }: EnsembleFacts): Problem[] {
   return servers
     .filter(({ seen }) => !seen)
     .map(({ server, unreachable }) => ({
@@ -223,7 +225,7 @@ function checkUnreachable({ servers }: EnsembleFacts): Problem[] {
     }));
 }
 
-function formatMode({ server, seen }: ServerFacts): string {
+function formatServerNameAndMode({ server, seen }: ServerFacts): string {
   const answer = seen?.answer;
   return `${server.name} ${answer?.kind === "serving" ? answer.mode : (answer?.kind ?? "unreachable")}`;
 }

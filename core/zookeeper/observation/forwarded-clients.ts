@@ -8,7 +8,7 @@ import { parseCons } from "../protocol/four-letter-words";
 import type { Server, EnsemblePair } from "../server/ensemble";
 import { formatZxid } from "../protocol/files/file-name";
 import { isLoopback, readOwnAddresses, resolveNames } from "../../host/addresses";
-import { getForwardingPartner } from "../server/forwarding-pairs";
+import { getForwardingDestination } from "../server/forwarding-pairs";
 import { readForwardedClients } from "../server/forwarding-rules";
 import { listClientPorts } from "../config/client-ports";
 
@@ -36,7 +36,7 @@ export async function observeForwardedClients(move: EnsemblePair): Promise<Forwa
   return (
     await Promise.all(
       move.from.servers.map((server) =>
-        observeClientsOfHost(server, getForwardingPartner(move, server.name)),
+        listClientsForwardedByHost(server, getForwardingDestination(move, server.name)),
       ),
     )
   ).flat();
@@ -57,12 +57,12 @@ export async function listHostAddresses({ host, address }: Server, seenFrom: Ser
  * Lists the clients that one old host forwards. Connections are matched by source port, which masquerading keeps unless
  * the port is taken. In that case the client is listed without a session.
  */
-async function observeClientsOfHost(old: Server, partner: Server): Promise<ForwardedClient[]> {
+async function listClientsForwardedByHost(old: Server, partner: Server): Promise<ForwardedClient[]> {
   const [seen, addresses, connections, cons] = await Promise.all([
     ifReachable(readForwardedClients(old.endpoint)),
     listHostAddresses(old, partner),
     ifReachable(listTcpConnections(partner.host, { own: listClientPorts(partner.ensemble) })),
-    ifReachable(partner.ask("cons")),
+    ifReachable(partner.sendFourLetterWord("cons")),
   ]);
   const through = old.name;
   const ports = (connections ?? []).flatMap(({ peer }) =>

@@ -17,7 +17,7 @@ import {
   toRunningServerConfig,
   readJaas,
   getJaasSectionName,
-  withTlsProtocol,
+  pinDefaultTlsProtocol,
 } from "../security/credentials";
 
 /**
@@ -28,7 +28,7 @@ export async function observeSettings(ensemble: Ensemble, facts: EnsembleFacts):
   const entries = await Promise.all(
     facts.servers.map(async ({ server: { name }, seen }) => {
       const settings = seen && (await readSettings(ensemble.server(name), seen));
-      return settings ? [[name, withTlsProtocol(settings, facts.version)] as const] : [];
+      return settings ? [[name, pinDefaultTlsProtocol(settings, facts.version)] as const] : [];
     }),
   );
   return { version: facts.version, servers: new Map(entries.flat()) };
@@ -45,7 +45,7 @@ async function readSettings(server: Server, seen: ObservedServer): Promise<Setti
   if (!config || seen.process.state !== "known") return undefined;
   const settings = mergeSettings(config);
   const [conf, jaas] = await Promise.all([
-    seen.answer.kind === "serving" ? server.ask("conf") : undefined,
+    seen.answer.kind === "serving" ? server.sendFourLetterWord("conf") : undefined,
     readJaas(toRunningServerConfig(server.host, seen.process.value.pid, config)).catch(ignoreRefusal),
   ]);
   // Drop the JAAS setting if its file has no server section. Keep it if the file is missing, since it may have had one.

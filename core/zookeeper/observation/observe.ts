@@ -168,7 +168,7 @@ function selectServerProcess(listeners: readonly Listener[], port: number): Fact
 }
 
 /** Lists the local addresses from which a host connects to `peerPort` on other hosts. */
-export async function listOutgoingAddresses(host: Host, peerPort: number): Promise<string[]> {
+export async function listOutgoingSourceAddresses(host: Host, peerPort: number): Promise<string[]> {
   const connections = await listTcpConnections(host, { peer: peerPort });
   return connections.map(({ own }) => own.address);
 }

@@ -47,14 +47,14 @@ export async function verifyServing(
   ensemble: Ensemble,
   options: ServingOptions = {},
 ): Promise<ServingVerification> {
-  const observe = async () => {
+  const observeElection = async () => {
     const servers = await observeAllServers(ensemble, options.clientHosts ?? []);
     return { servers, done: !isElecting(servers), found: "" };
   };
   const timeoutMs = options.awaitsElection ? ELECTION_TIMEOUT_MS : 0;
-  const { servers } = await waitFor(observe, { timeoutMs, everyMs: ELECTION_POLL_MS });
+  const { servers } = await waitFor(observeElection, { timeoutMs, everyMs: ELECTION_POLL_MS });
   const outage = checkAcceptsWrites(ensemble, servers);
-  const loss = checkZxid(ensemble, servers, options.acknowledgedZxid);
+  const loss = checkAcknowledgedZxidReached(ensemble, servers, options.acknowledgedZxid);
   return {
     servers,
     acceptsWrites: !outage,
@@ -115,7 +115,7 @@ function checkAcceptsWrites(ensemble: Ensemble, servers: readonly ClientAccess[]
   };
 }
 
-function checkZxid(
+function checkAcknowledgedZxidReached(
   ensemble: Ensemble,
   servers: readonly ClientAccess[],
   acknowledged: bigint | undefined,

@@ -18,14 +18,14 @@ const EPOCH_MASK = 0x7fn;
  * Encodes a zxid as the cxid of a relayed transaction. The result is negative, because clients count up from 1 and a
  * leader's own transactions have cxid 0.
  */
-export function encodeMark(zxid: bigint): number {
+export function encodeZxidAsCxid(zxid: bigint): number {
   return (
     Number(((getEpoch(zxid) & EPOCH_MASK) << COUNTER_BITS) | (getZxidCounter(zxid) & COUNTER_MASK)) - 2 ** 31
   );
 }
 
 /** Returns the first zxid at or after `after` that has this mark. */
-export function decodeMark(mark: number, after: bigint): bigint {
+export function decodeZxidFromCxid(mark: number, after: bigint): bigint {
   const bits = BigInt(mark + 2 ** 31);
   const epochs = ((bits >> COUNTER_BITS) - getEpoch(after)) & EPOCH_MASK;
   const counter = bits & COUNTER_MASK;
@@ -66,7 +66,7 @@ export interface FailingRequest {
 }
 
 /** Creates the request which records that everything up to `zxid` has been relayed. */
-export function createMilestone(zxid: bigint): FailingRequest {
+export function createMilestoneRequest(zxid: bigint): FailingRequest {
   return { session: zxid, cxid: MILESTONE_CXID };
 }
 
@@ -74,7 +74,7 @@ export function createMilestone(zxid: bigint): FailingRequest {
  * Creates a request whose result is committed after every request sent before it. Its random session id makes each
  * barrier unique, even across senders.
  */
-export function createBarrier(): FailingRequest {
+export function createBarrierRequest(): FailingRequest {
   return { session: BigInt(randomInt(2 ** 47)), cxid: MILESTONE_CXID - 1 };
 }
 
@@ -120,7 +120,7 @@ export class CheckpointReader {
       if (header.type !== OpCode.closeSession || !this.mayExpire.has(header.clientId))
         this.foreign.push(payload);
     } else if (this.position !== undefined && isRelayed(header) && header.type !== OpCode.error) {
-      this.position = decodeMark(header.cxid, this.position);
+      this.position = decodeZxidFromCxid(header.cxid, this.position);
     }
   }
 }

@@ -43,12 +43,12 @@ export function encodePacket({ type, zxid, data = EMPTY, as }: PacketToSend): Bu
   const packet = new JuteWriter(data.length + 64).int(type).long(zxid).buffer(data);
   if (as === undefined) packet.int(-1);
   else packet.int(1).string(as).string("");
-  return packet.frame().subarray(4);
+  return packet.toFramedBytes().subarray(4);
 }
 
 /** Returns the writer's bytes without the length prefix, which only the client protocol has. */
 export function toUnframedBytes(writer: JuteWriter): Buffer {
-  return writer.frame().subarray(4);
+  return writer.toFramedBytes().subarray(4);
 }
 
 const EMPTY = Buffer.alloc(0);

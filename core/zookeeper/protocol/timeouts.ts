@@ -30,13 +30,13 @@ const ROUNDING_MS = 10;
 const MARKER_MS = 1;
 
 /** Extends a timeout idempotently. A timeout that is at least as long as the extension is returned unchanged. */
-export function extendTimeout(storedMs: number, extensionMs: Extension): number {
-  const ownMs = decodeOwnTimeout(storedMs) ?? storedMs;
+export function extendSessionTimeout(storedMs: number, extensionMs: Extension): number {
+  const ownMs = decodeOriginalTimeout(storedMs) ?? storedMs;
   return ownMs >= extensionMs ? ownMs : extensionMs + ownMs - (ownMs % ROUNDING_MS) + MARKER_MS;
 }
 
 /** @returns the client's own timeout in milliseconds, or undefined if `storedMs` is not an extended timeout */
-export function decodeOwnTimeout(storedMs: number): number | undefined {
+export function decodeOriginalTimeout(storedMs: number): number | undefined {
   if (storedMs % ROUNDING_MS !== MARKER_MS) return undefined;
   const extensionMs = [RELAYED_SESSION_EXTENSION_MS, SEEDED_SESSION_EXTENSION_MS].find(
     (ms) => storedMs > ms && storedMs < 2 * ms,

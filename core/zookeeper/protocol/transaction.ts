@@ -7,10 +7,10 @@
  */
 import { downgradeTxn } from "./files/downgrade-txn";
 import { decodeTxn, parseTxn, type Txn, type TxnPart } from "./files/txn";
-import { collectTypes, OpCode, UNKNOWN_TO_34 } from "./files/txn-types";
+import { collectTxnTypes, OpCode, UNKNOWN_TO_34 } from "./files/txn-types";
 import { TXN_HEADER_BYTES } from "./files/log-end";
 import { RELAY_SESSION_ID } from "./mark";
-import { extendTimeout, RELAYED_SESSION_EXTENSION_MS } from "./timeouts";
+import { extendSessionTimeout, RELAYED_SESSION_EXTENSION_MS } from "./timeouts";
 
 /** The location that error messages give for an unreadable transaction. */
 export const RELAYED_TXN_LOCATION = "the leader's transactions";
@@ -37,7 +37,7 @@ export function normalizeTxn(supportsContainers: boolean, payload: Buffer): Txn 
 /** Whether the transaction creates a container or a TTL znode, which a leader deletes on its own timer. */
 export function createsExpiringZnode(payload: Buffer): boolean {
   const types = new Set<number>();
-  collectTypes(payload.readInt32BE(28), payload.subarray(TXN_HEADER_BYTES), types);
+  collectTxnTypes(payload.readInt32BE(28), payload.subarray(TXN_HEADER_BYTES), types);
   return types.has(OpCode.createContainer) || types.has(OpCode.createTTL);
 }
 
@@ -52,6 +52,6 @@ export function isFailedTxn(txn: TxnPart): boolean {
 
 function extendCreateSessionTimeout(createSession: Buffer): Buffer {
   const extended = Buffer.alloc(4);
-  extended.writeInt32BE(extendTimeout(createSession.readInt32BE(), RELAYED_SESSION_EXTENSION_MS));
+  extended.writeInt32BE(extendSessionTimeout(createSession.readInt32BE(), RELAYED_SESSION_EXTENSION_MS));
   return extended;
 }

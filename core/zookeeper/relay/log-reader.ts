@@ -14,12 +14,12 @@ import { Readable } from "node:stream";
 import { setTimeout as pause } from "node:timers/promises";
 import { defineProblem, Refusal } from "../../engine/errors";
 import type { Server } from "../server/ensemble";
-import { drain } from "../protocol/files/drain";
+import { drainGenerator } from "../protocol/files/drain";
 import { formatZxid, parseFileZxid } from "../protocol/files/file-name";
 import { createEmptyVerdict, walkLog } from "../protocol/files/log";
 import { FRAME_BYTES, type LogEnd } from "../protocol/files/log-end";
 import { readTxnZxid } from "../protocol/files/txn";
-import { getZxidCounter, findGap, classifyZxidOrder } from "../protocol/files/zxid-order";
+import { getZxidCounter, findZxidGap, classifyZxidOrder } from "../protocol/files/zxid-order";
 import {
   getDataFilePath,
   listServerFiles,
@@ -134,7 +134,7 @@ export class LogReader {
     from: LogPosition,
     upTo: bigint | undefined,
   ): Promise<ReadResult | undefined> {
-    const found = await this.readRecords(from, this.estimateWindowBytes(upTo));
+    const found = await this.readRecords(from, this.estimateReadSizeBytes(upTo));
     if (!found?.records.length) return found && { transactions: [], end: found.end };
     const transactions: Buffer[] = [];
     for (const { payload, bytes } of found.records) {
@@ -144,7 +144,7 @@ export class LogReader {
         const isNext = zxid === this.last + 1n && (upTo === undefined || zxid <= upTo);
         // Return the consecutive transactions first, because checking the jump may throw.
         if (!isNext && transactions.length > 0) break;
-        if (!isNext) await this.checkJump(zxid, upTo);
+        if (!isNext) await this.requireJumpIsEpochChange(zxid, upTo);
         if (upTo !== undefined && zxid > upTo) {
           this.emptyEpoch = upTo;
           break;
@@ -158,7 +158,7 @@ export class LogReader {
     return { transactions };
   }
 
-  private estimateWindowBytes(upTo: bigint | undefined): number {
+  private estimateReadSizeBytes(upTo: bigint | undefined): number {
     if (!this.hasLast) return READ_WINDOW_BYTES.most;
     const records = upTo === undefined ? EXPECTED_REMAINING_RECORDS : Number(upTo - this.last);
     return Math.min(
@@ -177,7 +177,7 @@ export class LogReader {
     });
     if (!window) return undefined;
     const records: Records["records"] = [];
-    const { end, usedBytes } = await drain(
+    const { end, usedBytes } = await drainGenerator(
       walkLog(createEmptyVerdict(log, start), Readable.from([window]), (payload, offset) =>
         records.push({ payload, bytes: offset + FRAME_BYTES + payload.length + 1 }),
       ),
@@ -203,24 +203,24 @@ export class LogReader {
    * Checks that a jump in zxids is a change of epoch and not a gap. @param next the zxid of the record after {@link
    * last}
    */
-  private async checkJump(next: bigint, upTo: bigint | undefined): Promise<void> {
+  private async requireJumpIsEpochChange(next: bigint, upTo: bigint | undefined): Promise<void> {
     const isBeyond = upTo !== undefined && next > upTo;
     if (classifyZxidOrder(this.last, next) !== "new-epoch" || (isBeyond && getZxidCounter(upTo) !== 0n))
       throw this.gapError(`${formatZxid(next)} as the next transaction`);
-    this.checkNoGap(next, await this.listDataFiles());
+    this.requireNoZxidGap(next, await this.listDataFiles());
   }
 
   private handleEndOfLogs(files: DataFiles, upTo: bigint | undefined): Buffer[] {
     if (upTo !== undefined && getZxidCounter(upTo) !== 0n) return [];
-    this.checkNoGap(upTo === undefined ? undefined : upTo + 1n, files);
+    this.requireNoZxidGap(upTo === undefined ? undefined : upTo + 1n, files);
     this.emptyEpoch = upTo;
     return [];
   }
 
   /** Checks that {@link last} is the final transaction of its epoch, and that all epochs up to `next` are empty. */
-  private checkNoGap(next: bigint | undefined, { snapshots }: DataFiles): void {
+  private requireNoZxidGap(next: bigint | undefined, { snapshots }: DataFiles): void {
     const snapshotZxids = snapshots.map(({ name }) => parseFileZxid(name));
-    const found = findGap(this.last, next, { snapshotZxids, strict: { hasLast: this.hasLast } });
+    const found = findZxidGap(this.last, next, { snapshotZxids, strict: { hasLast: this.hasLast } });
     if (found !== undefined) throw this.gapError(found);
   }
 

@@ -59,7 +59,7 @@ export class LogTailer {
   async *streamTransactions(signal: AbortSignal): AsyncGenerator<Buffer[], void, void> {
     while (!signal.aborted) {
       const next = performance.now() + POLL_INTERVAL_MS[this.isHurried ? "hurried" : "usually"];
-      const from = await raceWithAbort(this.chooseServer(), signal);
+      const from = await raceWithAbort(this.chooseLogSourceServer(), signal);
       if (from) yield* this.readCommitted(from, signal);
       const left = next - performance.now();
       if (left > 0) await raceWithAbort(pause(left), signal);
@@ -106,14 +106,14 @@ export class LogTailer {
   }
 
   /** Chooses the server whose log is read next. @returns undefined while the ensemble has no leader */
-  private async chooseServer(): Promise<ServingServer | undefined> {
+  private async chooseLogSourceServer(): Promise<ServingServer | undefined> {
     const current = this.gaps.size === 0 ? this.reader?.server : undefined;
     const [same] = current ? await queryServingServers([current]) : [];
     const serving = same?.leads ? [same] : await queryServingServers(this.servers);
     // Pick the leader with the highest zxid. A partitioned leader still reports itself as leader for a while. The
     // current leader has the higher zxid.
     const [leader] = serving.filter(({ leads }) => leads).sort((a, b) => (a.zxid > b.zxid ? -1 : 1));
-    if (!leader || this.isAheadOf(leader)) return undefined;
+    if (!leader || this.isAheadOfLeader(leader)) return undefined;
     this.newest = leader.zxid;
     const gap = this.gaps.get(leader.server);
     if (!gap) return leader;
@@ -122,7 +122,7 @@ export class LogTailer {
     return other;
   }
 
-  private isAheadOf({ server, zxid }: ServingServer): boolean {
+  private isAheadOfLeader({ server, zxid }: ServingServer): boolean {
     this.aheadSince = zxid < this.last ? (this.aheadSince ?? performance.now()) : undefined;
     if (this.aheadSince === undefined) return false;
     if (performance.now() > this.aheadSince + LEADER_BEHIND_TIMEOUT_MS)

@@ -34,7 +34,7 @@ const SAMPLE_BYTES = 256 * 1024;
  * Samples the leader's write rate.
  * @returns undefined if the source is idle
  */
-export async function measureWrites(
+export async function measureWriteRate(
   leader: Server,
   { logs }: ObservedServer,
 ): Promise<WriteRate | undefined> {
@@ -64,7 +64,7 @@ const PROBE_BYTES = 2 * 1024 * 1024;
 const PROBE_OPTIONS = { timeoutMs: 120_000 };
 
 /** Measures the link from the old host to this machine, and from this machine to the new host. */
-export async function measureLink(from: Server, to: Host): Promise<LinkSpeed> {
+export async function measureLinkSpeed(from: Server, to: Host): Promise<LinkSpeed> {
   const empty = await measureSeconds(() => from.host.run(["true"]));
   const down = await measureSeconds(() =>
     from.host.run(["head", "-c", String(PROBE_BYTES), "/dev/zero"], PROBE_OPTIONS),

@@ -63,16 +63,16 @@ async function* receiveTransactions(
   observer: Observer,
   options: ObserveCommitsOptions,
 ): AsyncGenerator<readonly Buffer[], void, void> {
-  const close = () => observer.close();
-  options.signal.addEventListener("abort", close, { once: true });
+  const closeObserver = () => observer.close();
+  options.signal.addEventListener("abort", closeObserver, { once: true });
   try {
     if (!options.signal.aborted) yield* observer.streamTransactions();
   } catch (error) {
     // Ignore a gap: the caller reconnects, and the next connection fetches the missing transactions.
     if (!(error instanceof TransactionGapError)) throw error;
   } finally {
-    options.signal.removeEventListener("abort", close);
-    close();
+    options.signal.removeEventListener("abort", closeObserver);
+    closeObserver();
     options.onLost?.();
   }
 }

@@ -35,14 +35,14 @@ function writeRequest(request: JuteWriter, txn: TxnPart): void {
   );
   switch (txn.type) {
     case OpCode.create:
-      request.buffer(path).buffer(data).encoded(acl);
+      request.buffer(path).buffer(data).writeRawBytes(acl);
       request.int(ephemeral ? Flag.ephemeral : Flag.persistent);
       return;
     case OpCode.createContainer:
-      request.buffer(path).buffer(data).encoded(acl).int(Flag.container);
+      request.buffer(path).buffer(data).writeRawBytes(acl).int(Flag.container);
       return;
     case OpCode.createTTL:
-      request.buffer(path).buffer(data).encoded(acl).int(Flag.ttl).long(ttlMs);
+      request.buffer(path).buffer(data).writeRawBytes(acl).int(Flag.ttl).long(ttlMs);
       return;
     case OpCode.delete:
       request.buffer(path).int(ANY_VERSION);
@@ -51,7 +51,7 @@ function writeRequest(request: JuteWriter, txn: TxnPart): void {
       request.buffer(path).buffer(data).int(getPreviousVersion(version));
       return;
     case OpCode.setACL:
-      request.buffer(path).encoded(acl).int(getPreviousVersion(version));
+      request.buffer(path).writeRawBytes(acl).int(getPreviousVersion(version));
       return;
     case OpCode.check:
       request.buffer(path).int(getPreviousVersion(version));

@@ -13,7 +13,7 @@ import { getKnownValue, getUnknownReason } from "../../engine/fact";
 import { DialFailed } from "../../host/contract";
 import { readMyid } from "../server/disable";
 import type { Ensemble, QuorumAddress, Server } from "../server/ensemble";
-import { drain } from "../protocol/files/drain";
+import { drainGenerator } from "../protocol/files/drain";
 import { walkTree, type SnapshotVisitor } from "../protocol/files/snapshot";
 import { TreeSummarizer, type TreeSummary } from "../protocol/files/tree-summary";
 import { connectAsObserver } from "./observer";
@@ -94,7 +94,7 @@ export async function readServedTree(leader: Peer, visitor: SnapshotVisitor): Pr
         `${reader.file}: found a packet of type ${how.type} for an observer, expected ${PacketType.snap}`,
       );
     }
-    await drain(walkTree(reader, visitor));
+    await drainGenerator(walkTree(reader, visitor));
     await reader.requireBytes(4 + SIGNATURE.length, "the end of the tree");
     return how.zxid;
   } finally {

@@ -10,13 +10,17 @@
  */
 import { listTxnChanges, type Txn } from "../protocol/files/txn";
 import { OpCode } from "../protocol/files/txn-types";
-import { decodeOwnTimeout, extendTimeout, RELAYED_SESSION_EXTENSION_MS } from "../protocol/timeouts";
+import {
+  decodeOriginalTimeout,
+  extendSessionTimeout,
+  RELAYED_SESSION_EXTENSION_MS,
+} from "../protocol/timeouts";
 import { RELAYED_TXN_LOCATION } from "../protocol/transaction";
 
 /**
  * The timeout that marks a session to be ended at the cutover. It encodes a client timeout of 0, which no client has.
  */
-export const END_AT_CUTOVER_TIMEOUT_MS = extendTimeout(0, RELAYED_SESSION_EXTENSION_MS);
+export const END_AT_CUTOVER_TIMEOUT_MS = extendSessionTimeout(0, RELAYED_SESSION_EXTENSION_MS);
 
 export class SessionTable {
   /** The open sessions, with their stored timeouts in milliseconds. */
@@ -31,7 +35,9 @@ export class SessionTable {
   /** The client's own timeout in milliseconds. Undefined unless the session is open and its stored timeout is extended. */
   findTimeoutToRestore(id: bigint): number | undefined {
     const storedMs = this.open.get(id);
-    return storedMs === undefined || this.endingAtCutover.has(id) ? undefined : decodeOwnTimeout(storedMs);
+    return storedMs === undefined || this.endingAtCutover.has(id)
+      ? undefined
+      : decodeOriginalTimeout(storedMs);
   }
 
   /** Updates the table with a transaction that the destination has committed. */

@@ -16,11 +16,11 @@ import { foreignWriteError } from "./diverged";
 import { observeCommits } from "./observe-commits";
 import { LogReader } from "./log-reader";
 import { SessionTable } from "./sessions";
-import { createBarrier, parseTxnHeader, isResultOfRequest, CheckpointReader } from "../protocol/mark";
+import { createBarrierRequest, parseTxnHeader, isResultOfRequest, CheckpointReader } from "../protocol/mark";
 import { connectAsObserver } from "./observer";
 import { LEADER_SILENCE_TIMEOUT_MS, findLeaderPeer, leaderSilentProblem, type Peer } from "./peers";
 import { PacketType } from "../protocol/quorum-packet";
-import { encodeFailingPacket, type ReplicationStatus } from "./txn-applier";
+import { encodeAlwaysFailingRequest, type ReplicationStatus } from "./txn-applier";
 
 /**
  * @param seed the zxid of the old ensemble's last transaction in the seed snapshot
@@ -33,7 +33,7 @@ export async function readReplicationStatus(
   const leader = await findLeaderPeer(peers);
   if (!leader) throw noLeaderError(peers);
   const { zxid: since, sessions } = await readLeaderSessions(leader.peer);
-  const zxid = await waitForBarrier(peers, since, sessions);
+  const zxid = await sendBarrierAndAwaitCommit(peers, since, sessions);
   return { zxid, sessions, position: await findRelayPosition(leader.peer.server, zxid, seed) };
 }
 
@@ -51,17 +51,17 @@ async function readLeaderSessions(leader: Peer): Promise<{ zxid: bigint; session
 }
 
 /** Sends a barrier, and keeps `sessions` up to date until the barrier is committed. @returns the barrier's zxid */
-async function waitForBarrier(
+async function sendBarrierAndAwaitCommit(
   peers: readonly Peer[],
   after: bigint,
   sessions: SessionTable,
 ): Promise<bigint> {
-  const end = createBarrier();
+  const end = createBarrierRequest();
   const controller = new AbortController();
   const joined = observeCommits(peers, {
     after,
     signal: controller.signal,
-    onReady: (observer) => observer.send(encodeFailingPacket(end)),
+    onReady: (observer) => observer.send(encodeAlwaysFailingRequest(end)),
   });
   const timeout = setTimeout(() => controller.abort(), LEADER_SILENCE_TIMEOUT_MS);
   try {

@@ -19,13 +19,13 @@ import { OpCode } from "../protocol/files/txn-types";
 import { expiredSessionError, failedRequestError, foreignWriteError, mismatchError } from "./diverged";
 import { observeCommits, type ObserveCommitsOptions } from "./observe-commits";
 import {
-  createBarrier,
+  createBarrierRequest,
   parseTxnHeader,
   isForeignWrite,
   isRelayed,
   isResultOfRequest,
-  encodeMark,
-  createMilestone,
+  encodeZxidAsCxid,
+  createMilestoneRequest,
   RELAY_SESSION_ID,
   RESTORED_AT_CUTOVER_CXID,
   type FailingRequest,
@@ -163,32 +163,32 @@ export class TxnApplier {
   /** Resolves once the requests have been sent. @throws the error that ended {@link run} */
   async submit(transactions: readonly Buffer[]): Promise<void> {
     let packets: Buffer[] = [];
-    const send = () => {
+    const flushPackets = () => {
       if (packets.length > 0) this.connection?.send(Buffer.concat(packets));
       packets = [];
     };
     for (const payload of transactions) {
       const txn = normalizeTxn(this.supportsContainers, payload);
       if (!isFailedTxn(txn)) {
-        while (!this.hasRoom()) {
-          send();
+        while (!this.canSendMoreRequests()) {
+          flushPackets();
           await this.waitForEvent();
         }
         const packet = encodeTxnPacket(txn);
-        this.pending.set(toRequestKey({ clientId: txn.clientId, cxid: encodeMark(txn.zxid) }), {
+        this.pending.set(toRequestKey({ clientId: txn.clientId, cxid: encodeZxidAsCxid(txn.zxid) }), {
           txn,
           packet,
         });
         this.pendingBytes += packet.length;
         packets.push(packet);
         if (++this.sinceMilestone >= REQUESTS_PER_MILESTONE) {
-          packets.push(encodeFailingPacket(createMilestone(txn.zxid)));
+          packets.push(encodeAlwaysFailingRequest(createMilestoneRequest(txn.zxid)));
           this.sinceMilestone = 0;
         }
       }
       this.lastSubmitted = txn.zxid;
     }
-    send();
+    flushPackets();
   }
 
   /**
@@ -196,7 +196,7 @@ export class TxnApplier {
    * touches determine their deadlines again.
    */
   async restoreTimeouts(isKept: (session: bigint) => boolean): Promise<void> {
-    if ((await this.storeOwnTimeouts([...this.sessions.open.keys()].filter(isKept), 0)) === 0) return;
+    if ((await this.writeOriginalTimeouts([...this.sessions.open.keys()].filter(isKept), 0)) === 0) return;
     const targetPings = this.counts.pings + PINGS_TO_OUTLAST_FOLLOWERS;
     while (this.counts.pings < targetPings) await this.waitForEvent();
   }
@@ -217,7 +217,7 @@ export class TxnApplier {
     await this.submit(
       closing.map((clientId) => encodeCloseSession({ clientId, zxid: this.lastSubmitted, time })),
     );
-    await this.storeOwnTimeouts([...open.keys()].filter(isKept), RESTORED_AT_CUTOVER_CXID);
+    await this.writeOriginalTimeouts([...open.keys()].filter(isKept), RESTORED_AT_CUTOVER_CXID);
     await this.waitUntilCommitted();
     this.state = "holding";
     this.connection?.touchSessions();
@@ -266,8 +266,8 @@ export class TxnApplier {
    * Reopens each session that has an extended timeout, with the client's own timeout.
    * @returns the number of sessions that had an extended timeout
    */
-  private async storeOwnTimeouts(ids: readonly bigint[], cxid: number): Promise<number> {
-    const buildRestorePackets = () => {
+  private async writeOriginalTimeouts(ids: readonly bigint[], cxid: number): Promise<number> {
+    const buildTimeoutRestorePackets = () => {
       // Skip sessions that are about to end, because a createSession after the closeSession would revive them.
       const pending = [...this.pending.values()].map(({ txn }) => txn);
       const ending = new Set(
@@ -277,12 +277,12 @@ export class TxnApplier {
       );
       return ids.flatMap((id) => {
         const timeoutMs = ending.has(id) ? undefined : this.sessions.findTimeoutToRestore(id);
-        return timeoutMs === undefined ? [] : encodeSessionPacket(id, timeoutMs, cxid);
+        return timeoutMs === undefined ? [] : encodeCreateSessionPacket(id, timeoutMs, cxid);
       });
     };
-    const { length } = buildRestorePackets();
+    const { length } = buildTimeoutRestorePackets();
     let sentOver: Observer | undefined;
-    for (let due = buildRestorePackets(); due.length > 0; due = buildRestorePackets()) {
+    for (let due = buildTimeoutRestorePackets(); due.length > 0; due = buildTimeoutRestorePackets()) {
       if (this.connection !== sentOver) this.connection?.send(Buffer.concat(due));
       sentOver = this.connection;
       await this.waitForEvent();
@@ -299,7 +299,7 @@ export class TxnApplier {
     this.wakeWaiters();
   }
 
-  private hasRoom(): boolean {
+  private canSendMoreRequests(): boolean {
     const { connection, pending, pendingBytes } = this;
     return (
       connection !== undefined && pending.size < MAX_PENDING_REQUESTS && pendingBytes < MAX_PENDING_BYTES
@@ -332,8 +332,8 @@ export class TxnApplier {
       this.connection = observer;
       return this.wakeWaiters();
     }
-    this.joining = { observer, barrier: createBarrier() };
-    observer.send(encodeFailingPacket(this.joining.barrier));
+    this.joining = { observer, barrier: createBarrierRequest() };
+    observer.send(encodeAlwaysFailingRequest(this.joining.barrier));
   }
 
   private handleAnswer({ type, data }: QuorumPacket): void {
@@ -370,9 +370,9 @@ export class TxnApplier {
       const { observer } = joining;
       this.sessions.open.delete(RELAY_SESSION_ID);
       for (const id of this.sessions.open.keys()) observer.send(encodeRevalidation(id, this.keepAliveMs));
-      observer.send(encodeSessionPacket(RELAY_SESSION_ID, RELAYED_SESSION_EXTENSION_MS));
-      joining.milestone = createMilestone(this.position);
-      observer.send(encodeFailingPacket(joining.milestone));
+      observer.send(encodeCreateSessionPacket(RELAY_SESSION_ID, RELAYED_SESSION_EXTENSION_MS));
+      joining.milestone = createMilestoneRequest(this.position);
+      observer.send(encodeAlwaysFailingRequest(joining.milestone));
     } else if (joining?.milestone && isResultOfRequest(header, joining.milestone)) {
       const packets = [...this.pending.values()].map(({ packet }) => packet);
       if (packets.length > 0) joining.observer.send(Buffer.concat(packets));
@@ -408,16 +408,16 @@ function toRequestKey({ clientId, cxid }: Pick<TxnHeader, "clientId" | "cxid">):
 
 function encodeTxnPacket(txn: Txn): Buffer {
   const packet = encodeRequestPacket(
-    { clientId: txn.clientId, cxid: encodeMark(txn.zxid), type: txn.type },
+    { clientId: txn.clientId, cxid: encodeZxidAsCxid(txn.zxid), type: txn.type },
     encodeRequestBody(txn),
   );
   return isBrokerRegistration(txn)
-    ? Buffer.concat([encodeSessionPacket(txn.clientId, END_AT_CUTOVER_TIMEOUT_MS), packet])
+    ? Buffer.concat([encodeCreateSessionPacket(txn.clientId, END_AT_CUTOVER_TIMEOUT_MS), packet])
     : packet;
 }
 
 /** Encodes a createSession request. For an open session, the request sets the timeout and takes the session over. */
-function encodeSessionPacket(clientId: bigint, timeoutMs: number, cxid = 0): Buffer {
+function encodeCreateSessionPacket(clientId: bigint, timeoutMs: number, cxid = 0): Buffer {
   return encodeRequestPacket(
     { clientId, cxid, type: OpCode.createSession },
     toUnframedBytes(new JuteWriter().int(timeoutMs)),
@@ -425,7 +425,7 @@ function encodeSessionPacket(clientId: bigint, timeoutMs: number, cxid = 0): Buf
 }
 
 /** A request that always fails, because its session does not exist. */
-export function encodeFailingPacket({ session, cxid }: FailingRequest): Buffer {
+export function encodeAlwaysFailingRequest({ session, cxid }: FailingRequest): Buffer {
   const body = new JuteWriter().string("/zookeeper/there-is-none").int(-1);
   return encodeRequestPacket({ clientId: session, cxid, type: OpCode.delete }, toUnframedBytes(body));
 }
@@ -434,7 +434,7 @@ function encodeRequestPacket(
   { clientId, cxid, type }: Pick<TxnHeader, "clientId" | "cxid" | "type">,
   body: Buffer,
 ): Buffer {
-  const data = new JuteWriter(body.length + 64).long(clientId).int(cxid).int(type).encoded(body);
+  const data = new JuteWriter(body.length + 64).long(clientId).int(cxid).int(type).writeRawBytes(body);
   return encodePacket({ type: PacketType.request, zxid: -1n, data: toUnframedBytes(data), as: "super" });
 }
 

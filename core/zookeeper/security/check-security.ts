@@ -35,9 +35,9 @@ export async function checkSecurity(hosts: HostsByName, args: EnsembleArgs): Pro
       const credentials = await readCredentials(toPlannedServerConfig(host, args));
       read.push(credentials);
       return [
-        ...(await checkFilePaths(host, args)),
-        ...(await checkLogins(credentials, getHostAddress(args.hosts, name))),
-        ...checkFipsMode(credentials, args.version),
+        ...(await checkNoForeignFiles(host, args)),
+        ...(await checkJaasAndKeytabs(credentials, getHostAddress(args.hosts, name))),
+        ...checkDigestAuthInFipsMode(credentials, args.version),
       ];
     }),
   );
@@ -106,7 +106,7 @@ export async function findForeignFiles(host: Host, { files, runAs }: EnsembleArg
   return paths.length === 0 ? [] : host.query(findForeignFilesScript, { user: runAs, args: paths });
 }
 
-async function checkFilePaths(host: Host, args: EnsembleArgs): Promise<Problem[]> {
+async function checkNoForeignFiles(host: Host, args: EnsembleArgs): Promise<Problem[]> {
   return (await findForeignFiles(host, args)).map((path) => ({
     code: "file-belongs-to-host",
     where: `${host.name}:${path}`,
@@ -117,7 +117,10 @@ async function checkFilePaths(host: Host, args: EnsembleArgs): Promise<Problem[]
   }));
 }
 
-async function checkLogins({ server, jaas, login }: Credentials, address: string): Promise<Problem[]> {
+async function checkJaasAndKeytabs(
+  { server, jaas, login }: Credentials,
+  address: string,
+): Promise<Problem[]> {
   const { host, settings } = server;
   const isOn = isEnabled(settings, "quorum.auth.enableSasl");
   const quorumSections = isOn
@@ -151,7 +154,10 @@ async function checkLogins({ server, jaas, login }: Credentials, address: string
  * with DIGEST-MD5 (`SecurityUtils.createSaslClient`), and so no quorum forms. That mode is the default of 3.9. The
  * server still accepts such logins from its clients.
  */
-function checkFipsMode({ server: { host, settings }, jaas }: Credentials, version: string): Problem[] {
+function checkDigestAuthInFipsMode(
+  { server: { host, settings }, jaas }: Credentials,
+  version: string,
+): Problem[] {
   const learner = jaas.get(getJaasSectionName(settings, "learner"));
   const usesDigest = isEnabled(settings, "quorum.auth.enableSasl") && learner && !isKerberos(learner);
   const isOn = settings.has("fips-mode") ? isEnabled(settings, "fips-mode") : gte(version, "3.9.0");
@@ -206,7 +212,8 @@ function checkCertificates({ server, tls }: Credentials, all: readonly Credentia
   return (Object.entries(tls) as [TlsPrefix, Certificates][]).flatMap(([prefix, { own, chain }]) => {
     const isQuorum = prefix === "ssl.quorum";
     const ports = parseClientPorts(settings);
-    const isOurClientCertificate = ports !== undefined && usesTls(ports) && needsCertificate(settings);
+    const isOurClientCertificate =
+      ports !== undefined && usesTls(ports) && requiresClientCertificate(settings);
     const verifiers = isQuorum ? all : isOurClientCertificate ? [{ server, tls }] : [];
     const distrustingHost = verifiers.find((candidate) => !isTrusted(chain, candidate.tls[prefix]?.trusted))
       ?.server.host.name;
@@ -236,7 +243,7 @@ const unfitCertificateProblem = defineProblem("certificate-unfit", (where: strin
 }));
 
 /** Whether clients on the TLS port must present a certificate, which is ZooKeeper's default. */
-export function needsCertificate(settings: Settings): boolean {
+export function requiresClientCertificate(settings: Settings): boolean {
   return (settings.get("ssl.clientAuth") || "need").toLowerCase() === "need";
 }
 
@@ -260,10 +267,12 @@ export function isTrusted(
   chain: readonly X509Certificate[],
   trusted: readonly X509Certificate[] | undefined,
 ): boolean {
-  const isSignedOrSame = (root: X509Certificate, certificate: X509Certificate) =>
+  const isRootOrSignedByRoot = (root: X509Certificate, certificate: X509Certificate) =>
     certificate.fingerprint256 === root.fingerprint256 ||
     (certificate.checkIssued(root) && certificate.verify(root.publicKey));
-  return trusted?.some((root) => chain.some((certificate) => isSignedOrSame(root, certificate))) ?? true;
+  return (
+    trusted?.some((root) => chain.some((certificate) => isRootOrSignedByRoot(root, certificate))) ?? true
+  );
 }
 
 const CLIENT_AUTH = "1.3.6.1.5.5.7.3.2";

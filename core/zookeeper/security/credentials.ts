@@ -11,7 +11,7 @@ import { resolveProcessPath, readRunningConfig, type RunningConfig } from "../di
 import { JAAS, type Settings, mergeSettings } from "../config/settings";
 import { listFilesForHost } from "../config/security-files";
 import { parseJaas, type LoginModule } from "./jaas";
-import { readChain, readTrusted, type ServerConfig, type TlsPrefix } from "./stores";
+import { readCertificateChain, readTrustedCertificates, type ServerConfig, type TlsPrefix } from "./stores";
 import { isEnabled } from "../config/setting-values";
 
 export interface Certificates {
@@ -40,7 +40,10 @@ export async function readCredentials(server: ServerConfig): Promise<Credentials
   const jaas = await readJaas(server);
   const tls: Credentials["tls"] = {};
   for (const prefix of listTlsPrefixes(settings)) {
-    const [chain, trusted] = await Promise.all([readChain(server, prefix), readTrusted(server, prefix)]);
+    const [chain, trusted] = await Promise.all([
+      readCertificateChain(server, prefix),
+      readTrustedCertificates(server, prefix),
+    ]);
     tls[prefix] = { own: chain[0] as X509Certificate, chain, trusted };
   }
   return { server, jaas, login: jaas.get(getJaasSectionName(settings, "server")), tls };
@@ -79,7 +82,7 @@ export function listTlsPrefixes(settings: Settings): TlsPrefix[] {
  * releases to TLS 1.3 only (`X509Util.DEFAULT_PROTOCOL`). Their clients have the same defaults, so a new server with
  * its own default would lock old clients out.
  */
-export function withTlsProtocol(settings: Settings, version: string | undefined): Settings {
+export function pinDefaultTlsProtocol(settings: Settings, version: string | undefined): Settings {
   const isDefault = !settings.has("ssl.protocol") && !settings.has("ssl.enabledProtocols");
   return isDefault &&
     listTlsPrefixes(settings).includes("ssl") &&

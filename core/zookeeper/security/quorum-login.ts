@@ -37,19 +37,21 @@ export async function joinSecuredQuorum(
   const server = await readServerConfig(endpoint);
   if (!server) throw serverEndedError(endpoint.host.name);
   const { settings } = server;
-  const open = async () =>
+  const openQuorumConnection = async () =>
     isEnabled(settings, "sslQuorum") ? startTls(await dial(), server, "ssl.quorum") : dial();
-  return isEnabled(settings, "quorum.auth.serverRequireSasl") ? logIn(server, name, open) : open();
+  return isEnabled(settings, "quorum.auth.serverRequireSasl")
+    ? logInToLeaderWithSasl(server, name, openQuorumConnection)
+    : openQuorumConnection();
 }
 
-async function logIn(
+async function logInToLeaderWithSasl(
   { host, pid, settings }: ServerConfig,
   name: string,
-  open: () => Promise<Duplex>,
+  openQuorumConnection: () => Promise<Duplex>,
 ): Promise<Duplex> {
   const principal = settings.get("quorum.auth.kerberos.servicePrincipal") ?? "zkquorum/localhost";
   const java = [
-    ...buildLoginFlags(settings),
+    ...buildLoginJvmFlags(settings),
     "QuorumLogin",
     principal,
     getJaasSectionName(settings, "learner"),
@@ -70,7 +72,7 @@ async function logIn(
       socket.on("error", () => {}).write(token);
       return socket;
     };
-    leader = await open();
+    leader = await openQuorumConnection();
     await proxyLoginExchange(leader, await dialHelper());
     const outcome = await text(await dialHelper());
     if (outcome !== "done")
@@ -88,16 +90,16 @@ async function logIn(
 
 /** Proxies bytes between the leader and the login helper, until the helper closes its end. */
 async function proxyLoginExchange(leader: Duplex, helper: Duplex): Promise<void> {
-  const end = () => helper.end();
-  leader.on("error", () => {}).once("close", end);
+  const closeHelper = () => helper.end();
+  leader.on("error", () => {}).once("close", closeHelper);
   leader.pipe(helper).pipe(leader, { end: false });
   await Promise.race([once(helper, "end"), once(helper, "close")]).catch(() => undefined);
-  leader.off("close", end).unpipe(helper);
+  leader.off("close", closeHelper).unpipe(helper);
   helper.destroy();
 }
 
 /** Builds the JVM flags that locate the JAAS file and the KDC. None of these flags is a secret. */
-function buildLoginFlags(settings: Settings): string[] {
+function buildLoginJvmFlags(settings: Settings): string[] {
   return [...settings]
     .filter(([key]) => /^(-Djavax?\.security\.(auth|krb5)\.|fips-mode$)/.test(key))
     .map(([key, value]) => `${isJvmFlag(key) ? "" : "-Dzookeeper."}${key}=${value}`);

@@ -51,7 +51,10 @@ async function readStore(server: ServerConfig, setting: string): Promise<Store> 
 }
 
 /** Reads the server's certificate, followed by its issuers. @throws Refusal if the key store cannot be opened */
-export async function readChain(server: ServerConfig, prefix: TlsPrefix): Promise<X509Certificate[]> {
+export async function readCertificateChain(
+  server: ServerConfig,
+  prefix: TlsPrefix,
+): Promise<X509Certificate[]> {
   const store = await readStore(server, `${prefix}.keyStore`);
   if (store.type !== "PEM") {
     const entries = (await runKeytool(server, store)).split("Entry type: ");
@@ -71,7 +74,7 @@ export async function readChain(server: ServerConfig, prefix: TlsPrefix): Promis
 }
 
 /** @returns undefined if no trust store is configured, in which case the JVM's default applies */
-export async function readTrusted(
+export async function readTrustedCertificates(
   server: ServerConfig,
   prefix: TlsPrefix,
 ): Promise<X509Certificate[] | undefined> {
@@ -85,7 +88,10 @@ export async function readTrusted(
 }
 
 /** Reads the server's key and certificate for Node's `tls`. Never write the result to disk. */
-export async function readIdentity(server: ServerConfig, prefix: TlsPrefix): Promise<SecureContextOptions> {
+export async function readKeyAndCertificate(
+  server: ServerConfig,
+  prefix: TlsPrefix,
+): Promise<SecureContextOptions> {
   const store = await readStore(server, `${prefix}.keyStore`);
   if (store.type === "PEM") return { key: store.content, cert: store.content, passphrase: store.password };
   return {

@@ -11,7 +11,7 @@ import { Refusal, getErrorText } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import type { ServerPort } from "../discovery/process";
 import { readServerConfig } from "./credentials";
-import { readIdentity, type ServerConfig, type TlsPrefix } from "./stores";
+import { readKeyAndCertificate, type ServerConfig, type TlsPrefix } from "./stores";
 
 /** Wraps the socket in TLS. A failed handshake is emitted as an error on the returned connection. */
 export async function startTls(socket: Duplex, server: ServerConfig, prefix: TlsPrefix): Promise<Duplex> {
@@ -44,7 +44,7 @@ async function wrapInTls(socket: Duplex, context: Promise<SecureContext | undefi
 }
 
 async function buildSecureContext(server: ServerConfig, prefix: TlsPrefix): Promise<SecureContext> {
-  const identity = await readIdentity(server, prefix);
+  const identity = await readKeyAndCertificate(server, prefix);
   try {
     return createSecureContext(identity);
   } catch (error) {

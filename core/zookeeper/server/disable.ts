@@ -63,21 +63,21 @@ export async function enableWhilePortClosed(
   { host, port }: Endpoint<Host>,
   { dataDir, dataLogDir }: DataDirectories,
 ): Promise<void> {
-  await host.exec(enableServerScript, { dataDir, dataLogDir, closedMark: getClosedMarkPath(port) });
+  await host.exec(enableServerScript, { dataDir, dataLogDir, closedMark: getPortClosedMarkPath(port) });
 }
 
 /** Whether {@link enableWhilePortClosed} is in effect. */
 export async function isEnabledOnlyWhilePortClosed(host: Host, dataLogDir: string): Promise<boolean> {
-  return host.query(isLinkScript, { path: getDisablingLogPath(dataLogDir) });
+  return host.query(isLinkScript, { path: getStartBlockingTxnLogPath(dataLogDir) });
 }
 
 /** Records, until the next reboot, that the firewall keeps clients out of the port. */
 export async function markPortClosed({ host, port }: Endpoint<Host>): Promise<void> {
-  await host.exec(markClosedScript, { mark: getClosedMarkPath(port) });
+  await host.exec(markClosedScript, { mark: getPortClosedMarkPath(port) });
 }
 
 export async function isPortMarkedClosed({ host, port }: Endpoint<Host>): Promise<boolean> {
-  return (await host.readFile(getClosedMarkPath(port))) !== undefined;
+  return (await host.readFile(getPortClosedMarkPath(port))) !== undefined;
 }
 
 /**
@@ -85,8 +85,8 @@ export async function isPortMarkedClosed({ host, port }: Endpoint<Host>): Promis
  * @param dataLogDir if given, the server with this directory may from now on start regardless of the firewall
  */
 export async function unmarkPortClosed({ host, port }: Endpoint<Host>, dataLogDir?: string): Promise<void> {
-  const link = dataLogDir === undefined ? undefined : getDisablingLogPath(dataLogDir);
-  await host.exec(unmarkClosedScript, { mark: getClosedMarkPath(port), link });
+  const link = dataLogDir === undefined ? undefined : getStartBlockingTxnLogPath(dataLogDir);
+  await host.exec(unmarkClosedScript, { mark: getPortClosedMarkPath(port), link });
 }
 
 /** Returns the shell command with which an operator enables a server manually. */
@@ -96,15 +96,15 @@ export function formatEnableCommand({ dataDir, dataLogDir, alone }: StoppedServe
 
 /** Returns the shell command with which an operator disables a server manually. */
 export function formatDisableCommand(dataLogDir: string): string {
-  return `echo disabled-by-pulumi-zookeeper >${getDisablingLogPath(dataLogDir)}`;
+  return `echo disabled-by-pulumi-zookeeper >${getStartBlockingTxnLogPath(dataLogDir)}`;
 }
 
 /** Returns the path of the invalid log that disables a server. */
-export function getDisablingLogPath(dataLogDir: string): string {
+export function getStartBlockingTxnLogPath(dataLogDir: string): string {
   return getDataFilePath(dataLogDir, NO_LOG);
 }
 
-function getClosedMarkPath(port: number): string {
+function getPortClosedMarkPath(port: number): string {
   return `/run/pulumi-zookeeper/port-${port}-is-closed`;
 }
 

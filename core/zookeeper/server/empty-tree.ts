@@ -38,7 +38,7 @@ export async function ensureEmptyTreeIsLogged(server: Server): Promise<boolean> 
   if (logs.length > 0) return true;
   await probeSessionId(server);
   // If no log appears, the configured directory is wrong, and staging refuses it.
-  const observeLog = async () => ({ done: Boolean(await readLastLoggedZxid(server)), found: "no log" });
-  await waitFor(observeLog, { timeoutMs: LOG_TIMEOUT_MS });
+  const checkLogHasTxn = async () => ({ done: Boolean(await readLastLoggedZxid(server)), found: "no log" });
+  await waitFor(checkLogHasTxn, { timeoutMs: LOG_TIMEOUT_MS });
   return true;
 }

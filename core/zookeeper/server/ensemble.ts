@@ -51,7 +51,7 @@ export interface Server {
    * Sends a four-letter word, with a timeout that suits a busy server. For `cons`, the answers of all client ports are
    * joined.
    */
-  ask(word: FourLetterWord): Promise<Answer | LateAnswer>;
+  sendFourLetterWord(word: FourLetterWord): Promise<Answer | LateAnswer>;
   /**
    * Connects to the quorum port, as a follower would.
    * @param quorumAddress taken from the running server's configuration
@@ -138,7 +138,7 @@ export interface Installation {
 
 export type EnsembleSpec = Omit<Ensemble, DerivedMember | "servers"> & {
   readonly servers: readonly Member[];
-  /** The names of the servers to which the ensemble is restricted. See {@link Ensemble.only}. */
+  /** The names of the servers to which the ensemble is restricted. See {@link Ensemble.selectServers}. */
   readonly view?: readonly string[];
 };
 type DerivedMember =
@@ -148,8 +148,8 @@ type DerivedMember =
   | "quorum"
   | "server"
   | "status"
-  | "only"
-  | "with"
+  | "selectServers"
+  | "withTraits"
   | "overTls"
   | "withHosts";
 
@@ -211,7 +211,7 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
 
   /** The same ensemble without its observers. */
   get voters(): Ensemble {
-    return this.only(this.servers.filter(({ observer }) => !observer).map(({ name }) => name));
+    return this.selectServers(this.servers.filter(({ observer }) => !observer).map(({ name }) => name));
   }
 
   /** How many voters make a quorum. */
@@ -241,12 +241,12 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
    * Returns a view of only the named servers, in that order. Each server still refers to the whole ensemble.
    * @throws UnknownHost
    */
-  only(names: readonly string[]): Ensemble {
+  selectServers(names: readonly string[]): Ensemble {
     return new Ensemble({ ...this.#settings, view: names }, this.#makeServer, this.#hosts);
   }
 
   /** Returns a copy with the given observed properties. `observers` names the servers that have no vote. */
-  with({
+  withTraits({
     observers = [],
     ...traits
   }: Partial<EnsembleTraits & Pick<Ensemble, "mayForward">> & Observers): Ensemble {

@@ -10,7 +10,7 @@ import { ifReachable, Refusal } from "../../engine/errors";
 import { defineScript } from "../../host/script";
 import { listServerNames, type Ensemble, type Server } from "./ensemble";
 import { isLeaderMode, hasLeader, isProcessUp } from "../protocol/srvr";
-import { awaitJoined } from "./quorum";
+import { awaitAllServersJoined } from "./quorum";
 
 export type Expiry = "suspended" | "normal";
 
@@ -23,13 +23,15 @@ export const readExpiryScript = defineScript<{ port: number; containedWith?: str
 });
 
 /** @returns undefined if the server does not run */
-export function readExpiry({ endpoint: { host, port, containedWith } }: Server): Promise<Expiry | undefined> {
+export function readZnodeExpiryMode({
+  endpoint: { host, port, containedWith },
+}: Server): Promise<Expiry | undefined> {
   return host.query(readExpiryScript, { port, containedWith });
 }
 
 /** @throws Refusal if the server's start command did not pass the flag to the JVM */
 export async function requireExpirySuspended(server: Server): Promise<void> {
-  if ((await readExpiry(server)) === "suspended") return;
+  if ((await readZnodeExpiryMode(server)) === "suspended") return;
   throw new Refusal([
     {
       code: "live-expiring-znodes",
@@ -42,8 +44,8 @@ export async function requireExpirySuspended(server: Server): Promise<void> {
 }
 
 /** Lists the running servers that have the given expiry mode, skipping unreachable hosts. */
-export async function listServersWithExpiry({ servers }: Ensemble, expiry: Expiry): Promise<Server[]> {
-  const expiries = await Promise.all(servers.map((server) => ifReachable(readExpiry(server))));
+export async function listServersWithExpiryMode({ servers }: Ensemble, expiry: Expiry): Promise<Server[]> {
+  const expiries = await Promise.all(servers.map((server) => ifReachable(readZnodeExpiryMode(server))));
   return servers.filter((_, index) => expiries[index] === expiry);
 }
 
@@ -56,7 +58,7 @@ const JOIN_TIMEOUT_MS = 600_000;
  * An ensemble that returns to normal expiry serves clients, so the restarts end early if the next would cost the
  * quorum. A replicating ensemble has no clients and must not diverge, so it is restarted regardless.
  */
-export async function restartWithExpiry(
+export async function restartWithExpiryMode(
   ensemble: Ensemble,
   wanted: Expiry,
   log: (line: string) => void,
@@ -64,15 +66,17 @@ export async function restartWithExpiry(
   const isReplicating = wanted === "suspended";
   const pending = new Set(
     listServerNames({
-      servers: await listServersWithExpiry(ensemble, isReplicating ? "normal" : "suspended"),
+      servers: await listServersWithExpiryMode(ensemble, isReplicating ? "normal" : "suspended"),
     }),
   );
-  const running = ensemble.only(listServerNames({ servers: (await ensemble.status()).filter(isProcessUp) }));
+  const running = ensemble.selectServers(
+    listServerNames({ servers: (await ensemble.status()).filter(isProcessUp) }),
+  );
   while (pending.size > 0) {
-    await awaitJoined(running, JOIN_TIMEOUT_MS);
+    await awaitAllServersJoined(running, JOIN_TIMEOUT_MS);
     const due = (await running.status()).filter(({ name }) => pending.has(name));
     const next = due.find(({ answer }) => answer?.kind === "serving" && !isLeaderMode(answer.mode)) ?? due[0];
-    if (!next || (!isReplicating && !(await canSpareServer(ensemble)))) break;
+    if (!next || (!isReplicating && !(await canRestartOneAndKeepQuorum(ensemble)))) break;
     log(
       `${next.name}  restart, so that it ${isReplicating ? "keeps" : "deletes"} empty containers and expired TTL znodes`,
     );
@@ -81,15 +85,15 @@ export async function restartWithExpiry(
     await next.server.stop({ kill: true });
     await next.server.start({ isReplicating, suspendsExpiry: isReplicating });
     pending.delete(next.name);
-    if (pending.size === 0) await awaitJoined(running, JOIN_TIMEOUT_MS);
+    if (pending.size === 0) await awaitAllServersJoined(running, JOIN_TIMEOUT_MS);
   }
 }
 
 /** Whether a quorum remains while one server restarts. With one or two voters, it is enough that all of them serve. */
-export async function canSpareServer(ensemble: Ensemble): Promise<boolean> {
+export async function canRestartOneAndKeepQuorum(ensemble: Ensemble): Promise<boolean> {
   const statuses = await ensemble.status();
   const observers = statuses.filter(({ answer }) => answer?.kind === "serving" && answer.mode === "observer");
-  const { servers: voters, quorum } = ensemble.with({
+  const { servers: voters, quorum } = ensemble.withTraits({
     observers: listServerNames({ servers: observers }),
   }).voters;
   const serving = statuses.filter(

@@ -6,17 +6,17 @@ import type { Server, EnsemblePair } from "./ensemble";
 import type { Forwarding } from "./forwarding-rules";
 import { getExternalClientPorts } from "../config/client-ports";
 
-export function getForwardingPartner({ from, to }: EnsemblePair, name: string): Server {
+export function getForwardingDestination({ from, to }: EnsemblePair, name: string): Server {
   const index = from.servers.indexOf(from.server(name));
   return to.servers[index % to.servers.length] as Server;
 }
 
-export function buildForwarding(move: EnsemblePair, name: string): Forwarding {
+export function buildForwardingSpec(move: EnsemblePair, name: string): Forwarding {
   const { host, endpoint } = move.from.server(name);
   return {
     host,
     port: endpoint.port,
-    toAddress: getForwardingPartner(move, name).address,
+    toAddress: getForwardingDestination(move, name).address,
     pairs: listPortPairs(move),
   };
 }

@@ -37,22 +37,24 @@ export async function beginForwarding(forwarding: Forwarding): Promise<void> {
  * Starts the keeper, a process that reinstalls the rules after a firewall reload. Call this after
  * {@link beginForwarding}.
  */
-export async function keepForwarding({ host, port }: Endpoint<Host>): Promise<void> {
-  await host.exec(startKeeperScript, toParams(port), { stdin: renderKeeper(toParams(port)) });
+export async function startForwardingKeeper({ host, port }: Endpoint<Host>): Promise<void> {
+  await host.exec(startKeeperScript, toForwardingScriptParams(port), {
+    stdin: renderKeeper(toForwardingScriptParams(port)),
+  });
 }
 
 /** Stops forwarding new connections. Established connections stay forwarded, so they can still be reset. */
 export async function stopForwarding({ host, port }: Endpoint<Host>): Promise<void> {
-  await host.exec(stopForwardingScript, toParams(port));
+  await host.exec(stopForwardingScript, toForwardingScriptParams(port));
 }
 
 /** Removes the forwarding together with its keeper and its state files. */
 export async function removeForwarding({ host, port }: Endpoint<Host>): Promise<void> {
-  await host.exec(removeForwardingScript, toParams(port));
+  await host.exec(removeForwardingScript, toForwardingScriptParams(port));
 }
 
 export function readForwardingState({ host, port }: Endpoint<Host>): Promise<ForwardingState> {
-  return host.query(readForwardingStateScript, toParams(port));
+  return host.query(readForwardingStateScript, toForwardingScriptParams(port));
 }
 
 export function isForwardingActive(state: ForwardingState): boolean {
@@ -66,13 +68,17 @@ export function forwardTemporarily(forwarding: Forwarding): Promise<HeldProcess>
 
 /** Lists the clients that the host has forwarded. The list is cleared by a reboot or a firewall reload. */
 export function readForwardedClients({ host, port }: Endpoint<Host>): Promise<RecentClient[]> {
-  return host.query(listForwardedClientsScript, toParams(port));
+  return host.query(listForwardedClientsScript, toForwardingScriptParams(port));
 }
 
-function toParams(port: number): ForwardingParams {
+function toForwardingScriptParams(port: number): ForwardingParams {
   return { port, stateFolder: STATE_DIRECTORY, reservedAddress: RESERVED_ADDRESS, ...CLIENT_TTLS };
 }
 
 function toDestinationParams({ port, toAddress, pairs }: Forwarding): DestinationParams {
-  return { ...toParams(port), toAddress, portPairs: pairs.map((pair) => pair.join(":")).join(" ") };
+  return {
+    ...toForwardingScriptParams(port),
+    toAddress,
+    portPairs: pairs.map((pair) => pair.join(":")).join(" "),
+  };
 }

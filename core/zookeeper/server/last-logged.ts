@@ -2,10 +2,10 @@
 import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import type { Server } from "./ensemble";
-import { drain } from "../protocol/files/drain";
+import { drainGenerator } from "../protocol/files/drain";
 import { parseFileZxid } from "../protocol/files/file-name";
 import { LOG_HEADER_BYTES, createEmptyVerdict, walkLog, type LogVerdict } from "../protocol/files/log";
-import { findRecord } from "../protocol/files/log-end";
+import { findValidRecordOffset } from "../protocol/files/log-end";
 import { readTxnZxid } from "../protocol/files/txn";
 import { getZxidCounter } from "../protocol/files/zxid-order";
 import { listServerFiles, getDataFilePath } from "./data/data-directory";
@@ -25,31 +25,31 @@ export async function readLastLoggedZxid(server: Server): Promise<bigint | undef
   const snapshotZxid =
     snapshots.map(({ name }) => parseFileZxid(name)).findLast((zxid) => getZxidCounter(zxid) > 0n) ?? 0n;
   for (const { name } of logs.toReversed()) {
-    const { zxid, end } = await readLogEnd(server, name);
+    const { zxid, end } = await readLastZxidOfLog(server, name);
     if (end === "corrupt") return undefined;
     if (zxid > 0n) return zxid > snapshotZxid ? zxid : snapshotZxid;
   }
   return snapshotZxid;
 }
 
-async function readLogEnd({ host, directories: folders }: Server, name: string) {
+async function readLastZxidOfLog({ host, directories: folders }: Server, name: string) {
   const path = getDataFilePath(folders.log, name);
   const window = await buffer(await host.readStream(path, { withoutPadding: true, lastBytes: WINDOW_BYTES }));
-  const offset = findRecord(window);
+  const offset = findValidRecordOffset(window);
   if (offset >= 0) {
-    const found = await scanRecords(
+    const found = await scanForHighestZxid(
       createEmptyVerdict(name, LOG_HEADER_BYTES),
       Readable.from([window.subarray(offset)]),
     );
     // Trust the match only if the log ends cleanly after it, because data inside a znode can look like a record.
     if (found.end === "clean") return found;
   }
-  return scanRecords(createEmptyVerdict(name), await host.readStream(path, { withoutPadding: true }));
+  return scanForHighestZxid(createEmptyVerdict(name), await host.readStream(path, { withoutPadding: true }));
 }
 
-async function scanRecords(start: LogVerdict, bytes: Readable) {
+async function scanForHighestZxid(start: LogVerdict, bytes: Readable) {
   let zxid = 0n;
-  const { end } = await drain(
+  const { end } = await drainGenerator(
     walkLog(start, bytes as AsyncIterable<Buffer>, (payload) => {
       if (readTxnZxid(payload) > zxid) zxid = readTxnZxid(payload);
     }),

@@ -66,7 +66,7 @@ export function toMemberData(
  * Members with a log start first. If no member has a log, the members with the newest snapshot do, or all if none has a
  * snapshot.
  */
-export function orderMembers(members: readonly MemberData[]): StartOrder {
+export function computeStartOrder(members: readonly MemberData[]): StartOrder {
   const getFileZxid = ({ fileZxid = 0n }: MemberData) => fileZxid;
   const sorted = members.toSorted((a, b) => compareDescending(getFileZxid(a), getFileZxid(b)));
   const withData = members.filter((member) => hasData(member));
@@ -106,7 +106,7 @@ export function describeMissingData({ fileZxid = 0n }: MemberData): string {
  * @param members the members that could be observed
  * @param expectedZxid see {@link hasData}
  */
-export function checkEmptyMajority(
+export function checkMajorityHasData(
   ensemble: Ensemble,
   members: readonly MemberData[],
   expectedZxid?: bigint,
@@ -122,7 +122,7 @@ export function checkEmptyMajority(
  * Refuses to start a member whose files are ahead of the serving members. The serving members have then formed a new
  * ensemble without the data, and after enough elections they would overwrite the member's files when it joins.
  */
-export function checkAheadOfLeader(ensemble: Ensemble, members: readonly MemberData[]): Problem[] {
+export function checkNoMemberAheadOfLeader(ensemble: Ensemble, members: readonly MemberData[]): Problem[] {
   const serving = members.filter(({ servingZxid }) => servingZxid !== undefined);
   const [leaderZxid] = serving.flatMap(({ servingZxid }) => servingZxid ?? []).sort(compareDescending);
   if (leaderZxid === undefined) return [];

@@ -73,7 +73,7 @@ export async function checkFirewalls(servers: readonly Server[]): Promise<Proble
   const problems = await Promise.all(
     servers.map(async (server) => {
       const failure = await ifReachable(
-        probeRules(server.host, toVariants({ ...buildPortRule(server), port: 0 })),
+        probeRules(server.host, toRejectAndDropRulesets({ ...buildPortRule(server), port: 0 })),
       );
       return failure === undefined ? [] : [noFirewallProblem(server.name, failure.replaceAll("\n", " "))];
     }),
@@ -89,7 +89,7 @@ const noFirewallProblem = defineProblem("live-without-firewall", (where: string,
 }));
 
 export async function openClientPort(host: Host, rule: PortRule): Promise<void> {
-  await removeRules(host, toVariants(rule));
+  await removeRules(host, toRejectAndDropRulesets(rule));
 }
 
 /**
@@ -105,23 +105,23 @@ export async function resetClientConnections(
 }
 
 export function isPortClosed({ host, port }: Endpoint<Host>): Promise<boolean> {
-  return hasRules(host, toVariants({ port }));
+  return hasRules(host, toRejectAndDropRulesets({ port }));
 }
 
 function toRuleset(rule: PortRule): Ruleset {
   return {
     name: `pulumi_zookeeper_${rule.port}`,
-    rules: listRules(rule),
+    rules: buildFirewallRules(rule),
     // A published container port needs nft, because with iptables the container engine puts its rules ahead of ours.
     failureWithoutNft: rule.published ? "no nft, which a server in a container needs" : undefined,
   };
 }
 
-function toVariants(rule: PortRule): Variants {
+function toRejectAndDropRulesets(rule: PortRule): Variants {
   return [toRuleset({ ...rule, silent: false }), toRuleset({ ...rule, silent: true })];
 }
 
-function listRules(rule: PortRule): Rule[] {
+function buildFirewallRules(rule: PortRule): Rule[] {
   const ports = listPorts(rule);
   if (rule.silent)
     return [

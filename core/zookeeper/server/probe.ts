@@ -27,7 +27,7 @@ const APPLY_TIMEOUT_MS = 10_000;
 
 /** @throws MigrationError naming the server on which the write was not seen, or which does not stay connected */
 export async function probeWrite(servers: readonly Server[]): Promise<void> {
-  await retryOnConnectionLoss(() => probeOnce(servers));
+  await retryOnConnectionLoss(() => sendAndVerifyTestWrite(servers));
 }
 
 /**
@@ -58,10 +58,10 @@ async function retryOnConnectionLoss<Result>(probe: () => Promise<Result>): Prom
   return result as Result;
 }
 
-async function probeOnce([first, ...others]: readonly Server[]): Promise<void> {
+async function sendAndVerifyTestWrite([first, ...others]: readonly Server[]): Promise<void> {
   if (!first) return;
   const zxid = await sendTestWrite(first);
-  for (const server of others) await awaitApplied(server, zxid);
+  for (const server of others) await awaitZxidApplied(server, zxid);
 }
 
 /** @returns the zxid of the write, or a later zxid */
@@ -90,10 +90,10 @@ const EXPECTED_ERROR_CODES: readonly number[] = [
 ];
 
 /** Waits until a server has applied `zxid`. Opening a session first shows that the server also accepts clients. */
-async function awaitApplied(server: Server, zxid: bigint): Promise<void> {
+async function awaitZxidApplied(server: Server, zxid: bigint): Promise<void> {
   await (await server.connect()).close();
-  const observe = async () => ({ done: (await readLastZxid(server)) >= zxid, found: "behind" });
-  const { done } = await waitFor(observe, { timeoutMs: APPLY_TIMEOUT_MS });
+  const checkZxidApplied = async () => ({ done: (await readLastZxid(server)) >= zxid, found: "behind" });
+  const { done } = await waitFor(checkZxidApplied, { timeoutMs: APPLY_TIMEOUT_MS });
   if (done) return;
   throw new MigrationError(
     "probe-write-not-seen",

@@ -50,7 +50,9 @@ async function queryWithRetries(
   try {
     for (let timeoutMs = totalTimeoutMs; timeoutMs > 0; timeoutMs -= RETRY_INTERVAL_MS) {
       pending.push(
-        mapTimeoutToLate(queryPastFirewall(server, word, { timeoutMs, signal: controller.signal })),
+        mapTimeoutToLateAnswer(
+          queryWithReservedAddressFallback(server, word, { timeoutMs, signal: controller.signal }),
+        ),
       );
       const more =
         timeoutMs > RETRY_INTERVAL_MS
@@ -74,7 +76,7 @@ const LOOPBACK_TIMEOUT_MS = 200;
  * Falls back to the reserved address, because the firewall of a replicating server refuses this tool at the usual
  * address too.
  */
-async function queryPastFirewall(
+async function queryWithReservedAddressFallback(
   server: Endpoint,
   word: FourLetterWord,
   options: AskOptions,
@@ -98,7 +100,7 @@ function canRunScripts(host: Dialler): host is Host {
   return "query" in host;
 }
 
-async function mapTimeoutToLate(pending: Promise<Answer>): Promise<Answer | LateAnswer> {
+async function mapTimeoutToLateAnswer(pending: Promise<Answer>): Promise<Answer | LateAnswer> {
   try {
     return await pending;
   } catch (error) {

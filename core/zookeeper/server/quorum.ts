@@ -66,8 +66,8 @@ function isPossiblyRunning(status: NamedSrvrAnswer): boolean {
 }
 
 /** @throws MigrationError if the servers have not all joined within `timeoutMs` */
-export async function awaitJoined(ensemble: Ensemble, timeoutMs: number): Promise<void> {
-  const { done, found } = await waitFor(() => observeJoined(ensemble), { timeoutMs });
+export async function awaitAllServersJoined(ensemble: Ensemble, timeoutMs: number): Promise<void> {
+  const { done, found } = await waitFor(() => observeAllServersJoined(ensemble), { timeoutMs });
   if (!done)
     throw new MigrationError("server-not-joined", `${found}. Check the servers' logs for the reason.`);
 }
@@ -76,7 +76,7 @@ export async function awaitJoined(ensemble: Ensemble, timeoutMs: number): Promis
  * Checks that there is one leader and that all other servers have joined it. The leader's count of synced followers
  * excludes observers.
  */
-export async function observeJoined({ servers }: Ensemble): Promise<Observation<never>> {
+export async function observeAllServersJoined({ servers }: Ensemble): Promise<Observation<never>> {
   const answers = await Promise.all(servers.map((server) => server.status()));
   const modes = answers.map((answer) => (answer.kind === "serving" ? answer.mode : answer.kind));
   const found = servers.map(({ name }, index) => `${name} ${modes[index]}`).join(", ");
@@ -88,7 +88,7 @@ export async function observeJoined({ servers }: Ensemble): Promise<Observation<
     countMode(lead) === 1 && countMode("follower") + countMode("observer") === servers.length - 1;
   if (!complete || !leader) return { done: false, found };
   if (servers.length === 1) return { done: true, found };
-  const mntr = await leader.ask("mntr");
+  const mntr = await leader.sendFourLetterWord("mntr");
   // If the server does not allow `mntr`, the answers to `srvr` have to suffice.
   if (mntr.kind !== "answered") return { done: true, found };
   const synced = parseMntr(mntr.text).syncedFollowers ?? 0;

@@ -95,7 +95,7 @@ class RemoteServer implements Server {
     return connectZooKeeper(this.endpoint, options);
   }
 
-  async ask(word: FourLetterWord): Promise<Answer | LateAnswer> {
+  async sendFourLetterWord(word: FourLetterWord): Promise<Answer | LateAnswer> {
     // `cons` lists only the connections of the port on which it is asked (`ConsCommand`).
     const ports = word === "cons" ? listClientPorts(this.ensemble) : [this.ensemble.clientPort];
     const answers = await Promise.all(

@@ -7,14 +7,14 @@ import { createSerialQueue } from "../../engine/serial-queue";
 import type { Host } from "../../host/contract";
 import type { Ensemble, Server } from "./ensemble";
 import {
-  checkEmptyMajority,
+  checkMajorityHasData,
   hasData,
   observeMemberData,
-  orderMembers,
+  computeStartOrder,
   type MemberData,
   type StartOrder,
 } from "./member-data";
-import { awaitJoined } from "./quorum";
+import { awaitAllServersJoined } from "./quorum";
 
 /**
  * How long servers may take to join. Allows for an election and a full sync in an ensemble whose own limits are
@@ -26,7 +26,7 @@ export const JOIN_TIMEOUT_MS = 120_000;
  * Lists the running members without data that must be stopped so that they do not vote in the next election. The list
  * is empty if there is already a leader.
  */
-export function findPrematureVoters({ first, later }: StartOrder): MemberData[] {
+export function findRunningMembersWithoutData({ first, later }: StartOrder): MemberData[] {
   const hasLeader = first.some(({ servingZxid }) => servingZxid !== undefined);
   return hasLeader ? [] : later.filter(({ isRunning }) => isRunning);
 }
@@ -51,7 +51,7 @@ export async function restartMember(
   { findPeers, expectedZxid }: RestartOptions,
 ): Promise<void> {
   const member = await observeMemberData(server);
-  if (member.isRunning || hasData(member, expectedZxid)) return startOnce(server);
+  if (member.isRunning || hasData(member, expectedZxid)) return startUnlessAlreadyStarting(server);
   await queueOrderedStart(async () => startInOrder(server.name, await findPeers(), expectedZxid));
 }
 
@@ -65,25 +65,27 @@ async function startInOrder(name: string, peers: Ensemble, expectedZxid: bigint 
     ),
   );
   const members = observed.filter((member) => member !== undefined);
-  const order = orderMembers(members);
-  await gatherOrRefuse(findPrematureVoters(order).map((member) => ensemble.server(member.name).stop()));
-  const problems = checkEmptyMajority(ensemble, members, expectedZxid);
+  const order = computeStartOrder(members);
+  await gatherOrRefuse(
+    findRunningMembersWithoutData(order).map((member) => ensemble.server(member.name).stop()),
+  );
+  const problems = checkMajorityHasData(ensemble, members, expectedZxid);
   const first = order.first.filter((member) => problems.length === 0 || hasData(member, expectedZxid));
-  await gatherOrRefuse(first.map((member) => startOnce(ensemble.server(member.name))));
+  await gatherOrRefuse(first.map((member) => startUnlessAlreadyStarting(ensemble.server(member.name))));
   if (problems.length > 0) throw new Refusal(problems);
-  for (const join of listJoins(ensemble, order)) {
-    if (join.awaited) await awaitJoined(join.awaited, JOIN_TIMEOUT_MS);
-    await startOnce(ensemble.server(join.name));
+  for (const join of listLateJoiners(ensemble, order)) {
+    if (join.awaited) await awaitAllServersJoined(join.awaited, JOIN_TIMEOUT_MS);
+    await startUnlessAlreadyStarting(ensemble.server(join.name));
   }
 }
 
 /** Lists the members that join later, each with the members that must have elected a leader before it starts. */
-export function listJoins(
+export function listLateJoiners(
   ensemble: Ensemble,
   { first, later }: StartOrder,
 ): { name: string; awaited?: Ensemble }[] {
   return later.map(({ name }, index) => {
-    const started = ensemble.only([...first, ...later.slice(0, index)].map((member) => member.name));
+    const started = ensemble.selectServers([...first, ...later.slice(0, index)].map((member) => member.name));
     return { name, awaited: started.voters.servers.length >= ensemble.quorum ? started : undefined };
   });
 }
@@ -94,7 +96,7 @@ export function listJoins(
  */
 const pendingStarts = new WeakMap<Host, Promise<void>>();
 
-function startOnce(server: Server): Promise<void> {
+function startUnlessAlreadyStarting(server: Server): Promise<void> {
   const { host } = server;
   const start = pendingStarts.get(host) ?? server.start().finally(() => pendingStarts.delete(host));
   pendingStarts.set(host, start);

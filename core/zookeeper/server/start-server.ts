@@ -2,7 +2,7 @@
  * Starts a server on its host, even if a dead server has left a pid file behind or a supervisor starts the server at
  * the same time.
  */
-import { CommandFailed, formatOutput, MigrationError } from "../../engine/errors";
+import { CommandFailed, formatOutputTail, MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { defineScript } from "../../host/script";
@@ -55,20 +55,20 @@ export async function startServer(
     .catch((failure: Error) => void (failed = failure));
   // Polling begins while the command is still running, because zkServer.sh sleeps for a second. A failed command ends
   // the wait.
-  const observe = async () => {
+  const observeStartup = async () => {
     if (failed) throw failed;
     const answer = await server.status();
     return { done: isProcessUp({ answer }), found: formatAnswer(answer), mayLoad: answer.kind === "late" };
   };
-  let observation = await waitFor(observe, { timeoutMs: START_TIMEOUT_MS });
+  let observation = await waitFor(observeStartup, { timeoutMs: START_TIMEOUT_MS });
   // If the port is open but silent, the server may still be loading its data, so wait longer.
   const loadMs = observation.mayLoad ? await estimateLoadTimeMs(server) : 0;
-  if (loadMs > 0) observation = await waitFor(observe, { timeoutMs: loadMs });
+  if (loadMs > 0) observation = await waitFor(observeStartup, { timeoutMs: loadMs });
   const output = await command;
   if (!observation.done) {
     throw new MigrationError(
       "server-start-timeout",
-      `${host.name}: ${observation.found} ${Math.round((START_TIMEOUT_MS + loadMs) / 1000)} s after "${commands.start}". Check the server's log, and with systemd its journalctl. The command printed: ${formatOutput(output ?? "")}`,
+      `${host.name}: ${observation.found} ${Math.round((START_TIMEOUT_MS + loadMs) / 1000)} s after "${commands.start}". Check the server's log, and with systemd its journalctl. The command printed: ${formatOutputTail(output ?? "")}`,
     );
   }
   if (suspendsExpiry) await requireExpirySuspended(server);
@@ -97,7 +97,7 @@ async function rethrowUnlessStarted(
   if (isRunning || (await isListening(endpoint))) return;
   throw new MigrationError(
     "server-start-failed",
-    `${host.name}: "${start}" ended with exit code ${failure.exitCode}, and no server runs. Check the server's log. The command printed: ${formatOutput(failure.output)}`,
+    `${host.name}: "${start}" ended with exit code ${failure.exitCode}, and no server runs. Check the server's log. The command printed: ${formatOutputTail(failure.output)}`,
     { cause: failure },
   );
 }

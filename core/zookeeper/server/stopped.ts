@@ -43,7 +43,7 @@ export async function observeStopped(
   server: ServerPort,
   timeoutMs: number = STOP_PROBE_TIMEOUT_MS.step,
 ): Promise<Observation<never>> {
-  const observe = async () => {
+  const probeListenersAndAddresses = async () => {
     const listeners = findServerProcesses(server);
     const pendingReplies = probeAllAddresses(
       runtime,
@@ -61,7 +61,9 @@ export async function observeStopped(
     if (accepted) return { done: false, stopped: false, found: `an open port at ${accepted.at}, ${unseen}` };
     return { done: true, stopped: true, found: `nobody listens or answers on ${server.port}` };
   };
-  const { stopped, found } = await waitFor(observe, { timeoutMs: PORT_RELEASE_TIMEOUT_MS });
+  const { stopped, found } = await waitFor(probeListenersAndAddresses, {
+    timeoutMs: PORT_RELEASE_TIMEOUT_MS,
+  });
   return { done: stopped, found };
 }
 

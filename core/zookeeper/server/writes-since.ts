@@ -66,7 +66,7 @@ export async function readServerWrites(
  * @param seedZxid the zxid that the server began with, in decimal. @default the zxid of its oldest snapshot
  * @throws HostUnreachable
  */
-export async function readReplicaWrites(server: Server, seedZxid?: string): Promise<Writes> {
+export async function readClientWritesOnReplica(server: Server, seedZxid?: string): Promise<Writes> {
   return readServerWrites(server, { zxid: seedZxid ?? (await findSeedZxid(server)), isReplicating: true });
 }
 

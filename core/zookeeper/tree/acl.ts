@@ -12,7 +12,7 @@ const ALL = 31;
  * True if the server hid a digest from a reader without the ADMIN right (ZOOKEEPER-1392, from 3.4.14 and 3.5.5 on). On
  * the target, `user:x` would lock every client out, because no password has this digest.
  */
-export function isMasked(acl: readonly Acl[]): boolean {
+export function hasMaskedDigest(acl: readonly Acl[]): boolean {
   return acl.some(({ scheme, id }) => scheme === "digest" && id.endsWith(":x"));
 }
 

@@ -5,12 +5,12 @@
  * has is one difference, and its descendants are not visited. Ephemerals are ignored on both sides. A sequence counter
  * that is ahead on the target does not count as a difference: it cannot be set back, and never gives a number twice.
  */
-import { isMasked, isSameAcl, formatAcl } from "./acl";
+import { hasMaskedDigest, isSameAcl, formatAcl } from "./acl";
 import { joinChildPath, type Namespace } from "./namespace";
 import { Frontier, type Directory, type ChildGroup, type TreeVisitor } from "./frontier";
 import {
-  addRoots,
-  checkRoots,
+  addRootsToFrontier,
+  validateRootPaths,
   READER_SESSIONS,
   filterVisitedChildren,
   WALK_OPTIONS,
@@ -59,15 +59,15 @@ export async function compareTrees({
   roots,
   options = {},
 }: CompareRequest): Promise<TreeComparison> {
-  checkRoots(source, roots);
-  checkRoots(target, roots);
+  validateRootPaths(source, roots);
+  validateRootPaths(target, roots);
   const { readers = READER_SESSIONS } = options;
   const from = await TreeReader.open(source, readers);
   try {
     const to = await TreeReader.open(target, readers);
     try {
       const comparison = new Comparison(from, to, options);
-      addRoots(comparison.frontier, roots, (path) => ({ path, size: 1 }));
+      addRootsToFrontier(comparison.frontier, roots, (path) => ({ path, size: 1 }));
       await comparison.frontier.walk(comparison);
       comparison.meter.finish();
       return comparison.result();
@@ -169,8 +169,8 @@ class Comparison implements TreeVisitor<Directory> {
   }
 
   private compareAcl(path: string, here: ZnodeMetadata, there: ZnodeMetadata): void {
-    if (isMasked(here.acl)) throw maskedAclError(this.from.namespace, path);
-    if (isMasked(there.acl)) throw maskedAclError(this.to.namespace, path);
+    if (hasMaskedDigest(here.acl)) throw maskedAclError(this.from.namespace, path);
+    if (hasMaskedDigest(there.acl)) throw maskedAclError(this.to.namespace, path);
     if (!isSameAcl(here.acl, there.acl))
       this.recordDifference({
         kind: "acl",

@@ -5,7 +5,7 @@
  * A directory that this run created is empty on the target, so a first copy reads nothing there.
  */
 import type { Acl, MultiOp } from "../protocol/client";
-import { isMasked, canManageChildren, buildTemporaryAcl, isSameAcl } from "./acl";
+import { hasMaskedDigest, canManageChildren, buildTemporaryAcl, isSameAcl } from "./acl";
 import { CounterAdvancer, checkTemporaryNameIsFree } from "./sequence-counters";
 import { NO_COUNTS, type CopyCounts } from "./copy-counts";
 import { joinChildPath, isReservedPath, type Identity } from "./namespace";
@@ -87,7 +87,7 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
     ]);
     const there = new Map(known.map((path, index) => [path, found[index]]));
     const jobs = items.flatMap(({ directory, path }, index) => {
-      const job = this.planJob({ path, directory, here: here[index], there: there.get(path) });
+      const job = this.planZnodeCopy({ path, directory, here: here[index], there: there.get(path) });
       if (!job) this.markChildDone(directory);
       return job ?? [];
     });
@@ -122,12 +122,12 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
     }
   }
 
-  rest(full: boolean): Promise<void> | undefined {
+  runDeferredBatch(full: boolean): Promise<void> | undefined {
     return this.carrier.runNextBatch(full);
   }
 
   /** Returns the job that copies a znode, or undefined if the znode is skipped. */
-  private planJob({
+  private planZnodeCopy({
     path,
     directory,
     here,
@@ -138,7 +138,7 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
       this.counts.ephemerals++;
       return undefined;
     }
-    if (isMasked(here.acl)) throw maskedAclError(this.from.namespace, path);
+    if (hasMaskedDigest(here.acl)) throw maskedAclError(this.from.namespace, path);
     if (isReservedPath(this.to.namespace, path)) throw reservedPathError(this.to.namespace, path);
     if (there && there.stat.ephemeralOwner !== 0n) throw ephemeralConflictError(this.to.namespace, path);
     return { path, directory, here, there };
@@ -161,7 +161,7 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
         continue;
       }
       const { path, here, there } = job;
-      const defersAcl = this.isParent(job) && !canManageChildren(here.acl, this.identities);
+      const defersAcl = this.hasOrHadChildren(job) && !canManageChildren(here.acl, this.identities);
       const aclDiffers = !there || !isSameAcl(there.acl, here.acl);
       if (!there) {
         const acl = defersAcl ? buildTemporaryAcl(here.acl, this.identities) : here.acl;
@@ -224,7 +224,7 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
     this.carrier.add({ path, pairs, acl });
   }
 
-  private isParent({ here, there }: CopyJob): boolean {
+  private hasOrHadChildren({ here, there }: CopyJob): boolean {
     return countChildrenEverCreated(here.stat) > 0 || (there?.stat.numChildren ?? 0) > 0;
   }
 

@@ -16,7 +16,13 @@ import { Refusal, type Problem } from "../../engine/errors";
 import { TreeCopy } from "./copy-visitor";
 import type { CopyCounts } from "./copy-counts";
 import type { Namespace } from "./namespace";
-import { addRoots, checkRoots, READER_SESSIONS, WRITER_SESSIONS, type CopyOptions } from "./options";
+import {
+  addRootsToFrontier,
+  validateRootPaths,
+  READER_SESSIONS,
+  WRITER_SESSIONS,
+  type CopyOptions,
+} from "./options";
 import { createParents } from "./parents";
 import { TreeReader } from "./read";
 import { TreeWriter } from "./write";
@@ -44,8 +50,8 @@ export async function copyTree({
   roots,
   options = {},
 }: CopyRequest): Promise<TreeCopyResult> {
-  checkRoots(source, roots);
-  checkRoots(target, roots);
+  validateRootPaths(source, roots);
+  validateRootPaths(target, roots);
   const { readers = READER_SESSIONS } = options;
   const from = await TreeReader.open(source, readers);
   try {
@@ -57,7 +63,7 @@ export async function copyTree({
         for (const root of roots) await createParents(from, writer, root);
         const identities = (await target.identities?.()) ?? [];
         const copy = new TreeCopy({ from, to, writer, identities }, options);
-        addRoots(copy.frontier, roots, (path) => copy.createRootParent(path));
+        addRootsToFrontier(copy.frontier, roots, (path) => copy.createRootParent(path));
         await copy.frontier.walk(copy);
         copy.meter.finish();
         return { ...copy.counts, sequencePairs: copy.carrier.pairsApplied, seconds: copy.meter.seconds };

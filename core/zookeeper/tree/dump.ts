@@ -5,13 +5,13 @@
  */
 import { createHash } from "node:crypto";
 import { createGzip } from "node:zlib";
-import { isMasked } from "./acl";
+import { hasMaskedDigest } from "./acl";
 import { DUMP_FORMAT, DUMP_VERSION, formatDumpLine } from "./dump-format";
 import { joinChildPath, type Namespace } from "./namespace";
 import { Frontier, type Directory, type ChildGroup, type TreeVisitor } from "./frontier";
 import {
-  addRoots,
-  checkRoots,
+  addRootsToFrontier,
+  validateRootPaths,
   READER_SESSIONS,
   filterVisitedChildren,
   WALK_OPTIONS,
@@ -31,7 +31,7 @@ export async function* dumpTree(
   roots: readonly string[],
   options: TreeOptions = {},
 ): AsyncGenerator<Buffer> {
-  checkRoots(namespace, roots);
+  validateRootPaths(namespace, roots);
   const reader = await TreeReader.open(namespace, options.readers ?? READER_SESSIONS);
   const gzip = createGzip();
   const dump = new DumpWriter(reader, options, gzip);
@@ -73,7 +73,7 @@ class DumpWriter implements TreeVisitor<DumpDirectory> {
     await this.writeText(
       formatDumpLine({ format: DUMP_FORMAT, version: DUMP_VERSION, from, roots: [...roots] }),
     );
-    addRoots(this.frontier, roots, (path) => ({ path, size: 1, pending: 1 }));
+    addRootsToFrontier(this.frontier, roots, (path) => ({ path, size: 1, pending: 1 }));
     await this.frontier.walk(this);
     const { znodes, bytes } = this.meter;
     await this.writeText(formatDumpLine({ end: { znodes, bytes, sha256: this.sum.copy().digest("hex") } }));
@@ -132,7 +132,7 @@ class DumpWriter implements TreeVisitor<DumpDirectory> {
     for (const { directory, path, found } of items) {
       const content = contents.get(path);
       if (found && content !== undefined) {
-        if (isMasked(found.acl)) throw maskedAclError(this.reader.namespace, path);
+        if (hasMaskedDigest(found.acl)) throw maskedAclError(this.reader.namespace, path);
         const children = countChildrenEverCreated(found.stat) > 0 || undefined;
         const acl = found.acl.map(({ perms, scheme, id }): [number, string, string] => [perms, scheme, id]);
         text += formatDumpLine({ path, data: content?.toString("base64") ?? null, acl, children });
@@ -164,12 +164,12 @@ class DumpWriter implements TreeVisitor<DumpDirectory> {
   /** Waits until the gzip stream drains or is closed by its consumer. All workers share one promise. */
   private waitForDrain(): Promise<void> {
     this.draining ??= new Promise((resolve) => {
-      const resume = () => {
-        this.gzip.off("drain", resume).off("close", resume);
+      const stopWaiting = () => {
+        this.gzip.off("drain", stopWaiting).off("close", stopWaiting);
         this.draining = undefined;
         resolve();
       };
-      this.gzip.once("drain", resume).once("close", resume);
+      this.gzip.once("drain", stopWaiting).once("close", stopWaiting);
     });
     return this.draining;
   }

@@ -27,7 +27,7 @@ export interface TreeVisitor<D extends Directory> {
   /**
    * Runs a batch of deferred work, or returns undefined if no batch is ready. With `full`, only a full batch is run.
    */
-  rest?(full: boolean): Promise<void> | undefined;
+  runDeferredBatch?(full: boolean): Promise<void> | undefined;
 }
 
 export interface WalkOptions {
@@ -88,11 +88,11 @@ export class Frontier<D extends Directory> {
 
   private startNextTask(visitor: TreeVisitor<D>): Promise<void> | undefined {
     const { batch } = this.options;
-    const deferred = visitor.rest?.(true);
+    const deferred = visitor.runDeferredBatch?.(true);
     if (deferred) return deferred;
     if (this.ready < batch && this.directories.length > 0) return visitor.list(this.takeDirectories());
     if (this.ready > 0) return visitor.visit(this.takeZnodes());
-    return visitor.rest?.(false);
+    return visitor.runDeferredBatch?.(false);
   }
 
   /** Takes as many directories as are expected to fill a batch, and at least one. */

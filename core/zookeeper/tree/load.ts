@@ -30,7 +30,7 @@ export interface DumpContents {
 export type OpenDump = () => AsyncIterable<Buffer> | Promise<AsyncIterable<Buffer>>;
 
 /** Reads a dump to its end. @throws Refusal if it is damaged or not a dump */
-async function checkDump(name: string, open: OpenDump): Promise<DumpContents> {
+async function verifyDumpIntegrity(name: string, open: OpenDump): Promise<DumpContents> {
   const sum = createHash("sha256");
   let header: DumpHeader | undefined;
   let end: DumpEnd | undefined;
@@ -68,10 +68,10 @@ async function checkDump(name: string, open: OpenDump): Promise<DumpContents> {
  * @throws TreeStoppedError, and errors of the wire client, part way. Clear the roots with `removeTree`, then load again
  */
 export async function loadTree(name: string, open: OpenDump, target: Namespace): Promise<DumpContents> {
-  const contents = await checkDump(name, open);
+  const contents = await verifyDumpIntegrity(name, open);
   const writer = await TreeWriter.open(target, 1);
   try {
-    const present = await checkRootsAreEmpty(writer, contents.roots);
+    const present = await requireRootsAbsent(writer, contents.roots);
     const identities = (await target.identities?.()) ?? [];
     const load = new DumpLoader(writer, identities, present);
     for (const root of contents.roots) await createEmptyParents(writer, root);
@@ -154,7 +154,7 @@ class DumpLoader {
  * Checks that the roots do not exist yet, except `/`, whose number of children ever created is returned.
  * @throws Refusal if a root already exists
  */
-async function checkRootsAreEmpty(
+async function requireRootsAbsent(
   writer: TreeWriter,
   roots: readonly string[],
 ): Promise<Map<string, number>> {

@@ -24,7 +24,7 @@ export const WRITER_SESSIONS = 3;
 export const WALK_OPTIONS: WalkOptions = { batch: 500, workers: 10 };
 
 /** @throws MigrationError for a root that is not a path, or that lies within another */
-export function checkRoots(namespace: Namespace, roots: readonly string[]): void {
+export function validateRootPaths(namespace: Namespace, roots: readonly string[]): void {
   const invalidRootError = (root: string, found: string, expected: string) =>
     new MigrationError(
       "tree-root-invalid",
@@ -44,7 +44,7 @@ export function checkRoots(namespace: Namespace, roots: readonly string[]): void
 }
 
 /** Puts the roots into the frontier, each as the only child of a directory that is not part of the walk. */
-export function addRoots<D extends Directory>(
+export function addRootsToFrontier<D extends Directory>(
   frontier: Frontier<D>,
   roots: readonly string[],
   createParent: (path: string) => D,

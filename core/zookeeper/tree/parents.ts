@@ -2,7 +2,7 @@
  * Creates the ancestors of a root on the target, without data and with the ACLs of the root's ancestors on the source.
  */
 import { OPEN_ACL } from "../protocol/client";
-import { isMasked } from "./acl";
+import { hasMaskedDigest } from "./acl";
 import { toServerPath, splitPath } from "./namespace";
 import { ADD_DIGEST_FIX, TreeAclError } from "./errors";
 import type { TreeReader } from "./read";
@@ -22,7 +22,7 @@ export async function createParents(from: TreeReader, writer: TreeWriter, root: 
   for (const path of missing.reverse()) {
     const model = sourceAncestors[wanted.indexOf(path)];
     const acl = model === undefined ? OPEN_ACL : await from.readAclByServerPath(model);
-    if (isMasked(acl)) throw maskedParentError(from.namespace.name, model ?? "/");
+    if (hasMaskedDigest(acl)) throw maskedParentError(from.namespace.name, model ?? "/");
     await writer.withClient((client) => client.create(path, null, { acl }));
   }
 }

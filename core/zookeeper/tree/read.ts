@@ -45,21 +45,23 @@ export class TreeReader {
   /** ACL and stat of each path. Undefined if there is no znode. */
   readMetadata(paths: readonly string[]): Promise<(ZnodeMetadata | undefined)[]> {
     return this.readInSlices(paths, (client, slice) =>
-      client.getACLs(slice.map((path) => toServerPath(this.namespace, path))),
+      client.getACLBatch(slice.map((path) => toServerPath(this.namespace, path))),
     );
   }
 
   /** The ACL of a path on the server. The path may be above the chroot. */
   async readAclByServerPath(path: string): Promise<readonly Acl[]> {
-    return (await this.withExplainedErrors(this.sessions.use((client) => client.getACL(path)))).acl;
+    return (await this.withExplainedErrors(this.sessions.withSession((client) => client.getACL(path)))).acl;
   }
 
   /** Data of each path, all in memory at once. Undefined if there is no znode. */
   readData(paths: readonly string[]): Promise<(Buffer | null | undefined)[]> {
     if (this.inBulk)
-      return this.withExplainedErrors(this.sessions.use((client) => this.readDataInBulk(client, paths)));
+      return this.withExplainedErrors(
+        this.sessions.withSession((client) => this.readDataInBulk(client, paths)),
+      );
     return this.readInSlices(paths, (client, slice) =>
-      client.getDatas(slice.map((path) => toServerPath(this.namespace, path))),
+      client.getDataBatch(slice.map((path) => toServerPath(this.namespace, path))),
     );
   }
 
@@ -91,7 +93,9 @@ export class TreeReader {
   ): Promise<T[]> {
     const reads: Promise<T[]>[] = [];
     for (let from = 0; from < paths.length; from += REQUESTS_PER_SLICE)
-      reads.push(this.sessions.use((client) => read(client, paths.slice(from, from + REQUESTS_PER_SLICE))));
+      reads.push(
+        this.sessions.withSession((client) => read(client, paths.slice(from, from + REQUESTS_PER_SLICE))),
+      );
     return (await this.withExplainedErrors(Promise.all(reads))).flatMap((results) => results);
   }
 

@@ -5,7 +5,7 @@
  */
 import { Refusal } from "../../engine/errors";
 import { joinChildPath, type Namespace } from "./namespace";
-import { checkRoots, READER_SESSIONS } from "./options";
+import { validateRootPaths, READER_SESSIONS } from "./options";
 import { TreeReader } from "./read";
 import { ephemeralConflictError } from "./znode-errors";
 import { surveyTree } from "./survey";
@@ -17,7 +17,7 @@ import { BATCH_LIMITS, splitIntoBatches, TreeWriter } from "./write";
  * @throws Refusal if clients still hold ephemerals. Nothing was deleted then
  */
 export async function removeTree(namespace: Namespace, roots: readonly string[]): Promise<number> {
-  checkRoots(namespace, roots);
+  validateRootPaths(namespace, roots);
   const { ephemerals } = await surveyTree(namespace, roots);
   if (ephemerals > 0) {
     throw new Refusal([

@@ -73,7 +73,7 @@ export class CounterAdvancer {
   private async applyBatch(
     batch: readonly { readonly owed: PendingAdjustment; readonly pairs: number }[],
   ): Promise<void> {
-    await this.writer.applyPairs(
+    await this.writer.applyOperationPairs(
       batch.flatMap(({ owed, pairs }) => buildCreateDeletePairs(owed.unfinished.path, pairs)),
     );
     const finished: CounterAdjustment[] = [];

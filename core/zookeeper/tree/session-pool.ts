@@ -2,7 +2,7 @@
  * A pool of sessions with one ensemble, opened on demand and used round-robin.
  *
  * Reads need many sessions. A server takes only one request from a connection in each round of its selector. So 100 000
- * getACLs over 3 connections cost it twice the processor time that they cost over 30 (measured, 3.7.1). But each
+ * getACLBatch over 3 connections cost it twice the processor time that they cost over 30 (measured, 3.7.1). But each
  * session costs two transactions, so a target that has nothing to read gets only one.
  */
 import type { ZooKeeperClient } from "../protocol/client";
@@ -25,10 +25,10 @@ export class SessionPool {
     return new SessionPool(namespace, maxSessions, [await openSyncedSession(namespace)]);
   }
 
-  async use<T>(work: (client: ZooKeeperClient) => Promise<T>): Promise<T> {
+  async withSession<T>(work: (client: ZooKeeperClient) => Promise<T>): Promise<T> {
     this.turn = (this.turn + 1) % this.clients.length;
     this.busy++;
-    if (this.busy > this.clients.length) this.grow();
+    if (this.busy > this.clients.length) this.openExtraSession();
     try {
       return await work(this.clients[this.turn] as ZooKeeperClient);
     } finally {
@@ -46,7 +46,7 @@ export class SessionPool {
    * Opens one more session. If the server refuses (`maxClientCnxns`), the pool stops growing, which only slows the
    * work.
    */
-  private grow(): void {
+  private openExtraSession(): void {
     if (this.closed || this.clients.length + this.opening.size >= this.maxSessions) return;
     const opened = openSyncedSession(this.namespace).then(
       (client) => void this.clients.push(client),

@@ -2,12 +2,12 @@
  * Finds what a tree holds and what prevents copying it, without reading any data. Used for a preview, and to refuse a
  * copy before anything is written.
  */
-import { isMasked } from "./acl";
+import { hasMaskedDigest } from "./acl";
 import { joinChildPath, type Namespace } from "./namespace";
 import { Frontier, type Directory, type ChildGroup, type TreeVisitor } from "./frontier";
 import {
-  addRoots,
-  checkRoots,
+  addRootsToFrontier,
+  validateRootPaths,
   READER_SESSIONS,
   filterVisitedChildren,
   WALK_OPTIONS,
@@ -38,11 +38,11 @@ export async function surveyTree(
   roots: readonly string[],
   options: TreeOptions = {},
 ): Promise<TreeSurvey> {
-  checkRoots(namespace, roots);
+  validateRootPaths(namespace, roots);
   const reader = await TreeReader.open(namespace, options.readers ?? READER_SESSIONS);
   try {
     const survey = new Survey(reader, options);
-    addRoots(survey.frontier, roots, (path) => ({ path, size: 1 }));
+    addRootsToFrontier(survey.frontier, roots, (path) => ({ path, size: 1 }));
     await survey.frontier.walk(survey);
     survey.meter.finish();
     return survey.result();
@@ -105,6 +105,6 @@ class Survey implements TreeVisitor<Directory> {
     this.meter.znodes++;
     this.meter.bytes += stat.dataLength;
     if (stat.dataLength > (this.largest?.bytes ?? 0)) this.largest = { path, bytes: stat.dataLength };
-    if (isMasked(acl) && this.masked.length < MAX_EXAMPLES) this.masked.push(path);
+    if (hasMaskedDigest(acl) && this.masked.length < MAX_EXAMPLES) this.masked.push(path);
   }
 }

@@ -40,10 +40,13 @@ export class TreeWriter {
   }
 
   /** Like {@link apply}, for pairs that must stay in one multi. */
-  async applyPairs(pairs: readonly (readonly [MultiOp, MultiOp])[]): Promise<void> {
+  async applyOperationPairs(pairs: readonly (readonly [MultiOp, MultiOp])[]): Promise<void> {
     const limits = { ...this.limits, count: Math.max(1, Math.floor(this.limits.count / 2)) };
-    const size = (pair: readonly MultiOp[]) => pair.reduce((sum, item) => sum + this.estimateBytes(item), 0);
-    await this.send(splitIntoBatches(pairs, limits, size).map((batch) => batch.flat().map(this.addChroot)));
+    const estimatePairBytes = (pair: readonly MultiOp[]) =>
+      pair.reduce((sum, item) => sum + this.estimateBytes(item), 0);
+    await this.send(
+      splitIntoBatches(pairs, limits, estimatePairBytes).map((batch) => batch.flat().map(this.addChroot)),
+    );
   }
 
   async setAcl(path: string, acl: readonly Acl[]): Promise<void> {
@@ -57,7 +60,7 @@ export class TreeWriter {
 
   /** Runs `work` with a pooled client, for the few requests that have no method of their own. */
   async withClient<T>(work: (client: ZooKeeperClient) => Promise<T>): Promise<T> {
-    return this.withExplainedErrors(this.sessions.use(work));
+    return this.withExplainedErrors(this.sessions.withSession(work));
   }
 
   close(): Promise<void> {

@@ -18,7 +18,7 @@ const IN_FLIGHT = 200;
 /** The number of writes after which to give up. It is far above the snapCount of the lab's servers. */
 const MAX_WRITES = 20_000;
 
-export async function ageEnsemble(lab: Lab): Promise<void> {
+export async function writeUntilAllServersSnapshot(lab: Lab): Promise<void> {
   const session = await openNativeSession(lab.inventory.old);
   try {
     await session.create(ROOT, "");

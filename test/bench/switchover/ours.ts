@@ -21,7 +21,7 @@ export interface Choices {
  * Whether writers must be paused. They need not be if ClickHouse is modern and keeps running, because inserts then
  * wait.
  */
-export function pausesWriters({ clickhouseVersion, fence }: Choices): boolean {
+export function mustPauseWriters({ clickhouseVersion, fence }: Choices): boolean {
   return clickhouseVersion === "18.16" || fence === "stopped";
 }
 
@@ -35,14 +35,17 @@ export function buildSwitchoverArgs(
   choices: Choices,
 ): MigrationArgs {
   const { fence, strategy } = choices;
-  const config = buildStackConfig(inventory, { withLoad: pausesWriters(choices) }) as Record<string, Plain>;
+  const config = buildStackConfig(inventory, { withLoad: mustPauseWriters(choices) }) as Record<
+    string,
+    Plain
+  >;
   const { ssh = {}, source = {}, target = {}, consumers = {} } = config;
   const login = { user: ssh["user"], privateKey: readFileSync(String(ssh["privateKeyFile"]), "utf8") };
   const clickhouse = consumers["clickhouse"] as Plain;
   return parseMigration({
-    source: addLogin(source, login),
-    target: addLogin(target, login),
-    consumers: [{ ...addLogin(clickhouse, login), name: "clickhouse", fence }],
+    source: addSshLoginToHosts(source, login),
+    target: addSshLoginToHosts(target, login),
+    consumers: [{ ...addSshLoginToHosts(clickhouse, login), name: "clickhouse", fence }],
     active,
     strategy,
   });
@@ -58,7 +61,7 @@ export async function runOurProcedure(args: MigrationArgs, log: (line: string) =
   return [...moved.timeline, ...repointed.timeline].map(({ phase, seconds }) => ({ name: phase, seconds }));
 }
 
-function addLogin(value: Plain, login: Plain): Plain {
+function addSshLoginToHosts(value: Plain, login: Plain): Plain {
   const hosts = Object.entries(value["hosts"] as Record<string, { connection: Plain }>);
   return {
     ...value,

@@ -73,5 +73,5 @@ export const SAMPLE = [
 ];
 
 /** Whether to test container and TTL znodes. Sources before 3.5.5 have none, and `live` cannot replicate them. */
-export const hasExtendedZnodes = ({ source, strategy }: VersionCase) =>
+export const canTestContainerAndTtlZnodes = ({ source, strategy }: VersionCase) =>
   gte(source, "3.5.5") && strategy !== "live";

@@ -18,7 +18,7 @@ const HEAD = [
 ];
 
 /** Writes a result to docs/versions.md, replacing any earlier row of the same case. */
-export async function saveRow(row: Row): Promise<void> {
+export async function saveRowToVersionsPage(row: Row): Promise<void> {
   const text = readFileSync(PAGE, "utf8");
   const begin = text.indexOf("| from");
   const known = new Map(

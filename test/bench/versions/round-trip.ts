@@ -5,8 +5,8 @@ import { moveData, rollBack } from "../../../core/migration/operations/move";
 import type { HostSpec } from "../../lab/layout";
 import { ZK_CLIENT_PORT } from "../../lab/layout";
 import { Scene } from "../../e2e/direct/scene";
-import { diffTrees, readTree, withClient } from "../../e2e/harness/tree";
-import { hasExtendedZnodes, type VersionCase } from "./cases";
+import { diffTrees, readTree, withAuthenticatedClient } from "../../e2e/harness/tree";
+import { canTestContainerAndTtlZnodes, type VersionCase } from "./cases";
 
 export interface RoundTripResult {
   /** Seconds from the fence to the verification of each move: forward, back and forward again. */
@@ -18,7 +18,7 @@ export interface RoundTripResult {
 const EXTENDED = "extendedTypesEnabled";
 
 export async function runRoundTrip(testCase: VersionCase): Promise<RoundTripResult> {
-  const newKinds = hasExtendedZnodes(testCase);
+  const newKinds = canTestContainerAndTtlZnodes(testCase);
   const { source, target, scenario = "zookeeper", sourceSettings = [], strategy, change = {} } = testCase;
   const scene = await Scene.openWithoutTarget({
     sourceVersion: source,
@@ -37,31 +37,31 @@ export async function runRoundTrip(testCase: VersionCase): Promise<RoundTripResu
       args["strategy"] = strategy ?? "snapshot";
     });
     const { oldEnsemble } = scene.lab;
-    const move = async (
+    const moveAndCompareTrees = async (
       what: string,
       from: readonly HostSpec[],
       to: readonly HostSpec[],
       act: () => Promise<PhaseSpan[]>,
     ) => {
       doing = `${what}, writing before`;
-      await writeSampleZnodes(getFirstServer(from), what, newKinds);
-      const before = await readTree(getFirstServer(from));
+      await writeSampleZnodes(getFirstServerAddress(from), what, newKinds);
+      const before = await readTree(getFirstServerAddress(from));
       doing = what;
-      pauses.push(...measurePause(await act()));
+      pauses.push(...formatWritePauseSeconds(await act()));
       doing = `${what}, comparing`;
       const wrong = [
-        ...diffTrees(before, await readTree(getFirstServer(to))),
-        ...(await findStaleConfigs(from, to)),
+        ...diffTrees(before, await readTree(getFirstServerAddress(to))),
+        ...(await findServersWithStaleConfigZnode(from, to)),
       ];
       if (wrong.length > 0) throw new Error(`${wrong.length} differences: ${wrong.slice(0, 3).join("; ")}`);
     };
-    const forward = async () => [...(await moveData(args, "target", progress)).timeline];
-    const back = async () => [...(await moveData(args, "source", progress)).timeline];
+    const moveToTarget = async () => [...(await moveData(args, "target", progress)).timeline];
+    const moveToSource = async () => [...(await moveData(args, "source", progress)).timeline];
     await ensureEnsemble(args.target, progress);
-    await move("up", oldEnsemble, scene.newEnsemble, forward);
-    await move("back", scene.newEnsemble, oldEnsemble, back);
-    await move("up again", oldEnsemble, scene.newEnsemble, forward);
-    await move("destroy", scene.newEnsemble, oldEnsemble, async () => {
+    await moveAndCompareTrees("up", oldEnsemble, scene.newEnsemble, moveToTarget);
+    await moveAndCompareTrees("back", scene.newEnsemble, oldEnsemble, moveToSource);
+    await moveAndCompareTrees("up again", oldEnsemble, scene.newEnsemble, moveToTarget);
+    await moveAndCompareTrees("destroy", scene.newEnsemble, oldEnsemble, async () => {
       await rollBack(args, progress);
       return [];
     });
@@ -76,14 +76,14 @@ export async function runRoundTrip(testCase: VersionCase): Promise<RoundTripResu
   }
 }
 
-const getFirstServer = ([first]: readonly HostSpec[]) => `${first?.address}:${ZK_CLIENT_PORT}`;
+const getFirstServerAddress = ([first]: readonly HostSpec[]) => `${first?.address}:${ZK_CLIENT_PORT}`;
 
 const PAUSE_PHASES = new Set<PhaseSpan["phase"]>(["fence", "copy", "start", "cutover"]);
 
 /**
  * Returns the write pause in seconds. Phases before the fence are ignored, because `live` starts the new servers early.
  */
-function measurePause(timeline: readonly PhaseSpan[]): string[] {
+function formatWritePauseSeconds(timeline: readonly PhaseSpan[]): string[] {
   const fence = timeline.findIndex(({ phase }) => phase === "fence");
   const spans = timeline.slice(Math.max(0, fence)).filter(({ phase }) => PAUSE_PHASES.has(phase));
   if (spans.length === 0) return [];
@@ -94,7 +94,7 @@ function measurePause(timeline: readonly PhaseSpan[]): string[] {
 
 /** Writes a realistic mix of znodes: every kind, and some that are changed, deleted or sequential. */
 async function writeSampleZnodes(server: string, round: string, newKinds: boolean): Promise<void> {
-  await withClient(server, async (client) => {
+  await withAuthenticatedClient(server, async (client) => {
     const root = `/${round} größe`;
     await client.create(root, null);
     await Promise.all(
@@ -110,7 +110,7 @@ async function writeSampleZnodes(server: string, round: string, newKinds: boolea
     }
     await client.create(`${root}/held`, null, { mode: "ephemeral" });
     // Simulate a dead client, so that its session and its ephemeral znode still exist when the move begins.
-    client.session.abandon();
+    client.session.disconnectKeepingSession();
   });
 }
 
@@ -118,10 +118,13 @@ async function writeSampleZnodes(server: string, round: string, newKinds: boolea
  * Servers whose /zookeeper/config still names the ensemble that we moved away from. Clients that read this znode would
  * return to that ensemble.
  */
-async function findStaleConfigs(left: readonly HostSpec[], joined: readonly HostSpec[]): Promise<string[]> {
+async function findServersWithStaleConfigZnode(
+  left: readonly HostSpec[],
+  joined: readonly HostSpec[],
+): Promise<string[]> {
   const named = await Promise.all(
     joined.map(async (host) => {
-      const data = await withClient(getFirstServer([host]), (client) =>
+      const data = await withAuthenticatedClient(getFirstServerAddress([host]), (client) =>
         client.getData("/zookeeper/config"),
       ).then(
         ({ data }) => data?.toString() ?? "",

@@ -1,5 +1,5 @@
 /** Test cases for the alerts about quorum, leader and data in core/monitoring/alerts/availability.ts. */
-import { getEnsembleLabels, createCasePair, formatSeries, getServerLabels } from "./case";
+import { getEnsembleLabels, createFiringAndSilentCases, formatSeries, getServerLabels } from "./case";
 
 const [zk1, zk2, zk3] = [getServerLabels("zk1"), getServerLabels("zk2"), getServerLabels("zk3")];
 const all = [zk1, zk2, zk3];
@@ -16,7 +16,7 @@ function buildServerSeries(
 const allUp = buildServerSeries("up", all, "1x40");
 
 export const AVAILABILITY_CASES = [
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperServerDown",
     "5m",
     {
@@ -30,7 +30,7 @@ export const AVAILABILITY_CASES = [
       input: buildServerSeries("up", [getServerLabels("zk3", "stopped")], "0x40"),
     },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperServerNotServing",
     "5m",
     {
@@ -48,7 +48,7 @@ export const AVAILABILITY_CASES = [
       },
     },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperQuorumLost",
     "5m",
     {
@@ -62,7 +62,7 @@ export const AVAILABILITY_CASES = [
       input: { ...allUp, ...buildServerSeries("quorum_size", [zk1, zk2], "3x40") },
     },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperNoLeader",
     "5m",
     {
@@ -76,7 +76,7 @@ export const AVAILABILITY_CASES = [
       input: { ...allUp, ...buildServerSeries("leader_uptime", [zk1], "0+15000x40") },
     },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperTwoLeaders",
     "5m",
     {
@@ -93,7 +93,7 @@ export const AVAILABILITY_CASES = [
       },
     },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperFollowersOutOfSync",
     "5m",
     {
@@ -113,7 +113,7 @@ export const AVAILABILITY_CASES = [
       },
     },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperDigestMismatch",
     "5m",
     {
@@ -124,7 +124,7 @@ export const AVAILABILITY_CASES = [
     },
     { description: "none", input: buildServerSeries("digest_mismatches_count", all, "0x40") },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperUnrecoverableError",
     "5m",
     {

@@ -27,7 +27,7 @@ export function getServerLabels(
 }
 
 /** Labels of a host's metrics. */
-export function getNodeLabels(
+export function getNodeExporterLabels(
   host: string,
   role = "serving",
   side: "old" | "new" = "new",
@@ -46,7 +46,7 @@ export function formatSeries(name: string, labels: Readonly<Record<string, strin
 }
 
 /** A case that fires, and a similar case that stays silent. */
-export function createCasePair(
+export function createFiringAndSilentCases(
   alert: string,
   at: string,
   fires: { description: string; input: AlertCase["input"]; labels: Record<string, string>; summary: string },
@@ -59,7 +59,9 @@ export function createCasePair(
   ];
 }
 
-/** Like {@link createCasePair}, for alerts that take hours: one value every five minutes. */
-export function createSlowCasePair(...cases: Parameters<typeof createCasePair>): AlertCase[] {
-  return createCasePair(...cases).map((alertCase) => ({ ...alertCase, interval: "5m" }));
+/** Like {@link createFiringAndSilentCases}, for alerts that take hours: one value every five minutes. */
+export function createSlowFiringAndSilentCases(
+  ...cases: Parameters<typeof createFiringAndSilentCases>
+): AlertCase[] {
+  return createFiringAndSilentCases(...cases).map((alertCase) => ({ ...alertCase, interval: "5m" }));
 }

@@ -5,15 +5,15 @@
  * idle. Then it is stopped, emptied, started with the data, and serves. The role is a label of the targets, so each
  * side has two sets of series. The first set ends with `stale`, as in Prometheus when a target is gone.
  */
-import { getNodeLabels, formatSeries, getServerLabels } from "./case";
+import { getNodeExporterLabels, formatSeries, getServerLabels } from "./case";
 
 /** Numbers of samples before and during the pause, one every 15 s. */
 const SAMPLES_BEFORE = 80;
 const PAUSE_SAMPLES = 4;
 const HOSTS = ["1", "2", "3"];
 
-const beforePause = (values: string) => `${values}x${SAMPLES_BEFORE - 1} stale`;
-const afterPause = (values: string) => `_x${SAMPLES_BEFORE + PAUSE_SAMPLES} ${values}x100`;
+const formatSamplesBeforePause = (values: string) => `${values}x${SAMPLES_BEFORE - 1} stale`;
+const formatSamplesAfterPause = (values: string) => `_x${SAMPLES_BEFORE + PAUSE_SAMPLES} ${values}x100`;
 
 export const HEALTHY_MIGRATION: Readonly<Record<string, string>> = Object.assign(
   {},
@@ -36,14 +36,14 @@ export const ANY_ALERT_FREE_MOMENTS = [
 ];
 
 function buildOldSideSeries(host: string): Record<string, string> {
-  const serving = getNodeLabels(host, "serving", "old");
-  const stopped = getNodeLabels(host, "stopped", "old");
+  const serving = getNodeExporterLabels(host, "serving", "old");
+  const stopped = getNodeExporterLabels(host, "stopped", "old");
   return {
-    [formatSeries("up", serving)]: beforePause("1"),
-    [formatSeries("up", stopped)]: afterPause("1"),
-    [formatSeries("zookeeper_srvr_up", serving)]: beforePause("1"),
-    [formatSeries("zookeeper_srvr_up", stopped)]: afterPause("0"),
-    [formatSeries("zookeeper_srvr_clients", serving)]: beforePause("2"),
+    [formatSeries("up", serving)]: formatSamplesBeforePause("1"),
+    [formatSeries("up", stopped)]: formatSamplesAfterPause("1"),
+    [formatSeries("zookeeper_srvr_up", serving)]: formatSamplesBeforePause("1"),
+    [formatSeries("zookeeper_srvr_up", stopped)]: formatSamplesAfterPause("0"),
+    [formatSeries("zookeeper_srvr_clients", serving)]: formatSamplesBeforePause("2"),
     [formatSeries("zookeeper_srvr_zxid_counter", serving)]: `1000+5x${SAMPLES_BEFORE - 1} stale`,
   };
 }
@@ -52,22 +52,22 @@ function buildNewSideSeries(host: string, leads: boolean): Record<string, string
   const idle = getServerLabels(host, "idle");
   const serving = getServerLabels(host, "serving");
   return {
-    [formatSeries("up", idle)]: beforePause("1"),
-    [formatSeries("up", serving)]: afterPause("1"),
-    [formatSeries("quorum_size", idle)]: beforePause("3"),
-    [formatSeries("quorum_size", serving)]: afterPause("3"),
-    [formatSeries("num_alive_connections", idle)]: beforePause("0"),
-    [formatSeries("num_alive_connections", serving)]: afterPause("2"),
-    [formatSeries("znode_count", idle)]: beforePause("5"),
-    [formatSeries("znode_count", serving)]: afterPause("20134"),
-    [formatSeries("proposal_count", idle)]: beforePause("4"),
+    [formatSeries("up", idle)]: formatSamplesBeforePause("1"),
+    [formatSeries("up", serving)]: formatSamplesAfterPause("1"),
+    [formatSeries("quorum_size", idle)]: formatSamplesBeforePause("3"),
+    [formatSeries("quorum_size", serving)]: formatSamplesAfterPause("3"),
+    [formatSeries("num_alive_connections", idle)]: formatSamplesBeforePause("0"),
+    [formatSeries("num_alive_connections", serving)]: formatSamplesAfterPause("2"),
+    [formatSeries("znode_count", idle)]: formatSamplesBeforePause("5"),
+    [formatSeries("znode_count", serving)]: formatSamplesAfterPause("20134"),
+    [formatSeries("proposal_count", idle)]: formatSamplesBeforePause("4"),
     [formatSeries("proposal_count", serving)]: `_x${SAMPLES_BEFORE + PAUSE_SAMPLES} 1+5x100`,
     ...(leads
       ? {
           [formatSeries("leader_uptime", idle)]: `0+15000x${SAMPLES_BEFORE - 1} stale`,
           [formatSeries("leader_uptime", serving)]: `_x${SAMPLES_BEFORE + PAUSE_SAMPLES} 0+15000x100`,
-          [formatSeries("synced_followers", idle)]: beforePause("2"),
-          [formatSeries("synced_followers", serving)]: afterPause("2"),
+          [formatSeries("synced_followers", idle)]: formatSamplesBeforePause("2"),
+          [formatSeries("synced_followers", serving)]: formatSamplesAfterPause("2"),
         }
       : {}),
   };

@@ -1,19 +1,25 @@
 /** Test cases for the host alerts in core/monitoring/alerts/host.ts. */
-import { type AlertCase, getNodeLabels, createCasePair, formatSeries, createSlowCasePair } from "./case";
+import {
+  type AlertCase,
+  getNodeExporterLabels,
+  createFiringAndSilentCases,
+  formatSeries,
+  createSlowFiringAndSilentCases,
+} from "./case";
 
-const zk1 = getNodeLabels("zk1");
+const zk1 = getNodeExporterLabels("zk1");
 const { ensemble, host, side, role } = zk1;
 const disk = { ...zk1, device: "/dev/vda", fstype: "ext4", mountpoint: "/opt" };
 const avail = formatSeries("node_filesystem_avail_bytes", disk);
 const size = formatSeries("node_filesystem_size_bytes", disk);
 const tmpfs = { ...disk, fstype: "tmpfs", mountpoint: "/run" };
-const formatIdleSeries = (cpu: string) =>
+const formatCpuIdleSeries = (cpu: string) =>
   formatSeries("node_cpu_seconds_total", { ...zk1, cpu, mode: "idle" });
 const free = formatSeries("node_memory_MemAvailable_bytes", zk1);
 const total = formatSeries("node_memory_MemTotal_bytes", zk1);
 
 export const HOST_CASES = [
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "HostNotAnswering",
     "5m",
     {
@@ -24,21 +30,21 @@ export const HOST_CASES = [
     },
     { description: "one scrape failed", input: { [formatSeries("up", zk1)]: "1x10 0 1x40" } },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "HostCpuBusy",
     "20m",
     {
       description: "both CPUs idle 5 % of the time",
-      input: { [formatIdleSeries("0")]: "0+0.75x100", [formatIdleSeries("1")]: "0+0.75x100" },
+      input: { [formatCpuIdleSeries("0")]: "0+0.75x100", [formatCpuIdleSeries("1")]: "0+0.75x100" },
       labels: { ensemble, host, side, role } as Record<string, string>,
       summary: "zk1: CPU 95% busy",
     },
     {
       description: "one CPU of two is busy",
-      input: { [formatIdleSeries("0")]: "0+0.75x100", [formatIdleSeries("1")]: "0+15x100" },
+      input: { [formatCpuIdleSeries("0")]: "0+0.75x100", [formatCpuIdleSeries("1")]: "0+15x100" },
     },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "HostMemoryLow",
     "10m",
     {
@@ -49,7 +55,7 @@ export const HOST_CASES = [
     },
     { description: "15 of 100 available", input: { [free]: "15x60", [total]: "100x60" } },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "HostDiskAlmostFull",
     "5m",
     {
@@ -68,7 +74,7 @@ export const HOST_CASES = [
       },
     },
   ),
-  ...createSlowCasePair(
+  ...createSlowFiringAndSilentCases(
     "HostDiskFullWithinADay",
     "7h",
     {

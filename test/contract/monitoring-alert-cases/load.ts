@@ -1,5 +1,11 @@
 /** Test cases for the alerts about queues, latencies, growth and limits in core/monitoring/alerts/load.ts. */
-import { getEnsembleLabels, createCasePair, formatSeries, getServerLabels, createSlowCasePair } from "./case";
+import {
+  getEnsembleLabels,
+  createFiringAndSilentCases,
+  formatSeries,
+  getServerLabels,
+  createSlowFiringAndSilentCases,
+} from "./case";
 
 const zk1 = getServerLabels("zk1");
 const formatZk1Series = (name: string, extraLabels: Record<string, string> = {}) =>
@@ -10,7 +16,7 @@ const heap = { area: "heap" };
 const NONE = "NaN ".repeat(60).trim();
 
 export const LOAD_CASES = [
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperOutstandingRequests",
     "5m",
     {
@@ -24,7 +30,7 @@ export const LOAD_CASES = [
       input: { [formatZk1Series("outstanding_requests")]: "0x10 150 0x40" },
     },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperSlowRequests",
     "10m",
     {
@@ -41,7 +47,7 @@ export const LOAD_CASES = [
       input: { [formatZk1Series("updatelatency", p99)]: NONE, [formatZk1Series("readlatency", p99)]: NONE },
     },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperSlowFsync",
     "15m",
     {
@@ -58,7 +64,7 @@ export const LOAD_CASES = [
       input: { [formatZk1Series("fsynctime_sum")]: "1500x80", [formatZk1Series("fsynctime_count")]: "10x80" },
     },
   ),
-  ...createSlowCasePair(
+  ...createSlowFiringAndSilentCases(
     "ZooKeeperZnodesGrow",
     "90m",
     {
@@ -69,7 +75,7 @@ export const LOAD_CASES = [
     },
     { description: "from 200 to 300", input: { [formatZk1Series("znode_count")]: "200x13 300x10" } },
   ),
-  ...createSlowCasePair(
+  ...createSlowFiringAndSilentCases(
     "ZooKeeperDataGrows",
     "90m",
     {
@@ -85,7 +91,7 @@ export const LOAD_CASES = [
       },
     },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperManyWatches",
     "15m",
     {
@@ -96,7 +102,7 @@ export const LOAD_CASES = [
     },
     { description: "exactly 100 000", input: { [formatZk1Series("watch_count")]: "100000x80" } },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperManyEphemerals",
     "15m",
     {
@@ -113,7 +119,7 @@ export const LOAD_CASES = [
       },
     },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperConnectionsNearLimit",
     "10m",
     {
@@ -124,7 +130,7 @@ export const LOAD_CASES = [
     },
     { description: "40 of 60", input: { [formatZk1Series("num_alive_connections")]: "40x60" } },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperConnectionsRejected",
     "5m",
     {
@@ -135,7 +141,7 @@ export const LOAD_CASES = [
     },
     { description: "seven, long ago", input: { [formatZk1Series("connection_rejected")]: "7x40" } },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperOpenFilesNearLimit",
     "10m",
     {
@@ -155,7 +161,7 @@ export const LOAD_CASES = [
       },
     },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperSessionsExpireInBursts",
     "10m",
     {
@@ -166,7 +172,7 @@ export const LOAD_CASES = [
     },
     { description: "one a minute", input: { [formatZk1Series("stale_sessions_expired")]: "0+0.25x60" } },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperLargeRequestsRejected",
     "5m",
     {
@@ -177,7 +183,7 @@ export const LOAD_CASES = [
     },
     { description: "none", input: { [formatZk1Series("large_requests_rejected")]: "0x40" } },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperGcPauses",
     "15m",
     {
@@ -194,7 +200,7 @@ export const LOAD_CASES = [
       input: { [formatZk1Series("jvm_gc_collection_seconds_sum", { gc: "young" })]: "0+0.15x80" },
     },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperHeapNearlyFull",
     "20m",
     {

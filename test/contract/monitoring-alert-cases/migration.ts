@@ -2,15 +2,21 @@
  * Alerts about the inactive ensemble: see core/monitoring/alerts/migration.ts. The old ensemble reports through a text
  * file, as 3.4 does.
  */
-import { getEnsembleLabels, getNodeLabels, createCasePair, formatSeries, getServerLabels } from "./case";
+import {
+  getEnsembleLabels,
+  getNodeExporterLabels,
+  createFiringAndSilentCases,
+  formatSeries,
+  getServerLabels,
+} from "./case";
 
-const old1 = getNodeLabels("old1", "stopped", "old");
-const oldServing = getNodeLabels("old1", "serving", "old");
+const old1 = getNodeExporterLabels("old1", "stopped", "old");
+const oldServing = getNodeExporterLabels("old1", "serving", "old");
 const newIdle = getServerLabels("zk1", "idle");
 const textfile = { ...oldServing, file: "/var/lib/prometheus/node-exporter/zookeeper-srvr.prom" };
 
 export const MIGRATION_CASES = [
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperClientOnUnusedEnsemble",
     "5m",
     {
@@ -27,7 +33,7 @@ export const MIGRATION_CASES = [
       },
     },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperClientOnUnusedEnsemble",
     "5m",
     {
@@ -41,7 +47,7 @@ export const MIGRATION_CASES = [
       input: { [formatSeries("num_alive_connections", newIdle)]: "0x10 1x4 0x40" },
     },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperWritesOnUnusedEnsemble",
     "10m",
     {
@@ -58,7 +64,7 @@ export const MIGRATION_CASES = [
       },
     },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperWritesOnUnusedEnsemble",
     "10m",
     {
@@ -69,7 +75,7 @@ export const MIGRATION_CASES = [
     },
     { description: "one probe write", input: { [formatSeries("proposal_count", newIdle)]: "7x12 8x60" } },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperStoppedServerRuns",
     "5m",
     {
@@ -80,7 +86,7 @@ export const MIGRATION_CASES = [
     },
     { description: "it stays down", input: { [formatSeries("zookeeper_srvr_up", old1)]: "0x40" } },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperTextfileStale",
     "20m",
     {
@@ -94,7 +100,7 @@ export const MIGRATION_CASES = [
       input: { [formatSeries("node_textfile_mtime_seconds", textfile)]: "0+15x100" },
     },
   ),
-  ...createCasePair(
+  ...createFiringAndSilentCases(
     "ZooKeeperServerDoesNotAnswer",
     "5m",
     {

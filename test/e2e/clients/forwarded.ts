@@ -9,6 +9,6 @@ export async function listForwardedClients(args: MigrationArgs) {
   return ((await observeStatus(args)).forwarded ?? []).filter(({ isCurrent }) => isCurrent);
 }
 
-export async function expectNoLeftovers({ lab }: Scene): Promise<void> {
+export async function expectNoForwardingLeftovers({ lab }: Scene): Promise<void> {
   expect(await findForwardingLeftovers(lab)).toEqual([]);
 }

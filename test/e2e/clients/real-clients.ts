@@ -61,9 +61,9 @@ export function readKafkaLog(scene: Scene, name: string): string {
 }
 
 function waitForKafkaLogLine(scene: Scene, name: string, text: string, from = 0): Promise<void> {
-  const checkProgress = async () =>
+  const checkLogForText = async () =>
     readKafkaLog(scene, name).includes(text, from) ? undefined : readKafkaLog(scene, name).slice(-300);
-  return pollUntil(`${name} logs "${text}"`, checkProgress, 120_000);
+  return pollUntil(`${name} logs "${text}"`, checkLogForText, 120_000);
 }
 
 /** Restarts a broker, and expects its controlled shutdown to succeed. */
@@ -76,7 +76,7 @@ export async function restartBroker(scene: Scene, name: string): Promise<void> {
   await waitForKafkaLogLine(scene, name, STARTED, from);
 }
 
-export async function buildLoginCommand(
+export async function buildAuthenticatedClientCommand(
   { inventory: { security } }: Lab,
   servers: string,
 ): Promise<string[]> {
@@ -106,16 +106,16 @@ export class Witness {
   }
 
   /** Starts `Witness.java`, a Curator client and Kafka producer, on this machine. */
-  static async startJava(scene: Scene, servers: string): Promise<Witness> {
+  static async startCuratorAndKafkaClient(scene: Scene, servers: string): Promise<Witness> {
     const brokers = filterByRole(scene.lab.specs, "app").map(({ address }) => `${address}:9092`);
     const program = ["-cp", `${await fetchClientLibraries()}/lib/*`, `${__dirname}/Witness.java`];
     return new Witness(["java", ...SMALL_JVM, ...program, servers, brokers.join()]).waitUntilReady();
   }
 
   /** Starts `Login.java`, a client that authenticates with SASL or TLS, on host app1 of a secured lab. */
-  static async startLogin(lab: Lab, servers: string): Promise<Witness> {
+  static async startAuthenticatedClient(lab: Lab, servers: string): Promise<Witness> {
     return new Witness(
-      lab.host("app1").buildNsenterCommand(await buildLoginCommand(lab, servers)),
+      lab.host("app1").buildNsenterCommand(await buildAuthenticatedClientCommand(lab, servers)),
     ).waitUntilReady();
   }
 
@@ -143,11 +143,11 @@ export class Witness {
   }
 
   waitForInSyncReplicas(): Promise<void> {
-    const checkProgress = async () => {
+    const checkReplicasInSync = async () => {
       const sizes = await this.sendCommand<number[]>("isr");
       return sizes.every((size) => size === 2) ? undefined : `in sync: ${sizes.join()}`;
     };
-    return pollUntil("both replicas of every partition are in sync", checkProgress, 90_000);
+    return pollUntil("both replicas of every partition are in sync", checkReplicasInSync, 90_000);
   }
 
   /** Sends `line`, and expects a report of more than 100 acknowledged operations and no faults. */

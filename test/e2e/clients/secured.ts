@@ -22,7 +22,7 @@ export function buildSecuredConnectString(lab: Lab, ...sides: readonly ("old" | 
 /**
  * Expects that the client still writes in its first session with its own identity, and has lost no acknowledged write.
  */
-export async function expectLoggedIn(lab: Lab, client: Witness): Promise<void> {
+export async function expectAuthenticatedSessionIntact(lab: Lab, client: Witness): Promise<void> {
   const { faults, identity } = await client.sendCommand<WitnessReport & { identity: string }>("report");
   expect({ faults, identity }).toEqual({
     faults: [],
@@ -31,7 +31,7 @@ export async function expectLoggedIn(lab: Lab, client: Witness): Promise<void> {
 }
 
 /** Tries to read the znodes of `Login.java` without authenticating, and returns the error message. */
-export async function readWithoutLogin({ address }: HostSpec): Promise<string> {
+export async function getUnauthenticatedReadError({ address }: HostSpec): Promise<string> {
   try {
     const client = await connectZooKeeper({ host: createDirectDialler(address), port: ZK_CLIENT_PORT });
     await client.getChildren("/private").finally(() => client.close());

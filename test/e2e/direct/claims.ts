@@ -19,7 +19,7 @@ export interface Claim {
 
 type Hosts = Ensemble["hosts"];
 
-const claimWithWrongValues = (others: Readonly<Record<string, unknown>>, alias?: RegExp): Claim => ({
+const defineWrongValues = (others: Readonly<Record<string, unknown>>, alias?: RegExp): Claim => ({
   mistakes: Object.fromEntries(Object.entries(others).map(([name, value]) => [name, () => value])),
   alias,
 });
@@ -28,7 +28,7 @@ const claimWithWrongValues = (others: Readonly<Record<string, unknown>>, alias?:
  * Defines wrong versions of a host list: an extra host, a missing host, and two swapped addresses.
  * @param alias matches the name of the missing or extra host in the refusal
  */
-function claimWithWrongHosts(alias: RegExp, { swapped = true, missing = true } = {}): Claim {
+function defineWrongHostLists(alias: RegExp, { swapped = true, missing = true } = {}): Claim {
   const mistakes: Record<string, Mistake> = {
     "one too many": (correct, all) => {
       const isOld = "zk-old1" in (correct as Hosts);
@@ -61,69 +61,69 @@ function claimWithWrongHosts(alias: RegExp, { swapped = true, missing = true } =
 
 const NO_PROGRAM = { "a program that is not there": "/usr/local/bin/nothing" };
 
-function claimWithWrongCommands(otherVerb: string, more: Readonly<Record<string, string>> = {}): Claim {
-  const { mistakes } = claimWithWrongValues({ ...NO_PROGRAM, ...more });
+function defineWrongCommands(otherVerb: string, more: Readonly<Record<string, string>> = {}): Claim {
+  const { mistakes } = defineWrongValues({ ...NO_PROGRAM, ...more });
   return {
     mistakes: { ...mistakes, "another verb": (correct) => String(correct).replace(/\w+$/, otherVerb) },
   };
 }
 
-const WRITER_COMMANDS_CLAIM = claimWithWrongValues(
+const WRITER_COMMANDS_CLAIM = defineWrongValues(
   {
     "a program that is not there": [{ run: "nothing", on: "ck1" }],
     "a host that is not there": [{ run: "true", on: "ck9" }],
   },
   /ck9/,
 );
-const WITHOUT_TLS = claimWithWrongValues({ "while there is no TLS port": true });
-const PORT_IN_USE_CLAIM = claimWithWrongValues({ "that of sshd": 22 });
+const WITHOUT_TLS = defineWrongValues({ "while there is no TLS port": true });
+const PORT_IN_USE_CLAIM = defineWrongValues({ "that of sshd": 22 });
 const OTHER_CONFIG = "/opt/zookeeper-3.4.14/bin/zkServer.sh VERB /etc/other-zoo.cfg";
 
-function enableHttps(all: Arguments): void {
+function enableClickHouseHttps(all: Arguments): void {
   Object.assign(all.consumers["clickhouse"] ?? {}, { query: { https: true, port: 8123 } });
 }
 
-function keepOnlyPegasus(all: Arguments): void {
+function keepOnlyPegasusConsumer(all: Arguments): void {
   all.consumers = { pegasus: all.consumers["pegasus"] ?? {} };
   Object.assign(all, { strategy: { kind: "tree", roots: ["/pegasus/lab"] } });
 }
 
-function setShellHost(all: Arguments): void {
+function setPegasusShellHost(all: Arguments): void {
   const pegasus = all.consumers["pegasus"] ?? {};
   pegasus["shell"] = { run: pegasus["shell"], on: "pg-meta1" };
 }
 
 export const CLAIMS: Readonly<Record<string, Claim>> = {
-  "source.hosts": claimWithWrongHosts(/source\.hosts|ck2/),
-  "source.clientPort": claimWithWrongValues(
+  "source.hosts": defineWrongHostLists(/source\.hosts|ck2/),
+  "source.clientPort": defineWrongValues(
     { "one that is closed": 2182, "the election port": 3888, "that of sshd": 22 },
     /2182|3888|port 22/,
   ),
-  "source.dataDir": claimWithWrongValues({
+  "source.dataDir": defineWrongValues({
     "that of the logs": ZK_DATA_LOG_DIR,
     "its parent": "/opt/zookeeper",
     "none that exists": "/nowhere",
   }),
-  "source.dataLogDir": claimWithWrongValues({
+  "source.dataLogDir": defineWrongValues({
     "that of the snapshots": ZK_DATA_DIR,
     "none that exists": "/nowhere",
   }),
-  "source.start": claimWithWrongCommands("stop", {
+  "source.start": defineWrongCommands("stop", {
     "that of another server": OTHER_CONFIG.replace("VERB", "start"),
   }),
-  "source.stop": claimWithWrongCommands("status", {
+  "source.stop": defineWrongCommands("status", {
     "that of another server": OTHER_CONFIG.replace("VERB", "stop"),
   }),
 
-  "target.hosts": claimWithWrongHosts(/zk-old3|zk-new[12]/, { missing: false }),
-  "target.version": claimWithWrongValues({ "not that of the file": "3.8.4" }, /3\.8\.4/),
-  "target.distribution.path": claimWithWrongValues({
+  "target.hosts": defineWrongHostLists(/zk-old3|zk-new[12]/, { missing: false }),
+  "target.version": defineWrongValues({ "not that of the file": "3.8.4" }, /3\.8\.4/),
+  "target.distribution.path": defineWrongValues({
     "another file": "/etc/passwd",
     "none that exists": "/nowhere.tar.gz",
   }),
-  "target.distribution.sha512": claimWithWrongValues({ "another one": "ab".repeat(64) }, /SHA-512/),
+  "target.distribution.sha512": defineWrongValues({ "another one": "ab".repeat(64) }, /SHA-512/),
   "target.distribution.url": {
-    ...claimWithWrongValues(
+    ...defineWrongValues(
       { "one at which nothing answers": "http://127.0.0.1:1/zookeeper.tar.gz" },
       /127\.0\.0\.1:1\//,
     ),
@@ -133,108 +133,108 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
   "target.peerPort": PORT_IN_USE_CLAIM,
   "target.electionPort": PORT_IN_USE_CLAIM,
   "target.metrics.port": { ...PORT_IN_USE_CLAIM, given: (all) => (all.target["metrics"] = {}) },
-  "target.dataDir": claimWithWrongValues({ "a folder of somebody else": "/home/sre" }),
-  "target.dataLogDir": claimWithWrongValues({ "a folder of somebody else": "/home/sre" }),
-  "target.logDir": claimWithWrongValues({ "a folder of the system": "/var/log" }),
-  "target.jvm.maxHeap": claimWithWrongValues({
+  "target.dataDir": defineWrongValues({ "a folder of somebody else": "/home/sre" }),
+  "target.dataLogDir": defineWrongValues({ "a folder of somebody else": "/home/sre" }),
+  "target.logDir": defineWrongValues({ "a folder of the system": "/var/log" }),
+  "target.jvm.maxHeap": defineWrongValues({
     "more than the host has": "9999g",
     "less than the tree": "1k",
   }),
-  "target.jvm.flags": claimWithWrongValues({ "one that Java does not know": ["-XX:+Nonsense"] }),
-  "target.files": claimWithWrongValues({
+  "target.jvm.flags": defineWrongValues({ "one that Java does not know": ["-XX:+Nonsense"] }),
+  "target.files": defineWrongValues({
     "a local file that does not exist": { one: { path: "/etc/zookeeper/one", localPath: "/nowhere" } },
     "the path of a file of the host": { one: { path: "/etc/hostname", text: "" } },
     "a host that is not there": { one: { path: "/etc/zookeeper/one", text: "", hosts: ["zk-new9"] } },
   }),
-  "target.service": claimWithWrongValues({ "one that the hosts lack": "systemd" }),
+  "target.service": defineWrongValues({ "one that the hosts lack": "systemd" }),
   "target.inheritFrom.hosts": {
     mistakes: { "hosts without a server": (_, all) => all.target.hosts },
     alias: /skipACL/,
   },
   "target.inheritFrom.clientPort": {
-    ...claimWithWrongValues({ "one that is closed": 2182 }, /skipACL/),
+    ...defineWrongValues({ "one that is closed": 2182 }, /skipACL/),
     given: (all) => (all.target["inheritFrom"] = { hosts: all.source.hosts }),
   },
 
   "strategy.tree.roots": {
-    ...claimWithWrongValues(
+    ...defineWrongValues(
       { "another znode": ["/clickhouse"], "none that exists": ["/nowhere"] },
       /roots|\/nowhere/,
     ),
-    given: keepOnlyPegasus,
+    given: keepOnlyPegasusConsumer,
   },
 
-  "consumers.clickhouse.hosts": claimWithWrongHosts(/ck2|zk-old3/, { swapped: false }),
+  "consumers.clickhouse.hosts": defineWrongHostLists(/ck2|zk-old3/, { swapped: false }),
   "consumers.clickhouse.secure": WITHOUT_TLS,
-  "consumers.clickhouse.configPath": claimWithWrongValues({
+  "consumers.clickhouse.configPath": defineWrongValues({
     "another file of it": "/etc/clickhouse-server/users.xml",
     "none that exists": "/nowhere.xml",
   }),
-  "consumers.clickhouse.element": claimWithWrongValues({ "another one": "auxiliary_zookeepers/cold" }),
-  "consumers.clickhouse.restart": claimWithWrongCommands("stop"),
-  "consumers.clickhouse.stop": claimWithWrongCommands("restart"),
-  "consumers.clickhouse.query.port": claimWithWrongValues(
+  "consumers.clickhouse.element": defineWrongValues({ "another one": "auxiliary_zookeepers/cold" }),
+  "consumers.clickhouse.restart": defineWrongCommands("stop"),
+  "consumers.clickhouse.stop": defineWrongCommands("restart"),
+  "consumers.clickhouse.query.port": defineWrongValues(
     { "the native one": 9000, "one that is closed": 8124 },
     /9000|8124/,
   ),
-  "consumers.clickhouse.query.https": claimWithWrongValues({ "while it is off": true }, /8443/),
+  "consumers.clickhouse.query.https": defineWrongValues({ "while it is off": true }, /8443/),
   "consumers.clickhouse.query.caFile": {
-    ...claimWithWrongValues({ "none that exists": "/nowhere.pem" }),
-    given: enableHttps,
+    ...defineWrongValues({ "none that exists": "/nowhere.pem" }),
+    given: enableClickHouseHttps,
   },
   "consumers.clickhouse.query.serverName": {
-    ...claimWithWrongValues({ "of a server without TLS": "ck.example.com" }, /TLS|https/i),
-    given: enableHttps,
+    ...defineWrongValues({ "of a server without TLS": "ck.example.com" }, /TLS|https/i),
+    given: enableClickHouseHttps,
   },
-  "consumers.clickhouse.query.user": claimWithWrongValues({ "another one": "nobody" }),
-  "consumers.clickhouse.query.password": claimWithWrongValues({ "another one": "hunter2" }),
-  "consumers.clickhouse.query.database": claimWithWrongValues({ "none that exists": "nowhere" }),
-  "consumers.clickhouse.query.cluster": claimWithWrongValues({ "none that exists": "nowhere" }),
+  "consumers.clickhouse.query.user": defineWrongValues({ "another one": "nobody" }),
+  "consumers.clickhouse.query.password": defineWrongValues({ "another one": "hunter2" }),
+  "consumers.clickhouse.query.database": defineWrongValues({ "none that exists": "nowhere" }),
+  "consumers.clickhouse.query.cluster": defineWrongValues({ "none that exists": "nowhere" }),
   "consumers.clickhouse.writers.pause": WRITER_COMMANDS_CLAIM,
   "consumers.clickhouse.writers.resume": WRITER_COMMANDS_CLAIM,
   "consumers.clickhouse.writers.addresses": {
     mistakes: { "that of the consumer": (_, all) => [getClickHouseAddress(all, "ck1")] },
   },
 
-  "consumers.pegasus.metas": claimWithWrongHosts(/pg-meta2|zk-old3/, { swapped: false }),
-  "consumers.pegasus.configPath": claimWithWrongValues(
+  "consumers.pegasus.metas": defineWrongHostLists(/pg-meta2|zk-old3/, { swapped: false }),
+  "consumers.pegasus.configPath": defineWrongValues(
     { "that of the shell": "/pegasus/config.ini", "none that exists": "/nowhere.ini" },
     /\/pegasus\/config\.ini|nowhere/,
   ),
-  "consumers.pegasus.start": claimWithWrongCommands("stop"),
-  "consumers.pegasus.stop": claimWithWrongCommands("start"),
-  "consumers.pegasus.shell": claimWithWrongValues({
+  "consumers.pegasus.start": defineWrongCommands("stop"),
+  "consumers.pegasus.stop": defineWrongCommands("start"),
+  "consumers.pegasus.shell": defineWrongValues({
     ...NO_PROGRAM,
     "that of a replica server": "/pegasus/run.sh shell --cluster pg-rep1:34801",
   }),
-  "consumers.pegasus.shell.run": { ...claimWithWrongValues(NO_PROGRAM, /shell/), given: setShellHost },
+  "consumers.pegasus.shell.run": { ...defineWrongValues(NO_PROGRAM, /shell/), given: setPegasusShellHost },
   "consumers.pegasus.shell.on": {
-    ...claimWithWrongValues({ "a host without it": "ck1", "a host that is not there": "ck9" }, /shell|ck9/),
-    given: setShellHost,
+    ...defineWrongValues({ "a host without it": "ck1", "a host that is not there": "ck9" }, /shell|ck9/),
+    given: setPegasusShellHost,
   },
-  "consumers.pegasus.clusterRoot": claimWithWrongValues({
+  "consumers.pegasus.clusterRoot": defineWrongValues({
     "its parent": "/pegasus",
     "another znode": "/clickhouse",
   }),
   "consumers.pegasus.writers.pause": WRITER_COMMANDS_CLAIM,
   "consumers.pegasus.writers.resume": WRITER_COMMANDS_CLAIM,
 
-  "consumers.generic.hosts": claimWithWrongHosts(/zk-old3|\.52: found 1 connection/, { swapped: false }),
+  "consumers.generic.hosts": defineWrongHostLists(/zk-old3|\.52: found 1 connection/, { swapped: false }),
   "consumers.generic.secure": WITHOUT_TLS,
-  "consumers.generic.files.path": claimWithWrongValues(
+  "consumers.generic.files.path": defineWrongValues(
     { "another file": "/etc/hostname", "none that exists": "/nowhere" },
     /hostname|nowhere/,
   ),
-  "consumers.generic.files.key": claimWithWrongValues(
+  "consumers.generic.files.key": defineWrongValues(
     { "another one": "retries", "none that exists": "nothing" },
     /retries|nothing/,
   ),
-  "consumers.generic.files.format": claimWithWrongValues({ "another one": "xml" }, /member\.properties/),
-  "consumers.generic.restart": claimWithWrongCommands("stop"),
-  "consumers.generic.reload": claimWithWrongValues({ ...NO_PROGRAM, "another verb": "member stop" }),
-  "consumers.generic.stop": claimWithWrongCommands("restart"),
-  "consumers.generic.health": claimWithWrongValues(NO_PROGRAM),
-  "consumers.generic.runAs": claimWithWrongValues({
+  "consumers.generic.files.format": defineWrongValues({ "another one": "xml" }, /member\.properties/),
+  "consumers.generic.restart": defineWrongCommands("stop"),
+  "consumers.generic.reload": defineWrongValues({ ...NO_PROGRAM, "another verb": "member stop" }),
+  "consumers.generic.stop": defineWrongCommands("restart"),
+  "consumers.generic.health": defineWrongValues(NO_PROGRAM),
+  "consumers.generic.runAs": defineWrongValues({
     "another user": "nobody",
     "none that exists": "nothing",
   }),
@@ -252,13 +252,13 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
     alias: /zk-old3/,
   },
   "consumers.kafka.secure": WITHOUT_TLS,
-  "consumers.kafka.configPath": claimWithWrongValues(
+  "consumers.kafka.configPath": defineWrongValues(
     { "another file": "/etc/hostname", "none that exists": "/nowhere" },
     /hostname|nowhere/,
   ),
-  "consumers.kafka.restart": claimWithWrongValues({ ...NO_PROGRAM, "another verb": "systemctl stop kafka" }),
-  "consumers.kafka.stop": claimWithWrongValues({ ...NO_PROGRAM, "another verb": "systemctl restart kafka" }),
-  "consumers.kafka.runAs": claimWithWrongValues({ "another user": "root", "none that exists": "nothing" }),
+  "consumers.kafka.restart": defineWrongValues({ ...NO_PROGRAM, "another verb": "systemctl stop kafka" }),
+  "consumers.kafka.stop": defineWrongValues({ ...NO_PROGRAM, "another verb": "systemctl restart kafka" }),
+  "consumers.kafka.runAs": defineWrongValues({ "another user": "root", "none that exists": "nothing" }),
   "consumers.kafka.writers.pause": WRITER_COMMANDS_CLAIM,
   "consumers.kafka.writers.resume": WRITER_COMMANDS_CLAIM,
   "consumers.kafka.writers.addresses": {
@@ -269,7 +269,7 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
     },
   },
 
-  verify: claimWithWrongValues({
+  verify: defineWrongValues({
     "for no consumer": { nobody: ["true"] },
     "a program that is not there": { clickhouse: ["nothing"] },
   }),
@@ -294,25 +294,25 @@ export const CHOICES: readonly string[] = [
   ...["acceptDataLoss", "acceptForeignClients", "onFailure", "onCall.name", "onCall.contact", "reports"],
   // Needs no wrong value here: a wrong digest acts like a missing digest; see `unit/migration/tree-acls.test.ts`.
   "strategy.tree.digests",
-  ...prefixPaths(
+  ...prefixArgumentPaths(
     "target",
     "myIds installDir runAs inheritFrom notInherited tickTime initLimit syncLimit zooCfg",
   ),
   // Needs no wrong value here: `secured-edge-cases.long.test.ts` tests a key store that cannot be opened.
   "target.secretSettings",
-  ...prefixPaths("target", "metrics metrics.exportJvmInfo jvm.initialHeap startsWithData removeData"),
+  ...prefixArgumentPaths("target", "metrics metrics.exportJvmInfo jvm.initialHeap startsWithData removeData"),
   "source.acceptEmptyMajority",
   "target.acceptEmptyMajority",
-  ...prefixPaths("target.log4j", "level maxFileSize maxBackupIndex"),
-  ...prefixPaths("consumers.clickhouse", "kind name fence canary query.insecureSkipVerify"),
-  ...prefixPaths(
+  ...prefixArgumentPaths("target.log4j", "level maxFileSize maxBackupIndex"),
+  ...prefixArgumentPaths("consumers.clickhouse", "kind name fence canary query.insecureSkipVerify"),
+  ...prefixArgumentPaths(
     "consumers.pegasus",
     "kind name method skipBadNodes skipLostPartitions acceptLost canary healthTimeoutSeconds",
   ),
-  ...prefixPaths("consumers.kafka", "kind name healthTimeoutSeconds"),
-  ...prefixPaths("consumers.generic", "kind name healthTimeoutSeconds rollout fence"),
+  ...prefixArgumentPaths("consumers.kafka", "kind name healthTimeoutSeconds"),
+  ...prefixArgumentPaths("consumers.generic", "kind name healthTimeoutSeconds rollout fence"),
 ];
 
-function prefixPaths(parent: string, names: string): string[] {
+function prefixArgumentPaths(parent: string, names: string): string[] {
   return names.split(" ").map((name) => `${parent}.${name}`);
 }

@@ -3,7 +3,7 @@ import type { Dialler } from "../../../core/host/contract";
 import { createDirectDialler } from "../../../core/host/direct";
 import type { HostSpec } from "../../lab/layout";
 
-export function dialDirectly(spec: HostSpec | undefined): Dialler {
+export function createLabHostDialler(spec: HostSpec | undefined): Dialler {
   if (!spec) throw new Error("no such host in the lab");
   return createDirectDialler(spec.address, spec.name);
 }

@@ -13,7 +13,7 @@ import type { Arguments } from "../../lab/arguments";
  * Completes the arguments from the hosts. The target inherits from the source, as in the component.
  * @throws Refusal
  */
-export async function discoverArgs({ source, target, ...rest }: Arguments): Promise<MigrationArgs> {
+export async function discoverMigrationArgs({ source, target, ...rest }: Arguments): Promise<MigrationArgs> {
   const inheritFrom = { hosts: source.hosts, clientPort: source["clientPort"] };
   const read = readArguments(migrationSchema, { ...rest, source, target: { inheritFrom, ...target } });
   if ("problems" in read) throw new Refusal(read.problems);
@@ -29,7 +29,7 @@ export interface PreviewOutcome {
 /** Runs the preflight checks of the ensemble and then of the migration, in the same order as Pulumi. */
 export async function runPreview(written: Arguments): Promise<PreviewOutcome> {
   try {
-    const args = await discoverArgs(written);
+    const args = await discoverMigrationArgs(written);
     const { problems } = await reviewEnsemble(args.target);
     const shown = problems.length > 0 ? { problems } : await previewMigration(args, { log: () => undefined });
     if ("problems" in shown) return { refused: shown.problems.map(formatProblem).join("\n"), summary: "" };

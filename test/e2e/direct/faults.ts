@@ -68,7 +68,7 @@ export async function runWithFaultBetweenSteps(
 }
 
 /** Simulates a crash of the operator's process at `point`, before the step is journaled as done. */
-export function crashAt(point: RunPoint): StepListener {
+export function simulateCrashAtPoint(point: RunPoint): StepListener {
   return (event) => {
     if (point.isAt(event)) throw new Error("the operator's process dies here");
   };
@@ -93,7 +93,7 @@ export const reconnectToOperator = (scene: Scene, name: string) =>
   scene.runOnHost(name, 'ip route del blackhole "$1/32"', BRIDGE_ADDRESS);
 
 /** While `act` runs, the host's firewall tools refuse every command. */
-export async function withoutFirewall<T>(host: LabHost, act: () => Promise<T>): Promise<T> {
+export async function withFailingFirewallTools<T>(host: LabHost, act: () => Promise<T>): Promise<T> {
   const tools = ["/usr/local/sbin/nft", "/usr/local/sbin/iptables"];
   const refusing = '#!/bin/sh\necho "not permitted" >&2\nexit 1\n';
   await host.exec(["sh", "-c", 'tee "$@" && chmod 755 "$@"', "sh", ...tools], refusing);
@@ -101,7 +101,7 @@ export async function withoutFirewall<T>(host: LabHost, act: () => Promise<T>): 
 }
 
 /** Expects success, or an error without a stack trace that names the host and says what to do next. */
-export function expectSuccessOrAdvice(result: CapturedRun, name: string): void {
+export function expectSuccessOrActionableError(result: CapturedRun, name: string): void {
   if (result.failed === "") return;
   expect(result.failed).toContain(name);
   expect(result.failed).toMatch(/pulumi up|same command/);

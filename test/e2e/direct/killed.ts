@@ -35,7 +35,7 @@ RemoteJournal.prototype.append = async function (entries) {
   killSelfAtUntriedPoint("after", entries);
 };
 
-async function runUp(): Promise<void> {
+async function moveDataAndRepointConsumers(): Promise<void> {
   const migration = JSON.parse(readFileSync(argsFile, "utf8")) as MigrationArgs;
   const caller = { log: (line: string) => console.log(line) };
   await moveData(migration, migration.active, caller);
@@ -43,7 +43,7 @@ async function runUp(): Promise<void> {
   for (const consumer of migration.consumers) await repointOrRollBack({ consumer, migration }, caller);
 }
 
-runUp().then(
+moveDataAndRepointConsumers().then(
   () => process.exit(0),
   (error: unknown) => {
     console.log(error instanceof Error ? error.message : error);

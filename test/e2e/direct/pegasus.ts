@@ -15,7 +15,7 @@ import {
   type Scenario,
 } from "../../lab/layout";
 import {
-  formatMetaList,
+  formatMetaServerList,
   PEGASUS_CONFIG,
   PEGASUS_RUN,
   PEGASUS_SERVICE,
@@ -55,7 +55,7 @@ export class PegasusCluster {
   }
 
   /** Waits until every partition is healthy, and returns the state of the cluster. */
-  async observe(): Promise<PegasusClusterState> {
+  async readStateOnceHealthy(): Promise<PegasusClusterState> {
     await waitForHealthyPegasus(this.metas);
     const { view: seen } = await queryClusterView(this.metas);
     if (!seen) throw new Error("no meta leads");
@@ -68,13 +68,13 @@ export class PegasusCluster {
       level: seen.level,
       root: seen.zookeeperRoot,
       replicaServers: await Promise.all(
-        this.replicaServers.map(({ name }) => this.readProcessIdentity(name)),
+        this.replicaServers.map(({ name }) => this.readServerPidAndStartTime(name)),
       ),
     };
   }
 
   /** Returns the pid and start time of the host's Pegasus server, both of which change on a restart. */
-  readProcessIdentity(host: string): Promise<string> {
+  readServerPidAndStartTime(host: string): Promise<string> {
     return this.runOnHost(
       host,
       'pid=$(cat /run/pegasus.pid) && echo "$(hostname) $pid $(cut -d" " -f22 "/proc/$pid/stat")"',
@@ -82,7 +82,7 @@ export class PegasusCluster {
   }
 
   /** The `hosts_list` that each meta server has loaded, in the order of the meta servers. */
-  readHostsLists(): Promise<string[]> {
+  readLoadedHostsLists(): Promise<string[]> {
     return Promise.all(this.metas.map(({ address }) => fetchLoadedHostsList(address)));
   }
 
@@ -93,7 +93,7 @@ export class PegasusCluster {
   }
 
   /** SHA-256 of each meta's config.ini. */
-  hashConfigs(): Promise<string[]> {
+  hashMetaConfigs(): Promise<string[]> {
     return Promise.all(this.metas.map(({ name }) => this.runOnHost(name, `sha256sum ${PEGASUS_CONFIG}`)));
   }
 
@@ -101,9 +101,9 @@ export class PegasusCluster {
    * Runs a Pegasus shell command and returns its output. The shell is given only the leading meta server, because it
    * might otherwise pick a stopped server.
    */
-  async runShell(command: string): Promise<string> {
+  async runPegasusShell(command: string): Promise<string> {
     const { primary } = await this.findMetaRoles();
-    const leading = formatMetaList(this.metas.filter(({ name }) => name === primary));
+    const leading = formatMetaServerList(this.metas.filter(({ name }) => name === primary));
     return this.runOnHost(primary, `echo "$1" | ${PEGASUS_RUN} shell --cluster ${leading} 2>&1`, command);
   }
 
@@ -111,7 +111,7 @@ export class PegasusCluster {
    * Sets how long replica servers serve without a meta server, and how long meta servers wait for a replica server.
    * Restarts all servers.
    */
-  async setLease(seconds: number): Promise<void> {
+  async setLeaseAndRestart(seconds: number): Promise<void> {
     const edit = `sed -i -E 's/fd_lease_seconds = .*/fd_lease_seconds = ${seconds}/; s/fd_grace_seconds = .*/fd_grace_seconds = ${seconds + 1}/' ${PEGASUS_CONFIG}`;
     await Promise.all(
       [...this.metas, ...this.replicaServers].map(({ name }) =>
@@ -121,7 +121,7 @@ export class PegasusCluster {
   }
 
   /** Makes the fake servers behave like the given release, with HTTP enabled or not. Restarts all servers. */
-  async setRelease(release: Release, { http }: { readonly http: boolean }): Promise<void> {
+  async setReleaseAndRestart(release: Release, { http }: { readonly http: boolean }): Promise<void> {
     const edit = `sed -i '/^release = /,$d' ${PEGASUS_CONFIG}; printf 'release = ${release}\\n[http]\\nenable_http_server = ${http}\\n' >>${PEGASUS_CONFIG}`;
     await Promise.all(
       [...this.metas, ...this.replicaServers].map(({ name }) =>
@@ -138,7 +138,7 @@ export class PegasusCluster {
     return logs.join("\n");
   }
 
-  controlService(host: string, verb: "start" | "stop"): Promise<string> {
+  startOrStopServer(host: string, verb: "start" | "stop"): Promise<string> {
     return this.runOnHost(host, `${PEGASUS_SERVICE} ${verb}`);
   }
 
@@ -154,9 +154,9 @@ export class PegasusCluster {
 
   /** Expects a healthy cluster whose state equals `before` and whose meta servers all use the given ensemble. */
   async expectHealthyOnEnsemble(side: "old" | "new", before: PegasusClusterState): Promise<void> {
-    expect(await this.observe()).toEqual(before);
+    expect(await this.readStateOnceHealthy()).toEqual(before);
     const wanted = this.getConnectString(side);
-    expect(await this.readHostsLists()).toEqual([wanted, wanted]);
+    expect(await this.readLoadedHostsLists()).toEqual([wanted, wanted]);
   }
 
   private async runOnHost(host: string, script: string, ...args: string[]): Promise<string> {
@@ -214,7 +214,7 @@ async function fetchLoadedHostsList(address: string): Promise<string> {
   return hostsList;
 }
 
-export function fetchFromMeta(address: string, path: string): Promise<string> {
+export function httpGetFromMetaServer(address: string, path: string): Promise<string> {
   return new Promise((resolve, reject) => {
     get(`http://${address}:${PEGASUS_META_PORT}${path}`, { agent: false, timeout: 3_000 }, (reply) => {
       text(reply).then(resolve, reject);

@@ -33,7 +33,7 @@ export class Prometheus {
   ) {}
 
   /** Copies the binaries to the hosts, which cannot see the set-up cache if it is in /tmp or on another disk. */
-  install(): void {
+  copyBinariesToHosts(): void {
     const { lab, newEnsemble } = this.scene;
     const cached = join(findAssets().labPackages, "monitoring/usr/bin");
     const copyProgram = (program: string, host: string) =>

@@ -5,7 +5,7 @@ import type { HostSpec } from "../../lab/layout";
 import { pollUntil } from "../../lab/wait";
 
 /** Inserts a row on the first of the given replicas. */
-export const insertRow = ([first]: readonly HostSpec[], writer: string, id: number) =>
+export const insertClickHouseRow = ([first]: readonly HostSpec[], writer: string, id: number) =>
   queryClickHouse(first!, `INSERT INTO lab.audit (writer, id, payload) VALUES ('${writer}', ${id}, '')`);
 
 /**
@@ -15,7 +15,7 @@ export const insertRow = ([first]: readonly HostSpec[], writer: string, id: numb
  * 20 s late (see ClickHouse's ReplicatedMergeTreeRestartingThread). Meanwhile 18.16 reports its tables as writable and
  * synchronized, so this function polls for the rows themselves.
  */
-export async function expectWriterRows(
+export async function expectWriterRowsOnAllReplicas(
   clickhouse: readonly HostSpec[],
   writer: string,
   count: number,
@@ -33,9 +33,9 @@ export async function expectWriterRows(
 /**
  * Expects that a row inserted on each replica reaches all others, which shows that every replica has a live session.
  */
-export async function expectReplication(clickhouse: readonly HostSpec[]): Promise<void> {
+export async function expectClickHouseReplicates(clickhouse: readonly HostSpec[]): Promise<void> {
   const writer = randomUUID();
   await waitForWritableTables(clickhouse);
-  for (const [id, host] of clickhouse.entries()) await insertRow([host], writer, id);
-  await expectWriterRows(clickhouse, writer, clickhouse.length);
+  for (const [id, host] of clickhouse.entries()) await insertClickHouseRow([host], writer, id);
+  await expectWriterRowsOnAllReplicas(clickhouse, writer, clickhouse.length);
 }

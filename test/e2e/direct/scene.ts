@@ -19,7 +19,7 @@ import { bootLab } from "../../lab/lab";
 import { filterByRole, ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec, type Scenario } from "../../lab/layout";
 import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
 import { buildLabArguments, type Arguments, type Ensemble } from "../../lab/arguments";
-import { completeEnsemble } from "../../../core/zookeeper/discovery/complete";
+import { completeEnsembleArgs } from "../../../core/zookeeper/discovery/complete";
 
 /** The outcome of a run and the lines that it logged. */
 export interface CapturedRun {
@@ -58,7 +58,7 @@ export class Scene {
     // In Pegasus scenarios the target is started now, because only a subtree is copied, into a serving target.
     const serves = scenario.startsWith("pegasus");
     await scene.installTarget(scene.buildTargetArgs((ensemble) => (ensemble["startsWithData"] = !serves)));
-    if (serves) await scene.startTargetAtBoot();
+    if (serves) await scene.enableTargetStartAtBoot();
     return scene;
   }
 
@@ -111,7 +111,7 @@ export class Scene {
 
   buildTargetArgs(change?: (input: Ensemble) => void): EnsembleArgs {
     const read = readArguments(ensembleSchema, this.buildRawArgs((input) => change?.(input.target)).target);
-    if ("args" in read) return completeEnsemble(read.args);
+    if ("args" in read) return completeEnsembleArgs(read.args);
     throw new Error(read.problems.map(formatProblem).join("\n"));
   }
 
@@ -171,7 +171,7 @@ export class Scene {
   }
 
   /** Restarts the source servers with extra JVM flags and extra zoo.cfg lines. */
-  async restartSource({
+  async restartSourceWithSettings({
     flags = "",
     settings = [],
   }: {
@@ -189,13 +189,13 @@ export class Scene {
   }
 
   /** Re-enables and starts a server that a move has disabled, as an administrator might do by hand. */
-  startDisabledServer(name: string, start: string): Promise<string> {
+  reenableAndStartServer(name: string, start: string): Promise<string> {
     const alone = filterByRole(this.lab.specs, this.lab.host(name).spec.role).length === 1;
     const folders = { dataDir: ZK_DATA_DIR, dataLogDir: ZK_DATA_LOG_DIR, alone };
     return this.runOnHost(name, `${formatEnableCommand(folders)} && ${start}`);
   }
 
-  private async startTargetAtBoot(): Promise<void> {
+  private async enableTargetStartAtBoot(): Promise<void> {
     const script = `#!/bin/sh\nexec ${formatServiceCommand(this.buildTargetArgs(), "start")}\n`;
     const put = 'cd /etc/lab/boot.d; printf %s "$1" >zookeeper; chmod +x zookeeper';
     await Promise.all(this.newEnsemble.map(({ name }) => this.runOnHost(name, put, script)));

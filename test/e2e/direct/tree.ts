@@ -6,7 +6,7 @@ export type Tree = Readonly<Record<string, string>>;
 
 /** Maps the path of every persistent znode outside /zookeeper to its data and ACL. */
 export async function readTree(connectString: string, root = "/"): Promise<Tree> {
-  return withZooKeeper(connectString, async (session) => {
+  return withZooKeeperSession(connectString, async (session) => {
     await session.sync("/");
     const tree: Record<string, string> = {};
     const visitZnode = async (path: string): Promise<void> => {
@@ -25,7 +25,7 @@ export async function readTree(connectString: string, root = "/"): Promise<Tree>
   });
 }
 
-export async function withZooKeeper<T>(
+export async function withZooKeeperSession<T>(
   connectString: string,
   act: (session: ZooKeeperSession) => Promise<T>,
 ): Promise<T> {
@@ -39,7 +39,7 @@ export async function withZooKeeper<T>(
 
 /** Creates `count` znodes below `parent`, and returns their paths. Also creates `parent` if it is missing. */
 export async function createZnodes(connectString: string, parent: string, count: number): Promise<string[]> {
-  return withZooKeeper(connectString, async (session) => {
+  return withZooKeeperSession(connectString, async (session) => {
     await session.create(parent, "").catch(() => parent);
     const paths = Array.from({ length: count }, (_, index) => `${parent}/n${index}`);
     await Promise.all(paths.map((path) => session.create(path, `written as ${path}`)));

@@ -12,12 +12,15 @@ const WRONG_VALUE_CASES = Object.entries(CLAIMS).flatMap(([path, claim]) =>
  * @param buildValidArgs builds arguments that the preview accepts
  * @param areOfKafka true to test only the Kafka claims, false to test all others
  */
-export function testWrongClaims(buildValidArgs: () => Arguments, { areOfKafka = false } = {}): void {
+export function registerWrongArgumentTests(
+  buildValidArgs: () => Arguments,
+  { areOfKafka = false } = {},
+): void {
   const cases = WRONG_VALUE_CASES.filter(({ path }) => path.startsWith("consumers.kafka.") === areOfKafka);
   test.each(cases)("$path: $name", async ({ path, claim, mistake }) => {
     const args = buildValidArgs();
     claim.given?.(args);
-    const [parent, key] = locateArgument(args, path);
+    const [parent, key] = findArgumentParentAndKey(args, path);
     parent[key] = mistake(parent[key], args);
     const { refused } = await runPreview(args);
     expect(refused).toMatch(
@@ -29,7 +32,7 @@ export function testWrongClaims(buildValidArgs: () => Arguments, { areOfKafka = 
 type PlainObject = Record<string, unknown>;
 
 /** Returns the object and key that hold the argument at `path`. A list on the path stands for its first item. */
-function locateArgument(args: Arguments, path: string): [PlainObject, string] {
+function findArgumentParentAndKey(args: Arguments, path: string): [PlainObject, string] {
   const keys = path.replace("strategy.tree", "strategy").split(".");
   const last = keys.pop() ?? "";
   return [

@@ -30,16 +30,16 @@ export const BROKEN_TARGET_FAULTS: FaultScenarios = {
   async "the rollback loses nothing if the newest log is torn on two of three disks"(scene) {
     const [follower] = await scene.findTargetFollowers();
     const torn = [follower, await scene.findTargetLeader()];
-    await killServers(scene);
-    for (const name of torn) await tearNewestLog(scene, name);
+    await killTargetServers(scene);
+    for (const name of torn) await truncateNewestTxnLog(scene, name);
     await scene.expectMoveSucceeds("source");
   },
 
   async "with only a torn log left and the loss accepted, all writes before the tear are recovered"(scene) {
     const [alive, follower] = await scene.findTargetFollowers();
     const dead = [follower, await scene.findTargetLeader()];
-    await killServers(scene);
-    await tearNewestLog(scene, alive);
+    await killTargetServers(scene);
+    await truncateNewestTxnLog(scene, alive);
     await scene.cutPower(dead);
     expect((await scene.moveBack()).failed).toContain(`1 usable disk of 3 (${alive}`);
     expect((await scene.rollBackAcceptingLoss()).failed).toBe("");
@@ -63,13 +63,13 @@ export const BROKEN_TARGET_FAULTS: FaultScenarios = {
 };
 
 /** Kills all target servers at once, leaving their hosts and disks intact. */
-async function killServers(scene: FaultScene): Promise<void> {
+async function killTargetServers(scene: FaultScene): Promise<void> {
   const kill = "pkill -9 java; while pgrep java; do sleep 0.05; done";
   await Promise.all(scene.newEnsemble.map(({ name }) => scene.runOnHost(name, kill)));
 }
 
 /** Truncates the newest transaction log within its last records, ignoring the preallocated zeros that follow them. */
-async function tearNewestLog(scene: FaultScene, host: string): Promise<void> {
+async function truncateNewestTxnLog(scene: FaultScene, host: string): Promise<void> {
   const tear =
     'my $log = $ARGV[0]; open my $in, "<:raw", $log or die; local $/; my $text = <$in>; $text =~ s/\\0+\\z//; ' +
     "truncate($log, length($text) - 200) or die";

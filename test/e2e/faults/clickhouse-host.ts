@@ -3,13 +3,13 @@ import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import {
   cutOffFromOperator,
-  expectSuccessOrAdvice,
+  expectSuccessOrActionableError,
   runWithConcurrentFault,
   reconnectToOperator,
   withCommandTimeout,
 } from "../direct/faults";
 import { afterStep, LEADER_STOPPED, type RunPoint } from "../direct/run-points";
-import { expectReplication } from "../direct/rows";
+import { expectClickHouseReplicates } from "../direct/rows";
 import type { Scene } from "../direct/scene";
 
 const FAULTS = {
@@ -50,10 +50,10 @@ export async function moveWithLostClickHouseHost(
     () => begin(scene, name),
   );
   await end(scene, name);
-  expectSuccessOrAdvice(result, name);
+  expectSuccessOrActionableError(result, name);
   // The repeated move must start ClickHouse itself, because ClickHouse fails to boot while its ensemble is fenced.
   const again = await withCommandTimeout(scene.up(args));
   expect(again).toMatchObject({ failed: "" });
-  await expectReplication(scene.lab.clickhouse);
+  await expectClickHouseReplicates(scene.lab.clickhouse);
   return `${result.output}\n${again.output}`;
 }

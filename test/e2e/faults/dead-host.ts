@@ -3,7 +3,7 @@
  */
 import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
 import { pollUntil } from "../../lab/wait";
-import { crashAt, withCommandTimeout } from "../direct/faults";
+import { simulateCrashAtPoint, withCommandTimeout } from "../direct/faults";
 import {
   afterStep,
   FOLLOWER_STOPPED,
@@ -38,7 +38,7 @@ export const DEAD_HOST_MIGRATION_FAULTS: FaultScenarios = {
     await scene.expectMoveSucceeds("source");
     await scene.lab.host(name).start();
     // Re-enables the server and retries its start, because the start at boot may have failed while it was disabled.
-    await scene.startDisabledServer(name, "true");
+    await scene.reenableAndStartServer(name, "true");
     await pollUntil(`${name}: its server runs`, async () => {
       const mode = await queryServerMode(scene.lab.host(name).spec);
       if (/^(leader|follower)$/.test(mode)) return undefined;
@@ -64,13 +64,13 @@ export const DEAD_HOST_ROLLBACK_FAULTS: FaultScenarios = {
     scene,
   ) {
     const [follower] = await scene.findTargetFollowers();
-    await killHostDuringFence(scene, follower, scene.points.beforeFence);
+    await expectRecoveryFromHostDeathDuringFence(scene, follower, scene.points.beforeFence);
   },
 
   async "if the leader dies during the fence, the target serves again without it and the next rollback succeeds"(
     scene,
   ) {
-    await killHostDuringFence(scene, await scene.findTargetLeader(), FOLLOWER_STOPPED);
+    await expectRecoveryFromHostDeathDuringFence(scene, await scene.findTargetLeader(), FOLLOWER_STOPPED);
   },
 
   async "if two of three servers die during the fence, the rollback uses the third once data loss is accepted"(
@@ -86,7 +86,7 @@ export const DEAD_HOST_ROLLBACK_FAULTS: FaultScenarios = {
     );
     expect((await withCommandTimeout(scene.moveBack())).failed).toContain("acceptDataLoss: true");
     expect(await withCommandTimeout(scene.rollBackAcceptingLoss())).toMatchObject({ failed: "" });
-    await scene.expectAllZnodes("source");
+    await scene.expectSideHasAllZnodes("source");
   },
 
   async "if the donor dies after the copy, the rollback continues with the copied data instead of starting over"(
@@ -104,7 +104,7 @@ export const DEAD_HOST_ROLLBACK_FAULTS: FaultScenarios = {
     const result = await withCommandTimeout(scene.moveBack());
     expect(result).toMatchObject({ failed: "" });
     expect(result.output).not.toContain("restore version-2");
-    await scene.expectAllZnodes("source");
+    await scene.expectSideHasAllZnodes("source");
   },
 
   async "if the whole target dies after the copy, the copy is kept and the rollback finishes once data loss is accepted"(
@@ -118,11 +118,15 @@ export const DEAD_HOST_ROLLBACK_FAULTS: FaultScenarios = {
     expect(away.failed).toContain("version-2 keeps the copied data");
     expect((await withCommandTimeout(scene.moveBack())).failed).toContain("acceptDataLoss: true");
     expect(await withCommandTimeout(scene.rollBackAcceptingLoss())).toMatchObject({ failed: "" });
-    await scene.expectAllZnodes("source");
+    await scene.expectSideHasAllZnodes("source");
   },
 };
 
-async function killHostDuringFence(scene: FaultScene, name: string, point: RunPoint): Promise<void> {
+async function expectRecoveryFromHostDeathDuringFence(
+  scene: FaultScene,
+  name: string,
+  point: RunPoint,
+): Promise<void> {
   const result = await scene.moveWithFaultBetweenSteps("source", point, () => scene.lab.host(name).kill());
   expect(result.failed).toContain(name);
   expect(result.failed).toContain("active: target makes the target serve again, even if a host is gone");
@@ -132,6 +136,6 @@ async function killHostDuringFence(scene: FaultScene, name: string, point: RunPo
 
 /** Runs a rollback until all data is on the source, and then simulates a crash of the operator's process. */
 async function crashAfterRollbackCopy(scene: FaultScene): Promise<void> {
-  const crash = crashAt(scene.points.afterLastWrites);
+  const crash = simulateCrashAtPoint(scene.points.afterLastWrites);
   expect((await withCommandTimeout(scene.moveBack(scene.buildArgs(), crash))).failed).toContain("dies here");
 }

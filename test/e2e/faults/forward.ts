@@ -9,10 +9,10 @@ import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import { runAndCapture, runOrThrow } from "../../lab/shell";
 import { pollUntil } from "../../lab/wait";
 import { setOperatorClock } from "../../operator-clock";
-import { expectSuccessOrAdvice, runWithConcurrentFault, withCommandTimeout } from "../direct/faults";
+import { expectSuccessOrActionableError, runWithConcurrentFault, withCommandTimeout } from "../direct/faults";
 import { afterStep, LAST_WRITES, LEADER_STOPPED } from "../direct/run-points";
 import { SOURCE_SERVER_SCRIPT } from "../direct/scene";
-import { installFakeClocks, setHostClock } from "./host-clock";
+import { installFakeClocks, shiftHostClockByDays } from "./host-clock";
 import { type FaultScenarios } from "./scene";
 
 const HOUR_MS = 3_600_000;
@@ -28,7 +28,7 @@ export const MIGRATION_FAULTS: FaultScenarios = {
     const result = await scene.moveWithConcurrentFault("target", afterStep("zk.backUpData"), () =>
       host.partition(),
     );
-    expectSuccessOrAdvice(result, "zk-new3");
+    expectSuccessOrActionableError(result, "zk-new3");
     await host.heal();
     await scene.expectMoveSucceeds("target");
   },
@@ -52,7 +52,7 @@ export const MIGRATION_FAULTS: FaultScenarios = {
       await changeBlackholeRoutes("del");
     });
     expect(result).toMatchObject({ failed: "" });
-    await scene.expectAllZnodes("target");
+    await scene.expectSideHasAllZnodes("target");
   },
 
   async "the operator loses its network"(scene) {
@@ -68,7 +68,7 @@ export const MIGRATION_FAULTS: FaultScenarios = {
     await changeBlackholeRoutes("del");
     expect(result.failed).toMatch(/zk-(old|new)\d/);
     expect(result.failed).toMatch(/same command|pulumi up/);
-    await scene.waitUntilUnlocked();
+    await scene.waitUntilHostLocksAreFree();
     await scene.expectMoveSucceeds("target");
   },
 
@@ -78,7 +78,7 @@ export const MIGRATION_FAULTS: FaultScenarios = {
     const result = await scene.moveWithConcurrentFault("target", afterStep("zk.backUpData"), () =>
       scene.lab.host("zk-new1").exec(["sh", "-c", kill]),
     );
-    expectSuccessOrAdvice(result, "zk-new1");
+    expectSuccessOrActionableError(result, "zk-new1");
     await scene.expectMoveSucceeds("target");
   },
 
@@ -138,7 +138,7 @@ export const MIGRATION_FAULTS: FaultScenarios = {
         async () => setOperatorClock(HOUR_MS),
       );
       expect(result).toMatchObject({ failed: "" });
-      await scene.expectAllZnodes("target");
+      await scene.expectSideHasAllZnodes("target");
       // The rollback must find the latest operation although, with the clock set back, its start time is not the
       // latest.
       expect(await withCommandTimeout(scene.moveBack())).toMatchObject({ failed: "" });
@@ -153,10 +153,10 @@ export const MIGRATION_FAULTS: FaultScenarios = {
     const begun = new Date();
     await installFakeClocks(scene, Object.keys(jumps));
     const result = await scene.moveWithConcurrentFault("target", afterStep("zk.backUpData"), () =>
-      Promise.all(Object.entries(jumps).map(([name, days]) => setHostClock(scene, name, days))),
+      Promise.all(Object.entries(jumps).map(([name, days]) => shiftHostClockByDays(scene, name, days))),
     );
     expect(result).toMatchObject({ failed: "" });
-    await scene.expectAllZnodes("target");
+    await scene.expectSideHasAllZnodes("target");
     // Rolls back, so that the source server is also started with its shifted clock.
     expect(await withCommandTimeout(scene.moveBack())).toMatchObject({ failed: "" });
     await scene.expectMoveSucceeds("target");

@@ -23,7 +23,7 @@ const EXPORTS = `export ${ENVIRONMENT.map((assignment) => `'${assignment}'`).joi
 /** Enables libfaketime on the hosts and reboots them. A target server uses the fake clock from its next start. */
 export async function installFakeClocks(scene: Scene, hosts: readonly string[]): Promise<void> {
   for (const name of hosts) {
-    await setHostClock(scene, name, 0);
+    await shiftHostClockByDays(scene, name, 0);
     // Extends the existing SetEnv line, because sshd would ignore a second SetEnv line.
     await scene.runOnHost(name, 'sed -i "s|^SetEnv .*|& $*|" /etc/ssh/sshd_config', ...ENVIRONMENT);
     if (scene.lab.host(name).spec.role === "old-zookeeper") await addToJavaEnv(scene, name, EXPORTS);
@@ -34,8 +34,8 @@ export async function installFakeClocks(scene: Scene, hosts: readonly string[]):
 }
 
 /** Sets the host's fake clock to the real time plus `days`, which may be negative. */
-export async function setHostClock(scene: Scene, name: string, days: number): Promise<void> {
-  await setClock(scene, name, `${days < 0 ? "-" : "+"}${Math.abs(days)}d`);
+export async function shiftHostClockByDays(scene: Scene, name: string, days: number): Promise<void> {
+  await writeFakeTimeFile(scene, name, `${days < 0 ? "-" : "+"}${Math.abs(days)}d`);
 }
 
 /**
@@ -52,9 +52,10 @@ const NEXT_START_ONLY_FILE = "/etc/clock-once";
  */
 export async function withCoarseClocks<T>(scene: Scene, act: () => Promise<T>): Promise<T> {
   const names = scene.lab.oldEnsemble.map(({ name }) => name);
-  const setAllClocks = (time: string) => Promise.all(names.map((name) => setClock(scene, name, time)));
-  const advanceClocks = async () => setAllClocks(await scene.runOnHost(names[0]!, "date '+%F %T'"));
-  await advanceClocks();
+  const setAllClocks = (time: string) =>
+    Promise.all(names.map((name) => writeFakeTimeFile(scene, name, time)));
+  const setClocksToCurrentTime = async () => setAllClocks(await scene.runOnHost(names[0]!, "date '+%F %T'"));
+  await setClocksToCurrentTime();
   for (const name of names) {
     await addToJavaEnv(
       scene,
@@ -65,7 +66,7 @@ export async function withCoarseClocks<T>(scene: Scene, act: () => Promise<T>): 
   }
   const acting = act();
   const hasEnded = Promise.allSettled([acting]);
-  while (!(await Promise.race([hasEnded, sleep(TICK_MS)]))) await advanceClocks();
+  while (!(await Promise.race([hasEnded, sleep(TICK_MS)]))) await setClocksToCurrentTime();
   await setAllClocks("+0");
   return acting;
 }
@@ -74,7 +75,7 @@ export async function withCoarseClocks<T>(scene: Scene, act: () => Promise<T>): 
  * Sets the time that libfaketime reports on the host.
  * @param time an offset such as `+1d`, or a date and time at which the clock stands still
  */
-function setClock(scene: Scene, name: string, time: string): Promise<string> {
+function writeFakeTimeFile(scene: Scene, name: string, time: string): Promise<string> {
   return scene.runOnHost(name, 'echo "$1" >"$2.new"; mv "$2.new" "$2"', time, OFFSET_FILE);
 }
 

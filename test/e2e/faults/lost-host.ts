@@ -6,7 +6,7 @@
 import type { ActiveSide } from "../../../core/engine/operation";
 import { sendLabFourLetterWord, waitForLabQuorum } from "../../lab/old-zookeeper";
 import { pollUntil } from "../../lab/wait";
-import { cutOffFromOperator, expectSuccessOrAdvice, reconnectToOperator } from "../direct/faults";
+import { cutOffFromOperator, expectSuccessOrActionableError, reconnectToOperator } from "../direct/faults";
 import {
   afterStep,
   FOLLOWER_STOPPED,
@@ -30,7 +30,7 @@ const LIVE_CUT_OFFS: HostLoss[] = [
   ["zk-old2", "source", afterStep("replicate")],
 ];
 
-export function testLostHosts(strategy: SceneStrategy): void {
+export function registerLostHostTests(strategy: SceneStrategy): void {
   const getScene = useFaultScene(strategy);
 
   test.each<HostLoss>([
@@ -46,7 +46,7 @@ export function testLostHosts(strategy: SceneStrategy): void {
     const host = scene.lab.host(name);
     const result = await scene.moveWithConcurrentFault(to, point, () => host.kill());
     await host.start();
-    expectSuccessOrAdvice(result, name);
+    expectSuccessOrActionableError(result, name);
     // Waits for a rebooted source server, which starts at boot. Target servers are started by the next move instead.
     if (host.spec.role === "old-zookeeper" && to === "target") {
       await pollUntil(`${name}: its server runs`, () =>
@@ -75,8 +75,8 @@ export function testLostHosts(strategy: SceneStrategy): void {
     const scene = getScene();
     const result = await scene.moveWithConcurrentFault(to, point, () => cutOffFromOperator(scene, name));
     await reconnectToOperator(scene, name);
-    expectSuccessOrAdvice(result, name);
-    await scene.waitUntilUnlocked();
+    expectSuccessOrActionableError(result, name);
+    await scene.waitUntilHostLocksAreFree();
     await scene.expectMoveSucceeds(to);
     // The lost server must be back in service, too.
     if (!strategy) await waitForLabQuorum(to === "target" ? scene.newEnsemble : scene.lab.oldEnsemble);

@@ -12,7 +12,7 @@ import { useFaultScene } from "./scene";
 const migrationFaults = Object.entries({ ...DEAD_HOST_MIGRATION_FAULTS, ...MIGRATION_FAULTS });
 const rollbackFaults = Object.entries({ ...BROKEN_TARGET_FAULTS, ...DEAD_HOST_ROLLBACK_FAULTS });
 
-export function testRoundTripFaults(strategy: SceneStrategy): void {
+export function registerRoundTripFaultTests(strategy: SceneStrategy): void {
   const getScene = useFaultScene(strategy);
   afterEach(() => Promise.all(getScene().newEnsemble.map(({ name }) => getScene().lab.host(name).start())));
 
@@ -29,7 +29,7 @@ export function testRoundTripFaults(strategy: SceneStrategy): void {
       test(`rollback: ${name}`, async () => {
         const scene = getScene();
         await scene.ensureActiveSide("target");
-        await scene.writeOnTarget(`/since-${round}`);
+        await scene.createZnodesOnTarget(`/since-${round}`);
         await fault(scene);
       });
     }

@@ -72,7 +72,7 @@ export class FaultScene extends Scene {
   }
 
   /** Creates 20 znodes below `path` on the target, and adds them to the expected tree. */
-  async writeOnTarget(path: string): Promise<void> {
+  async createZnodesOnTarget(path: string): Promise<void> {
     const { new: target } = this.lab.inventory;
     this.writtenOnTarget = [path, ...(await createZnodes(target, path, 20))];
     this.expected = await readTree(target);
@@ -100,10 +100,10 @@ export class FaultScene extends Scene {
   async expectMoveSucceeds(to: ActiveSide): Promise<void> {
     const result = await withCommandTimeout(this.move(this.buildArgs(), to));
     expect(result).toMatchObject({ failed: "" });
-    await this.expectAllZnodes(to);
+    await this.expectSideHasAllZnodes(to);
   }
 
-  async expectAllZnodes(side: ActiveSide): Promise<void> {
+  async expectSideHasAllZnodes(side: ActiveSide): Promise<void> {
     const { old, new: target } = this.lab.inventory;
     expect(await readTree(side === "target" ? target : old)).toEqual(this.expected);
   }
@@ -136,7 +136,7 @@ export class FaultScene extends Scene {
    * Waits until no host lock is held. A host that was cut off releases its lock 30 s after losing contact with the
    * owner.
    */
-  async waitUntilUnlocked(): Promise<void> {
+  async waitUntilHostLocksAreFree(): Promise<void> {
     const wait = "flock --verbose --wait 60 /var/lib/pulumi-zookeeper/lock true";
     await Promise.all(this.lab.specs.map(({ name }) => this.runOnHost(name, wait)));
   }

@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { createReadStream, lstatSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
-import { drain } from "../../../core/zookeeper/protocol/files/drain";
+import { drainGenerator } from "../../../core/zookeeper/protocol/files/drain";
 import { createEmptyVerdict, walkLog } from "../../../core/zookeeper/protocol/files/log";
 import { parseTxn, type Txn } from "../../../core/zookeeper/protocol/files/txn";
 import { getHostDir, ZK_DATA_LOG_DIR, type HostSpec } from "../../lab/layout";
@@ -21,7 +21,7 @@ export function fingerprintDisks(
 ): Map<string, string> {
   const found = new Map<string, string>();
   const skipped = [...LOG_DIRECTORIES, ...excluded];
-  const walk = (host: string, path: string) => {
+  const fingerprintPathRecursively = (host: string, path: string) => {
     if (skipped.includes(path)) return;
     const file = join(getHostDir(host), "upper", path);
     const stat = lstatSync(file);
@@ -39,9 +39,10 @@ export function fingerprintDisks(
           ? readlinkSync(file)
           : "";
     found.set(`${host}:${path}`, `${kind} ${stat.mode.toString(8)} ${stat.uid}:${stat.gid} ${content}`);
-    if (kind === "folder") for (const name of readdirSync(file)) walk(host, join(path, name));
+    if (kind === "folder")
+      for (const name of readdirSync(file)) fingerprintPathRecursively(host, join(path, name));
   };
-  for (const { name } of hosts) walk(name, "/");
+  for (const { name } of hosts) fingerprintPathRecursively(name, "/");
   return found;
 }
 
@@ -96,7 +97,7 @@ export async function readLoggedTransactions(host: string): Promise<Omit<Txn, "b
   const found: Omit<Txn, "body">[] = [];
   for (const log of logs.sort((a, b) => parseFirstZxid(a) - parseFirstZxid(b))) {
     const file = join(directory, log);
-    await drain(
+    await drainGenerator(
       walkLog(createEmptyVerdict(file), createReadStream(file), (payload) => found.push(parseTxn(payload))),
     );
   }

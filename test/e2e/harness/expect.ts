@@ -16,6 +16,6 @@ export function expectRefusal({ code, output }: PulumiResult): string {
 }
 
 /** Builds the `--target` options that limit a Pulumi command to the given resource types. */
-export function toTargetOptions(...types: ("ZooKeeperEnsemble" | "ZkDataMigration")[]): string[] {
+export function buildPulumiTargetFlags(...types: ("ZooKeeperEnsemble" | "ZkDataMigration")[]): string[] {
   return ["ZooKeeperMigration", ...types].flatMap((type) => ["--target", `**:${type}::**`]);
 }

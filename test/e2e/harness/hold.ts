@@ -14,16 +14,19 @@ export interface Hold {
   release(): Promise<unknown>;
 }
 
-export async function createHold(lab: Lab, hosts: readonly { readonly name: string }[]): Promise<Hold> {
+export async function createMigrationHold(
+  lab: Lab,
+  hosts: readonly { readonly name: string }[],
+): Promise<Hold> {
   const runOnHosts = (script: string) =>
     Promise.all(hosts.map(({ name }) => lab.host(name).exec(["sh", "-c", script])));
-  const checkReached = async () =>
+  const checkHoldReached = async () =>
     (await runOnHosts(`find ${REACHED_FILE} || true`)).some(({ stdout }) => stdout !== "")
       ? undefined
       : "none does";
   await runOnHosts(`rm -f ${REACHED_FILE}; touch ${HOLD_FILE}`);
   return {
-    waitUntilReached: () => pollUntil("a run waits in the held command", checkReached, 300_000),
+    waitUntilReached: () => pollUntil("a run waits in the held command", checkHoldReached, 300_000),
     release: () => runOnHosts(`rm ${HOLD_FILE}`),
   };
 }

@@ -10,7 +10,7 @@ const READ_JOURNAL_COMMAND = "cat /var/lib/pulumi-zookeeper/migration-*/journal.
 
 /** Waits until the journal shows that a run has reached `point` after the time `since`. */
 export function waitForRunPoint(lab: Lab, point: RunPoint, since: Date): Promise<void> {
-  const checkJournal = async () => {
+  const checkJournalForRunPoint = async () => {
     const { stdout } = await lab.host("zk-old1").exec(["sh", "-c", READ_JOURNAL_COMMAND]);
     const hasReached = reconstructRuns(parseJournals([stdout], "migration-*")).some(({ plan, entries }) => {
       const recent = entries.filter(({ at }) => at >= since.toISOString());
@@ -21,5 +21,5 @@ export function waitForRunPoint(lab: Lab, point: RunPoint, since: Date): Promise
     });
     return hasReached ? undefined : "the journal does not say so";
   };
-  return pollUntil(`the run is ${point.name}`, checkJournal, 300_000);
+  return pollUntil(`the run is ${point.name}`, checkJournalForRunPoint, 300_000);
 }

@@ -39,12 +39,12 @@ export async function plantSecrets(stage: Stage, options: StackOptions): Promise
     config.ssh = { user: "root", privateKeyFile: keyFile };
   }, options);
   // Set with `--secret`, as documented, because Pulumi copies plain configuration values into its state unencrypted.
-  setSecret(stage, "sshPrivateKeyPassword", PASSPHRASE);
-  setSecret(stage, "clickhousePassword", PASSWORD);
+  setPulumiConfigSecret(stage, "sshPrivateKeyPassword", PASSPHRASE);
+  setPulumiConfigSecret(stage, "clickhousePassword", PASSWORD);
 
   // The files in which the secrets were planted do not count as leaks.
   const planted = findSecretsOnHosts(stage, secrets);
-  const watch = watchCommandLines(secrets);
+  const watch = watchCommandLinesForSecrets(secrets);
   return {
     expectNoLeaks(printed) {
       expect({
@@ -67,7 +67,7 @@ export async function plantSecrets(stage: Stage, options: StackOptions): Promise
   };
 }
 
-export function setSecret(stage: Stage, key: string, value: string): void {
+export function setPulumiConfigSecret(stage: Stage, key: string, value: string): void {
   execFileSync("pulumi", ["config", "set", "--secret", "--path", key, "--stack", STACK_NAME], {
     cwd: getCheckoutDir(),
     env: { ...process.env, ...stage.pulumi.env },
@@ -124,17 +124,17 @@ export function findSecretsInDirectory(root: string, secrets: readonly string[])
 }
 
 /** Polls the command lines of all processes on this machine, including those of the lab's hosts, for the secrets. */
-export function watchCommandLines(secrets: readonly string[]) {
+export function watchCommandLinesForSecrets(secrets: readonly string[]) {
   const watch = { looks: 0, found: new Set<string>(), end: () => clearTimeout(timer) };
-  const scanProcesses = () => {
+  const scanProcessesForSecrets = () => {
     watch.looks++;
     for (const pid of listAllPids()) {
       const line = readCommandLine(pid);
       if (secrets.some((secret) => line.includes(secret))) watch.found.add(line);
     }
     // Pauses between scans, because other end-to-end tests share this machine.
-    timer = setTimeout(scanProcesses, 50).unref();
+    timer = setTimeout(scanProcessesForSecrets, 50).unref();
   };
-  let timer = setTimeout(scanProcesses).unref();
+  let timer = setTimeout(scanProcessesForSecrets).unref();
   return watch;
 }

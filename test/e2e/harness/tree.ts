@@ -29,7 +29,7 @@ export type Tree = ReadonlyMap<string, Znode>;
 const MAX_CONCURRENT_READS = 64;
 
 /** Connects to the server without SSH, and authenticates as the load's user so that the load's znodes are readable. */
-export async function withClient<T>(
+export async function withAuthenticatedClient<T>(
   server: string,
   act: (client: ZooKeeperClient) => Promise<T>,
 ): Promise<T> {
@@ -49,7 +49,7 @@ export function readTree(server: string): Promise<Tree> {
 }
 
 /** Reads only the stat of every znode from the server at `HOST:PORT`, with a third of the requests of `readTree`. */
-export function readStats(server: string): Promise<ReadonlyMap<string, Stat>> {
+export function readAllZnodeStats(server: string): Promise<ReadonlyMap<string, Stat>> {
   return walkTree(server, async (client, path) => {
     const { children, stat } = await client.getChildren(path);
     return { found: stat, children };
@@ -88,7 +88,7 @@ function diffZnodes(original: Znode, current: Znode): string[] {
 
 /** Creates a sequential znode below `parent`, deletes it, and returns its number. */
 export function probeNextSequenceNumber(server: string, parent: string): Promise<number> {
-  return withClient(server, async (client) => {
+  return withAuthenticatedClient(server, async (client) => {
     const path = await client.create(`${parent === "/" ? "" : parent}/probe-`, Buffer.alloc(0), {
       mode: "persistentSequential",
     });
@@ -108,7 +108,7 @@ function walkTree<T>(
   server: string,
   read: (client: ZooKeeperClient, path: string) => Promise<ZnodeRead<T>>,
 ): Promise<ReadonlyMap<string, T>> {
-  return withClient(server, async (client) => {
+  return withAuthenticatedClient(server, async (client) => {
     await client.sync("/");
     const tree = new Map<string, T>();
     const waiting = ["/"];

@@ -14,7 +14,7 @@ const REPLY_TIMEOUT_MS = 60_000;
 
 export type CommandHandler = (command: string, argument: string) => Promise<string>;
 
-export function listenForCommands(handle: CommandHandler): Promise<Server> {
+export function listenForLoadCommands(handle: CommandHandler): Promise<Server> {
   const server = createServer((socket) => {
     socket.on("error", () => socket.destroy());
     createInterface({ input: socket }).on("line", (line) => {

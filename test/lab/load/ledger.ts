@@ -77,7 +77,7 @@ export interface StatementCounts {
   readonly failed: number;
 }
 
-export function countStatements(entries: readonly LedgerEntry[]): StatementStats {
+export function computeStatementStats(entries: readonly LedgerEntry[]): StatementStats {
   const failures = entries.filter((entry) => entry.kind === "failure");
   const countByKind = (kind: FailureEntry["of"]): StatementCounts => {
     const failed = failures.filter(({ of }) => of === kind).length;

@@ -7,7 +7,7 @@
 import { Command } from "commander";
 import { readInventory } from "../inventory";
 import { getInventoryFile } from "../layout";
-import { listenForCommands } from "./control";
+import { listenForLoadCommands } from "./control";
 import { InsertWriter } from "./insert-writer";
 import { Ledger } from "./ledger";
 import { createSelectLoop } from "./reader";
@@ -78,7 +78,7 @@ async function main(options: Options): Promise<void> {
       return "stopping";
     },
   };
-  const server = await listenForCommands((command, argument) => {
+  const server = await listenForLoadCommands((command, argument) => {
     const handler = commands[command];
     if (handler) return handler(argument);
     return Promise.reject(

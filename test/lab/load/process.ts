@@ -9,7 +9,7 @@ import { killProcessSession } from "../processes";
 import { pollUntil } from "../wait";
 import { sendLoadCommand } from "./control";
 import {
-  countStatements,
+  computeStatementStats,
   LedgerReader,
   getWriterName,
   type LedgerEntry,
@@ -93,7 +93,7 @@ export class Load {
 
   /** @param since ignore statements before this Unix time, in milliseconds */
   getStatementStats(since = 0): StatementStats {
-    return countStatements(this.entries().filter(({ at }) => at >= since));
+    return computeStatementStats(this.entries().filter(({ at }) => at >= since));
   }
 
   /** Waits until each writer has another acknowledged write. */

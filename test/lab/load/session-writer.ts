@@ -88,30 +88,30 @@ async function writeUntilStopped(
   let acknowledged = 0;
   let longestGapMs = 0;
   let last = Date.now();
-  const recordGap = () => {
+  const updateLongestGap = () => {
     longestGapMs = Math.max(longestGapMs, Date.now() - last);
     last = Date.now();
   };
   for (let id = 0; !session.isOver; id++) {
     const isLast = isStopRequested;
-    if (await isAcknowledged(session.create(`${WRITES_PATH}/w${id}`, `w${id}`))) {
-      recordGap();
+    if (await awaitWriteAcknowledged(session.create(`${WRITES_PATH}/w${id}`, `w${id}`))) {
+      updateLongestGap();
       kept.push(`w${id}`);
       if (++acknowledged === 1) notifyParent("writing");
       if (isLast) break;
     }
     // Delete the oldest znode, and stop tracking it even if the delete is not acknowledged, since it may be gone.
-    if (kept.length > keep) await isAcknowledged(session.remove(`${WRITES_PATH}/${kept.shift()}`));
+    if (kept.length > keep) await awaitWriteAcknowledged(session.remove(`${WRITES_PATH}/${kept.shift()}`));
     await sleep(10);
   }
-  recordGap();
+  updateLongestGap();
   const { missing, lost } = await verifyWrites(session, kept);
   notifyParent({ acknowledged, missing, longestGapMs, lost });
   await session.close();
   process.disconnect();
 }
 
-async function isAcknowledged(write: Promise<unknown>): Promise<boolean> {
+async function awaitWriteAcknowledged(write: Promise<unknown>): Promise<boolean> {
   try {
     await write;
     return true;

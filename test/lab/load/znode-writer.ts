@@ -38,7 +38,7 @@ export class ZnodeWriter {
     private readonly ledger: Ledger,
     perSecond: number,
   ) {
-    this.loop = new WriterLoop(() => this.write(), perSecond);
+    this.loop = new WriterLoop(() => this.writeNextZnode(), perSecond);
   }
 
   /** Stops writing and closes the session. */
@@ -54,7 +54,7 @@ export class ZnodeWriter {
     this.connectString = connectString;
   }
 
-  private async write(): Promise<void> {
+  private async writeNextZnode(): Promise<void> {
     const id = this.next++;
     try {
       const session = await this.ensureSession();

@@ -53,7 +53,7 @@ export class PegasusClients {
    * @param metas the meta servers of a healthy cluster
    * @returns the impact on the clients, and the result of `action` as `value`
    */
-  static async measureDuring<T>(
+  static async measureClientImpact<T>(
     metas: readonly HostSpec[],
     action: () => Promise<T>,
   ): Promise<ClientImpact & { readonly value: T }> {
@@ -79,7 +79,7 @@ export class PegasusClients {
    * role.
    */
   private async findUnservedPartition(): Promise<string | undefined> {
-    await this.findPrimaries();
+    await this.refreshPrimaries();
     const reads = this.partitions.map(async ({ gpid, primary = "nobody:1" }) => {
       const { err } = await callServer(primary, "read", { gpid, key: "clients" }, TIMEOUT_MS);
       return err === "ERR_OK" ? undefined : `${gpid}: ${err}`;
@@ -108,7 +108,7 @@ export class PegasusClients {
 
   private async probeAllPartitions(): Promise<void> {
     const served = await Promise.all(this.partitions.map((partition) => this.probePartition(partition)));
-    if (served.includes(false)) await this.findPrimaries().catch(() => undefined);
+    if (served.includes(false)) await this.refreshPrimaries().catch(() => undefined);
   }
 
   /** Reads the value that was written last, and writes the next one. */
@@ -148,7 +148,7 @@ export class PegasusClients {
     else this.creating.begin("tables");
   }
 
-  private async findPrimaries(): Promise<void> {
+  private async refreshPrimaries(): Promise<void> {
     const { apps = [], nodes = [] } = (await queryClusterView(this.metas)).view ?? {};
     const tables = apps.filter(({ status }) => status === "AVAILABLE");
     // Map host names to IP addresses: after a recovery, a primary may be known only by a name that this machine cannot

@@ -3,6 +3,6 @@
  * it matches the real server and where it differs.
  */
 import { MetaServer } from "./meta/meta-server";
-import { startProcess } from "./server/process";
+import { initStandInProcess } from "./server/process";
 
-void startProcess("meta", process.argv.slice(2)).then((started) => new MetaServer(started).run());
+void initStandInProcess("meta", process.argv.slice(2)).then((started) => new MetaServer(started).run());

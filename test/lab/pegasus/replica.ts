@@ -3,6 +3,6 @@
  * lists where it matches the real server and where it differs.
  */
 import { ReplicaServer } from "./replica/replica-server";
-import { startProcess } from "./server/process";
+import { initStandInProcess } from "./server/process";
 
-void startProcess("replica", process.argv.slice(2)).then((started) => new ReplicaServer(started).run());
+void initStandInProcess("replica", process.argv.slice(2)).then((started) => new ReplicaServer(started).run());

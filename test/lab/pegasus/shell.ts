@@ -3,7 +3,7 @@
  * argument is `shell`, as in `run.sh shell …`, it is skipped. See README.md.
  */
 import { existsSync } from "node:fs";
-import { Config, readRelease } from "./server/config";
+import { Config, parseRelease } from "./server/config";
 import { MetaPicker } from "./shell/meta-picker";
 import { runShell } from "./shell/shell";
 
@@ -21,7 +21,7 @@ void runShell(
   {
     clusterName: readOptionValue("-n", "--cluster_name") ?? "onebox",
     metas: (readOptionValue("--cluster") ?? "127.0.0.1:34601,127.0.0.1:34602").split(","),
-    release: readRelease(release),
+    release: parseRelease(release),
     picks: new MetaPicker(existsSync(CONFIG) ? Config.load(CONFIG) : undefined),
   },
   process.stdin,

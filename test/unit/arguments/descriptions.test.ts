@@ -5,14 +5,14 @@ import { repointSchema } from "../../../core/migration/state/schema";
 import { monitoringSchema } from "../../../core/resources/monitoring-args";
 
 /** Lists every field of a schema with its path. Skips the jump host, whose schema repeats that of the connection. */
-function listFields(schema: unknown, path = ""): [string, unknown][] {
+function listSchemaFields(schema: unknown, path = ""): [string, unknown][] {
   const resolved = resolveSchema(schema, undefined);
-  if (resolved instanceof z.ZodRecord) return listFields(resolved.valueType, `${path}.*`);
-  if (resolved instanceof z.ZodArray) return listFields(resolved.element, `${path}.*`);
+  if (resolved instanceof z.ZodRecord) return listSchemaFields(resolved.valueType, `${path}.*`);
+  if (resolved instanceof z.ZodArray) return listSchemaFields(resolved.element, `${path}.*`);
   if (!(resolved instanceof z.ZodObject) || path.endsWith(".proxy")) return [];
   return Object.entries(resolved.shape).flatMap(([key, inner]): [string, unknown][] => {
     const field = path === "" ? key : `${path}.${key}`;
-    return [[field, inner], ...listFields(inner, field)];
+    return [[field, inner], ...listSchemaFields(inner, field)];
   });
 }
 
@@ -20,7 +20,7 @@ test.each([
   ["a consumer's repointing", repointSchema],
   ["monitoring", monitoringSchema],
 ])("every argument of %s has a description", (_, schema) => {
-  const fields = listFields(schema);
+  const fields = listSchemaFields(schema);
   expect(fields.length).toBeGreaterThan(40);
   const odd = fields.filter(
     ([, field]) => !/^(?![A-Z][a-z]).{8,}[^.]$/.test(getFieldMetadata(field).description ?? ""),

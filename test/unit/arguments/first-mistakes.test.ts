@@ -16,13 +16,19 @@ const KINDS = new Intl.ListFormat("en-GB", { type: "disjunction" }).format(
 const clickhouse = { kind: "clickhouse", hosts: buildHostArgs(["ck1"], "10.0.0.31") };
 const migration = { source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), consumers: { clickhouse } };
 
-const withSource = (change: object) => ({ ...migration, source: { ...EXISTING_ENSEMBLE, ...change } });
-const withTarget = (change: object) => ({ ...migration, target: { ...migration.target, ...change } });
-const withConsumer = (change: object) => ({
+const buildMigrationWithSource = (change: object) => ({
+  ...migration,
+  source: { ...EXISTING_ENSEMBLE, ...change },
+});
+const buildMigrationWithTarget = (change: object) => ({
+  ...migration,
+  target: { ...migration.target, ...change },
+});
+const buildMigrationWithConsumer = (change: object) => ({
   ...migration,
   consumers: { clickhouse: { ...clickhouse, ...change } },
 });
-const withHost = (zk1: unknown) => withSource({ hosts: { zk1 } });
+const buildMigrationWithSourceHost = (zk1: unknown) => buildMigrationWithSource({ hosts: { zk1 } });
 
 const MISTAKES: readonly [string, unknown, string][] = [
   [
@@ -32,114 +38,114 @@ const MISTAKES: readonly [string, unknown, string][] = [
   ],
   [
     "no hosts",
-    withSource({ hosts: undefined }),
+    buildMigrationWithSource({ hosts: undefined }),
     "source.hosts: found nothing; expected the hosts, each by a short name of your choice, for example { zk1: { connection: { host: 192.0.2.11 } } }. Add source.hosts. [argument-missing]",
   ],
   [
     "hosts left empty",
-    withSource({ hosts: null }),
+    buildMigrationWithSource({ hosts: null }),
     "source.hosts: found nothing; expected the hosts, each by a short name of your choice, for example { zk1: { connection: { host: 192.0.2.11 } } }. Add source.hosts. [argument-missing]",
   ],
   [
     "a list of hosts",
-    withSource({ hosts: [{ connection: { host: "10.0.0.11" } }] }),
+    buildMigrationWithSource({ hosts: [{ connection: { host: "10.0.0.11" } }] }),
     "source.hosts: found a list; expected a map: the hosts, each by a short name of your choice, for example { zk1: { connection: { host: 192.0.2.11 } } }. Write a name in place of each dash. [argument-invalid]",
   ],
   [
     "an address for a host",
-    withHost("10.0.0.11"),
+    buildMigrationWithSourceHost("10.0.0.11"),
     'source.hosts.zk1: found "10.0.0.11"; expected a map: a host with its connection, for example { connection: { host: 192.0.2.11 } }. Write it as in the example. [argument-invalid]',
   ],
   [
     "no connection around the address",
-    withHost({ host: "10.0.0.11" }),
+    buildMigrationWithSourceHost({ host: "10.0.0.11" }),
     "source.hosts.zk1.connection: found nothing; expected how to reach the host over SSH, for example { host: 192.0.2.11 }. Add source.hosts.zk1.connection. [argument-missing]\nsource.hosts.zk1.host: found an argument that does not exist; expected one of connection, address, sudo. Did you mean connection.host? [argument-unknown]",
   ],
   [
     "a port in the host",
-    withHost({ connection: { host: "10.0.0.11:2222" } }),
+    buildMigrationWithSourceHost({ connection: { host: "10.0.0.11:2222" } }),
     'source.hosts.zk1.connection.host: found "10.0.0.11:2222"; expected a name or an address alone. Write host: 10.0.0.11, port: 2222. [address-with-other-parts]',
   ],
   [
     "a user in the host",
-    withHost({ connection: { host: "ops@10.0.0.11" } }),
+    buildMigrationWithSourceHost({ connection: { host: "ops@10.0.0.11" } }),
     'source.hosts.zk1.connection.host: found "ops@10.0.0.11"; expected a name or an address alone. Write user: ops, host: 10.0.0.11. [address-with-other-parts]',
   ],
   [
     "a port in quotes",
-    withHost({ connection: { host: "10.0.0.11", port: "22" } }),
+    buildMigrationWithSourceHost({ connection: { host: "10.0.0.11", port: "22" } }),
     'source.hosts.zk1.connection.port: found "22"; expected a number from 1 to 65535: the SSH server\'s port (22 if it is left out). Write it without quotes: port: 22. [argument-invalid]',
   ],
   [
     "a password of digits",
-    withHost({ connection: { host: "10.0.0.11", password: 123456 } }),
+    buildMigrationWithSourceHost({ connection: { host: "10.0.0.11", password: 123456 } }),
     "source.hosts.zk1.connection.password: found a number; expected text: the user's password. Put it in quotes. [argument-invalid]",
   ],
   [
     "a blank in a host's name",
-    withSource({ hosts: { "zk 1": { connection: { host: "10.0.0.11" } } } }),
+    buildMigrationWithSource({ hosts: { "zk 1": { connection: { host: "10.0.0.11" } } } }),
     "source.hosts.zk 1: found a name that cannot be used; expected a short name of letters, digits and . _ -. Choose another name. [argument-name-invalid]",
   ],
   [
     "a path from home",
-    withSource({ dataDir: "~/zookeeper" }),
+    buildMigrationWithSource({ dataDir: "~/zookeeper" }),
     'source.dataDir: found "~/zookeeper"; expected an absolute path, for example /opt/zookeeper/data. Write the whole path: ~ is not expanded on the hosts. [argument-invalid]',
   ],
   [
     "the address with a typing mistake of the published procedure",
-    withTarget({
+    buildMigrationWithTarget({
       hosts: { ...migration.target.hosts, "zk-new3": { connection: { host: "127.26.64.168" } } },
     }),
     "target.hosts.zk-new3: found the address 127.26.64.168, which always means the machine itself; expected an address that the other servers can dial. Look for a typo, for example 127 in place of 172. [address-is-loopback]",
   ],
   [
     "no distribution",
-    withTarget({ distribution: undefined }),
+    buildMigrationWithTarget({ distribution: undefined }),
     "target.distribution: found nothing; expected the release to install and its checksum, for example { url: https://…-bin.tar.gz, sha512: … }. Add target.distribution. [argument-missing]",
   ],
   [
     "no checksum",
-    withTarget({ distribution: { path: "/srv/zookeeper.tar.gz" } }),
+    buildMigrationWithTarget({ distribution: { path: "/srv/zookeeper.tar.gz" } }),
     "target.distribution.sha512: found nothing; expected the SHA-512 of the release, from the .sha512 file beside it. Add target.distribution.sha512. [argument-missing]",
   ],
   [
     "a checksum without quotes",
-    withTarget({ distribution: { path: "/srv/zookeeper.tar.gz", sha512: 1e30 } }),
+    buildMigrationWithTarget({ distribution: { path: "/srv/zookeeper.tar.gz", sha512: 1e30 } }),
     "target.distribution.sha512: found the number 1e+30; expected text: the SHA-512 of the release, from the .sha512 file beside it. Put it in quotes. [argument-invalid]",
   ],
   [
     "a checksum with the file's name",
-    withTarget({ distribution: { path: "/srv/a", sha512: `${SHA512}  a` } }),
+    buildMigrationWithTarget({ distribution: { path: "/srv/a", sha512: `${SHA512}  a` } }),
     "target.distribution.sha512: found a text of 131 characters; expected 128 hexadecimal digits (SHA-512). Correct target.distribution.sha512. [argument-invalid]",
   ],
   [
     "neither url nor path",
-    withTarget({ distribution: { sha512: SHA512 } }),
+    buildMigrationWithTarget({ distribution: { sha512: SHA512 } }),
     "target.distribution: found neither url nor path; expected one of them. Set either url or path. [distribution-source-unclear]",
   ],
   [
     "a version without quotes",
-    withTarget({ version: 3.7 }),
+    buildMigrationWithTarget({ version: 3.7 }),
     "target.version: found the number 3.7; expected text: the release of ZooKeeper to install. Put it in quotes. [argument-invalid]",
   ],
   [
     "a port out of range",
-    withTarget({ clientPort: 21810000 }),
+    buildMigrationWithTarget({ clientPort: 21810000 }),
     "target.clientPort: found the number 21810000; expected a number from 1 to 65535: the port that clients connect to. Correct target.clientPort. [argument-invalid]",
   ],
   [
     "a heap with a blank",
-    withTarget({ jvm: { maxHeap: "5 GB" } }),
+    buildMigrationWithTarget({ jvm: { maxHeap: "5 GB" } }),
     'target.jvm.maxHeap: found "5 GB"; expected a size such as 4096m. Correct target.jvm.maxHeap. [argument-invalid]',
   ],
   [
     "yes for true",
-    withTarget({ removeData: "yes" }),
+    buildMigrationWithTarget({ removeData: "yes" }),
     'target.removeData: found "yes"; expected true or false: whether removing the ensemble removes its data. Write removeData: true or removeData: false, without quotes. [argument-invalid]',
   ],
   [
     "a level in small letters",
-    withTarget({ log4j: { level: "info" } }),
+    buildMigrationWithTarget({ log4j: { level: "info" } }),
     'target.log4j.level: found "info"; expected TRACE, DEBUG, INFO, WARN or ERROR. Did you mean INFO? [argument-invalid]',
   ],
   [
@@ -164,22 +170,22 @@ const MISTAKES: readonly [string, unknown, string][] = [
   ],
   [
     "a misspelt kind",
-    withConsumer({ kind: "clickhose" }),
+    buildMigrationWithConsumer({ kind: "clickhose" }),
     `consumers.clickhouse.kind: found "clickhose"; expected ${KINDS}. Did you mean clickhouse? [argument-invalid]`,
   ],
   [
     "no kind",
-    withConsumer({ kind: undefined }),
+    buildMigrationWithConsumer({ kind: undefined }),
     `consumers.clickhouse.kind: found nothing; expected ${KINDS}. Add consumers.clickhouse.kind. [argument-missing]`,
   ],
   [
     "an argument in small letters",
-    withConsumer({ configpath: "/etc/metrika.xml" }),
+    buildMigrationWithConsumer({ configpath: "/etc/metrika.xml" }),
     "consumers.clickhouse.configpath: found an argument that does not exist; expected one of kind, name, hosts, secure, configPath, element, restart, stop, fence, query, canary, writers. Did you mean configPath? [argument-unknown]",
   ],
   [
     "a command without a list",
-    withConsumer({ writers: { pause: "systemctl stop datax" } }),
+    buildMigrationWithConsumer({ writers: { pause: "systemctl stop datax" } }),
     'consumers.clickhouse.writers.pause: found "systemctl stop datax"; expected a list: the commands that stop the jobs that write, in this order, before the write pause begins. Put it in brackets: [ … ]. [argument-invalid]',
   ],
   [

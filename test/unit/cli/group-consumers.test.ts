@@ -13,7 +13,7 @@ interface Server {
   readonly needsPassword?: boolean;
 }
 
-async function recognizeServer(
+async function recognizeFakeClickHouse(
   name: string,
   { root = "", tables = [], cluster = [], needsPassword }: Server,
 ) {
@@ -71,7 +71,7 @@ test.each<[string, Server[], string[]]>([
   ["a server without replicated tables", [{}, { tables: ["/a"] }], ["ck1 ck2"]],
 ])("%s", async (_, servers, expected) => {
   const processes = await Promise.all(
-    servers.map((server, index) => recognizeServer(`ck${index + 1}`, server)),
+    servers.map((server, index) => recognizeFakeClickHouse(`ck${index + 1}`, server)),
   );
   expect(groupConsumers(processes).map((group) => group.map(({ name }) => name).join(" "))).toEqual(expected);
 });

@@ -11,7 +11,7 @@ async function collectCanaryStatements(version: string, ensemble?: string): Prom
   const fakes = ["ck1", "ck2"].map((name) => {
     const host = new FakeHost(name);
     let tables = [LEFT_OVER];
-    const answer = (sql: string) => {
+    const answerCanarySql = (sql: string) => {
       const [, verb, table = ""] = /^(CREATE|DROP) TABLE .*?default\.(\w+)/.exec(sql) ?? [];
       tables = verb === "CREATE" ? [...tables, table] : tables.filter((tableName) => tableName !== table);
       if (sql.startsWith("INSERT")) rows = 2;
@@ -20,7 +20,7 @@ async function collectCanaryStatements(version: string, ensemble?: string): Prom
       if (sql.includes("system.tables")) return tables.map((tableName) => `${tableName}\n`).join("");
       return sql.startsWith("SELECT count()") ? `${rows}\n` : undefined;
     };
-    return { host, fake: fakeClickHouse(host, { version, answer }) };
+    return { host, fake: fakeClickHouse(host, { version, answer: answerCanarySql }) };
   });
   const servers = fakes.map(({ host }) => ({ host, port: 8123, user: "ops", password: "secret" }));
   await runClickHouseCanary(servers, { database: "default", migration: "migration-1", ensemble });

@@ -8,7 +8,7 @@ import { createTestContext } from "../runtime";
 import { FORWARD } from "./fake-server";
 
 /** @param ranOn for each server that was found running while fenced, a description of its ZooKeeper connection */
-function createContext(ranOn: Readonly<Record<string, string>>) {
+function createStepContext(ranOn: Readonly<Record<string, string>>) {
   const step = checkNoneWasStartedStep(FORWARD);
   const results = new Map(
     ["ck1", "ck2"].map((name) => [`clickhouse ${name} is down`, ranOn[name] ? { ranOn: ranOn[name] } : {}]),
@@ -19,14 +19,14 @@ function createContext(ranOn: Readonly<Record<string, string>>) {
   };
 }
 
-const apply = async (ranOn: Readonly<Record<string, string>>) =>
-  checkNoneWasStarted.handler.apply(createContext(ranOn));
+const applyCheckStep = async (ranOn: Readonly<Record<string, string>>) =>
+  checkNoneWasStarted.handler.apply(createStepContext(ranOn));
 
 test("passes if all servers stayed down, even when applied without observing first", async () => {
-  await expect(apply({})).resolves.toBeUndefined();
+  await expect(applyCheckStep({})).resolves.toBeUndefined();
 });
 
 test("names a server that ran on the abandoned ensemble, and its connection", async () => {
-  const refused = expect(apply({ ck2: "connected to 10.0.0.11:2181" })).rejects;
+  const refused = expect(applyCheckStep({ ck2: "connected to 10.0.0.11:2181" })).rejects;
   await refused.toThrow("ck2 (connected to 10.0.0.11:2181) was started after it was fenced");
 });

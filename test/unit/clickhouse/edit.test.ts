@@ -15,10 +15,11 @@ const PATH = "/etc/clickhouse-server/metrika.xml";
 const EDIT = editConfigStep(FORWARD, { name: "ck1" });
 const RESTORE = editConfigStep(ROLLBACK, { name: "ck1" });
 
-const buildConfig = (server: string) => buildConfigXml(buildEnsembleXml("zookeeper-servers", server));
-const [OLD, NEW] = [buildConfig("10.0.0.11"), buildConfig("10.0.0.21")];
+const buildConfigWithServer = (server: string) =>
+  buildConfigXml(buildEnsembleXml("zookeeper-servers", server));
+const [OLD, NEW] = [buildConfigWithServer("10.0.0.11"), buildConfigWithServer("10.0.0.21")];
 
-function createScene(files: Record<string, string>) {
+function createEditFixture(files: Record<string, string>) {
   const runtime = fakeConsumerRuntime(FORWARD, ["ck1"]);
   const host = runtime.host("ck1");
   const server = fakeClickHouse(host, { loaded: "", resolves: { "zk-old1": ["10.0.0.11"] } }, files);
@@ -37,7 +38,7 @@ function createScene(files: Record<string, string>) {
  * @param original the copy saved before the first edit, if any
  */
 async function runEditStep(verb: "apply" | "undo", config: string, original?: string) {
-  const { host, kept, read, run } = createScene({ [PATH]: config });
+  const { host, kept, read, run } = createEditFixture({ [PATH]: config });
   if (original !== undefined) host.files.set(kept, Buffer.from(original));
   await run(EDIT, verb);
   return { config: read(PATH), original: read(kept) };
@@ -60,11 +61,14 @@ test("a file that already names the target is not saved as the original", async 
 });
 
 test("a node that was changed after the move is corrected, and the original is kept", async () => {
-  expect(await runEditStep("apply", buildConfig("10.9.9.9"), OLD)).toEqual({ config: NEW, original: OLD });
+  expect(await runEditStep("apply", buildConfigWithServer("10.9.9.9"), OLD)).toEqual({
+    config: NEW,
+    original: OLD,
+  });
 });
 
 test("a file that has always named other servers is never edited", async () => {
-  await expect(runEditStep("apply", buildConfig("10.9.9.9"))).rejects.toThrow(
+  await expect(runEditStep("apply", buildConfigWithServer("10.9.9.9"))).rejects.toThrow(
     "expected every replica to work with",
   );
 });
@@ -84,7 +88,7 @@ describe("several ensembles", () => {
   const BEFORE = buildConfigWithAuxiliaries("10.0.0.11", "zk-old1", "10.9.9.9");
 
   test("only the ensembles on the source are edited, and a rollback restores their original spelling", async () => {
-    const { read, run } = createScene({ [FILE]: BEFORE });
+    const { read, run } = createEditFixture({ [FILE]: BEFORE });
     await run(EDIT);
     expect(read(FILE)).toBe(buildConfigWithAuxiliaries("10.0.0.21", "10.0.0.21", "10.9.9.9"));
     await run(RESTORE);
@@ -92,7 +96,7 @@ describe("several ensembles", () => {
   });
 
   test("an ensemble that the user has pointed to the target since is also rolled back", async () => {
-    const { host, read, run } = createScene({ [FILE]: BEFORE });
+    const { host, read, run } = createEditFixture({ [FILE]: BEFORE });
     await run(EDIT);
     host.files.set(FILE, Buffer.from(buildConfigWithAuxiliaries("10.0.0.21", "10.8.8.8", "10.0.0.21")));
     await run(RESTORE);
@@ -100,7 +104,7 @@ describe("several ensembles", () => {
   });
 
   test("a stopped server is edited at the locations that the preflight recorded", async () => {
-    const { server, read, run } = createScene({ [FILE]: BEFORE });
+    const { server, read, run } = createEditFixture({ [FILE]: BEFORE });
     server.running = false;
     await expect(run(EDIT)).rejects.toThrow("Start ClickHouse, or set configPath and element.");
     server.running = true;

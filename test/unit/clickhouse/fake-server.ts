@@ -9,7 +9,7 @@ import { DialFailed } from "../../../core/host/contract";
 import { findSupervisorScript } from "../../../core/zookeeper/discovery/supervisor";
 import { fakeEmptyFirewall } from "../firewall";
 import { fakeConsumerMove } from "../consumers/fake-move";
-import { fakeNames, fakeSockets } from "../sockets";
+import { fakeNameResolution, fakeSockets } from "../sockets";
 import type { FakeHost } from "../fake-host";
 
 export const RESTART = "restart it";
@@ -83,13 +83,13 @@ export function fakeClickHouse(
     server.running
       ? Promise.resolve(
           createSqlHttpStream(
-            (sql) => (server.asked.push(sql), server.answer?.(sql) ?? getDefaultAnswer(server, sql)),
+            (sql) => (server.asked.push(sql), server.answer?.(sql) ?? getDefaultSqlAnswer(server, sql)),
           ),
         )
       : Promise.reject(new DialFailed(host.name, "refused", { reason: "nobody listens", fix: "Start it." }));
   fakeEmptyFirewall(host);
   fakeSockets(host, () => ({ peers: server.peers }));
-  fakeNames(host, server.resolves);
+  fakeNameResolution(host, server.resolves);
   host.onUserCommand = (command) => {
     if (command === RESTART) server.running = true;
     return "";
@@ -104,7 +104,7 @@ export function fakeClickHouse(
   return server;
 }
 
-function getDefaultAnswer({ version, sessions }: FakeServer, sql: string): string | Error {
+function getDefaultSqlAnswer({ version, sessions }: FakeServer, sql: string): string | Error {
   const isOld = version.startsWith("18.");
   if (sql === "SELECT version()") return `${version}\n`;
   if (/system\.(disks|zookeeper_connection)/.test(sql) && isOld)

@@ -5,13 +5,13 @@
 import {
   MAIN_ENSEMBLE,
   readLoadedConfig,
-  readSessions,
+  readZooKeeperSessions,
 } from "../../../core/consumers/clickhouse/loaded-config";
 import { FakeRuntime } from "../runtime";
 import { buildEnsembleXml, fakeClickHouse } from "./fake-server";
 
 /** Returns a fake server whose file is truncated just before `text` for the first `times` reads. */
-function fakeRewritingServer(text: string, times: number) {
+function fakeServerWithTruncatedConfig(text: string, times: number) {
   const host = new FakeRuntime(["ck1"]).host("ck1");
   fakeClickHouse(host, { loaded: `<!-- a comment -->${buildEnsembleXml("zookeeper", "10.0.0.11")}` });
   const readWhole = host.readFile.bind(host);
@@ -25,13 +25,13 @@ function fakeRewritingServer(text: string, times: number) {
 test.each(["<!-- Files", "<clickhouse>", "a comment", "<zookeeper>", "</node>"])(
   "a file that ends before %s is read again",
   async (text) => {
-    const { ensembles } = await readLoadedConfig(fakeRewritingServer(text, 1));
+    const { ensembles } = await readLoadedConfig(fakeServerWithTruncatedConfig(text, 1));
     expect(ensembles.get(MAIN_ENSEMBLE)).toEqual([{ host: "10.0.0.11", port: 2181 }]);
   },
 );
 
 test("a file that stays incomplete is refused", async () => {
-  await expect(readLoadedConfig(fakeRewritingServer("a comment", Infinity))).rejects.toThrow(
+  await expect(readLoadedConfig(fakeServerWithTruncatedConfig("a comment", Infinity))).rejects.toThrow(
     "a comment that is never closed",
   );
 });
@@ -39,7 +39,7 @@ test("a file that stays incomplete is refused", async () => {
 test("a session over TLS names its server without the scheme", async () => {
   const host = new FakeRuntime(["ck1"]).host("ck1");
   fakeClickHouse(host, { answer: () => "default\tsecure://192.0.2.11\t2281\n" });
-  expect(await readSessions({ host, port: 8123, user: "default" })).toEqual([
+  expect(await readZooKeeperSessions({ host, port: 8123, user: "default" })).toEqual([
     { ensemble: MAIN_ENSEMBLE, node: { host: "192.0.2.11", port: 2281 } },
   ]);
 });

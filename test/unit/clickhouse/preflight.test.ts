@@ -19,7 +19,7 @@ const METRIKA = "/etc/clickhouse-server/metrika.xml";
 const MAIN_XML = buildEnsembleXml("zookeeper", "10.0.0.11");
 const buildAuxiliaryXml = (host: string) =>
   `<auxiliary_zookeepers>${buildEnsembleXml("second", host)}</auxiliary_zookeepers>`;
-const assignAddress = (host: FakeHost, address: string) =>
+const setHostAddress = (host: FakeHost, address: string) =>
   host.files.set("/proc/net/fib_trie", Buffer.from(`|-- ${address}\n   /32 host LOCAL\n`));
 
 interface Case extends Partial<FakeServer> {
@@ -87,7 +87,7 @@ test.each<[string, Case, string[]]>([
       loaded: buildEnsembleXml("zookeeper", "localhost"),
       sessions: { default: "localhost" },
       files: { [FILE]: buildConfigXml(buildEnsembleXml("zookeeper", "localhost")) },
-      prepare: (runtime) => assignAddress(runtime.host("ck1"), "10.0.0.11"),
+      prepare: (runtime) => setHostAddress(runtime.host("ck1"), "10.0.0.11"),
     },
     [`${FILE} zookeeper`],
   ],
@@ -164,7 +164,7 @@ test.each<[string, Case, string]>([
     "an auxiliary ensemble on another address of the source",
     {
       loaded: MAIN_XML + buildAuxiliaryXml("192.0.2.11"),
-      prepare: (runtime) => assignAddress(runtime.host("zk-old1"), "192.0.2.11"),
+      prepare: (runtime) => setHostAddress(runtime.host("zk-old1"), "192.0.2.11"),
     },
     "auxiliary_zookeepers/second names the old servers too, by other addresses or ports: 192.0.2.11:2181",
   ],
@@ -202,8 +202,8 @@ test("300 read-only tables are reported as one problem, with a fix", async () =>
 });
 
 test("reports the running server's version, and falls back to the installed version", async () => {
-  const answerNewerVersion = (sql: string) => (sql === "SELECT version()" ? "24.8.4.1\n" : undefined);
-  expect(await runPreview({ answer: answerNewerVersion })).toMatchObject({ version: "24.8.4.1" });
+  const answerWithNewerVersion = (sql: string) => (sql === "SELECT version()" ? "24.8.4.1\n" : undefined);
+  expect(await runPreview({ answer: answerWithNewerVersion })).toMatchObject({ version: "24.8.4.1" });
   expect(await runPreview({ running: false })).toMatchObject({ version: "25.8.2.1" });
 });
 

@@ -22,7 +22,7 @@ import {
 const ON_TARGET = { loaded: buildEnsembleXml("zookeeper", "10.0.0.21"), sessions: { default: "10.0.0.21" } };
 const ON_SOURCE = { loaded: buildEnsembleXml("zookeeper", "10.0.0.11"), sessions: { default: "10.0.0.11" } };
 
-function createScene(given: Partial<FakeServer>, direction = FORWARD) {
+function createReconnectFixture(given: Partial<FakeServer>, direction = FORWARD) {
   const runtime = fakeConsumerRuntime(direction, ["ck1"]);
   const host = runtime.host("ck1");
   const server = fakeClickHouse(host, given);
@@ -55,7 +55,7 @@ test.each([
 });
 
 test("a loaded configuration does not count as reconnected until the sessions are on the target", async () => {
-  const { server, observe } = createScene({ ...ON_SOURCE });
+  const { server, observe } = createReconnectFixture({ ...ON_SOURCE });
   expect(await observe()).toEqual({ done: false, found: "it has loaded 10.0.0.11:2181 as zookeeper" });
   server.loaded = ON_TARGET.loaded;
   expect(await observe()).toEqual({ done: false, found: "connected to 10.0.0.11:2181" });
@@ -73,7 +73,7 @@ test("18.16 is verified by its host's sockets, with names resolved on that host"
   };
   const resolves = { "old.example": ["10.0.0.11"], "new.example": ["fe80::21", "10.0.0.21"] };
   const observeWithPeers = (peers: string[]) =>
-    createScene({ ...ON_TARGET, version: "18.16.1", resolves, peers }, direction).observe();
+    createReconnectFixture({ ...ON_TARGET, version: "18.16.1", resolves, peers }, direction).observe();
   expect(await observeWithPeers(["[::ffff:10.0.0.21]:2181"])).toEqual({
     done: true,
     found: "connected to new.example:2181",
@@ -89,7 +89,7 @@ test.each([
   ["reloads while it runs", true],
   ["is restarted where the fence has stopped it", false],
 ])("a server of 25.8 %s", async (_, running) => {
-  const { host, server, apply } = createScene({ ...ON_TARGET, running });
+  const { host, server, apply } = createReconnectFixture({ ...ON_TARGET, running });
   await apply();
   expect(host.userCommands.includes(RESTART)).toBe(!running);
   expect(server.asked.includes("SYSTEM RELOAD CONFIG")).toBe(running);
@@ -97,7 +97,7 @@ test.each([
 
 test("a reload that fails is repeated, since the server would stay with the old addresses", async () => {
   let reloads = 0;
-  const { server, apply } = createScene({ ...ON_SOURCE });
+  const { server, apply } = createReconnectFixture({ ...ON_SOURCE });
   server.answer = (sql) => {
     if (sql !== "SYSTEM RELOAD CONFIG") return undefined;
     if (++reloads === 1) return new Error("Code: 999. All connection tries failed");
@@ -109,14 +109,15 @@ test("a reload that fails is repeated, since the server would stay with the old 
 });
 
 test("a reload that never works is reported with the server's reason", async () => {
-  const answer = (sql: string) => (sql.includes("RELOAD") ? new Error("Code: 347. drop.xml") : undefined);
-  await expect(withFastClock(createScene({ ...ON_SOURCE, answer }).apply)).rejects.toThrow(
-    "Code: 347. drop.xml",
-  );
+  const failReloadStatement = (sql: string) =>
+    sql.includes("RELOAD") ? new Error("Code: 347. drop.xml") : undefined;
+  await expect(
+    withFastClock(createReconnectFixture({ ...ON_SOURCE, answer: failReloadStatement }).apply),
+  ).rejects.toThrow("Code: 347. drop.xml");
 });
 
 test("a server that does not come up after its restart is reported as not answering", async () => {
-  const { host, apply } = createScene({ running: false, version: "18.16.1" });
+  const { host, apply } = createReconnectFixture({ running: false, version: "18.16.1" });
   host.onUserCommand = () => "";
   await expect(withFastClock(apply)).rejects.toThrow(
     /^ck1: ClickHouse does not answer\. Check its error log, and that "restart it" starts it\. .*nobody listens/,

@@ -23,13 +23,13 @@ beforeAll(() =>
 );
 
 test("two ClickHouse consumers: each is repointed by its name in the map, and the migration knows both", async () => {
-  const hosts = (name: string) => ({ [name]: { connection: { host: name } } });
+  const buildSingleHostArgs = (name: string) => ({ [name]: { connection: { host: name } } });
   const migration = new ZooKeeperMigration("zk", {
     source: EXISTING_ENSEMBLE,
     target: buildEnsembleInput(),
     consumers: {
-      events: { kind: "clickhouse", hosts: hosts("ck1") },
-      billing: pulumi.output({ kind: "clickhouse" as const, hosts: hosts("ck2") }),
+      events: { kind: "clickhouse", hosts: buildSingleHostArgs("ck1") },
+      billing: pulumi.output({ kind: "clickhouse" as const, hosts: buildSingleHostArgs("ck2") }),
     },
   } as unknown as ZooKeeperMigrationArgs);
   await Promise.all(

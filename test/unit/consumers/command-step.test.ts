@@ -22,7 +22,7 @@ async function undoFirstPause(fails: Readonly<Record<string, Error>>) {
   const [step] = commandSteps({ consumer }, "pause");
   const ran: string[] = [];
   const said: string[] = [];
-  const command = async ({ run, on }: UserCommand) => {
+  const runFakeUserCommand = async ({ run, on }: UserCommand) => {
     const failure = fails[on ?? ""];
     if (failure) throw failure;
     ran.push(`${run} on ${on}`);
@@ -31,7 +31,7 @@ async function undoFirstPause(fails: Readonly<Record<string, Error>>) {
   const runtime = Object.assign(
     new FakeRuntime([]).withArguments({ consumer: () => consumer, verifyCommands: () => [] }),
     {
-      command,
+      command: runFakeUserCommand,
     },
   );
   const context = { ...createTestContext(step!, runtime), log: (line: string) => said.push(line) };

@@ -8,7 +8,7 @@ import { CommandFailed } from "../../../core/engine/errors";
 import type { Route } from "../../../core/engine/route";
 import { listSteps, type Stage } from "../../../core/engine/step";
 import { fakeConsumerMove, NEVER_MOVED, fakeConsumerRuntime } from "./fake-move";
-import { fakeNames, fakeSockets } from "../sockets";
+import { fakeNameResolution, fakeSockets } from "../sockets";
 import { createTestContext } from "../runtime";
 
 const PATH = "/etc/hbase/hbase-site.xml";
@@ -19,7 +19,7 @@ const buildSiteXml = (quorum: string) => `<configuration>
 </configuration>
 `;
 
-function buildConsumer(names: readonly string[], more: object = {}) {
+function buildGenericConsumerArgs(names: readonly string[], more: object = {}) {
   return genericSchema.parse({
     kind: "generic",
     name: "app",
@@ -30,8 +30,8 @@ function buildConsumer(names: readonly string[], more: object = {}) {
   });
 }
 
-function createScene(quorum: string, { peers = [OLD], args = {}, route = {} } = {}) {
-  const move = fakeConsumerMove(buildConsumer(["app1"], args), route);
+function createConsumerFixture(quorum: string, { peers = [OLD], args = {}, route = {} } = {}) {
+  const move = fakeConsumerMove(buildGenericConsumerArgs(["app1"], args), route);
   const runtime = fakeConsumerRuntime(move, ["app1", "zk-old1"]);
   const host = runtime.host("app1");
   const commands = host.userCommands;
@@ -39,7 +39,7 @@ function createScene(quorum: string, { peers = [OLD], args = {}, route = {} } = 
   const effects: Record<string, () => void> = {};
   host.files.set(PATH, Buffer.from(buildSiteXml(quorum)));
   fakeSockets(host, { peers });
-  fakeNames(host, { "old.example": "10.0.0.11" });
+  fakeNameResolution(host, { "old.example": "10.0.0.11" });
   host.onUserCommand = (command) => {
     effects[command]?.();
     return "";
@@ -63,32 +63,32 @@ function createScene(quorum: string, { peers = [OLD], args = {}, route = {} } = 
 
 describe("the preview", () => {
   test.each([OLD, `${OLD}/hbase`, "old.example"])("accepts %s", async (quorum) => {
-    expect(await createScene(quorum).codes()).toEqual([]);
+    expect(await createConsumerFixture(quorum).codes()).toEqual([]);
   });
 
   test.each([NEW, "10.9.9.9:2181", `${OLD},10.9.9.9:2181`, "10.0.0.11:2182"])(
     "refuses %s",
     async (quorum) => {
-      expect(await createScene(quorum).codes()).toEqual(["config-names-other-servers"]);
+      expect(await createConsumerFixture(quorum).codes()).toEqual(["config-names-other-servers"]);
     },
   );
 
   test.each([[[]], [[OLD, NEW]]])(
     "refuses a host that is connected to %j, unless it is rescued",
     async (peers) => {
-      const { codes } = createScene(OLD, { peers });
+      const { codes } = createConsumerFixture(OLD, { peers });
       expect([await codes(), await codes(false)]).toEqual([["generic-not-connected"], []]);
     },
   );
 
   test("refuses a missing file, and a part of the tree", async () => {
-    const { host, codes } = createScene(OLD, { route: { strategy: "tree" } });
+    const { host, codes } = createConsumerFixture(OLD, { route: { strategy: "tree" } });
     host.files.delete(PATH);
     expect(await codes(false)).toEqual(["config-file-missing", "generic-needs-whole-ensemble"]);
   });
 
   test("shows the setting and nothing else", async () => {
-    const { move, runtime, host } = createScene(`${OLD}/hbase`);
+    const { move, runtime, host } = createConsumerFixture(`${OLD}/hbase`);
     const files = await loadConfigFiles(
       { runtime, host },
       await generic.configFiles({ ...move, runtime, host }),
@@ -101,7 +101,7 @@ describe("the preview", () => {
 
   test("tries every command that the schema marks", () => {
     const writers = { pause: ["pause"] };
-    expect(getConsumerDeclaration(buildConsumer(["app1"], { writers })).commands).toEqual({
+    expect(getConsumerDeclaration(buildGenericConsumerArgs(["app1"], { writers })).commands).toEqual({
       restart: [{ run: "restart it", on: "app1" }],
       stop: [{ run: "stop it", on: "app1" }],
       health: [{ run: "ask it", on: "app1" }],
@@ -112,28 +112,28 @@ describe("the preview", () => {
 });
 
 describe("the order of the steps", () => {
-  const formatStageIds = (stages: readonly Stage[]) =>
+  const formatStepIdsByStage = (stages: readonly Stage[]) =>
     stages.map(({ steps }) => steps.map(({ id }) => id.replace(" app ", " ")).join(", "));
-  function planStageIds(args: object, route: Partial<Route>, more: Pick<ConsumerMove, "past"> = {}) {
+  function listPlannedStepIds(args: object, route: Partial<Route>, more: Pick<ConsumerMove, "past"> = {}) {
     const move = {
-      ...fakeConsumerMove(buildConsumer(["a", "b"], args), route),
+      ...fakeConsumerMove(buildGenericConsumerArgs(["a", "b"], args), route),
       facts: { obstacles: [], doubts: [] },
       ...more,
     };
-    return formatStageIds([...generic.planFence(move), ...generic.planRepoint(move)]);
+    return formatStepIdsByStage([...generic.planFence(move), ...generic.planRepoint(move)]);
   }
   const AT_ONCE = ["edit a, edit b", "restart a, restart b", "healthy a, healthy b"];
 
   test("restarts the hosts one by one only while the old ensemble is stopped", () => {
-    expect(planStageIds({}, {})).toEqual([
+    expect(listPlannedStepIds({}, {})).toEqual([
       "edit a, edit b",
       "restart a",
       "healthy a",
       "restart b",
       "healthy b",
     ]);
-    expect(planStageIds({ rollout: "allAtOnce" }, {})).toEqual(AT_ONCE);
-    expect(planStageIds({}, { fromKeepsServing: true })).toEqual([
+    expect(listPlannedStepIds({ rollout: "allAtOnce" }, {})).toEqual(AT_ONCE);
+    expect(listPlannedStepIds({}, { fromKeepsServing: true })).toEqual([
       "stop a, stop b",
       "stayed stopped a, stayed stopped b",
       ...AT_ONCE,
@@ -141,15 +141,15 @@ describe("the order of the steps", () => {
   });
 
   test("stops all hosts if the user asks for it, or if a host might join an unverified ensemble", () => {
-    expect(planStageIds({ fence: "stopped" }, {})).toEqual(["stop a, stop b", ...AT_ONCE]);
+    expect(listPlannedStepIds({ fence: "stopped" }, {})).toEqual(["stop a, stop b", ...AT_ONCE]);
     const past = { ...NEVER_MOVED, fencedBy: "run-1" };
-    expect(planStageIds({}, { to: "source" }, { past })).toEqual(["stop a, stop b", ...AT_ONCE]);
+    expect(listPlannedStepIds({}, { to: "source" }, { past })).toEqual(["stop a, stop b", ...AT_ONCE]);
   });
 });
 
 describe("the steps", () => {
   test("a rollback restores the servers as the user wrote them", async () => {
-    const { move, apply, read } = createScene("old.example/hbase");
+    const { move, apply, read } = createConsumerFixture("old.example/hbase");
     await apply("generic.edit");
     expect(read()).toBe(buildSiteXml(`${NEW}/hbase`));
     await apply("generic.edit", fakeConsumerMove(move.consumer, { to: "source" }));
@@ -157,14 +157,14 @@ describe("the steps", () => {
   });
 
   test("another program's connection to the target does not count as a restart", async () => {
-    const { observe, apply } = createScene(NEW, { peers: [NEW] });
+    const { observe, apply } = createConsumerFixture(NEW, { peers: [NEW] });
     expect(await observe("generic.restart")).toMatchObject({ done: false });
     await expect(apply("generic.restart")).rejects.toMatchObject({ code: "service-not-reconnected" });
   });
 
   test("restarts the service only if the reload fails", async () => {
     for (const works of [true, false]) {
-      const { apply, commands, effects, peers } = createScene(NEW, {
+      const { apply, commands, effects, peers } = createConsumerFixture(NEW, {
         peers: [],
         args: { reload: "reload it" },
       });
@@ -179,7 +179,7 @@ describe("the steps", () => {
   });
 
   test("a host that works with the old ensemble again stops the repointing", async () => {
-    const { observe, apply } = createScene(OLD, { route: { fromKeepsServing: true } });
+    const { observe, apply } = createConsumerFixture(OLD, { route: { fromKeepsServing: true } });
     expect(await observe("generic.checkStopped")).toMatchObject({ done: false });
     await expect(apply("generic.checkStopped")).rejects.toMatchObject({
       code: "service-started-while-fenced",
@@ -187,7 +187,7 @@ describe("the steps", () => {
   });
 
   test("a forged journal cannot run the consumer's command on another host", async () => {
-    const { stepOf: findStep, runtime } = createScene(OLD, { args: { fence: "stopped" } });
+    const { stepOf: findStep, runtime } = createConsumerFixture(OLD, { args: { fence: "stopped" } });
     const forged = { ...findStep("generic.stop"), host: "zk-old1" };
     await expect(consumerHandlers[forged.kind]!.apply(createTestContext(forged, runtime))).rejects.toThrow(
       "expected one of app1",

@@ -1,5 +1,5 @@
 /** Tests how a Kafka broker is recognised on a fake host, and when the next broker may be restarted. */
-import { readBroker, explainUnhealthy } from "../../../core/consumers/kafka/cluster";
+import { readBrokerIdAndChroot, explainUnhealthy } from "../../../core/consumers/kafka/cluster";
 import { recognizeConsumer } from "../../../core/consumers/drivers";
 import { FakeRuntime } from "../runtime";
 import { kafka } from "../../../core/consumers/kafka/driver";
@@ -14,9 +14,12 @@ test("reads a broker's id from its file, or else from its data directory", async
     "/etc/k.properties",
     "zookeeper.connect=a:2181,b:2181/prod/kafka\nlog.dirs=/d1, /d2\n",
   );
-  await expect(readBroker(host, "/etc/k.properties")).rejects.toThrow("kafka-broker-id-missing");
+  await expect(readBrokerIdAndChroot(host, "/etc/k.properties")).rejects.toThrow("kafka-broker-id-missing");
   await host.writeFile("/d1/meta.properties", "version=0\nbroker.id=1001\n");
-  expect(await readBroker(host, "/etc/k.properties")).toEqual({ id: "1001", chroot: "/prod/kafka" });
+  expect(await readBrokerIdAndChroot(host, "/etc/k.properties")).toEqual({
+    id: "1001",
+    chroot: "/prod/kafka",
+  });
 });
 
 test.each([
@@ -48,7 +51,7 @@ test("init finds the file of a broker, unless its command line overrides the con
 });
 
 describe("brokers with different chroots", () => {
-  async function prepareBrokers() {
+  async function createRuntimeWithBrokers() {
     const runtime = new FakeRuntime(["kafka1", "kafka2"]);
     for (const [name, chroot] of Object.entries({ kafka1: "/orders", kafka2: "/logs" })) {
       const host = runtime.host(name);
@@ -59,7 +62,7 @@ describe("brokers with different chroots", () => {
   }
 
   test("are different clusters for init", async () => {
-    const runtime = await prepareBrokers();
+    const runtime = await createRuntimeWithBrokers();
     const args = ["java", "kafka.Kafka", "/etc/k.properties"];
     const program = { pid: 7, name: "kafka.Kafka", user: "kafka", args, listens: [], connections: [] };
     const recognized = await Promise.all(
@@ -79,7 +82,7 @@ describe("brokers with different chroots", () => {
     const move = fakeConsumerMove(consumer);
     const facts = await kafka.observe({
       ...move,
-      runtime: await prepareBrokers(),
+      runtime: await createRuntimeWithBrokers(),
       past: NEVER_MOVED,
       operation: "move",
     });

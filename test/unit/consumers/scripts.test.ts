@@ -28,7 +28,7 @@ let directory: string;
 beforeEach(() => (directory = mkdtempSync(join(tmpdir(), "consumer scripts-"))));
 afterEach(() => rmSync(directory, { recursive: true }));
 
-function createFile(name: string, content = ""): string {
+function writeTempFile(name: string, content = ""): string {
   const path = join(directory, name);
   writeFileSync(path, content, { mode: 0o755 });
   return path;
@@ -42,21 +42,24 @@ test("tells a running process from one that has exited", async () => {
 describe("ClickHouse", () => {
   test("reads the version of the installed binary", async () => {
     const installed = createShellHost("ck1", `PATH="${directory}:$PATH"`);
-    createFile("clickhouse-server", "#!/bin/sh\necho 'ClickHouse server version 25.8.2.1 (official build).'");
+    writeTempFile(
+      "clickhouse-server",
+      "#!/bin/sh\necho 'ClickHouse server version 25.8.2.1 (official build).'",
+    );
     expect(await installed.query(readInstalledVersion, {})).toBe("25.8.2.1");
-    createFile("clickhouse-server", "#!/bin/sh\nexit 127");
+    writeTempFile("clickhouse-server", "#!/bin/sh\nexit 127");
     expect(await installed.query(readInstalledVersion, {})).toBeUndefined();
   });
 
   test("finds the merged server configuration among other files", async () => {
-    createFile("users.xml", "<clickhouse><users/></clickhouse>");
+    writeTempFile("users.xml", "<clickhouse><users/></clickhouse>");
     expect(await host.query(findMergedConfig, { directory })).toBeUndefined();
-    const main = createFile("main.xml", "<clickhouse><http_port>8123</http_port></clickhouse>");
+    const main = writeTempFile("main.xml", "<clickhouse><http_port>8123</http_port></clickhouse>");
     expect(await host.query(findMergedConfig, { directory })).toBe(main);
   });
 
   test("lists regular files, and recognizes a file through a link", async () => {
-    const files = [createFile("a.xml"), createFile("b.xml")];
+    const files = [writeTempFile("a.xml"), writeTempFile("b.xml")];
     mkdirSync(join(directory, "c.xml"));
     expect(await host.query(listFiles, { args: [directory, join(directory, "missing")] })).toEqual(files);
     const path = join(directory, "link");
@@ -66,8 +69,8 @@ describe("ClickHouse", () => {
 
   test("finds the init script and the open status file", async () => {
     expect(await host.query(findService, { initScript: join(directory, "init") })).toBeUndefined();
-    expect(await host.query(findService, { initScript: createFile("init") })).toBe("script");
-    const status = createFile("status");
+    expect(await host.query(findService, { initScript: writeTempFile("init") })).toBe("script");
+    const status = writeTempFile("status");
     const descriptor = openSync(status, "r");
     expect(await host.query(findStatusFile, { pid: process.pid })).toBe(status);
     closeSync(descriptor);

@@ -6,12 +6,12 @@ const page = readRepoFile("docs/advice.md");
 
 test("every test that docs/advice.md names exists", () => {
   const links = [...page.matchAll(/\[([^\]]+)\]\(\.\.\/(test\/[^)]+)\)/g)];
-  const hasTest = (words = "", path = "") =>
+  const hasTestWithTitle = (words = "", path = "") =>
     [...readRepoFile(path).matchAll(/(?:test\(|describe\(|\)\(|async )\s*"(.+)"/g)].some(([, name]) =>
       name?.includes(words),
     );
   expect(links).not.toEqual([]);
-  expect(links.filter(([, words, path]) => !hasTest(words, path)).map(([link]) => link)).toEqual([]);
+  expect(links.filter(([, words, path]) => !hasTestWithTitle(words, path)).map(([link]) => link)).toEqual([]);
 });
 
 test.each(["core/migration/operations/move-recovery.ts", "core/migration/operations/repoint.ts"])(

@@ -19,7 +19,10 @@ describe.each(editions)("%s and %s", (english, chinese) => {
   });
 
   test("name the same commands, keys and links", () => {
-    expect([...listMissingNames(english, chinese), ...listMissingNames(chinese, english)]).toEqual([]);
+    expect([
+      ...listTermsMissingFromPage(english, chinese),
+      ...listTermsMissingFromPage(chinese, english),
+    ]).toEqual([]);
   });
 });
 
@@ -29,19 +32,19 @@ interface Section {
 }
 
 /** Lists, by section, the commands, keys and links that occur in the other language's edition but not in `page`. */
-function listMissingNames(page: string, other: string): string[] {
+function listTermsMissingFromPage(page: string, other: string): string[] {
   const sections = parseSections(page);
   return parseSections(other).flatMap(({ named }, index) => {
     const section = sections[index];
     return [...named]
-      .map(toOtherEdition)
+      .map(toOtherEditionLink)
       .filter((name) => !section?.named.has(name))
       .map((name) => `${page}, "${section?.heading}" lacks: ${name}`);
   });
 }
 
 /** Maps a link to the same page in the other language, if that page is translated. Other terms are returned unchanged. */
-function toOtherEdition(name: string): string {
+function toOtherEditionLink(name: string): string {
   const [page = "", ...section] = name.split("#");
   const pair = editions.find((pages) => pages.some((edition) => page === normalizeLink(edition)));
   const other = pair?.find((edition) => page !== normalizeLink(edition));

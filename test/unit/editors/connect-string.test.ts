@@ -68,9 +68,9 @@ test.each<readonly [Format, string, string]>([
   ["env", 'zk="a:1",$hunter2\n', "not a connect string"],
   ["env", 'zk="a:1 b:1"\n', "not a connect string"],
 ])("%s: %j is refused, and not quoted", (format, text, found) => {
-  const edit = () => setServers(text, { format, key: "zk" }, NEW);
-  expect(edit).toThrow(found);
-  expect(edit).not.toThrow("hunter2");
+  const setNewServers = () => setServers(text, { format, key: "zk" }, NEW);
+  expect(setNewServers).toThrow(found);
+  expect(setNewServers).not.toThrow("hunter2");
 });
 
 test("all but the setting is masked, also on its own line", () => {

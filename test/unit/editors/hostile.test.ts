@@ -34,7 +34,7 @@ test("10 000 mangled files are each refused with a typed error or edited correct
     "%",
     "{",
   ];
-  const mangle = (text: string) =>
+  const arbitraryMangledText = (text: string) =>
     fc
       .array(fc.tuple(fc.nat(text.length), fc.nat(6), fc.constantFrom("", ...scraps)), {
         minLength: 1,
@@ -45,17 +45,19 @@ test("10 000 mangled files are each refused with a typed error or edited correct
       );
   const wanted = [{ host: "zk1", port: 2181 }];
   let edited = 0;
-  const tryEdit = (action: () => readonly unknown[]) => {
+  const countEditIfAccepted = (action: () => readonly unknown[]) => {
     if (ignoreEditError(action)) edited++;
   };
   fc.assert(
-    fc.property(mangle(xml), (text) => tryEdit(() => setZooKeeperNodes(text, "zookeeper-servers", wanted))),
+    fc.property(arbitraryMangledText(xml), (text) =>
+      countEditIfAccepted(() => setZooKeeperNodes(text, "zookeeper-servers", wanted)),
+    ),
     { numRuns: 1000, seed: 371 },
   );
   fc.assert(
-    fc.property(mangle(ini), (text) => {
-      tryEdit(() => setIniValues(text, [{ section: "core", key: "tool", value: "x" }]).edits);
-      tryEdit(() => [...readProperties(text)]);
+    fc.property(arbitraryMangledText(ini), (text) => {
+      countEditIfAccepted(() => setIniValues(text, [{ section: "core", key: "tool", value: "x" }]).edits);
+      countEditIfAccepted(() => [...readProperties(text)]);
     }),
     { numRuns: 4500, seed: 371 },
   );

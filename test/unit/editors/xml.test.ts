@@ -52,13 +52,13 @@ test.each([
   ["bytes that are not UTF-8", Buffer.concat([sample, Buffer.from("<!-- \xd6\xd0\xce\xc4 -->", "latin1")])],
   ["both", Buffer.concat([Buffer.from([0xef, 0xbb, 0xbf]), sample, Buffer.from("<!-- \xd6 -->", "latin1")])],
 ])("repointing and reverting a file with %s restores its bytes", (_, bytes) => {
-  const repointTo = (nodes: readonly { host: string; port: number }[]) => (from: Buffer) =>
+  const createNodeEditor = (nodes: readonly { host: string; port: number }[]) => (from: Buffer) =>
     editBytes(from, (text) => setZooKeeperNodes(text, "zookeeper-servers", nodes));
-  const moved = repointTo(newNodes)(bytes);
+  const moved = createNodeEditor(newNodes)(bytes);
   expect(moved.equals(bytes)).toBe(false);
-  expect(repointTo(oldNodes)(moved).equals(bytes)).toBe(true);
-  expect(repointTo(newNodes)(repointTo(oldNodes)(moved)).equals(moved)).toBe(true);
-  expect(repointTo(oldNodes)(bytes)).toBe(bytes);
+  expect(createNodeEditor(oldNodes)(moved).equals(bytes)).toBe(true);
+  expect(createNodeEditor(newNodes)(createNodeEditor(oldNodes)(moved)).equals(moved)).toBe(true);
+  expect(createNodeEditor(oldNodes)(bytes)).toBe(bytes);
 });
 
 test("growing from three nodes to five copies the last node, and shrinking again restores the bytes", () => {

@@ -2,7 +2,7 @@
 import { MigrationError } from "../../../core/engine/errors";
 import { execute, StepFailed } from "../../../core/engine/execute";
 import {
-  resumeExecution,
+  prepareResumedExecution,
   beginExecution,
   fakeHandlers,
   MemoryStore,
@@ -130,7 +130,7 @@ describe("resuming after a kill", () => {
       store.appendsLeft = Infinity;
       const done = new Set(store.runs[0]!.results.keys());
       runtime.calls.length = 0;
-      await execute(resumeExecution(runtime, store));
+      await execute(prepareResumedExecution(runtime, store));
       expect([...runtime.values.keys()].sort()).toEqual(["a", "b1", "b2", "c"]);
       expect(runtime.listCalls("apply").filter((id) => done.has(id))).toEqual([]);
       expect(store.runs[0]).toMatchObject({ outcome: "done", restarted: false });
@@ -157,7 +157,7 @@ describe("resuming after a kill", () => {
 
   test("a lasting step that is still in effect is observed but not applied again", async () => {
     const { runtime, store } = await interruptAfterCopy();
-    await execute(resumeExecution(runtime, store));
+    await execute(prepareResumedExecution(runtime, store));
     expect(runtime.listCalls("apply")).toEqual(["start"]);
   });
 
@@ -173,10 +173,10 @@ describe("resuming after a kill", () => {
     const set = fakeHandlers["set"]!;
     runtime.unreachable.add("zk2");
     const again = {
-      ...resumeExecution(runtime, store),
+      ...prepareResumedExecution(runtime, store),
       handlers: { set: { ...set, canResumeWithoutHost: async () => true } },
     };
-    await expect(execute(resumeExecution(runtime, store))).rejects.toThrow("zk2: no route");
+    await expect(execute(prepareResumedExecution(runtime, store))).rejects.toThrow("zk2: no route");
     await expect(execute(again)).rejects.toThrow(
       'zk1: "set stop" is no longer in effect: nothing. The run would have to start over, but cannot reach zk2. ' +
         "Bring the host back and run the same command again. Or run pulumi up with the other side active: that keeps " +
@@ -189,7 +189,7 @@ describe("resuming after a kill", () => {
   test("when a lasting step was reverted, the run starts over and applies every step again", async () => {
     const { runtime, store } = await interruptAfterCopy();
     runtime.values.delete("stop");
-    const execution = resumeExecution(runtime, store);
+    const execution = prepareResumedExecution(runtime, store);
     await execute(execution);
     expect(execution.output[0]).toBe('zk1: "set stop" is no longer in effect: nothing; starting over');
     expect(runtime.listCalls("apply")).toEqual(["stop", "copy", "start"]);
@@ -213,7 +213,7 @@ describe("resuming after a kill", () => {
       runtime.failing.clear();
       runtime.calls.length = 0;
       runtime.values.delete("stop");
-      await execute(resumeExecution(runtime, store));
+      await execute(prepareResumedExecution(runtime, store));
       expect(runtime.listCalls("apply")).toEqual(applied);
     },
   );
@@ -236,7 +236,7 @@ describe("resuming after a kill", () => {
       runtime.failing.clear();
       runtime.calls.length = 0;
       runtime.values.delete(gone);
-      await execute(resumeExecution(runtime, store));
+      await execute(prepareResumedExecution(runtime, store));
       expect(runtime.listCalls("apply")).toEqual(applied);
       expect(store.runs[0]).toMatchObject({ outcome: "done", restarted: false });
     },
@@ -246,10 +246,10 @@ describe("resuming after a kill", () => {
     const { runtime, store } = await interruptAfterCopy();
     runtime.values.delete("stop");
     store.appendsLeft = 3; // restarted; intent stop; done stop, intent copy
-    await expect(execute(resumeExecution(runtime, store))).rejects.toThrow("killed");
+    await expect(execute(prepareResumedExecution(runtime, store))).rejects.toThrow("killed");
     store.appendsLeft = Infinity;
     runtime.calls.length = 0;
-    await execute(resumeExecution(runtime, store));
+    await execute(prepareResumedExecution(runtime, store));
     expect(runtime.listCalls("apply")).toEqual(["copy", "start"]);
   });
 });
@@ -261,6 +261,6 @@ test("a run that stops before a phase is unfinished, and another process continu
   await execute({ ...(await beginExecution(plan, runtime, store)), before: "fence" });
   expect([runtime.listCalls("apply"), store.runs[0]?.outcome]).toEqual([["a"], undefined]);
   expect([...(store.runs[0]?.results.keys() ?? [])]).toEqual(["a"]);
-  await execute(resumeExecution(runtime, store));
+  await execute(prepareResumedExecution(runtime, store));
   expect([runtime.listCalls("apply"), store.runs[0]?.outcome]).toEqual([["a", "b"], "done"]);
 });

@@ -150,7 +150,7 @@ export async function beginExecution(
 }
 
 /** Prepares to resume the journaled run, as a new process would. */
-export function resumeExecution(
+export function prepareResumedExecution(
   runtime: FakeRuntime,
   store: MemoryStore,
 ): Execution<FakeRuntime> & { output: string[]; earlier: Run } {

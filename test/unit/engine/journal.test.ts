@@ -15,25 +15,25 @@ function toEntries(
 }
 
 const begin: JournalEvent = { event: "begin", format: JOURNAL_FORMAT, owner: "ana", plan: PLAN };
-const intentEvent = (step: string): JournalEvent => ({ event: "intent", step });
-const doneEvent = (step: string): JournalEvent => ({
+const createIntentEvent = (step: string): JournalEvent => ({ event: "intent", step });
+const createDoneEvent = (step: string): JournalEvent => ({
   event: "done",
   step,
   found: "so",
   result: { made: step },
 });
-const undoingEvent = (step: string): JournalEvent => ({ event: "undoing", step });
-const undoneEvent = (step: string): JournalEvent => ({ event: "undone", step });
+const createUndoingEvent = (step: string): JournalEvent => ({ event: "undoing", step });
+const createUndoneEvent = (step: string): JournalEvent => ({ event: "undone", step });
 const finished: JournalEvent = { event: "end", outcome: "done" };
 
 test("runs are returned oldest first, whatever the order of the entries", () => {
-  const late = toEntries("late", [begin, intentEvent("a")], "2026-01-02T04:00:00.000Z");
+  const late = toEntries("late", [begin, createIntentEvent("a")], "2026-01-02T04:00:00.000Z");
   const early = toEntries("early", [
     begin,
-    intentEvent("a"),
-    doneEvent("a"),
-    intentEvent("b"),
-    doneEvent("b"),
+    createIntentEvent("a"),
+    createDoneEvent("a"),
+    createIntentEvent("b"),
+    createDoneEvent("b"),
     finished,
   ]);
   const runs = reconstructRuns([...late, ...early].reverse());
@@ -67,20 +67,29 @@ test("runs are ordered by number rather than by time, because an operator's cloc
 });
 
 test("a run without a begin entry is ignored, because nothing happens before that entry is written", () => {
-  expect(reconstructRuns(toEntries("x", [begin, intentEvent("a")]).slice(1))).toEqual([]);
+  expect(reconstructRuns(toEntries("x", [begin, createIntentEvent("a")]).slice(1))).toEqual([]);
 });
 
 test("a run without an end is unfinished", () => {
-  const [run] = reconstructRuns(toEntries("x", [begin, intentEvent("a"), doneEvent("a"), intentEvent("b")]));
+  const [run] = reconstructRuns(
+    toEntries("x", [begin, createIntentEvent("a"), createDoneEvent("a"), createIntentEvent("b")]),
+  );
   expect(run).toMatchObject({ outcome: undefined, restarted: false });
   expect(run?.begunSteps.map(({ id }) => id)).toEqual(["a", "b"]);
   expect([...run!.results.keys()]).toEqual(["a"]);
 });
 
 test("a partly undone run is unfinished and has no results", () => {
-  const forward = [begin, intentEvent("a"), doneEvent("a"), intentEvent("b"), doneEvent("b"), finished];
+  const forward = [
+    begin,
+    createIntentEvent("a"),
+    createDoneEvent("a"),
+    createIntentEvent("b"),
+    createDoneEvent("b"),
+    finished,
+  ];
   const [run] = reconstructRuns(
-    toEntries("x", [...forward, undoingEvent("b"), undoneEvent("b"), undoingEvent("a")]),
+    toEntries("x", [...forward, createUndoingEvent("b"), createUndoneEvent("b"), createUndoingEvent("a")]),
   );
   expect(run).toMatchObject({ outcome: undefined, restarted: true });
   expect(run?.begunSteps.map(({ id }) => id)).toEqual(["a"]);
@@ -88,7 +97,13 @@ test("a partly undone run is unfinished and has no results", () => {
 });
 
 test("a fully undone run has no begun steps", () => {
-  const all = [begin, intentEvent("a"), doneEvent("a"), undoingEvent("a"), undoneEvent("a")];
+  const all = [
+    begin,
+    createIntentEvent("a"),
+    createDoneEvent("a"),
+    createUndoingEvent("a"),
+    createUndoneEvent("a"),
+  ];
   const [run] = reconstructRuns(toEntries("x", [...all, { event: "end", outcome: "undone" }]));
   expect(run).toMatchObject({ outcome: "undone", begunSteps: [] });
 });
@@ -98,13 +113,13 @@ test("a step begun again counts from its latest beginning, without its old resul
   const [run] = reconstructRuns(
     toEntries("x", [
       begin,
-      intentEvent("a"),
-      doneEvent("a"),
-      intentEvent("b"),
-      doneEvent("b"),
+      createIntentEvent("a"),
+      createDoneEvent("a"),
+      createIntentEvent("b"),
+      createDoneEvent("b"),
       restarted,
-      intentEvent("a"),
-      doneEvent("a"),
+      createIntentEvent("a"),
+      createDoneEvent("a"),
     ]),
   );
   expect(run?.begunSteps.map(({ id }) => id)).toEqual(["b", "a"]);

@@ -4,7 +4,7 @@
 import { execute } from "../../../core/engine/execute";
 import { BEST_EFFORT, type Plan, type StageQuorum } from "../../../core/engine/step";
 import {
-  resumeExecution,
+  prepareResumedExecution,
   beginExecution,
   MemoryStore,
   buildTestPlan,
@@ -82,7 +82,7 @@ test("a host's later steps are deferred too, even in a resumed run, so that they
   runtime.unreachable.clear();
   runtime.calls.length = 0;
 
-  await execute(resumeExecution(runtime, store));
+  await execute(prepareResumedExecution(runtime, store));
 
   expect(runtime.listCalls("apply")).toEqual(["check zk1", "keep zk1", "keep zk2"]);
   expect([...store.runs[0]!.deferred]).toEqual(["forward zk3", "keep zk3"]);

@@ -5,7 +5,7 @@ import { CannotUndo, undoRun } from "../../../core/engine/undo";
 import { describeUndo } from "../../../core/engine/plan-text";
 import type { Handlers } from "../../../core/engine/step";
 import {
-  resumeExecution,
+  prepareResumedExecution,
   beginExecution,
   fakeHandlers,
   MemoryStore,
@@ -33,12 +33,12 @@ const guardedHandlers: Handlers<FakeRuntime> = {
     },
   },
 };
-const resumeWithGuard = (overrides = {}) => ({
-  ...resumeExecution(runtime, store),
+const prepareResumeWithGuard = (overrides = {}) => ({
+  ...prepareResumedExecution(runtime, store),
   handlers: guardedHandlers,
   ...overrides,
 });
-const undoGuardedRun = (overrides = {}) => undoRun(store.runs[0]!, resumeWithGuard(overrides));
+const undoGuardedRun = (overrides = {}) => undoRun(store.runs[0]!, prepareResumeWithGuard(overrides));
 
 async function executeGuardedPlan(): Promise<void> {
   await execute({ ...(await beginExecution(plan, runtime, store)), handlers: guardedHandlers });
@@ -91,8 +91,8 @@ test("a guard prevents a run from starting over, and the run then resumes where 
   runtime.values.delete("a");
   guardError = new CannotUndo("fake-failure", "written");
 
-  await expect(execute(resumeWithGuard())).rejects.toThrow("written");
-  await execute(resumeWithGuard());
+  await expect(execute(prepareResumeWithGuard())).rejects.toThrow("written");
+  await execute(prepareResumeWithGuard());
 
   expect(runtime.listCalls("apply")).toEqual(["a", "guard", "b", "b"]);
 });
@@ -100,7 +100,7 @@ test("a guard prevents a run from starting over, and the run then resumes where 
 test("a guard is overridden if data loss is accepted, and its objection is logged", async () => {
   await executeGuardedPlan();
   guardError = new CannotUndo("fake-failure", "written");
-  const execution = resumeWithGuard({ acceptDataLoss: true });
+  const execution = prepareResumeWithGuard({ acceptDataLoss: true });
   await undoRun(store.runs[0]!, execution);
   expect(store.runs[0]?.outcome).toBe("undone");
   expect(execution.output.join("\n")).toMatch(/acceptDataLoss.*written/);

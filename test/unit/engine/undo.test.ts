@@ -9,7 +9,7 @@ import {
 import { execute, isPastPointOfNoReturn } from "../../../core/engine/execute";
 import { undoRun, UndoFailed } from "../../../core/engine/undo";
 import {
-  resumeExecution,
+  prepareResumedExecution,
   beginExecution,
   MemoryStore,
   buildTestPlan,
@@ -32,7 +32,7 @@ async function executeToCompletion() {
 
 test("undoes the begun steps in reverse order, and skips steps without an undo", async () => {
   const { runtime, store } = await executeToCompletion();
-  const execution = resumeExecution(runtime, store);
+  const execution = prepareResumedExecution(runtime, store);
   await undoRun(execution.earlier, execution);
   expect(runtime.listCalls("undo")).toEqual(["c", "b1", "b2", "a"]);
   expect([...runtime.values.keys()]).toEqual(["kept"]);
@@ -42,7 +42,7 @@ test("undoes the begun steps in reverse order, and skips steps without an undo",
 
 test("concurrent steps are undone concurrently, because servers that need a quorum would wait forever", async () => {
   const { runtime, store } = await executeToCompletion();
-  const { earlier, ...execution } = resumeExecution(runtime, store);
+  const { earlier, ...execution } = prepareResumedExecution(runtime, store);
   const set = execution.handlers["set"]!;
   const arrived: string[] = [];
   let releaseAll = () => {};
@@ -62,7 +62,7 @@ test("a step that was only intended is undone too: it may have been half done", 
   const [runtime, store] = [new FakeRuntime(), new MemoryStore()];
   runtime.failing.add("apply b1");
   await expect(execute(await beginExecution(PLAN, runtime, store))).rejects.toThrow();
-  const execution = resumeExecution(runtime, store);
+  const execution = prepareResumedExecution(runtime, store);
   await undoRun(execution.earlier, execution);
   expect(runtime.listCalls("undo")).toEqual(["b1", "b2", "a"]);
 });
@@ -70,7 +70,7 @@ test("a step that was only intended is undone too: it may have been half done", 
 test("continues after a failure, reports every failure, and undoes the rest on the next attempt", async () => {
   const { runtime, store } = await executeToCompletion();
   runtime.failing.add("undo b2").add("undo a");
-  const execution = resumeExecution(runtime, store);
+  const execution = prepareResumedExecution(runtime, store);
   const error = await undoRun(execution.earlier, execution).catch((reason: unknown) => reason);
   expect(error).toBeInstanceOf(UndoFailed);
   expect((error as UndoFailed).message).toBe(
@@ -81,7 +81,7 @@ test("continues after a failure, reports every failure, and undoes the rest on t
 
   runtime.failing.clear();
   runtime.calls.length = 0;
-  const again = resumeExecution(runtime, store);
+  const again = prepareResumedExecution(runtime, store);
   await undoRun(again.earlier, again);
   expect(runtime.listCalls("undo").filter((id) => id !== "kept")).toEqual(["b2", "a"]);
   expect(store.runs[0]?.outcome).toBe("undone");
@@ -90,26 +90,26 @@ test("continues after a failure, reports every failure, and undoes the rest on t
 describe("an undo that fails because its host is permanently gone", () => {
   const prepareFailingUndo = async (id: string, error: Error) => {
     const { runtime, store } = await executeToCompletion();
-    const { earlier, ...execution } = resumeExecution(runtime, store);
+    const { earlier, ...execution } = prepareResumedExecution(runtime, store);
     const set = execution.handlers["set"]!;
     const undo: typeof set.undo = async (context) => {
       if (context.step.id === id) throw error;
       await set.undo?.(context);
     };
-    const undoWith = (canSkipUndo: typeof set.canSkipUndo) =>
+    const undoWithSkipCheck = (canSkipUndo: typeof set.canSkipUndo) =>
       undoRun(earlier, { ...execution, handlers: { set: { ...set, undo, canSkipUndo } } });
-    return { runtime, store, undoWith, output: execution.output };
+    return { runtime, store, undoWith: undoWithSkipCheck, output: execution.output };
   };
 
   test("is skipped if the handler allows it, after all other steps are undone, and the run ends", async () => {
     const {
       runtime,
       store,
-      undoWith,
+      undoWith: undoWithSkipCheck,
       output: said,
     } = await prepareFailingUndo("b2", new MigrationError("fake-failure", "zk1: no route"));
     const left: string[][] = [];
-    await undoWith(async ({ step: { id } }, failure) => {
+    await undoWithSkipCheck(async ({ step: { id } }, failure) => {
       left.push([id, failure.message, ...runtime.values.keys()]);
       return true;
     });
@@ -119,11 +119,11 @@ describe("an undo that fails because its host is permanently gone", () => {
   });
 
   test("fails the undo if the handler does not allow skipping, and names both options", async () => {
-    const { store, undoWith } = await prepareFailingUndo(
+    const { store, undoWith: undoWithSkipCheck } = await prepareFailingUndo(
       "b2",
       new HostUnreachable("zk1", { code: "ssh-unreachable", reason: "no route", fix: "Start it." }),
     );
-    await expect(undoWith(async () => false)).rejects.toThrow(
+    await expect(undoWithSkipCheck(async () => false)).rejects.toThrow(
       "unset b2: zk1: no route. Start it. [ssh-unreachable]\nBring the host back and run the same command again. If it is a consumer's " +
         "host that is gone for good, remove it from the consumer's arguments first. [undo-failed]",
     );
@@ -131,17 +131,17 @@ describe("an undo that fails because its host is permanently gone", () => {
   });
 
   test("fails with the original reason if the check for skipping fails too", async () => {
-    const { store, undoWith } = await prepareFailingUndo(
+    const { store, undoWith: undoWithSkipCheck } = await prepareFailingUndo(
       "b2",
       new MigrationError("fake-failure", "zk1: no route"),
     );
-    const asked = undoWith(async () => {
+    const asked = undoWithSkipCheck(async () => {
       throw new MigrationError("fake-failure", "zk9: no way to ask");
     });
     await expect(asked).rejects.toThrow(UndoFailed);
     await expect(asked).rejects.toThrow("unset b2: zk1: no route");
     expect(store.runs[0]?.outcome).toBeUndefined();
-    const bug = undoWith(async () => {
+    const bug = undoWithSkipCheck(async () => {
       throw new TypeError("undefined is not a function");
     });
     await expect(bug).rejects.toThrow(TypeError);
@@ -165,7 +165,7 @@ test("an interrupted undo sees the same step results when it is repeated", async
   const { runtime, store } = await executeToCompletion();
   const seen: unknown[] = [];
   const undoOnce = async () => {
-    const { earlier, ...execution } = resumeExecution(runtime, store);
+    const { earlier, ...execution } = prepareResumedExecution(runtime, store);
     const set = execution.handlers["set"]!;
     const undo: typeof set.undo = async (context) => {
       if (context.step.id === "b1") seen.push(context.result("a"));
@@ -183,11 +183,11 @@ test("an interrupted undo sees the same step results when it is repeated", async
 test("resuming a partly undone run applies every step again", async () => {
   const { runtime, store } = await executeToCompletion();
   store.appendsLeft = 3; // undoing c, undone c, undoing b1 and b2
-  const execution = resumeExecution(runtime, store);
+  const execution = prepareResumedExecution(runtime, store);
   await expect(undoRun(execution.earlier, execution)).rejects.toThrow("killed");
   store.appendsLeft = Infinity;
   expect(store.runs[0]?.outcome).toBeUndefined();
-  await execute(resumeExecution(runtime, store));
+  await execute(prepareResumedExecution(runtime, store));
   expect([...runtime.values.keys()].sort()).toEqual(["a", "b1", "b2", "c", "kept"]);
   expect(store.runs[0]?.outcome).toBe("done");
 });
@@ -200,7 +200,7 @@ test("a run is past the point of no return once that step's intent is journaled"
   expect(isPastPointOfNoReturn(store.runs[0]!)).toBe(false);
   runtime.failing.clear();
   runtime.failing.add("apply b");
-  await expect(execute(resumeExecution(runtime, store))).rejects.toThrow();
+  await expect(execute(prepareResumedExecution(runtime, store))).rejects.toThrow();
   expect(isPastPointOfNoReturn(store.runs[0]!)).toBe(true);
 });
 
@@ -222,9 +222,9 @@ test("any plan killed at any point can be resumed to completion or undone comple
       await execute(execution).catch(() => undefined);
       store.appendsLeft = second;
       if (store.runs[0]?.outcome === undefined)
-        await execute(resumeExecution(runtime, store)).catch(() => undefined);
+        await execute(prepareResumedExecution(runtime, store)).catch(() => undefined);
       store.appendsLeft = Infinity;
-      const last = resumeExecution(runtime, store);
+      const last = prepareResumedExecution(runtime, store);
       await (back ? undoRun(last.earlier, last) : execute(last));
       expect(runtime.values.size).toBe(back ? 0 : shape.flat().length);
       expect(store.runs[0]?.outcome).toBe(back ? "undone" : "done");

@@ -4,26 +4,26 @@ import { classifyAnswer } from "../../../core/zookeeper/protocol/four-letter-wor
 import { readApps } from "../../../core/consumers/pegasus/read/apps";
 import { CLUSTER_STATE_QUERY } from "../../../core/consumers/pegasus/read/cluster";
 import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
-import { readConfigOption, readHttp } from "../../../core/consumers/pegasus/read/http";
+import { readConfigOption, parseMetaHttpReply } from "../../../core/consumers/pegasus/read/http";
 import { readGetMetaLevel, readSetMetaLevel } from "../../../core/consumers/pegasus/read/meta-level";
 import { readNodes } from "../../../core/consumers/pegasus/read/nodes";
-import { readRecover } from "../../../core/consumers/pegasus/read/recover";
-import { readShell } from "../../../core/consumers/pegasus/read/shell";
+import { parseRecoverOutput } from "../../../core/consumers/pegasus/read/recover";
+import { parseShellOutput } from "../../../core/consumers/pegasus/read/shell";
 import {
-  readRecordedCluster,
+  buildRecordedClusterOutput,
   listRecordings,
-  readRecordedReply,
+  readRecordedHttpReply,
   readRecordedText,
 } from "../pegasus/recorded";
 import * as fourlw from "../host/fourlw-recorded";
-import { mangleText, expectNoCrash } from "./fuzz";
+import { arbitraryMangledText, expectNoCrash } from "./fuzz";
 
 const WORDS: readonly string[] = Object.values(fourlw);
 const SHELL = [
   ...listRecordings("shell_").map(readRecordedText),
-  readRecordedCluster("shell_cluster_info.txt", "shell_nodes_d.txt"),
+  buildRecordedClusterOutput("shell_cluster_info.txt", "shell_nodes_d.txt"),
 ];
-const REPLIES = listRecordings("http_").map((name) => readRecordedReply(name));
+const REPLIES = listRecordings("http_").map((name) => readRecordedHttpReply(name));
 
 test.each([
   ["srvr", parseSrvr],
@@ -31,7 +31,7 @@ test.each([
   ["cons", parseCons],
   ["any", classifyAnswer],
 ])("mangled four-letter-word output is parsed or refused: %s", (_, parse: (text: string) => unknown) =>
-  expectNoCrash(mangleText(WORDS), parse),
+  expectNoCrash(arbitraryMangledText(WORDS), parse),
 );
 
 test.each<[string, (body: string) => unknown]>([
@@ -41,9 +41,11 @@ test.each<[string, (body: string) => unknown]>([
   ["get_meta_level", readGetMetaLevel],
   ["set_meta_level", readSetMetaLevel],
   ["nodes", readNodes],
-  ["recover", readRecover],
+  ["recover", parseRecoverOutput],
 ])("the Pegasus shell's mangled answer to %s is parsed or refused", (_, read) =>
-  expectNoCrash(mangleText(SHELL), (stdout) => readShell({ code: 0, stdout, stderr: "" }, read)),
+  expectNoCrash(arbitraryMangledText(SHELL), (stdout) =>
+    parseShellOutput({ code: 0, stdout, stderr: "" }, read),
+  ),
 );
 
 test.each<[string, (body: string) => unknown]>([
@@ -51,7 +53,7 @@ test.each<[string, (body: string) => unknown]>([
   ["cluster", readClusterInfo],
   ["apps", readApps],
 ])("a Pegasus server's mangled HTTP answer to %s is parsed or refused", (_, read) =>
-  expectNoCrash(mangleText(REPLIES.map(({ body }) => body)), (body) =>
-    readHttp({ status: 200, headers: {}, body }, read),
+  expectNoCrash(arbitraryMangledText(REPLIES.map(({ body }) => body)), (body) =>
+    parseMetaHttpReply({ status: 200, headers: {}, body }, read),
   ),
 );

@@ -27,7 +27,7 @@ const anything: fc.Arbitrary<Json> = fc.oneof(
 );
 
 /** Generates copies of the sample arguments in which some values are replaced, removed or renamed. */
-const mutatedArguments = (sample: Json) =>
+const arbitraryMutatedArguments = (sample: Json) =>
   fc
     .array(
       fc.record({
@@ -48,14 +48,14 @@ function applyMutation(
   { at, how, value, name }: { at: number; how: string; value: Json; name: string },
 ): Json {
   const places: { holder: Record<string, Json>; key: string }[] = [];
-  const visit = (holder: Json) => {
+  const collectPropertyLocations = (holder: Json) => {
     if (typeof holder !== "object" || holder === null) return;
     for (const key of Object.keys(holder)) {
       places.push({ holder: holder as Record<string, Json>, key });
-      visit((holder as Record<string, Json>)[key]);
+      collectPropertyLocations((holder as Record<string, Json>)[key]);
     }
   };
-  visit(root);
+  collectPropertyLocations(root);
   const place = places[at % places.length];
   if (!place) return value;
   const { holder, key } = place;
@@ -75,7 +75,7 @@ test.each([
   ["a migration", migrationSchema, migration],
   ["a consumer", repointSchema, { consumer: { name: "ck", ...migration.consumers.ck }, migration }],
 ] as const)("mutated arguments of %s are accepted or yield readable problems", (_, schema, sample) =>
-  expectNoCrash(fc.oneof({ weight: 9, arbitrary: mutatedArguments(sample) }, anything), (value) => {
+  expectNoCrash(fc.oneof({ weight: 9, arbitrary: arbitraryMutatedArguments(sample) }, anything), (value) => {
     const read = readArguments(schema, value);
     if ("args" in read) return;
     expect(read.problems.length).toBeGreaterThan(0);

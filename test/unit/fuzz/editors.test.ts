@@ -8,7 +8,7 @@ import { findLineSecrets, findXmlSecrets } from "../../../core/editors/secrets";
 import { readZooKeeperNodes } from "../../../core/editors/xml/read-zookeeper-nodes";
 import { setZooKeeperNodes } from "../../../core/editors/xml/set-zookeeper-nodes";
 import { setYamlNodes } from "../../../core/editors/yaml/set-zookeeper-nodes";
-import { mangleText, expectNoCrash } from "./fuzz";
+import { arbitraryMangledText, expectNoCrash } from "./fuzz";
 
 const readFixture = (path: string) => readFileSync(join(__dirname, "..", path), "utf8");
 const XML = [readFixture("editors/samples/metrika.xml")];
@@ -19,25 +19,25 @@ const INI = [readFixture("editors/recorded/pegasus-config.min.ini").slice(0, 2_5
 const CFG = [readFixture("zookeeper/golden/zoo.cfg"), readFixture("zookeeper/golden/log4j.properties")];
 
 test("a mangled metrika.xml is edited or refused", () =>
-  expectNoCrash(mangleText(XML), (text) => {
+  expectNoCrash(arbitraryMangledText(XML), (text) => {
     maskSecrets(text, findXmlSecrets);
     readZooKeeperNodes(text, "zookeeper-servers");
     applyEdits(text, setZooKeeperNodes(text, "zookeeper-servers", [{ host: "zk1", port: 2181 }]));
   }));
 
 test("a mangled zookeeper.yaml is edited or refused", () =>
-  expectNoCrash(mangleText(YAML), (text) => {
+  expectNoCrash(arbitraryMangledText(YAML), (text) => {
     maskSecrets(text, findLineSecrets);
     applyEdits(text, setYamlNodes(text, "zookeeper", [{ host: "zk1", port: 2181 }]));
   }));
 
 test("a mangled config.ini is edited or refused", () =>
-  expectNoCrash(mangleText(INI), (text) => {
+  expectNoCrash(arbitraryMangledText(INI), (text) => {
     maskSecrets(text, findLineSecrets);
     applyEdits(text, setIniValues(text, [{ section: "core", key: "tool", value: "x" }]).edits);
   }));
 
 test("a mangled zoo.cfg or log4j.properties is parsed or refused", () =>
-  expectNoCrash(mangleText(CFG), (text) => {
+  expectNoCrash(arbitraryMangledText(CFG), (text) => {
     readProperties(text);
   }));

@@ -43,7 +43,7 @@ export const HOSTILE_FRAGMENTS = [
 ];
 
 /** Generates variants of the recorded texts in `corpus`, with pieces deleted, duplicated or inserted. */
-export function mangleText(corpus: readonly string[]): fc.Arbitrary<string> {
+export function arbitraryMangledText(corpus: readonly string[]): fc.Arbitrary<string> {
   const cut = fc.record({
     at: fc.double({ min: 0, max: 1, noNaN: true }),
     length: fc.nat(40),
@@ -62,7 +62,7 @@ export function mangleText(corpus: readonly string[]): fc.Arbitrary<string> {
 }
 
 /** Generates binary recordings in which bytes are overwritten, inserted or removed, or the end is truncated. */
-export function mangleBytes(corpus: readonly Buffer[]): fc.Arbitrary<Buffer> {
+export function arbitraryMangledBytes(corpus: readonly Buffer[]): fc.Arbitrary<Buffer> {
   const hit = fc.record({
     at: fc.double({ min: 0, max: 1, noNaN: true }),
     bytes: fc.oneof(

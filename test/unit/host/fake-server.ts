@@ -23,7 +23,7 @@ export class FakeServer extends Duplex {
             .long(7n)
             .buffer(Buffer.alloc(16))
             .boolean(false)
-            .frame(),
+            .toFramedBytes(),
         );
       }
     }
@@ -33,6 +33,6 @@ export class FakeServer extends Duplex {
   reply(xid: number, code = 0, body: (to: JuteWriter) => void = () => {}): void {
     const to = new JuteWriter().int(xid).long(5n).int(code);
     body(to);
-    this.push(to.frame());
+    this.push(to.toFramedBytes());
   }
 }

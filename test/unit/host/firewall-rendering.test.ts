@@ -1,7 +1,7 @@
 /** The two renderers of firewall rules. The contract tests run their output against the real tools. */
 import {
   renderIptables,
-  renderIptablesMarkers,
+  renderIptablesPresenceChecks,
   renderIptablesProbe,
   renderIptablesRemoval,
 } from "../../../core/host/firewall/iptables";
@@ -32,7 +32,7 @@ const block: Ruleset = {
 };
 
 describe("nftables", () => {
-  const listStatements = (ruleset: Ruleset) => renderNft(ruleset).match(/^.*\btcp\b.*$/gm);
+  const listNftStatements = (ruleset: Ruleset) => renderNft(ruleset).match(/^.*\btcp\b.*$/gm);
 
   test("replaces the table in one transaction, with one chain per hook", () => {
     expect(renderNft(drop).split("\n")).toEqual([
@@ -52,14 +52,14 @@ describe("nftables", () => {
   });
 
   test("an exempt IPv4 address does not exempt IPv6", () => {
-    expect(listStatements(reject)).toEqual([
+    expect(listNftStatements(reject)).toEqual([
       "ip daddr 127.0.0.7 tcp dport { 2181, 2281 } accept",
       "tcp dport { 2181, 2281 } reject with tcp reset",
     ]);
   });
 
   test("matches the user, and the address in its family", () => {
-    expect(listStatements(block)?.slice(0, 2)).toEqual([
+    expect(listNftStatements(block)?.slice(0, 2)).toEqual([
       "meta skuid 101 ip daddr 192.0.2.1 tcp dport 2181 reject with tcp reset",
       "meta skuid 101 ip6 daddr ::1 tcp dport 2181 reject with tcp reset",
     ]);
@@ -67,7 +67,7 @@ describe("nftables", () => {
 
   test("matches connections to a published port", () => {
     expect(
-      listStatements({
+      listNftStatements({
         name: "zk",
         rules: [{ hook: "forward", ports: [2181], onlyDnat: true, verdict: "reject" }],
       }),
@@ -102,7 +102,7 @@ describe("iptables", () => {
   });
 
   test("the marker of a ruleset is its last IPv4 rule", () => {
-    expect(renderIptablesMarkers([reject, drop, block]).split("\n")).toEqual([
+    expect(renderIptablesPresenceChecks([reject, drop, block]).split("\n")).toEqual([
       `always iptables -C INPUT -p tcp ! -d 127.0.0.7 --dport 2181 ${RESET} ${COMMENT}`,
       `always iptables -C OUTPUT -p tcp ! -o lo --sport 2181 -j DROP ${COMMENT}`,
       "always iptables -C OUTPUT -j zk",

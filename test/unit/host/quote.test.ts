@@ -4,11 +4,13 @@
  */
 import { execFileSync } from "node:child_process";
 import fc from "fast-check";
-import { frameCommand } from "../../../core/host/ssh/frame";
+import { wrapWithMarksAndLock } from "../../../core/host/ssh/frame";
 import { buildCommandLine, quote, quoteCommand, abbreviateCommand } from "../../../core/host/quote";
 
 test("a shell gives any argument back unchanged", () => {
-  const argument = fc.string({ unit: "binary" }).filter((text) => !text.includes("\0") && isWellFormed(text));
+  const argument = fc
+    .string({ unit: "binary" })
+    .filter((text) => !text.includes("\0") && isWellFormedUnicode(text));
   fc.assert(
     fc.property(fc.array(argument, { minLength: 20, maxLength: 60 }), (args) => {
       const line = buildCommandLine(["printf", "%s\\0", ...args], false);
@@ -40,8 +42,8 @@ test("sudo never prompts, and never treats an argument as its own option", () =>
 
 test("throws for a NUL character and for an invalid program name", () => {
   expect(() => quote("a\0b")).toThrow(TypeError);
-  expect(() => frameCommand([])).toThrow(TypeError);
-  expect(() => frameCommand(["-c"])).toThrow(TypeError);
+  expect(() => wrapWithMarksAndLock([])).toThrow(TypeError);
+  expect(() => wrapWithMarksAndLock(["-c"])).toThrow(TypeError);
 });
 
 test("a command that will be executed is never shortened", () => {
@@ -57,6 +59,6 @@ test("abbreviates a command to one line for messages", () => {
 });
 
 /** Lone surrogates have no UTF-8 form, so they cannot be in an argument. */
-function isWellFormed(text: string): boolean {
+function isWellFormedUnicode(text: string): boolean {
   return Buffer.from(text).toString() === text;
 }

@@ -27,9 +27,9 @@ const entryPoints = modules.flatMap(({ path, source }) => [
   ...[...source.matchAll(DIRECT_READ)].map(([, name = ""]) => join(dirname(path), name)),
 ]);
 
-function listWithIncludes(path: string): string[] {
+function listScriptAndIncludes(path: string): string[] {
   const includes = [...readFileSync(path, "utf8").matchAll(INCLUDE)];
-  return [path, ...includes.flatMap(([, name = ""]) => listWithIncludes(join(dirname(path), name)))];
+  return [path, ...includes.flatMap(([, name = ""]) => listScriptAndIncludes(join(dirname(path), name)))];
 }
 
 test("recognizes every defineScript call", () => {
@@ -45,6 +45,6 @@ test("every script exists, and all of its includes are inlined", () => {
 });
 
 test("every shell file is used by a module or included by a script", () => {
-  const used = new Set(entryPoints.flatMap(listWithIncludes));
+  const used = new Set(entryPoints.flatMap(listScriptAndIncludes));
   expect(files.filter((path) => path.endsWith(".sh") && !used.has(path))).toEqual([]);
 });

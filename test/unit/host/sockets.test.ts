@@ -25,14 +25,14 @@ afterEach(() => {
   }
 });
 
-async function listen(address: string): Promise<number> {
+async function listenOnFreePort(address: string): Promise<number> {
   const server = createServer((socket) => open.push(socket));
   open.push(server);
   await once(server.listen(0, address), "listening");
   return (server.address() as AddressInfo).port;
 }
 
-async function dial(port: number, address: string): Promise<Socket> {
+async function connectToPort(port: number, address: string): Promise<Socket> {
   const socket = connect(port, address);
   open.push(socket);
   await once(socket, "connect");
@@ -40,7 +40,7 @@ async function dial(port: number, address: string): Promise<Socket> {
 }
 
 test.each(["127.0.0.1", "::"])("finds the process that listens on %s", async (address) => {
-  const port = await listen(address);
+  const port = await listenOnFreePort(address);
   expect(await isListening({ host, port })).toBe(true);
   const [listener, ...others] = await findListeners({ host, port });
   expect(listener?.pid).toBe(process.pid);
@@ -50,9 +50,9 @@ test.each(["127.0.0.1", "::"])("finds the process that listens on %s", async (ad
 
 test("finds the listeners of several ports", async () => {
   const [first, unusedPort, second] = [
-    await listen("127.0.0.1"),
-    await listen("127.0.0.1"),
-    await listen("::"),
+    await listenOnFreePort("127.0.0.1"),
+    await listenOnFreePort("127.0.0.1"),
+    await listenOnFreePort("::"),
   ];
   const unused = open[1] as Server;
   unused.close();
@@ -65,21 +65,23 @@ test("finds the listeners of several ports", async () => {
 });
 
 test("does not mistake an outgoing connection's local port for a listener", async () => {
-  const { localPort = 0 } = await dial(await listen("127.0.0.1"), "127.0.0.1");
+  const { localPort = 0 } = await connectToPort(await listenOnFreePort("127.0.0.1"), "127.0.0.1");
   expect(await isListening({ host, port: localPort })).toBe(false);
   expect(await findListeners({ host, port: localPort })).toEqual([]);
 });
 
 test("reports an IPv4 client of an IPv6 listener by its IPv4 address", async () => {
-  const port = await listen("::");
-  const { localPort } = await dial(port, "127.0.0.1");
+  const port = await listenOnFreePort("::");
+  const { localPort } = await connectToPort(port, "127.0.0.1");
   const own = { address: "127.0.0.1", port };
   const peer = { address: "127.0.0.1", port: localPort };
   const uid = process.getuid?.();
   // Keep only this test's connection: another program may happen to use the server's port number as its source port.
-  const isOurs = ({ own, peer }: TcpConnection) => [own.port, peer.port].includes(localPort ?? 0);
-  expect((await listTcpConnections(host, { own: port })).filter(isOurs)).toEqual([{ own, peer, uid }]);
-  expect((await listTcpConnections(host, { peer: port })).filter(isOurs)).toEqual([
+  const isTestConnection = ({ own, peer }: TcpConnection) => [own.port, peer.port].includes(localPort ?? 0);
+  expect((await listTcpConnections(host, { own: port })).filter(isTestConnection)).toEqual([
+    { own, peer, uid },
+  ]);
+  expect((await listTcpConnections(host, { peer: port })).filter(isTestConnection)).toEqual([
     { own: peer, peer: own, uid },
   ]);
   expect(await listTcpConnections(host)).toContainEqual({ own, peer, uid });
@@ -99,15 +101,19 @@ test("parses addresses in the kernel's format", () => {
 });
 
 test("one query returns the connections to several ports", async () => {
-  const ports = [await listen("127.0.0.1"), await listen("127.0.0.1"), await listen("127.0.0.1")];
-  for (const port of ports) await dial(port, "127.0.0.1");
+  const ports = [
+    await listenOnFreePort("127.0.0.1"),
+    await listenOnFreePort("127.0.0.1"),
+    await listenOnFreePort("127.0.0.1"),
+  ];
+  for (const port of ports) await connectToPort(port, "127.0.0.1");
   const connections = await listTcpConnections(host, { own: ports.slice(0, 2) });
   expect(new Set(connections.map(({ own }) => own.port))).toEqual(new Set(ports.slice(0, 2)));
 });
 
 test("connections are matched with the processes that hold them", async () => {
-  const port = await listen("127.0.0.1");
-  const { localPort } = await dial(port, "127.0.0.1");
+  const port = await listenOnFreePort("127.0.0.1");
+  const { localPort } = await connectToPort(port, "127.0.0.1");
   const connection = { own: { address: "127.0.0.1", port: localPort }, peer: { address: "127.0.0.1", port } };
   expect(await findConnectedPrograms(host, [port])).toEqual([
     {
@@ -137,7 +143,7 @@ test.each([
   ["the kernel's table cannot be read", "awk() { echo 'no such file' >&2; return 2; }"],
   ["the listening process is not visible", "find() { :; }"],
 ])("throws instead of returning an empty result if %s", async (_, broken) => {
-  const port = await listen("127.0.0.1");
+  const port = await listenOnFreePort("127.0.0.1");
   const limited = createShellHost("zk1", broken);
   await expect(findListeners({ host: limited, port })).rejects.toThrow("exit code 1");
   if (broken.startsWith("awk")) await expect(listTcpConnections(limited)).rejects.toThrow("exit code 1");

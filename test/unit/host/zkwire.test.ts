@@ -13,7 +13,7 @@ import {
   readMultiResults,
   readStat,
   writeAcl,
-  writeOperation,
+  writeMultiOperation,
 } from "../../../core/zookeeper/protocol/client/records";
 import { ZooKeeperSession } from "../../../core/zookeeper/protocol/client/session";
 import { FakeServer } from "./fake-server";
@@ -30,7 +30,7 @@ describe("jute", () => {
     fc.assert(
       fc.property(values, ({ int, long, boolean, buffer, strings }) => {
         const to = new JuteWriter(1).int(int).long(long).boolean(boolean).buffer(buffer);
-        const frame = to.vector(strings, (text) => to.string(text)).frame();
+        const frame = to.vector(strings, (text) => to.string(text)).toFramedBytes();
         expect(frame.readInt32BE(0)).toBe(frame.length - 4);
         const from = new JuteReader(frame.subarray(4));
         expect([from.int(), from.long(), from.boolean(), from.buffer()]).toEqual([
@@ -51,8 +51,8 @@ describe("jute", () => {
         const buffers = contents.map((bytes) => Buffer.from(bytes));
         const to = new JuteWriter(1);
         buffers.forEach((bytes, index) => (index === 0 ? to : to.startNextPacket()).buffer(bytes));
-        expect(to.frame()).toEqual(
-          Buffer.concat(buffers.map((bytes) => new JuteWriter().buffer(bytes).frame())),
+        expect(to.toFramedBytes()).toEqual(
+          Buffer.concat(buffers.map((bytes) => new JuteWriter().buffer(bytes).toFramedBytes())),
         );
       }),
     );
@@ -68,7 +68,7 @@ describe("jute", () => {
       fc.property(fc.array(fc.array(acl, { maxLength: 3 })), (acls) => {
         const to = new JuteWriter();
         for (const item of acls) writeAcl(to, item);
-        const bytes = to.frame().subarray(4);
+        const bytes = to.toFramedBytes().subarray(4);
         const [firstReader, secondReader] = [new JuteReader(bytes), new JuteReader(bytes)];
         const reader = new AclReader();
         expect(acls.map(() => reader.read(firstReader))).toEqual(acls.map(() => readAcl(secondReader)));
@@ -92,8 +92,8 @@ describe("jute", () => {
 
   test("encodes a create request byte for byte", () => {
     const to = new JuteWriter();
-    writeOperation(to, { kind: "create", path: "/a", data: Buffer.from("x") }, (path) => path);
-    expect(to.frame().toString("hex")).toBe(
+    writeMultiOperation(to, { kind: "create", path: "/a", data: Buffer.from("x") }, (path) => path);
+    expect(to.toFramedBytes().toString("hex")).toBe(
       [
         "00000033", // length
         "00000001" + "00" + "ffffffff", // multi header: create, not done, no error
@@ -118,7 +118,14 @@ describe("jute", () => {
   });
 
   test("more answers than operations are an error", () => {
-    const answers = new JuteWriter().int(2).boolean(false).int(0).int(2).boolean(false).int(0).frame();
+    const answers = new JuteWriter()
+      .int(2)
+      .boolean(false)
+      .int(0)
+      .int(2)
+      .boolean(false)
+      .int(0)
+      .toFramedBytes();
     const operations = [{ kind: "delete", path: "/a" }] as const;
     expect(() => readMultiResults(new JuteReader(answers.subarray(4)), operations)).toThrow(RangeError);
   });
@@ -130,7 +137,7 @@ describe("framer", () => {
     fc.assert(
       fc.property(packets, fc.integer({ min: 1, max: 700 }), (contents, step) => {
         const stream = Buffer.concat(
-          contents.map((bytes) => new JuteWriter().buffer(Buffer.from(bytes)).frame().subarray(4)),
+          contents.map((bytes) => new JuteWriter().buffer(Buffer.from(bytes)).toFramedBytes().subarray(4)),
         );
         const framer = new Framer(1000);
         const found: Buffer[] = [];
@@ -182,7 +189,7 @@ describe("session", () => {
     server.reply(1, -101);
     server.reply(2, -102);
     expect(await next).toMatchObject({ codeName: "NoAuth", path: "/next" });
-    client.session.abandon();
+    client.session.disconnectKeepingSession();
   });
 
   test("sends at most maxInFlight requests at once, and an invalid queued request fails alone", async () => {
@@ -199,7 +206,7 @@ describe("session", () => {
     expect(server.requests).toHaveLength(3);
     server.reply(server.requests[2]?.readInt32BE(0) ?? 0, 0, (to) => to.string("/3"));
     await third;
-    client.session.abandon();
+    client.session.disconnectKeepingSession();
   });
 
   test("sends a ping, and drops the connection after two thirds of the session timeout in silence", async () => {

@@ -7,7 +7,7 @@ import { FakeRuntime } from "../runtime";
 const PATH = "/etc/clickhouse-server/metrika.xml";
 
 /** @param mounted whether the fake host reports the file as a mount point, which must be overwritten in place */
-function createEditedFile(content: string, mounted: boolean) {
+function createFileOnFakeHost(content: string, mounted: boolean) {
   const runtime = new FakeRuntime(["ck1"]);
   const host = runtime.host("ck1");
   host.files.set(PATH, Buffer.from(content));
@@ -20,7 +20,7 @@ function createEditedFile(content: string, mounted: boolean) {
 }
 
 test("does not write a file that already has the content", async () => {
-  const file = createEditedFile("as it was", true);
+  const file = createFileOnFakeHost("as it was", true);
   const { host } = file;
   host.writeFile = () => Promise.reject(new Error("Read-only file system"));
   await replaceContent(file, Buffer.from("as it was"));
@@ -28,7 +28,7 @@ test("does not write a file that already has the content", async () => {
 });
 
 test.each([true, false])("writes in place only if the file is a mount point (%s)", async (mounted) => {
-  const file = createEditedFile("old", mounted);
+  const file = createFileOnFakeHost("old", mounted);
   const { host } = file;
   const written: string[] = [];
   const write = host.writeFile.bind(host);
@@ -43,7 +43,7 @@ test.each([true, false])("writes in place only if the file is a mount point (%s)
 });
 
 test("after an interrupted write, reads return the new content and the next write completes the file", async () => {
-  const file = createEditedFile("ne", true);
+  const file = createFileOnFakeHost("ne", true);
   const { host, migration } = file;
   host.files.set(`${getMigrationDirectory(migration)}/in-place${PATH}`, Buffer.from("new"));
   expect((await readEditedFile(file, "a file")).toString()).toBe("new");

@@ -60,14 +60,14 @@ describe("an entry that a killed writer left on one host, once read under the lo
   };
   const end: Entry = { ...place, event: "end", seq: 1, outcome: "done" };
 
-  async function createHostsWithPartialEnd() {
+  async function createHostsWithEndEntryOnOne() {
     const hosts = createHosts(5);
     await new RemoteJournal("migration-1", hosts).append([begin]);
     await new RemoteJournal("migration-1", [hosts[0]!]).append([end]);
     return hosts;
   }
 
-  async function readOutcome(hosts: readonly FakeHost[]) {
+  async function readRunOutcome(hosts: readonly FakeHost[]) {
     const runtime = new FakeRuntime([]);
     for (const host of hosts) runtime.hosts.set(host.name, host);
     const names = hosts.map(({ name }) => name);
@@ -79,31 +79,31 @@ describe("an entry that a killed writer left on one host, once read under the lo
   }
 
   test("is still read when that host is down", async () => {
-    const hosts = await createHostsWithPartialEnd();
-    expect(await readOutcome(hosts)).toBe("done");
+    const hosts = await createHostsWithEndEntryOnOne();
+    expect(await readRunOutcome(hosts)).toBe("done");
     hosts[0]!.down = "no route";
-    expect(await readOutcome(hosts)).toBe("done");
+    expect(await readRunOutcome(hosts)).toBe("done");
   });
 
   test("is copied to each host once, including a host that comes back later", async () => {
-    const hosts = await createHostsWithPartialEnd();
+    const hosts = await createHostsWithEndEntryOnOne();
     hosts[4]!.down = "no route";
-    await readOutcome(hosts);
+    await readRunOutcome(hosts);
     hosts[4]!.down = undefined;
     const countEndEntries = () => hosts.map(({ files }) => String(files.get(PATH)).split('"end"').length - 1);
     expect(countEndEntries()).toEqual([1, 1, 1, 1, 0]);
-    expect(await readOutcome(hosts)).toBe("done");
-    expect(await readOutcome(hosts)).toBe("done");
+    expect(await readRunOutcome(hosts)).toBe("done");
+    expect(await readRunOutcome(hosts)).toBe("done");
     expect(countEndEntries()).toEqual([1, 1, 1, 1, 1]);
   });
 
   test("is not copied to a host with a full disk, and the read fails if a majority is full", async () => {
-    const hosts = await createHostsWithPartialEnd();
+    const hosts = await createHostsWithEndEntryOnOne();
     hosts[1]!.full = true;
-    expect(await readOutcome(hosts)).toBe("done");
-    const others = await createHostsWithPartialEnd();
+    expect(await readRunOutcome(hosts)).toBe("done");
+    const others = await createHostsWithEndEntryOnOne();
     for (const host of others) host.full = true;
-    expect(await readOutcome(others)).toContain("cannot write the journal on a majority");
+    expect(await readRunOutcome(others)).toContain("cannot write the journal on a majority");
   });
 });
 

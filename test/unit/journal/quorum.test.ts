@@ -29,8 +29,8 @@ const SIZES = [1, 2, 3, 5].flatMap((source) => [3, 5, 7].map((target) => [source
 
 test.each(SIZES)("with %i old and %i new hosts, any one host may be down", (source, target) => {
   const hosts = Array.from({ length: source + target }, (_, index) => index);
-  const markDown = (down: number) => hosts.map((index) => index !== down);
-  expect(hosts.filter((down) => !isQuorum(markDown(down), source))).toEqual([]);
+  const listAvailabilityWithHostDown = (down: number) => hosts.map((index) => index !== down);
+  expect(hosts.filter((down) => !isQuorum(listAvailabilityWithHostDown(down), source))).toEqual([]);
 });
 
 test.each(SIZES)(

@@ -81,7 +81,7 @@ function buildArguments(active: ActiveSide, more: object = {}): Properties {
 }
 
 /** @returns the error message, or an empty string on success */
-async function applyResources(...resources: (readonly [Lifecycle, Properties])[]): Promise<string> {
+async function checkAndApplyResources(...resources: (readonly [Lifecycle, Properties])[]): Promise<string> {
   for (const [resource, args] of resources)
     expect((await resource.check({}, args)).failures ?? []).toEqual([]);
   try {
@@ -92,15 +92,18 @@ async function applyResources(...resources: (readonly [Lifecycle, Properties])[]
   }
 }
 
-function runUp(active: ActiveSide, more?: object): Promise<string> {
+function simulatePulumiUp(active: ActiveSide, more?: object): Promise<string> {
   const args = buildArguments(active, more);
-  return applyResources([migrationLifecycle, args], [repointLifecycle, { consumer, migration: args }]);
+  return checkAndApplyResources(
+    [migrationLifecycle, args],
+    [repointLifecycle, { consumer, migration: args }],
+  );
 }
 
 /** Removes the injected failures, then expects `pulumi up` to leave the consumer unpaused on the `active` side. */
-async function fixAndExpectSuccess(active: ActiveSide, more?: object): Promise<void> {
+async function clearFailuresAndExpectUpToSucceed(active: ActiveSide, more?: object): Promise<void> {
   failing = {};
-  expect(await runUp(active, more)).toBe("");
+  expect(await simulatePulumiUp(active, more)).toBe("");
   expect(state).toEqual({ on: active, isPaused: false });
 }
 
@@ -109,84 +112,86 @@ const ROLL_BACK = { onFailure: "rollBack" };
 
 test("a consumer is repointed before its data is there: up moves first", async () => {
   expect(
-    await applyResources([repointLifecycle, { consumer, migration: buildArguments("target") }]),
+    await checkAndApplyResources([repointLifecycle, { consumer, migration: buildArguments("target") }]),
   ).toContain("Run pulumi up");
-  await fixAndExpectSuccess("target");
+  await clearFailuresAndExpectUpToSucceed("target");
 });
 
 test("a repointing fails after the writers were resumed: the same command finishes it", async () => {
   failing = { restart: BROKEN };
-  expect(await runUp("target")).toMatch(
+  expect(await simulatePulumiUp("target")).toMatch(
     /writers are running.*same command again. \[consumer-not-restarted\]\nWrites are not paused.$/,
   );
-  await fixAndExpectSuccess("target");
+  await clearFailuresAndExpectUpToSucceed("target");
 });
 
 test("after an automatic rollback, up moves again", async () => {
   failing = { target: BROKEN };
-  expect(await runUp("target", ROLL_BACK)).toMatch(/Rolled back.*run pulumi up again/);
-  await fixAndExpectSuccess("target", ROLL_BACK);
+  expect(await simulatePulumiUp("target", ROLL_BACK)).toMatch(/Rolled back.*run pulumi up again/);
+  await clearFailuresAndExpectUpToSucceed("target", ROLL_BACK);
 });
 
 test("a step that needs a decision is the only one to give advice", async () => {
   failing = { target: new DecisionRequiredError("fake-failure", "Only rolling back keeps it.") };
-  expect(await runUp("target")).toMatch(
+  expect(await simulatePulumiUp("target")).toMatch(
     /keeps it. \[fake-failure\]\ntoy stays fenced. \[consumer-stays-fenced\]\nWRITES ARE PAUSED: [^\n]*$/,
   );
-  await fixAndExpectSuccess("source");
+  await clearFailuresAndExpectUpToSucceed("source");
 });
 
 describe.each(SIDES)("up with active: %s", (side) => {
   test("after an automatic rollback that failed too", async () => {
-    const pauseFailsNow = () => ((failing["pause"] = BROKEN), BROKEN);
-    Object.defineProperty(failing, "target", { get: pauseFailsNow });
-    const failed = await runUp("target", ROLL_BACK);
+    const injectPauseFailure = () => ((failing["pause"] = BROKEN), BROKEN);
+    Object.defineProperty(failing, "target", { get: injectPauseFailure });
+    const failed = await simulatePulumiUp("target", ROLL_BACK);
     expect(failed).toMatch(/failed too.*Continue to source: pulumi config set active source/s);
     expect(failed).not.toContain("Repeating the command resumes the rollback");
-    await fixAndExpectSuccess(side, ROLL_BACK);
+    await clearFailuresAndExpectUpToSucceed(side, ROLL_BACK);
   });
 
   test("after a repointing to the source that failed", async () => {
-    await fixAndExpectSuccess("target");
+    await clearFailuresAndExpectUpToSucceed("target");
     failing = { source: BROKEN };
-    expect(await runUp("source")).toMatch(/Continue rolling back.*To cancel it: set active: target/);
-    await fixAndExpectSuccess(side);
+    expect(await simulatePulumiUp("source")).toMatch(
+      /Continue rolling back.*To cancel it: set active: target/,
+    );
+    await clearFailuresAndExpectUpToSucceed(side);
   });
 
   test("after a rollback that stopped past its fence", async () => {
-    await fixAndExpectSuccess("target");
+    await clearFailuresAndExpectUpToSucceed("target");
     failing = { pause: BROKEN };
-    expect(await runUp("source")).toContain("Repeating the command resumes the rollback");
-    await fixAndExpectSuccess(side);
+    expect(await simulatePulumiUp("source")).toContain("Repeating the command resumes the rollback");
+    await clearFailuresAndExpectUpToSucceed(side);
   });
 
   test("after a move that was undone, while an earlier rollback still fences the consumer", async () => {
-    await fixAndExpectSuccess("target");
+    await clearFailuresAndExpectUpToSucceed("target");
     failing = { source: BROKEN };
-    await runUp("source");
+    await simulatePulumiUp("source");
     failing = { pause: BROKEN };
-    expect(await runUp("target")).toContain("toy fenced by a rollback that did not end");
-    await fixAndExpectSuccess(side);
+    expect(await simulatePulumiUp("target")).toContain("toy fenced by a rollback that did not end");
+    await clearFailuresAndExpectUpToSucceed(side);
   });
 
   test("after a rollback that was refused, while the move forward still fences the consumer", async () => {
     failing = { target: BROKEN };
-    await runUp("target");
+    await simulatePulumiUp("target");
     failing = { pause: createRefusal() };
-    expect(await runUp("source")).toContain("Still fenced since the move forward: toy");
-    await fixAndExpectSuccess(side);
+    expect(await simulatePulumiUp("source")).toContain("Still fenced since the move forward: toy");
+    await clearFailuresAndExpectUpToSucceed(side);
   });
 
   test.each(SIDES)("after a move to the %s that could not be undone", async (to) => {
-    if (to === "source") await fixAndExpectSuccess("target");
+    if (to === "source") await clearFailuresAndExpectUpToSucceed("target");
     failing = {
       pause: createRefusal(),
       undo: new HostUnreachable("toy1", { code: "ssh-unreachable", reason: "no answer", fix: "Start it." }),
     };
-    expect(await runUp(to)).toMatch(
+    expect(await simulatePulumiUp(to)).toMatch(
       new RegExp(`Bring the host back.*the same command continues to the ${to}`, "s"),
     );
-    await fixAndExpectSuccess(side);
+    await clearFailuresAndExpectUpToSucceed(side);
   });
 });
 

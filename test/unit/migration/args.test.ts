@@ -16,7 +16,7 @@ import { parseMigration } from "../inputs";
 
 const migration = { source: EXISTING_ENSEMBLE, target: buildEnsembleInput() };
 
-function listProblems(
+function listArgumentProblems(
   value: unknown,
   schema: Parameters<typeof readArguments>[0] = ensembleSchema,
 ): string[] {
@@ -37,7 +37,7 @@ test("the published procedure's arguments are the defaults", () => {
     jvm: { initialHeap: "4096m", maxHeap: "5120m", flags: [] },
     runAs: "zookeeper",
   });
-  expect(listProblems(migration, migrationSchema)).toEqual([]);
+  expect(listArgumentProblems(migration, migrationSchema)).toEqual([]);
 });
 
 test.each([
@@ -67,33 +67,35 @@ test.each([
   [{ zooCfg: { "server.4": "a:1:2" } }, /^zooCfg\.server\.4: .*expected hosts alone/],
   [{ runAs: "zoo keeper" }, /^runAs: .*a user name/],
 ])("%j", (change, message) => {
-  expect(listProblems({ ...buildEnsembleInput(), ...change })).toEqual([expect.stringMatching(message)]);
+  expect(listArgumentProblems({ ...buildEnsembleInput(), ...change })).toEqual([
+    expect.stringMatching(message),
+  ]);
 });
 
 test("a state with a directory inside the release directory can still be read, so that it can be destroyed", () => {
   const logDir = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/logs";
-  expect(listProblems(buildEnsembleInput({ logDir }))).toEqual([]);
+  expect(listArgumentProblems(buildEnsembleInput({ logDir }))).toEqual([]);
 });
 
 test("a server at a loopback address, as in the published procedure's typo, is refused", () => {
   const typo = { ...NEW_HOSTS, "zk-new3": { connection: { host: "127.26.64.168" } } };
-  expect(listProblems(buildEnsembleInput({ hosts: typo }))).toEqual([
+  expect(listArgumentProblems(buildEnsembleInput({ hosts: typo }))).toEqual([
     expect.stringMatching(/^hosts\.zk-new3: found the address 127\.26\.64\.168, .*typo/),
   ]);
-  expect(listProblems(buildEnsembleInput({ hosts: { zk1: { connection: { host: "127.0.0.1" } } } }))).toEqual(
-    [],
-  );
+  expect(
+    listArgumentProblems(buildEnsembleInput({ hosts: { zk1: { connection: { host: "127.0.0.1" } } } })),
+  ).toEqual([]);
 });
 
 test("two servers with the same address are reported once", () => {
   const twins = { ...NEW_HOSTS, "zk-new2": { connection: { host: "10.0.0.21" } } };
-  expect(listProblems(buildEnsembleInput({ hosts: twins }))).toEqual([
+  expect(listArgumentProblems(buildEnsembleInput({ hosts: twins }))).toEqual([
     expect.stringMatching(/^hosts\.zk-new2: found 10\.0\.0\.21, which is the address of zk-new1 too/),
   ]);
 });
 
 test("all mistakes are reported together, including those nested in a migration", () => {
-  const all = listProblems(
+  const all = listArgumentProblems(
     { ...migration, target: buildEnsembleInput({ clientPort: 0, runAs: "?" }), actve: "target" },
     migrationSchema,
   );
@@ -108,7 +110,9 @@ test("a source is validated as managed if it has a distribution, and as existing
     ...migration,
     source: buildEnsembleInput({ hosts: buildHostArgs(["a"], "10.0.0.1"), clientPort: 0 }),
   };
-  expect(listProblems(managed, migrationSchema)).toEqual([expect.stringMatching(/^source\.clientPort: /)]);
+  expect(listArgumentProblems(managed, migrationSchema)).toEqual([
+    expect.stringMatching(/^source\.clientPort: /),
+  ]);
 });
 
 test("one name for two machines is a problem; one machine under one name is not", () => {

@@ -3,7 +3,7 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { formatProblem } from "../../../core/engine/errors";
-import { checkCommands } from "../../../core/migration/preflight/check-commands";
+import { checkUserCommands } from "../../../core/migration/preflight/check-commands";
 import type { UserCommand } from "../../../core/host/contract";
 import { FakeRuntime } from "../runtime";
 import { createShellHost } from "../shell";
@@ -28,7 +28,7 @@ function writeStubProgram(name: string, text: string): void {
   chmodSync(join(bin, name), 0o755);
 }
 
-async function listProblems(commands: { start?: string; stop?: string; verify?: UserCommand }) {
+async function listCommandProblems(commands: { start?: string; stop?: string; verify?: UserCommand }) {
   const { verify, ...source } = commands;
   const consumer = { kind: "clickhouse", hosts: { ck1: { connection: { host: "10.0.0.31" } } } };
   const args = parseMigration({
@@ -40,7 +40,7 @@ async function listProblems(commands: { start?: string; stop?: string; verify?: 
   const runtime = new FakeRuntime([]);
   for (const name of [...Object.keys(EXISTING_ENSEMBLE.hosts), "ck1"])
     runtime.hosts.set(name, createShellHost(name, `PATH=${bin}:$PATH`));
-  return (await checkCommands(runtime, args)).map(formatProblem);
+  return (await checkUserCommands(runtime, args)).map(formatProblem);
 }
 
 test.each([
@@ -51,7 +51,7 @@ test.each([
   "cd /nowhere && bin/nothing",
   "nothing || true",
 ])("%s is accepted, because it can run or cannot be checked", async (stop) => {
-  await expect(listProblems({ stop })).resolves.toEqual([]);
+  await expect(listCommandProblems({ stop })).resolves.toEqual([]);
 });
 
 test.each([
@@ -63,14 +63,14 @@ test.each([
   ["systemctl stop old", "systemd is not running"],
   ["sudo service zookeeper stop", "sudo: a password is required"],
 ])("%s: %s", async (stop, why) => {
-  await expect(listProblems({ stop })).resolves.toEqual([
+  await expect(listCommandProblems({ stop })).resolves.toEqual([
     `source.stop: found ${why} on zk-old1, zk-old2, zk-old3; expected that \`${stop}\` can run there. ` +
       "Correct the command, or install what it needs. [command-cannot-run]",
   ]);
 });
 
 test("a verify command is checked on the machine where it will run", async () => {
-  await expect(listProblems({ verify: { run: "chek" } })).resolves.toEqual([
+  await expect(listCommandProblems({ verify: { run: "chek" } })).resolves.toEqual([
     expect.stringContaining("verify.clickhouse: found no program chek on this machine"),
   ]);
 });

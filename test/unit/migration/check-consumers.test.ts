@@ -5,7 +5,7 @@ import type { ConsumerInput } from "../inputs";
 import { repointSchema } from "../../../core/migration/state/schema";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
-const buildClickHouse = (host: string, name?: string): ConsumerInput => ({
+const buildClickHouseConsumer = (host: string, name?: string): ConsumerInput => ({
   kind: "clickhouse",
   hosts: { [host]: { connection: { host } } },
   ...(name === undefined ? {} : { name }),
@@ -18,9 +18,9 @@ const parseRepointArgs = (consumer: ConsumerInput, consumers: readonly ConsumerI
   });
 
 test("two unnamed consumers are refused, because both would be called `clickhouse`", () => {
-  const { migration } = parseRepointArgs(buildClickHouse("ck1"), [
-    buildClickHouse("ck1"),
-    buildClickHouse("ck2"),
+  const { migration } = parseRepointArgs(buildClickHouseConsumer("ck1"), [
+    buildClickHouseConsumer("ck1"),
+    buildClickHouseConsumer("ck2"),
   ]);
   expect(checkConsumerNames(migration).map(formatProblem)).toEqual([
     "consumers: found 2 consumers with the name clickhouse; expected a different name for each consumer. " +
@@ -29,16 +29,16 @@ test("two unnamed consumers are refused, because both would be called `clickhous
 });
 
 test("repointing is refused for a consumer that the migration does not declare, or declares differently", () => {
-  const known = [buildClickHouse("ck1", "events"), buildClickHouse("ck2", "billing")];
-  const listProblems = (consumer: ConsumerInput) =>
+  const known = [buildClickHouseConsumer("ck1", "events"), buildClickHouseConsumer("ck2", "billing")];
+  const listUndeclaredConsumerProblems = (consumer: ConsumerInput) =>
     checkConsumerDeclared(parseRepointArgs(consumer, known)).map(formatProblem);
-  expect(listProblems(buildClickHouse("ck2", "billing"))).toEqual([]);
-  expect(listProblems(buildClickHouse("ck3"))).toEqual([
+  expect(listUndeclaredConsumerProblems(buildClickHouseConsumer("ck2", "billing"))).toEqual([]);
+  expect(listUndeclaredConsumerProblems(buildClickHouseConsumer("ck3"))).toEqual([
     expect.stringContaining(
       "found clickhouse, which the migration does not know; expected one of events, billing",
     ),
   ]);
-  expect(listProblems(buildClickHouse("ck3", "events"))).toEqual([
+  expect(listUndeclaredConsumerProblems(buildClickHouseConsumer("ck3", "events"))).toEqual([
     expect.stringContaining("other values than the migration has for the same consumer: hosts"),
   ]);
 });

@@ -25,33 +25,37 @@ import { readUnitScript } from "../../../core/migration/preflight/data-directori
 import { toDataFiles } from "../data-files";
 
 const FIVE_MEMBERS = [1, 2, 3, 4, 5].map((id) => `server.${id}=10.0.0.1${id}:2888:3888`).join("\n");
-const buildMigrationFrom = (names: string[]) =>
+const buildMigrationWithSourceHosts = (names: string[]) =>
   buildMigrationArgs({ source: { ...EXISTING_ENSEMBLE, hosts: buildHostArgs(names, "10.0.0.11") } });
 
-function editConfig(names: string[], change: (text: string) => string): void {
+function editZooCfg(names: string[], change: (text: string) => string): void {
   for (const { files } of names.map((name) => fake.runtime.host(name)))
     files.set("/etc/zoo.cfg", Buffer.from(change(String(files.get("/etc/zoo.cfg")))));
 }
 
-function setAnswers(name: string, state: FakeServerState, words: Record<string, string> = {}): void {
+function setFourLetterAnswers(
+  name: string,
+  state: FakeServerState,
+  words: Record<string, string> = {},
+): void {
   fake.runtime.host(name).dial = async () => createFakeServerSocket(state, undefined, words);
 }
 
 describe("members", () => {
   test("a source with servers that are not in source.hosts is refused", async () => {
     setServerState(OLD, "serving", { cfg: FIVE_MEMBERS });
-    expect(await runPreview(buildMigrationFrom(["zk-old1", "zk-old2"]))).not.toBe("accepted");
+    expect(await runPreview(buildMigrationWithSourceHosts(["zk-old1", "zk-old2"]))).not.toBe("accepted");
   });
 
   test("each undeclared member is reported once", async () => {
-    expect((await runPreview(buildMigrationFrom(["zk-old1"]))).match(/server\.\d/g)).toEqual([
+    expect((await runPreview(buildMigrationWithSourceHosts(["zk-old1"]))).match(/server\.\d/g)).toEqual([
       "server.2",
       "server.3",
     ]);
   });
 
   test("an observer that only one configuration file lists is refused", async () => {
-    editConfig(["zk-old3"], (text) => `${text}\nserver.9=10.0.0.19:2888:3888:observer`);
+    editZooCfg(["zk-old3"], (text) => `${text}\nserver.9=10.0.0.19:2888:3888:observer`);
     expect(await runPreview(buildMigrationArgs())).toContain(
       "server.9=10.0.0.19:2888:3888:observer, a member that",
     );
@@ -59,18 +63,18 @@ describe("members", () => {
 
   test("a stopped host with the id of a member at another address is refused", async () => {
     setServerState(["zk-old3"], "stopped");
-    editConfig(OLD, (text) => text.replace("10.0.0.13", "10.0.0.19"));
+    editZooCfg(OLD, (text) => text.replace("10.0.0.13", "10.0.0.19"));
     expect(await runPreview(buildMigrationArgs())).toContain("server.3=10.0.0.19");
   });
 
   test("a server of another ensemble with the same id is refused", async () => {
-    editConfig(["zk-old3"], (text) => text.replace("10.0.0.11", "10.0.9.11"));
+    editZooCfg(["zk-old3"], (text) => text.replace("10.0.0.11", "10.0.9.11"));
     expect(await runPreview(buildMigrationArgs())).toContain("server.1=10.0.9.11");
   });
 
   test("servers that reach each other at other addresses than the declared ones are accepted", async () => {
     OLD.forEach((name, index) =>
-      editConfig([name], (text) =>
+      editZooCfg([name], (text) =>
         text.replace(`10.0.0.1${index + 1}`, "0.0.0.0").replaceAll("=10.0.0.", "=10.9.9."),
       ),
     );
@@ -78,13 +82,13 @@ describe("members", () => {
   });
 
   test("a declared host that is not a member is refused", async () => {
-    editConfig(OLD, (text) => text.replace(/server\.3.*/, ""));
+    editZooCfg(OLD, (text) => text.replace(/server\.3.*/, ""));
     expect(await runPreview(buildMigrationArgs())).toContain("no line for zk-old3");
   });
 
   describe("that were removed from the configuration files after the start", () => {
-    const buildTwoHostMigration = () => buildMigrationFrom(["zk-old1", "zk-old2"]);
-    beforeEach(() => editConfig(OLD, (text) => text.replace(/server\.3.*/, "")));
+    const buildTwoHostMigration = () => buildMigrationWithSourceHosts(["zk-old1", "zk-old2"]);
+    beforeEach(() => editZooCfg(OLD, (text) => text.replace(/server\.3.*/, "")));
 
     test("are found in the leader's connections", async () => {
       fakeSockets(fake.runtime.host("zk-old1"), {
@@ -99,15 +103,15 @@ describe("members", () => {
       ["mntr", "zk_quorum_size\t3\n", "3 members in its answer to mntr"],
       ["mntr", "zk_followers\t2\n", "3 members in its answer to mntr"],
     ])("are found in the answer to %s", async (word, text, found) => {
-      setAnswers("zk-old1", "leader", { [word]: text });
+      setFourLetterAnswers("zk-old1", "leader", { [word]: text });
       expect(await runPreview(buildTwoHostMigration())).toContain(found);
     });
   });
 
   test("an observer does not count for the quorum", async () => {
-    editConfig(OLD, (text) => text.replace(/server\.3.*/, "$&:observer"));
-    setAnswers("zk-old3", "observer");
-    setAnswers("zk-old2", "no quorum");
+    editZooCfg(OLD, (text) => text.replace(/server\.3.*/, "$&:observer"));
+    setFourLetterAnswers("zk-old3", "observer");
+    setFourLetterAnswers("zk-old2", "no quorum");
     expect(await runPreview(buildMigrationArgs())).toContain("no quorum");
   });
 
@@ -193,7 +197,7 @@ describe("leaderServes=no", () => {
     "is named with the restart that it needs, for strategy %s",
     async (strategy) => {
       setServerState(OLD, "serving", { cfg: "leaderServes=no" });
-      setAnswers("zk-old1", "no quorum");
+      setFourLetterAnswers("zk-old1", "no quorum");
       const refusal = await runPreview(buildMigrationArgs({ strategy }));
       expect(refusal).toMatch(/Set leaderServes=yes.*restart these servers one at a time/);
       expect(refusal).not.toContain("Fix that ensemble first");
@@ -201,7 +205,7 @@ describe("leaderServes=no", () => {
   );
 
   test("is refused on a follower too, which could be elected during the move", async () => {
-    editConfig(["zk-old3"], (text) => `${text}\nleaderServes=no`);
+    editZooCfg(["zk-old3"], (text) => `${text}\nleaderServes=no`);
     expect(await runPreview(buildMigrationArgs())).toContain("leader-does-not-serve");
   });
 });
@@ -211,10 +215,10 @@ describe("a data directory", () => {
 
   /** @param lines extra output lines for the faked scripts that inspect the data directory and the systemd unit */
   function previewWithDataDir(dataDir: string, ...lines: string[]): Promise<string> {
-    editConfig(OLD, (text) => text.replace(EXISTING_ENSEMBLE.dataDir, dataDir));
+    editZooCfg(OLD, (text) => text.replace(EXISTING_ENSEMBLE.dataDir, dataDir));
     for (const name of OLD) {
       fake.runtime.host(name).files.set(`${dataDir}/myid`, Buffer.from(name.slice(-1)));
-      const parse = <Result>(script: Script<never, Result>) =>
+      const parseFakeScriptOutput = <Result>(script: Script<never, Result>) =>
         script.parse({
           code: 0,
           stdout: [`data=${dataDir}`, `logs=${dataDir}`, ...lines].join("\n"),
@@ -222,9 +226,9 @@ describe("a data directory", () => {
         });
       fake.runtime
         .host(name)
-        .on(inspectProcessScript, () => parse(inspectProcessScript))
-        .on(findSupervisorScript, () => parse(findSupervisorScript))
-        .on(readUnitScript, () => parse(readUnitScript));
+        .on(inspectProcessScript, () => parseFakeScriptOutput(inspectProcessScript))
+        .on(findSupervisorScript, () => parseFakeScriptOutput(findSupervisorScript))
+        .on(readUnitScript, () => parseFakeScriptOutput(readUnitScript));
     }
     return runPreview(buildMigrationArgs({ source: { ...EXISTING_ENSEMBLE, dataDir } }));
   }
@@ -255,7 +259,7 @@ describe("a data directory", () => {
   });
 
   test("that also holds the logs is reported once for each server", async () => {
-    editConfig(OLD, (text) => `${text}\ndataLogDir=/run/user/1000/zk`);
+    editZooCfg(OLD, (text) => `${text}\ndataLogDir=/run/user/1000/zk`);
     const refusal = await previewWithDataDir("/run/user/1000/zk");
     expect(refusal.match(/set data.*? to NEW_DIR/g)).toEqual(
       OLD.map(() => "set dataDir and dataLogDir to NEW_DIR"),

@@ -1,9 +1,9 @@
 /** The preflight refuses a live move between ensembles that cannot replicate, before anything is changed. */
 import type { Sample, TreeSummary } from "../../../core/zookeeper/protocol/files/tree-summary";
 import {
-  checkQuorumPort,
-  checkQuotas,
-  checkSchemes,
+  checkTargetNotStandalone,
+  checkQuotaEnforcementMatches,
+  checkAclSchemesSupported,
   findReplicationBlocker,
 } from "../../../core/migration/preflight/check-live";
 import type { EnsembleInput } from "../inputs";
@@ -15,47 +15,56 @@ import {
   buildHostArgs,
   buildServingFacts,
 } from "../zookeeper/samples";
-import { parseExisting } from "../inputs";
+import { parseExistingEnsemble } from "../inputs";
 
-const source = toEnsemble("source", parseExisting(EXISTING_ENSEMBLE));
+const source = toEnsemble("source", parseExistingEnsemble(EXISTING_ENSEMBLE));
 
-function makeSourceFacts(config: Record<string, string> = {}) {
+function buildSourceFacts(config: Record<string, string> = {}) {
   const leader = buildServingFacts(source, "zk-old1", "leader", { config: buildRunningConfig(config) });
   return { servers: [leader], leader: leader.server };
 }
 
-const makeSample = (...paths: string[]): Sample => ({ count: paths.length, paths });
+const buildPathSample = (...paths: string[]): Sample => ({ count: paths.length, paths });
 const plain: TreeSummary = {
   ...{ znodes: 4, dataBytes: 0, digest: "0", aclDigest: "0", maxZxid: 1n, sessions: 0 },
-  ...{ largest: { path: "/", bytes: 0 }, ephemerals: makeSample("/held"), missingAcls: makeSample() },
-  ...{ containers: makeSample(), ttls: makeSample(), ttls353: makeSample(), aclSchemes: new Map() },
+  ...{
+    largest: { path: "/", bytes: 0 },
+    ephemerals: buildPathSample("/held"),
+    missingAcls: buildPathSample(),
+  },
+  ...{
+    containers: buildPathSample(),
+    ttls: buildPathSample(),
+    ttls353: buildPathSample(),
+    aclSchemes: new Map(),
+  },
 };
-const makeSummaryWithScheme = (scheme: string) => ({
+const buildSummaryWithAclScheme = (scheme: string) => ({
   ...plain,
-  aclSchemes: new Map([[scheme, makeSample("/secret")]]),
+  aclSchemes: new Map([[scheme, buildPathSample("/secret")]]),
 });
 
 test("two ordinary ensembles can replicate each other", () => {
-  expect(checkQuorumPort(buildEnsembleArgs())).toEqual([]);
-  expect(checkQuotas(makeSourceFacts(), buildEnsembleArgs())).toEqual([]);
-  expect(checkSchemes("zk-old1", plain, buildEnsembleArgs())).toEqual([]);
+  expect(checkTargetNotStandalone(buildEnsembleArgs())).toEqual([]);
+  expect(checkQuotaEnforcementMatches(buildSourceFacts(), buildEnsembleArgs())).toEqual([]);
+  expect(checkAclSchemesSupported("zk-old1", plain, buildEnsembleArgs())).toEqual([]);
 });
 
 test("a target with one server is refused", () => {
-  expect(checkQuorumPort(buildEnsembleArgs({ hosts: buildHostArgs(["zk-new1"], "10.0.0.21") }))).toEqual([
-    expect.objectContaining({ where: "target", found: "one host", fix: "Use strategy snapshot." }),
-  ]);
+  expect(
+    checkTargetNotStandalone(buildEnsembleArgs({ hosts: buildHostArgs(["zk-new1"], "10.0.0.21") })),
+  ).toEqual([expect.objectContaining({ where: "target", found: "one host", fix: "Use strategy snapshot." })]);
 });
 
 test("a standalone source cannot replicate in a rollback", () => {
   expect(findReplicationBlocker(source)).toBeUndefined();
-  expect(findReplicationBlocker(source.only(["zk-old1"]))).toContain("single server");
+  expect(findReplicationBlocker(source.selectServers(["zk-old1"]))).toContain("single server");
 });
 
 test("quotas that the target alone enforces are refused", () => {
   const target = buildEnsembleArgs({ zooCfg: { enforceQuota: "true" } });
-  expect(checkQuotas(makeSourceFacts(), target)).toHaveLength(1);
-  expect(checkQuotas(makeSourceFacts({ enforceQuota: "true" }), target)).toEqual([]);
+  expect(checkQuotaEnforcementMatches(buildSourceFacts(), target)).toHaveLength(1);
+  expect(checkQuotaEnforcementMatches(buildSourceFacts({ enforceQuota: "true" }), target)).toEqual([]);
 });
 
 test.each<[string, Partial<EnsembleInput>, number]>([
@@ -73,7 +82,7 @@ test.each<[string, Partial<EnsembleInput>, number]>([
   ],
   ["x509", { zooCfg: { secureClientPort: "2281" } }, 0],
 ])("ACLs of the scheme %s need a provider on the target: %j", (scheme, target, problems) => {
-  expect(checkSchemes("zk-old1", makeSummaryWithScheme(scheme), buildEnsembleArgs(target))).toHaveLength(
-    problems,
-  );
+  expect(
+    checkAclSchemesSupported("zk-old1", buildSummaryWithAclScheme(scheme), buildEnsembleArgs(target)),
+  ).toHaveLength(problems);
 });

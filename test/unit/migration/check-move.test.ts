@@ -1,5 +1,9 @@
 /** Tests the problems of a whole-ensemble move that follow from versions and settings alone. */
-import { checkHeap, checkTargetVersion, checkSessionIds } from "../../../core/migration/preflight/check-move";
+import {
+  checkHeapFitsTree,
+  checkTargetVersion,
+  checkSessionIdsFitExtendedTypes,
+} from "../../../core/migration/preflight/check-move";
 import { formatProblem } from "../../../core/engine/errors";
 import type { Client } from "../../../core/zookeeper/observation/clients";
 import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
@@ -9,15 +13,15 @@ import {
   EXISTING_ENSEMBLE,
   buildServingFacts,
 } from "../zookeeper/samples";
-import { parseExisting } from "../inputs";
+import { parseExistingEnsemble } from "../inputs";
 import { checkForeignClients, checkSecureSetting } from "../../../core/migration/preflight/clients";
 
-const source = toEnsemble("source", parseExisting(EXISTING_ENSEMBLE));
+const source = toEnsemble("source", parseExistingEnsemble(EXISTING_ENSEMBLE));
 const extended = { target: buildEnsembleArgs({ zooCfg: { extendedTypesEnabled: "true" } }) };
 
-const toSocketEnd = (address: string) => ({ address, port: 2181 });
+const toClientPortAddress = (address: string) => ({ address, port: 2181 });
 
-function buildFacts(version: string, config: Record<string, string> = {}) {
+function buildSourceFacts(version: string, config: Record<string, string> = {}) {
   const leader = buildServingFacts(source, "zk-old1", "leader", { config: buildRunningConfig(config) });
   return { servers: [leader], leader: leader.server, version };
 }
@@ -26,13 +30,15 @@ test.each([
   ["3.4.5", {}, /runs 3\.4\.5: the ids of its sessions begin with 0xff/],
   ["3.4.14", { "server.255": "zk-old1:2888:3888" }, /a server of the id 255/],
 ])("extendedTypesEnabled is refused where sessions look like TTLs: %s %j", (version, config, found) => {
-  expect(checkSessionIds(extended, buildFacts(version, config))).toEqual([
+  expect(checkSessionIdsFitExtendedTypes(extended, buildSourceFacts(version, config))).toEqual([
     expect.objectContaining({
       where: "target.zooCfg.extendedTypesEnabled",
       found: expect.stringMatching(found),
     }),
   ]);
-  expect(checkSessionIds({ target: buildEnsembleArgs() }, buildFacts(version, config))).toEqual([]);
+  expect(
+    checkSessionIdsFitExtendedTypes({ target: buildEnsembleArgs() }, buildSourceFacts(version, config)),
+  ).toEqual([]);
 });
 
 test.each([
@@ -57,7 +63,9 @@ test.each([
   ["target", "consumersOnly", /to the target, .* end it, or set acceptForeignClients: true/],
 ] as const)("a client of the %s that is no consumer, with the fence %s", (left, fence, expected) => {
   const foreign = {
-    foreign: [{ server: "zk-old1", own: toSocketEnd("10.0.0.11"), peer: toSocketEnd("10.0.0.60") }],
+    foreign: [
+      { server: "zk-old1", own: toClientPortAddress("10.0.0.11"), peer: toClientPortAddress("10.0.0.60") },
+    ],
     unnamed: new Map(),
   };
   const problems = checkForeignClients({ acceptForeignClients: false, fence }, foreign, left).map(
@@ -83,19 +91,25 @@ describe("secure is compared with the port that a consumer is connected to", () 
   ])("source %j, port %d, secure %j", (ports, port, claims, expected) => {
     const consumers = claims.map((secure) => ({ kind: "generic", name: "app", secure }));
     const own = { address: "192.0.2.1", port };
-    const ofConsumers = [{ server: "zk-old1", own, peer: toSocketEnd("192.0.2.60"), program, consumers }];
+    const ofConsumers = [
+      { server: "zk-old1", own, peer: toClientPortAddress("192.0.2.60"), program, consumers },
+    ];
     const problems = checkSecureSetting(ports, { ofConsumers }).map(formatProblem);
     expect(problems).toEqual(expected ? [expect.stringMatching(expected)] : []);
   });
 });
 
 test("extendedTypesEnabled is accepted with any other source", () => {
-  expect(checkSessionIds(extended, buildFacts("3.4.6", { "server.1": "zk-old1:2888:3888" }))).toEqual([]);
+  expect(
+    checkSessionIdsFitExtendedTypes(extended, buildSourceFacts("3.4.6", { "server.1": "zk-old1:2888:3888" })),
+  ).toEqual([]);
 });
 
 test("the heap must hold the znodes and their data", () => {
   const target = buildEnsembleArgs({ jvm: { initialHeap: "1g", maxHeap: "1g" } });
-  expect(checkHeap(target, { znodes: 1_000_000, bytes: 100e6 })).toEqual([]);
-  expect(checkHeap(target, { znodes: 5_000_000, bytes: 0 })).toMatchObject([{ where: "target.jvm.maxHeap" }]);
-  expect(checkHeap(target, { znodes: 2_000, bytes: 2e9 })).toHaveLength(1);
+  expect(checkHeapFitsTree(target, { znodes: 1_000_000, bytes: 100e6 })).toEqual([]);
+  expect(checkHeapFitsTree(target, { znodes: 5_000_000, bytes: 0 })).toMatchObject([
+    { where: "target.jvm.maxHeap" },
+  ]);
+  expect(checkHeapFitsTree(target, { znodes: 2_000, bytes: 2e9 })).toHaveLength(1);
 });

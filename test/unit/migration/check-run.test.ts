@@ -8,7 +8,7 @@ import type { Operation, Repointing } from "../../../core/engine/operation";
 import { createMoveOperation } from "../../../core/engine/operation";
 import { listSteps, type JsonObject, type Step } from "../../../core/engine/step";
 import { JOURNAL_FORMAT, toStoredPlan } from "../../../core/engine/stored-plan";
-import { attachChoices } from "../../../core/migration/plan/choices";
+import { attachArgumentFingerprint } from "../../../core/migration/plan/choices";
 import {
   checkResume,
   checkUndo,
@@ -53,13 +53,16 @@ const OPERATIONS = (["target", "source"] as const).flatMap((to): Operation[] => 
 ]);
 
 /** Builds a run in which every step has begun and none has finished. */
-function buildBegunRun(args: MigrationArgs, operation: Operation = FORWARD): Run {
-  const plan = attachChoices({ ...planOperationOffline(args, operation), title: "", operation }, args);
+function buildRunWithAllStepsBegun(args: MigrationArgs, operation: Operation = FORWARD): Run {
+  const plan = attachArgumentFingerprint(
+    { ...planOperationOffline(args, operation), title: "", operation },
+    args,
+  );
   return buildFakeRun({ plan, begunSteps: listSteps(plan) });
 }
 
 /** Returns the refusal messages for resuming and for undoing the run with these arguments, each empty if accepted. */
-function listRefusals(run: Run, args: MigrationArgs): string[] {
+function listResumeAndUndoRefusals(run: Run, args: MigrationArgs): string[] {
   return [checkResume, checkUndo].map((check) => {
     try {
       check(rereadFromJournal(run, createStepDescriber(args)), args);
@@ -82,10 +85,10 @@ test.each([
   { strategy: { kind: "none" }, consumers: [pg] },
 ])("every run of $strategy is resumed and undone, and is undone after a change of the strategy", (change) => {
   for (const operation of OPERATIONS) {
-    const run = buildBegunRun(buildArgs(change), operation);
-    expect(listRefusals(run, buildArgs(change))).toEqual(["", ""]);
+    const run = buildRunWithAllStepsBegun(buildArgs(change), operation);
+    expect(listResumeAndUndoRefusals(run, buildArgs(change))).toEqual(["", ""]);
     for (const strategy of ["live", "snapshot", { kind: "none" }])
-      expect(listRefusals(run, buildArgs({ strategy }))[1]).toBe("");
+      expect(listResumeAndUndoRefusals(run, buildArgs({ strategy }))[1]).toBe("");
   }
 });
 
@@ -104,14 +107,19 @@ test("a run with steps and values that depend on observed facts is resumed and u
     args: { ...args, acceptForeignClients: true },
     route: getRequestedRoute(args, "source"),
     from,
-    to: to.with({ version: "3.4.5", juteMaxBuffer: 7 }),
+    to: to.withTraits({ version: "3.4.5", juteMaxBuffer: 7 }),
     clients,
   };
   const plan = STRATEGIES[move.route.strategy].offline(addConsumerFence(move, []));
   expect(listSteps(plan).map(({ kind }) => kind)).toContain("zk.sessionIds");
-  expect(listRefusals(buildFakeRun({ plan, begunSteps: listSteps(plan) }), args)).toEqual(["", ""]);
+  expect(listResumeAndUndoRefusals(buildFakeRun({ plan, begunSteps: listSteps(plan) }), args)).toEqual([
+    "",
+    "",
+  ]);
   const found = { earlier: { root: "/pegasus/a b", level: "steady", nodes: [], apps: [] } };
-  expect(listRefusals(changeStepParams(buildBegunRun(args), "pg.record", found), args)).toEqual(["", ""]);
+  expect(
+    listResumeAndUndoRefusals(changeStepParams(buildRunWithAllStepsBegun(args), "pg.record", found), args),
+  ).toEqual(["", ""]);
 });
 
 const REPOINT_CK: Repointing = { kind: "repoint", consumer: "ck", to: "target" };
@@ -140,8 +148,10 @@ test.each<[kind: string, params: JsonObject, operation?: Operation]>([
   ],
   ["pg.recover", { flags: "\ndrop orders" }, { ...REPOINT_CK, consumer: "pg" }],
 ])("%s with %j is refused", (...[kind, params, operation]) => {
-  const run = changeStepParams(buildBegunRun(buildArgs(), operation), kind, params, { undo: "nothing" });
-  expect(listRefusals(run, buildArgs())).toEqual(
+  const run = changeStepParams(buildRunWithAllStepsBegun(buildArgs(), operation), kind, params, {
+    undo: "nothing",
+  });
+  expect(listResumeAndUndoRefusals(run, buildArgs())).toEqual(
     Array(2).fill(expect.stringContaining("None of it was run")),
   );
 });
@@ -160,7 +170,7 @@ test.each<[kind: string, params: JsonObject, host: string]>([
 ])("a move with a forged step %s is refused: %j on %s", (kind, params, host) => {
   const steps = [{ id: "x", host, kind, params, description: "", undo: "" }];
   const plan = { title: "", operation: FORWARD, stages: [{ phase: "prepare" as const, steps }] };
-  expect(listRefusals(buildFakeRun({ plan, begunSteps: steps }), buildArgs())).not.toContain("");
+  expect(listResumeAndUndoRefusals(buildFakeRun({ plan, begunSteps: steps }), buildArgs())).not.toContain("");
   expect(
     isTrustedEntry(
       {
@@ -179,14 +189,16 @@ test.each<[kind: string, params: JsonObject, host: string]>([
 });
 
 test("a repointing cannot have a step that stops a server of an ensemble", () => {
-  const stop = buildBegunRun(buildArgs()).begunSteps.filter(({ kind, undo }) => kind === "zk.stop" && undo);
-  const buildRun = (operation: Operation) =>
+  const stop = buildRunWithAllStepsBegun(buildArgs()).begunSteps.filter(
+    ({ kind, undo }) => kind === "zk.stop" && undo,
+  );
+  const buildRunWithStopSteps = (operation: Operation) =>
     buildFakeRun({
       plan: { title: "", operation, stages: [{ phase: "fence", steps: stop }] },
       begunSteps: stop,
     });
-  expect(listRefusals(buildRun(FORWARD), buildArgs())).toEqual(["", ""]);
-  expect(listRefusals(buildRun(REPOINT_CK), buildArgs())).toEqual(
+  expect(listResumeAndUndoRefusals(buildRunWithStopSteps(FORWARD), buildArgs())).toEqual(["", ""]);
+  expect(listResumeAndUndoRefusals(buildRunWithStopSteps(REPOINT_CK), buildArgs())).toEqual(
     Array(2).fill(expect.stringContaining("[journal-not-trusted]")),
   );
 });
@@ -200,8 +212,11 @@ test.each<[string, JsonObject, boolean]>([
   ["tail", { lastZxid: "1", zxid: "1", end: { log: "../log.1", bytes: 1 } }, false],
   ["no step of the plan", {}, false],
 ])("for %s, the result %j is accepted: %s", (id, result, isAccepted) => {
-  const run = { ...buildBegunRun(buildArgs()), found: new Map([[id, result]]) };
-  expect(listRefusals(run, buildArgs()).map((message) => message === "")).toEqual([isAccepted, isAccepted]);
+  const run = { ...buildRunWithAllStepsBegun(buildArgs()), found: new Map([[id, result]]) };
+  expect(listResumeAndUndoRefusals(run, buildArgs()).map((message) => message === "")).toEqual([
+    isAccepted,
+    isAccepted,
+  ]);
 });
 
 test("no journal has a command, and no step's params have a path or a port", () => {
@@ -233,7 +248,7 @@ test("no journal has a command, and no step's params have a path or a port", () 
       verify: { pg: ["OWN-COMMAND"] },
     });
     for (const operation of [...OPERATIONS, { ...REPOINT_CK, consumer: "kafka" }]) {
-      const plan = toStoredPlan(buildBegunRun(args, operation).plan);
+      const plan = toStoredPlan(buildRunWithAllStepsBegun(args, operation).plan);
       expect(JSON.stringify(plan)).not.toContain("OWN-COMMAND");
       // Check only the params. Some step ids contain a path, which is safe because an id is only a lookup key.
       expect(JSON.stringify(listSteps(plan).map(({ params }) => params))).not.toMatch(/OWN-PATH|32181/);
@@ -242,7 +257,7 @@ test("no journal has a command, and no step's params have a path or a port", () 
 });
 
 describe("after the user has changed", () => {
-  const run = buildBegunRun(buildArgs());
+  const run = buildRunWithAllStepsBegun(buildArgs());
 
   test("every command, the run is resumed and undone", () => {
     const consumers = [
@@ -250,13 +265,15 @@ describe("after the user has changed", () => {
       { ...pg, start: "d", stop: "e", shell: { run: "f" } },
     ];
     const now = buildArgs({ source: { ...EXISTING_ENSEMBLE, start: "g", stop: "h" }, consumers });
-    expect(listRefusals(run, now)[1]).toBe("");
-    expect(listRefusals(run, buildArgs({ source: { ...EXISTING_ENSEMBLE, start: "g" } }))).toEqual(["", ""]);
+    expect(listResumeAndUndoRefusals(run, now)[1]).toBe("");
+    expect(
+      listResumeAndUndoRefusals(run, buildArgs({ source: { ...EXISTING_ENSEMBLE, start: "g" } })),
+    ).toEqual(["", ""]);
   });
 
   test("a directory, the refusal names the value to restore", () => {
     const now = buildArgs({ source: { ...EXISTING_ENSEMBLE, dataDir: "/elsewhere" } });
-    for (const refusal of listRefusals(run, now)) {
+    for (const refusal of listResumeAndUndoRefusals(run, now)) {
       expect(refusal).toContain(
         `source.dataDir: found "/elsewhere"; expected "${EXISTING_ENSEMBLE.dataDir}"`,
       );
@@ -266,20 +283,23 @@ describe("after the user has changed", () => {
 
   test("a consumer's file path, the move is undone, but not the repointing that edited the old file", () => {
     const now = buildArgs({ consumers: [ck, { ...pg, configPath: "/other.ini" }] });
-    expect(listRefusals(run, now)[1]).toBe("");
-    expect(listRefusals(buildBegunRun(buildArgs(), { ...REPOINT_CK, consumer: "pg" }), now)[1]).toContain(
-      `consumers.pg.configPath: found "/other.ini"; expected "${pg.configPath}"`,
-    );
+    expect(listResumeAndUndoRefusals(run, now)[1]).toBe("");
+    expect(
+      listResumeAndUndoRefusals(
+        buildRunWithAllStepsBegun(buildArgs(), { ...REPOINT_CK, consumer: "pg" }),
+        now,
+      )[1],
+    ).toContain(`consumers.pg.configPath: found "/other.ini"; expected "${pg.configPath}"`);
   });
 
   test("the hosts of a consumer, the run is undone", () => {
     const fewer = { ...ck, hosts: buildHostArgs(["ck2"], "10.0.0.32") };
-    expect(listRefusals(run, buildArgs({ consumers: [fewer, pg] }))[1]).toBe("");
+    expect(listResumeAndUndoRefusals(run, buildArgs({ consumers: [fewer, pg] }))[1]).toBe("");
   });
 
   test("the consumers, its writers must be resumed first; then the run is undone without its hosts", () => {
     const without = buildArgs({ consumers: [pg] });
-    expect(listRefusals(run, without)[1]).toContain('{"consumer":"ck","list":"pause"');
+    expect(listResumeAndUndoRefusals(run, without)[1]).toContain('{"consumer":"ck","list":"pause"');
     const resumed = { ...run, begunSteps: run.begunSteps.filter(({ kind }) => kind !== "user.command") };
     const { run: left, skipped } = checkUndo(
       rereadFromJournal(resumed, createStepDescriber(without)),

@@ -12,7 +12,7 @@ let folder: string;
 beforeEach(() => (folder = mkdtempSync(join(tmpdir(), "check-service-"))));
 afterEach(() => rmSync(folder, { recursive: true }));
 
-async function checkStartCommand(start: string): Promise<string[]> {
+async function listStartCommandProblems(start: string): Promise<string[]> {
   writeFileSync(join(folder, "zoo.cfg"), "dataDir=/data\n");
   const host = createShellHost("zk1");
   const ensemble = fakeEnsemble("source", ["zk1"], { start }).withHosts({
@@ -27,15 +27,15 @@ async function checkStartCommand(start: string): Promise<string[]> {
 }
 
 test("zkServer.sh with the server's own configuration file is accepted", async () => {
-  expect(await checkStartCommand(`/opt/zk/bin/zkServer.sh start ${folder}/zoo.cfg`)).toEqual([]);
+  expect(await listStartCommandProblems(`/opt/zk/bin/zkServer.sh start ${folder}/zoo.cfg`)).toEqual([]);
 });
 
 test("zkServer.sh with a configuration file that does not exist is refused", async () => {
-  expect(await checkStartCommand(`/opt/zk/bin/zkServer.sh start ${folder}/zoo.c`)).toEqual([
+  expect(await listStartCommandProblems(`/opt/zk/bin/zkServer.sh start ${folder}/zoo.c`)).toEqual([
     expect.stringContaining(`${folder}/zoo.c does not exist`),
   ]);
 });
 
 test("zkServer.sh without a file is accepted, because zkEnv.sh may find one outside conf/", async () => {
-  expect(await checkStartCommand("/opt/zk/bin/zkServer.sh start")).toEqual([]);
+  expect(await listStartCommandProblems("/opt/zk/bin/zkServer.sh start")).toEqual([]);
 });

@@ -4,7 +4,7 @@ import type { Operation } from "../../../core/engine/operation";
 import { createMoveOperation } from "../../../core/engine/operation";
 import { listSteps } from "../../../core/engine/step";
 import { createStepDescriber } from "../../../core/migration/session/check-run";
-import { attachChoices } from "../../../core/migration/plan/choices";
+import { attachArgumentFingerprint } from "../../../core/migration/plan/choices";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { buildTestPlan, rereadFromJournal, buildFakeRun } from "../engine/fake-execution";
@@ -29,8 +29,8 @@ const args = ({ source, consumer, migration }: Change = {}): MigrationArgs =>
     ...migration,
   });
 
-const getFingerprint = (args: MigrationArgs, operation: Operation) =>
-  attachChoices({ ...buildTestPlan(), operation }, args).choices;
+const getChoicesFingerprint = (args: MigrationArgs, operation: Operation) =>
+  attachArgumentFingerprint({ ...buildTestPlan(), operation }, args).choices;
 
 const BACK = createMoveOperation("source");
 const REPOINT: Operation = { kind: "repoint", consumer: "ck", to: "target" };
@@ -42,7 +42,7 @@ test.each<[string, Change]>([
   ["a host's login", { consumer: { hosts: { ck1: { connection: { ...connection, user: "ops" } } } } }],
   ["the side that is wanted", { migration: { active: "source" } }],
 ])("an unfinished move is resumed after a change of %s", (_what, change) => {
-  expect(getFingerprint(args(change), BACK)).toBe(getFingerprint(args(), BACK));
+  expect(getChoicesFingerprint(args(change), BACK)).toBe(getChoicesFingerprint(args(), BACK));
 });
 
 test.each<[string, Change]>([
@@ -59,19 +59,21 @@ test.each<[string, Change]>([
   ["the target's version", { migration: { target: buildEnsembleInput({ version: "3.8.6" }) } }],
   ["what may be lost", { migration: { acceptDataLoss: true } }],
 ])("an unfinished move is replanned after a change of %s", (_what, change) => {
-  expect(getFingerprint(args(change), BACK)).not.toBe(getFingerprint(args(), BACK));
+  expect(getChoicesFingerprint(args(change), BACK)).not.toBe(getChoicesFingerprint(args(), BACK));
 });
 
 test("a repointing is replanned after a change of its file or its verify commands", () => {
-  const before = getFingerprint(args(), REPOINT);
-  expect(getFingerprint(args({ consumer: { restart: "other" } }), REPOINT)).toBe(before);
-  expect(getFingerprint(args({ consumer: { configPath: "/etc/other.xml" } }), REPOINT)).not.toBe(before);
-  expect(getFingerprint(args({ migration: { verify: { ck: ["true"] } } }), REPOINT)).not.toBe(before);
+  const before = getChoicesFingerprint(args(), REPOINT);
+  expect(getChoicesFingerprint(args({ consumer: { restart: "other" } }), REPOINT)).toBe(before);
+  expect(getChoicesFingerprint(args({ consumer: { configPath: "/etc/other.xml" } }), REPOINT)).not.toBe(
+    before,
+  );
+  expect(getChoicesFingerprint(args({ migration: { verify: { ck: ["true"] } } }), REPOINT)).not.toBe(before);
 });
 
 test("remaining steps and undos use the current commands, while stored params stay unchanged", () => {
   const { plan, begunSteps } = rereadFromJournal(
-    buildBegunRun(args()),
+    buildRunWithAllStepsBegun(args()),
     createStepDescriber(
       args({
         source: { start: "service zookeeper start", dataDir: "/elsewhere" },
@@ -101,24 +103,26 @@ const pegasus = {
 
 test("changing Pegasus's shell command needs no new plan, and no step stores the command", () => {
   const buildArgsWithShell = (shell: string) => args({ migration: { consumers: [{ ...pegasus, shell }] } });
-  expect(getFingerprint(buildArgsWithShell("fixed.sh shell"), BACK)).toBe(
-    getFingerprint(buildArgsWithShell("run.sh shell"), BACK),
+  expect(getChoicesFingerprint(buildArgsWithShell("fixed.sh shell"), BACK)).toBe(
+    getChoicesFingerprint(buildArgsWithShell("run.sh shell"), BACK),
   );
-  expect(JSON.stringify(buildBegunRun(buildArgsWithShell("run.sh shell")).plan)).not.toContain("run.sh");
+  expect(JSON.stringify(buildRunWithAllStepsBegun(buildArgsWithShell("run.sh shell")).plan)).not.toContain(
+    "run.sh",
+  );
 });
 
 test("the fingerprint covers a Pegasus cluster without reading its files", () => {
   const buildArgsWithMethod = (method: string) =>
     args({ migration: { consumers: [{ ...pegasus, method }] } });
-  expect(getFingerprint(buildArgsWithMethod("copy"), BACK)).toBe(
-    getFingerprint(buildArgsWithMethod("copy"), BACK),
+  expect(getChoicesFingerprint(buildArgsWithMethod("copy"), BACK)).toBe(
+    getChoicesFingerprint(buildArgsWithMethod("copy"), BACK),
   );
-  expect(getFingerprint(buildArgsWithMethod("copy"), BACK)).not.toBe(
-    getFingerprint(buildArgsWithMethod("recover"), BACK),
+  expect(getChoicesFingerprint(buildArgsWithMethod("copy"), BACK)).not.toBe(
+    getChoicesFingerprint(buildArgsWithMethod("recover"), BACK),
   );
 });
 
-function buildBegunRun(asked: MigrationArgs): Run {
+function buildRunWithAllStepsBegun(asked: MigrationArgs): Run {
   const plan = planMoveOffline(asked, "source");
   return buildFakeRun({ plan, begunSteps: listSteps(plan) });
 }

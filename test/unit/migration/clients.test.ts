@@ -6,7 +6,7 @@ import { toStepArguments } from "../../../core/migration/state/args";
 import { checkForeignClients, classifyClients } from "../../../core/migration/preflight/clients";
 import { formatClient } from "../../../core/zookeeper/observation/clients";
 import { observeEnsemble } from "../../../core/zookeeper/observation/observe";
-import { createServerSockets, fakeSockets, formatOwnAddress, type FakeProcess } from "../sockets";
+import { createServerSockets, fakeSockets, formatFibTrie, type FakeProcess } from "../sockets";
 import { FakeHost } from "../fake-host";
 
 const CLICKHOUSE_PROCESS: FakeProcess = {
@@ -16,18 +16,18 @@ const CLICKHOUSE_PROCESS: FakeProcess = {
 };
 
 /** @param listPeers called whenever the server's sockets are read */
-function setConnections(server: string, own: string, listPeers: () => readonly string[]): void {
+function fakeServerConnections(server: string, own: string, listPeers: () => readonly string[]): void {
   fakeSockets(fake.runtime.host(server), () => ({
     ...createServerSockets(),
     connections: listPeers().map((peer) => [own, peer]),
   }));
 }
 
-function setProcesses(name: string, ...processes: FakeProcess[]): void {
+function fakeHostProcesses(name: string, ...processes: FakeProcess[]): void {
   fakeSockets(fake.runtime.host(name), { processes });
 }
 
-async function classify(options: object, side: ActiveSide = "source") {
+async function classifyEnsembleClients(options: object, side: ActiveSide = "source") {
   const args = buildMigrationArgs(options);
   const runtime = fake.runtime.withArguments(toStepArguments(args));
   const ensemble = runtime.ensemble(side);
@@ -39,12 +39,12 @@ async function classify(options: object, side: ActiveSide = "source") {
   };
 }
 
-beforeEach(() => fake.runtime.host("ck1").files.set("/proc/net/fib_trie", formatOwnAddress("10.0.0.31")));
+beforeEach(() => fake.runtime.host("ck1").files.set("/proc/net/fib_trie", formatFibTrie("10.0.0.31")));
 
 test("a connection from a consumer's host without a known process is foreign, and is refused", async () => {
-  setConnections("zk-old1", "10.0.0.11:2181", () => ["10.0.0.31:40001", "10.0.0.31:40002"]);
-  setProcesses("ck1", CLICKHOUSE_PROCESS);
-  expect(await classify({ consumers: [CLICKHOUSE] })).toEqual({
+  fakeServerConnections("zk-old1", "10.0.0.11:2181", () => ["10.0.0.31:40001", "10.0.0.31:40002"]);
+  fakeHostProcesses("ck1", CLICKHOUSE_PROCESS);
+  expect(await classifyEnsembleClients({ consumers: [CLICKHOUSE] })).toEqual({
     ofConsumers: [40001],
     foreign: ["10.0.0.31"],
     refusals: ["foreign-clients"],
@@ -52,17 +52,17 @@ test("a connection from a consumer's host without a known process is foreign, an
 });
 
 test("a connection that closes before its host's processes are listed is not reported", async () => {
-  const isListed = () =>
+  const hasListedProcesses = () =>
     fake.runtime
       .host("ck1")
       .getCalls(readSocketsScript)
       .some(({ owners }) => owners === "all");
-  setConnections("zk-old1", "10.0.0.11:2181", () => [
+  fakeServerConnections("zk-old1", "10.0.0.11:2181", () => [
     "10.0.0.31:40001",
-    ...(isListed() ? [] : ["10.0.0.31:40002"]),
+    ...(hasListedProcesses() ? [] : ["10.0.0.31:40002"]),
   ]);
-  setProcesses("ck1", CLICKHOUSE_PROCESS);
-  expect(await classify({ consumers: [CLICKHOUSE] })).toEqual({
+  fakeHostProcesses("ck1", CLICKHOUSE_PROCESS);
+  expect(await classifyEnsembleClients({ consumers: [CLICKHOUSE] })).toEqual({
     ofConsumers: [40001],
     foreign: [],
     refusals: [],
@@ -70,9 +70,9 @@ test("a connection that closes before its host's processes are listed is not rep
 });
 
 test("a consumer in a container is recognised behind the NAT of a host that is declared by its name", async () => {
-  setConnections("zk-old1", "10.0.0.11:2181", () => ["10.0.0.31:40001"]);
-  setProcesses("ck1", { ...CLICKHOUSE_PROCESS, sockets: [["172.17.0.2:40001", "10.0.0.11:2181"]] });
-  expect(await classify({ consumers: [CLICKHOUSE] })).toEqual({
+  fakeServerConnections("zk-old1", "10.0.0.11:2181", () => ["10.0.0.31:40001"]);
+  fakeHostProcesses("ck1", { ...CLICKHOUSE_PROCESS, sockets: [["172.17.0.2:40001", "10.0.0.11:2181"]] });
+  expect(await classifyEnsembleClients({ consumers: [CLICKHOUSE] })).toEqual({
     ofConsumers: [40001],
     foreign: [],
     refusals: [],
@@ -87,8 +87,8 @@ test.each([
   async (side, server, own, refusals) => {
     setServerState(NEW, "serving");
     fake.runtime.hosts.set("ck1", Object.assign(new FakeHost("ck1", "10.0.0.31"), { down: "no route" }));
-    setConnections(server, own, () => ["10.0.0.31:40001"]);
-    expect(await classify({ consumers: [CLICKHOUSE] }, side)).toEqual({
+    fakeServerConnections(server, own, () => ["10.0.0.31:40001"]);
+    expect(await classifyEnsembleClients({ consumers: [CLICKHOUSE] }, side)).toEqual({
       ofConsumers: [],
       foreign: [],
       refusals,
@@ -103,13 +103,15 @@ describe("after a move", () => {
   });
 
   test("a client on an old host is foreign if it dials the target, and not if it is forwarded", async () => {
-    setConnections("zk-new1", "10.0.0.21:2181", () => [1, 2, 3].map((port) => `10.0.0.11:4000${port}`));
-    setProcesses(
+    fakeServerConnections("zk-new1", "10.0.0.21:2181", () =>
+      [1, 2, 3].map((port) => `10.0.0.11:4000${port}`),
+    );
+    fakeHostProcesses(
       "zk-old1",
       { pid: 70, command: "direct", sockets: [["10.0.0.11:40001", "10.0.0.21:2181"]] },
       { pid: 80, command: "forwarded", sockets: [["10.0.0.11:40002", "10.0.0.11:2181"]] },
     );
-    const { foreign } = await classify({ forwardClientPort: true }, "target");
+    const { foreign } = await classifyEnsembleClients({ forwardClientPort: true }, "target");
     expect(foreign).toEqual(["direct of the user app on zk-old1"]);
   });
 });

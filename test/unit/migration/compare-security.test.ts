@@ -10,7 +10,7 @@ const JAAS_PATH = "/etc/jaas.conf";
 const SOURCE_USERS = 'user_app="app-secret" user_admin="admin-secret"';
 
 test("a target with every user and password of the source is accepted, also with more users", async () => {
-  expect(await compareWithTarget(`${SOURCE_USERS} user_extra="extra-secret"`)).toEqual([]);
+  expect(await compareSourceLoginsWithTarget(`${SOURCE_USERS} user_extra="extra-secret"`)).toEqual([]);
 });
 
 test.each([
@@ -18,16 +18,16 @@ test.each([
   ["a missing user", 'user_app="app-secret"', "admin"],
   ["swapped passwords", 'user_app="admin-secret" user_admin="app-secret"', "app, admin"],
 ])("a target with %s is refused without showing a password", async (_, users, named) => {
-  const problems = await compareWithTarget(users);
+  const problems = await compareSourceLoginsWithTarget(users);
   expect(problems).toMatchObject([
     { code: "logins-differ", where: "zk-new1", found: `no password, or another one, for ${named}` },
   ]);
   expect(JSON.stringify(problems)).not.toContain("-secret");
 });
 
-function compareWithTarget(users: string) {
+function compareSourceLoginsWithTarget(users: string) {
   const runtime = new FakeRuntime(["zk-old1", "zk-new1"]);
-  runtime.host("zk-old1").files.set(JAAS_PATH, Buffer.from(formatServerSection(SOURCE_USERS)));
+  runtime.host("zk-old1").files.set(JAAS_PATH, Buffer.from(formatJaasServerSection(SOURCE_USERS)));
   const source = fakeEnsemble("source", ["zk-old1"]);
   const config = knownFact({
     entries: new Map<string, string>(),
@@ -37,7 +37,7 @@ function compareWithTarget(users: string) {
   const target = buildEnsembleArgs({
     hosts: buildHostArgs(["zk-new1"], "192.0.2.21"),
     jvm: { flags: [`${JAAS}=${JAAS_PATH}`] },
-    files: { jaas: { path: JAAS_PATH, text: formatServerSection(users) } },
+    files: { jaas: { path: JAAS_PATH, text: formatJaasServerSection(users) } },
   });
   return compareSecurity({
     from: source.withHosts(runtime),
@@ -48,6 +48,6 @@ function compareWithTarget(users: string) {
   });
 }
 
-function formatServerSection(users: string): string {
+function formatJaasServerSection(users: string): string {
   return `Server { org.apache.zookeeper.server.auth.DigestLoginModule required ${users}; };`;
 }

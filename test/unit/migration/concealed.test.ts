@@ -26,7 +26,7 @@ const buildPlan = (steps: readonly Step[]): Plan => ({
   stages: [{ phase: "prepare", steps }],
 });
 
-function buildVerifyRun(password: string, verify: readonly UserCommand[]) {
+function buildVerifyArgsAndPlan(password: string, verify: readonly UserCommand[]) {
   const args = buildMigrationArgs({
     consumers: [{ ...CLICKHOUSE, query: { password } }],
     verify: { ck: verify },
@@ -41,7 +41,7 @@ function findJournalsContaining(args: MigrationArgs, text: string): string[] {
 
 test("a failed command that prints a secret leaves it in no journal and no log", async () => {
   writeFileSync(join(fake.folder, "client.xml"), "<password>hunter2</password>");
-  const { args, plan } = buildVerifyRun("hunter2", [{ run: `cat ${fake.folder}/client.xml; false` }]);
+  const { args, plan } = buildVerifyArgsAndPlan("hunter2", [{ run: `cat ${fake.folder}/client.xml; false` }]);
   const progress = addProgressLog(caller, fake.folder);
   // Log the error's message as `withMoveRecovery` does in production, so that a leak would reach the progress log.
   await withMigrationSession(args, progress, (session) => session.run(plan)).catch((error: Error) =>
@@ -54,7 +54,7 @@ test("a failed command that prints a secret leaves it in no journal and no log",
 
 test("a secret appears in no matched text, quoted output, progress line or error cause", async () => {
   const run = `echo 'hunter"2'`;
-  const { args, plan } = buildVerifyRun('hunter"2', [
+  const { args, plan } = buildVerifyArgsAndPlan('hunter"2', [
     { run, expect: "h.*" },
     { run, expect: "other" },
   ]);
@@ -90,7 +90,7 @@ test("a secret is found in an item of jvm.flags that has two flags", () => {
 describe("the content of files", () => {
   const JAAS =
     'Server {\n  org.apache.zookeeper.server.auth.DigestLoginModule required\n  user_app="hunter2";\n};\n';
-  const writeLocal = () => {
+  const writeLocalJaasFile = () => {
     writeFileSync(join(fake.folder, "zk-new2.jaas"), JAAS);
     return { localPath: join(fake.folder, "{host}.jaas") };
   };
@@ -98,7 +98,7 @@ describe("the content of files", () => {
   test.each([
     ["text", () => ({ text: JAAS })],
     ["base64", () => ({ base64: Buffer.from(JAAS).toString("base64") })],
-    ["localPath", writeLocal],
+    ["localPath", writeLocalJaasFile],
   ])("is concealed when it is given as %s, also if only a password is printed", (_, giveContent) => {
     const files = { jaas: { path: "/etc/zk/jaas.conf", ...giveContent() } };
     const secrets = collectMigrationSecrets(buildMigrationArgs({ target: buildEnsembleInput({ files }) }));
@@ -111,19 +111,25 @@ describe("the content of files", () => {
 });
 
 test("the secrets of both ensembles and the consumers are all collected", () => {
-  const login = (host: string, password: string) => ({ connection: { host, password } });
+  const buildHostWithPassword = (host: string, password: string) => ({ connection: { host, password } });
   const args = buildMigrationArgs({
-    source: { ...EXISTING_ENSEMBLE, hosts: { "zk-old1": login("10.0.0.11", "secret-1") } },
+    source: { ...EXISTING_ENSEMBLE, hosts: { "zk-old1": buildHostWithPassword("10.0.0.11", "secret-1") } },
     target: buildEnsembleInput({ secretSettings: { "ssl.keyStore.password": "secret-2" } }),
     consumers: [
-      { ...CLICKHOUSE, hosts: { ck1: login("10.0.0.31", "secret-3") }, query: { password: "secret-4" } },
+      {
+        ...CLICKHOUSE,
+        hosts: { ck1: buildHostWithPassword("10.0.0.31", "secret-3") },
+        query: { password: "secret-4" },
+      },
     ],
   });
   expect(collectMigrationSecrets(args).sort()).toEqual([1, 2, 3, 4].map((number) => `secret-${number}`));
 });
 
 test("a failed command shows the end of both streams", async () => {
-  const { args, plan } = buildVerifyRun("hunter22", [{ run: "echo no route to db; seq 20 >&2; exit 3" }]);
+  const { args, plan } = buildVerifyArgsAndPlan("hunter22", [
+    { run: "echo no route to db; seq 20 >&2; exit 3" },
+  ]);
   await expect(withMigrationSession(args, caller, (session) => session.run(plan))).rejects.toThrow(
     /exit code 3: no route to db\n15\n/,
   );

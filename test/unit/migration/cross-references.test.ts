@@ -12,7 +12,7 @@ import {
   buildServingFacts,
 } from "../zookeeper/samples";
 import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
-import { fakeNames } from "../sockets";
+import { fakeNameResolution } from "../sockets";
 
 const source = toEnsemble("source", { ...EXISTING_ENSEMBLE, clientPort: 2181 });
 const target = toEnsemble("target", buildEnsembleArgs());
@@ -20,9 +20,9 @@ const named = fakeEnsemble("target", ["new1.example"]);
 
 const KNOWN: Readonly<Record<string, string>> = { "zk-new1": "10.0.0.21", "new1.example": "10.0.0.21" };
 
-async function findReferences(members: Readonly<Record<string, string>>, other = target) {
+async function listCrossReferenceProblems(members: Readonly<Record<string, string>>, other = target) {
   const runtime = new FakeRuntime(["zk-old1"]);
-  fakeNames(runtime.host("zk-old1"), KNOWN);
+  fakeNameResolution(runtime.host("zk-old1"), KNOWN);
   const config = buildRunningConfig(
     { "server.1": "zk-old1:2888:3888", "other.1": "10.0.0.21", ...members },
     "/etc/zookeeper/zoo.cfg",
@@ -36,7 +36,7 @@ test.each([
   ["by a name, as its own host resolves it", "zk-new1:2888:3888"],
   ["as one address of several", "10.0.0.9:2888:3888|zk-new1:2888:3888:observer;2181"],
 ])("finds a server of the other ensemble %s", async (_, value) => {
-  expect(await findReferences({ "server.4": value })).toEqual([
+  expect(await listCrossReferenceProblems({ "server.4": value })).toEqual([
     expect.stringMatching(
       /^zk-old1:\/etc\/zookeeper\/zoo\.cfg: found server\.4=.*, a server of the other ensemble;/,
     ),
@@ -44,12 +44,15 @@ test.each([
 });
 
 test("finds an address in the configuration when the other ensemble is declared by name", async () => {
-  expect(await findReferences({ "server.4": "10.0.0.21:2888:3888" }, named)).toHaveLength(1);
+  expect(await listCrossReferenceProblems({ "server.4": "10.0.0.21:2888:3888" }, named)).toHaveLength(1);
 });
 
 test("reports nothing for unrelated ensembles, or for a name that does not resolve", async () => {
   expect(
-    await findReferences({ "server.2": "10.0.0.12:2888:3888", "server.3": "[fe80::1]:2888:3888" }),
+    await listCrossReferenceProblems({
+      "server.2": "10.0.0.12:2888:3888",
+      "server.3": "[fe80::1]:2888:3888",
+    }),
   ).toEqual([]);
-  expect(await findReferences({ "server.2": "nowhere:2888:3888" })).toEqual([]);
+  expect(await listCrossReferenceProblems({ "server.2": "nowhere:2888:3888" })).toEqual([]);
 });

@@ -32,7 +32,7 @@ import {
   buildHostArgs,
 } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
-import { createServerSockets, fakeServerProcess, fakeSockets, formatOwnAddress } from "../sockets";
+import { createServerSockets, fakeServerProcess, fakeSockets, formatFibTrie } from "../sockets";
 import { fakeDataDirectory } from "../data-files";
 import type { FakeHost } from "../fake-host";
 
@@ -53,9 +53,11 @@ export const fake = {
 jest.mock("../../../core/host/ssh", () => ({
   openHost: async (name: string) => fake.runtime.host(name),
 }));
-jest.mock("../../../core/migration/preflight/try-hosts", () => ({ tryHosts: async () => undefined }));
+jest.mock("../../../core/migration/preflight/try-hosts", () => ({
+  tryHostPrerequisites: async () => undefined,
+}));
 jest.mock("../../../core/migration/preflight/check-commands", () => ({
-  checkCommands: async () => [],
+  checkUserCommands: async () => [],
 }));
 jest.mock("../../../core/zookeeper/server/data/inspect-files", () => ({
   ...jest.requireActual<object>("../../../core/zookeeper/server/data/inspect-files"),
@@ -71,14 +73,15 @@ beforeEach(() => {
     toStepArguments(buildMigrationArgs()),
   );
   fake.writtenSince = [];
-  for (const host of fake.runtime.hosts.values()) fakePreflight(fakeDataDirectory(fakeEmptyFirewall(host)));
+  for (const host of fake.runtime.hosts.values())
+    fakePreflightScripts(fakeDataDirectory(fakeEmptyFirewall(host)));
   setServerState(OLD, "serving");
   setServerState(NEW, "stopped");
 });
 afterEach(() => rmSync(fake.folder, { recursive: true }));
 
 /** Fakes the preflight scripts for a bare host: no Java, systemd, other migration, management agent or scheduled job. */
-function fakePreflight(host: FakeHost): void {
+function fakePreflightScripts(host: FakeHost): void {
   const noOutput = { code: 0, stdout: "", stderr: "" };
   host
     .on(inspectHostScript, () => inspectHostScript.parse(noOutput))
@@ -118,7 +121,7 @@ export function setServerState(
     host.dial = async () => createFakeServerSocket(state);
     host.files.set(file, Buffer.from([`dataDir=${dataDir}`, ...members, cfg].join("\n")));
     host.files.set(`${dataDir}/myid`, Buffer.from(name.slice(-1)));
-    host.files.set("/proc/net/fib_trie", formatOwnAddress(`10.0.0.${tens}${name.slice(-1)}`));
+    host.files.set("/proc/net/fib_trie", formatFibTrie(`10.0.0.${tens}${name.slice(-1)}`));
     const connections = client ? [["10.0.0.11:2181", "10.0.0.99:49152"] as const] : [];
     fakeSockets(host, how === "stopped" ? {} : { ...createServerSockets(file), connections });
     fakeServerProcess(host);
@@ -149,7 +152,7 @@ export function createDataDirectory(): string {
 }
 
 /** Replaces the step's host with one that runs scripts in a real shell, and returns the step's handler and context. */
-export function runStepInShell(step: Step, state: FakeServerState = "stopped") {
+export function prepareStepInShell(step: Step, state: FakeServerState = "stopped") {
   const host = createShellHost(step.host);
   host.dial = async () => createFakeServerSocket(state);
   fake.runtime.hosts.set(step.host, host);

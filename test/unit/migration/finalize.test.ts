@@ -5,7 +5,7 @@ import {
   buildMigrationArgs,
   buildHistoryAfterMove,
   OLD,
-  runStepInShell,
+  prepareStepInShell,
 } from "./fake-migration";
 import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -29,7 +29,7 @@ const CLEANING = { finalized: true, cleanUpSource: true };
 function prepareCleanUpStep(dataDir: string) {
   const source = toEnsemble("source", { ...EXISTING_ENSEMBLE, dataDir, clientPort: 1 });
   fake.runtime.withArguments({ ensemble: () => source });
-  return runStepInShell(cleanSourceStep(source.server("zk-old1")));
+  return prepareStepInShell(cleanSourceStep(source.server("zk-old1")));
 }
 
 test("finalizing undoes a standby, and disables the old servers unless the move left them running", () => {
@@ -65,15 +65,16 @@ test("cleanUpSource is refused where the source serves others, also if the argum
 
 test("cleanUpSource is refused where the source has taken writes, whatever is accepted", async () => {
   const args = buildMigrationArgs({ ...CLEANING, acceptDataLoss: true });
-  const check = () => checkFinalize({ runtime: fake.runtime, args, history: buildHistoryAfterMove(args) });
-  expect(await check()).toEqual([]);
+  const runFinalizeCheck = () =>
+    checkFinalize({ runtime: fake.runtime, args, history: buildHistoryAfterMove(args) });
+  expect(await runFinalizeCheck()).toEqual([]);
   fake.writtenSince = ["create /others"];
-  expect(await check()).toMatchObject([{ found: expect.stringContaining("create /others") }]);
+  expect(await runFinalizeCheck()).toMatchObject([{ found: expect.stringContaining("create /others") }]);
 });
 
 describe("with forwardClientPort", () => {
   /** @param expires the time left on the client's entry in zk-old2's list of forwarded clients, which keeps entries for 7 days */
-  function checkWithClient(expires: string) {
+  function checkFinalizeWithForwardedClient(expires: string) {
     const args = buildMigrationArgs({ finalized: true, forwardClientPort: true });
     fake.runtime.host("zk-old2").on(listForwardedClientsScript, () =>
       listForwardedClientsScript.parse({
@@ -86,13 +87,13 @@ describe("with forwardClientPort", () => {
   }
 
   test("finalizing is refused while a client still uses an old address", async () => {
-    expect(await checkWithClient("6d23h59m55s")).toMatchObject([
+    expect(await checkFinalizeWithForwardedClient("6d23h59m55s")).toMatchObject([
       { code: "old-addresses-in-use", found: expect.stringContaining("192.0.2.7 through zk-old2") },
     ]);
   });
 
   test("finalizing is accepted once the last client has been gone for over a minute", async () => {
-    expect(await checkWithClient("6d23h58m")).toEqual([]);
+    expect(await checkFinalizeWithForwardedClient("6d23h58m")).toEqual([]);
   });
 });
 

@@ -8,7 +8,7 @@ import { createMoveOperation } from "../../../core/engine/operation";
 import { listSteps } from "../../../core/engine/step";
 import { JOURNAL_FORMAT, toStoredPlan, type StoredPlan } from "../../../core/engine/stored-plan";
 import { getMigrationDirectory } from "../../../core/journal/state-directory";
-import { attachChoices } from "../../../core/migration/plan/choices";
+import { attachArgumentFingerprint } from "../../../core/migration/plan/choices";
 import { getMigrationId, type MigrationArgs } from "../../../core/migration/state/args";
 import { moveData } from "../../../core/migration/operations/move";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
@@ -26,9 +26,10 @@ import { FakeHost } from "../fake-host";
 
 const getJournalPath = (args: MigrationArgs) =>
   `${getMigrationDirectory(getMigrationId(args))}/journal.jsonl`;
-const findHostsWithText = (args: MigrationArgs, text: string) =>
+const findHostsWithTextInJournal = (args: MigrationArgs, text: string) =>
   [...OLD, ...NEW].filter((name) => fake.runtime.host(name).files.get(getJournalPath(args))?.includes(text));
-const readLocked = (args: MigrationArgs) => withMigrationSession(args, caller, (session) => session.runs());
+const readRunsUnderLock = (args: MigrationArgs) =>
+  withMigrationSession(args, caller, (session) => session.runs());
 
 function writeJournal(args: MigrationArgs, lines: readonly unknown[], hosts = ["zk-old3"]): void {
   const text = lines.map((line) => JSON.stringify(line)).join("\n");
@@ -36,7 +37,7 @@ function writeJournal(args: MigrationArgs, lines: readonly unknown[], hosts = ["
 }
 
 /** Builds the journal entries of a move that was interrupted during the given step. */
-function buildInterruptedMove(
+function buildInterruptedMoveEntries(
   step: object,
   { run = "r", ...more }: Partial<StoredPlan> & { run?: string } = {},
 ) {
@@ -72,9 +73,9 @@ test.each([[["zk-old3"]], [OLD]])(
   async (hosts) => {
     const args = buildMigrationArgs({ active: "source" });
     const proof = join(fake.folder, "ran");
-    writeJournal(args, buildInterruptedMove(buildTouchStep(proof)), hosts);
+    writeJournal(args, buildInterruptedMoveEntries(buildTouchStep(proof)), hosts);
     await expect(moveData(args, "source", caller)).rejects.toThrow("None of it was run");
-    const copiedTo = findHostsWithText(args, "touch").filter((name) => !hosts.includes(name));
+    const copiedTo = findHostsWithTextInJournal(args, "touch").filter((name) => !hosts.includes(name));
     expect({ ran: existsSync(proof), copiedTo }).toEqual({ ran: false, copiedTo: [] });
   },
 );
@@ -84,7 +85,7 @@ describe.each([
   [JOURNAL_FORMAT - 1, JOURNAL_FORMAT - 1],
   [JOURNAL_FORMAT + 1, JOURNAL_FORMAT + 1],
 ])("a journal in format %d", (shown, format) => {
-  const begin = { ...buildInterruptedMove({})[0], format, plan: "of another shape" };
+  const begin = { ...buildInterruptedMoveEntries({})[0], format, plan: "of another shape" };
 
   test.each(["source", "target"] as const)(
     "is refused with active: %s, even on one host, and not copied",
@@ -99,7 +100,7 @@ describe.each([
       };
       await expect(previewMigration(args, caller)).rejects.toMatchObject(refusal);
       await expect(moveData(args, active, caller)).rejects.toMatchObject(refusal);
-      expect(findHostsWithText(args, "another shape")).toEqual(["zk-old3"]);
+      expect(findHostsWithTextInJournal(args, "another shape")).toEqual(["zk-old3"]);
     },
   );
 
@@ -119,8 +120,8 @@ test("a forged run is not resumed, though it has the fingerprint of the argument
   const proof = join(fake.folder, "ran");
   writeJournal(
     args,
-    buildInterruptedMove(buildTouchStep(proof), {
-      choices: attachChoices(planMoveOffline(args, "target"), args).choices,
+    buildInterruptedMoveEntries(buildTouchStep(proof), {
+      choices: attachArgumentFingerprint(planMoveOffline(args, "target"), args).choices,
     }),
   );
   expect(await runPreview(args)).toContain(`touch ${proof}`);
@@ -134,7 +135,7 @@ test("the command from the arguments is shown and run, whatever the journal clai
   const args = buildMigrationArgs({ active: "source", consumers: [{ ...CLICKHOUSE, writers }] });
   writeJournal(
     args,
-    buildInterruptedMove({
+    buildInterruptedMoveEntries({
       ...buildTouchStep(forged),
       params: { consumer: "ck", list: "pause", index: 0 },
       undo: `touch ${forged}`,
@@ -149,7 +150,7 @@ test("the command from the arguments is shown and run, whatever the journal clai
 
 test("the preview refuses a forged step, and shows its command instead of its description", async () => {
   const args = buildMigrationArgs({ active: "source" });
-  writeJournal(args, buildInterruptedMove(buildTouchStep("/pwned")));
+  writeJournal(args, buildInterruptedMoveEntries(buildTouchStep("/pwned")));
   const shown = await runPreview(args);
   expect(shown).toContain("touch /pwned");
   expect(shown).not.toContain("clean up");
@@ -158,7 +159,7 @@ test("the preview refuses a forged step, and shows its command instead of its de
 test("a forged description of a genuine step is replaced with the real description", async () => {
   const args = buildMigrationArgs({ active: "source" });
   const start = listSteps(planMoveOffline(args, "target")).find(({ kind }) => kind === "zk.start");
-  writeJournal(args, buildInterruptedMove({ ...start, undo: "look\u001b[8m" }));
+  writeJournal(args, buildInterruptedMoveEntries({ ...start, undo: "look\u001b[8m" }));
   expect(await previewMigration(args, caller)).toMatchObject({
     plan: { steps: ["01 zk-new1  stop"] },
   });
@@ -166,32 +167,32 @@ test("a forged description of a genuine step is replaced with the real descripti
 
 test("lines that are not entries count as not written, and are not copied", async () => {
   const args = buildMigrationArgs();
-  const climbing = buildInterruptedMove(
+  const climbing = buildInterruptedMoveEntries(
     { host: "zk-new1", kind: "zk.backUpData", params: {} },
     { run: "x/../../../etc" },
   );
   writeJournal(args, [null, 7, {}, { ...climbing[0], run: "r", plan: { stages: 1 } }, ...climbing]);
-  expect(await readLocked(args)).toEqual([]);
-  expect(findHostsWithText(args, "null")).toEqual(["zk-old3"]);
+  expect(await readRunsUnderLock(args)).toEqual([]);
+  expect(findHostsWithTextInJournal(args, "null")).toEqual(["zk-old3"]);
 });
 
 test("the user's own run is copied to hosts that lack it, but not a forged result in it", async () => {
   const args = buildMigrationArgs();
-  const lines = buildInterruptedMove({}, toStoredPlan(planMoveOffline(args, "target")));
+  const lines = buildInterruptedMoveEntries({}, toStoredPlan(planMoveOffline(args, "target")));
   const result = { path: "/etc/shadow" };
   writeJournal(args, [...lines, { ...lines[1], seq: 2, event: "done", step: "compact", found: "", result }]);
-  await readLocked(args);
-  expect(findHostsWithText(args, '"begin"')).toEqual([...OLD, ...NEW]);
-  expect(findHostsWithText(args, "shadow")).toEqual(["zk-old3"]);
+  await readRunsUnderLock(args);
+  expect(findHostsWithTextInJournal(args, '"begin"')).toEqual([...OLD, ...NEW]);
+  expect(findHostsWithTextInJournal(args, "shadow")).toEqual(["zk-old3"]);
 });
 
 test("a run that has ended on a quorum is copied, though a consumer was removed since", async () => {
   const args = buildMigrationArgs();
   const before = buildMigrationArgs({ consumers: [CLICKHOUSE] });
-  const lines = buildInterruptedMove({}, toStoredPlan(planMoveOffline(before, "target")));
+  const lines = buildInterruptedMoveEntries({}, toStoredPlan(planMoveOffline(before, "target")));
   writeJournal(args, [...lines, { ...lines[1], seq: 2, event: "end", outcome: "undone" }], OLD);
-  await readLocked(args);
-  expect(findHostsWithText(args, '"begin"')).toEqual([...OLD, ...NEW]);
+  await readRunsUnderLock(args);
+  expect(findHostsWithTextInJournal(args, '"begin"')).toEqual([...OLD, ...NEW]);
 });
 
 test("forged traits of a stopped source add no command or directory to the rollback's plan", () => {
@@ -205,7 +206,7 @@ test("forged traits of a stopped source add no command or directory to the rollb
   const forward = buildFakeRun({
     plan: { title: "", operation: createMoveOperation("target"), stages: [{ phase: "prepare", steps }] },
   });
-  expect(applyRecordedTraits(source, { servers: [] }, forward)).toEqual(source.with(limits));
+  expect(applyRecordedTraits(source, { servers: [] }, forward)).toEqual(source.withTraits(limits));
 });
 
 test("the three old hosts are enough for the lock and the journal if five new ones are gone", async () => {
@@ -218,5 +219,5 @@ test("the three old hosts are enough for the lock and the journal if five new on
   });
   for (const name of Object.keys(args.target.hosts))
     fake.runtime.hosts.set(name, Object.assign(new FakeHost(name), { down: "no route" }));
-  expect(await readLocked(args)).toEqual([]);
+  expect(await readRunsUnderLock(args)).toEqual([]);
 });

@@ -36,20 +36,20 @@ interface Situation {
   readonly input?: Partial<EnsembleInput>;
 }
 
-async function inspectMembers(
+async function checkMembersForLostData(
   members: readonly (keyof typeof DATA)[],
   { journal = [], wasInstalled, input }: Situation = {},
 ) {
   const runtime = new FakeRuntime(NAMES).withArguments(buildInstallArguments(buildEnsembleArgs(input)));
   for (const host of runtime.hosts.values()) host.on(readJournalsScript, () => []);
   const store = new RemoteJournal(runtime.migration, [...runtime.hosts.values()]);
-  for (const [number, event] of journal.entries()) await recordRun(runtime, store, event, number);
+  for (const [number, event] of journal.entries()) await writeRunToJournal(runtime, store, event, number);
   const data = members.map((kind, index) => ({ name: NAMES[index]!, ...DATA[kind] }));
   const { findings, problems } = await findLostData(runtime, data, { wasInstalled });
   return { findings, codes: problems.map(({ code }) => code) };
 }
 
-async function recordRun(
+async function writeRunToJournal(
   runtime: FakeRuntime,
   store: JournalStore,
   event: Event,
@@ -73,7 +73,7 @@ async function recordRun(
   await journal.write(event === "interrupted" ? [] : [{ event: "end", outcome: "done" }]);
 }
 
-test.each<[string, Parameters<typeof inspectMembers>]>([
+test.each<[string, Parameters<typeof checkMembersForLostData>]>([
   ["a first installation", [["none", "none", "none"]]],
   ["a first installation that was interrupted", [["unused", "none", "none"], { journal: ["interrupted"] }]],
   [
@@ -90,17 +90,17 @@ test.each<[string, Parameters<typeof inspectMembers>]>([
   ],
   ["members that all have their data", [["full", "full", "full"]]],
 ])("nothing is reported for %s", async (_, given) => {
-  expect(await inspectMembers(...given)).toEqual({ findings: [], codes: [] });
+  expect(await checkMembersForLostData(...given)).toEqual({ findings: [], codes: [] });
 });
 
 test("one member without data is named, and needs no consent", async () => {
-  expect(await inspectMembers(["full", "none", "full"])).toEqual({
+  expect(await checkMembersForLostData(["full", "none", "full"])).toEqual({
     findings: ["zk-new2: has no data"],
     codes: [],
   });
 });
 
-test.each<[string, Parameters<typeof inspectMembers>]>([
+test.each<[string, Parameters<typeof checkMembersForLostData>]>([
   ["two wiped members", [["none", "none", "full"]]],
   ["two members without their logs", [["snapshot", "snapshot", "full"]]],
   ["a wiped member and an unreachable one", [["none", "full"]]],
@@ -111,8 +111,11 @@ test.each<[string, Parameters<typeof inspectMembers>]>([
   ],
   ["all hosts rebuilt", [["none", "none", "none"], { wasInstalled: true }]],
 ])("consent is needed for %s", async (_, [members, situation]) => {
-  expect((await inspectMembers(members, situation)).codes).toEqual(["empty-majority"]);
-  const accepted = await inspectMembers(members, { ...situation, input: { acceptEmptyMajority: true } });
+  expect((await checkMembersForLostData(members, situation)).codes).toEqual(["empty-majority"]);
+  const accepted = await checkMembersForLostData(members, {
+    ...situation,
+    input: { acceptEmptyMajority: true },
+  });
   expect(accepted).toEqual({
     findings: expect.arrayContaining([expect.stringMatching(/^zk-new1: has /)]),
     codes: [],
@@ -120,6 +123,6 @@ test.each<[string, Parameters<typeof inspectMembers>]>([
 });
 
 test("the member with the data is not started into a quorum that has formed without it", async () => {
-  const { codes } = await inspectMembers(["serves an empty tree", "serves an empty tree", "full"]);
+  const { codes } = await checkMembersForLostData(["serves an empty tree", "serves an empty tree", "full"]);
   expect(codes).toEqual(["member-ahead-of-leader"]);
 });

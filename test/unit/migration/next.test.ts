@@ -217,12 +217,10 @@ test("a consumer is repointed after the move, and its repointing is resumed unle
 
 test("a migration is settled even if clean-up on unreachable hosts remains", () => {
   const rest = readHistory(buildRuns(STATES["undone but for folders out of reach"] ?? []));
-  const listActions = (active: ActiveSide) => decideNextActions(rest, buildGoal({ active }));
-  expect([isSettled(listActions("source")), isSettled(listActions("target")), isSettled([])]).toEqual([
-    true,
-    false,
-    true,
-  ]);
+  const listNextActions = (active: ActiveSide) => decideNextActions(rest, buildGoal({ active }));
+  expect([isSettled(listNextActions("source")), isSettled(listNextActions("target")), isSettled([])]).toEqual(
+    [true, false, true],
+  );
 });
 
 function describeDecision(specs: readonly RunSpec[], goal: Partial<Goal>): string {

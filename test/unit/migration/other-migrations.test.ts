@@ -50,7 +50,11 @@ function buildJournal(...runs: readonly RunSpec[]): Entry[] {
 }
 
 /** Builds fake hosts for both ensembles, and gives the listed hosts the migration's journal. */
-function createRuntime(migration: string, entries: readonly Entry[], hosts: readonly string[] = EVERYWHERE) {
+function createRuntimeWithJournal(
+  migration: string,
+  entries: readonly Entry[],
+  hosts: readonly string[] = EVERYWHERE,
+) {
   const runtime = new FakeRuntime(EVERYWHERE);
   const text = entries.map((entry) => `\n${JSON.stringify(entry)}\n`).join("");
   for (const name of EVERYWHERE) {
@@ -62,7 +66,7 @@ function createRuntime(migration: string, entries: readonly Entry[], hosts: read
   return runtime;
 }
 
-const getRefusalMessage = (runtime: FakeRuntime, own: readonly Entry[] = []) =>
+const getConflictRefusalMessage = (runtime: FakeRuntime, own: readonly Entry[] = []) =>
   refuseConflictingMigration(runtime, args, readHistory(reconstructRuns(own))).then(
     () => "",
     (error: Error) => error.message,
@@ -71,7 +75,9 @@ const getRefusalMessage = (runtime: FakeRuntime, own: readonly Entry[] = []) =>
 const MIGRATED_JOURNAL = buildJournal([FORWARD, "done"]);
 
 test("another migration's data on the target is refused, with its journal's location and the fix", async () => {
-  expect(await getRefusalMessage(createRuntime("migration-2", MIGRATED_JOURNAL, NEW))).toBe(
+  expect(
+    await getConflictRefusalMessage(createRuntimeWithJournal("migration-2", MIGRATED_JOURNAL, NEW)),
+  ).toBe(
     `${FOLDER}/migration-2 on zk-new1, zk-new2, zk-new3: found another migration of these hosts, whose data is on its target: ` +
       "move to the target, begun 2026-01-02T03:04:05Z; expected the source and target of that migration, or one that is back on " +
       "its source or finalized. Nothing was changed. Set the hosts and ports of source and target back to what they were, and run " +
@@ -82,30 +88,32 @@ test("another migration's data on the target is refused, with its journal's loca
 
 test("the refusal also applies to a migration that has already been rolled back once", async () => {
   const own = buildJournal([FORWARD, "done"], [BACK, "done"]);
-  expect(await getRefusalMessage(createRuntime("migration-2", MIGRATED_JOURNAL), own)).toContain(
-    "[another-migration]",
-  );
+  expect(
+    await getConflictRefusalMessage(createRuntimeWithJournal("migration-2", MIGRATED_JOURNAL), own),
+  ).toContain("[another-migration]");
 });
 
 test("another unfinished migration is refused in either direction, and an undone rollback is not its last move", async () => {
-  expect(await getRefusalMessage(createRuntime("migration-2", buildJournal([FORWARD])))).toContain(
-    "half done: move to the target",
-  );
   expect(
-    await getRefusalMessage(createRuntime("migration-2", buildJournal([FORWARD, "done"], [BACK]))),
+    await getConflictRefusalMessage(createRuntimeWithJournal("migration-2", buildJournal([FORWARD]))),
+  ).toContain("half done: move to the target");
+  expect(
+    await getConflictRefusalMessage(
+      createRuntimeWithJournal("migration-2", buildJournal([FORWARD, "done"], [BACK])),
+    ),
   ).toContain("half done: move to the source");
   const stayed = buildJournal([FORWARD, "done"], [BACK, "undone"]);
-  expect(await getRefusalMessage(createRuntime("migration-2", stayed))).toContain(
+  expect(await getConflictRefusalMessage(createRuntimeWithJournal("migration-2", stayed))).toContain(
     "on its target: move to the target",
   );
 });
 
 test("a single reachable target host is enough to find the other migration", async () => {
-  const runtime = createRuntime("migration-2", MIGRATED_JOURNAL);
+  const runtime = createRuntimeWithJournal("migration-2", MIGRATED_JOURNAL);
   for (const name of [...OLD, "zk-new1", "zk-new2"]) runtime.host(name).down = "no route";
-  expect(await getRefusalMessage(runtime)).toContain("migration-2 on zk-new3: found");
+  expect(await getConflictRefusalMessage(runtime)).toContain("migration-2 on zk-new3: found");
   runtime.host("zk-new3").down = "no route";
-  expect(await getRefusalMessage(runtime)).toBe("");
+  expect(await getConflictRefusalMessage(runtime)).toBe("");
 });
 
 test.each<[string, string, readonly Entry[], readonly string[]]>([
@@ -120,13 +128,21 @@ test.each<[string, string, readonly Entry[], readonly string[]]>([
   ["one that was undone", "migration-2", buildJournal([FORWARD, "undone"]), EVERYWHERE],
   ["one that brought the data to what is the source now", "migration-2", MIGRATED_JOURNAL, OLD],
 ])("no conflict is reported for %s", async (_what, migration, entries, hosts) => {
-  expect(await getRefusalMessage(createRuntime(migration, entries, hosts))).toBe("");
+  expect(await getConflictRefusalMessage(createRuntimeWithJournal(migration, entries, hosts))).toBe("");
 });
 
 test("a migration that has moved data, even partly, is never blocked from rolling back", async () => {
-  expect(await getRefusalMessage(createRuntime("migration-2", MIGRATED_JOURNAL), MIGRATED_JOURNAL)).toBe("");
   expect(
-    await getRefusalMessage(createRuntime("migration-2", MIGRATED_JOURNAL), buildJournal([FORWARD])),
+    await getConflictRefusalMessage(
+      createRuntimeWithJournal("migration-2", MIGRATED_JOURNAL),
+      MIGRATED_JOURNAL,
+    ),
+  ).toBe("");
+  expect(
+    await getConflictRefusalMessage(
+      createRuntimeWithJournal("migration-2", MIGRATED_JOURNAL),
+      buildJournal([FORWARD]),
+    ),
   ).toBe("");
 });
 
@@ -141,29 +157,39 @@ describe("an ensemble whose data rolled back", () => {
     [FORWARD, "done"],
     [buildRepointOperation("target"), "done"],
   ];
-  const listConsumersAfterRuns = async (hosts: typeof OLD_HOSTS | undefined, ...runs: readonly RunSpec[]) => {
-    const [found] = await findMigrationsOnHosts(createRuntime("migration-2", buildJournal(...runs)), NEW);
+  const listRemainingConsumersAfterRuns = async (
+    hosts: typeof OLD_HOSTS | undefined,
+    ...runs: readonly RunSpec[]
+  ) => {
+    const [found] = await findMigrationsOnHosts(
+      createRuntimeWithJournal("migration-2", buildJournal(...runs)),
+      NEW,
+    );
     return listRemainingConsumers(buildEnsembleArgs(hosts && { hosts }), found!);
   };
 
   test("is in use until its consumers are repointed or the data is migrated again", async () => {
-    expect(await listConsumersAfterRuns(undefined, ...migrated)).toEqual([]);
-    expect(await listConsumersAfterRuns(undefined, ...migrated, [BACK, undefined, started])).toEqual([]);
+    expect(await listRemainingConsumersAfterRuns(undefined, ...migrated)).toEqual([]);
+    expect(await listRemainingConsumersAfterRuns(undefined, ...migrated, [BACK, undefined, started])).toEqual(
+      [],
+    );
     const back: readonly RunSpec[] = [...migrated, [BACK, "done", started]];
-    expect(await listConsumersAfterRuns(undefined, ...back)).toEqual(["ck"]);
-    expect(await listConsumersAfterRuns(undefined, ...back, [buildRepointOperation("source")])).toEqual([
-      "ck",
-    ]);
-    expect(await listConsumersAfterRuns(undefined, ...back, [FORWARD])).toEqual(["ck"]);
+    expect(await listRemainingConsumersAfterRuns(undefined, ...back)).toEqual(["ck"]);
     expect(
-      await listConsumersAfterRuns(undefined, ...back, [buildRepointOperation("source"), "done"]),
+      await listRemainingConsumersAfterRuns(undefined, ...back, [buildRepointOperation("source")]),
+    ).toEqual(["ck"]);
+    expect(await listRemainingConsumersAfterRuns(undefined, ...back, [FORWARD])).toEqual(["ck"]);
+    expect(
+      await listRemainingConsumersAfterRuns(undefined, ...back, [buildRepointOperation("source"), "done"]),
     ).toEqual([]);
-    expect(await listConsumersAfterRuns(undefined, ...back, [FORWARD, "done"])).toEqual([]);
+    expect(await listRemainingConsumersAfterRuns(undefined, ...back, [FORWARD, "done"])).toEqual([]);
   });
 
   test("is not in use if it is the rollback's destination, or if both ensembles keep serving", async () => {
-    expect(await listConsumersAfterRuns(OLD_HOSTS, ...migrated, [BACK, "done", started])).toEqual([]);
+    expect(await listRemainingConsumersAfterRuns(OLD_HOSTS, ...migrated, [BACK, "done", started])).toEqual(
+      [],
+    );
     // This case is a tree rollback, which only waits for the source to serve and starts none of its servers.
-    expect(await listConsumersAfterRuns(undefined, ...migrated, [BACK, "done", joined])).toEqual([]);
+    expect(await listRemainingConsumersAfterRuns(undefined, ...migrated, [BACK, "done", joined])).toEqual([]);
   });
 });

@@ -3,10 +3,10 @@ import type { Entry } from "../../../core/engine/journal";
 import { createOwnershipEntry } from "../../../core/engine/journal";
 import { findOtherOwner } from "../../../core/migration/session/owner";
 
-const log = () => undefined;
+const discardLog = () => undefined;
 const at = "2026-01-02T03:04:05Z";
-const earlier = { log, urns: ["urn:zookeeper"] };
-const renamed = { log, urns: ["urn:renamed"] };
+const earlier = { log: discardLog, urns: ["urn:zookeeper"] };
+const renamed = { log: discardLog, urns: ["urn:renamed"] };
 
 function buildOwnerEntries(...urns: readonly string[]): Entry[] {
   return urns.reduce<Entry[]>(
@@ -27,8 +27,8 @@ test("the resource that was created last is the owner, regardless of the order o
 test("there is no other owner if the caller has an alias, no owner was recorded, or the caller has no URN", () => {
   const entries = buildOwnerEntries("urn:zookeeper");
   expect(
-    findOtherOwner(entries, "migration", { log, urns: ["urn:renamed", "urn:zookeeper"] }),
+    findOtherOwner(entries, "migration", { log: discardLog, urns: ["urn:renamed", "urn:zookeeper"] }),
   ).toBeUndefined();
   expect(findOtherOwner([], "migration", renamed)).toBeUndefined();
-  expect(findOtherOwner(entries, "migration", { log })).toBeUndefined();
+  expect(findOtherOwner(entries, "migration", { log: discardLog })).toBeUndefined();
 });

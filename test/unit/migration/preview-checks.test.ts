@@ -33,7 +33,7 @@ const APP = {
 };
 
 /** @returns the arguments, and the user's commands that were run */
-function declareApp({ isHealthy }: { isHealthy: boolean }) {
+function setUpAppConsumer({ isHealthy }: { isHealthy: boolean }) {
   const host = fake.runtime.host("ck1");
   host.files.set("/etc/app.properties", Buffer.from("zk=10.0.0.11:2181\n"));
   host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
@@ -58,11 +58,13 @@ async function withFastClock<Result>(act: () => Promise<Result>): Promise<Result
 }
 
 test("a consumer whose health command fails is refused, with the command's output", async () => {
-  expect(await runPreview(declareApp({ isHealthy: false }).args)).toMatch(/app health.*connection refused/);
+  expect(await runPreview(setUpAppConsumer({ isHealthy: false }).args)).toMatch(
+    /app health.*connection refused/,
+  );
 });
 
 test("checks that write something are not run, but listed", async () => {
-  const { args, commands } = declareApp({ isHealthy: true });
+  const { args, commands } = setUpAppConsumer({ isHealthy: true });
   const shown = await previewMigration(args, caller);
   expect(commands).toEqual(["app health"]);
   expect(shown).toMatchObject({
@@ -74,25 +76,25 @@ test("checks that write something are not run, but listed", async () => {
 
 test("the target's quorum is checked unless the ensemble is still to be installed", async () => {
   const args = buildMigrationArgs({ strategy: { kind: "tree", roots: ["/app"] } });
-  const check = (isInstallPending: boolean) =>
+  const runChecks = (isInstallPending: boolean) =>
     runPreviewChecks(fake.runtime.withArguments(toStepArguments(args)), planMoveOffline(args, "target"), {
       isInstallPending: async () => isInstallPending,
     });
-  expect(await check(true)).toEqual({
+  expect(await runChecks(true)).toEqual({
     problems: [],
     leftToUp: expect.arrayContaining([expect.stringContaining("quorum")]),
   });
-  expect((await withFastClock(() => check(false))).problems).toMatchObject([
+  expect((await withFastClock(() => runChecks(false))).problems).toMatchObject([
     { found: expect.stringContaining("zk-new1 refused") },
   ]);
 });
 
 test("finalizing needs a target that serves", async () => {
   const args = buildMigrationArgs();
-  const check = () => runPreviewChecks(fake.runtime, planFinalize(args, buildHistoryAfterMove(args)));
-  expect((await withFastClock(check)).problems).toMatchObject([{ code: "check-step-failed" }]);
+  const runChecks = () => runPreviewChecks(fake.runtime, planFinalize(args, buildHistoryAfterMove(args)));
+  expect((await withFastClock(runChecks)).problems).toMatchObject([{ code: "check-step-failed" }]);
   setServerState(NEW, "serving");
-  expect(await check()).toEqual({ problems: [], leftToUp: [] });
+  expect(await runChecks()).toEqual({ problems: [], leftToUp: [] });
 });
 
 describe("an unfinished run whose leader has changed", () => {
@@ -113,8 +115,8 @@ describe("an unfinished run whose leader has changed", () => {
   });
 
   test("is not checked once writes are paused", async () => {
-    const isStop = ({ kind }: { kind: string }) => kind === "zk.stop";
-    expect(await runChecksAfterStages(({ steps }) => steps.some(isStop))).toEqual({
+    const isStopStep = ({ kind }: { kind: string }) => kind === "zk.stop";
+    expect(await runChecksAfterStages(({ steps }) => steps.some(isStopStep))).toEqual({
       problems: [],
       leftToUp: [],
     });
@@ -122,14 +124,14 @@ describe("an unfinished run whose leader has changed", () => {
 });
 
 test("up calls no check of its own: the preview calls each of them too", () => {
-  const listCheckCalls = (file: string) => {
+  const listChecksCalledInFile = (file: string) => {
     const source = readFileSync(`core/migration/operations/${file}`, "utf8");
     const imported = source.match(/^import \{[^}]*\}/gm)?.join() ?? "";
     const names = imported.match(/\b(check|refuse|try|plan)[A-Z]\w*/g) ?? [];
     return names.filter((name) => new RegExp(`\\b${name}\\(`).test(source.replace(/^import [^;]*;/gm, "")));
   };
-  const inPreview = listCheckCalls("preview.ts");
-  const inUp = listCheckCalls("move.ts");
+  const inPreview = listChecksCalledInFile("preview.ts");
+  const inUp = listChecksCalledInFile("move.ts");
   expect(inUp).toContain("checkMigration");
   // The preview may omit `checkQuorumServes`, which refuses nothing and only decides how to continue after a failed undo.
   expect(inUp.filter((name) => !inPreview.includes(name))).toEqual(["checkQuorumServes"]);

@@ -2,19 +2,21 @@
 import { fake, buildMigrationArgs, buildHistoryAfterMove } from "./fake-migration";
 import { readHistory } from "../../../core/migration/state/history";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { checkRemovedData } from "../../../core/migration/operations/removed-data";
+import { checkRemovalLosesNoWrites } from "../../../core/migration/operations/removed-data";
 import { buildFakeRun } from "../engine/fake-execution";
 
 test("writes on a target since its rollback are not deleted", async () => {
   const args = buildMigrationArgs();
   const rollback = buildFakeRun({ id: "run-2", plan: planMoveOffline(args, "source"), outcome: "done" });
   const rolledBack = readHistory([...buildHistoryAfterMove(args).runs, rollback]);
-  const check = (...histories: (typeof rolledBack)[]) =>
-    checkRemovedData(fake.runtime.ensemble("target"), histories);
-  expect(await check(rolledBack)).toEqual([]);
+  const checkTargetDataRemoval = (...histories: (typeof rolledBack)[]) =>
+    checkRemovalLosesNoWrites(fake.runtime.ensemble("target"), histories);
+  expect(await checkTargetDataRemoval(rolledBack)).toEqual([]);
 
   fake.writtenSince = ["create /late"];
 
-  expect(await check(rolledBack)).toMatchObject([{ found: expect.stringContaining("create /late") }]);
-  expect(await check()).toEqual([]);
+  expect(await checkTargetDataRemoval(rolledBack)).toMatchObject([
+    { found: expect.stringContaining("create /late") },
+  ]);
+  expect(await checkTargetDataRemoval()).toEqual([]);
 });

@@ -9,7 +9,7 @@ import { parseMigration } from "../inputs";
 
 const CLICKHOUSE = { kind: "clickhouse", hosts: buildHostArgs(["ck1"], "10.0.0.31") };
 
-function findFenceCheck(to: ActiveSide, options: object = {}) {
+function findFenceCheckStep(to: ActiveSide, options: object = {}) {
   const args = parseMigration({
     source: EXISTING_ENSEMBLE,
     target: buildEnsembleInput(),
@@ -22,8 +22,8 @@ function findFenceCheck(to: ActiveSide, options: object = {}) {
 }
 
 test("in both directions, the abandoned ensemble must stay stopped until its consumers have moved", () => {
-  expect(findFenceCheck("target")).toMatchObject({ host: "zk-old1", holdsUntil: "edit ck1" });
-  expect(findFenceCheck("source")).toMatchObject({
+  expect(findFenceCheckStep("target")).toMatchObject({ host: "zk-old1", holdsUntil: "edit ck1" });
+  expect(findFenceCheckStep("source")).toMatchObject({
     host: "zk-new1",
     holdsUntil: "edit ck1",
     params: { side: "target" },
@@ -37,15 +37,17 @@ test("in a rolling restart, the abandoned ensemble must stay stopped until the l
     files: [{ path: "/etc/app.properties", key: "zk" }],
     ...{ restart: "restart", stop: "stop", health: "health" },
   };
-  expect(findFenceCheck("target", { consumers: { app } })).toMatchObject({ holdsUntil: "restart app app2" });
+  expect(findFenceCheckStep("target", { consumers: { app } })).toMatchObject({
+    holdsUntil: "restart app app2",
+  });
 });
 
 test("a shared ensemble keeps serving: the source with fence consumersOnly, and both sides of a tree move", () => {
-  expect(findFenceCheck("target", { fence: "consumersOnly" })).toBeUndefined();
-  expect(findFenceCheck("source", { fence: "consumersOnly" })).toBeDefined();
+  expect(findFenceCheckStep("target", { fence: "consumersOnly" })).toBeUndefined();
+  expect(findFenceCheckStep("source", { fence: "consumersOnly" })).toBeDefined();
   const strategy = { kind: "tree", roots: ["/pegasus"] };
-  expect(findFenceCheck("target", { strategy })).toBeUndefined();
-  expect(findFenceCheck("source", { strategy })).toBeUndefined();
+  expect(findFenceCheckStep("target", { strategy })).toBeUndefined();
+  expect(findFenceCheckStep("source", { strategy })).toBeUndefined();
 });
 
 const PEGASUS = {

@@ -7,7 +7,7 @@ import { getOppositeSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { moveData } from "../../../core/migration/operations/move";
 import { handlers } from "../../../core/migration/session/handlers";
-import { alwaysApply } from "../../../core/zookeeper/steps/definition/define-step";
+import { createAlwaysApplyObserver } from "../../../core/zookeeper/steps/definition/define-step";
 import { expiredSessionError } from "../../../core/zookeeper/relay/diverged";
 import { copyLogTail } from "../../../core/zookeeper/steps/tail/copy-log-tail";
 import { FakeDiskHost } from "../zookeeper/steps/fake-disk-host";
@@ -23,7 +23,7 @@ beforeEach(() => {
     jest.replaceProperty(handlers, kind, {
       ...handler,
       canSkipUndo: undefined,
-      observe: alwaysApply("done", "not done yet"),
+      observe: createAlwaysApplyObserver("done", "not done yet"),
       async apply({ step: { id, params } }) {
         await failing[id]?.();
         applied.push(id);

@@ -7,7 +7,7 @@ import {
   buildHistoryAfterMove,
   NEW,
   OLD,
-  runStepInShell,
+  prepareStepInShell,
   setServerState,
 } from "./fake-migration";
 import { describeUndo } from "../../../core/engine/plan-text";
@@ -35,7 +35,7 @@ async function planRollbackWithArgs(now: object, then = now): Promise<Plan> {
   ).plan;
 }
 
-const formatUndo = (of: Plan, begunSteps = listSteps(of)) =>
+const describeUndoOfSteps = (of: Plan, begunSteps = listSteps(of)) =>
   describeUndo({ plan: of, begunSteps }).join("\n");
 
 test.each(["serving", "stopped"] as const)(
@@ -59,12 +59,15 @@ test("accepting other clients of the target does not stop a source that others s
 });
 
 test("a rollback that fails early restarts the source only if the journal shows it as shared", async () => {
-  const formatEarlyUndo = (of: Plan) => formatUndo(of, listSteps({ stages: of.stages.slice(0, 3) }));
-  expect(formatEarlyUndo(planMoveOffline(buildMigrationArgs(SHARED), "source"))).toMatch(/zk-old1.* start/);
-  expect(formatEarlyUndo(await planRollbackWithArgs({ strategy: "snapshot" }, SHARED))).toMatch(
+  const describeUndoOfFirstStages = (of: Plan) =>
+    describeUndoOfSteps(of, listSteps({ stages: of.stages.slice(0, 3) }));
+  expect(describeUndoOfFirstStages(planMoveOffline(buildMigrationArgs(SHARED), "source"))).toMatch(
     /zk-old1.* start/,
   );
-  expect(formatEarlyUndo(await planRollbackWithArgs(SHARED, { strategy: "snapshot" }))).not.toMatch(
+  expect(describeUndoOfFirstStages(await planRollbackWithArgs({ strategy: "snapshot" }, SHARED))).toMatch(
+    /zk-old1.* start/,
+  );
+  expect(describeUndoOfFirstStages(await planRollbackWithArgs(SHARED, { strategy: "snapshot" }))).not.toMatch(
     /zk-old1.* start/,
   );
 });
@@ -75,7 +78,7 @@ test("after a rollback or standby is undone, the old servers still cannot start"
   fake.runtime.withArguments(toStepArguments(args));
   const steps = listSteps(planMoveOffline(args, "source")).filter(({ host }) => host === "zk-old1");
   const server = { dataDir, dataLogDir: dataDir, alone: false };
-  const start = runStepInShell(
+  const start = prepareStepInShell(
     steps.find(({ kind }) => kind === "zk.start")!,
     "follower",
   );
@@ -91,7 +94,7 @@ test("after a rollback or standby is undone, the old servers still cannot start"
 test.each(["live", "snapshot"])(
   "undoing a move by %s stops the target before it starts the source",
   (strategy) => {
-    expect(formatUndo(planMoveOffline(buildMigrationArgs({ strategy }), "target"))).toMatch(
+    expect(describeUndoOfSteps(planMoveOffline(buildMigrationArgs({ strategy }), "target"))).toMatch(
       /^01 zk-new1 +stop zk-new1, zk-new2, zk-new3;/,
     );
   },
@@ -112,12 +115,12 @@ test("a target that does not answer does not count as unused", async () => {
 });
 
 test.each(["zk-old2", "zk-new2"])("a rollback is planned by snapshot while %s is down", async (name) => {
-  const isPlannedLive = async () =>
+  const isRollbackPlannedLive = async () =>
     listSteps(await planRollbackWithArgs({})).some(({ kind }) => kind === "zk.replicate");
   setServerState(OLD, "stopped");
-  expect(await isPlannedLive()).toBe(true);
+  expect(await isRollbackPlannedLive()).toBe(true);
   fake.runtime.host(name).down = "no route";
-  expect(await isPlannedLive()).toBe(false);
+  expect(await isRollbackPlannedLive()).toBe(false);
 });
 
 test("a rollback from a target without a leader is planned by snapshot", async () => {

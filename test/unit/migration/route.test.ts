@@ -24,7 +24,7 @@ const buildArgs = (strategy: unknown, more = {}) =>
   parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), strategy, ...more });
 const getMigrationRoute = (strategy: unknown, more = {}) =>
   getRequestedRoute(buildArgs(strategy, more), "target");
-const buildHistory = (strategy: unknown, more = {}) =>
+const buildHistoryAfterMigration = (strategy: unknown, more = {}) =>
   readHistory([
     buildFakeRun({ plan: planMoveOffline(buildArgs(strategy, more), "target"), outcome: "done" }),
   ]);
@@ -85,15 +85,20 @@ test.each([
 });
 
 test("a repointing respects the recorded move, even if the arguments have changed", () => {
-  expect(chooseRepointRoute(buildArgs("snapshot"), buildHistory("live"), "target").strategy).toBe("live");
-  expect(chooseRepointRoute(buildArgs("auto"), buildHistory("auto", SHARED), "target").fromKeepsServing).toBe(
-    true,
-  );
+  expect(
+    chooseRepointRoute(buildArgs("snapshot"), buildHistoryAfterMigration("live"), "target").strategy,
+  ).toBe("live");
+  expect(
+    chooseRepointRoute(buildArgs("auto"), buildHistoryAfterMigration("auto", SHARED), "target")
+      .fromKeepsServing,
+  ).toBe(true);
 });
 
 test("a repointing with auto stays as it was reviewed, although the move went by snapshot", () => {
   const reviewed = chooseRepointRoute(buildArgs("auto"), readHistory([]), "target");
-  expect(chooseRepointRoute(buildArgs("auto"), buildHistory("snapshot"), "target")).toEqual(reviewed);
+  expect(chooseRepointRoute(buildArgs("auto"), buildHistoryAfterMigration("snapshot"), "target")).toEqual(
+    reviewed,
+  );
 });
 
 test.each([
@@ -105,7 +110,7 @@ test.each([
   [NONE, buildTreeStrategy("/a"), 1, 0],
 ])("after %j, %j is refused %i times for a repointing, %i for a rollback", (...row) => {
   const [then, now, ...refused] = row;
-  const history = buildHistory(then);
+  const history = buildHistoryAfterMigration(then);
   expect([
     checkRouteAfterMove(chooseRepointRoute(buildArgs(now), history, "target"), history).length,
     checkRollbackRoute(chooseRollbackRoute(buildArgs(now), getMigrationRoute(then)), getMigrationRoute(then))

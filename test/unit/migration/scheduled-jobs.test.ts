@@ -10,7 +10,7 @@ import { previewMigration } from "../../../core/migration/operations/preview";
 import { fakeEnsemble } from "../runtime";
 import { createShellHost } from "../shell";
 
-async function findWarnings(files: Readonly<Record<string, string>>): Promise<string> {
+async function findScheduledJobWarnings(files: Readonly<Record<string, string>>): Promise<string> {
   for (const [path, content] of Object.entries(files)) {
     mkdirSync(dirname(join(fake.folder, path)), { recursive: true });
     writeFileSync(join(fake.folder, path), `${content}\n`);
@@ -43,13 +43,13 @@ test.each<[string, string, Record<string, string>?]>([
   ["/etc/tmpfiles.d/zk.conf", "e /srv/zk/txn/version-2 - - - 7d"],
   ["/usr/lib/tmpfiles.d/srv.conf", "d /srv 0755 root root 30d"],
 ])("%s is named, and its content is not quoted", async (path, content, others = {}) => {
-  const warnings = await findWarnings({ [path]: content, ...others });
+  const warnings = await findScheduledJobWarnings({ [path]: content, ...others });
   expect(warnings).toContain(`zk1: scheduled jobs touch the data directory (${path}).`);
   expect(warnings).not.toContain("hunter2");
 });
 
 test("jobs that leave the data alone are not named", async () => {
-  const warnings = await findWarnings({
+  const warnings = await findScheduledJobWarnings({
     "/etc/cron.d/other": "# find /srv/zk/data -delete\n*/5 * * * * root cd / && df /srv",
     "/etc/cron.daily/other": 'rm -f /srv/zk/data-export/* /tmp/srv "$CACHE"/*',
     "/etc/tmpfiles.d/zk.conf": "d /srv/zk/data 0750 zookeeper zookeeper -",

@@ -14,10 +14,10 @@ import {
 import { getRequestedRoute } from "../../../core/migration/state/route";
 import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
 import { listServerNames, listObserverNames } from "../../../core/zookeeper/server/ensemble";
-import { parseExisting } from "../inputs";
+import { parseExistingEnsemble } from "../inputs";
 import { ABSENT } from "../../../core/engine/fact";
 
-const args = parseExisting(EXISTING_ENSEMBLE);
+const args = parseExistingEnsemble(EXISTING_ENSEMBLE);
 const plain = toEnsemble("source", args);
 const running = plain.servers.map(({ name }) =>
   buildServingFacts(plain, name, "follower", {
@@ -80,5 +80,7 @@ test("servers without a quorum report their flags but not their version", () => 
 test("observers are known from the move", () => {
   const listObservers = (run: Run) =>
     listObserverNames(applyRecordedTraits(plain, { servers: stopped }, run));
-  expect(listObservers(buildMigrationRun(source.with({ observers: ["zk-old3"] })))).toEqual(["zk-old3"]);
+  expect(listObservers(buildMigrationRun(source.withTraits({ observers: ["zk-old3"] })))).toEqual([
+    "zk-old3",
+  ]);
 });

@@ -21,7 +21,7 @@ function buildRun(operation: Operation, outcome?: Outcome, begun = [stopping]): 
 }
 
 const ASKED = { consumers: ["ck"], active: "target" } as const;
-const formatLastLine = (...runs: readonly Run[]) => formatWriteStatus(readHistory(runs), ASKED);
+const formatWriteStatusAfterRuns = (...runs: readonly Run[]) => formatWriteStatus(readHistory(runs), ASKED);
 
 test.each<[string, readonly Run[]]>([
   ["nothing has happened", []],
@@ -35,11 +35,11 @@ test.each<[string, readonly Run[]]>([
     ],
   ],
 ])("writes are not paused if %s", (_, runs) => {
-  expect(formatLastLine(...runs)).toBe(WRITES_NOT_PAUSED);
+  expect(formatWriteStatusAfterRuns(...runs)).toBe(WRITES_NOT_PAUSED);
 });
 
 test("past the fence of an unfinished move, both options are shown, with finishing first", () => {
-  expect(formatLastLine(buildRun(createMoveOperation("target")))).toBe(
+  expect(formatWriteStatusAfterRuns(buildRun(createMoveOperation("target")))).toBe(
     "WRITES ARE PAUSED: ck cannot write, because the move to the target is half done.\n" +
       "  Continue to target: run the same command again.\n" +
       "  Or return to source: pulumi config set active source && pulumi up",
@@ -55,7 +55,10 @@ test("past the fence of an unfinished move, both options are shown, with finishi
 
 test("repeating the command is advised only for the side that the command requests", () => {
   expect(
-    formatLastLine(buildRun(createMoveOperation("target"), "done"), buildRun(createMoveOperation("source"))),
+    formatWriteStatusAfterRuns(
+      buildRun(createMoveOperation("target"), "done"),
+      buildRun(createMoveOperation("source")),
+    ),
   ).toContain(
     "  Continue to source: pulumi config set active source && pulumi up\n" +
       "  Or return to target: run the same command again.",
@@ -65,14 +68,14 @@ test("repeating the command is advised only for the side that the command reques
 test("writes are not paused if a move was undone except on an unused host", () => {
   const check = fakeStep("still leads", { undo: undefined });
   const plan: Plan = { ...buildTestPlan(), stages: [{ phase: "fence", steps: [check, stopping] }] };
-  const formatAfterPartialUndo = (...begunSteps: readonly Step[]) =>
-    formatLastLine(buildFakeRun({ plan, begunSteps, isUndoing: true }));
-  expect(formatAfterPartialUndo(check)).toBe(WRITES_NOT_PAUSED);
-  expect(formatAfterPartialUndo(check, stopping)).toContain("WRITES ARE PAUSED");
+  const formatWriteStatusAfterPartialUndo = (...begunSteps: readonly Step[]) =>
+    formatWriteStatusAfterRuns(buildFakeRun({ plan, begunSteps, isUndoing: true }));
+  expect(formatWriteStatusAfterPartialUndo(check)).toBe(WRITES_NOT_PAUSED);
+  expect(formatWriteStatusAfterPartialUndo(check, stopping)).toContain("WRITES ARE PAUSED");
 });
 
 test("a consumer that has not been repointed is reported as paused", () => {
-  expect(formatLastLine(buildRun(createMoveOperation("target"), "done"))).toContain(
+  expect(formatWriteStatusAfterRuns(buildRun(createMoveOperation("target"), "done"))).toContain(
     "the data is on the target, and ck is not repointed to it yet",
   );
 });

@@ -88,7 +88,7 @@ test("a change that is identical on several hosts is shown once", () => {
   ]);
 });
 
-function summarizeWithConsumer(consumer: object) {
+function summarizePlanWithConsumer(consumer: object) {
   const args = parseMigration({
     source: EXISTING_ENSEMBLE,
     target: buildEnsembleInput(),
@@ -109,7 +109,7 @@ function summarizeWithConsumer(consumer: object) {
 
 test("the preview shows commands and paths in full", () => {
   const [restart, configPath] = ["ck-ctl restart --roles server, keeper", "/etc/a, b edit c.xml"];
-  const summary = summarizeWithConsumer({ ...consumers.stats, restart, configPath });
+  const summary = summarizePlanWithConsumer({ ...consumers.stats, restart, configPath });
   expect(summary.get("Restarts")).toContain(restart);
   expect(summary.get("Edits")).toContain(configPath);
 });
@@ -117,7 +117,7 @@ test("the preview shows commands and paths in full", () => {
 test("the preview shows the start command of Pegasus's meta servers, whatever it begins with", () => {
   const commands = { start: "/bin/meta up a, b", stop: "stop", shell: "shell" };
   const metas = buildHostArgs(["meta1", "meta2"], "10.0.0.41");
-  const summary = summarizeWithConsumer({
+  const summary = summarizePlanWithConsumer({
     kind: "pegasus",
     metas,
     configPath: "/config.ini",
@@ -168,7 +168,7 @@ test.each([
     });
     const route = getRequestedRoute(args, "source");
     const { from, to } = getMoveEnsembles(args, "source");
-    const move = addConsumerFence({ args, route, from, to: to.with({ version }) }, []);
+    const move = addConsumerFence({ args, route, from, to: to.withTraits({ version }) }, []);
     const plan = STRATEGIES.live.offline(move);
     const summary = buildSummary({ args, route, plan, consumers: [] }, []);
     expect(summary.filter(([name, text]) => name === "Warning" && text.includes("ten minutes"))).toHaveLength(

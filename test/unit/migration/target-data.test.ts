@@ -35,7 +35,7 @@ type Write = readonly [path: string, data?: string, when?: "after the rollback"]
 const COPY: readonly Write[] = [["/apps"], ["/apps/kv", "root"], ["/apps/kv/table", "data"]];
 
 /** Builds the journal text of one move to each of `sides`: by default, a migration and its rollback. */
-function createJournal(args: MigrationArgs, sides: readonly ActiveSide[] = ["target", "source"]): string {
+function buildJournalText(args: MigrationArgs, sides: readonly ActiveSide[] = ["target", "source"]): string {
   const results = {
     [String(distribute.id)]: { name: "snapshot.1", zxid: "1", sha256: "", ...SUMS },
     [String(tail.id)]: { lastZxid: "9", zxid: "9" },
@@ -59,7 +59,7 @@ function createJournal(args: MigrationArgs, sides: readonly ActiveSide[] = ["tar
   return entries.map((entry) => `${JSON.stringify(entry)}\n`).join("");
 }
 
-function encodeLog(writes: readonly Write[]): Buffer {
+function encodeTransactionLog(writes: readonly Write[]): Buffer {
   const txns = writes.map(([path, data = "", when], index) => {
     const body = toUnframedBytes(new JuteWriter().string(path).string(data).int(0).boolean(false).int(1));
     const txn = createTxn({ session: 1n, cxid: index, type: OpCode.create, body }, BigInt(index + 2));
@@ -70,7 +70,7 @@ function encodeLog(writes: readonly Write[]): Buffer {
 }
 
 /** Gives the stopped target a log with `writes`, and stores `journal` as that of an earlier rehearsal migration. */
-function leaveOnTarget(
+function fakeLeftoverTargetData(
   journal: string,
   writes: readonly Write[],
   { disabled = [] as readonly string[] } = {},
@@ -87,14 +87,14 @@ function leaveOnTarget(
       logs: [{ name: "log.2", bytes: 100 }],
     }));
     const readStream = async (path: string) =>
-      Readable.from([path.endsWith("log.2") ? encodeLog(writes) : encodeSnapshot(EMPTY_TREE)]);
+      Readable.from([path.endsWith("log.2") ? encodeTransactionLog(writes) : encodeSnapshot(EMPTY_TREE)]);
     Object.assign(host, { readStream });
   }
 }
 
 describe("a whole move after a tree", () => {
   test("is accepted", async () => {
-    leaveOnTarget(createJournal(buildMigrationArgs(TREE)), COPY);
+    fakeLeftoverTargetData(buildJournalText(buildMigrationArgs(TREE)), COPY);
     expect(await runPreview(buildMigrationArgs(WHOLE))).toBe("accepted");
   });
 
@@ -109,7 +109,7 @@ describe("a whole move after a tree", () => {
       "/apps/kv/theirs",
     ],
   ])("is refused for another client's data %s", async (_, writes, path) => {
-    leaveOnTarget(createJournal(buildMigrationArgs(TREE)), writes);
+    fakeLeftoverTargetData(buildJournalText(buildMigrationArgs(TREE)), writes);
     expect(await runPreview(buildMigrationArgs(WHOLE))).toContain(`did not put there: ${path}"`);
   });
 
@@ -118,7 +118,7 @@ describe("a whole move after a tree", () => {
       ...TREE,
       target: buildEnsembleInput({ hosts: buildHostArgs(["zk-third"], "10.0.0.41") }),
     });
-    leaveOnTarget(createJournal(elsewhere), COPY);
+    fakeLeftoverTargetData(buildJournalText(elsewhere), COPY);
     expect(await runPreview(buildMigrationArgs(WHOLE))).toContain("target-has-data");
   });
 });
@@ -127,7 +127,9 @@ describe.each([
   ["a whole move", WHOLE],
   ["a tree", TREE],
 ])("%s after a whole move from another source", (_, strategy) => {
-  beforeEach(() => leaveOnTarget(createJournal(buildMigrationArgs(WHOLE)), COPY, { disabled: NEW }));
+  beforeEach(() =>
+    fakeLeftoverTargetData(buildJournalText(buildMigrationArgs(WHOLE)), COPY, { disabled: NEW }),
+  );
 
   test("is accepted", async () => {
     expect(await runPreview(buildMigrationArgs(strategy))).toBe("accepted");
@@ -140,20 +142,20 @@ describe.each([
 });
 
 describe("a tree", () => {
-  async function listSteps(change: object = {}): Promise<string> {
+  async function previewTreeMoveAsJson(change: object = {}): Promise<string> {
     const shown = await previewMigration(buildMigrationArgs({ ...TREE, ...change }), caller);
     return JSON.stringify(shown);
   }
 
   test("backs up the data that a whole move left on every server, including one that missed the rollback", async () => {
-    leaveOnTarget(createJournal(buildMigrationArgs(WHOLE)), COPY, { disabled: NEW.slice(0, 2) });
-    expect(await listSteps()).toMatch(
+    fakeLeftoverTargetData(buildJournalText(buildMigrationArgs(WHOLE)), COPY, { disabled: NEW.slice(0, 2) });
+    expect(await previewTreeMoveAsJson()).toMatch(
       /zk-new1, zk-new2, zk-new3 +rename the outdated version-2.*zk-new1, zk-new2, zk-new3 +start.*wait for one leader/,
     );
   });
 
   test("starts a target that waits for its data, and backs nothing up", async () => {
-    const steps = await listSteps({ target: buildEnsembleInput({ startsWithData: true }) });
+    const steps = await previewTreeMoveAsJson({ target: buildEnsembleInput({ startsWithData: true }) });
     expect(steps).toMatch(/zk-new1, zk-new2, zk-new3 +start.*wait for one leader/);
     expect(steps).not.toContain("outdated");
   });

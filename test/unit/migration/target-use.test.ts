@@ -13,7 +13,7 @@ const target = fakeEnsemble("target", ["zk-new1"]).withHosts(runtime);
 const now = parseSrvr(SRVR_3_4_14).zxid ?? 0n;
 
 /** Builds the run of a live move. `zxid` is the target's last zxid after the cutover. */
-function buildLiveRun(zxid: bigint): Run {
+function buildLiveMoveRun(zxid: bigint): Run {
   const params = { donor: "zk-old1", supportsContainers: true, fencedBy: [] };
   const step = cutover.step({ from: fakeEnsemble("source", ["zk-old1"]), to: target }, { params });
   const plan: Run["plan"] = {
@@ -39,6 +39,6 @@ function buildLiveRun(zxid: bigint): Run {
 }
 
 test("the target of a live move counts as used once a client has written to it after the cutover", async () => {
-  expect(await detectUseSinceMove(buildLiveRun(now), target)).toBe("untouched");
-  expect(await detectUseSinceMove(buildLiveRun(now - 1n), target)).toBe("touched");
+  expect(await detectUseSinceMove(buildLiveMoveRun(now), target)).toBe("untouched");
+  expect(await detectUseSinceMove(buildLiveMoveRun(now - 1n), target)).toBe("touched");
 });

@@ -4,7 +4,7 @@ import { hostsSchema } from "../../../core/arguments/hosts";
 import { createConsumerStepDefiner } from "../../../core/consumers/define-step";
 import type { ConsumerEndpoints, ConsumerDriver } from "../../../core/consumers/driver";
 import type { Phase, Stage } from "../../../core/engine/step";
-import { alwaysApply } from "../../../core/zookeeper/steps/definition/define-step";
+import { createAlwaysApplyObserver } from "../../../core/zookeeper/steps/definition/define-step";
 
 const schema = z.strictObject({ kind: z.literal("toy"), name: z.string(), players: hostsSchema });
 type ToyArgs = z.output<typeof schema>;
@@ -14,7 +14,7 @@ export const play = createConsumerStepDefiner(schema)({
   role: "prepare",
   params: z.object({ game: z.string(), back: z.string().optional() }),
   describe: ({ params }) => ({ action: params.game, undo: params.back }),
-  observe: alwaysApply("played", "not played yet"),
+  observe: createAlwaysApplyObserver("played", "not played yet"),
   apply: async () => undefined,
 });
 

@@ -23,7 +23,7 @@ beforeEach(() => {
   setServerState(NEW, "serving");
 });
 
-async function listFindings(
+async function listVerificationFindings(
   history: History = buildHistoryAfterMove(buildMigrationArgs()),
   change: object = {},
 ) {
@@ -36,17 +36,17 @@ async function listFindings(
 }
 
 /** Simulates the firewall rule of a replicating server, which is reachable only at the reserved address. */
-function closeToClients(name: string, state: FakeServerState): void {
+function closeClientPort(name: string, state: FakeServerState): void {
   fake.runtime.host(name).dial = async (_port, address) =>
     createFakeServerSocket(address === RESERVED_ADDRESS ? state : "stopped");
 }
 
-function setState(name: string, state: FakeServerState): void {
+function setFakeServerState(name: string, state: FakeServerState): void {
   fake.runtime.host(name).dial = async () => createFakeServerSocket(state);
 }
 
 /** Makes the host unreachable for the operator only. Its server still answers other hosts. */
-function cutOff(name: string, state: FakeServerState): void {
+function disconnectHostFromOperator(name: string, state: FakeServerState): void {
   const host = fake.runtime.host(name);
   host.down = "no route";
   host.network = undefined;
@@ -55,37 +55,37 @@ function cutOff(name: string, state: FakeServerState): void {
 }
 
 test("finds nothing when only the target serves", async () => {
-  expect(await listFindings()).toEqual([]);
+  expect(await listVerificationFindings()).toEqual([]);
 });
 
 test("a target that serves only behind its firewall rule is critical", async () => {
-  for (const [index, name] of NEW.entries()) closeToClients(name, index === 0 ? "leader" : "follower");
-  expect(await listFindings()).toEqual([
+  for (const [index, name] of NEW.entries()) closeClientPort(name, index === 0 ? "leader" : "follower");
+  expect(await listVerificationFindings()).toEqual([
     expect.stringMatching(/^critical: .*1 leader, and 0 of 3 voters open to clients.*ensemble-not-serving/),
     ...NEW.map((name) => expect.stringMatching(`^warning: ${name}: \\w+, but closed to clients`) as string),
   ]);
 });
 
 test("one closed server is a warning that names its address", async () => {
-  closeToClients("zk-new3", "follower");
-  expect(await listFindings()).toEqual([
+  closeClientPort("zk-new3", "follower");
+  expect(await listVerificationFindings()).toEqual([
     expect.stringMatching(/^warning: zk-new3: .* no answer at 10\.0\.0\.23:2181/),
   ]);
 });
 
 test("followers whose leader is gone do not accept writes", async () => {
-  setState("zk-new1", "stopped");
-  expect((await listFindings())[0]).toMatch(/^critical: .*0 leaders, and 2 of 3 voters open/);
+  setFakeServerState("zk-new1", "stopped");
+  expect((await listVerificationFindings())[0]).toMatch(/^critical: .*0 leaders, and 2 of 3 voters open/);
 });
 
 test("a server that only the operator cannot reach is observed from its peers", async () => {
-  cutOff("zk-new1", "leader");
-  expect(await listFindings()).toEqual([]);
+  disconnectHostFromOperator("zk-new1", "leader");
+  expect(await listVerificationFindings()).toEqual([]);
 });
 
 test("unreachable servers never count as serving", async () => {
-  for (const name of NEW) cutOff(name, "late");
-  expect(await listFindings()).toEqual([
+  for (const name of NEW) disconnectHostFromOperator(name, "late");
+  expect(await listVerificationFindings()).toEqual([
     expect.stringMatching(/^critical: .*0 of 3 voters open/),
     ...NEW.map((name) => `unknown: ${name}: unreachable; it should serve`),
   ]);
@@ -100,16 +100,18 @@ test("an sshd that forbids connections to other hosts does not make a server loo
       throw new DialFailed(name, "forbidden", { reason: "administratively prohibited", fix: "" });
     };
   }
-  expect(await listFindings()).toEqual([]);
+  expect(await listVerificationFindings()).toEqual([]);
 });
 
 test("a source that serves again is critical, until the migration is finalized", async () => {
   setServerState(OLD, "serving");
-  expect((await listFindings())[0]).toMatch(/^critical: .*source-serves-again/);
+  expect((await listVerificationFindings())[0]).toMatch(/^critical: .*source-serves-again/);
 
   for (const name of OLD)
     fake.runtime.host(name).dial = () => Promise.reject(new Error(`${name} was contacted`));
-  expect(await listFindings({ ...buildHistoryAfterMove(buildMigrationArgs()), finalized: true })).toEqual([]);
+  expect(
+    await listVerificationFindings({ ...buildHistoryAfterMove(buildMigrationArgs()), finalized: true }),
+  ).toEqual([]);
 });
 
 test("a target that serves again after a rollback is critical", async () => {
@@ -120,15 +122,19 @@ test("a target that serves again after a rollback is critical", async () => {
     outcome: "done",
   });
   expect(
-    (await listFindings(readHistory([...buildHistoryAfterMove(buildMigrationArgs()).runs, rollback])))[0],
+    (
+      await listVerificationFindings(
+        readHistory([...buildHistoryAfterMove(buildMigrationArgs()).runs, rollback]),
+      )
+    )[0],
   ).toMatch(/^critical: .*target-serves-again/);
 });
 
 test("a target below the zxid of the cutover has lost acknowledged writes", async () => {
   const buildHistoryWithCutover = (zxid: bigint) =>
     buildHistoryAfterMove(buildMigrationArgs(), new Map([["tail", { lastZxid: "1", zxid: String(zxid) }]]));
-  expect(await listFindings(buildHistoryWithCutover(SERVED_ZXID))).toEqual([]);
-  expect(await listFindings(buildHistoryWithCutover(SERVED_ZXID + 1n))).toEqual([
+  expect(await listVerificationFindings(buildHistoryWithCutover(SERVED_ZXID))).toEqual([]);
+  expect(await listVerificationFindings(buildHistoryWithCutover(SERVED_ZXID + 1n))).toEqual([
     expect.stringMatching(/^critical: .*acknowledged-writes-missing/),
   ]);
 });
@@ -141,7 +147,7 @@ test("after an undo, the source must have reached the zxid of the fence, unless 
     outcome: "undone",
     found: new Map([["data guard", { zxid: String(SERVED_ZXID + 1n) }]]),
   });
-  expect(await listFindings(readHistory([undone]))).toEqual([
+  expect(await listVerificationFindings(readHistory([undone]))).toEqual([
     expect.stringMatching(/^critical: .*acknowledged-writes-missing/),
   ]);
 
@@ -153,7 +159,7 @@ test("after an undo, the source must have reached the zxid of the fence, unless 
     step: "data guard",
     lossAccepted: true,
   } as const;
-  expect(await listFindings(readHistory([{ ...undone, entries: [accepted] }]))).toEqual([]);
+  expect(await listVerificationFindings(readHistory([{ ...undone, entries: [accepted] }]))).toEqual([]);
 });
 
 test("deferred steps are reported until a later run has completed them", async () => {
@@ -161,7 +167,7 @@ test("deferred steps are reported until a later run has completed them", async (
     ...buildHistoryAfterMove(buildMigrationArgs()).runs[0]!,
     deferred: new Set(["open zk-new3"]),
   };
-  expect(await listFindings(readHistory([move]))).toEqual([
+  expect(await listVerificationFindings(readHistory([move]))).toEqual([
     "warning: zk-new3: deferred while it was unreachable: open client port 2181. Once the host is back, run: pulumi up",
   ]);
 
@@ -171,5 +177,5 @@ test("deferred steps are reported until a later run has completed them", async (
     plan: { title: "", operation: { kind: "maintenance" }, stages: [{ phase: "clean up", steps }] },
     results: new Map([["open zk-new3", {}]]),
   });
-  expect(await listFindings(readHistory([move, completion]))).toEqual([]);
+  expect(await listVerificationFindings(readHistory([move, completion]))).toEqual([]);
 });

@@ -11,7 +11,7 @@ import { context, buildSampleRun } from "../report/sample";
 const LIVE: Route = { to: "target", strategy: "live", fromKeepsServing: false, toServesOthers: false };
 
 /** Builds a move with a 1.1 s cutover that pauses only the writers of the consumer named `paused`. */
-function buildMove(route: Route): Run {
+function buildMoveRun(route: Route): Run {
   return buildSampleRun(
     { title: "move", operation: createMoveOperation("target"), route },
     [
@@ -29,7 +29,7 @@ interface RepointingOptions {
   readonly role?: "restart" | "fence";
 }
 
-function buildRepointing(
+function buildRepointRun(
   consumer: string,
   { minute = 2, ends = "done", role = "restart" }: RepointingOptions = {},
 ): Run {
@@ -41,37 +41,41 @@ function buildRepointing(
   );
 }
 
-const FORWARDED_MOVE = buildMove({ ...LIVE, forwards: true });
+const FORWARDED_MOVE = buildMoveRun({ ...LIVE, forwards: true });
 
 test.each([
   ["that is forwarded has the pause of the cutover", FORWARDED_MOVE, "late", 1.1],
   ["whose writers were paused waits for its repointing, despite forwarding", FORWARDED_MOVE, "paused", 150],
-  ["waits for its repointing without forwarding", buildMove(LIVE), "late", 150],
+  ["waits for its repointing without forwarding", buildMoveRun(LIVE), "late", 150],
 ])("a consumer %s", (_, move, consumer, seconds) => {
-  const repointing = buildRepointing(consumer);
+  const repointing = buildRepointRun(consumer);
   expect(findWritePause(readHistory([move]), consumer, repointing)?.seconds).toBe(seconds);
   expect(buildReport([move, repointing], [], context).writePause?.seconds).toBe(seconds);
 });
 
 test("a later repair of a consumer's files does not lengthen the reported pause", () => {
-  const runs = [FORWARDED_MOVE, buildRepointing("paused"), buildRepointing("paused", { minute: 9 })];
+  const runs = [FORWARDED_MOVE, buildRepointRun("paused"), buildRepointRun("paused", { minute: 9 })];
   expect(buildReport(runs, [], context).writePause?.seconds).toBe(150);
 });
 
 describe("the last line", () => {
-  const formatLastLine = (consumers: string[], ...repointings: Run[]) =>
+  const formatWriteStatusAfterRepoints = (consumers: string[], ...repointings: Run[]) =>
     formatWriteStatus(readHistory([FORWARDED_MOVE, ...repointings]), { consumers, active: "target" });
 
   test("says that writes go on if one forwarded consumer has failed while another waits", () => {
-    expect(formatLastLine(["a", "b"], buildRepointing("a", { ends: "failed" }))).toBe(WRITES_NOT_PAUSED);
+    expect(formatWriteStatusAfterRepoints(["a", "b"], buildRepointRun("a", { ends: "failed" }))).toBe(
+      WRITES_NOT_PAUSED,
+    );
   });
 
   test("names only the consumer whose writers were paused", () => {
-    expect(formatLastLine(["late", "paused"])).toContain("the target, and paused is not repointed");
+    expect(formatWriteStatusAfterRepoints(["late", "paused"])).toContain(
+      "the target, and paused is not repointed",
+    );
   });
 
   test("names a forwarded consumer that its failed repointing has stopped", () => {
-    const stopped = buildRepointing("late", { ends: "failed", role: "fence" });
-    expect(formatLastLine(["late"], stopped)).toContain("WRITES ARE PAUSED");
+    const stopped = buildRepointRun("late", { ends: "failed", role: "fence" });
+    expect(formatWriteStatusAfterRepoints(["late"], stopped)).toContain("WRITES ARE PAUSED");
   });
 });

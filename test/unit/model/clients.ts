@@ -1,12 +1,12 @@
 /** The fake clients, and the routing of their connections through the hosts' firewalls. */
 import type { ActiveSide } from "../../../core/engine/operation";
 import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
-import { splitServer } from "../../../core/host/addresses";
+import { splitHostAndPort } from "../../../core/host/addresses";
 import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
 import type { Cluster, Machine, ServerMachine } from "./cluster";
 import { isServer, isServing, LAYOUTS } from "./cluster";
-import { encodeInt, encodeSetCounter } from "./data-files";
-import { commit } from "./zookeeper";
+import { encodeInt, encodeSetCounterTxn } from "./data-files";
+import { commitTxn } from "./zookeeper";
 
 export const CONSUMER_CONFIG = "/etc/app.properties";
 export const CLIENT_TIMEOUT_MS = 30_000;
@@ -20,7 +20,7 @@ export type Route =
  * rules of `port-rule.ts` and `server/forwarding-rules.ts`.
  */
 export function routeToClientPort(cluster: Cluster, from: Machine, address: string, port: number): Route {
-  const server = findMachine(cluster, from, address);
+  const server = findMachineByAddress(cluster, from, address);
   if (server?.outage === "powered off") return { failure: "unanswered" };
   if (!server || !isServer(server) || port !== LAYOUTS[server.side].clientPort) return { failure: "refused" };
   if (address !== RESERVED_ADDRESS) {
@@ -38,7 +38,7 @@ export function routeToClientPort(cluster: Cluster, from: Machine, address: stri
   return server.process ? { server, seenAs: from.address } : { failure: "refused" };
 }
 
-export function findMachine(cluster: Cluster, from: Machine, address: string): Machine | undefined {
+export function findMachineByAddress(cluster: Cluster, from: Machine, address: string): Machine | undefined {
   if (address.startsWith("127.") || address === "::1" || address === from.address) return from;
   return cluster.servers.find((server) => server.address === address);
 }
@@ -46,15 +46,15 @@ export function findMachine(cluster: Cluster, from: Machine, address: string): M
 /**
  * Returns the server that a client on the consumer's host reaches at `address:port`, if that server accepts sessions.
  */
-export function findServingServer(cluster: Cluster, dialled: string) {
-  const [address, port] = splitServer(dialled);
+export function findRouteToServingServer(cluster: Cluster, dialled: string) {
+  const [address, port] = splitHostAndPort(dialled);
   const route = routeToClientPort(cluster, cluster.consumer, address, Number(port));
   return "server" in route && isServing(route.server) ? route : undefined;
 }
 
 /** Simulates one write by a client that is not a declared consumer, using the first of `addresses` that serves. */
-export function writeAsClient(cluster: Cluster, addresses: readonly string[]): void {
-  const route = addresses.map((dialled) => findServingServer(cluster, dialled)).find(Boolean);
+export function writeAsUndeclaredClient(cluster: Cluster, addresses: readonly string[]): void {
+  const route = addresses.map((dialled) => findRouteToServingServer(cluster, dialled)).find(Boolean);
   if (route) incrementCounter(cluster, route.server, 1n);
 }
 
@@ -85,10 +85,11 @@ export function reconnectConsumer(cluster: Cluster): void {
   const { process } = consumer;
   if (!process) return;
   const { connection } = process;
-  if (connection && findServingServer(cluster, connection.dialled)?.server.name === connection.server) return;
+  if (connection && findRouteToServingServer(cluster, connection.dialled)?.server.name === connection.server)
+    return;
   consumer.process = { ...process, connection: undefined };
   for (const dialled of process.servers) {
-    const route = findServingServer(cluster, dialled);
+    const route = findRouteToServingServer(cluster, dialled);
     if (!route) continue;
     const { server, seenAs } = route;
     const isKnown = process.session !== undefined && server.process!.tree.sessions.has(process.session);
@@ -111,11 +112,11 @@ export function reconnectConsumer(cluster: Cluster): void {
 export function openSession(cluster: Cluster, side: ActiveSide): bigint | undefined {
   const session = (1n << 56n) + (BigInt(cluster.nextId++) << 16n);
   const body = encodeInt(CLIENT_TIMEOUT_MS);
-  return commit(cluster, side, { session, cxid: 0, type: OpCode.createSession, body })?.session;
+  return commitTxn(cluster, side, { session, cxid: 0, type: OpCode.createSession, body })?.session;
 }
 
 export function closeSession(cluster: Cluster, side: ActiveSide, session: bigint): void {
-  commit(cluster, side, { session, cxid: 1, type: OpCode.closeSession, body: Buffer.alloc(0) });
+  commitTxn(cluster, side, { session, cxid: 1, type: OpCode.closeSession, body: Buffer.alloc(0) });
 }
 
 /**
@@ -125,8 +126,8 @@ export function closeSession(cluster: Cluster, side: ActiveSide, session: bigint
 function incrementCounter(cluster: Cluster, { side, process }: ServerMachine, session: bigint): void {
   const { counter } = process!.tree;
   if (!counter) return;
-  const request = { session, cxid: 1, type: OpCode.setData, body: encodeSetCounter(counter.version + 1) };
-  if (!commit(cluster, side, request, { isAcknowledged: true })) return;
+  const request = { session, cxid: 1, type: OpCode.setData, body: encodeSetCounterTxn(counter.version + 1) };
+  if (!commitTxn(cluster, side, request, { isAcknowledged: true })) return;
   if (counter.version !== cluster.acknowledged)
     cluster.violations.add(`the ${side} accepted a write although it lacks an earlier one`);
   cluster.acknowledged++;

@@ -116,7 +116,7 @@ export interface Cluster {
 }
 
 /** Creates three source servers, three target servers and one consumer host, all without files or processes. */
-export function createHosts(): Cluster {
+export function createEmptyCluster(): Cluster {
   const createMachine = (name: string, address: string) => ({ name, address, disk: new Disk(), journal: "" });
   const servers = [1, 2, 3].flatMap((id): ServerMachine[] => [
     { ...createMachine(`zk-old${id}`, `10.0.0.1${id}`), side: "source" },

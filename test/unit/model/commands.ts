@@ -19,7 +19,8 @@ const CONSUMER_COMMANDS: Readonly<Record<string, (context: ScriptContext) => unk
   "app restart": ({ cluster }) => startConsumer(cluster),
   "app stop": ({ cluster }) => stopConsumer(cluster),
   "app health"({ cluster, machine }) {
-    if (!cluster.consumer.process?.connection) throw createFailure(machine, "no connection to ZooKeeper");
+    if (!cluster.consumer.process?.connection)
+      throw createCommandFailedError(machine, "no connection to ZooKeeper");
   },
   "app pause": ({ cluster }) => (cluster.consumer.areWritersPaused = true),
   "app resume": ({ cluster }) => (cluster.consumer.areWritersPaused = false),
@@ -32,18 +33,18 @@ const CONSUMER_COMMANDS: Readonly<Record<string, (context: ScriptContext) => unk
 const PROGRAMS: Readonly<Record<string, (context: ScriptContext, ...args: string[]) => string | void>> = {
   true: () => undefined,
   "test -e"({ disk, machine }, path) {
-    if (!disk.exists(path)) throw createFailure(machine, "");
+    if (!disk.exists(path)) throw createCommandFailedError(machine, "");
   },
   "rm -f --": ({ disk }, ...paths) => paths.forEach((path) => disk.remove(path)),
   "stat -c %s"({ disk, machine }, path) {
-    if (!disk.exists(path)) throw createFailure(machine, `${path}: No such file or directory`);
+    if (!disk.exists(path)) throw createCommandFailedError(machine, `${path}: No such file or directory`);
     return String(disk.read(path)?.length);
   },
   "stat -L -c %u:%g": () => "1000:1000",
 };
 
 /** @throws NotModelled */
-export function findUserCommand(command: string): CommandModel {
+export function getUserCommandModel(command: string): CommandModel {
   const model = CONSUMER_COMMANDS[command];
   if (!model) throw new NotModelled(`the user's command "${command}".`, "CONSUMER_COMMANDS in commands.ts");
   return {
@@ -56,7 +57,7 @@ export function findUserCommand(command: string): CommandModel {
 }
 
 /** @throws NotModelled */
-export function findProgram(argv: readonly string[]): CommandModel {
+export function getProgramModel(argv: readonly string[]): CommandModel {
   for (let length = 1; length <= argv.length; length++) {
     const model = PROGRAMS[argv.slice(0, length).join(" ")];
     if (!model) continue;
@@ -71,6 +72,6 @@ export function findProgram(argv: readonly string[]): CommandModel {
   throw new NotModelled(`the program ${JSON.stringify(argv)}.`, "PROGRAMS in commands.ts");
 }
 
-function createFailure({ name }: Machine, output: string): CommandFailed {
+function createCommandFailedError({ name }: Machine, output: string): CommandFailed {
   return new CommandFailed(name, "a command", { code: 1, output });
 }

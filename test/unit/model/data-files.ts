@@ -50,14 +50,14 @@ export function encodeInt(value: number): Buffer {
   return toUnframedBytes(new JuteWriter().int(value));
 }
 
-export function encodeSetCounter(version: number): Buffer {
+export function encodeSetCounterTxn(version: number): Buffer {
   return toUnframedBytes(new JuteWriter().string(COUNTER_PATH).string("").int(version));
 }
 
 export function createTxn(request: Request, zxid: bigint): Txn {
   const { session, cxid, type, body } = request;
   const payload = toUnframedBytes(
-    new JuteWriter().long(session).int(cxid).long(zxid).long(0n).int(type).encoded(body),
+    new JuteWriter().long(session).int(cxid).long(zxid).long(0n).int(type).writeRawBytes(body),
   );
   return { session, cxid, type, body, zxid, payload };
 }
@@ -110,7 +110,7 @@ export function encodeTree(tree: Tree): Buffer {
     writer.long(id).int(timeoutMs);
   });
   writer.int(0);
-  for (const znode of encodeZnodes(tree)) writer.encoded(znode);
+  for (const znode of encodeZnodes(tree)) writer.writeRawBytes(znode);
   return toUnframedBytes(writer.string("/"));
 }
 
@@ -133,7 +133,10 @@ export function decodeSnapshot(snapshot: Buffer, zxid: bigint): Tree {
 }
 
 /** The number of znodes and the digest, as a server reports them. */
-export function summariseTree(tree: Tree): { readonly nodeCount: number; readonly digest: string } {
+export function computeNodeCountAndDigest(tree: Tree): {
+  readonly nodeCount: number;
+  readonly digest: string;
+} {
   const summariser = new TreeSummarizer();
   const view = new ZnodeView();
   for (const znode of encodeZnodes(tree)) {
@@ -163,5 +166,5 @@ function encodeZnode(path: string, { version, mzxid } = { version: 0, mzxid: 0n 
 }
 
 function encodeFileHeader(magic: string): Buffer {
-  return toUnframedBytes(new JuteWriter().encoded(Buffer.from(magic)).int(2).long(0n));
+  return toUnframedBytes(new JuteWriter().writeRawBytes(Buffer.from(magic)).int(2).long(0n));
 }

@@ -48,49 +48,49 @@ export class Disk {
 
   /** Replaces a file, and creates the directories above it. */
   write(path: string, content: Buffer | string): void {
-    this.put(path, { content: typeof content === "string" ? Buffer.from(content) : content });
+    this.putEntry(path, { content: typeof content === "string" ? Buffer.from(content) : content });
   }
 
   /**
    * Replaces the content of a log that the server has appended to. Unlike `write`, this does not count as destroying
    * acknowledged writes.
    */
-  extend(path: string, entry: Entry): void {
+  updateOpenLog(path: string, entry: Entry): void {
     const hasAcknowledged = entry.hasAcknowledged === true || this.entries.get(path)?.hasAcknowledged;
     this.entries.set(path, { ...entry, hasAcknowledged });
   }
 
-  link(path: string, linkTo: string): void {
-    this.put(path, { linkTo });
+  createSymlink(path: string, linkTo: string): void {
+    this.putEntry(path, { linkTo });
   }
 
   makeDirectory(path: string): void {
-    if (path !== "" && !this.entries.has(path)) this.put(path, {});
+    if (path !== "" && !this.entries.has(path)) this.putEntry(path, {});
   }
 
   /** Renames a file or a directory tree, like `mv -T`. */
   move(from: string, to: string): void {
-    for (const [path, entry] of this.subtree(from)) {
+    for (const [path, entry] of this.listSubtree(from)) {
       this.entries.delete(path);
-      this.put(to + path.slice(from.length), entry);
+      this.putEntry(to + path.slice(from.length), entry);
     }
   }
 
   /** Removes a file or a directory tree, like `rm -rf`, and records any removed file that held acknowledged writes. */
   remove(root: string): void {
-    for (const [path, entry] of this.subtree(root)) {
+    for (const [path, entry] of this.listSubtree(root)) {
       if (entry.hasAcknowledged) this.destroyed.push(path);
       this.entries.delete(path);
     }
   }
 
-  private put(path: string, entry: Entry): void {
+  private putEntry(path: string, entry: Entry): void {
     this.makeDirectory(path.slice(0, path.lastIndexOf("/")));
     if (this.entries.get(path)?.hasAcknowledged) this.destroyed.push(path);
     this.entries.set(path, entry);
   }
 
-  private subtree(root: string): [string, Entry][] {
+  private listSubtree(root: string): [string, Entry][] {
     const prefix = `${root}/`;
     return [...this.entries].filter(([path]) => path === root || path.startsWith(prefix));
   }

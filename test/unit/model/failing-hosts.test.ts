@@ -8,8 +8,14 @@ import { prepareCluster, SCENARIOS, runUpWithClients, type Scenario } from "./sc
 import { getOppositeSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { copyCluster, type Cluster } from "./cluster";
-import { cutOff, heal, powerOff, STALLED_LEADER, type Fault } from "./faults";
-import { checkFinished, checkSuccess } from "./invariants";
+import {
+  createSshOutageFault,
+  endAllFaults,
+  createPowerOffFault,
+  STALLED_LEADER,
+  type Fault,
+} from "./faults";
+import { listViolationsAfterFinish, listViolationsAfterSuccess } from "./invariants";
 import { NotModelled } from "./not-modelled";
 import { sampleCases, TIME_LIMIT_MS } from "./sample";
 
@@ -18,19 +24,19 @@ import { sampleCases, TIME_LIMIT_MS } from "./sample";
  * breaks ties in the journal's quorum, and zk-new1 compacts the snapshot.
  */
 const FAULTS: readonly Fault[] = [
-  cutOff("zk-old1"),
-  cutOff("zk-old3"),
-  cutOff("zk-old2", "zk-old3"),
-  cutOff("zk-old1", "zk-old2", "zk-old3"),
-  cutOff("zk-new1"),
-  cutOff("zk-new3"),
-  cutOff("zk-new1", "zk-new2"),
-  cutOff("zk-new1", "zk-new2", "zk-new3"),
-  cutOff("zk-old2", "zk-new2"),
-  powerOff("zk-old3"),
-  powerOff("zk-old1", "zk-old2"),
-  powerOff("zk-new1"),
-  powerOff("zk-new2", "zk-new3"),
+  createSshOutageFault("zk-old1"),
+  createSshOutageFault("zk-old3"),
+  createSshOutageFault("zk-old2", "zk-old3"),
+  createSshOutageFault("zk-old1", "zk-old2", "zk-old3"),
+  createSshOutageFault("zk-new1"),
+  createSshOutageFault("zk-new3"),
+  createSshOutageFault("zk-new1", "zk-new2"),
+  createSshOutageFault("zk-new1", "zk-new2", "zk-new3"),
+  createSshOutageFault("zk-old2", "zk-new2"),
+  createPowerOffFault("zk-old3"),
+  createPowerOffFault("zk-old1", "zk-old2"),
+  createPowerOffFault("zk-new1"),
+  createPowerOffFault("zk-new2", "zk-new3"),
   STALLED_LEADER,
 ];
 
@@ -64,7 +70,7 @@ test.each(SCENARIOS)(
     });
     expect(crashPoints).toBeGreaterThan(25);
 
-    const faults = scenario.hasConsumer ? [...FAULTS, cutOff("app1")] : FAULTS;
+    const faults = scenario.hasConsumer ? [...FAULTS, createSshOutageFault("app1")] : FAULTS;
     const cases = RECOVERIES.flatMap((recovery) =>
       faults.flatMap((fault) =>
         Array.from({ length: crashPoints }, (_, point) => ({ point, fault, recovery })),
@@ -72,7 +78,7 @@ test.each(SCENARIOS)(
     );
     const findings: string[] = [];
     for (const failure of sampleCases(cases, 10)) {
-      const finding = await tryCase(before, scenario, failure).catch((error: unknown) => {
+      const finding = await runFaultCase(before, scenario, failure).catch((error: unknown) => {
         if (error instanceof NotModelled) throw error;
         return `it threw: ${(error as Error).stack}`;
       });
@@ -87,7 +93,7 @@ test.each(SCENARIOS)(
  * Injects `fault` at journal write number `point`, and then performs the recovery actions.
  * @returns a description of the first violation and the actions that led to it, or undefined if there is none
  */
-async function tryCase(before: Cluster, scenario: Scenario, { point, fault, recovery }: Case) {
+async function runFaultCase(before: Cluster, scenario: Scenario, { point, fault, recovery }: Case) {
   const cluster = copyCluster(before);
   const { to } = scenario;
   let passed = 0;
@@ -95,7 +101,7 @@ async function tryCase(before: Cluster, scenario: Scenario, { point, fault, reco
     if (passed++ === point) fault.begin(cluster, getOppositeSide(to));
   };
   let isHealed = false;
-  const runUp = async (active: ActiveSide) => {
+  const runUpAndListViolations = async (active: ActiveSide) => {
     let failure = await runUpWithClients(cluster, scenario, { active, atCrashPoint });
     // Retry once after a `leader-changed` refusal, as its message advises: the leader in a resumed plan may have
     // changed since planning.
@@ -103,17 +109,19 @@ async function tryCase(before: Cluster, scenario: Scenario, { point, fault, reco
       failure = await runUpWithClients(cluster, scenario, { active });
     const expected = { ...scenario, active };
     if (failure) return [...cluster.violations, ...(isHealed ? [failure] : [])];
-    return isHealed ? checkFinished(cluster, expected, before) : checkSuccess(cluster, expected);
+    return isHealed
+      ? listViolationsAfterFinish(cluster, expected, before)
+      : listViolationsAfterSuccess(cluster, expected);
   };
   const done = ["up"];
-  let wrong = await runUp(to);
+  let wrong = await runUpAndListViolations(to);
   for (const action of recovery) {
     if (wrong.length > 0) break;
     done.push(action);
     if (action === "heal") {
-      heal(cluster);
+      endAllFaults(cluster);
       isHealed = true;
-    } else wrong = await runUp(action === "again" ? to : getOppositeSide(to));
+    } else wrong = await runUpAndListViolations(action === "again" ? to : getOppositeSide(to));
   }
   return wrong.length > 0 ? `after ${done.join(", ")}: ${wrong.join("; ")}` : undefined;
 }

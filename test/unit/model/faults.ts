@@ -14,7 +14,7 @@ export interface Fault {
 /**
  * Creates a fault in which the operator loses SSH to the named hosts. Their servers keep running and serving clients.
  */
-export function cutOff(...names: string[]): Fault {
+export function createSshOutageFault(...names: string[]): Fault {
   return {
     title: `${names.join(", ")} cut off`,
     begin(cluster) {
@@ -27,7 +27,7 @@ export function cutOff(...names: string[]): Fault {
  * Creates a fault that powers off the named hosts, which lose their processes, their firewall rules and the files in
  * /run.
  */
-export function powerOff(...names: string[]): Fault {
+export function createPowerOffFault(...names: string[]): Fault {
   return {
     title: `${names.join(", ")} powered off`,
     begin(cluster) {
@@ -55,7 +55,7 @@ export const STALLED_LEADER: Fault = {
 };
 
 /** Ends every fault. A host that boots starts its services, unless they are disabled. */
-export function heal(cluster: Cluster): void {
+export function endAllFaults(cluster: Cluster): void {
   const booted = getMachines(cluster).filter(({ outage }) => outage === "powered off");
   for (const machine of getMachines(cluster)) machine.outage = undefined;
   for (const server of cluster.servers) {

@@ -1,7 +1,7 @@
 /** What must hold in the {@link Cluster}: at every moment, after a successful command, and once nothing is left to do. */
 import { getOppositeSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
-import { findServingServer, reconnectConsumer } from "./clients";
+import { findRouteToServingServer, reconnectConsumer } from "./clients";
 import type { Cluster, ServerMachine } from "./cluster";
 import { getClientAddresses, getMembers, isDisabled, isServing, LAYOUTS, QUORUM, SIDES } from "./cluster";
 import { electLeaders, loadData } from "./zookeeper";
@@ -11,7 +11,7 @@ export function settleCluster(cluster: Cluster): void {
   electLeaders(cluster);
   reconnectConsumer(cluster);
   const { violations, acknowledged } = cluster;
-  const openServers = cluster.servers.filter(isOpen);
+  const openServers = cluster.servers.filter(acceptsClientWrites);
   if (SIDES.every((side) => openServers.some((server) => server.side === side)))
     violations.add("both ensembles accept writes");
   for (const server of openServers)
@@ -31,15 +31,17 @@ export interface Expected {
 }
 
 /** Lists the invariants that are violated after a command has reported success. Some hosts may still be unreachable. */
-export function checkSuccess(cluster: Cluster, { active, hasConsumer }: Expected): string[] {
+export function listViolationsAfterSuccess(cluster: Cluster, { active, hasConsumer }: Expected): string[] {
   const { process, areWritersPaused } = cluster.consumer;
-  const reachesActive = (dialled: string) => findServingServer(cluster, dialled)?.server.side === active;
+  const reachesActive = (dialled: string) =>
+    findRouteToServingServer(cluster, dialled)?.server.side === active;
   const consumerServer = cluster.servers.find(({ name }) => name === process?.connection?.server);
   return [
     ...cluster.violations,
-    ...listTrue({
+    ...listTrueKeys({
       [`no client can write on the ${active}`]:
-        !getClientAddresses(cluster, active).some(reachesActive) || !getMembers(cluster, active).some(isOpen),
+        !getClientAddresses(cluster, active).some(reachesActive) ||
+        !getMembers(cluster, active).some(acceptsClientWrites),
       [`the consumer does not use the ${active}`]: hasConsumer && consumerServer?.side !== active,
       "the consumer's writers are paused": areWritersPaused,
     }),
@@ -50,7 +52,7 @@ export function checkSuccess(cluster: Cluster, { active, hasConsumer }: Expected
  * What is wrong or left undone after a command has succeeded with every host reachable.
  * @param before the cluster before the first command
  */
-export function checkFinished(cluster: Cluster, expected: Expected, before: Cluster): string[] {
+export function listViolationsAfterFinish(cluster: Cluster, expected: Expected, before: Cluster): string[] {
   const { active, forwards, hasConsumer } = expected;
   const findings = cluster.servers.flatMap((server, index) => {
     const { name, side, process, portRule, forwarding } = server;
@@ -70,12 +72,12 @@ export function checkFinished(cluster: Cluster, expected: Expected, before: Clus
         "could start with old data": countWrites(server) !== undefined && !isDisabled(server),
       }),
     };
-    return listTrue(wrong).map((finding) => `${name} ${finding}`);
+    return listTrueKeys(wrong).map((finding) => `${name} ${finding}`);
   });
   const configured = cluster.consumer.process?.servers.join();
   const isRepointed = !hasConsumer || configured === getClientAddresses(cluster, active).join();
   return [
-    ...checkSuccess(cluster, expected),
+    ...listViolationsAfterSuccess(cluster, expected),
     ...findings,
     ...(isRepointed ? [] : ["the consumer is not repointed"]),
   ];
@@ -85,7 +87,7 @@ export function checkFinished(cluster: Cluster, expected: Expected, before: Clus
  * Whether any client can change the server's data. A rule that only drops packets still admits clients on the same
  * host.
  */
-function isOpen(server: ServerMachine): boolean {
+function acceptsClientWrites(server: ServerMachine): boolean {
   return isServing(server) && server.portRule !== "reject" && server.process?.tree.counter !== undefined;
 }
 
@@ -97,6 +99,6 @@ export function countWrites({ process, disk, side }: ServerMachine): number | un
   return (process ?? loadData(disk, LAYOUTS[side])).tree.counter?.version;
 }
 
-function listTrue(conditions: Readonly<Record<string, boolean>>): string[] {
+function listTrueKeys(conditions: Readonly<Record<string, boolean>>): string[] {
   return Object.keys(conditions).filter((name) => conditions[name]);
 }

@@ -7,7 +7,7 @@
 import { prepareCluster, SCENARIOS, runUpWithClients } from "./scenarios";
 import { EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { copyCluster, SIDES, type Cluster } from "./cluster";
-import { checkFinished } from "./invariants";
+import { listViolationsAfterFinish } from "./invariants";
 import { sampleCases, TIME_LIMIT_MS } from "./sample";
 
 test.each(SCENARIOS)(
@@ -18,7 +18,9 @@ test.each(SCENARIOS)(
     const killed: Cluster[] = [];
     const atCrashPoint = () => killed.push(copyCluster(cluster));
     const failure = await runUpWithClients(cluster, scenario, { active: scenario.to, atCrashPoint });
-    expect(failure ?? checkFinished(cluster, { ...scenario, active: scenario.to }, before)).toEqual([]);
+    expect(
+      failure ?? listViolationsAfterFinish(cluster, { ...scenario, active: scenario.to }, before),
+    ).toEqual([]);
     expect(killed.length).toBeGreaterThan(25);
 
     const cases = SIDES.flatMap((active) => killed.map((state, point) => ({ state, point, active })));
@@ -26,7 +28,7 @@ test.each(SCENARIOS)(
     for (const { state, point, active } of sampleCases(cases, scenario.hasConsumer ? 8 : 40)) {
       const next = copyCluster(state);
       const error = await runUpWithClients(next, scenario, { active });
-      const wrong = error ? [error] : checkFinished(next, { ...scenario, active }, before);
+      const wrong = error ? [error] : listViolationsAfterFinish(next, { ...scenario, active }, before);
       if (wrong.length > 0)
         findings.push(`killed at point ${point}, then active: ${active}: ${wrong.join("; ")}`);
     }

@@ -13,15 +13,15 @@ import type {
   Script,
   WrittenFile,
 } from "../../../core/host/contract";
-import { formatOwnAddress } from "../sockets";
+import { formatFibTrie } from "../sockets";
 import { collectBytes } from "../zookeeper/protocol/recorded";
-import { findMachine, routeToClientPort } from "./clients";
+import { findMachineByAddress, routeToClientPort } from "./clients";
 import { getLeader, isServer, QUORUM_PORT, type Cluster, type Machine, type ServerMachine } from "./cluster";
-import { findProgram, findUserCommand, type CommandModel } from "./commands";
+import { getProgramModel, getUserCommandModel, type CommandModel } from "./commands";
 import { settleCluster } from "./invariants";
 import { NotModelled } from "./not-modelled";
-import { acceptClient, acceptLearner, createSocket } from "./protocols";
-import { findModel, type HeldModel, type ScriptContext } from "./script-models";
+import { acceptClient, acceptLearner, createFakeSocket } from "./protocols";
+import { getScriptModel, type HeldModel, type ScriptContext } from "./script-models";
 import "./scripts/consumers";
 import "./scripts/data";
 import "./scripts/firewall";
@@ -56,49 +56,49 @@ export class ModelHost implements Host {
   }
 
   /** Drops the fake SSH connection if the machine has an outage, and restores it once the outage has ended. */
-  noticeOutage(): void {
+  updateConnectionForOutage(): void {
     if (!this.machine.outage) {
       if (this.connection.signal.aborted) this.connection = new AbortController();
       return;
     }
-    this.connection.abort(this.createUnreachable());
+    this.connection.abort(this.createUnreachableError());
     for (const socket of this.sockets) socket.destroy();
   }
 
   async run(argv: readonly string[], options?: RunOptions): Promise<RunResult> {
-    return this.execute(findProgram(argv), options);
+    return this.runCommandModel(getProgramModel(argv), options);
   }
 
   async exec<Params, Result>(script: Script<Params, Result>, params: Params): Promise<Result> {
-    await this.roundTrip();
+    await this.simulateRoundTrip();
     try {
-      return findModel(script)(this.context, params);
+      return getScriptModel(script)(this.context, params);
     } finally {
       settleCluster(this.cluster);
     }
   }
 
   async query<Params, Result>(script: Script<Params, Result>, params: Params): Promise<Result> {
-    await this.roundTrip();
-    return findModel(script)(this.context, params);
+    await this.simulateRoundTrip();
+    return getScriptModel(script)(this.context, params);
   }
 
   async userCommand(command: string, options?: RunOptions): Promise<RunResult> {
-    return this.execute(findUserCommand(command), options);
+    return this.runCommandModel(getUserCommandModel(command), options);
   }
 
   async spawn<Params>(script: Script<Params, unknown>, params: Params): Promise<HeldProcess> {
-    await this.roundTrip();
-    const { firstLine, ports = [], leadsTo } = findModel(script)(this.context, params) as HeldModel;
+    await this.simulateRoundTrip();
+    const { firstLine, ports = [], leadsTo } = getScriptModel(script)(this.context, params) as HeldModel;
     for (const port of ports) this.trialPorts.set(`${this.address}:${port}`, leadsTo);
     const release = async () => ports.forEach((port) => this.trialPorts.delete(`${this.address}:${port}`));
     return { firstLine, lost: this.connection.signal, release };
   }
 
   async readFile(path: string): Promise<Buffer | undefined> {
-    await this.roundTrip();
+    await this.simulateRoundTrip();
     if (path.endsWith("/journal.jsonl")) return Buffer.from(this.machine.journal);
-    if (path.endsWith("/fib_trie")) return formatOwnAddress(this.address);
+    if (path.endsWith("/fib_trie")) return formatFibTrie(this.address);
     return this.machine.disk.read(stripProcessRoot(path));
   }
 
@@ -113,7 +113,7 @@ export class ModelHost implements Host {
   }
 
   async writeFile(path: string, content: string | Buffer): Promise<WrittenFile> {
-    await this.roundTrip();
+    await this.simulateRoundTrip();
     const { disk } = this.machine;
     if (!disk.exists(path.slice(0, path.lastIndexOf("/"))))
       throw new CommandFailed(this.name, `write ${path}`, { code: 1, output: "No such file or directory" });
@@ -123,19 +123,19 @@ export class ModelHost implements Host {
   }
 
   async writeStream(path: string, content: AsyncIterable<Buffer>): Promise<WrittenFile> {
-    await this.roundTrip();
+    await this.simulateRoundTrip();
     return this.writeFile(path, await collectBytes(content));
   }
 
   async append(path: string, content: string): Promise<void> {
     if (!path.endsWith("/journal.jsonl")) throw new NotModelled(`appending to ${path}.`, "model-host.ts");
-    await this.roundTrip();
+    await this.simulateRoundTrip();
     this.machine.journal += content;
   }
 
   async dial(port: number, address = this.address): Promise<Duplex> {
-    await this.roundTrip();
-    const socket = this.connect(port, address);
+    await this.simulateRoundTrip();
+    const socket = this.connectToFakePort(port, address);
     if (typeof socket === "string") {
       if (socket === "unanswered") await new Promise((resolve) => setTimeout(resolve, DIAL_TIMEOUT_MS));
       throw new DialFailed(this.name, socket, { reason: `${address}:${port}: ${socket}`, fix: "" });
@@ -144,7 +144,7 @@ export class ModelHost implements Host {
     return socket;
   }
 
-  warmUp = () => this.roundTrip();
+  warmUp = () => this.simulateRoundTrip();
   withHostLock = () => this;
 
   async close(): Promise<void> {
@@ -157,23 +157,23 @@ export class ModelHost implements Host {
     return { cluster, machine, server: machine as ServerMachine, disk: machine.disk };
   }
 
-  private connect(port: number, address: string): Duplex | "refused" | "unanswered" {
+  private connectToFakePort(port: number, address: string): Duplex | "refused" | "unanswered" {
     const { cluster, machine, trialPorts } = this;
-    const peer = findMachine(cluster, machine, address);
+    const peer = findMachineByAddress(cluster, machine, address);
     if (peer && isServer(peer) && port === QUORUM_PORT && getLeader(cluster, peer.side) === peer)
       return acceptLearner(cluster, peer);
     const trialPort = `${peer?.address}:${port}`;
     if (trialPorts.has(trialPort)) {
-      const listener = findMachine(cluster, machine, trialPorts.get(trialPort) ?? address)!;
+      const listener = findMachineByAddress(cluster, machine, trialPorts.get(trialPort) ?? address)!;
       if (listener.outage === "powered off") return "unanswered";
-      return isServer(listener) && listener.portRule ? "refused" : createSocket(() => undefined);
+      return isServer(listener) && listener.portRule ? "refused" : createFakeSocket(() => undefined);
     }
     const route = routeToClientPort(cluster, machine, address, port);
     return "server" in route ? acceptClient(cluster, route.server) : route.failure;
   }
 
-  private async execute(model: CommandModel, { accept = [0] }: RunOptions = {}) {
-    await this.roundTrip();
+  private async runCommandModel(model: CommandModel, { accept = [0] }: RunOptions = {}) {
+    await this.simulateRoundTrip();
     try {
       return { code: 0, stdout: model.run(this.context), stderr: "" };
     } catch (error) {
@@ -185,11 +185,11 @@ export class ModelHost implements Host {
     }
   }
 
-  private async roundTrip(): Promise<void> {
-    if (this.machine.outage) throw this.createUnreachable();
+  private async simulateRoundTrip(): Promise<void> {
+    if (this.machine.outage) throw this.createUnreachableError();
   }
 
-  private createUnreachable(): HostUnreachable {
+  private createUnreachableError(): HostUnreachable {
     const problem = { code: "ssh-unreachable", reason: "no route to host", fix: "Bring it back." } as const;
     return new HostUnreachable(this.name, problem);
   }

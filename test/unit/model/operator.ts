@@ -43,10 +43,10 @@ let lastProgressAt = 0;
 
 jest.mock("../../../core/host/ssh", () => ({ openHost: async (name: string) => hosts.get(name) }));
 jest.mock("../../../core/migration/session/crash-point", () => ({
-  crashPoint() {
+  crashHereIfRequested() {
     lastProgressAt = performance.now();
     atCrashPoint?.();
-    for (const host of hosts.values()) host.noticeOutage();
+    for (const host of hosts.values()) host.updateConnectionForOutage();
   },
 }));
 // Give each command its own serial queue, as a separate process would have, so that a stuck command cannot block the
@@ -87,10 +87,10 @@ jest.useFakeTimers({ doNotFake: ["nextTick", "setImmediate", "queueMicrotask", "
  */
 export async function runPulumiUp(cluster: Cluster, command: Command): Promise<string | undefined> {
   const { configure = (args) => args } = command;
-  const migration = configure({ ...getArguments(command), active: command.active });
+  const migration = configure({ ...getMigrationArgs(command), active: command.active });
   const caller = { log: command.log ?? (() => undefined) };
   try {
-    await runProcess(cluster, command.atCrashPoint, async () => {
+    await runInVirtualTime(cluster, command.atCrashPoint, async () => {
       await moveData(migration, command.active, caller);
       for (const consumer of migration.consumers) await repointOrRollBack({ consumer, migration }, caller);
     });
@@ -102,20 +102,20 @@ export async function runPulumiUp(cluster: Cluster, command: Command): Promise<s
 }
 
 export function runStatus(cluster: Cluster, command: Command): Promise<MigrationStatus> {
-  return runProcess(cluster, undefined, () =>
-    observeStatus({ ...getArguments(command), active: command.active }),
+  return runInVirtualTime(cluster, undefined, () =>
+    observeStatus({ ...getMigrationArgs(command), active: command.active }),
   );
 }
 
 /** Whether Pulumi's diff finds anything to do. If not, a real `pulumi up` does not call the resource at all. */
-export async function hasChanges(cluster: Cluster, command: Command): Promise<boolean> {
-  const migration = { ...getArguments(command), active: command.active };
-  return !(await runProcess(cluster, undefined, () =>
+export async function hasPulumiChanges(cluster: Cluster, command: Command): Promise<boolean> {
+  const migration = { ...getMigrationArgs(command), active: command.active };
+  return !(await runInVirtualTime(cluster, undefined, () =>
     isMigrationUpToDate(migration, { log: () => undefined }),
   ));
 }
 
-async function runProcess<Result>(
+async function runInVirtualTime<Result>(
   cluster: Cluster,
   onCrashPoint: Command["atCrashPoint"],
   work: () => Promise<Result>,
@@ -155,7 +155,7 @@ const CONSUMER = {
 
 const argumentsBySetup = new Map<string, MigrationArgs>();
 
-function getArguments({ strategy, hasConsumer, forwards }: Setup): MigrationArgs {
+function getMigrationArgs({ strategy, hasConsumer, forwards }: Setup): MigrationArgs {
   const key = [strategy, hasConsumer, forwards].join();
   const args =
     argumentsBySetup.get(key) ??

@@ -8,10 +8,10 @@ import { encodePacket, PacketType, toUnframedBytes } from "../../../core/zookeep
 import { CLIENT_TIMEOUT_MS, closeSession, openSession } from "./clients";
 import type { Cluster, ServerMachine } from "./cluster";
 import { getMembers, isServing, LAYOUTS } from "./cluster";
-import { countNodes, COUNTER_PATH, encodeInt, encodeSetCounter, encodeTree } from "./data-files";
+import { countNodes, COUNTER_PATH, encodeInt, encodeSetCounterTxn, encodeTree } from "./data-files";
 import type { Request, Tree } from "./data-files";
 import { NotModelled } from "./not-modelled";
-import { commit, createFailure, getReportedZxid } from "./zookeeper";
+import { commitTxn, createErrorTxnRequest, getReportedZxid } from "./zookeeper";
 
 const NOT_SERVING = "This ZooKeeper instance is not currently serving requests\n";
 const PING_INTERVAL_MS = 10_000;
@@ -19,7 +19,7 @@ const PING_INTERVAL_MS = 10_000;
 export function acceptClient(cluster: Cluster, server: ServerMachine): Duplex {
   const framer = new Framer(1 << 20);
   let session: bigint | undefined;
-  const socket = createSocket((chunk) => {
+  const socket = createFakeSocket((chunk) => {
     if (chunk.length === 4 || !isServing(server)) {
       if (chunk.length === 4) socket.push(answerWord(cluster, server, String(chunk)));
       socket.push(null);
@@ -28,10 +28,12 @@ export function acceptClient(cluster: Cluster, server: ServerMachine): Duplex {
     for (const packet of framer.push(chunk)) {
       const reader = new JuteReader(packet);
       if (session !== undefined) socket.push(answerRequest(cluster, server, session, reader));
-      else if ((session = shakeHands(cluster, server, reader)) === undefined) socket.push(null);
+      else if ((session = handleConnectRequest(cluster, server, reader)) === undefined) socket.push(null);
       else {
         const timeoutMs = server.process!.tree.sessions.has(session) ? CLIENT_TIMEOUT_MS : 0;
-        socket.push(new JuteWriter().int(0).int(timeoutMs).long(session).buffer(Buffer.alloc(16)).frame());
+        socket.push(
+          new JuteWriter().int(0).int(timeoutMs).long(session).buffer(Buffer.alloc(16)).toFramedBytes(),
+        );
       }
     }
   });
@@ -42,42 +44,43 @@ export function acceptClient(cluster: Cluster, server: ServerMachine): Duplex {
 export function acceptLearner(cluster: Cluster, leader: ServerMachine): Duplex {
   const epoch = leader.process!.epoch!;
   let sentZxid: bigint | undefined;
-  const send = (type: number, zxid: bigint, data?: Buffer) => socket.push(encodePacket({ type, zxid, data }));
-  const inform = () => {
+  const sendPacket = (type: number, zxid: bigint, data?: Buffer) =>
+    socket.push(encodePacket({ type, zxid, data }));
+  const sendNewTransactions = () => {
     const { process } = leader;
     if (process?.epoch !== epoch) return void socket.destroy();
     if (sentZxid === undefined) return;
     for (const { zxid, payload } of process.history)
-      if (zxid > sentZxid) send(PacketType.inform, zxid, payload);
+      if (zxid > sentZxid) sendPacket(PacketType.inform, zxid, payload);
     sentZxid = process.tree.zxid;
   };
-  const synchronise = (learnerZxid: bigint) => {
+  const syncLearner = (learnerZxid: bigint) => {
     const process = leader.process!;
     const lastZxid = getReportedZxid(process);
     if (learnerZxid === 0n || learnerZxid < process.historyBase) {
-      send(PacketType.snap, lastZxid);
+      sendPacket(PacketType.snap, lastZxid);
       socket.push(
         Buffer.concat([encodeTree(process.tree), toUnframedBytes(new JuteWriter().string("BenWasHere"))]),
       );
       return;
     }
-    send(learnerZxid > lastZxid ? PacketType.trunc : PacketType.diff, lastZxid);
+    sendPacket(learnerZxid > lastZxid ? PacketType.trunc : PacketType.diff, lastZxid);
     sentZxid = learnerZxid;
-    inform();
-    send(PacketType.newLeader, epoch << 32n);
-    send(PacketType.upToDate, -1n);
+    sendNewTransactions();
+    sendPacket(PacketType.newLeader, epoch << 32n);
+    sendPacket(PacketType.upToDate, -1n);
   };
-  const socket = createSocket((chunk) => {
+  const socket = createFakeSocket((chunk) => {
     for (const reader = new JuteReader(chunk); !reader.atEnd && !socket.destroyed;) {
       const [type, zxid, data] = [reader.int(), reader.long(), new JuteReader(reader.buffer()!)];
       reader.vector(() => [reader.string(), reader.string()]);
-      if (type === PacketType.observerInfo) send(PacketType.leaderInfo, epoch << 32n);
-      else if (type === PacketType.ackEpoch) synchronise(zxid);
+      if (type === PacketType.observerInfo) sendPacket(PacketType.leaderInfo, epoch << 32n);
+      else if (type === PacketType.ackEpoch) syncLearner(zxid);
       else if (type === PacketType.request)
-        commit(cluster, leader.side, prepareTxn(leader.process!.tree, data));
+        commitTxn(cluster, leader.side, prepareTxn(leader.process!.tree, data));
       else if (type === PacketType.revalidate) {
         const session = data.long();
-        send(
+        sendPacket(
           type,
           -1n,
           toUnframedBytes(new JuteWriter().long(session).boolean(leader.process!.tree.sessions.has(session))),
@@ -86,16 +89,16 @@ export function acceptLearner(cluster: Cluster, leader: ServerMachine): Duplex {
         throw new NotModelled(`a quorum packet of type ${type}`, "acceptLearner in protocols.ts");
     }
   });
-  const pings = setInterval(() => send(PacketType.ping, epoch << 32n), PING_INTERVAL_MS);
-  cluster.watchers.add(inform);
+  const pings = setInterval(() => sendPacket(PacketType.ping, epoch << 32n), PING_INTERVAL_MS);
+  cluster.watchers.add(sendNewTransactions);
   socket.once("close", () => {
     clearInterval(pings);
-    cluster.watchers.delete(inform);
+    cluster.watchers.delete(sendNewTransactions);
   });
   return socket;
 }
 
-export function createSocket(onData: (chunk: Buffer) => void): Duplex {
+export function createFakeSocket(onData: (chunk: Buffer) => void): Duplex {
   return new Duplex({
     read: () => undefined,
     write(chunk: Buffer, _encoding, done) {
@@ -147,7 +150,11 @@ function answerWord(cluster: Cluster, server: ServerMachine, word: string): stri
  * @returns the session id, or undefined if the server closes the connection because it is behind the client or cannot
  * commit
  */
-function shakeHands(cluster: Cluster, server: ServerMachine, request: JuteReader): bigint | undefined {
+function handleConnectRequest(
+  cluster: Cluster,
+  server: ServerMachine,
+  request: JuteReader,
+): bigint | undefined {
   if (request.skip(4).long() > getReportedZxid(server.process!)) return undefined;
   const resumed = request.skip(4).long();
   return resumed === 0n ? openSession(cluster, server.side) : resumed;
@@ -164,29 +171,29 @@ function answerRequest(
   if (type === OpCode.closeSession) closeSession(cluster, server.side, session);
   else if (type === OpCode.setData && request.string() !== COUNTER_PATH) {
     code = Code.noNode;
-    commit(cluster, server.side, createFailure({ session, cxid }, encodeInt(code)));
+    commitTxn(cluster, server.side, createErrorTxnRequest({ session, cxid }, encodeInt(code)));
   } else if (type !== OpCode.ping)
     throw new NotModelled(`a client's request of type ${type}`, "answerRequest in protocols.ts");
-  return new JuteWriter().int(cxid).long(getReportedZxid(server.process!)).int(code).frame();
+  return new JuteWriter().int(cxid).long(getReportedZxid(server.process!)).int(code).toFramedBytes();
 }
 
 /** Turns a request that a learner has forwarded into a transaction, as `PrepRequestProcessor` does. */
 function prepareTxn({ counter }: Tree, request: JuteReader): Request {
   const header = { session: request.long(), cxid: request.int(), type: request.int() };
-  const fail = (code: number) => createFailure(header, encodeInt(code));
+  const toErrorTxn = (code: number) => createErrorTxnRequest(header, encodeInt(code));
   switch (header.type) {
     case OpCode.createSession:
       return { ...header, body: encodeInt(request.int()) };
     case OpCode.closeSession:
       return { ...header, body: Buffer.alloc(0) };
     case OpCode.delete:
-      return fail(Code.sessionExpired);
+      return toErrorTxn(Code.sessionExpired);
     case OpCode.setData: {
       const [path, , version] = [request.string(), request.buffer(), request.int()];
-      if (path !== COUNTER_PATH || !counter) return fail(Code.noNode);
+      if (path !== COUNTER_PATH || !counter) return toErrorTxn(Code.noNode);
       return version === counter.version
-        ? { ...header, body: encodeSetCounter(version + 1) }
-        : fail(Code.badVersion);
+        ? { ...header, body: encodeSetCounterTxn(version + 1) }
+        : toErrorTxn(Code.badVersion);
     }
     default:
       throw new NotModelled(`a relayed request of type ${header.type}`, "prepareTxn in protocols.ts");

@@ -6,7 +6,7 @@ import { prepareCluster, SCENARIOS, runUpWithClients } from "./scenarios";
 import { getOppositeSide } from "../../../core/engine/advice";
 import { handlers } from "../../../core/migration/session/handlers";
 import { copyCluster, type Cluster } from "./cluster";
-import { checkFinished } from "./invariants";
+import { listViolationsAfterFinish } from "./invariants";
 import { TIME_LIMIT_MS } from "./sample";
 
 const ORIGINALS = Object.values(handlers).map((handler) => ({ handler, original: { ...handler } }));
@@ -19,17 +19,17 @@ afterEach(() => {
  * Patches every step handler so that each call of `method` runs twice.
  * @returns an array that collects the ids of the repeated steps
  */
-function repeatEvery(method: "apply" | "undo"): string[] {
+function makeHandlersRunTwice(method: "apply" | "undo"): string[] {
   const repeated: string[] = [];
   for (const { handler, original } of ORIGINALS) {
     const once = original[method];
     if (!once) continue;
-    const twice: typeof original.apply = async (context) => {
+    const callHandlerTwice: typeof original.apply = async (context) => {
       await once(context);
       repeated.push(context.step.id);
       return once(context);
     };
-    Object.assign(handler, { [method]: twice });
+    Object.assign(handler, { [method]: callHandlerTwice });
   }
   return repeated;
 }
@@ -40,9 +40,11 @@ describe.each(SCENARIOS)("$title", (scenario) => {
     async () => {
       const before = await prepareCluster(scenario);
       const cluster = copyCluster(before);
-      const repeated = repeatEvery("apply");
+      const repeated = makeHandlersRunTwice("apply");
       const failure = await runUpWithClients(cluster, scenario, { active: scenario.to });
-      expect(failure ?? checkFinished(cluster, { ...scenario, active: scenario.to }, before)).toEqual([]);
+      expect(
+        failure ?? listViolationsAfterFinish(cluster, { ...scenario, active: scenario.to }, before),
+      ).toEqual([]);
       expect(repeated).toEqual(expect.arrayContaining(["stage", "distribute", "tail"]));
     },
     TIME_LIMIT_MS,
@@ -59,10 +61,10 @@ describe.each(SCENARIOS)("$title", (scenario) => {
         if (!sinceStart.includes('"event":"done","step":"tail"')) killed = copyCluster(cluster);
       };
       await runUpWithClients(cluster, scenario, { active: scenario.to, atCrashPoint });
-      const repeated = repeatEvery("undo");
+      const repeated = makeHandlersRunTwice("undo");
       const active = getOppositeSide(scenario.to);
       const failure = await runUpWithClients(killed!, scenario, { active });
-      expect(failure ?? checkFinished(killed!, { ...scenario, active }, before)).toEqual([]);
+      expect(failure ?? listViolationsAfterFinish(killed!, { ...scenario, active }, before)).toEqual([]);
       expect(repeated).toContain("stage");
     },
     TIME_LIMIT_MS,

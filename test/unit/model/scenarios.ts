@@ -2,10 +2,10 @@
 import { runPulumiUp, type Command, type Setup } from "./operator";
 import { getOppositeSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
-import { CONSUMER_CONFIG, startConsumer, writeAsClient, writeAsConsumer } from "./clients";
+import { CONSUMER_CONFIG, startConsumer, writeAsUndeclaredClient, writeAsConsumer } from "./clients";
 import type { Cluster } from "./cluster";
 import {
-  createHosts,
+  createEmptyCluster,
   getClientAddresses,
   getMembers,
   isDisabled,
@@ -67,7 +67,7 @@ export async function prepareCluster(scenario: Scenario): Promise<Cluster> {
     const failure = await runPulumiUp(cluster, { ...scenario, active: "target" });
     if (failure) throw new Error(`the migration before the rollback has failed: ${failure}`);
   }
-  simulateSurroundings(cluster, scenario);
+  simulateClientsAndSupervisors(cluster, scenario);
   return cluster;
 }
 
@@ -81,13 +81,13 @@ export function runUpWithClients(
     ...scenario,
     active,
     atCrashPoint() {
-      simulateSurroundings(cluster, scenario);
+      simulateClientsAndSupervisors(cluster, scenario);
       atCrashPoint?.();
     },
   });
 }
 
-function simulateSurroundings(cluster: Cluster, { surroundings, to }: Scenario): void {
+function simulateClientsAndSupervisors(cluster: Cluster, { surroundings, to }: Scenario): void {
   if (surroundings === "eager") {
     const stopped = cluster.servers.filter(({ process }) => !process);
     for (const server of stopped)
@@ -95,13 +95,13 @@ function simulateSurroundings(cluster: Cluster, { surroundings, to }: Scenario):
     if (stopped.some(({ process }) => process)) settleCluster(cluster);
   }
   for (const side of surroundings === "eager" ? SIDES : [getOppositeSide(to)])
-    writeAsClient(cluster, getClientAddresses(cluster, side));
+    writeAsUndeclaredClient(cluster, getClientAddresses(cluster, side));
   writeAsConsumer(cluster);
 }
 
 /** Creates a cluster in which the source serves the data, and the target is installed and running but empty. */
 function createCluster({ hasConsumer }: Setup): Cluster {
-  const cluster = createHosts();
+  const cluster = createEmptyCluster();
   for (const server of cluster.servers) {
     const { disk, side, name } = server;
     const { dataDir, dataLogDir, clientPort } = LAYOUTS[side];
@@ -127,6 +127,6 @@ function createCluster({ hasConsumer }: Setup): Cluster {
     `zookeeper.connect=${getClientAddresses(cluster, "source").join()}\n`,
   );
   if (hasConsumer) startConsumer(cluster);
-  writeAsClient(cluster, getClientAddresses(cluster, "source"));
+  writeAsUndeclaredClient(cluster, getClientAddresses(cluster, "source"));
   return cluster;
 }

@@ -46,7 +46,7 @@ export function modelHeldScript<Params>(
 }
 
 /** @throws NotModelled */
-export function findModel<Params, Result>(script: Script<Params, Result>): ScriptModel<Params, Result> {
+export function getScriptModel<Params, Result>(script: Script<Params, Result>): ScriptModel<Params, Result> {
   const model = models.get(script);
   if (!model) throw new NotModelled(`the script ${script.name}.`, "a file in scripts/, with modelScript");
   return model as ScriptModel<Params, Result>;

@@ -6,15 +6,15 @@ import { formatZxid } from "../../../core/zookeeper/protocol/files/file-name";
 import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
 import { CLIENT_TIMEOUT_MS, closeSession } from "./clients";
 import { getMembers, type Cluster } from "./cluster";
-import { commit } from "./zookeeper";
+import { commitTxn } from "./zookeeper";
 
-const findScenario = (to: ActiveSide) =>
+const findForwardingScenario = (to: ActiveSide) =>
   SCENARIOS.find((scenario) => scenario.forwards && scenario.to === to)!;
 const getSessions = (cluster: Cluster, side: ActiveSide) =>
   getMembers(cluster, side)[0]!.process!.tree.sessions;
 
 test("a rollback to 3.4 closes the session that a restarted consumer has left open", async () => {
-  const scenario = findScenario("source");
+  const scenario = findForwardingScenario("source");
   const cluster = await prepareCluster(scenario);
   cluster.consumer.leavesSessionOpen = true;
   expect(await runPulumiUp(cluster, { ...scenario, active: "source" })).toBeUndefined();
@@ -22,7 +22,7 @@ test("a rollback to 3.4 closes the session that a restarted consumer has left op
 });
 
 test("a session that is kept has its own timeout after the cutover", async () => {
-  const scenario = findScenario("target");
+  const scenario = findForwardingScenario("target");
   const cluster = await prepareCluster(scenario);
   const { session } = cluster.consumer.process!;
   expect(await runPulumiUp(cluster, { ...scenario, hasConsumer: false, active: "target" })).toBeUndefined();
@@ -31,8 +31,8 @@ test("a session that is kept has its own timeout after the cutover", async () =>
 
 describe("a client that is not a consumer", () => {
   /** @param atCutover runs once the source is stopped, before the client can reconnect */
-  async function migrate(atCutover: (cluster: Cluster) => void = () => {}) {
-    const cluster = await prepareCluster(findScenario("target"));
+  async function migrateWithUndeclaredClient(atCutover: (cluster: Cluster) => void = () => {}) {
+    const cluster = await prepareCluster(findForwardingScenario("target"));
     const { session } = cluster.consumer.process!;
     let isDue = true;
     const atCrashPoint = () => {
@@ -42,7 +42,7 @@ describe("a client that is not a consumer", () => {
     };
     const runUp = async () => {
       const lines: string[] = [];
-      const command = { ...findScenario("target"), hasConsumer: false, active: "target" } as const;
+      const command = { ...findForwardingScenario("target"), hasConsumer: false, active: "target" } as const;
       expect(
         await runPulumiUp(cluster, { ...command, atCrashPoint, log: (line) => lines.push(line) }),
       ).toBeUndefined();
@@ -52,18 +52,20 @@ describe("a client that is not a consumer", () => {
   }
 
   test("is counted in the last lines once it has reconnected", async () => {
-    const { lines } = await migrate();
+    const { lines } = await migrateWithUndeclaredClient();
     expect(lines).toEqual(["verified: 1 of 1 clients whose sessions were kept have reconnected"]);
   });
 
   test("is named if it does not come back, and only by the first run", async () => {
-    const { name, lines, runUp } = await migrate((cluster) => (cluster.consumer.process = undefined));
+    const { name, lines, runUp } = await migrateWithUndeclaredClient(
+      (cluster) => (cluster.consumer.process = undefined),
+    );
     expect(lines).toEqual([expect.stringContaining(`have not reconnected since the cutover: ${name}.`)]);
     expect(await runUp()).toEqual([]);
   });
 
   test("is not missed if it has closed its session by then", async () => {
-    const { lines } = await migrate((cluster) => {
+    const { lines } = await migrateWithUndeclaredClient((cluster) => {
       closeSession(cluster, "target", cluster.consumer.process!.session!);
       cluster.consumer.process = undefined;
     });
@@ -71,9 +73,9 @@ describe("a client that is not a consumer", () => {
   });
 
   test("is named with its loss if its session has expired", async () => {
-    const { name, lines } = await migrate((cluster) => {
+    const { name, lines } = await migrateWithUndeclaredClient((cluster) => {
       const session = cluster.consumer.process!.session!;
-      commit(cluster, "target", { session, cxid: 0, type: OpCode.closeSession, body: Buffer.alloc(0) });
+      commitTxn(cluster, "target", { session, cxid: 0, type: OpCode.closeSession, body: Buffer.alloc(0) });
       cluster.consumer.process = undefined;
     });
     expect(lines).toEqual([expect.stringContaining(`their sessions and ephemerals are gone: ${name}.`)]);

@@ -1,11 +1,17 @@
 /** Particular outages, and what the user is told about them. `failing-hosts.test.ts` tries outages at every point. */
-import { hasChanges, runStatus } from "./operator";
+import { hasPulumiChanges, runStatus } from "./operator";
 import { prepareCluster, SCENARIOS, runUpWithClients } from "./scenarios";
 import { getOppositeSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { copyCluster, LAYOUTS } from "./cluster";
-import { cutOff, heal, powerOff, STALLED_LEADER, type Fault } from "./faults";
-import { checkFinished, checkSuccess } from "./invariants";
+import {
+  createSshOutageFault,
+  endAllFaults,
+  createPowerOffFault,
+  STALLED_LEADER,
+  type Fault,
+} from "./faults";
+import { listViolationsAfterFinish, listViolationsAfterSuccess } from "./invariants";
 import { TIME_LIMIT_MS } from "./sample";
 
 jest.setTimeout(TIME_LIMIT_MS);
@@ -30,22 +36,24 @@ async function runWithFault(title: string, stepId: string, fault: Fault) {
     failure,
     up,
     status: (active: ActiveSide) => runStatus(cluster, { ...scenario, active }),
-    checkServing: (active: ActiveSide) => checkSuccess(cluster, { ...scenario, active }),
+    checkServing: (active: ActiveSide) => listViolationsAfterSuccess(cluster, { ...scenario, active }),
     /** Brings the hosts back, and expects one command to leave nothing undone. */
     async healAndFinish(active: ActiveSide) {
-      heal(cluster);
-      expect(await hasChanges(cluster, { ...scenario, active })).toBe(true);
-      expect((await up(active)) ?? checkFinished(cluster, { ...scenario, active }, before)).toEqual([]);
-      expect(await hasChanges(cluster, { ...scenario, active })).toBe(false);
+      endAllFaults(cluster);
+      expect(await hasPulumiChanges(cluster, { ...scenario, active })).toBe(true);
+      expect(
+        (await up(active)) ?? listViolationsAfterFinish(cluster, { ...scenario, active }, before),
+      ).toEqual([]);
+      expect(await hasPulumiChanges(cluster, { ...scenario, active })).toBe(false);
     },
   };
 }
 
 describe("hosts of the target are cut off when their client ports are to be opened", () => {
-  const ALL = cutOff("zk-new1", "zk-new2", "zk-new3");
+  const ALL = createSshOutageFault("zk-new1", "zk-new2", "zk-new3");
 
   test("without one of them, the others serve, and the next command opens the rest", async () => {
-    const run = await runWithFault("migration (live)", "open zk-new1", cutOff("zk-new3"));
+    const run = await runWithFault("migration (live)", "open zk-new1", createSshOutageFault("zk-new3"));
     expect(run.failure ?? run.checkServing("target")).toEqual([]);
     await run.healAndFinish("target");
   });
@@ -53,7 +61,7 @@ describe("hosts of the target are cut off when their client ports are to be open
   test("without all of them, the command does not succeed, and status is critical", async () => {
     const run = await runWithFault("migration (live)", "open zk-new1", ALL);
     expect(run.failure).toContain("[stage-quorum-missed]");
-    heal(run.cluster);
+    endAllFaults(run.cluster);
     expect(run.checkServing("target")).toEqual(["no client can write on the target"]);
     expect(await run.status("target")).toMatchObject({ level: "critical" });
   });
@@ -66,14 +74,14 @@ describe("hosts of the target are cut off when their client ports are to be open
     const run = await runWithFault(
       "migration (live, with forwarding and a consumer)",
       "open zk-new1",
-      cutOff("zk-new1"),
+      createSshOutageFault("zk-new1"),
     );
     expect(run.cluster.servers[0]!.journal).toContain('"done","step":"detach sessions"');
     await run.healAndFinish("target");
   });
 
   test("a rollback without that host removes its firewall rule later", async () => {
-    const run = await runWithFault("migration (live)", "open zk-new1", cutOff("zk-new3"));
+    const run = await runWithFault("migration (live)", "open zk-new1", createSshOutageFault("zk-new3"));
     expect((await run.up("source")) ?? run.checkServing("source")).toEqual([]);
     await run.healAndFinish("source");
   });
@@ -81,8 +89,8 @@ describe("hosts of the target are cut off when their client ports are to be open
 
 describe("a cutover that cannot finish is undone", () => {
   test.each([
-    ["migration (live)", "stop zk-old3", cutOff("zk-new1", "zk-new2", "zk-new3"), "source"],
-    ["rollback (live)", "stop zk-new3", powerOff("zk-old2", "zk-old3"), "target"],
+    ["migration (live)", "stop zk-old3", createSshOutageFault("zk-new1", "zk-new2", "zk-new3"), "source"],
+    ["rollback (live)", "stop zk-new3", createPowerOffFault("zk-old2", "zk-old3"), "target"],
   ] as const)("%s, when the destination's leader is lost", async (title, stepId, fault, from) => {
     const run = await runWithFault(title, stepId, fault);
     expect(run.failure).toContain("[live-leader-silent]");
@@ -102,14 +110,14 @@ describe("work that an unreachable host has missed", () => {
     const run = await runWithFault(
       "migration (live, with forwarding and a consumer)",
       "tail",
-      cutOff("zk-old3"),
+      createSshOutageFault("zk-old3"),
     );
     expect(run.failure).toContain("[move-undone]");
     await run.healAndFinish("source");
   });
 
   test("a server that a rollback has left out joins the source once its host is back", async () => {
-    const run = await runWithFault("rollback (snapshot)", "stop zk-old1", cutOff("zk-old2"));
+    const run = await runWithFault("rollback (snapshot)", "stop zk-old1", createSshOutageFault("zk-old2"));
     expect((await run.up("source")) ?? run.checkServing("source")).toEqual([]);
     expect((await run.status("source")).findings).toContainEqual({
       level: "warning",
@@ -120,11 +128,13 @@ describe("work that an unreachable host has missed", () => {
   });
 
   test("a server that an undo has left replicating is stopped once its host is back", async () => {
-    await (await runWithFault("migration (live)", "verify tree", cutOff("zk-new3"))).healAndFinish("source");
+    await (
+      await runWithFault("migration (live)", "verify tree", createSshOutageFault("zk-new3"))
+    ).healAndFinish("source");
   });
 
   test("staged files that an undo could not remove are removed once their host is back", async () => {
-    const run = await runWithFault("migration (live)", "compact", cutOff("zk-new1"));
+    const run = await runWithFault("migration (live)", "compact", createSshOutageFault("zk-new1"));
     const { disk } = run.cluster.servers.find(({ name }) => name === "zk-new1")!;
     const staging = `${LAYOUTS.target.dataDir}/.pulumi-zookeeper-staging`;
     expect(disk.exists(staging)).toBe(true);
@@ -133,15 +143,15 @@ describe("work that an unreachable host has missed", () => {
   });
 
   test("a copy that an undo has left on the target is cleaned up, also after another attempt has failed", async () => {
-    const run = await runWithFault("migration (snapshot)", "tail", cutOff("zk-new3"));
+    const run = await runWithFault("migration (snapshot)", "tail", createSshOutageFault("zk-new3"));
     expect(await run.up("target")).toContain("zk-new3");
     await run.healAndFinish("target");
   });
 });
 
 test("a rollback that starts over keeps a supervisor from restarting the servers that replicated", async () => {
-  const run = await runWithFault("rollback (live)", "data guard", powerOff("zk-new2", "zk-new3"));
-  heal(run.cluster);
+  const run = await runWithFault("rollback (live)", "data guard", createPowerOffFault("zk-new2", "zk-new3"));
+  endAllFaults(run.cluster);
   // The first attempt is refused at the fence, because the target has elected another leader since the run was planned.
   expect(await run.up("source")).toContain("[leader-changed]");
   expect(run.cluster.servers[0]!.journal).toContain('"event":"restarted"');
@@ -152,7 +162,7 @@ test("a migration that starts over does not take its own firewall rule for one t
   const run = await runWithFault(
     "migration (live, with forwarding and a consumer)",
     "replicate",
-    powerOff("zk-old1", "zk-new1", "zk-new2"),
+    createPowerOffFault("zk-old1", "zk-new1", "zk-new2"),
   );
   await run.healAndFinish("target");
   expect(run.cluster.servers[0]!.journal).toContain('"event":"restarted"');
@@ -160,14 +170,14 @@ test("a migration that starts over does not take its own firewall rule for one t
 
 describe("a server of the source was left replicating by a rollback that failed", () => {
   test("the next rollback is refused while that server may win the election", async () => {
-    const run = await runWithFault("rollback (live)", "verify tree", cutOff("zk-old1"));
+    const run = await runWithFault("rollback (live)", "verify tree", createSshOutageFault("zk-old1"));
     expect(await run.up("source")).toContain("[stray-server-may-lead]");
     expect(run.checkServing("target")).toEqual([]);
     await run.healAndFinish("source");
   });
 
   test("the next rollback proceeds without that server if its host is down", async () => {
-    const run = await runWithFault("rollback (live)", "verify tree", powerOff("zk-old1"));
+    const run = await runWithFault("rollback (live)", "verify tree", createPowerOffFault("zk-old1"));
     expect((await run.up("source")) ?? run.checkServing("source")).toEqual([]);
     await run.healAndFinish("source");
   });

@@ -20,7 +20,7 @@ const SNAPSHOT = SCENARIOS.find(
   ({ strategy, hasConsumer, to }) => strategy === "snapshot" && !hasConsumer && to === "target",
 )!;
 
-function wipe(server: ServerMachine): void {
+function wipeServerData(server: ServerMachine): void {
   const { dataDir, dataLogDir } = LAYOUTS[server.side];
   for (const folder of [dataDir, dataLogDir]) {
     server.disk.remove(`${folder}/version-2`);
@@ -29,19 +29,19 @@ function wipe(server: ServerMachine): void {
   server.process = undefined;
 }
 
-const listWrites = (cluster: Cluster) =>
+const countWritesPerSourceServer = (cluster: Cluster) =>
   getMembers(cluster, "source").map((server) => (isServing(server) ? countWrites(server) : "not serving"));
 
-const acceptLoss = (args: MigrationArgs): MigrationArgs => ({ ...args, acceptDataLoss: true });
+const withAcceptDataLoss = (args: MigrationArgs): MigrationArgs => ({ ...args, acceptDataLoss: true });
 
-const acceptEmptyMajority = (args: MigrationArgs): MigrationArgs => ({
-  ...acceptLoss(args),
+const withAcceptEmptyMajority = (args: MigrationArgs): MigrationArgs => ({
+  ...withAcceptDataLoss(args),
   source: { ...args.source, acceptEmptyMajority: true },
 });
 
 describe("an undo", () => {
   // Set `acceptDataLoss`, or the undo would refuse before it reaches the server starts that these tests examine.
-  const undo: Command = { ...SNAPSHOT, active: "source", configure: acceptLoss };
+  const undo: Command = { ...SNAPSHOT, active: "source", configure: withAcceptDataLoss };
   let fenced: Cluster;
   /** The name of the source's leader, which is stopped last and therefore restarted first. */
   let leader: string;
@@ -56,44 +56,44 @@ describe("an undo", () => {
   });
 
   /** Copies the fenced cluster, and wipes the data of the source leader and of all but `survivors` of its followers. */
-  function wipeAllBut(survivors: number): Cluster {
+  function wipeAllButSurvivors(survivors: number): Cluster {
     const cluster = copyCluster(fenced);
     const members = getMembers(cluster, "source");
     const kept = members.filter(({ name }) => name !== leader).slice(2 - survivors);
-    for (const server of members) if (!kept.includes(server)) wipe(server);
+    for (const server of members) if (!kept.includes(server)) wipeServerData(server);
     return cluster;
   }
 
   test("lets one empty member join the others", async () => {
-    const cluster = wipeAllBut(2);
+    const cluster = wipeAllButSurvivors(2);
     expect(await runPulumiUp(cluster, undo)).toBeUndefined();
-    expect(listWrites(cluster)).toEqual(Array(3).fill(cluster.acknowledged));
+    expect(countWritesPerSourceServer(cluster)).toEqual(Array(3).fill(cluster.acknowledged));
   });
 
   test("starts an empty majority only with consent, and then with the data of the last member", async () => {
-    const cluster = wipeAllBut(1);
+    const cluster = wipeAllButSurvivors(1);
     expect(await runPulumiUp(cluster, undo)).toMatch(
       /set source.acceptEmptyMajority: true.*\[empty-majority\]/,
     );
-    expect(listWrites(cluster)).toEqual(Array(3).fill("not serving"));
-    expect(await runPulumiUp(cluster, { ...undo, configure: acceptEmptyMajority })).toBeUndefined();
-    expect(listWrites(cluster)).toEqual(Array(3).fill(cluster.acknowledged));
+    expect(countWritesPerSourceServer(cluster)).toEqual(Array(3).fill("not serving"));
+    expect(await runPulumiUp(cluster, { ...undo, configure: withAcceptEmptyMajority })).toBeUndefined();
+    expect(countWritesPerSourceServer(cluster)).toEqual(Array(3).fill(cluster.acknowledged));
   });
 
   test("starts nothing if every member is empty", async () => {
-    const cluster = wipeAllBut(0);
+    const cluster = wipeAllButSurvivors(0);
     expect(await runPulumiUp(cluster, undo)).toContain("may be an EMPTY tree. [empty-majority]");
     expect(getMembers(cluster, "source").filter(({ process }) => process)).toEqual([]);
   });
 
   test("does not count on the data of an unreachable member", async () => {
-    const cluster = wipeAllBut(2);
+    const cluster = wipeAllButSurvivors(2);
     const lost = getMembers(cluster, "source").find(({ name }) => name !== leader)!;
     lost.outage = "powered off";
     expect(await runPulumiUp(cluster, undo)).toContain(
       `${leader} has no data, ${lost.name} could not be checked`,
     );
-    expect(listWrites(cluster)).toEqual(Array(3).fill("not serving"));
+    expect(countWritesPerSourceServer(cluster)).toEqual(Array(3).fill("not serving"));
   });
 });
 
@@ -102,10 +102,10 @@ test("a rollback to the source's own files starts an empty majority only with co
   const writesAtFence = cluster.acknowledged;
   expect(await runPulumiUp(cluster, { ...SNAPSHOT, active: "target" })).toBeUndefined();
   for (const server of [...getMembers(cluster, "target"), ...getMembers(cluster, "source").slice(0, 2)])
-    wipe(server);
-  const rollback: Command = { ...SNAPSHOT, active: "source", configure: acceptLoss };
+    wipeServerData(server);
+  const rollback: Command = { ...SNAPSHOT, active: "source", configure: withAcceptDataLoss };
 
   expect(await runPulumiUp(cluster, rollback)).toContain("zk-old1 has no data, zk-old2 has no data");
-  expect(await runPulumiUp(cluster, { ...rollback, configure: acceptEmptyMajority })).toBeUndefined();
-  expect(listWrites(cluster)).toEqual(Array(3).fill(writesAtFence));
+  expect(await runPulumiUp(cluster, { ...rollback, configure: withAcceptEmptyMajority })).toBeUndefined();
+  expect(countWritesPerSourceServer(cluster)).toEqual(Array(3).fill(writesAtFence));
 });

@@ -17,7 +17,7 @@ import {
   EMPTY_LOG,
   EMPTY_TREE,
   encodeSnapshot,
-  summariseTree,
+  computeNodeCountAndDigest,
 } from "./data-files";
 import type { Disk } from "./disk";
 
@@ -53,7 +53,7 @@ export function startServer(server: ServerMachine): void {
   if (listDataFiles(disk, LAYOUTS[side].dataDir, "snapshot").length === 0)
     writeSnapshot(disk, LAYOUTS[side].dataDir, tree);
   if (side === "source") return;
-  const loaded = `highest zxid is 0x${tree.zxid.toString(16)}, digest is ${summariseTree(tree).digest}`;
+  const loaded = `highest zxid is 0x${tree.zxid.toString(16)}, digest is ${computeNodeCountAndDigest(tree).digest}`;
   disk.write(SERVER_LOG, `${String(disk.read(SERVER_LOG) ?? "")}Snapshot loaded in 1 ms, ${loaded}\n`);
 }
 
@@ -77,7 +77,7 @@ export function electLeaders(cluster: Cluster): void {
  * @param options.isAcknowledged whether a client is told that its write has succeeded
  * @returns undefined if no quorum can log it
  */
-export function commit(
+export function commitTxn(
   cluster: Cluster,
   side: ActiveSide,
   request: Request,
@@ -87,12 +87,15 @@ export function commit(
   const members = getMembers(cluster, side).filter(isServing);
   if (!leader || members.filter(({ isDiskStalled }) => !isDiskStalled).length < QUORUM) return undefined;
   const txn = createTxn(request, getReportedZxid(leader.process!) + 1n);
-  for (const member of members) acceptTxn(member, txn, isAcknowledged);
+  for (const member of members) applyAndLogTxn(member, txn, isAcknowledged);
   for (const notify of cluster.watchers) notify();
   return txn;
 }
 
-export function createFailure({ session, cxid }: Pick<Request, "session" | "cxid">, code: Buffer): Request {
+export function createErrorTxnRequest(
+  { session, cxid }: Pick<Request, "session" | "cxid">,
+  code: Buffer,
+): Request {
   return { session, cxid, type: OpCode.error, body: code };
 }
 
@@ -108,11 +111,11 @@ export function flushLog(server: ServerMachine, hasAcknowledged = false): void {
   if (!process || !first || server.isDiskStalled) return;
   const openLog = process.openLog ?? `${LAYOUTS[side].dataLogDir}/version-2/log.${first.zxid.toString(16)}`;
   const content = process.unlogged.reduce(appendToLog, disk.read(openLog) ?? EMPTY_LOG);
-  disk.extend(openLog, { content, hasAcknowledged });
+  disk.updateOpenLog(openLog, { content, hasAcknowledged });
   server.process = { ...process, openLog, unlogged: [] };
 }
 
-function acceptTxn(server: ServerMachine, txn: Txn, isAcknowledged: boolean): void {
+function applyAndLogTxn(server: ServerMachine, txn: Txn, isAcknowledged: boolean): void {
   const process = server.process!;
   server.process = {
     ...process,
@@ -141,7 +144,7 @@ function syncWithLeader(server: ServerMachine, leader: ServerProcess): void {
   // transaction creates it.
   const lacksCounter = counter === undefined && leader.tree.counter !== undefined;
   if (!lacksCounter && (zxid === leader.historyBase || leader.history.some((txn) => txn.zxid === zxid))) {
-    for (const txn of leader.history) if (txn.zxid > zxid) acceptTxn(server, txn, false);
+    for (const txn of leader.history) if (txn.zxid > zxid) applyAndLogTxn(server, txn, false);
   } else {
     const { tree } = leader;
     writeSnapshot(server.disk, LAYOUTS[server.side].dataDir, tree);

@@ -118,7 +118,7 @@ class InMemoryHost {
       name: "prom1",
       address: "10.77.0.90",
       run: (argv, options = {}) => this.run(argv, options.accept ?? [0]),
-      readFile: (path) => Promise.resolve(this.read(path)),
+      readFile: (path) => Promise.resolve(this.readFileBytes(path)),
       writeFile: (path, content) => {
         this.log.push(`write ${path}`);
         this.files.set(path, content.toString());
@@ -139,7 +139,7 @@ class InMemoryHost {
     };
   }
 
-  private read(path: string): Buffer | undefined {
+  private readFileBytes(path: string): Buffer | undefined {
     const content = this.files.get(path);
     return content === undefined ? undefined : Buffer.from(content);
   }

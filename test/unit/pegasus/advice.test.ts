@@ -21,7 +21,7 @@ import { verifyCopy } from "../../../core/zookeeper/steps/tree/verify-copy";
 import { buildFakeRun } from "../engine/fake-execution";
 import { createTestContext } from "../runtime";
 import { buildHostArgs } from "../zookeeper/samples";
-import { readRecordedRun } from "./recorded";
+import { readRecordedShellRun } from "./recorded";
 import { fakeMeta } from "./fake-meta";
 import { getRequestedRoute } from "../../../core/migration/state/route";
 import { handlers, RECORD } from "./step-context";
@@ -82,7 +82,7 @@ test("after a recovery with losses, the rollback recovers too, and the error say
     listSteps({ stages: planRepointStages(args, observed!, getRequestedRoute(args, "source")) }),
   ).toContainEqual(expect.objectContaining({ kind: "pg.recover" }));
 
-  const answer = readRecordedRun("shell_recover_not_in_recover_mode.txt").stdout.replace(
+  const answer = readRecordedShellRun("shell_recover_not_in_recover_mode.txt").stdout.replace(
     "ERR_SERVICE_ALREADY_RUNNING",
     "ERR_OK\n=============================\nWARNING: partition(1.0) only collects 2/3 of replicas, may lost data\n=============================",
   );

@@ -5,14 +5,14 @@
 import fc from "fast-check";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { readSettings, writeSettings } from "../../../core/consumers/pegasus/config";
+import { readZooKeeperSettings, applyZooKeeperSettings } from "../../../core/consumers/pegasus/config";
 
 const NEW = "10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181/chroot";
 
 function migrateAndRollBack(original: Buffer): { moved: Buffer; back: Buffer } {
-  const before = readSettings(original);
-  const moved = writeSettings(original, { hostsList: NEW, recover: before.recover && "true" });
-  return { moved, back: writeSettings(moved, before) };
+  const before = readZooKeeperSettings(original);
+  const moved = applyZooKeeperSettings(original, { hostsList: NEW, recover: before.recover && "true" });
+  return { moved, back: applyZooKeeperSettings(moved, before) };
 }
 
 test.each(["pegasus-config.ini", "pegasus-config.min.ini"])(
@@ -20,7 +20,7 @@ test.each(["pegasus-config.ini", "pegasus-config.min.ini"])(
   (name) => {
     const original = readFileSync(join(__dirname, "../editors/recorded", name));
     const { moved, back } = migrateAndRollBack(original);
-    expect(readSettings(moved).hostsList).toBe(NEW);
+    expect(readZooKeeperSettings(moved).hostsList).toBe(NEW);
     expect(moved.equals(original)).toBe(false);
     expect(back.equals(original)).toBe(true);
   },
@@ -61,7 +61,7 @@ test("in any file, the edit changes only the two values, and the rollback restor
   fc.assert(
     fc.property(file, (original) => {
       const { moved, back } = migrateAndRollBack(original);
-      expect(readSettings(moved)).toEqual({ hostsList: NEW, recover: "true" });
+      expect(readZooKeeperSettings(moved)).toEqual({ hostsList: NEW, recover: "true" });
       const changed = splitLines(moved).filter((line, index) => line !== splitLines(original)[index]);
       expect(changed.every((line) => /hosts_list|recover_from_replica_server/.test(line))).toBe(true);
       expect(back.toString()).toBe(original.toString());

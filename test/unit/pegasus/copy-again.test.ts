@@ -12,7 +12,7 @@ const JOINED = "10.0.1.1:2181,10.0.1.2:2181";
 const handler = handlers["pg.copyAgain"]!;
 
 /** @param ranOn for each meta server that was found running while fenced, the `hosts_list` that it had loaded */
-function createContext(ranOn: Readonly<Record<string, string>>, acceptLost = false) {
+function createStepContext(ranOn: Readonly<Record<string, string>>, acceptLost = false) {
   const results = new Map(
     ["m1", "m2"].map((name) => [`meta ${name} is down`, ranOn[name] ? { ranOn: [ranOn[name]] } : {}]),
   );
@@ -36,21 +36,21 @@ test.each([
   ["the copy is repeated if a meta was started on the abandoned ensemble", { m1: `${LEFT}/chroot` }, false],
   ["the copy is repeated if a meta was started on an unknown ensemble", { m2: "unknown" }, false],
 ])("%s", async (_, ranOn, done) => {
-  expect(await handler.observe(createContext(ranOn))).toMatchObject({ done });
+  expect(await handler.observe(createStepContext(ranOn))).toMatchObject({ done });
   // Also apply the step directly, as a restarted run does. The fake runtime cannot copy, so any attempt to copy fails the
   // test.
-  if (done) expect(await handler.apply(createContext(ranOn))).toEqual({});
+  if (done) expect(await handler.apply(createStepContext(ranOn))).toEqual({});
 });
 
 test("two metas on two ensembles: nothing is copied, and both are named", async () => {
-  const context = createContext({ m1: LEFT, m2: JOINED });
+  const context = createStepContext({ m1: LEFT, m2: JOINED });
   expect(await handler.observe(context)).toMatchObject({ done: false });
   await expect(handler.apply(context)).rejects.toThrow(
     `m1 ran on ${LEFT} and m2 on ${JOINED} at the same time`,
   );
   await expect(handler.apply(context)).rejects.toThrow("Leave active as it is");
   // If the loss is accepted, the run continues with the destination's metadata unchanged.
-  const accepting = createContext({ m1: LEFT, m2: JOINED }, true);
+  const accepting = createStepContext({ m1: LEFT, m2: JOINED }, true);
   const { runtime } = accepting;
   for (const [host, on] of Object.entries({ m1: LEFT, m2: JOINED }))
     await recordUnexpectedStart(runtime, { host, consumer: "pegasus", since: "move-1" }, on);

@@ -5,7 +5,7 @@
 import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { FakeRuntime } from "../runtime";
 import { handlers, createPegasusStepContext, type StepOptions } from "./step-context";
-import { fakeNames } from "../sockets";
+import { fakeNameResolution } from "../sockets";
 
 const PATH = "/pegasus/bin/config.ini";
 const SOURCE = "zk-old1:2181,zk-old2:2181";
@@ -29,12 +29,12 @@ function fakeMetaHost(config: string, original?: string) {
   const kept = `${getMigrationDirectory(runtime.migration)}/originals${PATH}`;
   host.files.set(PATH, Buffer.from(config));
   if (original !== undefined) host.files.set(kept, Buffer.from(original));
-  fakeNames(host, RESOLVED);
+  fakeNameResolution(host, RESOLVED);
   const readText = (path: string) => host.files.get(path)?.toString();
   return { runtime, config: () => readText(PATH), original: () => readText(kept) };
 }
 
-const buildMigrationOptions = (recover?: string): StepOptions => ({
+const buildMigrationStepOptions = (recover?: string): StepOptions => ({
   params: { recovery: recover && (recover === "true" ? "begins" : "ends") },
   args: { configPath: PATH },
   source: SOURCE,
@@ -46,22 +46,22 @@ const { "pg.edit": edit } = handlers;
 
 test("the first edit saves the original, and undo restores it byte for byte", async () => {
   const host = fakeMetaHost(buildConfig(SOURCE));
-  await edit?.apply(createEditContext(buildMigrationOptions(), host.runtime));
+  await edit?.apply(createEditContext(buildMigrationStepOptions(), host.runtime));
   expect(host.config()).toBe(buildConfig(TARGET));
   expect(host.original()).toBe(buildConfig(SOURCE));
-  await edit?.undo?.(createEditContext(buildMigrationOptions(), host.runtime));
+  await edit?.undo?.(createEditContext(buildMigrationStepOptions(), host.runtime));
   expect(host.config()).toBe(buildConfig(SOURCE));
 });
 
 test("undo changes nothing if the run was killed before the original was saved", async () => {
   const host = fakeMetaHost(buildConfig(SOURCE));
-  await edit?.undo?.(createEditContext(buildMigrationOptions(), host.runtime));
+  await edit?.undo?.(createEditContext(buildMigrationStepOptions(), host.runtime));
   expect(host.config()).toBe(buildConfig(SOURCE));
 });
 
 test("a file left by an interrupted rollback, with the recovery flag on, is not saved as the original", async () => {
   const host = fakeMetaHost(buildConfig(SOURCE, "recover_from_replica_server = true\n"), buildConfig(SOURCE));
-  await edit?.apply(createEditContext(buildMigrationOptions("true"), host.runtime));
+  await edit?.apply(createEditContext(buildMigrationStepOptions("true"), host.runtime));
   expect(host.config()).toBe(buildConfig(TARGET, "recover_from_replica_server = true\n"));
   expect(host.original()).toBe(buildConfig(SOURCE));
 });
@@ -69,7 +69,7 @@ test("a file left by an interrupted rollback, with the recovery flag on, is not 
 test("a file that the user has changed since becomes the new original", async () => {
   const changed = buildConfig(SOURCE).replace("/pegasus/c", "/pegasus/d");
   const host = fakeMetaHost(changed, buildConfig(SOURCE));
-  await edit?.apply(createEditContext(buildMigrationOptions(), host.runtime));
+  await edit?.apply(createEditContext(buildMigrationStepOptions(), host.runtime));
   expect(host.original()).toBe(changed);
 });
 
@@ -81,14 +81,14 @@ test.each([
   "a list that was changed after the move is corrected, and the original is kept: %s",
   async (_, servers) => {
     const host = fakeMetaHost(buildConfig(servers), buildConfig(SOURCE));
-    await edit?.apply(createEditContext(buildMigrationOptions(), host.runtime));
+    await edit?.apply(createEditContext(buildMigrationStepOptions(), host.runtime));
     expect([host.config(), host.original()]).toEqual([buildConfig(TARGET), buildConfig(SOURCE)]);
   },
 );
 
 test("the first edit also saves a file that names the source through a load balancer", async () => {
   const host = fakeMetaHost(buildConfig("10.9.9.9:2181"));
-  await edit?.apply(createEditContext(buildMigrationOptions(), host.runtime));
+  await edit?.apply(createEditContext(buildMigrationStepOptions(), host.runtime));
   expect(host.original()).toBe(buildConfig("10.9.9.9:2181"));
 });
 
@@ -96,7 +96,7 @@ test("with method recover, an edit without a recovery also turns the recovery of
   const host = fakeMetaHost(buildConfig(SOURCE, "recover_from_replica_server = true\n"));
   await edit?.apply(
     createEditContext(
-      { ...buildMigrationOptions(), args: { configPath: PATH, method: "recover" } },
+      { ...buildMigrationStepOptions(), args: { configPath: PATH, method: "recover" } },
       host.runtime,
     ),
   );
@@ -106,16 +106,16 @@ test("with method recover, an edit without a recovery also turns the recovery of
 describe("a rollback without a saved original", () => {
   const ADDRESSES = "10.0.0.1:2181,10.0.0.2:2181";
   const TARGET_ADDRESSES = "10.0.1.1:2181,10.0.1.2:2181";
-  const buildRollbackOptions = (recover?: string) => ({
-    ...buildMigrationOptions(recover),
-    params: { ...buildMigrationOptions(recover).params, to: "source" },
+  const buildRollbackStepOptions = (recover?: string) => ({
+    ...buildMigrationStepOptions(recover),
+    params: { ...buildMigrationStepOptions(recover).params, to: "source" },
     source: ADDRESSES,
     target: TARGET_ADDRESSES,
   });
 
   test("leaves a file that was never edited unchanged, however it names the source", async () => {
     const host = fakeMetaHost(buildConfig(SOURCE));
-    for (const step of [buildRollbackOptions(), buildRollbackOptions("false")]) {
+    for (const step of [buildRollbackStepOptions(), buildRollbackStepOptions("false")]) {
       expect(await edit?.observe(createEditContext(step, host.runtime))).toMatchObject({ done: true });
       await edit?.apply(createEditContext(step, host.runtime));
       expect(host.config()).toBe(buildConfig(SOURCE));
@@ -124,10 +124,10 @@ describe("a rollback without a saved original", () => {
 
   test("adds the recovery flag to the user's file, and removes it again", async () => {
     const host = fakeMetaHost(buildConfig(SOURCE));
-    await edit?.apply(createEditContext(buildRollbackOptions("true"), host.runtime));
+    await edit?.apply(createEditContext(buildRollbackStepOptions("true"), host.runtime));
     expect(host.config()).toContain("recover_from_replica_server = true");
     expect(host.config()).toContain(`hosts_list = ${SOURCE}`);
-    await edit?.apply(createEditContext(buildRollbackOptions("false"), host.runtime));
+    await edit?.apply(createEditContext(buildRollbackStepOptions("false"), host.runtime));
     expect(host.config()).toBe(buildConfig(SOURCE));
   });
 
@@ -137,19 +137,19 @@ describe("a rollback without a saved original", () => {
     ["one server of the target, by its name", "zk-new2:2181"],
   ])("writes the source's addresses into a file that names %s", async (_, list) => {
     const host = fakeMetaHost(buildConfig(list));
-    await edit?.apply(createEditContext(buildRollbackOptions(), host.runtime));
+    await edit?.apply(createEditContext(buildRollbackStepOptions(), host.runtime));
     expect(host.config()).toBe(buildConfig(ADDRESSES));
     expect(host.original()).toBeUndefined();
   });
 
   test("turns the recovery flag on and off for a meta that was added after the move", async () => {
     const host = fakeMetaHost(buildConfig(TARGET));
-    await edit?.apply(createEditContext(buildRollbackOptions("true"), host.runtime));
+    await edit?.apply(createEditContext(buildRollbackStepOptions("true"), host.runtime));
     expect(host.config()).toBe(buildConfig(ADDRESSES, "recover_from_replica_server = true\n"));
-    expect(await edit?.observe(createEditContext(buildRollbackOptions("false"), host.runtime))).toMatchObject(
-      { done: false },
-    );
-    await edit?.apply(createEditContext(buildRollbackOptions("false"), host.runtime));
+    expect(
+      await edit?.observe(createEditContext(buildRollbackStepOptions("false"), host.runtime)),
+    ).toMatchObject({ done: false });
+    await edit?.apply(createEditContext(buildRollbackStepOptions("false"), host.runtime));
     expect(host.config()).toBe(buildConfig(ADDRESSES, "recover_from_replica_server = false\n"));
   });
 });

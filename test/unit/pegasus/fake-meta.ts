@@ -15,7 +15,7 @@ export type FakeShell = (input: string, shellCommand: string) => string;
 /** Makes the host act as a meta server. Unless `shell` is given, running Pegasus's shell on the host fails the test. */
 export function fakeMeta(
   host: FakeHost,
-  { isRunning = true, shell = refuseShell }: { isRunning?: boolean; shell?: FakeShell } = {},
+  { isRunning = true, shell = throwOnShellCall }: { isRunning?: boolean; shell?: FakeShell } = {},
 ): void {
   fakeSockets(host, { listener: isRunning ? 7 : undefined });
   host
@@ -32,6 +32,6 @@ export function fakeRunningMeta(host: FakeHost, hostsList: string, shell: FakeSh
   fakeMeta(host, { shell });
 }
 
-function refuseShell(input: string): never {
+function throwOnShellCall(input: string): never {
   throw new Error(`asked: ${input}`);
 }

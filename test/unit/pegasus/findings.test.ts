@@ -11,7 +11,7 @@ import {
 } from "../../../core/consumers/pegasus/read/findings";
 import { formatRecoverNodeList } from "../../../core/consumers/pegasus/read/nodes";
 import type { RecoveryHint, RecoveryOutcome } from "../../../core/consumers/pegasus/read/recover";
-import { readRecordedReply } from "./recorded";
+import { readRecordedHttpReply } from "./recorded";
 
 const health = { partitions: 4, fullyHealthy: 4, unhealthy: 0, writeUnhealthy: 0, readUnhealthy: 0 };
 const app: App = {
@@ -65,7 +65,7 @@ test("an UNALIVE node is reported, and is left out of the recovery's node list",
 });
 
 test("compares cluster_info with the expected values", () => {
-  const info = readClusterInfo(readRecordedReply("http_primary_cluster.txt").body);
+  const info = readClusterInfo(readRecordedHttpReply("http_primary_cluster.txt").body);
   const expected = {
     zookeeperHosts: "127.0.7.100:22181",
     zookeeperRoot: "/pegasus/onebox",

@@ -2,23 +2,23 @@
 import { readApp } from "./read-app";
 import { readApps } from "../../../core/consumers/pegasus/read/apps";
 import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
-import { readConfigOption, readHttp } from "../../../core/consumers/pegasus/read/http";
+import { readConfigOption, parseMetaHttpReply } from "../../../core/consumers/pegasus/read/http";
 import { readNodes } from "../../../core/consumers/pegasus/read/nodes";
-import { parseObject } from "../../../core/consumers/pegasus/read/sections";
+import { parseJsonObject } from "../../../core/consumers/pegasus/read/sections";
 import type { Reader } from "../../../core/consumers/pegasus/read/shell";
 import { readHttpVersion } from "./read-versions";
-import { listRecordings, readRecordedReply } from "./recorded";
+import { listRecordings, readRecordedHttpReply } from "./recorded";
 
 const version = { version: "2.6.0-SNAPSHOT", gitCommit: "db756dcdf24e2af6169659a67548501ed61f106c" };
-const buildOption = (name: string, section: string, value: string, type = "FV_STRING") => ({
+const buildConfigOption = (name: string, section: string, value: string, type = "FV_STRING") => ({
   name,
   section,
   type,
   value,
 });
-const hosts = buildOption("hosts_list", "zookeeper", "127.0.7.100:22181");
-const root = buildOption("cluster_root", "meta_server", "/pegasus/onebox");
-const recover = buildOption("recover_from_replica_server", "meta_server", "false", "FV_BOOL");
+const hosts = buildConfigOption("hosts_list", "zookeeper", "127.0.7.100:22181");
+const root = buildConfigOption("cluster_root", "meta_server", "/pegasus/onebox");
+const recover = buildConfigOption("recover_from_replica_server", "meta_server", "false", "FV_BOOL");
 const calls = expect.objectContaining({ "/meta/cluster": "Query the cluster info." });
 const toOkAnswer = (value: unknown) => ({ kind: "ok", value });
 const toRedirectAnswer = (path: string) => ({ kind: "redirect", address: "pg-meta1:34601", path });
@@ -48,9 +48,12 @@ const replies: Record<string, readonly [Reader<unknown>, object]> = {
   "http_backup_config_unknown.txt": [readConfigOption, unknownOption],
   "http_backup_nodes.txt": [readNodes, toRedirectAnswer("/meta/nodes")],
   "http_backup_nodes_detail.txt": [readNodes, toRedirectAnswer("/meta/nodes?detail=")],
-  "http_backup_recentStartTime.txt": [parseObject, toOkAnswer({ RecentStartTime: "2026-11-22 08:18:47" })],
-  "http_backup_root.txt": [parseObject, toOkAnswer(calls)],
-  "http_backup_unknown.txt": [parseObject, unknownPath],
+  "http_backup_recentStartTime.txt": [
+    parseJsonObject,
+    toOkAnswer({ RecentStartTime: "2026-11-22 08:18:47" }),
+  ],
+  "http_backup_root.txt": [parseJsonObject, toOkAnswer(calls)],
+  "http_backup_unknown.txt": [parseJsonObject, unknownPath],
   "http_backup_version.txt": [readHttpVersion, toOkAnswer(version)],
   "http_primary_app.txt": [readApp, toOkAnswer({ id: 3, name: "t1", partitions: 4, maxReplicas: 3 })],
   "http_primary_app_detail.txt": [
@@ -97,20 +100,26 @@ const replies: Record<string, readonly [Reader<unknown>, object]> = {
     readNodes,
     toOkAnswer([1, 2, 3].map((n) => ({ address: `pg-rep${n}:3480${n}`, alive: true }))),
   ],
-  "http_primary_recentStartTime.txt": [parseObject, toOkAnswer({ RecentStartTime: "2026-11-22 08:18:46" })],
-  "http_primary_root.txt": [parseObject, toOkAnswer(calls)],
-  "http_primary_unknown.txt": [parseObject, unknownPath],
+  "http_primary_recentStartTime.txt": [
+    parseJsonObject,
+    toOkAnswer({ RecentStartTime: "2026-11-22 08:18:46" }),
+  ],
+  "http_primary_root.txt": [parseJsonObject, toOkAnswer(calls)],
+  "http_primary_unknown.txt": [parseJsonObject, unknownPath],
   "http_primary_version.txt": [readHttpVersion, toOkAnswer(version)],
   "http_replica_config.txt": [
     readConfigOption,
-    toOkAnswer(buildOption("server_list", "meta_server", "pg-meta1:34601,pg-meta2:34602")),
+    toOkAnswer(buildConfigOption("server_list", "meta_server", "pg-meta1:34601,pg-meta2:34602")),
   ],
-  "http_replica_recentStartTime.txt": [parseObject, toOkAnswer({ RecentStartTime: "2026-11-22 08:18:47" })],
+  "http_replica_recentStartTime.txt": [
+    parseJsonObject,
+    toOkAnswer({ RecentStartTime: "2026-11-22 08:18:47" }),
+  ],
   "http_replica_version.txt": [readHttpVersion, toOkAnswer(version)],
 };
 
 test.each(Object.entries(replies))("%s", (name, [read, answer]) => {
-  expect(readHttp(readRecordedReply(name), read)).toMatchObject(answer);
+  expect(parseMetaHttpReply(readRecordedHttpReply(name), read)).toMatchObject(answer);
 });
 
 test("no recording of HTTP is left unread", () => {
@@ -119,12 +128,14 @@ test("no recording of HTTP is left unread", () => {
 
 test("recognizes a meta that knows no primary", () => {
   const headers = { location: "http://invalid host_port/meta/cluster" };
-  expect(readHttp({ status: 307, headers, body: "" }, readClusterInfo)).toEqual({ kind: "no-primary" });
+  expect(parseMetaHttpReply({ status: 307, headers, body: "" }, readClusterInfo)).toEqual({
+    kind: "no-primary",
+  });
 });
 
 test("reads an empty list of tables while the metas wait for recover", () => {
   const body = '{"general_info":{},"summary":{"total_app_count":"0"}}\n';
-  expect(readHttp({ status: 200, headers: {}, body }, readApps)).toEqual({ kind: "ok", value: [] });
+  expect(parseMetaHttpReply({ status: 200, headers: {}, body }, readApps)).toEqual({ kind: "ok", value: [] });
 });
 
 test.each([
@@ -132,5 +143,5 @@ test.each([
   ["a location elsewhere", { status: 307, headers: { location: "/meta/cluster" }, body: "" }],
   ["half a body", { status: 200, headers: {}, body: '{"general_info":{' }],
 ])("%s is unreadable", (_, reply) => {
-  expect(readHttp(reply, readApps).kind).toBe("unreadable");
+  expect(parseMetaHttpReply(reply, readApps).kind).toBe("unreadable");
 });

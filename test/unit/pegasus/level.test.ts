@@ -13,17 +13,17 @@ const createRestoreLevelContext = (runtime: FakeRuntime) =>
  * Runs the step against a cluster that reports these levels in order, repeating the last.
  * @returns the levels that the step set
  */
-async function collectSetLevels(levels: string[]): Promise<string[]> {
+async function collectLevelsSetByRestore(levels: string[]): Promise<string[]> {
   const runtime = new FakeRuntime(["pg-meta1", "pg-meta2"]);
   const told: string[] = [];
-  const shell = (input: string) => {
+  const answerShellCommand = (input: string) => {
     const set = /set_meta_level (\w+)/.exec(input)?.[1];
     if (set !== undefined) told.push(set);
     const level = levels.length > 1 ? levels.shift() : levels[0];
     const prefix = set ? "control meta level ok, the old level" : "current meta level";
     return `${PREAMBLE}${prefix} is fl_${level}\ndsn exit with code 0\n`;
   };
-  fakeMeta(runtime.host("pg-meta1"), { shell });
+  fakeMeta(runtime.host("pg-meta1"), { shell: answerShellCommand });
   fakeMeta(runtime.host("pg-meta2"), { isRunning: false });
   await handlers["pg.restoreLevel"]?.apply(createRestoreLevelContext(runtime));
   expect(await handlers["pg.restoreLevel"]?.observe(createRestoreLevelContext(runtime))).toMatchObject({
@@ -33,8 +33,8 @@ async function collectSetLevels(levels: string[]): Promise<string[]> {
 }
 
 test("sets the level only if the metas started with a different level", async () => {
-  expect(await collectSetLevels(["lively", "lively", "steady"])).toEqual(["steady"]);
-  expect(await collectSetLevels(["steady"])).toEqual([]);
+  expect(await collectLevelsSetByRestore(["lively", "lively", "steady"])).toEqual(["steady"]);
+  expect(await collectLevelsSetByRestore(["steady"])).toEqual([]);
 });
 
 function createSetBlindContext(runtime: FakeRuntime) {
@@ -71,13 +71,13 @@ describe("when the shell's planned host is lost", () => {
   function fakeClusterLedBySecondMeta(names: string[]) {
     const runtime = new FakeRuntime(names);
     const told: string[] = [];
-    const shell = (input: string) => {
+    const answerShellCommand = (input: string) => {
       const set = /set_meta_level (\w+)/.exec(input)?.[1];
       if (set !== undefined) told.push(set);
       const prefix = set ? "control meta level ok, the old level" : "current meta level";
       return `${PREAMBLE}${prefix} is fl_blind\ndsn exit with code 0\n`;
     };
-    fakeMeta(runtime.host("pg-meta2"), { shell });
+    fakeMeta(runtime.host("pg-meta2"), { shell: answerShellCommand });
     const context = createSetBlindContext(runtime);
     return { runtime, told, undo: () => handlers["pg.setBlind"]!.undo!(context) };
   }

@@ -6,22 +6,22 @@ import { readApps } from "../../../core/consumers/pegasus/read/apps";
 import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
 import { findUnhealthyTables } from "../../../core/consumers/pegasus/read/findings";
 import { readSetMetaLevel } from "../../../core/consumers/pegasus/read/meta-level";
-import { readRecover } from "../../../core/consumers/pegasus/read/recover";
-import { readShell } from "../../../core/consumers/pegasus/read/shell";
+import { parseRecoverOutput } from "../../../core/consumers/pegasus/read/recover";
+import { parseShellOutput } from "../../../core/consumers/pegasus/read/shell";
 import { readRunExcerpt, PREAMBLE, readRecordedText } from "./recorded";
 
 /** Reads a recording whose first line is a description. */
 const readExcerpt = (name: string) => readRunExcerpt(name, readRecordedText(name).split("\n")[0] ?? "");
 
 test("ls -a lists a dropped table and does not count it", () => {
-  const answer = readShell(readExcerpt("ls_a_d_with_dropped_table.txt"), readApps);
+  const answer = parseShellOutput(readExcerpt("ls_a_d_with_dropped_table.txt"), readApps);
   if (!answer.ok) throw new Error(formatShellFailure(answer.failure));
   expect(answer.value.map(({ status }) => status)).toEqual([...Array(8).fill("AVAILABLE"), "DROPPED"]);
   expect(findUnhealthyTables(answer.value)).toEqual([]);
 });
 
 test("cluster_info has no total of balance operations until every replica server has reported", () => {
-  expect(readShell(readExcerpt("cluster_info_total_minus_1.txt"), readClusterInfo)).toMatchObject({
+  expect(parseShellOutput(readExcerpt("cluster_info_total_minus_1.txt"), readClusterInfo)).toMatchObject({
     ok: true,
     value: { primaryMetaServer: "pg-meta2:34601", balanceOperations: { movePrimary: 0, total: undefined } },
   });
@@ -30,7 +30,7 @@ test("cluster_info has no total of balance operations until every replica server
 test("recognizes the 5 of 24 set_meta_level commands that failed with one of two metas stopped", () => {
   const lines = [...readRecordedText("set_meta_level_one_meta_down.txt").matchAll(/^\d+ [\d.]+ (.*)$/gm)];
   const answers = lines.map(([, line]) =>
-    readShell(
+    parseShellOutput(
       { code: 0, stderr: "", stdout: `${PREAMBLE}${line}\ndsn exit with code 0\n` },
       readSetMetaLevel,
     ),
@@ -48,7 +48,7 @@ test("a recover that went to the stopped meta counts as unanswered, whatever the
   const gaveUp = "Wait recovery failed, administrator should check the meta for progress\n";
   const stdout = `${PREAMBLE}${asked}${gaveUp}dsn exit with code 0\n`;
   const [, ...log] = readRecordedText("recover_sent_to_dead_meta.txt").split("\n");
-  expect(readShell({ code: 0, stdout, stderr: log.join("\n") }, readRecover)).toMatchObject({
+  expect(parseShellOutput({ code: 0, stdout, stderr: log.join("\n") }, parseRecoverOutput)).toMatchObject({
     ok: true,
     value: { outcome: { kind: "no-reply" } },
   });

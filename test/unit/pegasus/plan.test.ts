@@ -8,7 +8,7 @@ import {
   formatRecoveryImpact,
 } from "../../../core/consumers/pegasus/check";
 import { pegasusSchema } from "../../../core/consumers/pegasus/args";
-import { readLease, observeLeases, computeLeaseWindow } from "../../../core/consumers/pegasus/leases";
+import { readLeaseSettings, observeLeases, computeLeaseWindow } from "../../../core/consumers/pegasus/leases";
 import { buildOfflineFacts, type PegasusFacts } from "../../../core/consumers/pegasus/observe";
 import { planFence, planRepoint } from "../../../core/consumers/pegasus/plan";
 import { pegasus } from "../../../core/consumers/pegasus/driver";
@@ -63,11 +63,11 @@ function buildMove(method: "copy" | "recover", facts = buildFacts(method), route
 }
 
 /** The ids of the steps, with one line for each stage. */
-const formatStageIds = (stages: readonly Stage[]) =>
+const formatStepIdsByStage = (stages: readonly Stage[]) =>
   stages.map(({ steps }) => steps.map(({ id }) => id).join(", "));
 
 test("copy: blind while every meta runs, then they stop; the primary stops last and starts first", () => {
-  expect(formatStageIds(planFence(buildMove("copy")))).toEqual([
+  expect(formatStepIdsByStage(planFence(buildMove("copy")))).toEqual([
     "nobody of pegasus is there",
     "record pegasus",
     "blind pegasus",
@@ -75,7 +75,7 @@ test("copy: blind while every meta runs, then they stop; the primary stops last 
     "unlock backups of pegasus",
     "stop meta m2",
   ]);
-  expect(formatStageIds(planRepoint(buildMove("copy", buildFacts("copy"))))).toEqual([
+  expect(formatStepIdsByStage(planRepoint(buildMove("copy", buildFacts("copy"))))).toEqual([
     "meta m1 is down, meta m2 is down",
     "copy again pegasus",
     "record tables of pegasus again, edit m1:/config.ini",
@@ -124,7 +124,7 @@ test("each additional meta shortens the time for which the metas may be down", (
 });
 
 test("assumes the grace period for a replica server that does not report its lease, and says so in the preview", async () => {
-  const meta = readLease(Buffer.from("[replication]\nfd_grace_seconds = 62\n"));
+  const meta = readLeaseSettings(Buffer.from("[replication]\nfd_grace_seconds = 62\n"));
   const host = new FakeHost("m1");
   host.dial = async () => createFixedHttpStream("ERR_OBJECT_NOT_FOUND: fd_lease_seconds is not found");
   const found = computeLeaseWindow(
@@ -136,17 +136,20 @@ test("assumes the grace period for a replica server that does not report its lea
 });
 
 test("waits for the recorded lease, or else the observed lease, or else the default", () => {
-  const getWaitSeconds = (facts: PegasusFacts) => {
+  const getLeaseWaitSeconds = (facts: PegasusFacts) => {
     const steps = planRepoint(buildMove("recover", facts)).flatMap((stage) => stage.steps);
     return steps.find(({ kind }) => kind === "pg.awaitLeases")?.params["seconds"];
   };
   const facts = buildFacts("recover");
-  expect(getWaitSeconds(facts)).toBe(30);
-  expect(getWaitSeconds({ ...facts, record: undefined })).toBe(23);
-  const found = computeLeaseWindow([readLease(Buffer.from("[replication]\nfd_lease_seconds = 40\n"))], 2);
+  expect(getLeaseWaitSeconds(facts)).toBe(30);
+  expect(getLeaseWaitSeconds({ ...facts, record: undefined })).toBe(23);
+  const found = computeLeaseWindow(
+    [readLeaseSettings(Buffer.from("[replication]\nfd_lease_seconds = 40\n"))],
+    2,
+  );
   expect(found).toEqual({ servesFor: 29, stoppedAfter: 43 });
-  expect(getWaitSeconds({ ...facts, record: undefined, leaseWindow: found })).toBe(43);
-  expect(getWaitSeconds({ ...buildOfflineFacts(buildArgs("recover"), 9), metas: facts.metas })).toBe(9);
+  expect(getLeaseWaitSeconds({ ...facts, record: undefined, leaseWindow: found })).toBe(43);
+  expect(getLeaseWaitSeconds({ ...buildOfflineFacts(buildArgs("recover"), 9), metas: facts.metas })).toBe(9);
 });
 
 test.each([
@@ -167,7 +170,7 @@ test("copies again even if no meta led on the abandoned side, because a file may
 
 test("recover: empties the root and sets the flag during the lease wait, and clears the flag before other metas start", () => {
   const stages = planRepoint(buildMove("recover", buildFacts("recover")));
-  expect(formatStageIds(stages)).toEqual([
+  expect(formatStepIdsByStage(stages)).toEqual([
     "meta m1 is down, meta m2 is down",
     "save settings of pegasus, empty root of pegasus, edit m1:/config.ini, edit m2:/config.ini, leases of pegasus",
     "start for recovery m2",
@@ -227,17 +230,17 @@ test("a recovery whose result was not journaled is planned again", () => {
   const recover = listSteps({
     stages: planRepoint(buildMove("recover")),
   }).find(({ kind }) => kind === "pg.recover")!;
-  const run = (events: readonly Entry["event"][]) =>
+  const buildRunWithRecoverEvents = (events: readonly Entry["event"][]) =>
     buildFakeRun({
       entries: events.map((event, seq) => ({ run: "run-1", seq, at: "", event, step: recover.id }) as Entry),
       begunSteps: events.length > 0 ? [recover] : [],
     });
-  expect(pegasus.mustReplan(run([]))).toBe(false);
-  expect(pegasus.mustReplan(run(["intent"]))).toBe(true);
-  expect(pegasus.mustReplan(run(["intent", "done"]))).toBe(false);
+  expect(pegasus.mustReplan(buildRunWithRecoverEvents([]))).toBe(false);
+  expect(pegasus.mustReplan(buildRunWithRecoverEvents(["intent"]))).toBe(true);
+  expect(pegasus.mustReplan(buildRunWithRecoverEvents(["intent", "done"]))).toBe(false);
   // A failed `recover` (ERR_TRY_AGAIN) needs no new plan: nothing was written, and the meta server is still waiting.
-  expect(pegasus.mustReplan(run(["intent", "failed"]))).toBe(false);
-  expect(pegasus.mustReplan(run(["intent", "failed", "intent"]))).toBe(true);
+  expect(pegasus.mustReplan(buildRunWithRecoverEvents(["intent", "failed"]))).toBe(false);
+  expect(pegasus.mustReplan(buildRunWithRecoverEvents(["intent", "failed", "intent"]))).toBe(true);
 });
 
 test("a copy is refused while a recovery is half done, because the destination's root is empty", () => {

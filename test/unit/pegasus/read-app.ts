@@ -53,7 +53,9 @@ export function readApp(body: string): AppDetail {
     partitions: readCount(general, "partition_count"),
     maxReplicas: readCount(general, "max_replica_count"),
     replicas: detailed ? getSectionRows(sections, "replicas").map(toPartition) : undefined,
-    nodes: detailed ? getSectionRows(sections, "nodes").filter(isNode).map(toNodeShare) : undefined,
+    nodes: detailed
+      ? getSectionRows(sections, "nodes").filter(isNodeRow).map(toNodeReplicaCounts)
+      : undefined,
     health: detailed ? toPartitionHealth(getSectionPairs(sections, "healthy")) : undefined,
   };
 }
@@ -67,16 +69,16 @@ function toPartition(row: Row): Partition {
     has: Number(share[1]),
     wants: Number(share[2]),
     primary: readAddress(row, "primary"),
-    secondaries: readList(row, "secondaries"),
+    secondaries: readListColumn(row, "secondaries"),
   };
 }
 
 /** Excludes the totals row, whose name is empty in the shell and `total` over HTTP. */
-function isNode(row: Row): boolean {
+function isNodeRow(row: Row): boolean {
   return !["", "total"].includes(readText(row, "node"));
 }
 
-function toNodeShare(row: Row): NodeShare {
+function toNodeReplicaCounts(row: Row): NodeShare {
   return {
     node: readText(row, "node"),
     primaries: readCount(row, "primary"),
@@ -94,7 +96,7 @@ function toPartitionHealth(row: Row): PartitionHealth {
 }
 
 /** Parses `[a,b]`, the format of a partition's secondaries. */
-function readList(row: Row, column: string): readonly string[] {
+function readListColumn(row: Row, column: string): readonly string[] {
   const value = /^\[(.*)\]$/.exec(readText(row, column))?.[1];
   if (value === undefined) throw new UnreadableAnswer(`${column} as [a,b]`, readText(row, column));
   return value === "" ? [] : value.split(",");

@@ -3,7 +3,7 @@
  * between 2.5 and 2.6.
  */
 import { UnreadableAnswer } from "../../../core/consumers/pegasus/read/answer";
-import { isObject, parseObject } from "../../../core/consumers/pegasus/read/sections";
+import { isObject, parseJsonObject } from "../../../core/consumers/pegasus/read/sections";
 
 export interface Version {
   /** For example "2.6.0-SNAPSHOT". */
@@ -28,7 +28,7 @@ export function readShellVersion(body: string): Version {
 
 /** Parses the body of HTTP `/version`: `{"Version":…,"GitCommit":…}`. */
 export function readHttpVersion(body: string): Version {
-  const json = parseObject(body);
+  const json = parseJsonObject(body);
   const { Version: version, GitCommit: gitCommit } = json;
   if (typeof version !== "string" || typeof gitCommit !== "string") {
     throw new UnreadableAnswer("Version and GitCommit", body);
@@ -38,7 +38,7 @@ export function readHttpVersion(body: string): Version {
 
 /** `server_info [-t …]` of 2.6: one entry for each server. Refuses an answer in which a server did not reply. */
 export function readServerInfo(body: string): readonly ServerInfo[] {
-  const { details, failed_count: failed } = parseObject(body);
+  const { details, failed_count: failed } = parseJsonObject(body);
   if (!isObject(details)) throw new UnreadableAnswer("details of each server", body);
   if (failed !== 0)
     throw new UnreadableAnswer("an answer of every server", `failed_count ${String(failed)}: ${body}`);

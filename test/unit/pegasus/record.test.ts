@@ -4,10 +4,10 @@ import { Refusal } from "../../../core/engine/errors";
 import type { JsonObject } from "../../../core/engine/step";
 import { recordUnexpectedStart, settleUnexpectedStarts } from "../../../core/journal/unexpected-starts";
 import { FakeRuntime } from "../runtime";
-import { readRecordedCluster, readRecordedRun } from "./recorded";
+import { buildRecordedClusterOutput, readRecordedShellRun } from "./recorded";
 import { fakeRunningMeta } from "./fake-meta";
 import { handlers, LEASE, RECORD, createPegasusStepContext, type StepOptions } from "./step-context";
-import { fakeNames } from "../sockets";
+import { fakeNameResolution } from "../sockets";
 
 const SOURCE = "10.0.0.1:2181";
 const TARGET = "10.0.1.1:2181";
@@ -22,14 +22,14 @@ const fakeBlindCluster = (hostsList: string) => fakeClusterAtLevel("blind", host
 
 /** Replays the recorded shell of a real cluster with the given effective level. The configured level is `steady`. */
 function fakeShellAtLevel(level: string): (input: string) => string {
-  const cluster = readRecordedCluster(
+  const cluster = buildRecordedClusterOutput(
     "shell_cluster_info_blind.txt",
     "shell_nodes_d_blind.txt",
     "shell_ls_a.txt",
   );
   return (input) => {
     if (input.includes("cluster_info")) return cluster.replace(": blind", `: ${level}`);
-    if (input.includes("get_meta_level")) return readRecordedRun("shell_get_meta_level.txt").stdout;
+    if (input.includes("get_meta_level")) return readRecordedShellRun("shell_get_meta_level.txt").stdout;
     return "";
   };
 }
@@ -135,6 +135,6 @@ test.each(["pg.stop", "pg.setBlind"])(
 test("refuses if an unedited meta runs on the destination and names it by host names", async () => {
   const names = "zk-old1:2181,zk-old2:2181";
   const runtime = fakeBlindCluster(names);
-  fakeNames(runtime.host("pg-meta1"), { "zk-old1": "10.0.0.1" });
+  fakeNameResolution(runtime.host("pg-meta1"), { "zk-old1": "10.0.0.1" });
   await expect(applyRecordStep(runtime, { to: "source" })).rejects.toThrow(Refusal);
 });

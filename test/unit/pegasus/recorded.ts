@@ -18,7 +18,7 @@ export function readRecordedText(name: string): string {
 }
 
 /** Reads a recorded run of the Pegasus shell. `written` is the content of the file that the command wrote with `-o`. */
-export function readRecordedRun(name: string): ShellRun & { readonly written: string } {
+export function readRecordedShellRun(name: string): ShellRun & { readonly written: string } {
   const match =
     /^# pegasus_shell .*\n([\s\S]*?)^# exit status: (\d+)\n(?:# --- content of .*\n)?([\s\S]*)$/m.exec(
       readRecordedText(name),
@@ -43,9 +43,9 @@ const STDERR_LINES = new RegExp(
   "gm",
 );
 
-/** Like {@link readRecordedRun}, but with stdout and stderr separated, as a host returns them. */
-export function readSeparatedRun(name: string): ReturnType<typeof readRecordedRun> {
-  const run = readRecordedRun(name);
+/** Like {@link readRecordedShellRun}, but with stdout and stderr separated, as a host returns them. */
+export function readRunWithSeparateStreams(name: string): ReturnType<typeof readRecordedShellRun> {
+  const run = readRecordedShellRun(name);
   const stderr = (run.stdout.match(STDERR_LINES) ?? []).join("");
   return { ...run, stdout: run.stdout.replace(STDERR_LINES, ""), stderr };
 }
@@ -61,7 +61,7 @@ export function readRecordedStreams(name: string): ShellRun & { readonly command
 }
 
 /** Reads an HTTP reply that was recorded with `curl -si`. */
-export function readRecordedReply(name: string): HttpReply {
+export function readRecordedHttpReply(name: string): HttpReply {
   const match = /^# curl .*\nHTTP\/1\.1 (\d+) .*\n([\s\S]*?)\n\n([\s\S]*?)\n?# exit status: 0\n$/.exec(
     readRecordedText(name).replace(/\r/g, ""),
   );
@@ -90,9 +90,9 @@ export function readRunExcerpt(name: string, from: string): ShellRun {
 }
 
 /** Joins separate recordings into the output of one shell that is queried for the cluster, its nodes and its tables. */
-export function readRecordedCluster(info: string, nodes: string, apps = "shell_ls_d_o.txt"): string {
+export function buildRecordedClusterOutput(info: string, nodes: string, apps = "shell_ls_d_o.txt"): string {
   const readAnswer = (name: string) => {
-    const { stdout, written } = readRecordedRun(name);
+    const { stdout, written } = readRecordedShellRun(name);
     return written || (/^\[[^]*?(?=^dsn exit with code 0$)/m.exec(stdout)?.[0] ?? "");
   };
   return `${PREAMBLE}${[info, nodes, apps].map(readAnswer).join("")}dsn exit with code 0\n`;

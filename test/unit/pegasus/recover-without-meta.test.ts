@@ -19,8 +19,11 @@ function fakeStoppedMetas(): FakeRuntime {
 
 test("fails immediately, without starting the shell, if the meta has exited or its host is unreachable", async () => {
   const runtime = fakeStoppedMetas();
-  const recover = () => handlers["pg.recover"]!.apply(createPegasusStepContext(runtime, "pg.recover", STEP));
-  await expect(recover()).rejects.toThrow("pg-meta2: the meta server that waited for recover has ended");
+  const applyRecoverStep = () =>
+    handlers["pg.recover"]!.apply(createPegasusStepContext(runtime, "pg.recover", STEP));
+  await expect(applyRecoverStep()).rejects.toThrow(
+    "pg-meta2: the meta server that waited for recover has ended",
+  );
   runtime.host("pg-meta2").down = "no route";
-  await expect(recover()).rejects.toThrow("no route");
+  await expect(applyRecoverStep()).rejects.toThrow("no route");
 });

@@ -6,8 +6,8 @@ import { readApps } from "../../../core/consumers/pegasus/read/apps";
 import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
 import { readGetMetaLevel, readSetMetaLevel } from "../../../core/consumers/pegasus/read/meta-level";
 import { readNodes } from "../../../core/consumers/pegasus/read/nodes";
-import { readRecover } from "../../../core/consumers/pegasus/read/recover";
-import { readShell, type Reader } from "../../../core/consumers/pegasus/read/shell";
+import { parseRecoverOutput } from "../../../core/consumers/pegasus/read/recover";
+import { parseShellOutput, type Reader } from "../../../core/consumers/pegasus/read/shell";
 import { readApp } from "./read-app";
 import { readRunExcerpt } from "./recorded";
 
@@ -22,14 +22,16 @@ test.each<[string, Reader<unknown>]>([
   ["> create tX -p 4", (body) => body],
   ["> set_meta_level blind", readSetMetaLevel],
 ])("while the metas wait: %s answers ERR_UNDER_RECOVERY", (from, read) => {
-  expect(readShell(readRunExcerpt(METHOD_A, from), read)).toMatchObject({
+  expect(parseShellOutput(readRunExcerpt(METHOD_A, from), read)).toMatchObject({
     ok: false,
     failure: { kind: "server-error", code: "ERR_UNDER_RECOVERY" },
   });
 });
 
 test("reads ERR_TRY_AGAIN for a dead port, with the hint and the closing rule on one line", () => {
-  expect(readShell(readRunExcerpt(METHOD_A, "> recover -f badport.txt"), readRecover)).toMatchObject({
+  expect(
+    parseShellOutput(readRunExcerpt(METHOD_A, "> recover -f badport.txt"), parseRecoverOutput),
+  ).toMatchObject({
     ok: true,
     value: {
       nodes: ["pg-rep1:34801", "pg-rep2:34802", "pg-rep3:34899"],
@@ -47,7 +49,7 @@ test.each([
   ["method_A3_run.txt", "> recover -f good.txt", "ERR_OK"],
   [METHOD_A, "second recover -f good.txt", "ERR_SERVICE_ALREADY_RUNNING"],
 ])("%s, %s: %s without hints", (name, from, code) => {
-  expect(readShell(readRunExcerpt(name, from), readRecover)).toMatchObject({
+  expect(parseShellOutput(readRunExcerpt(name, from), parseRecoverOutput)).toMatchObject({
     ok: true,
     value: { outcome: { kind: "result", code, hints: [] } },
   });
@@ -57,19 +59,22 @@ test("without a reachable meta, the recovery's outcome is unknown and other comm
   const name = "exp_recover_true_nonempty_root.txt";
   const closing = "ERR_NETWORK_FAILURE\ndsn exit with code 0";
   expect(
-    readShell(
+    parseShellOutput(
       readRunExcerpt(
         name,
         `list apps failed, error=ERR_NETWORK_FAILURE: request meta failed: task=RPC_CM_LIST_APPS, error=${closing}`,
       ),
-      readRecover,
+      parseRecoverOutput,
     ),
   ).toMatchObject({
     ok: true,
     value: { nodes: ["pg-rep1:34801", "pg-rep2:34802", "pg-rep3:34803"], outcome: { kind: "no-reply" } },
   });
   expect(
-    readShell(readRunExcerpt("exp_recover_false_empty_root.txt", "[08:33:29.102] nodes -d"), readNodes),
+    parseShellOutput(
+      readRunExcerpt("exp_recover_false_empty_root.txt", "[08:33:29.102] nodes -d"),
+      readNodes,
+    ),
   ).toMatchObject({
     ok: false,
     failure: { kind: "server-error", code: "ERR_NETWORK_FAILURE" },
@@ -77,14 +82,14 @@ test("without a reachable meta, the recovery's outcome is unknown and other comm
 });
 
 test("reads a dead node and unhealthy tables after a recovery that started too early", () => {
-  expect(readShell(readRunExcerpt(METHOD_A, "[08:26:08.468] nodes -d"), readNodes)).toMatchObject({
+  expect(parseShellOutput(readRunExcerpt(METHOD_A, "[08:26:08.468] nodes -d"), readNodes)).toMatchObject({
     value: [
       { address: "pg-rep1:34801", alive: true, replicas: 15, primaries: 15, secondaries: 0 },
       { address: "pg-rep2:34802", alive: false, replicas: 0 },
       { address: "pg-rep3:34803", alive: true, replicas: 0 },
     ],
   });
-  expect(readShell(readRunExcerpt(METHOD_A, "[08:26:08.348] ls -d"), readApps)).toMatchObject({
+  expect(parseShellOutput(readRunExcerpt(METHOD_A, "[08:26:08.348] ls -d"), readApps)).toMatchObject({
     value: [
       { name: "stat", health: { fullyHealthy: 0, unhealthy: 4, writeUnhealthy: 4, readUnhealthy: 0 } },
       { name: "temp", health: { fullyHealthy: 0, unhealthy: 8, writeUnhealthy: 8, readUnhealthy: 0 } },
@@ -95,7 +100,9 @@ test("reads a dead node and unhealthy tables after a recovery that started too e
 
 test("reads an empty root as no tables, and zookeeper_hosts with its chroot", () => {
   const name = "exp_recover_false_empty_root.txt";
-  expect(readShell(readRunExcerpt(name, "[08:33:18.814] cluster_info"), readClusterInfo)).toMatchObject({
+  expect(
+    parseShellOutput(readRunExcerpt(name, "[08:33:18.814] cluster_info"), readClusterInfo),
+  ).toMatchObject({
     value: {
       zookeeperHosts: "127.0.1.1:2181,127.0.1.2:2181,127.0.1.3:2181/pegasus/chrootE",
       level: "steady",
@@ -103,7 +110,7 @@ test("reads an empty root as no tables, and zookeeper_hosts with its chroot", ()
   });
   // Start the excerpt at the last node row: the recording omits the node summary, so the output of `ls` follows directly.
   expect(
-    readShell(
+    parseShellOutput(
       readRunExcerpt(name, "pg-rep3:34803  ALIVE                 0              0                0"),
       readApps,
     ),

@@ -13,7 +13,7 @@ import {
   type ShellLocation,
 } from "../../../core/consumers/pegasus/shell";
 import { FakeRuntime } from "../runtime";
-import { readRecordedRun } from "./recorded";
+import { readRecordedShellRun } from "./recorded";
 import { fakeMeta } from "./fake-meta";
 
 const NAMES = ["pg-meta1", "pg-meta2", "pg-meta3"];
@@ -24,7 +24,7 @@ const ANYWHERE: ShellLocation = { ...PLACE, metas };
 /** Hosts whose shell answers `cluster_info`. */
 function fakeMetaHosts(...names: string[]): FakeRuntime {
   const runtime = new FakeRuntime(names);
-  const { stdout } = readRecordedRun("shell_cluster_info.txt");
+  const { stdout } = readRecordedShellRun("shell_cluster_info.txt");
   for (const host of runtime.hosts.values()) fakeMeta(host, { shell: () => stdout });
   return runtime;
 }
@@ -37,7 +37,7 @@ const listQueriedHosts = (runtime: FakeRuntime) =>
 test("a plain command may run on every meta's host, and a host chosen by the user is kept", () => {
   const host = (name: string) => ({ connection: { host: name } });
   const metas = { "pg-meta1": host("10.0.2.1"), "pg-meta2": host("10.0.2.2"), "pg-meta3": host("10.0.2.3") };
-  const resolveShell = (shell: unknown) =>
+  const resolveShellLocation = (shell: unknown) =>
     buildOfflineFacts(
       pegasusSchema.parse({
         kind: "pegasus",
@@ -49,8 +49,8 @@ test("a plain command may run on every meta's host, and a host chosen by the use
         method: "copy",
       }),
     ).shell;
-  expect(resolveShell("run.sh shell")).toMatchObject(PLACE);
-  expect(resolveShell({ run: "run.sh shell", on: "pg-meta2" })).toMatchObject({
+  expect(resolveShellLocation("run.sh shell")).toMatchObject(PLACE);
+  expect(resolveShellLocation({ run: "run.sh shell", on: "pg-meta2" })).toMatchObject({
     run: "run.sh shell",
     on: "pg-meta2",
   });

@@ -29,12 +29,13 @@ const PLACE: ShellLocation = {
 function fakeCluster(running: readonly string[], ...answers: string[]) {
   const runtime = new FakeRuntime(["pg-meta1", "pg-meta2"]);
   const asked: string[] = [];
-  const shell = (input: string, shellCommand: string) => {
+  const answerShellCommand = (input: string, shellCommand: string) => {
     if (!input.includes("get_meta_level")) return "";
     asked.push(/--cluster (\S+)/.exec(shellCommand)?.[1] ?? "");
     return `${PREAMBLE}${answers.length > 1 ? answers.shift() : answers[0]}\ndsn exit with code 0\n`;
   };
-  for (const [name, host] of runtime.hosts) fakeMeta(host, { isRunning: running.includes(name), shell });
+  for (const [name, host] of runtime.hosts)
+    fakeMeta(host, { isRunning: running.includes(name), shell: answerShellCommand });
   return { runtime, asked, ask: () => queryShell(runtime, PLACE, GET_META_LEVEL) };
 }
 const STEADY = "current meta level is fl_steady";

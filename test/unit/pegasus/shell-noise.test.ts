@@ -3,8 +3,8 @@
  * killed. Written by hand, because the recordings contain only whole runs with merged streams.
  */
 import { readNodes } from "../../../core/consumers/pegasus/read/nodes";
-import { readShell } from "../../../core/consumers/pegasus/read/shell";
-import { PREAMBLE, readRecordedRun } from "./recorded";
+import { parseShellOutput } from "../../../core/consumers/pegasus/read/shell";
+import { PREAMBLE, readRecordedShellRun } from "./recorded";
 
 const table =
   "[details]\naddress  status\na:1      UNALIVE\n\n[summary]\ntotal_node_count  : 1\nalive_node_count  : 0\n";
@@ -15,7 +15,7 @@ test("finds an error on stderr when the closing line is on stdout", () => {
     stdout: `${PREAMBLE}dsn exit with code 0\n`,
     stderr: "list nodes failed, error=ERR_TIMEOUT\n",
   };
-  expect(readShell(run, readNodes)).toMatchObject({
+  expect(parseShellOutput(run, readNodes)).toMatchObject({
     ok: false,
     failure: { kind: "server-error", code: "ERR_TIMEOUT" },
   });
@@ -29,22 +29,31 @@ test("warnings on stderr and lines of run.sh before the banner are no part of th
     stdout: `using run.sh of /opt/pegasus\n${PREAMBLE}${table}dsn exit with code 0\n`,
     stderr,
   };
-  expect(readShell(run, readNodes)).toMatchObject({ ok: true, value: [{ address: "a:1", alive: false }] });
+  expect(parseShellOutput(run, readNodes)).toMatchObject({
+    ok: true,
+    value: [{ address: "a:1", alive: false }],
+  });
 });
 
 test("a whole table without the closing line is not an answer", () => {
   const run = { code: 0, stdout: PREAMBLE + table, stderr: "" };
-  expect(readShell(run, readNodes)).toMatchObject({ ok: false, failure: { kind: "aborted", exitCode: 0 } });
+  expect(parseShellOutput(run, readNodes)).toMatchObject({
+    ok: false,
+    failure: { kind: "aborted", exitCode: 0 },
+  });
 });
 
 test("a whole table with exit code 137 is not an answer", () => {
   const run = { code: 137, stdout: `${PREAMBLE}${table}dsn exit with code 0\n`, stderr: "" };
-  expect(readShell(run, readNodes)).toMatchObject({ ok: false, failure: { kind: "aborted", exitCode: 137 } });
+  expect(parseShellOutput(run, readNodes)).toMatchObject({
+    ok: false,
+    failure: { kind: "aborted", exitCode: 137 },
+  });
 });
 
 test("recognizes a command that is not a Pegasus shell", () => {
   const run = { code: 127, stdout: "", stderr: "sh: 1: ./run.sh: not found\n" };
-  expect(readShell(run, readNodes)).toEqual({
+  expect(parseShellOutput(run, readNodes)).toEqual({
     ok: false,
     failure: { kind: "not-a-shell", exitCode: 127, text: "sh: 1: ./run.sh: not found" },
   });
@@ -60,12 +69,12 @@ test.each([
   ["nothing", ""],
 ])("%s is unreadable", (_, body) => {
   const run = { code: 0, stdout: `${PREAMBLE}${body}dsn exit with code 0\n`, stderr: "" };
-  expect(readShell(run, readNodes)).toMatchObject({ ok: false, failure: { kind: "unreadable" } });
+  expect(parseShellOutput(run, readNodes)).toMatchObject({ ok: false, failure: { kind: "unreadable" } });
 });
 
 test("carriage returns of a terminal change nothing", () => {
-  const run = readRecordedRun("shell_nodes_d.txt");
-  expect(readShell({ ...run, stdout: run.stdout.replace(/\n/g, "\r\n") }, readNodes)).toEqual(
-    readShell(run, readNodes),
+  const run = readRecordedShellRun("shell_nodes_d.txt");
+  expect(parseShellOutput({ ...run, stdout: run.stdout.replace(/\n/g, "\r\n") }, readNodes)).toEqual(
+    parseShellOutput(run, readNodes),
   );
 });

@@ -9,10 +9,15 @@ import { readClusterInfo, type ClusterInfo } from "../../../core/consumers/pegas
 import { buildAppEnvsQuery } from "../../../core/consumers/pegasus/read/envs";
 import { readGetMetaLevel, readSetMetaLevel } from "../../../core/consumers/pegasus/read/meta-level";
 import { readNodes } from "../../../core/consumers/pegasus/read/nodes";
-import { readRecover } from "../../../core/consumers/pegasus/read/recover";
-import { readShell, type Reader, type ShellRun } from "../../../core/consumers/pegasus/read/shell";
+import { parseRecoverOutput } from "../../../core/consumers/pegasus/read/recover";
+import { parseShellOutput, type Reader, type ShellRun } from "../../../core/consumers/pegasus/read/shell";
 import { readServerInfo, readShellVersion } from "./read-versions";
-import { listRecordings, readRecordedRun, readRecordedStreams, readSeparatedRun } from "./recorded";
+import {
+  listRecordings,
+  readRecordedShellRun,
+  readRecordedStreams,
+  readRunWithSeparateStreams,
+} from "./recorded";
 
 const steady: ClusterInfo = {
   metaServers: ["pg-meta1:34601", "pg-meta2:34602"],
@@ -87,7 +92,7 @@ const detailOfT1 = {
   health: { fullyHealthy: 4, unhealthy: 0, writeUnhealthy: 0, readUnhealthy: 0 },
 };
 
-const buildRecovery = (lastNode: string) => ({
+const buildRecoveryAnswer = (lastNode: string) => ({
   waitSeconds: 100,
   skipBadNodes: false,
   skipLostPartitions: false,
@@ -128,8 +133,8 @@ const answers: Record<string, readonly [Reader<unknown>, unknown]> = {
   "shell_nodes_d.txt": [readNodes, nodesWithCounts],
   "shell_nodes_d_blind.txt": [readNodes, nodesWithCounts],
   "shell_nodes_d_j.txt": [readNodes, nodesWithCounts],
-  "shell_recover_badport_not_in_mode.txt": [readRecover, buildRecovery("pg-rep3:34899")],
-  "shell_recover_not_in_recover_mode.txt": [readRecover, buildRecovery("pg-rep3:34803")],
+  "shell_recover_badport_not_in_mode.txt": [parseRecoverOutput, buildRecoveryAnswer("pg-rep3:34899")],
+  "shell_recover_not_in_recover_mode.txt": [parseRecoverOutput, buildRecoveryAnswer("pg-rep3:34803")],
   "shell_server_info.txt": [readServerInfo, [...metas, ...replicas]],
   "shell_server_info_meta.txt": [readServerInfo, metas],
   "shell_server_info_replica.txt": [readServerInfo, replicas],
@@ -182,11 +187,11 @@ const readers: readonly Reader<unknown>[] = [
   readClusterInfo,
   readGetMetaLevel,
   readSetMetaLevel,
-  readRecover,
+  parseRecoverOutput,
 ];
 
 test.each(Object.entries(answers))("%s is read", (name, [read, value]) => {
-  expect(readShell(readRecordedRun(name), read)).toEqual({
+  expect(parseShellOutput(readRecordedShellRun(name), read)).toEqual({
     ok: true,
     value,
     preamble: {
@@ -198,14 +203,14 @@ test.each(Object.entries(answers))("%s is read", (name, [read, value]) => {
 });
 
 test.each(Object.entries(written))("%s: the written file is read", (name, [read, value]) => {
-  const run = readRecordedRun(name);
-  expect(readShell(run, (body) => body)).toMatchObject({ ok: true, value: "" });
+  const run = readRecordedShellRun(name);
+  expect(parseShellOutput(run, (body) => body)).toMatchObject({ ok: true, value: "" });
   expect(read(run.written)).toEqual(value);
 });
 
 test.each(Object.entries(failures))("%s is recognised as a failure", (name, failure) => {
   for (const read of readers) {
-    expect(readShell<unknown>(readRecordedRun(name), read)).toEqual({ ok: false, failure });
+    expect(parseShellOutput<unknown>(readRecordedShellRun(name), read)).toEqual({ ok: false, failure });
   }
   expect(formatShellFailure(failure)).not.toContain("\n");
 });
@@ -213,7 +218,7 @@ test.each(Object.entries(failures))("%s is recognised as a failure", (name, fail
 test("an answer to one command is not taken for the answer to another", () => {
   for (const [name, [own]] of Object.entries(answers)) {
     for (const read of readers.filter((candidate) => candidate !== own)) {
-      expect([name, readShell<unknown>(readRecordedRun(name), read).ok]).toEqual([name, false]);
+      expect([name, parseShellOutput<unknown>(readRecordedShellRun(name), read).ok]).toEqual([name, false]);
     }
   }
 });
@@ -228,7 +233,10 @@ const envs = {
 };
 
 test.each(Object.entries(envs))("%s is read", (name, value) => {
-  expect(readShell(readRecordedRun(name), buildAppEnvsQuery(["t"]).read)).toHaveProperty("value", [value]);
+  expect(parseShellOutput(readRecordedShellRun(name), buildAppEnvsQuery(["t"]).read)).toHaveProperty(
+    "value",
+    [value],
+  );
 });
 
 const DENIES_WRITES = {
@@ -251,18 +259,20 @@ const twoStreams: Record<string, [Reader<unknown>, object]> = {
 };
 
 test.each(Object.entries(twoStreams))("%s is read", (name, [read, answer]) => {
-  expect(readShell(readRecordedStreams(name), read)).toMatchObject(answer);
+  expect(parseShellOutput(readRecordedStreams(name), read)).toMatchObject(answer);
 });
 
 test.each([answers, written, failures, envs].flatMap(Object.keys))(
   "%s means the same whether or not the streams are merged",
   (name) => {
-    const summarize = (run: ShellRun) =>
+    const parseWithEveryReader = (run: ShellRun) =>
       [...readers, buildAppEnvsQuery(["t"]).read].map((read) => {
-        const answer = readShell<unknown>(run, read);
+        const answer = parseShellOutput<unknown>(run, read);
         return answer.ok ? answer.value : answer.failure.kind;
       });
-    expect(summarize(readSeparatedRun(name))).toEqual(summarize(readRecordedRun(name)));
+    expect(parseWithEveryReader(readRunWithSeparateStreams(name))).toEqual(
+      parseWithEveryReader(readRecordedShellRun(name)),
+    );
   },
 );
 

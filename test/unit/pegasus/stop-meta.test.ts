@@ -1,7 +1,7 @@
 /** Tests when an undo may leave a meta server stopped because its host is lost. */
 import { HostUnreachable } from "../../../core/engine/errors";
 import { FakeRuntime } from "../runtime";
-import { PREAMBLE, readRecordedRun } from "./recorded";
+import { PREAMBLE, readRecordedShellRun } from "./recorded";
 import { fakeMeta } from "./fake-meta";
 import { handlers, createPegasusStepContext } from "./step-context";
 
@@ -27,19 +27,19 @@ function canStayStopped(clusterInfo: string, failure: Error = GONE, args: object
 }
 
 test("a meta may stay stopped if its host is unreachable and another meta leads", async () => {
-  expect(await canStayStopped(readRecordedRun("shell_cluster_info.txt").stdout)).toBe(true);
+  expect(await canStayStopped(readRecordedShellRun("shell_cluster_info.txt").stdout)).toBe(true);
 });
 
 test("a meta may not stay stopped if no meta leads, or if its host is reachable", async () => {
   const none = `${PREAMBLE}get cluster_info failed: ERR_NETWORK_FAILURE\ndsn exit with code 0\n`;
   expect(await canStayStopped(none)).toBe(false);
-  expect(await canStayStopped(readRecordedRun("shell_cluster_info.txt").stdout, new Error("it ended"))).toBe(
-    false,
-  );
+  expect(
+    await canStayStopped(readRecordedShellRun("shell_cluster_info.txt").stdout, new Error("it ended")),
+  ).toBe(false);
 });
 
 test("checks for a leader from another meta's host if the shell was planned on the unreachable host", async () => {
-  const clusterInfo = readRecordedRun("shell_cluster_info.txt").stdout;
+  const clusterInfo = readRecordedShellRun("shell_cluster_info.txt").stdout;
   const shell = { run: "run.sh shell", on: "pg-meta2" };
   expect(await canStayStopped(clusterInfo)).toBe(true);
   expect(await canStayStopped(clusterInfo, GONE, { shell })).toBe(false);

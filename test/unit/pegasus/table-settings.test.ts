@@ -2,7 +2,7 @@
 import type { JsonObject } from "../../../core/engine/step";
 import type { App } from "../../../core/consumers/pegasus/read/apps";
 import { buildAppEnvsQuery } from "../../../core/consumers/pegasus/read/envs";
-import { readShell } from "../../../core/consumers/pegasus/read/shell";
+import { parseShellOutput } from "../../../core/consumers/pegasus/read/shell";
 import {
   findChangedSettings,
   loadSettings,
@@ -10,7 +10,7 @@ import {
   saveSettings,
 } from "../../../core/consumers/pegasus/table-settings";
 import { FakeRuntime } from "../runtime";
-import { PREAMBLE, readRecordedCluster, readRecordedRun } from "./recorded";
+import { PREAMBLE, buildRecordedClusterOutput, readRecordedShellRun } from "./recorded";
 import { fakeMeta } from "./fake-meta";
 import { handlers, LEASE, RECORD, createPegasusStepContext } from "./step-context";
 
@@ -20,9 +20,9 @@ const SHELL = { run: "run.sh shell", on: "pg-meta1", metas: METAS };
 const PLACE = { consumer: "pegasus", metas: METAS };
 const END = "dsn exit with code 0\n";
 
-const SOME = readRecordedRun("shell_get_app_envs_j.txt");
-const NONE = readRecordedRun("shell_get_app_envs_j_none.txt");
-const extractBody = ({ stdout }: { stdout: string }) =>
+const SOME = readRecordedShellRun("shell_get_app_envs_j.txt");
+const NONE = readRecordedShellRun("shell_get_app_envs_j_none.txt");
+const extractShellAnswerBody = ({ stdout }: { stdout: string }) =>
   stdout.slice(stdout.indexOf("\nOK\n") + 1, -END.length);
 
 /** Running metas. Their shell prints what `answer` returns for its input. */
@@ -41,18 +41,18 @@ const buildTable = (id: number, envs: Record<string, string>) => ({
 const buildApp = (id: number, envs: number) => ({ id, name: `t${id}`, status: "AVAILABLE", envs }) as App;
 
 test("one run of the shell answers for several tables, with and without envs", () => {
-  const stdout = PREAMBLE + extractBody(NONE) + extractBody(SOME) + END;
-  const answer = readShell({ ...SOME, stdout }, buildAppEnvsQuery(["t1", "t2"]).read);
+  const stdout = PREAMBLE + extractShellAnswerBody(NONE) + extractShellAnswerBody(SOME) + END;
+  const answer = parseShellOutput({ ...SOME, stdout }, buildAppEnvsQuery(["t1", "t2"]).read);
   expect(answer).toMatchObject({ ok: true });
   expect(answer.ok && answer.value).toEqual([{}, DENIES]);
 });
 
 test.each([
-  ["an answer is missing", PREAMBLE + extractBody(SOME) + END, "expected the envs of 2 tables"],
-  ["the shell ends early", PREAMBLE + extractBody(SOME), "ended early"],
+  ["an answer is missing", PREAMBLE + extractShellAnswerBody(SOME) + END, "expected the envs of 2 tables"],
+  ["the shell ends early", PREAMBLE + extractShellAnswerBody(SOME), "ended early"],
   [
     "a table is gone",
-    `${PREAMBLE}${extractBody(SOME)}OK\nget app env failed with err = ERR_OBJECT_NOT_FOUND\n${END}`,
+    `${PREAMBLE}${extractShellAnswerBody(SOME)}OK\nget app env failed with err = ERR_OBJECT_NOT_FOUND\n${END}`,
     "ERR_OBJECT_NOT_FOUND",
   ],
 ])("%s: no envs are made up, and no value is shown", async (_, printed, reason) => {
@@ -95,7 +95,7 @@ test("detects changed envs even if their number is unchanged", () => {
 });
 
 describe("before the metas stop", () => {
-  const cluster = readRecordedCluster("shell_cluster_info.txt", "shell_nodes_d.txt").replace(
+  const cluster = buildRecordedClusterOutput("shell_cluster_info.txt", "shell_nodes_d.txt").replace(
     /^(3 +AVAILABLE +t1 .* )0( +false)/m,
     "$12$2",
   );

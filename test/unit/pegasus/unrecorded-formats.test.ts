@@ -5,7 +5,7 @@
 import { readApp } from "./read-app";
 import { readApps } from "../../../core/consumers/pegasus/read/apps";
 import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
-import { readRecover } from "../../../core/consumers/pegasus/read/recover";
+import { parseRecoverOutput } from "../../../core/consumers/pegasus/read/recover";
 
 test("reads the 2.5 format: ip:port addresses, no atomic_idempotent, and balance operations on one line", () => {
   expect(
@@ -78,7 +78,7 @@ test("reads every kind of recovery hint", () => {
   ];
   const head = `Wait seconds: 7\nSkip bad nodes: true\nSkip lost partitions: true\nNode list:\n${rule}\nr1:1\n${rule}\n`;
   expect(
-    readRecover(
+    parseRecoverOutput(
       `${head}Wait recovery for 0 seconds\nRecover result: ERR_OK\n${rule}\n${hints.join("\n")}\n${rule}\n`,
     ),
   ).toEqual({
@@ -106,7 +106,7 @@ test("splits the 2.6 hints about two nodes that share a line with the closing ru
     `ERROR: collect app and replica info from node(${node}) failed with err(ERR_TIMEOUT), you can skip it by set skip_bad_nodes option`;
   const head = `Wait seconds: 7\nSkip bad nodes: false\nSkip lost partitions: false\nNode list:\n${rule}\nr1:1\n${rule}\n`;
   expect(
-    readRecover(
+    parseRecoverOutput(
       `${head}Recover result: ERR_TRY_AGAIN\n${rule}\n${formatBadNodeHint("r1:1")}${formatBadNodeHint("r2:1")}${rule}\n`,
     ).outcome,
   ).toEqual({

@@ -1,9 +1,9 @@
 /** Tests when a config.ini without a saved original is accepted as the user's file for the source. */
 import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { isHostsListOfEnsemble } from "../../../core/consumers/pegasus/destination-ensemble";
-import { readUserConfig } from "../../../core/consumers/pegasus/user-config";
+import { readOriginalUserConfig } from "../../../core/consumers/pegasus/user-config";
 import { FakeRuntime } from "../runtime";
-import { fakeNames } from "../sockets";
+import { fakeNameResolution } from "../sockets";
 
 const PATH = "/pegasus/bin/config.ini";
 const ARGS = {
@@ -23,7 +23,7 @@ function fakeMetaHost(config: string) {
   const runtime = new FakeRuntime(["pg-meta1"]);
   const host = runtime.host("pg-meta1");
   host.files.set(PATH, Buffer.from(config));
-  fakeNames(host, RESOLVES);
+  fakeNameResolution(host, RESOLVES);
   return { runtime, host };
 }
 
@@ -43,7 +43,7 @@ test.each([
   ["by none", "", false],
 ])("classifies a list that names its ensemble %s", async (_, servers, isUserConfig) => {
   const { runtime, host } = fakeMetaHost(buildConfig(servers));
-  const userConfig = await readUserConfig(host, runtime.migration, ARGS);
+  const userConfig = await readOriginalUserConfig(host, runtime.migration, ARGS);
   expect(userConfig?.toString()).toBe(isUserConfig ? buildConfig(servers) : undefined);
   expect(await isHostsListOfEnsemble(servers, ARGS, { runtime, host })).toBe(isUserConfig);
 });
@@ -51,9 +51,13 @@ test.each([
 test("resolves ensembles that are themselves given by host names", async () => {
   const { runtime, host } = fakeMetaHost(buildConfig("10.0.0.1:2181"));
   const args = { ...ARGS, servers: "zk-old1:2181", left: "zk-new1:2181" };
-  expect(await readUserConfig(host, runtime.migration, args)).toBeDefined();
+  expect(await readOriginalUserConfig(host, runtime.migration, args)).toBeDefined();
   expect(
-    await readUserConfig(host, runtime.migration, { ...args, servers: args.left, left: args.servers }),
+    await readOriginalUserConfig(host, runtime.migration, {
+      ...args,
+      servers: args.left,
+      left: args.servers,
+    }),
   ).toBeUndefined();
 });
 
@@ -61,12 +65,12 @@ test("a saved original is always the user's file, and a file with the recovery f
   const { runtime, host } = fakeMetaHost(
     `${buildConfig("10.0.0.1:2181")}[meta_server]\nrecover_from_replica_server = true\n`,
   );
-  expect(await readUserConfig(host, runtime.migration, ARGS)).toBeUndefined();
+  expect(await readOriginalUserConfig(host, runtime.migration, ARGS)).toBeUndefined();
   host.files.set(
     `${getMigrationDirectory(runtime.migration)}/originals${PATH}`,
     Buffer.from(buildConfig("zk-older:2181")),
   );
-  expect((await readUserConfig(host, runtime.migration, ARGS))?.toString()).toBe(
+  expect((await readOriginalUserConfig(host, runtime.migration, ARGS))?.toString()).toBe(
     buildConfig("zk-older:2181"),
   );
 });

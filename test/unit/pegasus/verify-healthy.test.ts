@@ -5,7 +5,7 @@ import { readApps } from "../../../core/consumers/pegasus/read/apps";
 import { saveSettings } from "../../../core/consumers/pegasus/table-settings";
 import type { JsonObject } from "../../../core/engine/step";
 import { FakeRuntime } from "../runtime";
-import { readRecordedCluster, readRecordedRun } from "./recorded";
+import { buildRecordedClusterOutput, readRecordedShellRun } from "./recorded";
 import { fakeRunningMeta } from "./fake-meta";
 import { handlers, RECORD, createPegasusStepContext } from "./step-context";
 
@@ -15,7 +15,7 @@ const SERVERS = "127.0.7.100:22181";
 function fakeClusterAtLevel(level: string): FakeRuntime {
   const runtime = new FakeRuntime(["pg-meta1"]);
   const host = runtime.host("pg-meta1");
-  const cluster = readRecordedCluster("shell_cluster_info.txt", "shell_nodes_d.txt").replace(
+  const cluster = buildRecordedClusterOutput("shell_cluster_info.txt", "shell_nodes_d.txt").replace(
     ": steady",
     `: ${level}`,
   );
@@ -23,7 +23,11 @@ function fakeClusterAtLevel(level: string): FakeRuntime {
   return runtime;
 }
 
-function createContext(level: string, freezed: boolean, { nodes = [] as JsonObject[], args = {} } = {}) {
+function createVerifyStepContext(
+  level: string,
+  freezed: boolean,
+  { nodes = [] as JsonObject[], args = {} } = {},
+) {
   const metas = [{ name: "pg-meta1", port: 34601, names: ["pg-meta1:34601"] }];
   const record = {
     primary: "pg-meta1",
@@ -50,7 +54,7 @@ test.each([
 ])(
   "with the level %s and freezed recorded as %s, the verification passes: %s",
   async (level, freezed, done) => {
-    const observation = await handlers["pg.verifyHealthy"]!.observe(createContext(level, freezed));
+    const observation = await handlers["pg.verifyHealthy"]!.observe(createVerifyStepContext(level, freezed));
     expect(observation.done).toBe(done);
     if (!done) expect(observation.found).toBe("meta_function_level is freezed, expected steady");
   },
@@ -60,7 +64,7 @@ test("after a recovery, reports the wait for the leases separately from the take
   const waited = { seconds: 23, endedAt: new Date(Date.now() - 60_000).toISOString() };
   const logged: string[] = [];
   const result = await handlers["pg.verifyHealthy"]!.apply({
-    ...createContext("steady", false),
+    ...createVerifyStepContext("steady", false),
     has: (id) => id === "leases of pegasus",
     result: (id): JsonObject => (id === "leases of pegasus" ? waited : {}),
     log: (line) => logged.push(line),
@@ -78,7 +82,10 @@ test.each([
   "a replica server is gone for good, and the others hold every replica: skipBadNodes %s",
   async (skipBadNodes, found) => {
     const nodes = [{ address: "pg-rep4:34804", alive: true }];
-    const context = createContext("steady", false, { nodes, args: { method: "recover", skipBadNodes } });
+    const context = createVerifyStepContext("steady", false, {
+      nodes,
+      args: { method: "recover", skipBadNodes },
+    });
     const observation = await handlers["pg.verifyHealthy"]!.observe({
       ...context,
       result: () => ({ ranOn: [] }),
@@ -88,8 +95,8 @@ test.each([
 );
 
 describe("tables that differ from the record", () => {
-  const CLUSTER = readRecordedCluster("shell_cluster_info.txt", "shell_nodes_d.txt");
-  const TABLES = readApps(readRecordedRun("shell_ls_d_o.txt").written).map(
+  const CLUSTER = buildRecordedClusterOutput("shell_cluster_info.txt", "shell_nodes_d.txt");
+  const TABLES = readApps(readRecordedShellRun("shell_ls_d_o.txt").written).map(
     ({ id, name, status, partitions, replicas }) => ({ id, name, status, partitions, replicas }),
   );
   const GONE = { id: 9, name: "orders", status: "AVAILABLE", partitions: 4, replicas: 3 };

@@ -11,15 +11,15 @@ const buildEmptyRun = (operation: Operation, at: string) =>
   buildSampleRun({ title: formatOperation(operation), operation }, [], `2026-11-28T0${at}:00.000Z`);
 
 test("a move with its repointings is one report; so is a destroy", () => {
-  const repointOperation = (consumer: string, to: ActiveSide): Operation => ({
+  const buildRepointOperation = (consumer: string, to: ActiveSide): Operation => ({
     kind: "repoint",
     consumer,
     to,
   });
   const [forward, back] = [createMoveOperation("target"), createMoveOperation("source")];
   const expected = [
-    [forward, repointOperation("a", "target"), repointOperation("b", "target")],
-    [back, repointOperation("a", "source")],
+    [forward, buildRepointOperation("a", "target"), buildRepointOperation("b", "target")],
+    [back, buildRepointOperation("a", "source")],
     [back],
     [forward],
     [{ kind: "finalize" } as const],

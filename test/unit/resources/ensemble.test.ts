@@ -14,7 +14,7 @@ jest.mock("../../../core/host/ssh", () => ({
   },
 }));
 
-function buildInputs(operator: string, change: object = {}) {
+function buildEnsembleInputsForOperator(operator: string, change: object = {}) {
   const privateKeyFile = `/home/${operator}/key`;
   const hosts = Object.entries(NEW_HOSTS).map(
     ([name, { connection }]) => [name, { connection: { ...connection, privateKeyFile } }] as const,
@@ -27,32 +27,36 @@ function buildInputs(operator: string, change: object = {}) {
   };
 }
 
-const STATE = { ...buildInputs("alice"), plan: {}, connectString: "zk:2181", drift: [] };
+const STATE = { ...buildEnsembleInputsForOperator("alice"), plan: {}, connectString: "zk:2181", drift: [] };
 
 beforeEach(() => keysUsed.clear());
 
 test("a colleague's login and paths replace the stored ones, even while the ensemble is broken", async () => {
-  const { inputs, failures } = await ensembleLifecycle.check(STATE, buildInputs("bob"));
+  const { inputs, failures } = await ensembleLifecycle.check(STATE, buildEnsembleInputsForOperator("bob"));
   expect(failures).toEqual([]);
   expect(await ensembleLifecycle.diff("id", STATE, inputs)).toEqual({ changes: true });
   const { outs } = await ensembleLifecycle.update("id", STATE, inputs);
-  expect(outs).toMatchObject({ ...buildInputs("bob"), connectString: "zk:2181" });
+  expect(outs).toMatchObject({ ...buildEnsembleInputsForOperator("bob"), connectString: "zk:2181" });
   expect([...keysUsed]).toEqual(["/home/bob/key"]);
 });
 
 test("a colleague's change is reviewed without the stored login", async () => {
-  await ensembleLifecycle.check(STATE, buildInputs("bob", { tickTime: 3000 }));
+  await ensembleLifecycle.check(STATE, buildEnsembleInputsForOperator("bob", { tickTime: 3000 }));
   expect([...keysUsed]).toEqual(["/home/bob/key"]);
 });
 
 test("a repair that is impossible fails the preview, unless a rollback is asked for", async () => {
   const drifted = { ...STATE, drift: ["zk-new1: no route"] };
-  await expect(ensembleLifecycle.diff("id", drifted, buildInputs("alice"))).rejects.toThrow(
-    "[install-host-unreachable]",
-  );
-  expect(await ensembleLifecycle.diff("id", drifted, buildInputs("alice", { activeSide: "source" }))).toEqual(
-    {
-      changes: false,
-    },
-  );
+  await expect(
+    ensembleLifecycle.diff("id", drifted, buildEnsembleInputsForOperator("alice")),
+  ).rejects.toThrow("[install-host-unreachable]");
+  expect(
+    await ensembleLifecycle.diff(
+      "id",
+      drifted,
+      buildEnsembleInputsForOperator("alice", { activeSide: "source" }),
+    ),
+  ).toEqual({
+    changes: false,
+  });
 });

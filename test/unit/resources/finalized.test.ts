@@ -13,10 +13,10 @@ const FINALIZED = { source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), fin
 const { source: _, ...WITHOUT_SOURCE } = FINALIZED;
 const STATE = { ...FINALIZED, plan: { steps: "abc" }, timeline: [] };
 
-const listCodes = ({ failures }: CheckResult) =>
+const listFailureCodes = ({ failures }: CheckResult) =>
   failures.map(({ reason }) => /\[([\w-]+)\]$/.exec(reason)?.[1]);
 
-function markFinalized(names: readonly string[], id = getMigrationId(parsed())): void {
+function writeFinalizedMarkers(names: readonly string[], id = getMigrationId(parsed())): void {
   for (const name of names)
     fake.runtime.host(name).files.set(FINALIZED_MARKER_FILE, Buffer.from(JSON.stringify({ migration: id })));
 }
@@ -41,12 +41,12 @@ describe.each<[string, Properties]>([
   });
 
   test("a consumer is checked and updated", async () => {
-    const toInputs = (args: Properties) => ({
+    const toRepointInputs = (args: Properties) => ({
       consumer: CLICKHOUSE,
       migration: { ...args, consumers: [CLICKHOUSE] },
     });
-    const state = { ...toInputs(FINALIZED), plan: {}, writePauseSeconds: 3 };
-    const { inputs, failures } = await repointLifecycle.check(state, toInputs(news));
+    const state = { ...toRepointInputs(FINALIZED), plan: {}, writePauseSeconds: 3 };
+    const { inputs, failures } = await repointLifecycle.check(state, toRepointInputs(news));
     expect(failures).toEqual([]);
     expect((await repointLifecycle.update("id", state, inputs)).outs).toMatchObject({ writePauseSeconds: 3 });
   });
@@ -56,7 +56,7 @@ test.each([
   ["with", FINALIZED],
   ["without", WITHOUT_SOURCE],
 ])("a lost state is rebuilt from the target's marks, %s source", async (_, news) => {
-  markFinalized(NEW.slice(0, 1));
+  writeFinalizedMarkers(NEW.slice(0, 1));
   const { inputs, failures } = await migrationLifecycle.check({}, news);
   expect(failures).toEqual([]);
   expect(await migrationLifecycle.create(inputs)).toMatchObject({
@@ -67,7 +67,7 @@ test.each([
 });
 
 test("status finds the journal without the source", async () => {
-  markFinalized(NEW);
+  writeFinalizedMarkers(NEW);
   const args = await discoverFinalized(migrationSchema.parse(WITHOUT_SOURCE));
   expect([getMigrationId(args), args.source.hosts]).toEqual([getMigrationId(parsed()), {}]);
 });
@@ -89,15 +89,15 @@ test.each<[string, Properties, Properties, string]>([
     "source-still-needed",
   ],
 ])("%s is refused", async (_, olds, news, code) => {
-  expect(listCodes(await migrationLifecycle.check(olds, news))).toEqual([code]);
+  expect(listFailureCodes(await migrationLifecycle.check(olds, news))).toEqual([code]);
 });
 
 test("the mark of another migration does not count", async () => {
-  markFinalized(NEW, "migration-0123456789ab");
-  expect(listCodes(await migrationLifecycle.check({}, FINALIZED))).toContain("host-not-declared");
+  writeFinalizedMarkers(NEW, "migration-0123456789ab");
+  expect(listFailureCodes(await migrationLifecycle.check({}, FINALIZED))).toContain("host-not-declared");
 });
 
 test("a consumer that was never repointed cannot be added", async () => {
   const news = { consumer: CLICKHOUSE, migration: { ...FINALIZED, consumers: [CLICKHOUSE] } };
-  expect(listCodes(await repointLifecycle.check({}, news))).toEqual(["consumer-after-finalize"]);
+  expect(listFailureCodes(await repointLifecycle.check({}, news))).toEqual(["consumer-after-finalize"]);
 });

@@ -2,11 +2,11 @@
 import { Struct } from "google-protobuf/google/protobuf/struct_pb";
 import { acceptInputs, toResourceOutputs, refuseInputs } from "../../../core/resources/lifecycle";
 
-const toEngine = (properties: Readonly<Record<string, unknown>>) =>
+const roundTripThroughProtobuf = (properties: Readonly<Record<string, unknown>>) =>
   Struct.fromJavaScript(properties as Parameters<typeof Struct.fromJavaScript>[0]).toJavaScript();
 
 test("the engine has no value for undefined", () => {
-  expect(() => toEngine({ planPage: undefined })).toThrow("Unexpected struct type");
+  expect(() => roundTripThroughProtobuf({ planPage: undefined })).toThrow("Unexpected struct type");
 });
 
 test("undefined values are omitted from the checked inputs at any depth", () => {
@@ -14,7 +14,7 @@ test("undefined values are omitted from the checked inputs at any depth", () => 
     { active: "target", planPage: "old" },
     { plan: { closes: "the rollback", steps: ["01"], undo: undefined }, planPage: undefined },
   );
-  expect(toEngine(inputs)).toEqual({
+  expect(roundTripThroughProtobuf(inputs)).toEqual({
     active: "target",
     plan: { closes: "the rollback", steps: ["01"] },
   });
@@ -22,7 +22,7 @@ test("undefined values are omitted from the checked inputs at any depth", () => 
 });
 
 test("outputs omit undefined values and include the schema version", () => {
-  expect(toEngine(toResourceOutputs({ report: undefined, timeline: [] }))).toEqual({
+  expect(roundTripThroughProtobuf(toResourceOutputs({ report: undefined, timeline: [] }))).toEqual({
     schemaVersion: 2,
     timeline: [],
   });

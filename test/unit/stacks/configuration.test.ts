@@ -34,11 +34,14 @@ function readTestConfig(config: object, entries: Readonly<Record<string, Partial
     key,
     typeof value === "string" ? value : JSON.stringify(value),
   ]);
-  const open = () => (query: { host: string }) => ({
+  const createFakeSshLookup = () => (query: { host: string }) => ({
     ...buildDefaultSshEntry(query.host),
     ...entries[query.host],
   });
-  const { args, problems } = readConfiguration(Object.fromEntries(texts) as Record<string, string>, open);
+  const { args, problems } = readConfiguration(
+    Object.fromEntries(texts) as Record<string, string>,
+    createFakeSshLookup,
+  );
   return { args: args as unknown as typeof base, problems: problems.map(formatProblem) };
 }
 const resolveConnection = (entries: Readonly<Record<string, Partial<SshEntry>>>, config: object = {}) =>

@@ -13,26 +13,29 @@ jest.mock("../../../stacks/run-pulumi");
 jest.mock("../../../stacks/openssh", () => ({ createSshConfigLookup: () => () => undefined }));
 
 const selfUrn = "urn:pulumi:production::zk::zookeeper:index:ZooKeeperMigration::zookeeper";
-const toHosts = (name: string, host: string, login: object = {}) => ({
+const buildSingleHostArgs = (name: string, host: string, login: object = {}) => ({
   [name]: { connection: { host, ...login } },
 });
-const toArguments = (login: object, directory: string) => ({
-  source: { hosts: toHosts("old", "192.0.2.11", login) },
-  target: { hosts: toHosts("new", "192.0.2.21", login), distribution: { path: `${directory}/release` } },
+const buildMigrationArguments = (login: object, directory: string) => ({
+  source: { hosts: buildSingleHostArgs("old", "192.0.2.11", login) },
+  target: {
+    hosts: buildSingleHostArgs("new", "192.0.2.21", login),
+    distribution: { path: `${directory}/release` },
+  },
   consumers: {
     events: {
       name: "events",
       kind: "clickhouse",
-      hosts: toHosts("ck", "192.0.2.31", login),
+      hosts: buildSingleHostArgs("ck", "192.0.2.31", login),
       query: { caFile: `${directory}/ca` },
     },
   },
   reports: `${directory}/reports`,
 });
 
-const STORED = toArguments({ user: "alice", privateKeyFile: "/home/alice/key" }, "/home/alice");
+const STORED = buildMigrationArguments({ user: "alice", privateKeyFile: "/home/alice/key" }, "/home/alice");
 const BOB = { user: "bob", privateKeyFile: "~/key" };
-const CONFIG = { ssh: BOB, ...toArguments({}, "~") };
+const CONFIG = { ssh: BOB, ...buildMigrationArguments({}, "~") };
 
 let project: string;
 
@@ -41,7 +44,7 @@ beforeEach(() => {
   mkdirSync(join(project, "dist"));
   writeFileSync(join(project, "Pulumi.yaml"), "name: zk\n");
   jest.spyOn(process, "cwd").mockReturnValue(join(project, "dist"));
-  fakeCliConfig(undefined);
+  fakePulumiConfigCommand(undefined);
 });
 afterEach(() => {
   jest.restoreAllMocks();
@@ -56,7 +59,7 @@ function writeStackConfig(config: object): void {
 }
 
 /** Fakes `pulumi config --json --show-secrets`. An undefined `config` simulates a failure to decrypt the secrets. */
-function fakeCliConfig(config: object | undefined): void {
+function fakePulumiConfigCommand(config: object | undefined): void {
   const entries = Object.entries(config ?? {}).map(([key, value]) => [
     `zk:${key}`,
     { value: typeof value === "string" ? value : JSON.stringify(value) },
@@ -69,7 +72,7 @@ function fakeCliConfig(config: object | undefined): void {
 
 test("every resource gets the current logins and local paths, and keeps its other arguments", () => {
   writeStackConfig({ ...CONFIG, active: "source" });
-  const current = toArguments(BOB, "~");
+  const current = buildMigrationArguments(BOB, "~");
   expect(applyCurrentSettings("migration", { ...STORED, active: "target", selfUrn })).toEqual({
     ...current,
     active: "target",
@@ -88,19 +91,22 @@ test("every resource gets the current logins and local paths, and keeps its othe
 });
 
 test("a name that now stands for another machine does not redirect a destroy there", () => {
-  writeStackConfig({ ...CONFIG, target: { hosts: toHosts("new", "192.0.2.99") } });
+  writeStackConfig({ ...CONFIG, target: { hosts: buildSingleHostArgs("new", "192.0.2.99") } });
   expect(applyCurrentSettings("ensemble", { ...STORED.target, selfUrn })["hosts"]).toEqual(
-    toHosts("new", "192.0.2.21", { user: "alice" }),
+    buildSingleHostArgs("new", "192.0.2.21", { user: "alice" }),
   );
 });
 
 describe("a secret login", () => {
-  const stored = { hosts: toHosts("new", "192.0.2.21", { user: "alice", password: "stored" }), selfUrn };
+  const stored = {
+    hosts: buildSingleHostArgs("new", "192.0.2.21", { user: "alice", password: "stored" }),
+    selfUrn,
+  };
   const config = { ...CONFIG, ssh: { user: "bob" } };
   beforeEach(() => writeStackConfig({ ...config, sshPassword: { secure: "v1:…" } }));
 
   test("is decrypted by the CLI, and never returned to the state by a refresh", async () => {
-    fakeCliConfig({ ...config, sshPassword: "current" });
+    fakePulumiConfigCommand({ ...config, sshPassword: "current" });
     const read = jest.fn<ReturnType<Lifecycle["read"]>, Parameters<Lifecycle["read"]>>(async (id, props) => ({
       id,
       props: { ...props, drift: [] },
@@ -110,14 +116,14 @@ describe("a secret login", () => {
       stored,
     );
     expect(read.mock.calls[0]?.[1]["hosts"]).toEqual(
-      toHosts("new", "192.0.2.21", { user: "bob", password: "current" }),
+      buildSingleHostArgs("new", "192.0.2.21", { user: "bob", password: "current" }),
     );
     expect(props).toEqual({ ...stored, drift: [] });
   });
 
   test("keeps its stored value if it cannot be decrypted", () => {
     expect(applyCurrentSettings("ensemble", stored)["hosts"]).toEqual(
-      toHosts("new", "192.0.2.21", { user: "bob", password: "stored" }),
+      buildSingleHostArgs("new", "192.0.2.21", { user: "bob", password: "stored" }),
     );
   });
 });
@@ -125,14 +131,14 @@ describe("a secret login", () => {
 test("in a program of the user's own, a key file is kept only if it exists on this machine", () => {
   writeStackConfig({ ...CONFIG, theirOwnKey: "value" });
   writeFileSync(join(project, "key"), "");
-  const kept = toHosts("new", "192.0.2.21", { privateKeyFile: "key" });
+  const kept = buildSingleHostArgs("new", "192.0.2.21", { privateKeyFile: "key" });
   const stored = {
-    hosts: { ...kept, ...toHosts("other", "192.0.2.22", { privateKeyFile: "/home/alice/key" }) },
+    hosts: { ...kept, ...buildSingleHostArgs("other", "192.0.2.22", { privateKeyFile: "/home/alice/key" }) },
     selfUrn,
   };
   expect(applyCurrentSettings("ensemble", stored)["hosts"]).toEqual({
     ...kept,
-    ...toHosts("other", "192.0.2.22"),
+    ...buildSingleHostArgs("other", "192.0.2.22"),
   });
 });
 

@@ -99,10 +99,10 @@ describe("the connection", () => {
   });
 
   test("names an agent's socket only if it is not that of the login", async () => {
-    const captureWithAgent = (agentSocketPath: string) =>
+    const captureConnectionWithAgent = (agentSocketPath: string) =>
       captureConnection({ host: plain.host, hostKey, agentSocketPath });
-    expect(await captureWithAgent("/run/other")).toMatchObject({ agentSocketPath: "/run/other" });
-    expect(await captureWithAgent("SSH_AUTH_SOCK")).not.toHaveProperty("agentSocketPath");
+    expect(await captureConnectionWithAgent("/run/other")).toMatchObject({ agentSocketPath: "/run/other" });
+    expect(await captureConnectionWithAgent("SSH_AUTH_SOCK")).not.toHaveProperty("agentSocketPath");
   });
 });
 

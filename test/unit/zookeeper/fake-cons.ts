@@ -1,7 +1,7 @@
 /** Fake answers of a server to `cons`. */
 
 /** @param sessions the address and port of each session's connection */
-export function formatCons(sessions: Readonly<Record<number, string>>): string {
+export function formatConsResponse(sessions: Readonly<Record<number, string>>): string {
   const lines = Object.entries(sessions).map(
     ([id, peer]) =>
       ` /${peer}[1](queued=0,recved=9,sent=9,sid=0x${Number(id).toString(16)},lop=PING,to=10000)`,

@@ -5,7 +5,7 @@ import type { Mode } from "../../../core/zookeeper/protocol/four-letter-words";
 import { ensembleSchema } from "../../../core/zookeeper/config/args";
 import type { ObservedServer, ServerFacts } from "../../../core/zookeeper/observation/observe";
 import type { Ensemble } from "../../../core/zookeeper/server/ensemble";
-import { completeEnsemble } from "../../../core/zookeeper/discovery/complete";
+import { completeEnsembleArgs } from "../../../core/zookeeper/discovery/complete";
 import { ABSENT, knownFact } from "../../../core/engine/fact";
 
 export const SHA512 = "ab".repeat(64);
@@ -30,7 +30,7 @@ export function buildEnsembleInput(change: Partial<EnsembleInput> = {}): Ensembl
 }
 
 export function buildEnsembleArgs(change: Partial<EnsembleInput> = {}): EnsembleArgs {
-  return completeEnsemble(ensembleSchema.parse(buildEnsembleInput(change)));
+  return completeEnsembleArgs(ensembleSchema.parse(buildEnsembleInput(change)));
 }
 
 export const EXISTING_ENSEMBLE = {

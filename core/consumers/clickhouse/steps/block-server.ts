@@ -6,7 +6,7 @@ import { waitFor } from "../../../engine/wait";
 import { sideParam } from "../../../zookeeper/steps/definition/define-step";
 import { runServiceCommand } from "../../steps/service";
 import { toClickHouseServer } from "../server";
-import { addBlock, isBlocked, removeBlock, type FirewallBlock } from "../block";
+import { addFirewallBlock, isBlocked, removeFirewallBlock, type FirewallBlock } from "../block";
 import { observeEnsembleConnections } from "../../connections";
 import type { ReplicaServerFacts } from "../observe";
 import { query } from "../query";
@@ -37,13 +37,13 @@ export const blockServer = defineClickHouseStep({
     return { action: `block ${connections} (firewall)`, undo: `unblock ${connections}` };
   },
   async observe(context) {
-    return (await isBlocked(toBlock(context)))
+    return (await isBlocked(toFirewallBlock(context)))
       ? observeDisconnected(context)
       : { done: false, found: "no firewall rules" };
   },
   async apply(context) {
     const { uid, side } = context.params;
-    await addBlock(toBlock(context), uid, context.runtime.ensemble(side).addresses);
+    await addFirewallBlock(toFirewallBlock(context), uid, context.runtime.ensemble(side).addresses);
     // Send a ZooKeeper request, so that the blocked connection fails now rather than at the next ping. Ignore the
     // result.
     await query(
@@ -57,7 +57,7 @@ export const blockServer = defineClickHouseStep({
   },
   async undo(context) {
     const { host, consumer } = context;
-    await removeBlock(toBlock(context));
+    await removeFirewallBlock(toFirewallBlock(context));
     // If a reboot cleared the rules, the server was stopped instead and must be started again.
     if ((await observeServerStopped(context)).done) await runServiceCommand(host, consumer.restart);
   },
@@ -77,7 +77,7 @@ async function observeDisconnected({
   return { done: !isFrom, found: isFrom ? `still ${found}` : "blocked" };
 }
 
-function toBlock({
+function toFirewallBlock({
   host,
   runtime: { migration },
   consumer,

@@ -7,8 +7,8 @@ import { z } from "zod";
 import { listHostNames } from "../../../arguments/hosts";
 import { DecisionRequiredError } from "../../../engine/advice";
 import type { Step } from "../../../engine/step";
-import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
-import { ensureServerIsDown, getDownStepId } from "./ensure-server-is-down";
+import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
+import { ensureServerIsDown, getServerDownStepId } from "./ensure-server-is-down";
 import { defineClickHouseStep, type Subject } from "./define";
 
 export function checkNoneWasStartedStep(subject: Subject): Step {
@@ -25,10 +25,10 @@ export const checkNoneWasStarted = defineClickHouseStep({
   role: "check",
   params: z.object({}),
   describe: () => ({ action: "no server was started since the fence" }),
-  observe: alwaysApply("all were down", "not checked yet"),
+  observe: createAlwaysApplyObserver("all were down", "not checked yet"),
   async apply({ consumer, result }) {
     const started = listHostNames(consumer.hosts).flatMap((name) => {
-      const { ranOn } = result(ensureServerIsDown, getDownStepId(name));
+      const { ranOn } = result(ensureServerIsDown, getServerDownStepId(name));
       return ranOn === undefined ? [] : [`${name} (${ranOn})`];
     });
     if (started.length === 0) return;

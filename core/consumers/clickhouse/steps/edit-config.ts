@@ -6,18 +6,18 @@ import type { HostContext } from "../../driver";
 import { defineEditStep } from "../../steps/config-file";
 import { clickhouseSchema, type ClickHouseArgs } from "../args";
 import { toClickHouseServer } from "../server";
-import { checkEditable, nodesNotFoundProblem } from "../check-configuration";
+import { checkFilesEditable, nodesNotFoundProblem } from "../check-configuration";
 import { toConfigFile } from "../config-file";
 import { readConfiguration } from "../configuration";
 import type { ClickHouseFacts, ReplicaServerFacts } from "../observe";
 import { reloadConfig } from "../query";
-import { canReloadZooKeeper } from "../version";
+import { canReloadZooKeeperConfig } from "../version";
 import type { Subject } from "./define";
 
 export function editConfigStep(subject: Subject, server: ReplicaServerFacts): Step {
   const { name, version } = server;
-  const loads = version === undefined ? "unknown" : canReloadZooKeeper(version) ? "atOnce" : "atStart";
-  return editConfig.step(addShownPaths(subject, server), {
+  const loads = version === undefined ? "unknown" : canReloadZooKeeperConfig(version) ? "atOnce" : "atStart";
+  return editConfig.step(addDisplayedConfigPaths(subject, server), {
     id: `edit ${name}`,
     host: name,
     params: { loads },
@@ -47,12 +47,12 @@ export async function listConfigFiles(
   const configured = { name, configuration: await readConfiguration(context) };
   const { edited } = configured.configuration;
   const problems =
-    edited.length === 0 ? [nodesNotFoundProblem(configured, "migration")] : checkEditable(configured);
+    edited.length === 0 ? [nodesNotFoundProblem(configured, "migration")] : checkFilesEditable(configured);
   if (problems.length > 0) throw new Refusal(problems);
   return edited.map(toConfigFile);
 }
 
-export function addShownPaths(subject: Subject, { configuration }: ReplicaServerFacts) {
+export function addDisplayedConfigPaths(subject: Subject, { configuration }: ReplicaServerFacts) {
   return { ...subject, shown: configuration?.edited.map(({ path }) => path).join(", ") || undefined };
 }
 

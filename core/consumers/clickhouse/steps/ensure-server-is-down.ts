@@ -15,7 +15,7 @@ import { runServiceCommand } from "../../steps/service";
 import { isBlocked } from "../block";
 import { observeEnsembleConnections } from "../../connections";
 import type { ReplicaServerFacts } from "../observe";
-import { canReloadZooKeeper } from "../version";
+import { canReloadZooKeeperConfig } from "../version";
 import { getReconnectStepId } from "./reconnect";
 import { observeServerStopped } from "./stop-server";
 import { defineClickHouseStep, type Context, type Subject } from "./define";
@@ -37,14 +37,14 @@ export function ensureServerIsDownStep(
   since?: string,
 ): Step {
   return ensureServerIsDown.step(subject, {
-    id: getDownStepId(name),
+    id: getServerDownStepId(name),
     host: name,
-    params: { since, mayBeBlocked: canReloadZooKeeper(version) },
+    params: { since, mayBeBlocked: canReloadZooKeeperConfig(version) },
     holdsUntil: getReconnectStepId(name),
   });
 }
 
-export function getDownStepId(server: string): string {
+export function getServerDownStepId(server: string): string {
   return `clickhouse ${server} is down`;
 }
 
@@ -58,14 +58,16 @@ export const ensureServerIsDown = defineClickHouseStep({
   }),
   async observe(context) {
     const observation = await observeFenced(context);
-    return observation.done ? { ...observation, result: await readResult(context) } : observation;
+    return observation.done
+      ? { ...observation, result: await readUnexpectedStartResult(context) }
+      : observation;
   },
   async apply(context) {
     const { host, consumer, runtime } = context;
     const { done: isOnJoined, found } = await observeEnsembleConnections(host, context);
     if (!isOnJoined) await recordUnexpectedStart(runtime, toStoppedServer(context), found);
     await runServiceCommand(host, consumer.stop);
-    return readResult(context);
+    return readUnexpectedStartResult(context);
   },
 });
 
@@ -84,7 +86,7 @@ async function observeFenced(context: Context<Params>): Promise<Observation<neve
   return { done, found };
 }
 
-async function readResult(context: Context<Params>): Promise<z.output<typeof result>> {
+async function readUnexpectedStartResult(context: Context<Params>): Promise<z.output<typeof result>> {
   const starts = await readUnexpectedStarts(context.runtime, toStoppedServer(context));
   return starts ? { ranOn: starts.on.join(", then ") } : {};
 }

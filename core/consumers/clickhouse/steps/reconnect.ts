@@ -7,13 +7,13 @@ import { Refusal, MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { observeToleratingErrors, waitFor } from "../../../engine/wait";
 import { toClickHouseServer } from "../server";
-import { isBlocked, removeBlock, type FirewallBlock } from "../block";
+import { isBlocked, removeFirewallBlock, type FirewallBlock } from "../block";
 import { formatNodes, createNodeClassifier } from "../config-file";
 import { observeEnsembleConnections } from "../../connections";
-import { toElementPath, readLoadedConfig, readSessions, type LoadedConfig } from "../loaded-config";
+import { toElementPath, readLoadedConfig, readZooKeeperSessions, type LoadedConfig } from "../loaded-config";
 import type { ReplicaServerFacts } from "../observe";
 import { query, reloadConfig, type ClickHouseServer } from "../query";
-import { readVersion, canReloadZooKeeper } from "../version";
+import { readVersion, canReloadZooKeeperConfig } from "../version";
 import { runServiceCommand, SERVICE_TIMEOUT_MS } from "../../steps/service";
 import { defineClickHouseStep, type Context, type Subject } from "./define";
 
@@ -21,7 +21,7 @@ export function reconnectStep(subject: Subject, { name, version }: ReplicaServer
   return reconnect.step(subject, {
     id: getReconnectStepId(name),
     host: name,
-    params: { canReload: version === undefined ? undefined : canReloadZooKeeper(version) },
+    params: { canReload: version === undefined ? undefined : canReloadZooKeeperConfig(version) },
     pointOfNoReturn: true,
     startsAgain: true,
   });
@@ -59,26 +59,26 @@ export const reconnect = defineClickHouseStep({
       return { done: false, found: "not reloaded yet" };
     const [observation, ...blocked] = await Promise.all([
       observeReconnected(context),
-      ...Object.values(toBlocks(context)).map(isBlocked),
+      ...Object.values(toFirewallBlocks(context)).map(isBlocked),
     ]);
     if (!observation.done || !blocked.includes(true)) return observation;
     return { done: false, found: `${observation.found}; its host still has the firewall block` };
   },
   async apply(context) {
     const server = toClickHouseServer(context);
-    const blocks = toBlocks(context);
+    const blocks = toFirewallBlocks(context);
     const [version, { done: isRunning }] = await Promise.all([
       readVersion(server),
       observeResponding(server),
-      removeBlock(blocks.to),
+      removeFirewallBlock(blocks.to),
     ]);
     // A server that the fence has stopped cannot reload, so it is restarted.
-    const reloads = isRunning && canReloadZooKeeper(version);
+    const reloads = isRunning && canReloadZooKeeperConfig(version);
     await (reloads ? reloadUntilReconnected(context) : restartServer(context));
     const { done } = reloads
       ? { done: true }
       : await waitFor(() => observeReconnected(context), { timeoutMs: CONNECT_TIMEOUT_MS });
-    await (done ? removeBlock(blocks.from) : assertResponding(context));
+    await (done ? removeFirewallBlock(blocks.from) : assertResponding(context));
   },
 });
 
@@ -130,7 +130,7 @@ function observeReconnected(context: Context): Promise<Observation> {
   const { host } = context;
   return observeToleratingErrors(async () => {
     const server = toClickHouseServer(context);
-    const ensembles = [...(await readEnsembles(server))];
+    const ensembles = [...(await readLoadedEnsembles(server))];
     const classifyNodes = await createNodeClassifier(
       host,
       context,
@@ -141,7 +141,7 @@ function observeReconnected(context: Context): Promise<Observation> {
       ensembles.find(([, ensembleNodes]) => classifyNodes(ensembleNodes).isFrom) ?? [];
     if (stale !== undefined)
       return { done: false, found: `it has loaded ${formatNodes(nodes)} as ${toElementPath(stale)}` };
-    const sessions = await readSessions(server);
+    const sessions = await readZooKeeperSessions(server);
     if (!sessions)
       return observeEnsembleConnections(host, context).then(({ done, found }) => ({ done, found }));
     const moved = ensembles.flatMap(([name, ensembleNodes]) =>
@@ -169,7 +169,7 @@ function observeReconnected(context: Context): Promise<Observation> {
  * Returns an empty map if the loaded configuration is unreadable. A migration is refused earlier in that case, and a
  * rollback relies on the sessions alone.
  */
-async function readEnsembles(server: ClickHouseServer): Promise<LoadedConfig["ensembles"]> {
+async function readLoadedEnsembles(server: ClickHouseServer): Promise<LoadedConfig["ensembles"]> {
   try {
     return (await readLoadedConfig(server)).ensembles;
   } catch (error) {
@@ -178,7 +178,7 @@ async function readEnsembles(server: ClickHouseServer): Promise<LoadedConfig["en
   }
 }
 
-function toBlocks({
+function toFirewallBlocks({
   host,
   runtime: { migration },
   consumer,

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { listHostNames } from "../../../arguments/hosts";
 import type { Step } from "../../../engine/step";
-import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
+import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import { toClickHouseServer } from "../server";
 import { runClickHouseCanary } from "../canary";
 import { MAIN_ENSEMBLE } from "../loaded-config";
@@ -36,7 +36,7 @@ export const tryCanary = defineClickHouseStep({
       verifies: "ClickHouse's own work goes through",
     };
   },
-  observe: alwaysApply("the canary worked", "not tried yet"),
+  observe: createAlwaysApplyObserver("the canary worked", "not tried yet"),
   async apply({ runtime, consumer, params: { ensemble } }) {
     const { database, cluster } = consumer.query;
     const servers = listHostNames(consumer.hosts).map((name) =>

@@ -7,11 +7,11 @@ import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { readEditedFile, rewriteFile } from "../../../journal/originals";
-import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
+import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import { nodesNotFoundProblem } from "../check-configuration";
 import { readConfiguration, saveConfigLocations } from "../configuration";
 import type { ReplicaServerFacts } from "../observe";
-import { formatFiles, addShownPaths } from "./edit-config";
+import { formatFiles, addDisplayedConfigPaths } from "./edit-config";
 import { defineClickHouseStep, type Subject } from "./define";
 
 /** `first` is the trial in the preflight, and `again` is the trial just before the fence. */
@@ -19,7 +19,7 @@ export type TrialTime = "first" | "again";
 
 export function tryEditStep(subject: Subject, server: ReplicaServerFacts, when: TrialTime): Step {
   const id = `try to edit ${subject.consumer.name} ${server.name} ${when}`;
-  return tryEdit.step(addShownPaths(subject, server), { id, host: server.name, params: {} });
+  return tryEdit.step(addDisplayedConfigPaths(subject, server), { id, host: server.name, params: {} });
 }
 
 export const tryEdit = defineClickHouseStep({
@@ -30,7 +30,7 @@ export const tryEdit = defineClickHouseStep({
   describe: ({ consumer, shown = formatFiles(consumer) }) => ({
     action: `rewrite ${shown} unchanged, to test write access`,
   }),
-  observe: alwaysApply("it was written", "not tried yet"),
+  observe: createAlwaysApplyObserver("it was written", "not tried yet"),
   async apply(context) {
     const { host, runtime } = context;
     const configuration = await readConfiguration(context);

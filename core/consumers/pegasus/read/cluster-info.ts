@@ -9,7 +9,7 @@ import { readAddress, readCount, readDecimal, readOptionalText, readText } from 
 import type { MetaLevel } from "./meta-level";
 import { readLevelName } from "./meta-level";
 import type { Row } from "./sections";
-import { isObject, getSectionPairs, parseObject, readSections, toRow } from "./sections";
+import { isObject, getSectionPairs, parseJsonObject, readSections, toRow } from "./sections";
 
 export interface ClusterInfo {
   readonly metaServers: readonly string[];
@@ -56,7 +56,7 @@ export function readClusterInfo(body: string): ClusterInfo {
 
 function readClusterRow(body: string): Row {
   if (!body.trimStart().startsWith("{")) return getSectionPairs(readSections(body), "cluster_info");
-  const json = parseObject(body);
+  const json = parseJsonObject(body);
   return toRow(json["cluster_info"] ?? json, "cluster_info");
 }
 
@@ -72,7 +72,7 @@ function readBalanceOperations(value: string): BalanceOperations {
 }
 
 function parseJsonCounts(value: string): Row {
-  const json = parseObject(value);
+  const json = parseJsonObject(value);
   if (!isObject(json)) throw new UnreadableAnswer("balance_operation_count as an object", value);
   return Object.fromEntries(Object.entries(json).map(([key, operations]) => [key, String(operations)]));
 }

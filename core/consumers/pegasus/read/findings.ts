@@ -77,7 +77,7 @@ export interface ExpectedCluster {
 }
 
 export function findClusterDifferences(info: ClusterInfo, expected: ExpectedCluster): readonly string[] {
-  const compare = (what: string, found: string | undefined, wanted: string | undefined) =>
+  const describeMismatch = (what: string, found: string | undefined, wanted: string | undefined) =>
     wanted === undefined || found === wanted
       ? []
       : [`${what} is ${found ?? "not known"}, expected ${wanted}`];
@@ -87,21 +87,21 @@ export function findClusterDifferences(info: ClusterInfo, expected: ExpectedClus
     !isSameHostsList(info.zookeeperHosts, expected.zookeeperHosts)
       ? [`zookeeper_hosts is ${info.zookeeperHosts}, expected ${expected.zookeeperHosts}`]
       : []),
-    ...compare("zookeeper_root", info.zookeeperRoot, expected.zookeeperRoot),
-    ...compare("meta_function_level", info.level, expected.level),
-    ...compare("cluster_name", info.clusterName, expected.clusterName),
+    ...describeMismatch("zookeeper_root", info.zookeeperRoot, expected.zookeeperRoot),
+    ...describeMismatch("meta_function_level", info.level, expected.level),
+    ...describeMismatch("cluster_name", info.clusterName, expected.clusterName),
   ];
 }
 
 /** Whether two lists name the same servers, in any order, under the same chroot, like `a:1,b:2/x` and `b:2, a:1/x`. */
 export function isSameHostsList(first: string, second: string): boolean {
-  const normalize = (hosts: string) => {
+  const normalizeHostsList = (hosts: string) => {
     const slash = hosts.indexOf("/");
     const servers = (slash < 0 ? hosts : hosts.slice(0, slash)).split(",").map((server) => server.trim());
     const chroot = slash < 0 ? "" : hosts.slice(slash).trim().replace(/\/+$/, "");
     return `${servers.sort().join(",")}${chroot}`;
   };
-  return normalize(first) === normalize(second);
+  return normalizeHostsList(first) === normalizeHostsList(second);
 }
 
 /** Whether a `hosts_list` names these servers, under any chroot. */
@@ -140,12 +140,12 @@ export function classifyRecovery(recovery: Recovery): RecoveryVerdict {
 
 function compareTableLayouts(old: TableLayout, app: TableLayout): readonly string[] {
   const name = `table ${app.name} (${app.id})`;
-  const compare = (what: string, was: string | number, is: string | number) =>
+  const describeChange = (what: string, was: string | number, is: string | number) =>
     was === is ? [] : [`${name}: ${what} was ${was}, is ${is}`];
   return [
-    ...compare("name", old.name, app.name),
-    ...compare("status", old.status, app.status),
-    ...compare("partition count", old.partitions, app.partitions),
-    ...compare("replica count", old.replicas, app.replicas),
+    ...describeChange("name", old.name, app.name),
+    ...describeChange("status", old.status, app.status),
+    ...describeChange("partition count", old.partitions, app.partitions),
+    ...describeChange("replica count", old.replicas, app.replicas),
   ];
 }

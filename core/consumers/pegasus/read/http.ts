@@ -11,7 +11,7 @@
  */
 import { UnreadableAnswer, shortenToLine } from "./answer";
 import { readText } from "./fields";
-import { parseObject, toRow } from "./sections";
+import { parseJsonObject, toRow } from "./sections";
 import type { Reader } from "./shell";
 
 /** An HTTP reply, with header names in lower case. */
@@ -31,7 +31,7 @@ export type MetaHttpAnswer<T> =
   | { readonly kind: "error"; readonly status: number; readonly code?: string; readonly text: string }
   | { readonly kind: "unreadable"; readonly text: string };
 
-export function readHttp<T>(reply: HttpReply, read: Reader<T>): MetaHttpAnswer<T> {
+export function parseMetaHttpReply<T>(reply: HttpReply, read: Reader<T>): MetaHttpAnswer<T> {
   if (reply.status === 307) return parseRedirect(reply);
   const code = /^(ERR_[A-Z_]+)\b/.exec(reply.body.trim())?.[1];
   if (reply.status !== 200 || code !== undefined) {
@@ -55,7 +55,7 @@ export interface ConfigOption {
 
 /** Parses the body of `/config?name=<name>`, which reports the loaded value rather than the file's current value. */
 export function readConfigOption(body: string): ConfigOption {
-  const row = toRow(parseObject(body), "option");
+  const row = toRow(parseJsonObject(body), "option");
   return {
     name: readText(row, "name"),
     section: readText(row, "section"),

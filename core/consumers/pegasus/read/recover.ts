@@ -34,7 +34,7 @@ export type RecoveryHint =
 const RULE = "=============================";
 
 /** Parses the output of `recover`, or the file that `recover -o` wrote. */
-export function readRecover(body: string): Recovery {
+export function parseRecoverOutput(body: string): Recovery {
   const lines = body.split("\n").map((line) => line.trim());
   const rule = lines.indexOf(RULE);
   const ruleAfterNodes = lines.indexOf(RULE, rule + 1);

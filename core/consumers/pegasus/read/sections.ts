@@ -24,7 +24,9 @@ export type Sections = ReadonlyMap<string, Section>;
 
 /** Reads every section of an answer. @throws UnreadableAnswer if a line belongs to no section */
 export function readSections(body: string): Sections {
-  return body.trimStart().startsWith("{") ? parseJsonSections(parseObject(body)) : parseTextSections(body);
+  return body.trimStart().startsWith("{")
+    ? parseJsonSections(parseJsonObject(body))
+    : parseTextSections(body);
 }
 
 /** @throws UnreadableAnswer if the section is missing */
@@ -38,7 +40,7 @@ export function getSectionPairs(sections: Sections, name: string): Row {
 }
 
 /** Parses JSON that must be an object. */
-export function parseObject(body: string): Readonly<Record<string, unknown>> {
+export function parseJsonObject(body: string): Readonly<Record<string, unknown>> {
   let value: unknown;
   try {
     value = JSON.parse(body);

@@ -22,9 +22,9 @@ export type Reader<T> = (body: string) => T;
  * Reads a run of the shell as one answer. If there were several commands, the first failure counts. This never throws
  * because of what the shell printed: every outcome is part of {@link ShellAnswer}.
  */
-export function readShell<T>(run: ShellRun, read: Reader<T>): ShellAnswer<T> {
-  const out = stripNoise(run.stdout);
-  const err = stripNoise(run.stderr);
+export function parseShellOutput<T>(run: ShellRun, read: Reader<T>): ShellAnswer<T> {
+  const out = stripColorsAndLogLines(run.stdout);
+  const err = stripColorsAndLogLines(run.stderr);
   const opened = splitPreamble(out.lines);
   const bodyLines = opened?.body ?? [];
   const outputLines = [...err.lines, ...(opened ? bodyLines : out.lines)];
@@ -98,16 +98,16 @@ function splitPreamble(
   let end = banner + 1;
   while (end < lines.length && PREAMBLE.some((known) => known.test(lines[end] ?? ""))) end++;
   const preambleLines = lines.slice(banner, end);
-  const readValueAfter = (start: string) =>
+  const readValueAfterPrefix = (start: string) =>
     preambleLines
       .find((line) => line.startsWith(start))
       ?.slice(start.length)
       .trim();
   return {
     preamble: {
-      version: readValueAfter("Pegasus Shell ") ?? "",
-      clusterName: readValueAfter("The cluster name is: "),
-      metaServers: (readValueAfter("The cluster meta list is: ") ?? "")
+      version: readValueAfterPrefix("Pegasus Shell ") ?? "",
+      clusterName: readValueAfterPrefix("The cluster name is: "),
+      metaServers: (readValueAfterPrefix("The cluster meta list is: ") ?? "")
         .split(",")
         .filter((meta) => meta !== ""),
     },
@@ -118,7 +118,7 @@ function splitPreamble(
 const LOG_LINE = /^([DIWEF])\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d+ \(/;
 
 /** Removes colours and log lines. Fatal log lines are kept separately, since they say why the shell ended. */
-function stripNoise(text: string): { lines: readonly string[]; fatal: readonly string[] } {
+function stripColorsAndLogLines(text: string): { lines: readonly string[]; fatal: readonly string[] } {
   // Strip the colour codes, which the shell prints even without a terminal. The pattern is built from a string so that
   // no regex literal contains a control character.
   const all = text.replace(new RegExp("\\u001b\\[[0-9;]*m", "g"), "").replace(/\r/g, "").split("\n");

@@ -3,7 +3,7 @@
  * before the first copy, since a meta may have been started after planning.
  */
 import type { Step } from "../../../engine/step";
-import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
+import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import type { PegasusMove } from "../observe";
 import { toOverwritingParams, overwritingParams, refuseOverwriting } from "../overwriting";
 import { definePegasusStep, toClusterParams, clusterParams, listDeclaredMetas } from "./define";
@@ -29,6 +29,6 @@ export const checkNoMetaOnDestination = definePegasusStep({
   describe: ({ to }) => ({
     action: `make sure that no meta works on ${to.connectString}, which is copied over`,
   }),
-  observe: alwaysApply("no meta uses it", "not checked yet"),
+  observe: createAlwaysApplyObserver("no meta uses it", "not checked yet"),
   apply: (context) => refuseOverwriting(context, listDeclaredMetas(context)),
 });

@@ -8,11 +8,17 @@ import { waitFor } from "../../../engine/wait";
 import { dumpTree, createNamespace, removeTree, surveyTree, type Namespace } from "../../../zookeeper/tree";
 import { listServerNames } from "../../../zookeeper/server/ensemble";
 import { getClusterRoot } from "../check";
-import { parseChroot, readLockPath, readSettings } from "../config";
-import { RECOVERY_MARKER, withEnsemble } from "../metadata";
+import { parseChroot, readLockPath, readZooKeeperSettings } from "../config";
+import { RECOVERY_MARKER, withEnsembleClient } from "../metadata";
 import type { PegasusMove } from "../observe";
-import { definePegasusStep, toRecordedParams, recordedParams, getMetadataRoot, type Context } from "./define";
-import { createDigestReader } from "../../../zookeeper/steps/tree/tree-args";
+import {
+  definePegasusStep,
+  toParamsWithClusterRecord,
+  recordedParams,
+  getMetadataRoot,
+  type Context,
+} from "./define";
+import { createDigestCredentialsReader } from "../../../zookeeper/steps/tree/tree-args";
 import { saveDump } from "../../../zookeeper/steps/tree/save-dump";
 
 /** How long to wait for ephemeral znodes to disappear. A killed meta's lock node remains until its session expires. */
@@ -28,7 +34,7 @@ export function clearRootStep(pegasus: PegasusMove): Step {
       id: `empty root of ${consumer.name}`,
       // Run on a meta's host, because those hosts must be reachable while a ZooKeeper host need not be.
       host: facts.metas[0]?.name,
-      params: toRecordedParams(pegasus),
+      params: toParamsWithClusterRecord(pegasus),
     },
   );
 }
@@ -41,16 +47,18 @@ export const clearRoot = definePegasusStep({
     action: `back up what ${shown} holds there as a dump beside the journal, and empty it`,
   }),
   async observe(context) {
-    const { namespace, roots } = await resolveRoots(context);
+    const { namespace, roots } = await resolveRootsToClear(context);
     const { znodes } = await surveyTree(namespace, roots);
-    const isMarked = await withEnsemble(context.to, (client) => client.exists(getMarkerPath(context)));
+    const isMarked = await withEnsembleClient(context.to, (client) =>
+      client.exists(getRecoveryMarkerPath(context)),
+    );
     // An emptied root has two znodes: the root itself and the marker.
     const done = isMarked !== undefined && znodes === 2;
     return { done, found: `${done ? "nothing" : `${znodes} znodes`} below ${roots.join(", ")}` };
   },
   async apply(context) {
     const { consumer, host, runtime, run, log: say } = context;
-    const { namespace, roots } = await resolveRoots(context);
+    const { namespace, roots } = await resolveRootsToClear(context);
     const observation = await waitFor(
       async () => {
         const { ephemerals, znodes } = await surveyTree(namespace, roots);
@@ -63,25 +71,25 @@ export const clearRoot = definePegasusStep({
       { timeoutMs: SESSION_EXPIRY_TIMEOUT_MS, everyMs: 500 },
     );
     if (!observation.done) throw rootInUseError(namespace.name, observation.found);
-    if (observation.znodes === 0) return createMarker(context);
+    if (observation.znodes === 0) return createRecoveryMarker(context);
     const name = `${consumer.name}-root-${run}`;
     const { path, bytes, sha256 } = await saveDump(runtime, { host, name }, dumpTree(namespace, roots));
     const removed = await removeTree(namespace, roots);
-    await createMarker(context);
+    await createRecoveryMarker(context);
     say(`${removed} znodes backed up in ${path} and removed`);
     return { dump: path, sha256, bytes, removed };
   },
 });
 
-function getMarkerPath(context: Recorded): string {
+function getRecoveryMarkerPath(context: Recorded): string {
   return `${getMetadataRoot(context)}/${RECOVERY_MARKER}`;
 }
 
 /** Creates the recovery marker and any missing parents, with the same open ACL that a meta would use. */
-function createMarker(context: Recorded): Promise<void> {
-  return withEnsemble(context.to, async (client) => {
+function createRecoveryMarker(context: Recorded): Promise<void> {
+  return withEnsembleClient(context.to, async (client) => {
     let path = "";
-    for (const name of getMarkerPath(context).split("/").slice(1)) {
+    for (const name of getRecoveryMarkerPath(context).split("/").slice(1)) {
       path += `/${name}`;
       if (!(await client.exists(path))) await client.create(path, Buffer.alloc(0));
     }
@@ -89,7 +97,7 @@ function createMarker(context: Recorded): Promise<void> {
 }
 
 /** Returns the subtrees to clear: the cluster's root, and the lock path if it is outside the root. */
-async function resolveRoots(context: Recorded): Promise<{ namespace: Namespace; roots: string[] }> {
+async function resolveRootsToClear(context: Recorded): Promise<{ namespace: Namespace; roots: string[] }> {
   const { consumer, host, runtime, to } = context;
   const config = await host.readFile(consumer.configPath);
   if (!config)
@@ -99,8 +107,8 @@ async function resolveRoots(context: Recorded): Promise<{ namespace: Namespace; 
   const namespace = createNamespace({
     name: listServerNames(to).join(", "),
     servers: to.servers,
-    chroot: parseChroot(readSettings(config).hostsList),
-    digest: createDigestReader(runtime),
+    chroot: parseChroot(readZooKeeperSettings(config).hostsList),
+    digest: createDigestCredentialsReader(runtime),
   });
   return { namespace, roots: lock === root || lock.startsWith(`${root}/`) ? [root] : [root, lock] };
 }

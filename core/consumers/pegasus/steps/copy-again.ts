@@ -10,10 +10,10 @@ import { settleUnexpectedStarts } from "../../../journal/unexpected-starts";
 import { nameParam } from "../../../zookeeper/steps/definition/define-step";
 import type { PegasusMove } from "../observe";
 import { hasSameServers } from "../read/findings";
-import { getDownStepId, ensureMetaIsDown } from "./ensure-meta-is-down";
+import { getMetaDownStepId, ensureMetaIsDown } from "./ensure-meta-is-down";
 import { definePegasusStep, type Context } from "./define";
 import { copyAndVerify } from "../../../zookeeper/steps/tree/verify-copy";
-import { buildTreeCopy } from "../../../zookeeper/steps/tree/tree-args";
+import { buildTreeCopySpec } from "../../../zookeeper/steps/tree/tree-args";
 
 const znode = z.string().startsWith("/");
 
@@ -64,15 +64,15 @@ export const copyAgain = definePegasusStep({
     if (joined.length === 0) {
       say(`${elsewhere.join(", ")} was started since the copy: copying what it may have written`);
       const copied = await copyAndVerify(
-        buildTreeCopy(runtime, { from, to, roots: [root], excluded: [queue] }),
+        buildTreeCopySpec(runtime, { from, to, roots: [root], excluded: [queue] }),
         say,
       );
-      await settleRestarts(context);
+      await markRestartsResolved(context);
       return copied;
     }
     if (consumer.acceptLost) {
       say(`left behind, as accepted: what ${elsewhere.join(", ")} may have written elsewhere`);
-      await settleRestarts(context);
+      await markRestartsResolved(context);
       return { leftBehind: elsewhere };
     }
     throw new DecisionRequiredError(
@@ -94,7 +94,7 @@ function findRestartedMetas({ consumer, to, result }: Context<typeof params>): {
   readonly elsewhere: readonly string[];
 } {
   const starts = listHostNames(consumer.metas).flatMap((name) => {
-    const { ranOn = [], settled } = result(ensureMetaIsDown, getDownStepId(name));
+    const { ranOn = [], settled } = result(ensureMetaIsDown, getMetaDownStepId(name));
     return settled === true
       ? []
       : ranOn.map((on) => ({ name, isJoined: hasSameServers(on, to.connectString) }));
@@ -109,7 +109,7 @@ function findRestartedMetas({ consumer, to, result }: Context<typeof params>): {
  * Marks the unexpected starts as resolved. A start on the destination stays recorded until the meta is repointed,
  * because a rollback needs it.
  */
-async function settleRestarts({
+async function markRestartsResolved({
   consumer,
   to,
   runtime,

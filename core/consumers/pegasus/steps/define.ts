@@ -40,7 +40,7 @@ export function toClusterParams({ facts: { shell } }: PegasusMove): Cluster {
   return { metas: shell.metas, shellOn: shell.on };
 }
 
-export function toRecordedParams(pegasus: PegasusMove): z.output<typeof recordedParams> {
+export function toParamsWithClusterRecord(pegasus: PegasusMove): z.output<typeof recordedParams> {
   return { ...toClusterParams(pegasus), record: pegasus.facts.record };
 }
 
@@ -54,7 +54,7 @@ export function listDeclaredMetas({ consumer, params }: Context): MetaEndpoint[]
 }
 
 /** The meta on the step's host. */
-export function getStepMeta({ runtime, host, consumer, params }: Context<typeof metaParams>): Meta {
+export function getStepMetaServer({ runtime, host, consumer, params }: Context<typeof metaParams>): Meta {
   const { start, stop, configPath: path } = consumer;
   const port = params.metas.find(({ name }) => name === host.name)?.port;
   if (port === undefined)

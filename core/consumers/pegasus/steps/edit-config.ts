@@ -9,15 +9,15 @@ import { findLineSecrets } from "../../../editors/secrets";
 import { isRemovedHostError } from "../../../engine/errors";
 import { editResultSchema } from "../../../engine/file-edit";
 import type { Step } from "../../../engine/step";
-import { readInterruptedWrite } from "../../../journal/in-place";
+import { readInterruptedWriteContent } from "../../../journal/in-place";
 import { saveOriginal, readEditedFile, readOriginal, replaceContent } from "../../../journal/originals";
 import type { ConfigFile } from "../../config-files";
 import { isRollback, type HostContext } from "../../driver";
 import { defineTrialWriteStep } from "../../steps/config-file";
 import { pegasusSchema, type PegasusArgs } from "../args";
-import { replaceHostsListServers, readSettings, writeSettings } from "../config";
+import { replaceHostsListServers, readZooKeeperSettings, applyZooKeeperSettings } from "../config";
 import { parseHostsList } from "../user-config";
-import { computeEditedConfig, isOriginal, type ConfigEdit } from "../edited-config";
+import { computeEditedConfig, mustSaveAsOriginal, type ConfigEdit } from "../edited-config";
 import { toDestinationEnsemble } from "../destination-ensemble";
 import type { PegasusMove, PegasusFacts } from "../observe";
 import { definePegasusStep, type Context } from "./define";
@@ -38,10 +38,10 @@ export async function listConfigFiles({
     path: consumer.configPath,
     content,
     settings: ["hosts_list"],
-    read: (config) => parseHostsList(readSettings(config).hostsList),
+    read: (config) => parseHostsList(readZooKeeperSettings(config).hostsList),
     write: (config, _, servers) =>
-      writeSettings(config, {
-        hostsList: replaceHostsListServers(servers.join(), readSettings(config).hostsList),
+      applyZooKeeperSettings(config, {
+        hostsList: replaceHostsListServers(servers.join(), readZooKeeperSettings(config).hostsList),
         recover,
       }),
     findSecrets: findLineSecrets,
@@ -67,7 +67,7 @@ export function editConfigSteps(pegasus: PegasusMove, { recover }: { readonly re
 }
 
 /** Returns one step per meta that disables the recovery flag, so that metas load the rebuilt metadata from now on. */
-export function endRecoverySteps(pegasus: PegasusMove): Step[] {
+export function disableRecoveryFlagSteps(pegasus: PegasusMove): Step[] {
   return planEditPerMeta(pegasus, "end recovery in", { recovery: "ends" });
 }
 
@@ -104,18 +104,18 @@ export const editConfig = definePegasusStep({
   async observe(context) {
     const current = await readConfig(context);
     const edited = await computeEditedConfig(toConfigEdit(context), current);
-    const done = edited.equals(current) && !(await readInterruptedWrite(toConfigEdit(context)));
+    const done = edited.equals(current) && !(await readInterruptedWriteContent(toConfigEdit(context)));
     return {
       done,
       where: formatLocation(context),
-      found: done ? "as wanted" : `hosts_list ${readSettings(current).hostsList}`,
+      found: done ? "as wanted" : `hosts_list ${readZooKeeperSettings(current).hostsList}`,
     };
   },
   async apply(context) {
     const edit = toConfigEdit(context);
     const current = await readConfig(context);
     const edited = await computeEditedConfig(edit, current);
-    if (await isOriginal(edit, current)) await saveOriginal(edit);
+    if (await mustSaveAsOriginal(edit, current)) await saveOriginal(edit);
     await replaceContent(edit, edited);
     const change = { before: current.toString("utf8"), after: edited.toString("utf8") };
     return {

@@ -10,12 +10,17 @@ import {
   type StoppedConsumerServer,
 } from "../../../journal/unexpected-starts";
 import { nameParam } from "../../../zookeeper/steps/definition/define-step";
-import { readSettings } from "../config";
+import { readZooKeeperSettings } from "../config";
 import { toDestinationEnsemble, isHostsListOfEnsemble } from "../destination-ensemble";
 import { observeLoadedConfig } from "../loaded-config";
-import { AUTO_RESTART_NOTE, keepStopped, readAutoRestartHostsList, stopService } from "../meta-service";
+import {
+  AUTO_RESTART_NOTE,
+  observeStoppedAndBlockRestart,
+  readAutoRestartHostsList,
+  stopService,
+} from "../meta-service";
 import type { MetaFacts, PegasusMove } from "../observe";
-import { definePegasusStep, toClusterParams, getStepMeta, metaParams, type Context } from "./define";
+import { definePegasusStep, toClusterParams, getStepMetaServer, metaParams, type Context } from "./define";
 
 /** `since` is the id of the move that stopped the meta. */
 const params = metaParams.extend({ since: nameParam.optional() });
@@ -37,14 +42,14 @@ export function ensureMetaIsDownStep(
   { until, comesBack }: { readonly until: string; readonly comesBack: boolean },
 ): Step {
   return ensureMetaIsDown.step(pegasus, {
-    id: getDownStepId(meta.name),
+    id: getMetaDownStepId(meta.name),
     host: meta.name,
     params: { ...toClusterParams(pegasus), comesBack, since: pegasus.facts.fencedBy },
     holdsUntil: until,
   });
 }
 
-export function getDownStepId(meta: string): string {
+export function getMetaDownStepId(meta: string): string {
   return `meta ${meta} is down`;
 }
 
@@ -57,17 +62,17 @@ export const ensureMetaIsDown = definePegasusStep({
     action: `make sure that it is stopped: ${consumer.stop}${comesBack ? `; ${AUTO_RESTART_NOTE}` : ""}`,
   }),
   async observe(context) {
-    const down = await keepStopped(getStepMeta(context));
+    const down = await observeStoppedAndBlockRestart(getStepMetaServer(context));
     if (!down.done) return down;
-    const cameBack = await readAutoRestartHostsList(getStepMeta(context));
+    const cameBack = await readAutoRestartHostsList(getStepMetaServer(context));
     if (cameBack !== undefined) return { done: false, found: `it has run with hosts_list ${cameBack}` };
-    return { ...down, result: await readResult(context) };
+    return { ...down, result: await readUnexpectedStartResult(context) };
   },
   async apply(context) {
     for (const on of await findUsedEnsembles(context))
       await recordUnexpectedStart(context.runtime, toStoppedServer(context), on);
-    await stopService(getStepMeta(context));
-    return readResult(context);
+    await stopService(getStepMetaServer(context));
+    return readUnexpectedStartResult(context);
   },
 });
 
@@ -77,10 +82,10 @@ export const ensureMetaIsDown = definePegasusStep({
  */
 async function findUsedEnsembles(context: Context<typeof params>): Promise<string[]> {
   const { host } = context;
-  const args = { ...getStepMeta(context).args, ...toDestinationEnsemble(context) };
+  const args = { ...getStepMetaServer(context).args, ...toDestinationEnsemble(context) };
   const [loaded, cameBack] = await Promise.all([
     observeLoadedConfig(host, args),
-    readAutoRestartHostsList(getStepMeta(context)),
+    readAutoRestartHostsList(getStepMetaServer(context)),
   ]);
   const lists = [
     loaded?.hostsList ?? cameBack ?? (await readHostsListFromFile(context)),
@@ -96,10 +101,10 @@ async function findUsedEnsembles(context: Context<typeof params>): Promise<strin
 /** Reads `hosts_list` from config.ini, as a fallback for a meta that has exited and can no longer be inspected. */
 async function readHostsListFromFile({ host, consumer }: Context<typeof params>): Promise<string> {
   const config = await host.readFile(consumer.configPath);
-  return config ? readSettings(config).hostsList : "unknown";
+  return config ? readZooKeeperSettings(config).hostsList : "unknown";
 }
 
-async function readResult(context: Context<typeof params>): Promise<z.output<typeof result>> {
+async function readUnexpectedStartResult(context: Context<typeof params>): Promise<z.output<typeof result>> {
   const starts = await readUnexpectedStarts(context.runtime, toStoppedServer(context));
   return starts ? { ranOn: starts.on, settled: starts.settled } : {};
 }

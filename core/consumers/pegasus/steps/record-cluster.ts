@@ -7,11 +7,11 @@ import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { getMigrationDirectory, createMigrationDirectory } from "../../../journal/state-directory";
-import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
+import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import type { Host } from "../../../host/contract";
 import type { RuntimeContext } from "../../../zookeeper/steps/definition/runtime";
 import { findHealthProblems } from "../check";
-import { readLease, leaseSchema, observeLeases, computeLeaseWindow } from "../leases";
+import { readLeaseSettings, leaseSchema, observeLeases, computeLeaseWindow } from "../leases";
 import { observeCluster, type ClusterState, type PegasusMove } from "../observe";
 import { toOverwritingParams, overwritingParams, refuseOverwriting } from "../overwriting";
 import { formatShellFailure } from "../read/answer";
@@ -58,7 +58,7 @@ export function recordClusterStep(pegasus: PegasusMove): Step {
       ...toOverwritingParams(pegasus),
       strict: to.side === "target" && facts.fencedBy === undefined,
       earlier: facts.record,
-      lease: readLease(facts.metas.find((meta) => meta.config)?.config),
+      lease: readLeaseSettings(facts.metas.find((meta) => meta.config)?.config),
     },
   });
 }
@@ -75,7 +75,7 @@ export const recordCluster = definePegasusStep({
   describe: () => ({
     action: "back up cluster_info, nodes -d and ls -a -d into the journal, and the envs beside it",
   }),
-  observe: alwaysApply("recorded", "not recorded by this process"),
+  observe: createAlwaysApplyObserver("recorded", "not recorded by this process"),
   async apply(context) {
     const { consumer, runtime, run } = context;
     const { earlier, strict, since } = context.params;
@@ -86,8 +86,8 @@ export const recordCluster = definePegasusStep({
     const own = saved?.run === run ? saved.record : undefined;
     await refuseOverwriting(context, metas);
     const reuseRecord = async (last: ClusterRecord) => {
-      if (!own) await recordSettings(context, undefined);
-      return refreshRecord(last, context);
+      if (!own) await recordTableSettings(context, undefined);
+      return adaptEarlierRecord(last, context);
     };
     // No meta can be queried, so reuse the record from before the metas stopped.
     if (await areAllMetasDown(runtime, metas)) {
@@ -107,8 +107,8 @@ export const recordCluster = definePegasusStep({
         typeof cluster === "string" ? cluster : "no meta server leads",
       );
     }
-    const made = await makeRecord(context, cluster);
-    await recordSettings(context, cluster);
+    const made = await buildClusterRecord(context, cluster);
+    await recordTableSettings(context, cluster);
     // Prefer the previously recorded level. A run that starts over would find the level that it set itself, and after
     // an interrupted repointing the metas have their start-up level.
     const before = own ?? (since !== undefined ? earlier : undefined);
@@ -128,7 +128,7 @@ export const recordCluster = definePegasusStep({
  * Saves the table settings that the leading meta reports. Without an answer, marks the previously saved settings as
  * outdated.
  */
-async function recordSettings(context: Recording, cluster: ClusterState | undefined): Promise<void> {
+async function recordTableSettings(context: Recording, cluster: ClusterState | undefined): Promise<void> {
   const {
     runtime,
     params: { since, earlier, strict },
@@ -186,13 +186,13 @@ async function readSavedRecord(
  * Adapts an earlier record to this move. The record is marked `older` unless it was made on `from` and the metas have
  * not run since.
  */
-function refreshRecord(earlier: ClusterRecord, { from, consumer }: Recording): ClusterRecord {
+function adaptEarlierRecord(earlier: ClusterRecord, { from, consumer }: Recording): ClusterRecord {
   const recovers = consumer.method === "recover";
   const made = isSameHostsList(earlier.hostsList, from.connectString);
   return { ...earlier, recovers, older: earlier.older === true || !made };
 }
 
-async function makeRecord(context: Recording, cluster: ClusterState): Promise<ClusterRecord> {
+async function buildClusterRecord(context: Recording, cluster: ClusterState): Promise<ClusterRecord> {
   const {
     runtime,
     consumer,

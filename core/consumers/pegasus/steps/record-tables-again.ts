@@ -8,7 +8,7 @@
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { getClusterZnodes } from "../check";
-import { readTables, toTableSettings, withEnsemble, type TableZnode } from "../metadata";
+import { readTables, toTableSettings, withEnsembleClient, type TableZnode } from "../metadata";
 import type { PegasusMove } from "../observe";
 import { tableLayoutSchema, type TableLayout } from "../read/apps";
 import { saveSettings } from "../table-settings";
@@ -20,7 +20,7 @@ import {
   getSettingsLocation,
   type Context,
 } from "./define";
-import { getDownStepId, ensureMetaIsDown } from "./ensure-meta-is-down";
+import { getMetaDownStepId, ensureMetaIsDown } from "./ensure-meta-is-down";
 
 export function recordTablesAgainStep(pegasus: PegasusMove): Step {
   const { consumer, facts } = pegasus;
@@ -57,7 +57,7 @@ export const recordTablesAgain = definePegasusStep({
     const { root } = context.params;
     // Repeat the check from `observe`, because a run that has started over calls `apply` directly.
     if (root === undefined || !hasMetaRunSinceFence(context)) return {};
-    const znodes = await withEnsemble(context.to, (client) => readTables(client, root));
+    const znodes = await withEnsembleClient(context.to, (client) => readTables(client, root));
     const settings = { isCurrent: true, tables: znodes.flatMap(toTableSettings) };
     await saveSettings(context.runtime, getSettingsLocation(context), settings);
     return { tables: znodes.flatMap(toTableLayout) };
@@ -67,7 +67,7 @@ export const recordTablesAgain = definePegasusStep({
 /** Whether this run found that a meta server had been started after the fence stopped it. */
 export function hasMetaRunSinceFence(context: Context): boolean {
   return listDeclaredMetas(context).some(
-    ({ name }) => context.result(ensureMetaIsDown, getDownStepId(name)).ranOn !== undefined,
+    ({ name }) => context.result(ensureMetaIsDown, getMetaDownStepId(name)).ranOn !== undefined,
   );
 }
 

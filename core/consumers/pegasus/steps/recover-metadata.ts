@@ -5,7 +5,7 @@
 import { DecisionRequiredError } from "../../../engine/advice";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
+import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import { observePortFree } from "../../../zookeeper/server/stop-server";
 import type { PegasusArgs } from "../args";
 import type { MetaFacts, PegasusMove } from "../observe";
@@ -13,13 +13,13 @@ import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
 import { CANARY_PREFIX, isCanary, classifyRecovery, type RecoveryVerdict } from "../read/findings";
 import { formatRecoverNodeList } from "../read/nodes";
-import { readRecover, type RecoveryHint } from "../read/recover";
+import { parseRecoverOutput, type RecoveryHint } from "../read/recover";
 import { requireRecord, type ClusterRecord } from "../record";
 import { queryShell, queryShellOnce } from "../shell";
 import {
   definePegasusStep,
-  getStepMeta,
-  toRecordedParams,
+  getStepMetaServer,
+  toParamsWithClusterRecord,
   recordedParams,
   getShellLocation,
   type Context,
@@ -36,7 +36,7 @@ export function recoverMetadataStep(pegasus: PegasusMove, meta: MetaFacts): Step
   return recoverMetadata.step(pegasus, {
     id: `recover ${pegasus.consumer.name}`,
     host: meta.name,
-    params: toRecordedParams(pegasus),
+    params: toParamsWithClusterRecord(pegasus),
     pointOfNoReturn: true,
   });
 }
@@ -53,7 +53,7 @@ export const recoverMetadata = definePegasusStep({
   describe: ({ consumer }) => ({
     action: `recover -f <the nodes that were ALIVE>${formatRecoverFlags(consumer)}`,
   }),
-  observe: alwaysApply("recovered", "not asked by this process"),
+  observe: createAlwaysApplyObserver("recovered", "not asked by this process"),
   async apply(context) {
     const { consumer, params, log: say } = context;
     const nodes = requireRecord(params).nodes.map((node) => node.address);
@@ -130,7 +130,7 @@ async function runRecoverCommand(context: Recovering): Promise<RecoveryVerdict> 
   const answer = await queryShellOnce(runtime, getShellLocation(context), {
     command: `recover -f FILE -w ${RECOVER_WAIT_SECONDS}${formatRecoverFlags(consumer)}`,
     file: formatRecoverNodeList(requireRecord(params).nodes),
-    read: readRecover,
+    read: parseRecoverOutput,
     timeoutSeconds: RECOVER_WAIT_SECONDS + 30,
   });
   if (answer.ok) return classifyRecovery(answer.value);
@@ -138,7 +138,7 @@ async function runRecoverCommand(context: Recovering): Promise<RecoveryVerdict> 
 }
 
 async function assertMetaRunning(context: Recovering): Promise<void> {
-  const { host, args } = getStepMeta(context);
+  const { host, args } = getStepMetaServer(context);
   if (!(await observePortFree({ host, port: args.port })).done) return;
   throw new MigrationError(
     "pegasus-meta-ended-in-recovery",

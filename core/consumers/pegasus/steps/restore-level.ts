@@ -3,13 +3,13 @@ import type { Step } from "../../../engine/step";
 import { observeMetaLevel, restoreMetaLevel } from "../level";
 import type { PegasusMove } from "../observe";
 import { requireRecord } from "../record";
-import { definePegasusStep, toRecordedParams, recordedParams, getShellLocation } from "./define";
+import { definePegasusStep, toParamsWithClusterRecord, recordedParams, getShellLocation } from "./define";
 
 export function restoreLevelStep(pegasus: PegasusMove): Step {
   const { consumer, facts } = pegasus;
   return restoreLevel.step(
     { ...pegasus, shown: facts.cluster?.info.level },
-    { id: `level of ${consumer.name}`, host: facts.shell.on, params: toRecordedParams(pegasus) },
+    { id: `level of ${consumer.name}`, host: facts.shell.on, params: toParamsWithClusterRecord(pegasus) },
   );
 }
 

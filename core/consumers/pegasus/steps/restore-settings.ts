@@ -6,7 +6,7 @@
 import { DecisionRequiredError } from "../../../engine/advice";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { isDropped, readTables, RECOVERY_MARKER, withEnsemble, type TableZnode } from "../metadata";
+import { isDropped, readTables, RECOVERY_MARKER, withEnsembleClient, type TableZnode } from "../metadata";
 import type { PegasusMove } from "../observe";
 import { CLUSTER_INFO } from "../read/cluster-info";
 import { isCanary } from "../read/findings";
@@ -14,7 +14,7 @@ import { queryShell } from "../shell";
 import { loadSettings, getSettingsPath, type TableSettings } from "../table-settings";
 import {
   definePegasusStep,
-  toRecordedParams,
+  toParamsWithClusterRecord,
   recordedParams,
   getMetadataRoot,
   getSettingsLocation,
@@ -26,7 +26,7 @@ export function restoreTableSettingsStep(pegasus: PegasusMove): Step {
   return restoreTableSettings.step(pegasus, {
     id,
     host: pegasus.facts.metas[0]?.name,
-    params: toRecordedParams(pegasus),
+    params: toParamsWithClusterRecord(pegasus),
   });
 }
 
@@ -36,7 +36,7 @@ export const restoreTableSettings = definePegasusStep({
   params: recordedParams,
   describe: () => ({ action: "restore each table's envs and name in the rebuilt metadata" }),
   async observe(context) {
-    const isMarked = await withEnsemble(context.to, (client) =>
+    const isMarked = await withEnsembleClient(context.to, (client) =>
       client.exists(`${getMetadataRoot(context)}/${RECOVERY_MARKER}`),
     );
     return { done: !isMarked, found: isMarked ? "the settings of the replicas' records" : "restored" };
@@ -58,7 +58,7 @@ export const restoreTableSettings = definePegasusStep({
       );
     }
     const root = getMetadataRoot(context);
-    return withEnsemble(context.to, async (client) => {
+    return withEnsembleClient(context.to, async (client) => {
       const { changed, unknown } = computeRestoredTables(await readTables(client, root), saved.tables);
       if (unknown.length > 0) {
         const found = `no saved envs of ${unknown.join(", ")}`;

@@ -6,7 +6,7 @@
 import { DecisionRequiredError } from "../../../engine/advice";
 import type { Step } from "../../../engine/step";
 import { readEditedFile } from "../../../journal/originals";
-import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
+import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import { listServerNames } from "../../../zookeeper/server/ensemble";
 import { readLockPath } from "../config";
 import { findResurrectedTables, observeMetadata } from "../metadata";
@@ -14,7 +14,7 @@ import type { PegasusMove } from "../observe";
 import { loadSettings, saveSettings, type SavedSettings, type TableSettings } from "../table-settings";
 import {
   definePegasusStep,
-  toRecordedParams,
+  toParamsWithClusterRecord,
   recordedParams,
   getMetadataRoot,
   getSettingsLocation,
@@ -25,7 +25,7 @@ export function saveTableSettingsStep(pegasus: PegasusMove): Step {
   return saveTableSettings.step(pegasus, {
     id,
     host: pegasus.facts.metas[0]?.name,
-    params: toRecordedParams(pegasus),
+    params: toParamsWithClusterRecord(pegasus),
   });
 }
 
@@ -34,7 +34,7 @@ export const saveTableSettings = definePegasusStep({
   role: "copy",
   params: recordedParams,
   describe: () => ({ action: "save each table's envs from the abandoned ensemble" }),
-  observe: alwaysApply("saved", "not saved by this process"),
+  observe: createAlwaysApplyObserver("saved", "not saved by this process"),
   async apply(context) {
     const { consumer, from, host, runtime, log: say } = context;
     const root = getMetadataRoot(context);
@@ -57,7 +57,7 @@ export const saveTableSettings = definePegasusStep({
           "To continue without it, set acceptLost: true and run pulumi up. Or run pulumi up with the other side active.",
       );
     }
-    if (read.length === 0) say(formatFallback(saved));
+    if (read.length === 0) say(formatEnvsFallbackMessage(saved));
     const tables = new Map([...selectUsableSettings(saved), ...read].map((table) => [table.id, table]));
     await saveSettings(runtime, getSettingsLocation(context), {
       isCurrent: true,
@@ -78,7 +78,7 @@ function selectUsableSettings(saved: SavedSettings | undefined): TableSettings[]
     .map(({ id, isDropped, envs }) => ({ id, isDropped, envs }));
 }
 
-function formatFallback(saved: SavedSettings | undefined): string {
+function formatEnvsFallbackMessage(saved: SavedSettings | undefined): string {
   const begin = "the abandoned ensemble has no readable envs";
   if (!saved) return `${begin}: tables get those with which their replicas were created`;
   return `${begin}: tables get those ${saved.isCurrent ? "from before the metas stopped" : "of the last move"}`;

@@ -28,7 +28,7 @@ import {
   definePegasusStep,
   toClusterParams,
   clusterParams,
-  getStepMeta,
+  getStepMetaServer,
   getShellLocation,
   type Context,
 } from "./define";
@@ -107,7 +107,7 @@ export const startMeta = definePegasusStep({
   observe: (context) => observeReady(context, { isOurs: context.applied }),
   async apply(context) {
     const { host, to, log: say } = context;
-    const meta = getStepMeta(context);
+    const meta = getStepMetaServer(context);
     const [loaded] = await Promise.all([observeMetaConfig(context), waitForPrimaryToListen(context)]);
     // Restart a meta that runs with an outdated configuration: a reboot or an operator may have started it before the
     // edit.
@@ -118,7 +118,7 @@ export const startMeta = definePegasusStep({
       async () => {
         const state = await observeReady(context, { isOurs: true });
         if (!state.done && (await observePortFree({ host, port: meta.args.port })).done)
-          throw metaExitedError(host.name, state.found, await formatEnsemble(to));
+          throw metaExitedError(host.name, state.found, await describeEnsembleStatus(to));
         if (state.found !== last && !state.done) say((last = state.found));
         return state;
       },
@@ -130,12 +130,12 @@ export const startMeta = definePegasusStep({
       `${host.name}: ${observation.found} ${LEAD_TIMEOUT_MS / 1000} s after its start. Check its log.`,
     );
   },
-  undo: (context) => stopService(getStepMeta(context)),
+  undo: (context) => stopService(getStepMetaServer(context)),
 });
 
 function observeMetaConfig(context: Starting): Promise<LoadedMetaConfig | undefined> {
   return observeLoadedConfig(context.host, {
-    ...getStepMeta(context).args,
+    ...getStepMetaServer(context).args,
     ...toDestinationEnsemble(context),
   });
 }
@@ -166,7 +166,7 @@ async function observeReady(context: Starting, origin: ProcessOrigin): Promise<O
     params: { metas, until },
   } = context;
   const loaded = await observeMetaConfig(context);
-  if (!loaded) return { done: false, found: `nothing listens on ${getStepMeta(context).args.port}` };
+  if (!loaded) return { done: false, found: `nothing listens on ${getStepMetaServer(context).args.port}` };
   const difference = await findConfigMismatch(loaded, context, origin);
   if (difference !== undefined) return { done: false, found: difference };
   const answer = await queryShell(runtime, getShellLocation(context), {
@@ -208,7 +208,7 @@ function metaExitedError(host: string, found: string, ensemble: string): Migrati
 }
 
 /** Formats the state of each server, such as ` (now: zk-new1 follower 3.7.1, zk-new2 unreachable, …)`. */
-async function formatEnsemble({ servers }: Ensemble): Promise<string> {
+async function describeEnsembleStatus({ servers }: Ensemble): Promise<string> {
   const answers = servers.map(async (server) => {
     const { name } = server;
     try {

@@ -5,10 +5,10 @@
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
-import { keepStopped, readAutoRestartHostsList } from "../meta-service";
+import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
+import { observeStoppedAndBlockRestart, readAutoRestartHostsList } from "../meta-service";
 import type { MetaFacts, PegasusMove } from "../observe";
-import { definePegasusStep, toClusterParams, getStepMeta, metaParams } from "./define";
+import { definePegasusStep, toClusterParams, getStepMetaServer, metaParams } from "./define";
 
 /**
  * @param options `edited`: whether the meta's file was edited before this step; `comesBack`: see {@link MetaService}
@@ -32,11 +32,11 @@ export const stayedDown = definePegasusStep({
   describe: ({ params }) => ({
     action: `check that it is still stopped${params.edited ? ", with its new file" : ""}`,
   }),
-  observe: alwaysApply("still stopped", "not checked yet"),
+  observe: createAlwaysApplyObserver("still stopped", "not checked yet"),
   async apply(context) {
     if (
-      (await keepStopped(getStepMeta(context))).done &&
-      (await readAutoRestartHostsList(getStepMeta(context))) === undefined
+      (await observeStoppedAndBlockRestart(getStepMetaServer(context))).done &&
+      (await readAutoRestartHostsList(getStepMetaServer(context))) === undefined
     )
       return;
     throw new MigrationError(

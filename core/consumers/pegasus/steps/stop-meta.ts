@@ -12,7 +12,7 @@ import { toDestinationEnsemble } from "../destination-ensemble";
 import { observeLoadedConfig } from "../loaded-config";
 import {
   AUTO_RESTART_NOTE,
-  keepStopped,
+  observeStoppedAndBlockRestart,
   LEAD_TIMEOUT_MS,
   restartService,
   startService,
@@ -24,7 +24,13 @@ import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
 import { hasSameServers } from "../read/findings";
 import { queryShell, type ShellLocation } from "../shell";
-import { definePegasusStep, toClusterParams, getStepMeta, metaParams, getShellLocation } from "./define";
+import {
+  definePegasusStep,
+  toClusterParams,
+  getStepMetaServer,
+  metaParams,
+  getShellLocation,
+} from "./define";
 
 /** @param options `comesBack`: see {@link MetaService} */
 export function stopMetaStep(
@@ -70,16 +76,16 @@ export const stopMeta = definePegasusStep({
       undo: `start: ${start}`,
     };
   },
-  observe: (context) => keepStopped(getStepMeta(context)),
+  observe: (context) => observeStoppedAndBlockRestart(getStepMetaServer(context)),
   async apply(context) {
-    const meta = getStepMeta(context);
+    const meta = getStepMetaServer(context);
     // Check again, because a reboot may have started the meta on the destination since the cluster was recorded.
     await refuseOverwriting(context, [{ name: meta.host.name, port: meta.args.port }]);
     await stopService(meta);
   },
   async undo(context) {
     const { host, runtime, to } = context;
-    const meta = getStepMeta(context);
+    const meta = getStepMetaServer(context);
     await startService(meta);
     // The host may have started the meta while its file named the destination. The file has been restored since, so
     // restart the meta.

@@ -1,6 +1,6 @@
 /** Tests the cluster with a canary table, once before the move as a baseline and once after the move. */
 import type { Step } from "../../../engine/step";
-import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
+import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import { runPegasusCanary } from "../canary";
 import type { PegasusMove } from "../observe";
 import { definePegasusStep, toClusterParams, clusterParams, getShellLocation } from "./define";
@@ -21,6 +21,6 @@ export const tryCanary = definePegasusStep({
     brief: "canary",
     verifies: "Pegasus's own work goes through",
   }),
-  observe: alwaysApply("the canary worked", "not tried yet"),
+  observe: createAlwaysApplyObserver("the canary worked", "not tried yet"),
   apply: (context) => runPegasusCanary(context.runtime, getShellLocation(context), context.run),
 });

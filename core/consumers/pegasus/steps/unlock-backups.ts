@@ -6,7 +6,7 @@
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { nameParam, alwaysApply } from "../../../zookeeper/steps/definition/define-step";
+import { nameParam, createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import type { Server } from "../../../zookeeper/server/ensemble";
 import { KeeperError } from "../../../zookeeper/protocol/client";
 import { observePortFree } from "../../../zookeeper/server/stop-server";
@@ -42,7 +42,7 @@ export const unlockBackups = definePegasusStep({
   role: "fence",
   params,
   describe: () => ({ action: "remove the lock nodes that the stopped backups have left" }),
-  observe: alwaysApply("tried", "not tried by this process"),
+  observe: createAlwaysApplyObserver("tried", "not tried by this process"),
   async apply(context) {
     const {
       from,
@@ -53,7 +53,7 @@ export const unlockBackups = definePegasusStep({
     if (queue !== undefined) {
       for (const via of from.servers) {
         try {
-          return { removed: await removeLocks(context, queue, via) };
+          return { removed: await deleteStoppedBackupLockNodes(context, queue, via) };
         } catch (error) {
           if (!(error instanceof MigrationError) && !(error instanceof KeeperError)) throw error;
           reason = error.text;
@@ -66,7 +66,11 @@ export const unlockBackups = definePegasusStep({
   },
 });
 
-async function removeLocks(context: Context<typeof params>, queue: string, via: Server): Promise<number> {
+async function deleteStoppedBackupLockNodes(
+  context: Context<typeof params>,
+  queue: string,
+  via: Server,
+): Promise<number> {
   const { runtime } = context;
   const metas = listDeclaredMetas(context).filter(({ name }) => context.params.backups.includes(name));
   const client = await via.connect();

@@ -13,7 +13,7 @@ import { getLeasesStepId, waitForLeases } from "./wait-for-leases";
 import {
   definePegasusStep,
   listDeclaredMetas,
-  toRecordedParams,
+  toParamsWithClusterRecord,
   recordedParams,
   getShellLocation,
   type Context,
@@ -32,7 +32,7 @@ export function verifyHealthyStep(pegasus: PegasusMove): Step {
   return verifyHealthy.step(pegasus, {
     id: `healthy ${pegasus.consumer.name}`,
     host: pegasus.facts.shell.on,
-    params: toRecordedParams(pegasus),
+    params: toParamsWithClusterRecord(pegasus),
   });
 }
 

@@ -6,7 +6,7 @@ import { z } from "zod";
 import { setTimeout as pause } from "node:timers/promises";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { alwaysApply } from "../../../zookeeper/steps/definition/define-step";
+import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import type { RuntimeContext } from "../../../zookeeper/steps/definition/runtime";
 import { observePortFree } from "../../../zookeeper/server/stop-server";
 import type { PegasusMove } from "../observe";
@@ -37,7 +37,7 @@ export const waitForLeases = definePegasusStep({
   describe: ({ params }) => ({
     action: `wait ${params.seconds} s with every meta down: until each replica server's lease has run out`,
   }),
-  observe: alwaysApply("every lease has run out", "not waited for"),
+  observe: createAlwaysApplyObserver("every lease has run out", "not waited for"),
   async apply(context) {
     const { seconds } = context.params;
     const until = performance.now() + seconds * 1000;

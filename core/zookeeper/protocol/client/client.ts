@@ -11,15 +11,15 @@ import {
   AclReader,
   OpCode,
   getCreateOpCode,
-  endOperations,
+  writeMultiTerminator,
   readAcl,
   readBriefStat,
   readMultiReadResults,
   readMultiResults,
   readStat,
   writeAcl,
-  writeCreate,
-  writeOperation,
+  writeCreateRequest,
+  writeMultiOperation,
   writeMultiRead,
   type Acl,
   type BriefStat,
@@ -58,8 +58,8 @@ export class ZooKeeperClient {
   /** Returns the path of the new znode, with its sequence number if the mode adds one. */
   async create(path: string, data: Buffer | null, options: CreateOptions = {}): Promise<string> {
     const call = { type: getCreateOpCode(options.mode, OpCode.create), operation: "create", path };
-    const node = { ...options, path: this.resolve(path), data };
-    const body = await this.call({ ...call, dataBytes: data?.length }, (to) => writeCreate(to, node));
+    const node = { ...options, path: this.prependChroot(path), data };
+    const body = await this.call({ ...call, dataBytes: data?.length }, (to) => writeCreateRequest(to, node));
     return this.stripChroot(body.string());
   }
 
@@ -70,15 +70,15 @@ export class ZooKeeperClient {
     options: CreateOptions = {},
   ): Promise<{ readonly path: string; readonly stat: Stat }> {
     const call = { type: getCreateOpCode(options.mode, OpCode.create2), operation: "create2", path };
-    const node = { ...options, path: this.resolve(path), data };
-    const body = await this.call({ ...call, dataBytes: data?.length }, (to) => writeCreate(to, node));
+    const node = { ...options, path: this.prependChroot(path), data };
+    const body = await this.call({ ...call, dataBytes: data?.length }, (to) => writeCreateRequest(to, node));
     return { path: this.stripChroot(body.string()), stat: readStat(body) };
   }
 
   /** @param version the expected data version, or −1 for any */
   async delete(path: string, version = -1): Promise<void> {
     const call = { type: OpCode.delete, operation: "delete", path };
-    await this.call(call, (to) => to.string(this.resolve(path)).int(version));
+    await this.call(call, (to) => to.string(this.prependChroot(path)).int(version));
   }
 
   /** The znode's stat; undefined when there is no such znode. */
@@ -86,7 +86,7 @@ export class ZooKeeperClient {
     const request = { type: OpCode.exists, description: `exists ${path}` };
     const { code, body } = await this.session.request(request, this.read(path));
     if (code === Code.noNode) return undefined;
-    this.check(code, "exists", path);
+    this.throwIfErrorCode(code, "exists", path);
     return readStat(body);
   }
 
@@ -98,9 +98,9 @@ export class ZooKeeperClient {
 
   /** @param version the expected data version, or −1 for any */
   async setData(path: string, data: Buffer | null, version = -1): Promise<Stat> {
-    const encode = (to: JuteWriter) => to.string(this.resolve(path)).buffer(data).int(version);
+    const encodeRequest = (to: JuteWriter) => to.string(this.prependChroot(path)).buffer(data).int(version);
     const call = { type: OpCode.setData, operation: "setData", path, dataBytes: data?.length };
-    return readStat(await this.call(call, encode));
+    return readStat(await this.call(call, encodeRequest));
   }
 
   /** Returns the unsorted names of the children, not their paths. */
@@ -113,15 +113,15 @@ export class ZooKeeperClient {
   /** Without ADMIN permission, 3.7 returns digests as `user:x`. Do not write such an ACL to another znode. */
   async getACL(path: string): Promise<{ readonly acl: Acl[]; readonly stat: Stat }> {
     const call = { type: OpCode.getACL, operation: "getACL", path };
-    const body = await this.call(call, (to) => to.string(this.resolve(path)));
+    const body = await this.call(call, (to) => to.string(this.prependChroot(path)));
     return { acl: readAcl(body), stat: readStat(body) };
   }
 
   /** {@link getACL} for many znodes at once; undefined for a path without a znode. */
-  getACLs(
+  getACLBatch(
     paths: readonly string[],
   ): Promise<({ readonly acl: readonly Acl[]; readonly stat: BriefStat } | undefined)[]> {
-    return this.callAll("getACL", paths, {
+    return this.sendRequestBatch("getACL", paths, {
       type: OpCode.getACL,
       encode: (to, path) => to.string(path),
       read: (body) => ({ acl: this.acls.read(body), stat: readBriefStat(body) }),
@@ -131,8 +131,8 @@ export class ZooKeeperClient {
   /**
    * The data of many znodes at once; undefined for a path without a znode. From 3.6 on, {@link multiRead} is faster.
    */
-  getDatas(paths: readonly string[]): Promise<(Buffer | null | undefined)[]> {
-    return this.callAll("getData", paths, {
+  getDataBatch(paths: readonly string[]): Promise<(Buffer | null | undefined)[]> {
+    return this.sendRequestBatch("getData", paths, {
       type: OpCode.getData,
       encode: (to, path) => to.string(path).boolean(false),
       read: (body) => body.buffer(),
@@ -142,7 +142,7 @@ export class ZooKeeperClient {
   /** @param version the expected ACL version (`aversion`), or −1 for any */
   async setACL(path: string, acl: readonly Acl[], version = -1): Promise<Stat> {
     const body = await this.call({ type: OpCode.setACL, operation: "setACL", path }, (to) => {
-      writeAcl(to.string(this.resolve(path)), acl);
+      writeAcl(to.string(this.prependChroot(path)), acl);
       to.int(version);
     });
     return readStat(body);
@@ -151,7 +151,7 @@ export class ZooKeeperClient {
   /** Resolves when this server has the same data as the leader. */
   async sync(path = "/"): Promise<void> {
     const call = { type: OpCode.sync, operation: "sync", path };
-    await this.call(call, (to) => to.string(this.resolve(path)));
+    await this.call(call, (to) => to.string(this.prependChroot(path)));
   }
 
   /**
@@ -161,13 +161,13 @@ export class ZooKeeperClient {
   async multi(operations: readonly MultiOp[]): Promise<OperationResult[]> {
     const description = `multi of ${operations.length}`;
     const size = operations.reduce((sum, item) => sum + 96 + item.path.length + getDataLength(item), 0);
-    const encode = (to: JuteWriter) => {
-      for (const item of operations) writeOperation(to, item, (path) => this.resolve(path));
-      endOperations(to);
+    const encodeRequest = (to: JuteWriter) => {
+      for (const item of operations) writeMultiOperation(to, item, (path) => this.prependChroot(path));
+      writeMultiTerminator(to);
     };
     const request = { type: OpCode.multi, description, expectedBytes: size };
-    const { code, body } = await this.session.request(request, encode);
-    if (body.atEnd) this.check(code, description, "");
+    const { code, body } = await this.session.request(request, encodeRequest);
+    if (body.atEnd) this.throwIfErrorCode(code, description, "");
     const results = readMultiResults(body, operations);
     if (isErrorCodes(results)) throw this.toMultiError(operations, results);
     return results.map((item) =>
@@ -182,19 +182,22 @@ export class ZooKeeperClient {
   async multiRead(paths: readonly string[]): Promise<DataResult[]> {
     const description = `multiRead of ${paths.length}`;
     const size = paths.reduce((sum, path) => sum + 16 + this.chroot.length + path.length, 0);
-    const resolved = paths.map((path) => this.resolve(path));
-    const encode = (to: JuteWriter) => writeMultiRead(to, resolved);
+    const resolved = paths.map((path) => this.prependChroot(path));
+    const encodeRequest = (to: JuteWriter) => writeMultiRead(to, resolved);
     const request = { type: OpCode.multiRead, description, expectedBytes: size };
-    const { code, body } = await this.session.request(request, encode);
-    this.check(code, description, "");
+    const { code, body } = await this.session.request(request, encodeRequest);
+    this.throwIfErrorCode(code, description, "");
     return readMultiReadResults(body);
   }
 
   /** Adds an identity to this session, for example `digest` and `user:password`. */
   async addAuth(scheme: string, auth: Buffer): Promise<void> {
-    const encode = (to: JuteWriter) => to.int(0).string(scheme).buffer(auth);
-    const { code } = await this.session.request({ type: OpCode.auth, description: `auth ${scheme}` }, encode);
-    this.check(code, "auth", scheme);
+    const encodeRequest = (to: JuteWriter) => to.int(0).string(scheme).buffer(auth);
+    const { code } = await this.session.request(
+      { type: OpCode.auth, description: `auth ${scheme}` },
+      encodeRequest,
+    );
+    this.throwIfErrorCode(code, "auth", scheme);
   }
 
   /** Ends the session. Its ephemeral znodes are removed at once. */
@@ -204,32 +207,33 @@ export class ZooKeeperClient {
 
   private async call(
     { type, operation, path, dataBytes = 0 }: Call,
-    encode: (to: JuteWriter) => void,
+    encodeRequest: (to: JuteWriter) => void,
   ): Promise<JuteReader> {
     const expectedBytes = path.length + this.chroot.length + dataBytes + 96;
     const request = { type, description: `${operation} ${path}`, expectedBytes };
-    const { code, body } = await this.session.request(request, encode);
-    this.check(code, operation, path);
+    const { code, body } = await this.session.request(request, encodeRequest);
+    this.throwIfErrorCode(code, operation, path);
     return body;
   }
 
-  private async callAll<T>(
+  private async sendRequestBatch<T>(
     operation: string,
     paths: readonly string[],
     codec: { readonly type: number; encode(to: JuteWriter, path: string): void; read(body: JuteReader): T },
   ): Promise<(T | undefined)[]> {
-    const encode = (to: JuteWriter, index: number) => codec.encode(to, this.resolve(paths[index] ?? ""));
+    const encodeRequest = (to: JuteWriter, index: number) =>
+      codec.encode(to, this.prependChroot(paths[index] ?? ""));
     const count = paths.length;
     const requests = { type: codec.type, description: `${operation} of ${count}`, count };
-    const replies = await this.session.requestAll(requests, encode);
+    const replies = await this.session.requestAll(requests, encodeRequest);
     return replies.map(({ code, body }, index) => {
       if (code === Code.noNode) return undefined;
-      this.check(code, operation, paths[index] ?? "");
+      this.throwIfErrorCode(code, operation, paths[index] ?? "");
       return codec.read(body);
     });
   }
 
-  private check(code: number, operation: string, path: string): void {
+  private throwIfErrorCode(code: number, operation: string, path: string): void {
     if (code !== Code.ok) throw new KeeperError(this.session.host, { operation, path }, code);
   }
 
@@ -244,10 +248,10 @@ export class ZooKeeperClient {
   }
 
   private read(path: string): (to: JuteWriter) => void {
-    return (to) => to.string(this.resolve(path)).boolean(false);
+    return (to) => to.string(this.prependChroot(path)).boolean(false);
   }
 
-  private resolve(path: string): string {
+  private prependChroot(path: string): string {
     if (!path.startsWith("/")) throw new TypeError(`not a ZooKeeper path: ${path}`);
     return this.chroot === "" ? path : path === "/" ? this.chroot : this.chroot + path;
   }

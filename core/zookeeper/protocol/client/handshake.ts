@@ -47,18 +47,18 @@ export async function performHandshake(
   const listening = new AbortController();
   const deadline = new Deadline(requestTimeoutMs);
   const answered = new Promise<Buffer>((resolve, reject) => {
-    const fail = (reason: string) => reject(sessionRefusedError(host, reason));
+    const rejectSession = (reason: string) => reject(sessionRefusedError(host, reason));
     const listeners = {
-      error: (error: Error) => fail(error.message),
-      end: () => fail("the server closed the connection"),
-      close: () => fail("the connection was closed"),
+      error: (error: Error) => rejectSession(error.message),
+      end: () => rejectSession("the server closed the connection"),
+      close: () => rejectSession("the connection was closed"),
       data: (chunk: Buffer) => {
         try {
           // Only the first packet matters, because the server sends no other before our first request.
           const [packet] = framer.push(chunk);
           if (packet) resolve(packet);
         } catch (error) {
-          fail(`the answer is not from a ZooKeeper server: ${(error as Error).message}`);
+          rejectSession(`the answer is not from a ZooKeeper server: ${(error as Error).message}`);
         }
       },
     };
@@ -96,7 +96,7 @@ function encodeConnectRequest({
     .long(resume?.sessionId ?? 0n)
     .buffer(resume?.password ?? Buffer.alloc(16))
     .boolean(false) // not a read-only session; servers from 3.4 on expect this byte
-    .frame();
+    .toFramedBytes();
 }
 
 function readConnectResponse(packet: Buffer, host: string): GrantedSession {

@@ -36,11 +36,11 @@ export class JuteWriter {
   }
 
   buffer(value: Buffer | null): this {
-    return value === null ? this.int(-1) : this.int(value.length).encoded(value);
+    return value === null ? this.int(-1) : this.int(value.length).writeRawBytes(value);
   }
 
   /** Appends bytes that are already encoded. */
-  encoded(value: Buffer): this {
+  writeRawBytes(value: Buffer): this {
     this.ensureCapacity(value.length);
     value.copy(this.bytes, this.offset);
     this.offset += value.length;
@@ -75,7 +75,7 @@ export class JuteWriter {
   }
 
   /** Returns all packets, each prefixed with its length. */
-  frame(): Buffer {
+  toFramedBytes(): Buffer {
     this.bytes.writeInt32BE(this.length, this.begin);
     return this.bytes.subarray(0, this.offset);
   }
@@ -116,7 +116,7 @@ export class JuteReader {
   }
 
   /** Skips `bytes` if the packet continues with exactly these bytes, and returns whether it did. */
-  skipIf(bytes: Buffer): boolean {
+  skipIfBytesMatch(bytes: Buffer): boolean {
     const end = this.offset + bytes.length;
     if (end > this.bytes.length || this.bytes.compare(bytes, 0, bytes.length, this.offset, end) !== 0)
       return false;

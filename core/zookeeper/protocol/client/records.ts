@@ -130,7 +130,7 @@ export class AclReader {
   private last: { readonly bytes: Buffer; readonly acl: readonly Acl[] } | undefined;
 
   read(from: JuteReader): readonly Acl[] {
-    if (this.last && from.skipIf(this.last.bytes)) return this.last.acl;
+    if (this.last && from.skipIfBytesMatch(this.last.bytes)) return this.last.acl;
     const begin = from.position;
     const acl = readAcl(from);
     this.last = { bytes: Buffer.from(from.sliceFrom(begin)), acl };
@@ -158,7 +158,7 @@ export interface NewNode extends CreateOptions {
   readonly data: Buffer | null;
 }
 
-export function writeCreate(to: JuteWriter, node: NewNode): void {
+export function writeCreateRequest(to: JuteWriter, node: NewNode): void {
   const { path, data, acl = OPEN_ACL, mode = "persistent" } = node;
   to.string(path).buffer(data);
   writeAcl(to, acl);
@@ -167,13 +167,17 @@ export function writeCreate(to: JuteWriter, node: NewNode): void {
 }
 
 /** Writes one operation of a multi. `resolve` prefixes a path with the chroot. */
-export function writeOperation(to: JuteWriter, operation: MultiOp, resolve: (path: string) => string): void {
+export function writeMultiOperation(
+  to: JuteWriter,
+  operation: MultiOp,
+  resolve: (path: string) => string,
+): void {
   const path = resolve(operation.path);
   const writeHeader = (code: number) => to.int(code).boolean(false).int(-1);
   switch (operation.kind) {
     case "create":
       writeHeader(getCreateOpCode(operation.mode, OpCode.create));
-      return writeCreate(to, { ...operation, path });
+      return writeCreateRequest(to, { ...operation, path });
     case "delete":
       writeHeader(OpCode.delete)
         .string(path)
@@ -191,7 +195,7 @@ export function writeOperation(to: JuteWriter, operation: MultiOp, resolve: (pat
   }
 }
 
-export function endOperations(to: JuteWriter): void {
+export function writeMultiTerminator(to: JuteWriter): void {
   to.int(-1).boolean(true).int(-1);
 }
 
@@ -209,7 +213,7 @@ export function readMultiResults(
     const operation = operations[results.length + codes.length];
     if (!operation) throw new RangeError("more answers than operations");
     if (type === OpCode.error) codes.push(from.int());
-    else results.push(readResult(from, operation.kind, type));
+    else results.push(readOperationResult(from, operation.kind, type));
   }
   return codes.length > 0 ? codes : results;
 }
@@ -217,7 +221,7 @@ export function readMultiResults(
 /** Writes a multiRead: a getData without a watch for each path. */
 export function writeMultiRead(to: JuteWriter, paths: readonly string[]): void {
   for (const path of paths) to.int(OpCode.getData).boolean(false).int(-1).string(path).boolean(false);
-  endOperations(to);
+  writeMultiTerminator(to);
 }
 
 /** The answer to a multiRead, in the order of its paths. */
@@ -241,7 +245,7 @@ const FLAGS: Readonly<Record<Exclude<CreateMode, object>, number>> = {
   container: 4,
 };
 
-function readResult(from: JuteReader, kind: MultiOp["kind"], type: number): OperationResult {
+function readOperationResult(from: JuteReader, kind: MultiOp["kind"], type: number): OperationResult {
   switch (kind) {
     case "create": {
       const path = from.string();

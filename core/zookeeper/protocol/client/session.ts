@@ -147,7 +147,7 @@ export class ZooKeeperSession {
     encode: (to: JuteWriter, index: number) => void,
   ): Promise<Reply[]> {
     if (requests.count === 0) return Promise.resolve([]);
-    return new Promise((resolve, reject) => this.enqueue({ ...requests, encode, resolve, reject }));
+    return new Promise((resolve, reject) => this.sendOrQueue({ ...requests, encode, resolve, reject }));
   }
 
   /** Ends the session and closes the connection. Its ephemeral znodes are removed at once. Never rejects. */
@@ -162,16 +162,16 @@ export class ZooKeeperSession {
   }
 
   /** Closes the connection but not the session, which the server keeps until it times out. */
-  abandon(): void {
+  disconnectKeepingSession(): void {
     this.failConnection("the connection was closed");
   }
 
-  private enqueue(requests: RequestBatch): void {
-    if (this.queue.length === 0 && this.hasRoomFor(requests)) this.send(requests);
+  private sendOrQueue(requests: RequestBatch): void {
+    if (this.queue.length === 0 && this.canSendBatchNow(requests)) this.send(requests);
     else this.queue.push(requests);
   }
 
-  private hasRoomFor({ count }: RequestBatch): boolean {
+  private canSendBatchNow({ count }: RequestBatch): boolean {
     return this.unanswered === 0 || this.unanswered + count <= this.terms.maxInFlight;
   }
 
@@ -197,9 +197,9 @@ export class ZooKeeperSession {
           packets.startNextPacket();
         }
         requests.encode(packets.int(last).int(type), index);
-        this.refuseTooLarge(packets.length);
+        this.throwIfRequestTooLarge(packets.length);
       }
-      this.write(packets.frame());
+      this.write(packets.toFramedBytes());
     } catch (error) {
       reject(error as Error);
       return this.sendQueued();
@@ -222,7 +222,7 @@ export class ZooKeeperSession {
     (authenticates ? this.authentications : this.inFlight).push(waiting);
   }
 
-  private refuseTooLarge(bytes: number): void {
+  private throwIfRequestTooLarge(bytes: number): void {
     const { maxRequestBytes } = this.terms;
     if (bytes > maxRequestBytes) throw new RequestTooLarge(this.host, bytes, maxRequestBytes);
   }
@@ -270,7 +270,7 @@ export class ZooKeeperSession {
   }
 
   private sendQueued(): void {
-    for (let [next] = this.queue; next && this.hasRoomFor(next); [next] = this.queue) {
+    for (let [next] = this.queue; next && this.canSendBatchNow(next); [next] = this.queue) {
       this.queue.shift();
       this.send(next);
     }
@@ -321,6 +321,6 @@ function nextXid(xid: number): number {
   return (xid % 0x7fffffff) + 1;
 }
 
-const PING = new JuteWriter().int(PING_XID).int(OpCode.ping).frame();
+const PING = new JuteWriter().int(PING_XID).int(OpCode.ping).toFramedBytes();
 const CONNECTION_LOST_FIX =
   "The open requests may or may not have been carried out: read the data before you write again.";

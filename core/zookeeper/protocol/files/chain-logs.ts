@@ -47,7 +47,7 @@ const FIX =
  * Selects the logs that follow the snapshot `start`, and reports every break in their sequence of zxids.
  * @param logs sorted by zxid
  */
-export function chainLogs(
+export function buildLogChain(
   where: string,
   start: { readonly name: string; readonly zxid: bigint },
   logs: readonly LogFacts[],
@@ -85,7 +85,7 @@ class LogChainBuilder {
   add({ name, verdict }: LogFacts): void {
     const { firstZxid, lastZxid, end } = verdict;
     if (end.kind === "corrupt") {
-      this.reportBreak(name, end.broken.text, "a log without damage");
+      this.recordChainBreak(name, end.broken.text, "a log without damage");
       return;
     }
     if (firstZxid === undefined || lastZxid === undefined) {
@@ -94,7 +94,7 @@ class LogChainBuilder {
       return;
     }
     if (firstZxid !== parseFileZxid(name)) {
-      this.reportBreak(name, `${formatZxid(firstZxid)} as its first transaction`, "the one in its name");
+      this.recordChainBreak(name, `${formatZxid(firstZxid)} as its first transaction`, "the one in its name");
       return;
     }
     this.checkContinuity(name, firstZxid, lastZxid);
@@ -102,7 +102,7 @@ class LogChainBuilder {
       const harmless = (step.after > step.found ? step.after : step.found) <= this.start.zxid + 1n;
       if (harmless) continue;
       const found = `${formatZxid(step.found)} directly after ${formatZxid(step.after)} at byte ${step.offset}`;
-      this.reportBreak(name, found, "zxids without a gap");
+      this.recordChainBreak(name, found, "zxids without a gap");
     }
     this.logs.push({ name, firstZxid, lastZxid, usedBytes: verdict.usedBytes });
     for (const type of verdict.types) this.types.add(type);
@@ -119,7 +119,7 @@ class LogChainBuilder {
   end(hasEarlierLog: boolean): LogChain {
     const { logs, notes, problems, torn, reached, start } = this;
     if (hasEarlierLog && logs.length > 0 && this.logged < start.zxid && getZxidCounter(start.zxid) !== 0n) {
-      this.reportBreak(
+      this.recordChainBreak(
         start.name,
         `logs that end at ${formatZxid(this.logged)}, before the snapshot`,
         "a log that holds its zxid",
@@ -146,10 +146,10 @@ class LogChainBuilder {
     }
     const found = `${formatZxid(first)} as the next transaction after ${formatZxid(this.reached)} in ${this.reachedIn}`;
     const why = doubtful === undefined ? "" : `; ${doubtful} between them is torn or empty`;
-    this.reportBreak(name, found + why, formatZxid(this.reached + 1n));
+    this.recordChainBreak(name, found + why, formatZxid(this.reached + 1n));
   }
 
-  private reportBreak(name: string, found: string, expected: string): void {
+  private recordChainBreak(name: string, found: string, expected: string): void {
     this.problems.push({
       code: "log-chain-broken",
       where: `${this.where}/${name}`,

@@ -12,7 +12,7 @@
  */
 import type { Problem } from "../../../engine/errors";
 import type { BrokenFileError } from "./broken-file";
-import { chainLogs, type ChainedLog, type LogFacts, type TornTail } from "./chain-logs";
+import { buildLogChain, type ChainedLog, type LogFacts, type TornTail } from "./chain-logs";
 import { parseFileName, formatZxid, parseFileZxid } from "./file-name";
 import { getZxidCounter } from "./zxid-order";
 
@@ -78,11 +78,11 @@ export function chooseFileSet(listing: DataFileListing, minZxid: bigint | undefi
   if (!snapshot?.whole) return chooseLogsWithoutSnapshot({ ...listing, logs }, notes, minZxid);
 
   const zxid = parseFileZxid(snapshot.name);
-  const chain = chainLogs(listing.where, { name: snapshot.name, zxid }, logs);
+  const chain = buildLogChain(listing.where, { name: snapshot.name, zxid }, logs);
   const problems = [
     ...chain.problems,
-    ...checkLogsReachSnapshot(listing.where, snapshot, chain.lastZxid),
-    ...checkLogsReachServer(listing.where, chain.lastZxid, minZxid),
+    ...checkLogsReachSnapshotZxid(listing.where, snapshot, chain.lastZxid),
+    ...checkLogsReachServerZxid(listing.where, chain.lastZxid, minZxid),
   ];
   if (problems.length > 0)
     return { ok: false, problems: [...problems, ...listBrokenSnapshotProblems(listing.where, broken)] };
@@ -133,8 +133,8 @@ function chooseLogsWithoutSnapshot(
       ],
     };
   }
-  const chain = chainLogs(where, { name: "an empty tree", zxid: first - 1n }, logs);
-  const problems = [...chain.problems, ...checkLogsReachServer(where, chain.lastZxid, minZxid)];
+  const chain = buildLogChain(where, { name: "an empty tree", zxid: first - 1n }, logs);
+  const problems = [...chain.problems, ...checkLogsReachServerZxid(where, chain.lastZxid, minZxid)];
   if (problems.length > 0) return { ok: false, problems };
   const { logs: chained, lastZxid, torn, types } = chain;
   const set = { snapshot: undefined, logs: chained, lastZxid, trustEmpty: true, torn, types };
@@ -156,7 +156,7 @@ const INITIAL_ZXIDS: ReadonlySet<bigint> = new Set([0x1n, 0x1_0000_0001n]);
  * Checks that the logs cover every write in the snapshot. Snapshots are taken while writes continue, so they may hold
  * writes after the zxid in their name.
  */
-function checkLogsReachSnapshot(
+function checkLogsReachSnapshotZxid(
   where: string,
   { name, maxZxid }: { readonly name: string; readonly maxZxid: bigint },
   lastZxid: bigint,
@@ -174,7 +174,7 @@ function checkLogsReachSnapshot(
 }
 
 /** Reports a problem if the logs end before the last zxid that the server has reached. */
-export function checkLogsReachServer(
+export function checkLogsReachServerZxid(
   where: string,
   lastZxid: bigint,
   minZxid: bigint | undefined,

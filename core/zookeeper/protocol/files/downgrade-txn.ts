@@ -60,5 +60,12 @@ function downgradePart(
 function toPersistentCreate(file: string, create: TxnPart): Buffer {
   const { path, data, acl, parentCversion } = decodeTxn(file, create);
   const writer = new JuteWriter(create.body.length + 8);
-  return writer.buffer(path).buffer(data).encoded(acl).boolean(false).int(parentCversion).frame().subarray(4);
+  return writer
+    .buffer(path)
+    .buffer(data)
+    .writeRawBytes(acl)
+    .boolean(false)
+    .int(parentCversion)
+    .toFramedBytes()
+    .subarray(4);
 }

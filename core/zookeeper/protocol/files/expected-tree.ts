@@ -5,7 +5,7 @@
  * that the whole snapshot need not be kept in memory.
  */
 import { BrokenFileError } from "./broken-file";
-import { drain } from "./drain";
+import { drainGenerator } from "./drain";
 import type { Bytes } from "./jute-stream";
 import { createEmptyVerdict, walkLog } from "./log";
 import { getParentPath, ReplayedTree, type ReplayedSums, type TreeSums } from "./replayed-tree";
@@ -29,18 +29,18 @@ export async function computeExpectedTree(
   log: ReadableFile,
 ): Promise<ReplayedSums> {
   const touched = new Set<string>();
-  await readLog(log, (txn) => {
+  await visitLogTxns(log, (txn) => {
     for (const { path } of listTxnChanges(log.file, txn)) touched.add(path).add(getParentPath(path));
   });
   const tree = new ReplayedTree(log.file, touched, before);
   await readSnapshot(snapshot.file, await snapshot.open(), tree);
-  await readLog(log, (txn) => tree.apply(txn));
+  await visitLogTxns(log, (txn) => tree.apply(txn));
   return tree.result();
 }
 
-async function readLog({ file, open }: ReadableFile, visit: (txn: Txn) => void): Promise<void> {
+async function visitLogTxns({ file, open }: ReadableFile, visit: (txn: Txn) => void): Promise<void> {
   const walk = walkLog(createEmptyVerdict(file), await open(), (payload) => visit(parseTxn(payload)));
-  const { end, usedBytes } = await drain(walk);
+  const { end, usedBytes } = await drainGenerator(walk);
   if (end.kind === "clean") return;
   if (end.kind === "corrupt") throw end.broken;
   throw new BrokenFileError({

@@ -34,9 +34,9 @@ const ZEROS = Buffer.alloc(64 * 1024);
 export async function classifyLogEnd(reader: JuteStream, maxTornBytes: number): Promise<LogEnd> {
   const offset = reader.position;
   const rest = reader.buffer.subarray(reader.at);
-  const inside = findRecord(rest);
+  const inside = findValidRecordOffset(rest);
   if (inside >= 0) {
-    return toCorruptEnd(
+    return createCorruptLogEnd(
       reader.createError("bad-structure", {
         found: `a damaged record, and a good one ${inside} bytes on`,
         expected: "good records",
@@ -44,18 +44,18 @@ export async function classifyLogEnd(reader: JuteStream, maxTornBytes: number): 
     );
   }
   const droppedBytes = measureUnpaddedLength(rest);
-  if (droppedBytes > maxTornBytes) return toCorruptPaddingEnd(reader, maxTornBytes);
+  if (droppedBytes > maxTornBytes) return createDataAfterEndResult(reader, maxTornBytes);
   reader.skip(rest.length);
   while (await reader.fill(1)) {
     const chunk = reader.buffer.subarray(reader.at);
-    if (measureUnpaddedLength(chunk) > 0) return toCorruptPaddingEnd(reader, 0);
+    if (measureUnpaddedLength(chunk) > 0) return createDataAfterEndResult(reader, 0);
     reader.skip(chunk.length);
   }
   return droppedBytes === 0 ? { kind: "clean" } : { kind: "torn", offset, droppedBytes };
 }
 
-function toCorruptPaddingEnd(reader: JuteStream, offset: number): LogEnd {
-  return toCorruptEnd(
+function createDataAfterEndResult(reader: JuteStream, offset: number): LogEnd {
+  return createCorruptLogEnd(
     reader.createError("bad-structure", {
       found: "data behind the end of the log",
       expected: "zeros or the end of the file",
@@ -64,7 +64,7 @@ function toCorruptPaddingEnd(reader: JuteStream, offset: number): LogEnd {
   );
 }
 
-export function toCorruptEnd(broken: BrokenFileError): LogEnd {
+export function createCorruptLogEnd(broken: BrokenFileError): LogEnd {
   return { kind: "corrupt", broken };
 }
 
@@ -78,7 +78,7 @@ function measureUnpaddedLength(bytes: Buffer): number {
 }
 
 /** Returns the offset of the first valid record after byte 0, or −1. A torn end contains no valid record. */
-export function findRecord(bytes: Buffer): number {
+export function findValidRecordOffset(bytes: Buffer): number {
   const last = measureUnpaddedLength(bytes) - FRAME_BYTES - TXN_HEADER_BYTES - 1;
   for (let offset = 1; offset <= last; offset++) {
     // A record starts with its Adler-32 stored in a long, so skip offsets that do not start with four zero bytes.

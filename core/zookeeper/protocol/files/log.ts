@@ -13,10 +13,10 @@
  * writing it, we need to read only its tail once the server has stopped.
  */
 import { ADLER32_START, adler32 } from "./adler32";
-import { drain } from "./drain";
+import { drainGenerator } from "./drain";
 import { JuteStream, MAX_FIELD_BYTES, type Bytes } from "./jute-stream";
 import {
-  toCorruptEnd,
+  createCorruptLogEnd,
   END_OF_RECORD,
   classifyLogEnd,
   FRAME_BYTES,
@@ -24,7 +24,7 @@ import {
   type LogEnd,
 } from "./log-end";
 import { readTxnZxid } from "./txn";
-import { collectTypes } from "./txn-types";
+import { collectTxnTypes } from "./txn-types";
 import { classifyZxidOrder, type ZxidOrder } from "./zxid-order";
 
 /** A place where a zxid is not the previous zxid plus 1. */
@@ -67,7 +67,7 @@ export async function validateLog(file: string, bytes: Bytes): Promise<LogVerdic
  * @param tail the file's bytes from `earlier.usedBytes` on
  */
 export async function continueLogValidation(earlier: LogVerdict, tail: Bytes): Promise<LogVerdict> {
-  return drain(walkLog(earlier, tail, () => undefined));
+  return drainGenerator(walkLog(earlier, tail, () => undefined));
 }
 
 /** Creates the initial verdict for a log that is to be read from the record at offset `from`. */
@@ -128,7 +128,7 @@ async function* readRecords(
     const length = reader.int(8);
     if (length === 0) return classifyLogEnd(reader, reader.long() === 0n ? 0 : FRAME_BYTES);
     if (length < 0 || length > MAX_FIELD_BYTES) {
-      return toCorruptEnd(
+      return createCorruptLogEnd(
         reader.createError("bad-structure", {
           found: `a record of ${length} bytes`,
           expected: `1 to ${MAX_FIELD_BYTES}`,
@@ -146,7 +146,7 @@ async function* readRecords(
     const checksum = adler32(ADLER32_START, payload.subarray(0, length));
     if (reader.long() !== BigInt(checksum)) {
       const found = `a record with Adler-32 ${checksum.toString(16)}`;
-      return toCorruptEnd(
+      return createCorruptLogEnd(
         reader.createError("bad-checksum", {
           found,
           expected: `${reader.long().toString(16)}, as written with it`,
@@ -155,7 +155,7 @@ async function* readRecords(
     }
     if (length < TXN_HEADER_BYTES) {
       const found = `a transaction of ${length} bytes`;
-      return toCorruptEnd(
+      return createCorruptLogEnd(
         reader.createError("bad-structure", { found, expected: `${TXN_HEADER_BYTES} or more` }),
       );
     }
@@ -197,7 +197,7 @@ class LogState {
     this.lastZxid = found;
     this.lastOffset = offset;
     this.records++;
-    collectTypes(payload.readInt32BE(28), payload.subarray(TXN_HEADER_BYTES), this.types);
+    collectTxnTypes(payload.readInt32BE(28), payload.subarray(TXN_HEADER_BYTES), this.types);
   }
 
   toVerdict(end: LogEnd): LogVerdict {

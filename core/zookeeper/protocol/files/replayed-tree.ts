@@ -85,7 +85,7 @@ export class ReplayedTree implements SnapshotVisitor {
     if (node.kind === "ephemeral") {
       this.trackZnode(view);
       this.trackZnode(this.ancestors[depth - 1] ?? view);
-      this.getEphemerals(node.stat.ephemeralOwner).add(node.path);
+      this.getSessionEphemerals(node.stat.ephemeralOwner).add(node.path);
     } else if (this.touched.has(node.path)) {
       this.trackZnode(view);
     }
@@ -95,7 +95,7 @@ export class ReplayedTree implements SnapshotVisitor {
   apply(txn: Txn): void {
     this.lastZxid = txn.zxid;
     if (txn.type === OpCode.closeSession) {
-      for (const path of this.getEphemerals(txn.clientId)) this.delete(path, txn.zxid);
+      for (const path of this.getSessionEphemerals(txn.clientId)) this.delete(path, txn.zxid);
       this.ephemerals.delete(txn.clientId);
       return;
     }
@@ -155,11 +155,11 @@ export class ReplayedTree implements SnapshotVisitor {
     this.updateDigests(znode, "add");
     // Index the znode by its owner, so that closing the session deletes it. Containers and TTL znodes have a special
     // owner that is never closed.
-    if (ephemeralOwner !== 0n) this.getEphemerals(ephemeralOwner).add(path);
+    if (ephemeralOwner !== 0n) this.getSessionEphemerals(ephemeralOwner).add(path);
   }
 
   private delete(path: string, zxid: bigint): void {
-    const znode = this.find(path);
+    const znode = this.requireZnode(path);
     this.updateDigests(znode, "subtract");
     this.kept.delete(path);
     this.znodes--;
@@ -171,7 +171,7 @@ export class ReplayedTree implements SnapshotVisitor {
   }
 
   private updateZnode(path: string, change: (znode: Znode) => void): void {
-    const znode = this.find(path);
+    const znode = this.requireZnode(path);
     this.updateDigests(znode, "subtract");
     change(znode);
     this.updateDigests(znode, "add");
@@ -192,7 +192,7 @@ export class ReplayedTree implements SnapshotVisitor {
     this.kept.set(node.path, { pathBytes, contentCrc: content, stat, aclCrc: this.aclCrc(node) });
   }
 
-  private find(path: string): Znode {
+  private requireZnode(path: string): Znode {
     const znode = this.kept.get(path);
     if (!znode) throw this.mismatchError(`a change of ${path === "" ? "/" : path}, which does not exist`);
     return znode;
@@ -205,7 +205,7 @@ export class ReplayedTree implements SnapshotVisitor {
     return crc;
   }
 
-  private getEphemerals(session: bigint): Set<string> {
+  private getSessionEphemerals(session: bigint): Set<string> {
     const paths = this.ephemerals.get(session) ?? new Set();
     this.ephemerals.set(session, paths);
     return paths;

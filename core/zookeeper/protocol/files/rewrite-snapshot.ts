@@ -26,7 +26,7 @@ export interface SnapshotDescription {
  * Summarises a snapshot without writing one. Every znode counts, even ephemerals.
  * @throws BrokenFileError if the snapshot is damaged
  */
-export async function describeSnapshot(file: string, bytes: Bytes): Promise<SnapshotDescription> {
+export async function summarizeSnapshot(file: string, bytes: Bytes): Promise<SnapshotDescription> {
   const summary = new TreeSummarizer();
   const seal = await readSnapshot(file, bytes, summary);
   return { summary: summary.result(), seal };
@@ -38,11 +38,11 @@ export async function describeSnapshot(file: string, bytes: Bytes): Promise<Snap
  */
 export function rewriteSnapshot(file: string, bytes: Bytes, options: RewriteOptions = {}): SnapshotRewrite {
   let rewritten: RewriteResult | undefined;
-  const run = async function* (): AsyncGenerator<Buffer, void, void> {
+  const streamAndStoreResult = async function* (): AsyncGenerator<Buffer, void, void> {
     rewritten = yield* generateRewrittenBytes(file, bytes, options);
   };
   return {
-    bytes: run(),
+    bytes: streamAndStoreResult(),
     result: () => {
       if (!rewritten) throw new Error(`${file}: the refitted snapshot was not read to its end`);
       return rewritten;
@@ -56,8 +56,8 @@ async function* generateRewrittenBytes(
   options: RewriteOptions,
 ): AsyncGenerator<Buffer, RewriteResult, void> {
   const writer = new SnapshotRewriter(file, options);
-  for await (const _ of walkSnapshot(file, bytes, writer)) yield* writer.take();
+  for await (const _ of walkSnapshot(file, bytes, writer)) yield* writer.takeOutput();
   writer.finish();
-  yield* writer.take();
+  yield* writer.takeOutput();
   return writer.result();
 }

@@ -85,7 +85,7 @@ export class SnapshotRewriter implements SnapshotVisitor {
   }
 
   onNode(found: ZnodeView): void {
-    const node = this.convertNode(found);
+    const node = this.adaptZnodeForDestination(found);
     if (!this.acls.has(node.aclKey)) {
       throw this.createError(
         `ACL key ${node.aclKey} of ${node.path}, which is not in the file`,
@@ -96,14 +96,14 @@ export class SnapshotRewriter implements SnapshotVisitor {
     if (this.run?.buffer === node.buffer && this.run.end === node.start) {
       this.run.end = node.end;
     } else {
-      this.endRun();
+      this.flushPendingSlice();
       this.run = { buffer: node.buffer, start: node.start, end: node.end };
     }
   }
 
   /** Ends the tree and seals it. */
   finish(): void {
-    this.endRun();
+    this.flushPendingSlice();
     this.output.push(encodeString("/"));
     const pending = this.output.reduce((sum, part) => adler32(sum, part), this.checksum);
     const seal = Buffer.alloc(13);
@@ -113,8 +113,8 @@ export class SnapshotRewriter implements SnapshotVisitor {
   }
 
   /** Removes and returns the output produced so far. */
-  take(): Buffer[] {
-    this.endRun();
+  takeOutput(): Buffer[] {
+    this.flushPendingSlice();
     for (const part of this.output) {
       this.checksum = adler32(this.checksum, part);
       this.written += part.length;
@@ -127,21 +127,21 @@ export class SnapshotRewriter implements SnapshotVisitor {
     return { written: this.summary.result(), madePersistent, membershipBefore };
   }
 
-  private convertNode(node: ZnodeView): ZnodeView {
+  private adaptZnodeForDestination(node: ZnodeView): ZnodeView {
     if (node.pathBytes.equals(CONFIG_PATH)) {
       this.membershipBefore = node.data?.toString();
       const { membership } = this.options;
-      return membership === undefined ? node : withData(node, Buffer.from(membership));
+      return membership === undefined ? node : copyZnodeWithData(node, Buffer.from(membership));
     }
     if (this.options.asPersistent?.has(node.kind)) {
       this.madePersistent++;
-      return copyWithOwner(node, (owner) => owner.fill(0));
+      return copyZnodeWithOwner(node, (owner) => owner.fill(0));
     }
     // Only servers that emulate 3.5.3 recognize that release's TTL marker, so it is replaced with the current marker.
-    return node.kind === "ttl353" ? copyWithOwner(node, (owner) => owner.writeUInt8(TTL_MARK)) : node;
+    return node.kind === "ttl353" ? copyZnodeWithOwner(node, (owner) => owner.writeUInt8(TTL_MARK)) : node;
   }
 
-  private endRun(): void {
+  private flushPendingSlice(): void {
     if (this.run) this.output.push(this.run.buffer.subarray(this.run.start, this.run.end));
     this.run = undefined;
   }
@@ -160,7 +160,7 @@ export class SnapshotRewriter implements SnapshotVisitor {
 /**
  * Changes the owner in a copy of the record, because the input's checksum is still computed over the original bytes.
  */
-function copyWithOwner(
+function copyZnodeWithOwner(
   { buffer, start, end }: ZnodeView,
   change: (ephemeralOwner: Buffer) => void,
 ): ZnodeView {
@@ -171,7 +171,7 @@ function copyWithOwner(
   return copy;
 }
 
-function withData({ buffer, start, pathEnd, dataEnd, end }: ZnodeView, data: Buffer): ZnodeView {
+function copyZnodeWithData({ buffer, start, pathEnd, dataEnd, end }: ZnodeView, data: Buffer): ZnodeView {
   const record = [
     buffer.subarray(start, pathEnd),
     encodeInt(data.length),

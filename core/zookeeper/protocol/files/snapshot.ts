@@ -12,7 +12,7 @@
  * they have collected until the walk has ended without an error.
  */
 import { BrokenFileError } from "./broken-file";
-import { drain } from "./drain";
+import { drainGenerator } from "./drain";
 import { JuteStream, type Bytes } from "./jute-stream";
 import { ZNODE_TAIL_BYTES, ZnodeView } from "./znode";
 
@@ -58,7 +58,7 @@ export async function readSnapshot(
   bytes: Bytes,
   visitor: SnapshotVisitor,
 ): Promise<SnapshotSeal> {
-  return drain(walkSnapshot(file, bytes, visitor));
+  return drainGenerator(walkSnapshot(file, bytes, visitor));
 }
 
 /** Checks whether a server would accept this snapshot: every section has its seal, and every Adler-32 matches. */
@@ -85,7 +85,7 @@ export async function* walkSnapshot(
   try {
     await readHeader(reader);
     yield* walkTree(reader, visitor);
-    return await readSeals(reader);
+    return await readSnapshotTrailer(reader);
   } finally {
     await reader.close();
   }
@@ -150,7 +150,7 @@ async function readAcls(reader: JuteStream, visitor: SnapshotVisitor): Promise<v
   const lists = await readCount(reader, "ACL lists");
   visitor.onAclCount?.(lists);
   for (let left = lists; left > 0; left--) {
-    const size = await measureAcl(reader);
+    const size = await measureAclRecordBytes(reader);
     const record = reader.buffer.subarray(reader.at, reader.at + size);
     visitor.onAcl?.(Number(record.readBigInt64BE()), record.subarray(8), record);
     reader.skip(size);
@@ -158,7 +158,7 @@ async function readAcls(reader: JuteStream, visitor: SnapshotVisitor): Promise<v
 }
 
 /** Returns the size in bytes of the next ACL record (key and list), after waiting for the whole record to arrive. */
-async function measureAcl(reader: JuteStream): Promise<number> {
+async function measureAclRecordBytes(reader: JuteStream): Promise<number> {
   await reader.requireBytes(12, "an ACL list");
   const entries = reader.int(8);
   if (entries < 0)
@@ -228,14 +228,14 @@ function readBufferedNodes(reader: JuteStream, visitor: SnapshotVisitor, view: Z
   }
 }
 
-async function readSeals(reader: JuteStream): Promise<SnapshotSeal> {
-  await readSeal(reader);
+async function readSnapshotTrailer(reader: JuteStream): Promise<SnapshotSeal> {
+  await verifyChecksumSeal(reader);
   const treeBytes = reader.position;
   const treeDigest = (await reader.fill(ZXID_BYTES + SEAL_BYTES + 1)) ? await readDigest(reader) : undefined;
   if (await reader.fill(1)) {
     await reader.requireBytes(ZXID_BYTES, "the last processed zxid");
     reader.skip(ZXID_BYTES);
-    await readSeal(reader);
+    await verifyChecksumSeal(reader);
   }
   if (await reader.fill(1))
     throw reader.createError("bad-structure", {
@@ -257,11 +257,11 @@ async function readDigest(reader: JuteStream): Promise<SnapshotSeal["treeDigest"
     });
   const treeDigest = { zxid: reader.long(), version, digest: reader.long(12) };
   reader.skip(DIGEST_BYTES);
-  await readSeal(reader);
+  await verifyChecksumSeal(reader);
   return treeDigest;
 }
 
-async function readSeal(reader: JuteStream): Promise<void> {
+async function verifyChecksumSeal(reader: JuteStream): Promise<void> {
   const found = BigInt(reader.getChecksum());
   await reader.requireBytes(SEAL_BYTES, "the seal");
   const written = reader.long();

@@ -79,7 +79,7 @@ export class TailWriter {
   }
 
   /** Ends every session that is still open. */
-  finish(): void {
+  closeOpenSessions(): void {
     for (const session of [...this.open].sort((a, b) => (a < b ? -1 : 1))) {
       const zxid = this.last + 1n;
       this.write(zxid, encodeCloseSession({ clientId: session, zxid, time: BigInt(this.options.now) }));
@@ -89,7 +89,7 @@ export class TailWriter {
   }
 
   /** Removes and returns the output produced so far. */
-  take(): Buffer[] {
+  takeOutput(): Buffer[] {
     return this.output.splice(0);
   }
 
@@ -114,13 +114,13 @@ export class TailWriter {
     if (bytes > this.largest.bytes) this.largest = { path: changes[0]?.path ?? "", bytes };
     for (const change of changes) {
       if (change.kind !== "create") continue;
-      const kind = classifyOwner(change.ephemeralOwner);
+      const kind = classifyEphemeralOwner(change.ephemeralOwner);
       if (kind === "container" || kind === "ttl") this.created[kind].add(change.path);
     }
   }
 }
 
-function classifyOwner(owner: bigint): ZnodeKind {
+function classifyEphemeralOwner(owner: bigint): ZnodeKind {
   return classifyZnode(Number(owner >> 32n), Number(BigInt.asIntN(32, owner)));
 }
 

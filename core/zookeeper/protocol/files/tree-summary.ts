@@ -118,12 +118,12 @@ export class TreeSummarizer implements SnapshotVisitor {
       maxZxid: (BigInt(this.maxHigh) << 32n) | BigInt(this.maxLow),
       largest: this.largest,
       sessions: this.sessions,
-      ephemerals: this.kinds.ephemeral.freeze(),
-      containers: this.kinds.container.freeze(),
-      ttls: this.kinds.ttl.freeze(),
-      ttls353: this.kinds.ttl353.freeze(),
-      missingAcls: this.missing.freeze(),
-      aclSchemes: new Map([...this.schemes].map(([scheme, nodes]) => [scheme, nodes.freeze()])),
+      ephemerals: this.kinds.ephemeral.toSample(),
+      containers: this.kinds.container.toSample(),
+      ttls: this.kinds.ttl.toSample(),
+      ttls353: this.kinds.ttl353.toSample(),
+      missingAcls: this.missing.toSample(),
+      aclSchemes: new Map([...this.schemes].map(([scheme, nodes]) => [scheme, nodes.toSample()])),
     };
   }
 
@@ -173,7 +173,7 @@ class MutableSample {
     if (this.count++ < this.keep) this.paths.push(node.path);
   }
 
-  freeze(): Sample {
+  toSample(): Sample {
     return { count: this.count, paths: [...this.paths] };
   }
 }

@@ -59,7 +59,7 @@ export const UNKNOWN_TO_34: ReadonlySet<number> = new Set([
 ]);
 
 /** Adds the types of a transaction and, for a multi, of its parts. `txn` starts after the header. */
-export function collectTypes(type: number, txn: Buffer, types: Set<number>): void {
+export function collectTxnTypes(type: number, txn: Buffer, types: Set<number>): void {
   types.add(type);
   if (type !== OpCode.multi || txn.length < 4) return;
   let offset = 4;

@@ -47,7 +47,7 @@ export interface EpochEvidence {
  * @param next the following transaction in the logs, or undefined at their end. A repeated transaction is no gap.
  * @returns what was found instead of the next transaction, or undefined if there is no gap
  */
-export function findGap(
+export function findZxidGap(
   last: bigint,
   next: bigint | undefined,
   { snapshotZxids, strict }: EpochEvidence,

@@ -69,13 +69,13 @@ export async function sendFourLetterWord(
     if (error instanceof DialFailed && error.kind === "refused") return { kind: "refused" };
     throw error;
   }
-  const stop = () => socket.destroy(new Error("aborted"));
-  options.signal?.addEventListener("abort", stop, { once: true });
-  if (options.signal?.aborted) stop();
+  const abortSocket = () => socket.destroy(new Error("aborted"));
+  options.signal?.addEventListener("abort", abortSocket, { once: true });
+  if (options.signal?.aborted) abortSocket();
   try {
     return classifyAnswer(await deadline.race(sendAndReadAnswer(socket, word, place), timeoutError));
   } finally {
-    options.signal?.removeEventListener("abort", stop);
+    options.signal?.removeEventListener("abort", abortSocket);
     socket.on("error", () => {});
     socket.destroy();
   }

@@ -18,24 +18,24 @@ export interface Backup extends DataDirectories {
  * kept.
  */
 export async function backUpVersionDirs(host: Host, backup: Backup): Promise<void> {
-  await host.exec(backUpScript, toParams(backup));
+  await host.exec(backUpScript, toBackupScriptParams(backup));
 }
 
 /** Renames the backup back to `version-2`. Does nothing if there is no backup. */
 export async function restoreVersionDirs(host: Host, backup: Backup): Promise<void> {
-  await host.exec(restoreScript, toParams(backup));
+  await host.exec(restoreScript, toBackupScriptParams(backup));
 }
 
 /** Whether an unrestored backup exists, which means that `version-2` does not hold the server's own data. */
 export async function hasBackup(host: Host, backup: Backup): Promise<boolean> {
-  return host.query(hasBackupScript, toParams(backup));
+  return host.query(hasBackupScript, toBackupScriptParams(backup));
 }
 
 /**
  * @returns `empty` if the directories are as {@link backUpVersionDirs} leaves them, and otherwise the first difference
  */
 export async function observeBackup(host: Host, backup: Backup): Promise<string> {
-  return host.query(observeBackupScript, toParams(backup));
+  return host.query(observeBackupScript, toBackupScriptParams(backup));
 }
 
 type BackupParams = DataDirectories & { readonly backup: string };
@@ -50,6 +50,6 @@ export const observeBackupScript = defineScript<BackupParams>(
   "scripts/observe-backup.sh",
 ).returning(({ stdout }) => stdout.trim());
 
-function toParams({ dataDir, dataLogDir, run }: Backup): BackupParams {
+function toBackupScriptParams({ dataDir, dataLogDir, run }: Backup): BackupParams {
   return { dataDir, dataLogDir, backup: `${BACKUP_PREFIX}${run}` };
 }

@@ -3,7 +3,7 @@ import type { Host } from "../../../host/contract";
 import { parseFileZxid } from "../../protocol/files/file-name";
 import { listTxnChanges, type Txn } from "../../protocol/files/txn";
 import { OpCode } from "../../protocol/files/txn-types";
-import { findGap } from "../../protocol/files/zxid-order";
+import { findZxidGap } from "../../protocol/files/zxid-order";
 import { parseTxnHeader, isRelayed } from "../../protocol/mark";
 import { listServerFiles, type DataDirectories } from "./data-directory";
 import { walkLogs, type LogPosition } from "./walk-logs";
@@ -44,7 +44,7 @@ export async function listChangesAfter(
   let last = baselineZxid;
   const unread = { dataLogDir: directories.dataLogDir, logs, after: baselineZxid, end: since.end };
   const isIntact = await walkLogs(host, unread, (txn, file, payload) => {
-    if (findGap(last, txn.zxid, { snapshotZxids })) {
+    if (findZxidGap(last, txn.zxid, { snapshotZxids })) {
       if (last === baselineZxid) isStartMissing = true;
       else hasGap = true;
     }
@@ -57,7 +57,8 @@ export async function listChangesAfter(
     }
     for (const write of describeWrites(file, txn)) changes.add(write);
   });
-  const isComplete = isIntact && !isStartMissing && !hasGap && !findGap(last, undefined, { snapshotZxids });
+  const isComplete =
+    isIntact && !isStartMissing && !hasGap && !findZxidGap(last, undefined, { snapshotZxids });
   return isComplete || changes.size > 0 ? [...changes] : undefined;
 }
 

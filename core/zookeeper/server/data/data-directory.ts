@@ -41,8 +41,8 @@ export function getDataFilePath(directory: string, name: string): string {
 
 export const listFilesScript = defineScript<DataDirectories>(__dirname, "scripts/list-files.sh").returning(
   (output): DataFiles => ({
-    snapshots: selectFiles(output.all("data").map(parseSizeAndName), "snapshot"),
-    logs: selectFiles(output.all("log").map(parseSizeAndName), "log"),
+    snapshots: filterAndSortFiles(output.all("data").map(parseSizeAndName), "snapshot"),
+    logs: filterAndSortFiles(output.all("log").map(parseSizeAndName), "log"),
   }),
 );
 
@@ -68,7 +68,7 @@ function parseSizeAndName(line: string): NamedFile {
   return { bytes: Number(line.slice(0, blank)), name: line.slice(blank + 1) };
 }
 
-function selectFiles(files: readonly NamedFile[], kind: FileName["kind"]): NamedFile[] {
+function filterAndSortFiles(files: readonly NamedFile[], kind: FileName["kind"]): NamedFile[] {
   return files
     .filter(({ name }) => parseFileName(name)?.kind === kind)
     .sort((a, b) => (parseFileZxid(a.name) < parseFileZxid(b.name) ? -1 : 1));

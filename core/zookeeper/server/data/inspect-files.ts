@@ -50,7 +50,7 @@ export async function inspectDataFiles(
   let from = 0n;
   let tree: TreeSummary | undefined;
   for (const { name, bytes: total } of [...named.snapshots].reverse()) {
-    const { facts, summary } = await readSnapshotFacts(
+    const { facts, summary } = await validateRemoteSnapshot(
       { host, folder: directories.dataDir, name, total },
       tap,
     );
@@ -64,7 +64,10 @@ export async function inspectDataFiles(
   // The logs are listed again, because the server may have started a new log while a large snapshot was being read.
   const { logs: present } = await listServerFiles(host, directories);
   for (const name of selectLogsToReplay(present, from)) {
-    logs.push({ name, verdict: await readLog({ host, folder: directories.dataLogDir, name }, tap) });
+    logs.push({
+      name,
+      verdict: await validateRemoteLog({ host, folder: directories.dataLogDir, name }, tap),
+    });
   }
   return { where, snapshots, logs, tree };
 }
@@ -100,13 +103,13 @@ interface ServerFile {
   readonly total?: number;
 }
 
-async function readSnapshotFacts(
+async function validateRemoteSnapshot(
   { host, folder, name, total }: ServerFile,
   tap: FileTap | undefined,
 ): Promise<{ facts: SnapshotFacts; summary: TreeSummary }> {
   const summary = new TreeSummarizer();
   let facts: SnapshotFacts | undefined;
-  const validate = async (content: AsyncIterable<Buffer>) => {
+  const validateSnapshotStream = async (content: AsyncIterable<Buffer>) => {
     const verdict = await validateSnapshot(name, content, summary);
     facts = verdict.complete
       ? { name, whole: true, maxZxid: summary.result().maxZxid, treeBytes: verdict.seal.treeBytes }
@@ -115,7 +118,12 @@ async function readSnapshotFacts(
   const source = await host.readStream(getDataFilePath(folder, name));
   try {
     const plain = decompressSnapshot(name, source as AsyncIterable<Buffer>);
-    await tee(plain, tap ? [validate, (content) => tap("snapshot", { name, total }, content)] : [validate]);
+    await tee(
+      plain,
+      tap
+        ? [validateSnapshotStream, (content) => tap("snapshot", { name, total }, content)]
+        : [validateSnapshotStream],
+    );
   } catch (error) {
     // Damage in a compressed file is thrown instead of being reported in the verdict, so record it here.
     if (!(error instanceof BrokenFileError)) throw error;
@@ -125,20 +133,26 @@ async function readSnapshotFacts(
   return { facts, summary: summary.result() };
 }
 
-async function readLog({ host, folder, name }: ServerFile, tap: FileTap | undefined): Promise<LogVerdict> {
+async function validateRemoteLog(
+  { host, folder, name }: ServerFile,
+  tap: FileTap | undefined,
+): Promise<LogVerdict> {
   let verdict: LogVerdict | undefined;
-  const validate = async (content: AsyncIterable<Buffer>) => {
+  const validateLogStream = async (content: AsyncIterable<Buffer>) => {
     verdict = await validateLog(name, content);
   };
   const path = getDataFilePath(folder, name);
   const source = await host.readStream(path, { withoutPadding: true });
-  await tee(source, tap ? [validate, (content) => tap("log", { name }, content)] : [validate]);
+  await tee(
+    source,
+    tap ? [validateLogStream, (content) => tap("log", { name }, content)] : [validateLogStream],
+  );
   if (!verdict) throw new Error(`${name} was not validated`);
   return verdict;
 }
 
 /** @throws Refusal if the files are not a usable set */
-export function requireUsableSet(listing: DataFileListing): FileSet {
+export function requireUsableFileSet(listing: DataFileListing): FileSet {
   const chosen = chooseFileSet(listing, undefined);
   if (chosen.ok) return chosen.set;
   throw new Refusal(chosen.problems);

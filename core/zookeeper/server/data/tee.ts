@@ -32,11 +32,11 @@ async function writeChunk(pipe: PassThrough, chunk: Buffer): Promise<void> {
   if (pipe.destroyed || pipe.write(chunk)) return;
   // `events.once` would leak: only one of the two events fires, and the other listener would remain after each chunk.
   await new Promise<void>((resolve) => {
-    const settled = () => {
-      pipe.off("drain", settled).off("close", settled);
+    const stopWaiting = () => {
+      pipe.off("drain", stopWaiting).off("close", stopWaiting);
       resolve();
     };
-    pipe.on("drain", settled).on("close", settled);
+    pipe.on("drain", stopWaiting).on("close", stopWaiting);
   });
   failIfErrored(pipe);
 }

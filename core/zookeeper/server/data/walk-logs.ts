@@ -1,7 +1,7 @@
 /** Reads the transactions after a given zxid from a server's logs. The server need not run. */
 import type { Host } from "../../../host/contract";
 import type { LogFacts } from "../../protocol/files/chain-logs";
-import { drain } from "../../protocol/files/drain";
+import { drainGenerator } from "../../protocol/files/drain";
 import { parseFileZxid } from "../../protocol/files/file-name";
 import { createEmptyVerdict, walkLog } from "../../protocol/files/log";
 import { parseTxn, type Txn } from "../../protocol/files/txn";
@@ -32,7 +32,7 @@ export async function walkLogs(
   visit: (txn: Txn, file: string, payload: Buffer) => void,
 ): Promise<boolean> {
   const files = { dataLogDir, names: selectLogsToReplay(logs, after), start: end };
-  const read = await drain(
+  const read = await drainGenerator(
     streamLogs(host, files, (payload, file) => {
       const txn = parseTxn(payload);
       if (txn.zxid > after) visit(txn, file, payload);

@@ -9,13 +9,23 @@ import { MigrationError } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import { defineEnsembleStep, nameParam, alwaysApply, zxidParam } from "../definition/define-step";
+import {
+  defineEnsembleStep,
+  nameParam,
+  createAlwaysApplyObserver,
+  zxidParam,
+} from "../definition/define-step";
 import type { Ensemble } from "../../server/ensemble";
 import { formatZxid } from "../../protocol/files/file-name";
 import { OpCode } from "../../protocol/files/txn-types";
 import { isLeaderMode } from "../../protocol/srvr";
 import { cutover } from "./cutover";
-import { collectSessionAnswers, keepSessions, buildKeptSessionFilter, listSessions } from "./keep-sessions";
+import {
+  collectSessionQueryResults,
+  keepSessions,
+  buildKeptSessionFilter,
+  listSessions,
+} from "./keep-sessions";
 import { LogReader } from "../../relay/log-reader";
 import { parseTxnHeader } from "../../protocol/mark";
 import { detachSessions } from "./timeout-steps";
@@ -78,31 +88,34 @@ export const checkReconnected = defineEnsembleStep({
   describe: () => ({
     action: `wait up to ${RECONNECT_TIMEOUT_MS / 1000} s for the clients that have kept their sessions`,
   }),
-  observe: alwaysApply("checked", "not checked yet"),
+  observe: createAlwaysApplyObserver("checked", "not checked yet"),
   async apply({ ensemble, params: { clients, cutoverZxid } }) {
     const deadline = AbortSignal.timeout(RECONNECT_TIMEOUT_MS);
     const log = new SessionLog(ensemble, BigInt(cutoverZxid));
     const connected = new Set<string>();
     const hasReconnected = (session: string) => connected.has(session) || log.active.has(session);
-    const isAwaited = ({ session }: { session: string }) =>
+    const isClientStillAwaited = ({ session }: { session: string }) =>
       !hasReconnected(session) && !log.expired.has(session);
-    const observe = async () => {
+    const pollReconnections = async () => {
       const { clients: listed, silent } = await listSessions(ensemble);
       for (const { session } of listed) connected.add(session);
-      if (clients.some(isAwaited)) await log.catchUp(deadline);
+      if (clients.some(isClientStillAwaited)) await log.readNewTransactions(deadline);
       // Stop waiting if no server answers `cons`, because a client that only reads could then never be seen.
       return {
-        done: !clients.some(isAwaited) || silent.length === ensemble.servers.length,
+        done: !clients.some(isClientStillAwaited) || silent.length === ensemble.servers.length,
         found: "",
         silent,
       };
     };
-    const { silent } = await waitFor(observe, { timeoutMs: RECONNECT_TIMEOUT_MS, everyMs: POLL_INTERVAL_MS });
+    const { silent } = await waitFor(pollReconnections, {
+      timeoutMs: RECONNECT_TIMEOUT_MS,
+      everyMs: POLL_INTERVAL_MS,
+    });
     const absent = clients.filter(({ session }) => !hasReconnected(session));
     return {
       reconnected: clients.length - absent.length,
-      expired: absent.filter((client) => !isAwaited(client)),
-      missing: absent.filter(isAwaited),
+      expired: absent.filter((client) => !isClientStillAwaited(client)),
+      missing: absent.filter(isClientStillAwaited),
       silent,
     };
   },
@@ -149,7 +162,7 @@ function listKeptClients(move: Run): ReconnectResult["missing"] {
   const results: Parameters<typeof buildKeptSessionFilter>[0] = {
     resultIfAny: (kind, id) => kind.findResult(move, id),
   };
-  const answers = collectSessionAnswers(results);
+  const answers = collectSessionQueryResults(results);
   const addresses = new Map(answers.flatMap(({ connected = {} }) => Object.entries(connected)));
   const ofConsumers = new Set(
     answers.flatMap(({ ofConsumers: owned = [] }) => owned.map(({ session }) => session)),
@@ -186,7 +199,7 @@ class SessionLog {
    * Reads the leader's new transactions. Read errors are ignored, and the affected clients are then reported as
    * missing.
    */
-  async catchUp(signal: AbortSignal): Promise<void> {
+  async readNewTransactions(signal: AbortSignal): Promise<void> {
     const statuses = await this.ensemble.status({ quick: true });
     const [leader] = statuses.flatMap(({ server, answer }) =>
       answer?.kind === "serving" && isLeaderMode(answer.mode) ? { server, zxid: answer.zxid } : [],

@@ -7,9 +7,9 @@
  */
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { defineMoveStep, alwaysApply } from "../definition/define-step";
+import { defineMoveStep, createAlwaysApplyObserver } from "../definition/define-step";
 import { hasContainerSupport } from "../../server/ensemble";
-import { checkLogsReachServer } from "../../protocol/files/choose-file-set";
+import { checkLogsReachServerZxid } from "../../protocol/files/choose-file-set";
 import { fencedLogsParams, toFencedLogsParams, withFencedLogsCheck } from "../fence/fenced-logs";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import {
@@ -20,7 +20,7 @@ import {
   tailResultSchema,
 } from "../tail/tail";
 import { buildKeptSessionFilter } from "./keep-sessions";
-import { ensureRelay, relayParams, retireRelay } from "./running-relay";
+import { ensureRelay, relayParams, retireRelayAfterCutover } from "./running-relay";
 import { formatZxid } from "../../protocol/files/file-name";
 
 export function cutoverStep(move: MoveArgs, facts: MoveFacts): Step {
@@ -46,7 +46,7 @@ export const cutover = defineMoveStep({
     action: `replay the last transactions of ${params.donor}; end the consumers' old sessions`,
     verifies: "each transaction since the snapshot came out the same",
   }),
-  observe: alwaysApply("nothing is missing", "no cutover yet"),
+  observe: createAlwaysApplyObserver("nothing is missing", "no cutover yet"),
   async apply(context) {
     const { runtime, from, params, log: say } = context;
     const relay = await ensureRelay(context);
@@ -54,7 +54,7 @@ export const cutover = defineMoveStep({
     const { lastZxid, end } = await withFencedLogsCheck(context, async () => {
       const finished = await relay.finish(leader);
       const where = `${leader.name}:${leader.directories.log}`;
-      const problems = checkLogsReachServer(
+      const problems = checkLogsReachServerZxid(
         where,
         finished.lastZxid,
         findHighestReportedZxid(params.fencedBy, context),
@@ -68,7 +68,7 @@ export const cutover = defineMoveStep({
       say(
         `session ${formatZxid(id)} is ended: its Kafka broker registered during the move, and registers again`,
       );
-    await retireRelay(runtime, relay);
+    await retireRelayAfterCutover(runtime, relay);
     return { lastZxid: lastZxid.toString(), zxid: ended.zxid.toString(), end };
   },
 });

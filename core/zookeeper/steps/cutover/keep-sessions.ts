@@ -19,8 +19,8 @@ import { getUnknownReason } from "../../../engine/fact";
 import type { JsonObject, Step } from "../../../engine/step";
 import { listClientPorts } from "../../config/client-ports";
 import {
-  identifyConnections,
-  scanHosts,
+  matchConnectionsToProcesses,
+  scanHostsForClients,
   selectConsumerClients,
   type ServerConnection,
 } from "../../observation/client-processes";
@@ -28,7 +28,7 @@ import { parseCons } from "../../protocol/four-letter-words";
 import {
   defineServerStep,
   nameParam,
-  alwaysApply,
+  createAlwaysApplyObserver,
   zxidParam,
   type StepContextFor,
   type StepContext,
@@ -87,7 +87,7 @@ export function keepSessionsStep(
     asked,
     consumerAddresses: consumersAt,
     writerAddresses: writersAt,
-    lingers: canKeepDeadSessions(to) || undefined,
+    lingers: mayLeaveDeadSessionsOpen(to) || undefined,
   };
   return keepSessions.step({ server: from.server(donor) }, { id: toStepId(asked), params });
 }
@@ -113,7 +113,7 @@ export const keepSessions = defineServerStep({
   params: paramsSchema,
   result: answerSchema,
   describe: ({ params }) => ({ action: ACTIONS[params.asked] }),
-  observe: alwaysApply("found", "not listed yet"),
+  observe: createAlwaysApplyObserver("found", "not listed yet"),
   async apply(context): Promise<SessionsAnswer> {
     const { runtime, server, params, log: log } = context;
     const { ensemble } = server;
@@ -123,8 +123,8 @@ export const keepSessions = defineServerStep({
     if (params.asked === "before the fence" && !needsAnswer) return { sessions: [], allBut: [] };
 
     const { clients, silent } = await listSessions(ensemble);
-    const earlier = collectSessionAnswers(context);
-    const ofConsumers = await attributeSessions(context, clients, earlier);
+    const earlier = collectSessionQueryResults(context);
+    const ofConsumers = await matchSessionsToConsumers(context, clients, earlier);
     const connected = Object.fromEntries(clients.map(({ session, peer }) => [session, peer.address]));
     const found = { connected, silent, ofConsumers };
     if (ensemble.mayForward) {
@@ -154,13 +154,13 @@ export const keepSessions = defineServerStep({
 type Results = Pick<StepContext<unknown>, "resultIfAny">;
 
 /** Returns the results of the session queries so far, oldest first. */
-export function collectSessionAnswers({ resultIfAny }: Results): SessionsAnswer[] {
+export function collectSessionQueryResults({ resultIfAny }: Results): SessionsAnswer[] {
   return queryTimeParam.options.flatMap((asked) => resultIfAny(keepSessions, toStepId(asked)) ?? []);
 }
 
 /** Returns a predicate that tells whether a session is kept, according to all queries so far. */
 export function buildKeptSessionFilter(results: Results): (session: bigint) => boolean {
-  const answers = collectSessionAnswers(results);
+  const answers = collectSessionQueryResults(results);
   const keepsOthers = answers.some(({ allBut }) => allBut);
   const named = new Set(answers.flatMap(({ sessions, allBut }) => allBut ?? sessions).map(BigInt));
   return (session) => named.has(session) !== keepsOthers;
@@ -185,7 +185,7 @@ export function findSessionsClosedOnRestart(
  * Before 3.5, `SessionTrackerImpl.touchSession` ignores a touch that would shorten it. An unknown version counts as
  * older than 3.5.
  */
-export function canKeepDeadSessions(ensemble: Pick<EnsembleTraits, "version">): boolean {
+export function mayLeaveDeadSessionsOpen(ensemble: Pick<EnsembleTraits, "version">): boolean {
   return !hasContainerSupport(ensemble);
 }
 
@@ -198,7 +198,7 @@ export function formatDeadSessionsWarning(move: string): string {
 }
 
 /** Returns a preview line for each server whose clients would lose their sessions. */
-export async function formatEndingSessions(ensemble: Ensemble): Promise<string[]> {
+export async function formatSessionLossWarnings(ensemble: Ensemble): Promise<string[]> {
   const { silent } = await listSessions(ensemble);
   return silent.map(
     (server) => `sessions of the clients of ${server}: it does not answer cons (4lw.commands.whitelist)`,
@@ -217,7 +217,7 @@ export async function listSessions({
   servers,
 }: Ensemble): Promise<{ clients: SessionConnection[]; silent: string[] }> {
   const answers = await Promise.all(
-    servers.map(async (server) => ({ server, answer: await ifReachable(server.ask("cons")) })),
+    servers.map(async (server) => ({ server, answer: await ifReachable(server.sendFourLetterWord("cons")) })),
   );
   const clients = answers.flatMap(({ server, answer }) =>
     (answer?.kind === "answered" ? parseCons(answer.text) : []).flatMap(({ sessionId, address, port }) =>
@@ -235,7 +235,7 @@ export async function listSessions({
   return { clients, silent };
 }
 
-async function attributeSessions(
+async function matchSessionsToConsumers(
   {
     runtime,
     server: { ensemble },
@@ -255,12 +255,12 @@ async function attributeSessions(
 
   const consumerHosts = runtime.consumerHosts();
   const hosts = consumerHosts.map(({ host }) => runtime.host(host));
-  const scans = await scanHosts(hosts, listDialledPorts(runtime, ensemble));
+  const scans = await scanHostsForClients(hosts, listDialledPorts(runtime, ensemble));
   for (const { host, programs } of scans) {
     const failure = programs ? getUnknownReason(programs) : "no answer";
     if (failure) log(`${host}: found ${failure}, so its consumers' old sessions are left to expire`);
   }
-  const identified = identifyConnections(clients, scans);
+  const identified = matchConnectionsToProcesses(clients, scans);
   const owned = consumerHosts.flatMap((consumerHost) =>
     selectConsumerClients(runtime, consumerHost, identified).map(
       ({ session, program: { pid, name, user } }) => ({

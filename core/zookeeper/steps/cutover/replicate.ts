@@ -18,7 +18,7 @@ import { endRelay, ensureRelay, relayParams, getRunningRelay } from "./running-r
 export function replicateStep(move: MoveArgs, facts: MoveFacts): Step {
   return replicate.step(move, {
     host: facts.reachableTo[0],
-    params: buildParams(move, facts),
+    params: buildReplicateParams(move, facts),
     startsAgain: true,
   });
 }
@@ -31,11 +31,11 @@ export function checkReplicationStep(move: MoveArgs, facts: MoveFacts): Step {
   return replicate.step(move, {
     id: "check replication",
     host: facts.reachableTo[0],
-    params: { ...buildParams(move, facts), again: true },
+    params: { ...buildReplicateParams(move, facts), again: true },
   });
 }
 
-function buildParams({ from, to }: MoveArgs, { donor }: MoveFacts) {
+function buildReplicateParams({ from, to }: MoveArgs, { donor }: MoveFacts) {
   return { donor, supportsContainers: hasContainerSupport(to), fromObservers: listObserverNames(from) };
 }
 
@@ -75,7 +75,7 @@ export const replicate = defineMoveStep({
   },
   async apply(context) {
     const { params, log: say } = context;
-    const from = context.from.with({ observers: params.fromObservers });
+    const from = context.from.withTraits({ observers: params.fromObservers });
     const relay = await ensureRelay(context);
     const failed = relay.waitUntilEnded();
     failed.catch(() => {});

@@ -4,7 +4,7 @@
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
-import { defineServerStep, alwaysApply } from "../definition/define-step";
+import { defineServerStep, createAlwaysApplyObserver } from "../definition/define-step";
 import type { Server } from "../../server/ensemble";
 import { resetClientConnections } from "../../server/port-rule";
 
@@ -17,7 +17,7 @@ export const resetConnectionsDefinition = defineServerStep({
   role: "resume",
   params: z.object({}),
   describe: () => ({ action: "reset the waiting clients' connections" }),
-  observe: alwaysApply("reset", "not reset yet"),
+  observe: createAlwaysApplyObserver("reset", "not reset yet"),
   async apply({ server }) {
     // Reset all connections, because those of a killed server may linger while the kernel frees its memory.
     await resetClientConnections(server, "connected");

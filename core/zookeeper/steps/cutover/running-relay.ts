@@ -14,7 +14,7 @@ import { findQuorumAddress } from "../../relay/served-tree";
 import { stage } from "../seed/stage";
 import type { Peer } from "../../relay/peers";
 import { Relay } from "../../relay/relay";
-import { restartWithExpiry } from "../../server/expiry";
+import { restartWithExpiryMode } from "../../server/expiry";
 
 /** The params that all steps of the relay share. */
 export const relayParams = z.object({
@@ -48,11 +48,11 @@ export async function ensureRelay(context: StepContextFor<typeof relayParams, En
   const { lastZxid, last } = result(stage);
   const relay = await Relay.start({
     from: from.servers,
-    to: await findPeers(to),
+    to: await findQuorumPeers(to),
     seed: BigInt(lastZxid),
     bookmark: last && { server: params.donor, log: last.log, bytes: last.offset },
     supportsContainers: params.supportsContainers,
-    suspendExpiry: params.supportsContainers ? () => restartWithExpiry(to, "suspended", say) : undefined,
+    suspendExpiry: params.supportsContainers ? () => restartWithExpiryMode(to, "suspended", say) : undefined,
   });
   relays.set(runtime.ending, relay);
   relay.waitUntilEnded().catch(() => relays.get(runtime.ending) === relay && relays.delete(runtime.ending));
@@ -70,7 +70,7 @@ export async function endRelay(runtime: RuntimeContext): Promise<void> {
 /**
  * Ends replication after the cutover. If sessions were kept, the relay keeps them alive until {@link releaseSessions}.
  */
-export async function retireRelay(runtime: RuntimeContext, relay: Relay): Promise<void> {
+export async function retireRelayAfterCutover(runtime: RuntimeContext, relay: Relay): Promise<void> {
   relays.delete(runtime.ending);
   retiredRelays.set(runtime.ending, relay);
   if (relay.openSessions.length === 0) await relay.stop();
@@ -85,7 +85,7 @@ export async function releaseSessions({ ending }: RuntimeContext): Promise<bigin
 }
 
 /** Finds the quorum address of each server in its own configuration, or, for a stopped server, in another server's. */
-async function findPeers(ensemble: Ensemble): Promise<Peer[]> {
+async function findQuorumPeers(ensemble: Ensemble): Promise<Peer[]> {
   const { servers } = await observeEnsemble(ensemble);
   const config = servers.find(({ seen }) => seen?.config.state === "known")?.seen?.config;
   return Promise.all(

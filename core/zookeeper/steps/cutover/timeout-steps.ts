@@ -6,7 +6,7 @@
 import { z } from "zod";
 import { defineProblem, Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { defineMoveStep, alwaysApply, zxidParam } from "../definition/define-step";
+import { defineMoveStep, createAlwaysApplyObserver, zxidParam } from "../definition/define-step";
 import { formatServers, type EnsemblePair } from "../../server/ensemble";
 import { buildKeptSessionFilter } from "./keep-sessions";
 import { releaseSessions, getRunningRelay } from "./running-relay";
@@ -27,7 +27,7 @@ export const restoreTimeouts = defineMoveStep({
   role: "prepare",
   params: z.object({}),
   describe: () => ({ action: "restore the original timeouts of the kept sessions" }),
-  observe: alwaysApply("restored", "not restored yet"),
+  observe: createAlwaysApplyObserver("restored", "not restored yet"),
   async apply(context) {
     const relay = getRunningRelay(context.runtime);
     if (relay && !(await relay.restoreTimeouts(buildKeptSessionFilter(context), RESTORE_TIMEOUT_MS)))
@@ -58,6 +58,6 @@ export const detachSessions = defineMoveStep({
   /** The sessions that survived the cutover, in decimal. Absent if another process has run the cutover. */
   result: z.object({ sessions: z.array(zxidParam).optional() }),
   describe: () => ({ action: "stop keeping the clients' sessions alive" }),
-  observe: alwaysApply("detached", "not detached yet"),
+  observe: createAlwaysApplyObserver("detached", "not detached yet"),
   apply: async ({ runtime }) => ({ sessions: (await releaseSessions(runtime))?.map(String) }),
 });

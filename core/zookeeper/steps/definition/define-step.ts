@@ -176,7 +176,7 @@ export function createStepDefiner<Names extends z.ZodRawShape, Subject extends o
       const subject = scope.find(scope.names.parse(stored), args, step.host);
       return { ...subject, params: definition.params.parse(stored) as Params };
     };
-    const buildTexts = (step: Subject & { readonly params: Params }, hostName: string): StepTexts => {
+    const buildStepTexts = (step: Subject & { readonly params: Params }, hostName: string): StepTexts => {
       const { action, undo: undoes, brief, verifies, ...own } = definition.describe({ ...step, hostName });
       return {
         role: own.role ?? role,
@@ -200,7 +200,7 @@ export function createStepDefiner<Names extends z.ZodRawShape, Subject extends o
       id,
       handler: {
         preview: definition.preview,
-        describe: (step, args) => buildTexts(resolveStoredStep(step, args), step.host),
+        describe: (step, args) => buildStepTexts(resolveStoredStep(step, args), step.host),
         isResult: (result) => isEmpty(result) || !definition.result?.safeParse(result).error,
         observe: async (context) => observe(buildContext(context)),
         apply: async (context) => apply(buildContext(context)),
@@ -217,7 +217,7 @@ export function createStepDefiner<Names extends z.ZodRawShape, Subject extends o
           host,
           // Invalid params fail here, during planning, rather than when the journal is read back.
           params: omitUndefined(all.parse({ ...scope.name(subject), ...params })) as JsonObject,
-          ...buildTexts({ ...subject, params }, host),
+          ...buildStepTexts({ ...subject, params }, host),
         };
       },
       isIn: (plan) => findFirstStep(plan) !== undefined,
@@ -298,7 +298,7 @@ export function indexHandlersByKind(
  * Creates the `observe` of a step that leaves no trace on its host. Such a step counts as done only right after this
  * process has applied it, so a resumed run applies it again.
  */
-export function alwaysApply(done: string, notYet: string) {
+export function createAlwaysApplyObserver(done: string, notYet: string) {
   return async ({ applied }: { readonly applied: boolean }): Promise<Observation<never>> => ({
     done: applied,
     found: applied ? done : notYet,

@@ -48,7 +48,7 @@ export function getTarget({ from, to }: EnsemblePair): Ensemble {
 }
 
 /** Returns the host and path of the staging directory, for a step that runs on the compaction host. */
-export function locateStaging(context: EnsemblePair & { readonly step: Step }): {
+export function locateStagingDirectory(context: EnsemblePair & { readonly step: Step }): {
   host: Host;
   folder: string;
 } {

@@ -7,7 +7,7 @@ import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { formatAnswer } from "../../protocol/srvr";
-import { defineServerStep, alwaysApply, zxidParam } from "../definition/define-step";
+import { defineServerStep, createAlwaysApplyObserver, zxidParam } from "../definition/define-step";
 import { formatZxid } from "../../protocol/files/file-name";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 
@@ -30,7 +30,7 @@ export const awaitNoWrites = defineServerStep({
   /** The zxid of the last write. */
   result: z.object({ zxid: zxidParam }),
   describe: () => ({ action: "wait until the zxid stops changing" }),
-  observe: alwaysApply("the zxid stood still", "not watched yet"),
+  observe: createAlwaysApplyObserver("the zxid stood still", "not watched yet"),
   async apply({ server, host, params }) {
     let last: { zxid: bigint; since: number } | undefined;
     const observation = await waitFor(

@@ -45,7 +45,7 @@ export const checkFenced = defineEnsembleStep({
   },
   async apply({ ensemble }) {
     const to = ensemble.side === "source" ? "target" : "source";
-    const supervisors = await formatSupervisors(ensemble);
+    const supervisors = await formatSupervisorStopHints(ensemble);
     const undo =
       "If no consumer was repointed yet and nobody has used the target, set active: source and run pulumi up instead: " +
       "the source then continues with all of its data.";
@@ -68,7 +68,7 @@ export function formatStopInstructions({ servers, getCommands: commandsOn, dataL
  * Returns a sentence for each running, supervised server that names the supervisor and the command that stops the
  * server for good.
  */
-export async function formatSupervisors(ensemble: Ensemble): Promise<string> {
+export async function formatSupervisorStopHints(ensemble: Ensemble): Promise<string> {
   const sentences = ensemble.servers.map(async ({ host, endpoint }) => {
     const process = (await ifReachable(findServerProcesses(endpoint)))?.find(canBeZooKeeper);
     const supervisor = getKnownValue(process && (await ifReachable(findSupervisor(host, process.pid))));

@@ -78,8 +78,8 @@ async function observeLeadership({
   server,
   params: { servers, observers },
 }: Context): Promise<Observation & { readonly held: boolean }> {
-  const whole = server.ensemble.with({ observers });
-  const answers = await whole.only(servers).voters.status();
+  const whole = server.ensemble.withTraits({ observers });
+  const answers = await whole.selectServers(servers).voters.status();
   const isQuorum = (statuses: readonly NamedSrvrAnswer[]) => statuses.length >= whole.quorum;
   const isLeader = ({ answer }: NamedSrvrAnswer) => answer?.kind === "serving" && isLeaderMode(answer.mode);
   const serving = answers.filter(hasLeader);

@@ -58,10 +58,13 @@ export async function withFencedLogsCheck<Copied extends { readonly lastZxid: bi
 ): Promise<Copied> {
   const { from, params, has } = context;
   if (params.chosenByFiles === "lossAccepted") return copy();
-  const { servers, quorum } = from.with({ observers: params.fromObservers }).voters;
+  const { servers, quorum } = from.withTraits({ observers: params.fromObservers }).voters;
   const others = servers.filter(({ name }) => name !== params.donor);
   const stopped = others.filter((server) => has(getStopStepId(server)));
-  const [copied, ends] = await Promise.all([copy(), readLogEnds(stopped, others.length - quorum + 1)]);
+  const [copied, ends] = await Promise.all([
+    copy(),
+    readLastZxidsByServer(stopped, others.length - quorum + 1),
+  ]);
 
   const { lastZxid } = copied;
   const ahead = [...ends].filter(([, zxid]) => zxid > lastZxid);
@@ -78,21 +81,21 @@ export async function withFencedLogsCheck<Copied extends { readonly lastZxid: bi
 }
 
 /** Resolves when all servers have answered or failed, or shortly after `needed` of them have answered. */
-async function readLogEnds(servers: readonly Server[], needed: number): Promise<LogEnds> {
+async function readLastZxidsByServer(servers: readonly Server[], needed: number): Promise<LogEnds> {
   const ends = new Map<string, bigint>();
   await new Promise<unknown>((resolve, reject) => {
-    const stopWaitingIfEnough = () => {
+    const startGraceTimerIfEnoughAnswered = () => {
       if (ends.size >= needed) void sleep(STRAGGLER_TIMEOUT_MS, undefined, { ref: false }).then(resolve);
     };
-    const read = async (server: Server) => {
+    const recordLastLoggedZxid = async (server: Server) => {
       const zxid = await readLastLoggedZxid(server).catch((error: unknown) => {
         if (!(error instanceof MigrationError)) throw error;
       });
       if (zxid !== undefined) ends.set(server.name, zxid);
-      stopWaitingIfEnough();
+      startGraceTimerIfEnoughAnswered();
     };
-    stopWaitingIfEnough();
-    Promise.all(servers.map(read)).then(resolve, reject);
+    startGraceTimerIfEnoughAnswered();
+    Promise.all(servers.map(recordLastLoggedZxid)).then(resolve, reject);
   });
   return ends;
 }

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { defineServerStep, alwaysApply } from "../definition/define-step";
+import { defineServerStep, createAlwaysApplyObserver } from "../definition/define-step";
 import type { Server } from "../../server/ensemble";
 
 export function disableSourceStep(server: Server): Step {
@@ -14,7 +14,7 @@ export const disableSource = defineServerStep({
   role: "fence",
   params: z.object({}),
   describe: () => ({ action: "make sure that ZooKeeper is stopped and disabled" }),
-  observe: alwaysApply("stopped and disabled", "not checked yet"),
+  observe: createAlwaysApplyObserver("stopped and disabled", "not checked yet"),
   async apply({ server }) {
     await server.stop({ disable: true });
     const { done, found } = await server.observeStopped();

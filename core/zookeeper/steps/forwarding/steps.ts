@@ -6,20 +6,20 @@ import {
   defineMoveStep,
   defineServerStep,
   indexHandlersByKind,
-  alwaysApply,
+  createAlwaysApplyObserver,
 } from "../definition/define-step";
 import { formatServers, type Server, type EnsemblePair } from "../../server/ensemble";
-import { buildForwarding, getForwardingPartner, listPortPairs } from "../../server/forwarding-pairs";
+import { buildForwardingSpec, getForwardingDestination, listPortPairs } from "../../server/forwarding-pairs";
 import {
   beginForwarding,
   readForwardingState,
-  keepForwarding,
+  startForwardingKeeper,
   removeForwarding,
   stopForwarding,
 } from "../../server/forwarding-rules";
 import type { ForwardingState } from "../../../host/firewall/forwarding";
 import { hasBackup } from "../../server/data/backup";
-import { tryForwarding } from "./try-forwarding";
+import { testPortForwarding } from "./try-forwarding";
 
 const params = z.object({});
 
@@ -34,14 +34,14 @@ const tryForwardingDefinition = defineMoveStep({
   preview: { name: "a trial of the forwarding", runs: "always" },
   params,
   describe: ({ from }) => ({ action: `try the forwarding from ${formatServers(from)}, on a spare port` }),
-  observe: alwaysApply("it works", "not tried yet"),
+  observe: createAlwaysApplyObserver("it works", "not tried yet"),
   async apply(move) {
     const { to, run } = move;
     const backup = { dataDir: to.dataDir, dataLogDir: to.dataLogDir, run };
     // Skip the trial if this run has already made its backups: it passed the trial before it started over, and the
     // client port that it has closed since could make the trial fail.
     if ((await Promise.all(to.servers.map(({ host }) => hasBackup(host, backup)))).includes(true)) return;
-    const problems = await tryForwarding(move);
+    const problems = await testPortForwarding(move);
     if (problems.length > 0) throw new Refusal(problems);
   },
 });
@@ -61,10 +61,10 @@ const forward = defineMoveStep({
   describe: ({ hostName, ...move }) => ({
     action: `forward port ${listPortPairs(move)
       .map(([port]) => port)
-      .join(" and ")} to ${getForwardingPartner(move, hostName).name} (firewall)`,
+      .join(" and ")} to ${getForwardingDestination(move, hostName).name} (firewall)`,
   }),
-  observe: alwaysApply("forwarded", "not forwarded yet"),
-  apply: (context) => beginForwarding(buildForwarding(context, context.step.host)),
+  observe: createAlwaysApplyObserver("forwarded", "not forwarded yet"),
+  apply: (context) => beginForwarding(buildForwardingSpec(context, context.step.host)),
 });
 
 export function keepForwardingStep(server: Server): Step {
@@ -79,7 +79,7 @@ const keepForwardingDefinition = defineServerStep({
     action: "keep forwarding after a reload of the firewall, and with systemd after a reboot",
   }),
   observe: ({ server }) => observeForwarding(server, "kept"),
-  apply: ({ server }) => keepForwarding(server.endpoint),
+  apply: ({ server }) => startForwardingKeeper(server.endpoint),
 });
 
 /** Stops the forwarding on a host whose own server is about to accept clients again. */
@@ -95,7 +95,7 @@ const stopForwardingDefinition = defineServerStep({
   role: "resume",
   params,
   describe: ({ server }) => ({ action: `stop forwarding port ${server.ensemble.clientPort}` }),
-  observe: alwaysApply("not forwarded", "perhaps forwarded"),
+  observe: createAlwaysApplyObserver("not forwarded", "perhaps forwarded"),
   apply: ({ server }) => stopForwarding(server.endpoint),
 });
 

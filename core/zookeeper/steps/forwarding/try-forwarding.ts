@@ -8,7 +8,7 @@ import { findFreePort } from "../../../host/sockets";
 import { probePort } from "../../protocol/try-port";
 import { formatServers, type Ensemble, type Server, type EnsemblePair } from "../../server/ensemble";
 import { hasSystemdScript } from "../../../host/firewall/forwarding";
-import { buildForwarding, listPortPairs } from "../../server/forwarding-pairs";
+import { buildForwardingSpec, listPortPairs } from "../../server/forwarding-pairs";
 import { forwardTemporarily } from "../../server/forwarding-rules";
 import { listClientPorts } from "../../config/client-ports";
 
@@ -18,33 +18,33 @@ const SPARE_PORT = 21810;
  * Listens temporarily on the client ports of `to` where no server runs. The firewall of `to` must not refuse clients
  * yet.
  */
-export async function tryForwarding(move: EnsemblePair): Promise<Problem[]> {
+export async function testPortForwarding(move: EnsemblePair): Promise<Problem[]> {
   const { from, to } = move;
   const listening = await Promise.all(
     to.servers.map(({ host }) => openTemporaryListeners(host, listClientPorts(to))),
   );
   try {
-    return (await Promise.all(from.servers.map((server) => tryServerPorts(move, server)))).flat();
+    return (await Promise.all(from.servers.map((server) => testServerForwarding(move, server)))).flat();
   } finally {
     await Promise.all(listening.map((listener) => listener.release()));
   }
 }
 
-async function tryServerPorts(move: EnsemblePair, server: Server): Promise<Problem[]> {
+async function testServerForwarding(move: EnsemblePair, server: Server): Promise<Problem[]> {
   const problems: Problem[] = [];
   // The trials run one at a time, because each changes the host's routing and then restores it.
   for (const [, toPort] of listPortPairs(move))
-    if (problems.length === 0) problems.push(...(await tryForwardedPort(move, server, toPort)));
+    if (problems.length === 0) problems.push(...(await testForwardedPort(move, server, toPort)));
   return problems;
 }
 
-async function tryForwardedPort(
+async function testForwardedPort(
   move: EnsemblePair,
   { name, host, address }: Server,
   toPort: number,
 ): Promise<Problem[]> {
   const port = await findFreePort(host, SPARE_PORT);
-  const forwarding = { ...buildForwarding(move, name), port, pairs: [[port, toPort] as const] };
+  const forwarding = { ...buildForwardingSpec(move, name), port, pairs: [[port, toPort] as const] };
   const held = await forwardTemporarily(forwarding);
   try {
     if (held.firstLine !== "ready") return [cannotForwardProblem(name, held.firstLine)];

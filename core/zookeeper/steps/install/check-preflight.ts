@@ -44,11 +44,11 @@ const unreachableHostProblem = defineProblem("install-host-unreachable", (name: 
 
 function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Problem[] {
   const problems: Problem[] = [];
-  const report = (problem: Omit<Problem, "where"> & { readonly where?: string }) =>
+  const addProblem = (problem: Omit<Problem, "where"> & { readonly where?: string }) =>
     problems.push({ where: name, ...problem });
   if (!seen.isRoot) {
     // The remaining checks are skipped, because other users see less: the programs in sbin are not on their PATH.
-    report({
+    addProblem({
       code: "install-needs-root",
       found: "a login that is not root",
       expected: "root, or a user with sudo",
@@ -58,10 +58,10 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
   }
   // If another ZooKeeper uses this host, report only that: the remaining checks would advise changing its files, unit
   // and ports.
-  const occupied = seen.otherVersion === undefined ? checkOtherServers(args, name, seen) : [];
+  const occupied = seen.otherVersion === undefined ? checkNoOtherZooKeeperRuns(args, name, seen) : [];
   if (occupied.length > 0) return occupied;
   if (seen.missingTools.length > 0) {
-    report({
+    addProblem({
       code: "install-tools-missing",
       found: `no ${seen.missingTools.join(", ")}`,
       expected: "coreutils, tar and util-linux installed",
@@ -69,7 +69,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
     });
   }
   if (args.service === "systemd" && seen.runsSystemd === false) {
-    report({
+    addProblem({
       code: "systemd-missing",
       found: "a host that does not run systemd",
       expected: "systemd, since service is systemd",
@@ -77,7 +77,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
     });
   }
   if (args.service === "systemd" && seen.otherUnit !== undefined) {
-    report({
+    addProblem({
       code: "unit-name-taken",
       found: `another zookeeper.service, ${seen.otherUnit}`,
       expected: "no unit of that name, since ours would replace it",
@@ -85,21 +85,21 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
     });
   }
   if (seen.javaError !== undefined) {
-    report({
+    addProblem({
       code: "java-broken",
       found: `a Java that does not start: ${seen.javaError}`,
       expected: "that java -version works",
       fix: "Repair it. Look at JAVA_HOME and JAVA_TOOL_OPTIONS of the login, too.",
     });
   } else if (!seen.java) {
-    report({
+    addProblem({
       code: "java-missing",
       found: `no java on the PATH${args.service === "systemd" ? " of systemd's units" : ""}`,
       expected: "a Java 8, 11 or 17 runtime",
       fix: "Install one, for example openjdk-17-jre-headless. The stack in stacks/prepare-hosts does that: see docs/getting-started.md.",
     });
   } else if (seen.java.major < 8) {
-    report({
+    addProblem({
       code: "java-too-old",
       found: `Java ${seen.java.version}`,
       expected: "Java 8 or newer",
@@ -107,7 +107,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
     });
   }
   if (seen.otherVersion !== undefined) {
-    report({
+    addProblem({
       code: "other-version-installed",
       found: `ZooKeeper ${seen.otherVersion} installed, with this dataDir`,
       expected: `${args.version}, or none: an ensemble cannot change its version`,
@@ -117,7 +117,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
     });
   }
   if (seen.java && seen.refusedFlags !== undefined) {
-    report({
+    addProblem({
       code: "jvm-flags-refused",
       found: `jvm.flags with which Java ${seen.java.version} does not start: ${seen.refusedFlags}`,
       expected: "flags that it knows",
@@ -125,7 +125,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
     });
   }
   for (const [path, owner] of seen.foreignFiles) {
-    report({
+    addProblem({
       code: "old-data-owner-differs",
       found: `older data that belongs to ${owner}`,
       expected: `${args.runAs}, as whom the server runs and reads it`,
@@ -140,7 +140,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
   for (const [argument, port] of seen.otherVersion === undefined ? listRequiredPorts(args) : []) {
     const listener = seen.listeners.get(port);
     if (listener && !isManagedServer(args, listener)) {
-      report({
+      addProblem({
         code: "port-taken",
         found: `port ${port} taken by ${formatListener(listener)}`,
         expected: `${argument} free`,
@@ -152,7 +152,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
   }
   for (const [dir, free] of seen.freeKiB) {
     if (free < MIN_FREE_DISK_KIB) {
-      report({
+      addProblem({
         code: "install-disk-full",
         found: `${Math.floor(free / 1024)} MiB free`,
         expected: `at least ${MIN_FREE_DISK_KIB / 1024} MiB`,
@@ -162,7 +162,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
     }
   }
   if (seen.memoryKiB < parseHeapKiB(args.jvm.maxHeap)) {
-    report({
+    addProblem({
       code: "heap-too-large",
       found: `${Math.floor(seen.memoryKiB / 1024)} MiB of memory`,
       expected: `more than jvm.maxHeap, which is ${args.jvm.maxHeap}`,
@@ -170,7 +170,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
     });
   }
   if (Math.abs(seen.clockOffsetMs) > CLOCK_TOLERANCE_MS) {
-    report({
+    addProblem({
       code: "clock-offset",
       found: `a clock ${Math.round(seen.clockOffsetMs / 1000)} s away from the operator's`,
       expected: `within ${CLOCK_TOLERANCE_MS / 1000} s`,
@@ -180,7 +180,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
   return problems;
 }
 
-function checkOtherServers(
+function checkNoOtherZooKeeperRuns(
   args: EnsembleArgs,
   name: string,
   { otherServer, dataUsers = [] }: ObservedHost,

@@ -31,15 +31,15 @@ const downloadHeadScript = defineScript<{ url: string; bytes: number }>(
 export async function checkRelease(release: Release, hosts: readonly Host[]): Promise<Problem[]> {
   const { url, path = "" } = release.distribution;
   if (hosts.length === 0) return [];
-  if (url === undefined) return checkFile(release, resolveLocalPath(path));
-  return (await Promise.all(hosts.map((host) => checkUrl(release, url, host)))).flat();
+  if (url === undefined) return checkLocalArchive(release, resolveLocalPath(path));
+  return (await Promise.all(hosts.map((host) => checkArchiveUrl(release, url, host)))).flat();
 }
 
-async function checkFile(release: Release, path: string): Promise<Problem[]> {
+async function checkLocalArchive(release: Release, path: string): Promise<Problem[]> {
   const wanted = release.distribution.sha512.toLowerCase();
   const archive = await readFile(path).catch(() => undefined);
   const sum = archive && createHash("sha512").update(archive).digest("hex");
-  if (archive && sum === wanted) return checkArchiveHead(release, path, archive.subarray(0, HEAD_BYTES));
+  if (archive && sum === wanted) return checkArchiveVersion(release, path, archive.subarray(0, HEAD_BYTES));
   return [
     {
       code: "release-file-invalid",
@@ -51,13 +51,13 @@ async function checkFile(release: Release, path: string): Promise<Problem[]> {
   ];
 }
 
-async function checkUrl(release: Release, url: string, host: Host): Promise<Problem[]> {
+async function checkArchiveUrl(release: Release, url: string, host: Host): Promise<Problem[]> {
   const { head, error } = await host.query(
     downloadHeadScript,
     { url, bytes: HEAD_BYTES },
     { timeoutMs: 120_000 },
   );
-  if (head.length > 0) return checkArchiveHead(release, url, head);
+  if (head.length > 0) return checkArchiveVersion(release, url, head);
   return [
     {
       code: "release-url-fails",
@@ -73,7 +73,7 @@ async function checkUrl(release: Release, url: string, host: Host): Promise<Prob
  * Checks the version in the first file name, which fills the first 100 bytes of a tar archive:
  * `apache-zookeeper-3.7.1-bin/…`.
  */
-function checkArchiveHead({ version }: Release, origin: string, head: Buffer): Problem[] {
+function checkArchiveVersion({ version }: Release, origin: string, head: Buffer): Problem[] {
   let first: string;
   try {
     first = gunzipSync(head, { finishFlush: constants.Z_SYNC_FLUSH }).toString("latin1", 0, 100);

@@ -17,10 +17,10 @@ import type { ConfigFile } from "../../config/config-files";
 import { renderConfigFiles } from "../../config/config-files";
 import type { EnsembleArgs } from "../../config/args";
 import { getReleaseDirectory } from "../../config/args";
-import { awaitQuorumStep, planJoins } from "../service/await-quorum";
-import { orderMembers, type StartOrder } from "../../server/member-data";
+import { awaitQuorumStep, planEmptyMemberJoins } from "../service/await-quorum";
+import { computeStartOrder, type StartOrder } from "../../server/member-data";
 import { startStep } from "../service/start";
-import { findPrematureVoters } from "../../server/start-order";
+import { findRunningMembersWithoutData } from "../../server/start-order";
 import { stopStep } from "../service/stop";
 import type { Ensemble, Server } from "../../server/ensemble";
 import { toEnsemble } from "../../server/build-ensemble";
@@ -39,8 +39,8 @@ export function planEnsemble(args: EnsembleArgs, observed: ObservedInstallation,
   const { metrics } = args;
   const leftDown = leaveDown ? observed.servers.filter(({ mode }) => mode === "down") : [];
   const members = observed.servers.filter((state) => !leftDown.includes(state)).map(({ data }) => data);
-  const order = orderMembers(members);
-  const premature = findPrematureVoters(order);
+  const order = computeStartOrder(members);
+  const premature = findRunningMembersWithoutData(order);
   const outdated = observed.servers.filter(
     (state) => state.mode === "down" || needsChange(args, state) || premature.includes(state.data),
   );
@@ -50,11 +50,14 @@ export function planEnsemble(args: EnsembleArgs, observed: ObservedInstallation,
     .sort((a, b) => RESTART_ORDER.indexOf(a.mode) - RESTART_ORDER.indexOf(b.mode));
   const joined = awaitQuorumStep(ensemble, ensemble.servers[0] as Server, getJoinTimeoutMs(args));
   // If some servers are left down, the plan does not wait for the servers to join.
-  const planWait = (step: Step): Stage => ({ phase: "start", steps: leftDown.length > 0 ? [] : [step] });
+  const buildQuorumWaitStage = (step: Step): Stage => ({
+    phase: "start",
+    steps: leftDown.length > 0 ? [] : [step],
+  });
   const started = idle.filter((state) => !leftDown.includes(state));
   const joining = started.filter(({ data }) => order.later.includes(data));
   const stages: Stage[] = [
-    ...planPreparation(args, idle, joining),
+    ...planInstallAndConfigure(args, idle, joining),
     {
       phase: "start",
       steps: planStarts(
@@ -62,13 +65,13 @@ export function planEnsemble(args: EnsembleArgs, observed: ObservedInstallation,
         started.filter((state) => !joining.includes(state)),
       ),
     },
-    ...planJoining(args, { ensemble, observed, order, joining }),
-    ...(describeDrift(args, observed).length === 0 ? [] : [planWait(joined)]),
+    ...planEmptyServerStarts(args, { ensemble, observed, order, joining }),
+    ...(describeDrift(args, observed).length === 0 ? [] : [buildQuorumWaitStage(joined)]),
     { phase: "start", steps: metrics ? started.map(({ name }) => checkMetricsStep(args, name)) : [] },
     ...serving.flatMap((state) => [
-      ...planPreparation(args, [state]),
+      ...planInstallAndConfigure(args, [state]),
       { phase: "start", steps: planStarts(ensemble, [state]) } as const,
-      planWait({ ...joined, id: `joined after ${state.name}`, host: state.name }),
+      buildQuorumWaitStage({ ...joined, id: `joined after ${state.name}`, host: state.name }),
     ]),
   ];
   return {
@@ -118,7 +121,7 @@ interface Joining {
  * Plans the start of the servers without data. Each is configured only right before its start, because once it has a
  * `myid` and an enabled unit, systemd or a reboot could start it at any moment, even after this run is interrupted.
  */
-function planJoining(args: EnsembleArgs, { ensemble, observed, order, joining }: Joining): Stage[] {
+function planEmptyServerStarts(args: EnsembleArgs, { ensemble, observed, order, joining }: Joining): Stage[] {
   if (joining.length === 0) return [];
   const later = order.later.filter((member) => joining.some(({ data }) => data === member));
   const first = [...order.first, ...order.later.filter((member) => !later.includes(member))];
@@ -137,7 +140,7 @@ function planJoining(args: EnsembleArgs, { ensemble, observed, order, joining }:
       phase: "start",
       steps: planStarts(ensemble, loading).map((step) => ({ ...step, id: `await ${step.host}` })),
     },
-    ...planJoins(ensemble, { first, later }, { planStart, timeoutMs: getJoinTimeoutMs(args) }),
+    ...planEmptyMemberJoins(ensemble, { first, later }, { planStart, timeoutMs: getJoinTimeoutMs(args) }),
   ];
 }
 
@@ -145,7 +148,7 @@ function planJoining(args: EnsembleArgs, { ensemble, observed, order, joining }:
  * Plans the concurrent installation and configuration of servers, which leaves all of them stopped.
  * @param configuredLater the servers that are installed but not yet configured
  */
-function planPreparation(
+function planInstallAndConfigure(
   args: EnsembleArgs,
   states: readonly ServerState[],
   configuredLater: readonly ServerState[] = [],

@@ -98,9 +98,9 @@ async function observeHost(runtime: RuntimeContext, args: EnsembleArgs, name: st
       seen.isRoot ? findTakenPorts(host, args) : new Map<number, Listener>(),
       inspectJava(host, args),
       seen.isRoot ? checkInstallDirectories(host, args) : [],
-      seen.isRoot && hasData ? findDataUsers(host, args) : [],
+      seen.isRoot && hasData ? findPidsSharingDataDirs(host, args) : [],
     ]);
-    const otherServer = await observeOtherServer(server, args, listeners.get(server.endpoint.port));
+    const otherServer = await observeForeignZooKeeper(server, args, listeners.get(server.endpoint.port));
     return {
       name,
       seen: {
@@ -132,7 +132,7 @@ async function findTakenPorts(host: Host, args: EnsembleArgs): Promise<Map<numbe
 }
 
 /** Finds other servers that use the ensemble's data directories, on any port and even through links or volumes. */
-async function findDataUsers(host: Host, args: EnsembleArgs): Promise<number[]> {
+async function findPidsSharingDataDirs(host: Host, args: EnsembleArgs): Promise<number[]> {
   const others = (await findAllServerProcesses(host)).filter((process) => !isManagedServer(args, process));
   const pids = others.map(async (process) => {
     const folders = getKnownValue(await readRunningConfig(host, process))?.directories;
@@ -147,7 +147,7 @@ async function findDataUsers(host: Host, args: EnsembleArgs): Promise<number[]> 
   return (await Promise.all(pids)).flat();
 }
 
-async function observeOtherServer(
+async function observeForeignZooKeeper(
   server: Server,
   args: EnsembleArgs,
   listener: Listener | undefined,

@@ -13,14 +13,14 @@ import type { Step } from "../../../engine/step";
 import { defineScript } from "../../../host/script";
 import { findFreePort } from "../../../host/sockets";
 import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
-import { formatEntries, getConfiguredSettings } from "../../config/config-files";
-import { alwaysApply } from "../definition/define-step";
+import { formatJavaProperties, getConfiguredSettings } from "../../config/config-files";
+import { createAlwaysApplyObserver } from "../definition/define-step";
 import { defineInstallStep } from "./define";
 import { isJvmFlag, JAAS } from "../../config/settings";
 import {
   isTrusted,
   allowsClientAuth,
-  needsCertificate,
+  requiresClientCertificate,
   getPrincipal,
   isPrincipalForHost,
 } from "../../security/check-security";
@@ -63,15 +63,19 @@ export const tryLogin = defineInstallStep({
   describe: () => ({
     action: "try a client's login against a temporary server with the same settings",
   }),
-  observe: alwaysApply("it works", "not tried yet"),
+  observe: createAlwaysApplyObserver("it works", "not tried yet"),
   async apply({ host, installed, log: say }) {
     const port = await findFreePort(host, SPARE_PORT);
     const credentials = await readCredentials(toPlannedServerConfig(host, installed));
     const client = await buildTrialClient(credentials);
     if (credentials.tls.ssl && !client.usesTls)
       say("TLS is not tried: the server does not take its own certificate from a client");
-    const server = buildServerConfig(credentials, client.usesTls ? "secureClientPort" : "clientPort", port);
-    const files = [formatEntries(server), formatEntries(client.entries), client.jaas];
+    const server = buildTrialServerConfig(
+      credentials,
+      client.usesTls ? "secureClientPort" : "clientPort",
+      port,
+    );
+    const files = [formatJavaProperties(server), formatJavaProperties(client.entries), client.jaas];
     const flags = installed.jvm.flags
       .flatMap((flag) => flag.split(/\s+/))
       .filter((flag) => /^(-D(?!com\.sun\.man)|--add-)/.test(flag));
@@ -100,7 +104,7 @@ export const tryLogin = defineInstallStep({
 });
 
 /** Builds the trial server's zoo.cfg from the real server's, without the membership, ports and directories. */
-function buildServerConfig(
+function buildTrialServerConfig(
   { server: { settings, host } }: Credentials,
   portKey: string,
   port: number,
@@ -136,7 +140,7 @@ async function buildTrialClient({
   const usesTls =
     ssl !== undefined &&
     isTrusted(ssl.chain, ssl.trusted) &&
-    (presentsCertificate || !needsCertificate(settings));
+    (presentsCertificate || !requiresClientCertificate(settings));
   const module = login && buildClientLoginModule(login);
   const isClientSetting = (key: string) =>
     key === "fips-mode" ||
@@ -162,7 +166,10 @@ async function buildTrialClient({
     usesTls,
     entries: Object.fromEntries(Object.entries(entries).map(([key, value]) => [`zookeeper.${key}`, value])),
     jaas: module ? formatJaas("Client", module) : "",
-    schemes: [...(module ? ["sasl"] : []), ...(usesTls && needsCertificate(settings) ? ["x509"] : [])],
+    schemes: [
+      ...(module ? ["sasl"] : []),
+      ...(usesTls && requiresClientCertificate(settings) ? ["x509"] : []),
+    ],
   };
 }
 

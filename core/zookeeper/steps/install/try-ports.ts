@@ -27,7 +27,7 @@ interface Options {
   readonly listens?: boolean;
 }
 
-export async function tryPorts(
+export async function testPortConnectivity(
   ensemble: Ensemble,
   args: EnsembleArgs,
   { clients = [], listens = true }: Options = {},
@@ -49,14 +49,14 @@ export async function tryPorts(
     const isQuorumPort = ({ port }: PortState) => port === args.peerPort || port === args.electionPort;
     const tried = await Promise.all([
       ...clients.map(({ host, port: clientPort }) =>
-        tryPortsFromHost(
+        testPortsFromHost(
           host,
           all.filter(({ port }) => port === clientPort),
           consumerCannotReachProblem,
         ),
       ),
       ...servers.map(({ host }) =>
-        tryPortsFromHost(
+        testPortsFromHost(
           host,
           all.filter((state) => isQuorumPort(state) && state.server.name !== host.name),
           peerPortsClosedProblem,
@@ -94,7 +94,7 @@ async function observePorts(server: Server, ports: readonly number[]): Promise<P
 
 type FailedDials = readonly (PortProbeResult & { readonly to: string })[];
 
-async function tryPortsFromHost(
+async function testPortsFromHost(
   host: Host,
   ports: readonly PortState[],
   toProblem: (where: string, failedDials: FailedDials) => Problem,

@@ -5,7 +5,7 @@
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { defineMoveStep } from "../definition/define-step";
-import { locateStaging, getTarget, type MoveArgs, type MoveFacts } from "../definition/move";
+import { locateStagingDirectory, getTarget, type MoveArgs, type MoveFacts } from "../definition/move";
 import { findCompactedSnapshot, compactOffline } from "./offline-start";
 import { fileNameParam } from "../definition/params";
 import { stage } from "./stage";
@@ -27,14 +27,14 @@ export const compact = defineMoveStep({
     action: `compact the files into one snapshot with ZooKeeper ${getTarget(move).version}, offline`,
   }),
   async observe(context) {
-    const { host, folder } = locateStaging(context);
+    const { host, folder } = locateStagingDirectory(context);
     const name = context.applied
       ? await findCompactedSnapshot(host, folder, BigInt(context.result(stage).lastZxid))
       : undefined;
     return { done: name !== undefined, found: name ?? "not compacted" };
   },
   async apply(context) {
-    const { host, folder } = locateStaging(context);
+    const { host, folder } = locateStagingDirectory(context);
     const { managed } = getTarget(context);
     if (!managed) throw new Error("a target that this package did not install");
     const { lastZxid, trustEmpty, settings } = context.result(stage);

@@ -10,7 +10,7 @@ import type { TreeSummary } from "../../protocol/files/tree-summary";
 import { OpCode } from "../../protocol/files/txn-types";
 import { type DataDirectories, getDataFilePath } from "../../server/data/data-directory";
 import type { InspectedFiles } from "../../server/data/inspect-files";
-import { inspectDataFiles, requireUsableSet } from "../../server/data/inspect-files";
+import { inspectDataFiles, requireUsableFileSet } from "../../server/data/inspect-files";
 import { stopOfflineScript } from "./offline-start";
 import type { ServerLimits } from "./server-limits";
 import { checkTreeLoadable } from "./server-limits";
@@ -46,7 +46,7 @@ export async function copyFileSet(
   to: { readonly where: string; readonly limits: ServerLimits },
 ): Promise<CopiedSet> {
   const listing = await copyAndValidate(staging);
-  const set = requireUsableSet({ ...listing, isEmptyTree: staging.isEmptyTree });
+  const set = requireUsableFileSet({ ...listing, isEmptyTree: staging.isEmptyTree });
   const unfit = listing.tree ? checkTreeLoadable(to.where, to.limits, listing.tree) : [];
   if (unfit.length > 0) throw new Refusal(unfit);
   await trimStagedFiles(staging, set, listing);
@@ -117,12 +117,12 @@ async function trimStagedFiles(
     ...(set.snapshot ? [[set.snapshot.name, set.snapshot.treeBytes] as const] : []),
     ...set.logs.map((log) => [log.name, log.usedBytes] as const),
   ]);
-  const toTruncation = (kind: "snapshot" | "log") => (file: { readonly name: string }) =>
+  const createPathAndLengthMapper = (kind: "snapshot" | "log") => (file: { readonly name: string }) =>
     [getStagedPath(folder, kind, file.name), String(used.get(file.name) ?? -1)] as const;
   // If a snapshot exists both compressed and uncompressed, the one that was read last is staged.
   const ends = new Map([
-    ...listing.snapshots.map(toTruncation("snapshot")),
-    ...listing.logs.map(toTruncation("log")),
+    ...listing.snapshots.map(createPathAndLengthMapper("snapshot")),
+    ...listing.logs.map(createPathAndLengthMapper("log")),
   ]);
   await on.exec(truncateFilesScript, { args: [...ends].flat() });
 }

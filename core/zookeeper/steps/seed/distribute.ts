@@ -16,13 +16,24 @@ import type { Ensemble } from "../../server/ensemble";
 import { rewriteSnapshot } from "../../protocol/files/rewrite-snapshot";
 import { getEpoch } from "../../protocol/files/zxid-order";
 import { hasExpiringZnodes } from "../../protocol/files/tree-summary";
-import { extendTimeout, SEEDED_SESSION_EXTENSION_MS } from "../../protocol/timeouts";
+import { extendSessionTimeout, SEEDED_SESSION_EXTENSION_MS } from "../../protocol/timeouts";
 import { compact } from "./compact";
-import { isLiveMove, getServerHosts, locateStaging, type MoveArgs, type MoveFacts } from "../definition/move";
+import {
+  isLiveMove,
+  getServerHosts,
+  locateStagingDirectory,
+  type MoveArgs,
+  type MoveFacts,
+} from "../definition/move";
 import { getCompactedPath } from "./offline-start";
 import { fileNameParam, limitsParam, namesParam, treeSumsSchema } from "../definition/params";
 import { stage } from "./stage";
-import { checkTreeLoadable, listUnsupportedKinds, getServerLimits, checkAddressAcls } from "./server-limits";
+import {
+  checkTreeLoadable,
+  listUnsupportedZnodeKinds,
+  getServerLimits,
+  checkNoIpAcls,
+} from "./server-limits";
 import { writeToServers } from "../../server/data/write-to-servers";
 import { reportThroughput } from "../../../engine/progress";
 import { defineScript } from "../../../host/script";
@@ -67,19 +78,21 @@ export const distribute = defineMoveStep({
   }),
   describe: ({ params }) => ({ action: `distribute it to ${params.servers.join(", ")}` }),
   observe: async ({ applied, to, params }) =>
-    applied ? observeDistributed(to.only(params.servers)) : { done: false, found: "not distributed" },
+    applied
+      ? observeDistributed(to.selectServers(params.servers))
+      : { done: false, found: "not distributed" },
   async apply(context) {
     const { to, params, result, log: say } = context;
     const { limits } = params;
-    const { host, folder } = locateStaging(context);
+    const { host, folder } = locateStagingDirectory(context);
     const path = getCompactedPath(folder, result(compact).name);
     const [bytes, size] = await Promise.all([host.readStream(path), host.run(["stat", "-c", "%s", path])]);
     const file = { name: result(compact).name, total: Number(size.stdout) };
     const refit = rewriteSnapshot(path, reportThroughput(bytes as AsyncIterable<Buffer>, file, say), {
-      asPersistent: limits.acceptDataLoss ? listUnsupportedKinds(limits) : undefined,
+      asPersistent: limits.acceptDataLoss ? listUnsupportedZnodeKinds(limits) : undefined,
       membership: to.side === "target" ? to.membership : params.membership,
       mapSessionTimeout: params.isReplicating
-        ? (ms) => extendTimeout(ms, SEEDED_SESSION_EXTENSION_MS)
+        ? (ms) => extendSessionTimeout(ms, SEEDED_SESSION_EXTENSION_MS)
         : undefined,
     });
     const zxid = BigInt(result(stage).lastZxid);
@@ -90,9 +103,7 @@ export const distribute = defineMoveStep({
     const { written, madePersistent, membershipBefore } = refit.result();
     const problems = [
       ...checkTreeLoadable(params.servers.join(","), limits, written),
-      ...(params.isReplicating && to.mayForward && to.side === "target"
-        ? checkAddressAcls(path, written)
-        : []),
+      ...(params.isReplicating && to.mayForward && to.side === "target" ? checkNoIpAcls(path, written) : []),
     ];
     if (problems.length > 0) throw new Refusal(problems);
     const { znodes, dataBytes, digest, aclDigest, sessions } = written;

@@ -92,7 +92,9 @@ export const chownStagingScript = defineScript<StagingParams & { user: string }>
   __dirname,
   "scripts/chown-staging.sh",
 );
-export const startOfflineScript = runAsUser(defineScript<StartParams>(__dirname, "scripts/start-offline.sh"));
+export const startOfflineScript = wrapScriptToRunAsUser(
+  defineScript<StartParams>(__dirname, "scripts/start-offline.sh"),
+);
 export const awaitSnapshotScript = defineScript<StagingParams>(
   __dirname,
   "scripts/await-snapshot.sh",
@@ -102,7 +104,7 @@ export const listStagedSnapshotsScript = defineScript<StagingParams>(
   __dirname,
   "scripts/list-staged-snapshots.sh",
 ).returning((output) => output.all("name"));
-const showOfflineErrorsScript = runAsUser(
+const showOfflineErrorsScript = wrapScriptToRunAsUser(
   defineScript<StagingParams>(__dirname, "scripts/show-offline-errors.sh").returning(({ stdout }) =>
     stdout.trim(),
   ),
@@ -111,7 +113,7 @@ const showOfflineErrorsScript = runAsUser(
 /**
  * Wraps a script so that it runs as `user`, because root must not follow links that the directory's owner may plant.
  */
-function runAsUser<Params, Result>(
+function wrapScriptToRunAsUser<Params, Result>(
   script: Script<Params, Result>,
 ): Script<Params & { user: string }, Result> {
   const wrapper = defineScript<{ user: string; text: string; args: readonly string[] }>(

@@ -31,7 +31,10 @@ export function getServerLimits(traits: EnsembleTraits, acceptDataLoss: boolean)
  * Lists the kinds of znodes that the servers do not support or have not enabled, and would delete as ephemerals of dead
  * sessions.
  */
-export function listUnsupportedKinds({ containers, extendedTypes }: ServerLimits): ReadonlySet<ZnodeKind> {
+export function listUnsupportedZnodeKinds({
+  containers,
+  extendedTypes,
+}: ServerLimits): ReadonlySet<ZnodeKind> {
   return new Set<ZnodeKind>([
     ...(containers ? [] : (["container"] as const)),
     ...(extendedTypes ? [] : (["ttl", "ttl353"] as const)),
@@ -43,7 +46,7 @@ export function listUnsupportedKinds({ containers, extendedTypes }: ServerLimits
  * servers would delete, and `reconfig`, which applies to the other ensemble.
  */
 export function listUnsupportedTxnTypes(limits: ServerLimits): ReadonlySet<number> {
-  const deleted = listUnsupportedKinds(limits);
+  const deleted = listUnsupportedZnodeKinds(limits);
   return new Set([
     OpCode.reconfig,
     ...(limits.containers ? [] : UNKNOWN_TO_34),
@@ -105,7 +108,7 @@ function checkUnsupportedKinds(
   found: readonly (readonly [kind: ZnodeKind, name: string, sample: Sample])[],
 ): Problem[] {
   if (limits.acceptDataLoss) return [];
-  const deleted = listUnsupportedKinds(limits);
+  const deleted = listUnsupportedZnodeKinds(limits);
   return found
     .filter(([kind, , { count }]) => deleted.has(kind) && count > 0)
     .map(([, name, { count, paths }]) => ({
@@ -123,7 +126,7 @@ function checkUnsupportedKinds(
  * Refuses `ip:` ACLs, which forwarding breaks.
  * @param where the file or ensemble that holds the tree, for the message
  */
-export function checkAddressAcls(where: string, { aclSchemes }: TreeSummary): Problem[] {
+export function checkNoIpAcls(where: string, { aclSchemes }: TreeSummary): Problem[] {
   const found = aclSchemes.get("ip");
   if (!found) return [];
   return [

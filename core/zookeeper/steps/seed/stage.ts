@@ -5,9 +5,15 @@
 import { z } from "zod";
 import { HostUnreachable } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { defineMoveStep, nameParam, alwaysApply, versionParam, zxidParam } from "../definition/define-step";
+import {
+  defineMoveStep,
+  nameParam,
+  createAlwaysApplyObserver,
+  versionParam,
+  zxidParam,
+} from "../definition/define-step";
 import { copyFileSet, removeStagedFiles, TTL_SETTINGS } from "./copy-file-set";
-import { locateStaging, type MoveArgs, type MoveFacts } from "../definition/move";
+import { locateStagingDirectory, type MoveArgs, type MoveFacts } from "../definition/move";
 import { fileNameParam, limitsParam, namesParam } from "../definition/params";
 import { getServerLimits } from "./server-limits";
 import { ensureEmptyTreeIsLogged } from "../../server/empty-tree";
@@ -57,10 +63,10 @@ export const stage = defineMoveStep({
     action: `stage the newest snapshot and the logs of ${params.donor} while it serves, and check them`,
     undo: "remove staged files",
   }),
-  observe: alwaysApply("staged", "not staged yet"),
+  observe: createAlwaysApplyObserver("staged", "not staged yet"),
   async apply(context) {
     const { from, params, log: say } = context;
-    const { host: on, folder } = locateStaging(context);
+    const { host: on, folder } = locateStagingDirectory(context);
     const donor = from.server(params.donor);
     const isEmptyTree = await ensureEmptyTreeIsLogged(donor);
     const staging = { from: donor.host, directories: from, on, folder, isEmptyTree, log: say };
@@ -71,7 +77,7 @@ export const stage = defineMoveStep({
     for (const note of set.notes) say(note);
     return { lastZxid: set.lastZxid.toString(), trustEmpty: set.trustEmpty, settings, last };
   },
-  undo: (context) => removeStagedFiles(context.host, locateStaging(context).folder),
+  undo: (context) => removeStagedFiles(context.host, locateStagingDirectory(context).folder),
   // The undo may skip an unreachable host, because only the staging directory is left behind, and it is removed later.
   canSkipUndo: async (_context, failure) => failure instanceof HostUnreachable,
 });

@@ -3,9 +3,9 @@ import { z } from "zod";
 import type { Step, Stage } from "../../../engine/step";
 import { defineEnsembleStep, nameParam } from "../definition/define-step";
 import { listServerNames, type Ensemble, type Server } from "../../server/ensemble";
-import { awaitJoined, observeJoined } from "../../server/quorum";
+import { awaitAllServersJoined, observeAllServersJoined } from "../../server/quorum";
 import type { StartOrder } from "../../server/member-data";
-import { listJoins } from "../../server/start-order";
+import { listLateJoiners } from "../../server/start-order";
 
 /**
  * Plans the wait for one leader and synced followers.
@@ -27,9 +27,9 @@ export const awaitQuorum = defineEnsembleStep({
   describe: ({ params }) => ({
     action: `wait for one leader and ${params.servers.length - 1} synced followers`,
   }),
-  observe: ({ ensemble, params }) => observeJoined(ensemble.only(params.servers)),
+  observe: ({ ensemble, params }) => observeAllServersJoined(ensemble.selectServers(params.servers)),
   apply: ({ ensemble, params: { servers, timeoutMs }, maxWaitMs = Infinity }) =>
-    awaitJoined(ensemble.only(servers), Math.min(timeoutMs, maxWaitMs)),
+    awaitAllServersJoined(ensemble.selectServers(servers), Math.min(timeoutMs, maxWaitMs)),
 });
 
 /**
@@ -38,12 +38,12 @@ export const awaitQuorum = defineEnsembleStep({
  *
  * @param planStart returns the stages that start one member
  */
-export function planJoins(
+export function planEmptyMemberJoins(
   ensemble: Ensemble,
   order: StartOrder,
   { planStart, timeoutMs }: { readonly planStart: (name: string) => Stage[]; readonly timeoutMs: number },
 ): Stage[] {
-  return listJoins(ensemble, order).flatMap(({ name, awaited }): Stage[] => [
+  return listLateJoiners(ensemble, order).flatMap(({ name, awaited }): Stage[] => [
     { phase: "start", steps: awaited ? [awaitQuorumStep(awaited, { name }, timeoutMs)] : [] },
     ...planStart(name),
   ]);

@@ -4,7 +4,7 @@ import type { Step } from "../../../engine/step";
 import { defineEnsembleStep, nameParam } from "../definition/define-step";
 import { formatServers, type Ensemble } from "../../server/ensemble";
 import { restartMember } from "../../server/start-order";
-import { readExpiry, restartWithExpiry, canSpareServer } from "../../server/expiry";
+import { readZnodeExpiryMode, restartWithExpiryMode, canRestartOneAndKeepQuorum } from "../../server/expiry";
 
 /** @param servers names of the servers whose expiry is suspended, or was when an earlier run began */
 export function resumeExpiryStep(ensemble: Ensemble, servers: readonly string[]): Step {
@@ -20,12 +20,17 @@ export const resumeExpiry = defineEnsembleStep({
     action: `restart ${params.servers.join(", ")} one at a time, the leader last, so that they delete containers and TTL znodes`,
   }),
   async observe({ ensemble, params, applied, log: say }) {
-    const { servers } = ensemble.only(params.servers);
-    const expiries = await Promise.all(servers.map(readExpiry));
+    const { servers } = ensemble.selectServers(params.servers);
+    const expiries = await Promise.all(servers.map(readZnodeExpiryMode));
     const due = servers.filter((_, index) => expiries[index] !== "normal");
     // The restart can be postponed, because every run plans this step again for the servers whose expiry is still
     // suspended.
-    if (applied && due.length > 0 && !expiries.includes(undefined) && !(await canSpareServer(ensemble))) {
+    if (
+      applied &&
+      due.length > 0 &&
+      !expiries.includes(undefined) &&
+      !(await canRestartOneAndKeepQuorum(ensemble))
+    ) {
       const postponed = `the restart of ${formatServers({ servers: due })} is postponed, because it would cost the quorum`;
       say(
         `${postponed}. Until then, containers and TTL znodes may not be deleted. Bring the other servers back, and run pulumi up.`,
@@ -39,8 +44,8 @@ export const resumeExpiry = defineEnsembleStep({
   },
   async apply({ ensemble, params, log: say }) {
     // First start any server that a killed run has left stopped.
-    const { servers } = ensemble.only(params.servers);
+    const { servers } = ensemble.selectServers(params.servers);
     await Promise.all(servers.map((server) => restartMember(server, { findPeers: () => ensemble })));
-    await restartWithExpiry(ensemble, "normal", say);
+    await restartWithExpiryMode(ensemble, "normal", say);
   },
 });

@@ -17,7 +17,7 @@ import { waitFor } from "../../../engine/wait";
 import {
   defineEnsembleStep,
   nameParam,
-  alwaysApply,
+  createAlwaysApplyObserver,
   versionParam,
   type StepContextFor,
 } from "../definition/define-step";
@@ -47,17 +47,21 @@ type Context = StepContextFor<typeof params, { readonly ensemble: Ensemble }>;
 
 /** Plans the check for servers that the plan has started. Returns no steps if their ids cannot collide. */
 export function sessionIdsSteps(ensemble: Ensemble, isReplicating?: boolean): Step[] {
-  return planIfAffected(sessionIds, ensemble, isReplicating);
+  return planIfSessionIdsCanCollide(sessionIds, ensemble, isReplicating);
 }
 
 /**
  * Plans the check for servers that the plan is about to stop. It runs only in an undo, after the servers are restarted.
  */
 export function sessionIdsOnUndoSteps(ensemble: Ensemble): Step[] {
-  return planIfAffected(sessionIdsOnUndo, ensemble);
+  return planIfSessionIdsCanCollide(sessionIdsOnUndo, ensemble);
 }
 
-function planIfAffected(kind: typeof sessionIds, ensemble: Ensemble, isReplicating?: boolean): Step[] {
+function planIfSessionIdsCanCollide(
+  kind: typeof sessionIds,
+  ensemble: Ensemble,
+  isReplicating?: boolean,
+): Step[] {
   const { servers, version } = ensemble;
   if (servers.length < 2 || version === undefined || !lt(version, "3.4.6")) return [];
   const found = { servers: listServerNames(ensemble), observers: listObserverNames(ensemble), version };
@@ -77,7 +81,8 @@ export const sessionIds = defineEnsembleStep({
       : RESTART_DESCRIPTION,
   }),
   async observe(context) {
-    if (context.params.isReplicating) return alwaysApply("restarted", "not restarted yet")(context);
+    if (context.params.isReplicating)
+      return createAlwaysApplyObserver("restarted", "not restarted yet")(context);
     const names = listServerNames({ servers: await selectFollowersToRestart(context) });
     return names.length === 0
       ? { done: true, found: "no two serving servers give out the same session ids" }
@@ -98,7 +103,7 @@ export const sessionIdsOnUndo = defineEnsembleStep({
   observe: async () => ({ done: true, found: "nothing to do" }),
   apply: async () => undefined,
   undo: restartFollowers,
-  canSkipUndo: ({ ensemble, params: { observers } }) => hasServingQuorum(ensemble.with({ observers })),
+  canSkipUndo: ({ ensemble, params: { observers } }) => hasServingQuorum(ensemble.withTraits({ observers })),
 });
 
 const JOIN_TIMEOUT_MS = 120_000;
@@ -108,11 +113,11 @@ async function restartFollowers(context: Context): Promise<void> {
     const { name } = server;
     await server.stop();
     await server.start({ isReplicating: context.params.isReplicating });
-    const observe = async () => {
+    const observeRejoined = async () => {
       const answer = await server.status();
       return { done: hasLeader({ answer }), found: formatAnswer(answer) };
     };
-    const { done, found } = await waitFor(observe, { timeoutMs: JOIN_TIMEOUT_MS });
+    const { done, found } = await waitFor(observeRejoined, { timeoutMs: JOIN_TIMEOUT_MS });
     if (!done)
       throw new MigrationError(
         "follower-not-rejoined",
@@ -153,15 +158,15 @@ async function findServingServers({
   params: { servers },
   log: say,
 }: Context): Promise<ServerStatus[]> {
-  const observe = async () => {
-    const answers = await ensemble.only(servers).status();
+  const observeSynced = async () => {
+    const answers = await ensemble.selectServers(servers).status();
     return {
       done: answers.filter(isProcessUp).every(hasLeader),
       found: formatServerAnswers(answers),
       answers,
     };
   };
-  const { answers } = await waitFor(observe, { timeoutMs: SYNC_TIMEOUT_MS });
+  const { answers } = await waitFor(observeSynced, { timeoutMs: SYNC_TIMEOUT_MS });
   const others = answers.filter((status) => !hasLeader(status));
   if (others.length > 0)
     say(`${formatServerAnswers(others)}: session ids not checked there. Start or restart ZooKeeper there.`);

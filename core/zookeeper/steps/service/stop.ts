@@ -155,7 +155,7 @@ async function findRestartablePeers(context: Context): Promise<Ensemble> {
   const holdsCopy = await Promise.all(
     ensemble.servers.map(({ host }) => ifReachable(hasBackup(host, backup))),
   );
-  return ensemble.only(
+  return ensemble.selectServers(
     listServerNames(ensemble).filter(
       (name, index) => name === context.server.name || holdsCopy[index] === false,
     ),
@@ -163,5 +163,5 @@ async function findRestartablePeers(context: Context): Promise<Ensemble> {
 }
 
 function getEnsemble({ server, params: { observers } }: Context) {
-  return server.ensemble.with({ observers });
+  return server.ensemble.withTraits({ observers });
 }

@@ -5,7 +5,7 @@
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { defineServerStep, alwaysApply } from "../definition/define-step";
+import { defineServerStep, createAlwaysApplyObserver } from "../definition/define-step";
 import { formatZxid } from "../../protocol/files/file-name";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import { awaitNoWrites } from "../fence/await-no-writes";
@@ -22,7 +22,7 @@ export const checkNoWritesSince = defineServerStep({
   role: "check",
   params: z.object({}),
   describe: () => ({ action: "check for writes made during the copy" }),
-  observe: alwaysApply("the zxid stood still", "not checked yet"),
+  observe: createAlwaysApplyObserver("the zxid stood still", "not checked yet"),
   async apply({ server, result }) {
     const before = BigInt(result(awaitNoWrites).zxid);
     const answer = await server.status();

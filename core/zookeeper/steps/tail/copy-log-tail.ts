@@ -8,12 +8,12 @@
  */
 import { defineProblem, Refusal } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
-import { chainLogs, type LogChain } from "../../protocol/files/chain-logs";
-import { checkLogsReachServer } from "../../protocol/files/choose-file-set";
+import { buildLogChain, type LogChain } from "../../protocol/files/chain-logs";
+import { checkLogsReachServerZxid } from "../../protocol/files/choose-file-set";
 import { NO_LOG_PATTERN, formatZxid, parseFileZxid } from "../../protocol/files/file-name";
 import { TailWriter, type WrittenTail, type TailOptions } from "../../protocol/files/tail-writer";
 import { readTxnZxid } from "../../protocol/files/txn";
-import { findGap, classifyZxidOrder } from "../../protocol/files/zxid-order";
+import { findZxidGap, classifyZxidOrder } from "../../protocol/files/zxid-order";
 import type { CopiedSet } from "../seed/copy-file-set";
 import {
   type DataDirectories,
@@ -99,8 +99,8 @@ async function* streamTail(
   let previous = after;
   // Refuse if a snapshot lies between two logged transactions. The end of an epoch is then missing from the logs, which
   // their zxids alone cannot show.
-  const refuseSkippedEpochEnd = (next: bigint | undefined) => {
-    const found = findGap(previous, next, { snapshotZxids });
+  const throwIfEpochEndMissing = (next: bigint | undefined) => {
+    const found = findZxidGap(previous, next, { snapshotZxids });
     if (found !== undefined) throw new Refusal([tailIncompleteProblem(where, previous, found)]);
   };
   const stream = streamLogs(from, { dataLogDir: folders.dataLogDir, names, start }, (payload, file) => {
@@ -110,20 +110,20 @@ async function* streamTail(
       unconfirmedLog = undefined;
     }
     const zxid = readTxnZxid(payload);
-    if (classifyZxidOrder(previous, zxid) === "new-epoch") refuseSkippedEpochEnd(zxid);
+    if (classifyZxidOrder(previous, zxid) === "new-epoch") throwIfEpochEndMissing(zxid);
     if (zxid > previous) previous = zxid;
     writer.add(payload);
   });
   let step = await stream.next();
-  for (; !step.done; step = await stream.next()) yield* writer.take();
+  for (; !step.done; step = await stream.next()) yield* writer.takeOutput();
   if (unconfirmedLog !== undefined)
     throw buildTruncatedLogRefusal(`${where}/${unconfirmedLog}`, after, undefined);
-  const chain = chainLogs(where, { name: "what was staged", zxid: after }, step.value);
-  const problems = [...chain.problems, ...checkLogsReachServer(where, chain.lastZxid, atLeast)];
+  const chain = buildLogChain(where, { name: "what was staged", zxid: after }, step.value);
+  const problems = [...chain.problems, ...checkLogsReachServerZxid(where, chain.lastZxid, atLeast)];
   if (problems.length > 0) throw new Refusal(problems);
-  refuseSkippedEpochEnd(undefined);
-  writer.finish();
-  yield* writer.take();
+  throwIfEpochEndMissing(undefined);
+  writer.closeOpenSessions();
+  yield* writer.takeOutput();
   return chain;
 }
 

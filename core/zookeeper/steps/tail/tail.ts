@@ -8,7 +8,7 @@ import type { Step } from "../../../engine/step";
 import {
   defineMoveStep,
   nameParam,
-  alwaysApply,
+  createAlwaysApplyObserver,
   stepIdParam,
   zxidParam,
   type StepContext,
@@ -18,7 +18,7 @@ import { stop, getStopStepId } from "../service/stop";
 import { copyLogTail } from "./copy-log-tail";
 import { compact } from "../seed/compact";
 import { fencedLogsParams, toFencedLogsParams, withFencedLogsCheck } from "../fence/fenced-logs";
-import { getServerHosts, locateStaging, type MoveArgs, type MoveFacts } from "../definition/move";
+import { getServerHosts, locateStagingDirectory, type MoveArgs, type MoveFacts } from "../definition/move";
 import { awaitNoWrites } from "../fence/await-no-writes";
 import { getCompactedPath } from "../seed/offline-start";
 import { fileNameParam, limitsParam, namesParam } from "../definition/params";
@@ -45,7 +45,7 @@ export const fencedByParam = z.array(stepIdParam);
 export function listFenceStepIds({ route, from }: MoveArgs, { reachableFrom }: MoveFacts): string[] {
   return route.fromKeepsServing
     ? [String(awaitNoWrites.id)]
-    : from.only(reachableFrom).servers.map(getStopStepId);
+    : from.selectServers(reachableFrom).servers.map(getStopStepId);
 }
 
 export function tailStep(move: MoveArgs, facts: MoveFacts): Step {
@@ -78,13 +78,13 @@ export const tail = defineMoveStep({
   describe: ({ params: { donor, servers } }) => ({
     action: `copy the rest of ${donor}'s log to ${servers.join(", ")}; end the sessions in it`,
   }),
-  observe: alwaysApply("the log is whole", "not copied yet"),
+  observe: createAlwaysApplyObserver("the log is whole", "not copied yet"),
   async apply(context) {
     const { from, to, params, result, log: say } = context;
     const { last, lastZxid } = result(stage);
-    const { host, folder } = locateStaging(context);
+    const { host, folder } = locateStagingDirectory(context);
     const path = getCompactedPath(folder, result(compact).name);
-    const copy = async () => {
+    const copyTailToServers = async () => {
       const copied = await copyLogTail(
         {
           from: from.server(params.donor).host,
@@ -105,7 +105,9 @@ export const tail = defineMoveStep({
     // Skip the check of the stopped servers' logs if `from` keeps serving. `check-no-writes-since.ts` checks it
     // instead.
     const keepsServing = params.fencedBy.includes(String(awaitNoWrites.id));
-    const { brought: copied } = await (keepsServing ? copy() : withFencedLogsCheck(context, copy));
+    const { brought: copied } = await (keepsServing
+      ? copyTailToServers()
+      : withFencedLogsCheck(context, copyTailToServers));
     for (const note of copied.chain.notes) say(note);
     say(`${copied.records} transactions since it was staged; ${copied.closedSessions} sessions ended`);
     const end = copied.chain.logs.at(-1);

@@ -4,7 +4,7 @@ import type { Step } from "../../../engine/step";
 import { dumpTree } from "../../tree/dump";
 import { hasSavedDump, saveDump } from "./save-dump";
 import { surveyTree } from "../../tree/survey";
-import { defineTreeStep, resolveStepTree, treeParams, type TreePart } from "./tree-args";
+import { defineTreeStep, resolveStepTreeCopySpec, treeParams, type TreePart } from "./tree-args";
 
 export function backUpDataStep({ excluded, ...part }: TreePart): Step {
   return backUpData.step(part, { params: { excluded: [...excluded] } });
@@ -20,7 +20,7 @@ export const backUpData = defineTreeStep({
   async observe(context) {
     const { runtime, host, run, applied } = context;
     if (applied) return { done: true, found: "backed up" };
-    const { to, roots } = resolveStepTree(context);
+    const { to, roots } = resolveStepTreeCopySpec(context);
     const { znodes } = await surveyTree(to, roots);
     if (znodes === 0) return { done: true, found: "nothing is there", result: { znodes } };
     const done = await hasSavedDump(runtime, host, getDumpName(run));
@@ -28,7 +28,7 @@ export const backUpData = defineTreeStep({
   },
   async apply(context) {
     const { runtime, host, run, log: say } = context;
-    const { to, roots, excluded } = resolveStepTree(context);
+    const { to, roots, excluded } = resolveStepTreeCopySpec(context);
     const dump = dumpTree(to, roots, { excluded });
     const kept = await saveDump(runtime, { host, name: getDumpName(run) }, dump);
     say(`the old znodes are in ${kept.path}`);

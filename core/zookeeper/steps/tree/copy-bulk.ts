@@ -1,13 +1,13 @@
 /** Copies the whole tree while the clients are still running, so that little is left to copy once they are stopped. */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
-import { alwaysApply } from "../definition/define-step";
+import { createAlwaysApplyObserver } from "../definition/define-step";
 import { copyTree } from "../../tree/copy";
 import { TreeAclError, TreeStoppedError } from "../../tree/errors";
 import { formatTreeProgress } from "../../tree/progress";
 import { maskedAclError } from "../../tree/znode-errors";
 import { surveyTree } from "../../tree/survey";
-import { defineTreeStep, resolveStepTree, treeParams, type TreePart } from "./tree-args";
+import { defineTreeStep, resolveStepTreeCopySpec, treeParams, type TreePart } from "./tree-args";
 
 export function copyBulkStep({ excluded, ...part }: TreePart): Step {
   return copyBulk.step(part, { params: { excluded: [...excluded] } });
@@ -23,10 +23,10 @@ export const copyBulk = defineTreeStep({
   describe: ({ roots }) => ({
     action: `copy ${roots.join(", ")} while its clients work; ephemerals stay behind`,
   }),
-  observe: alwaysApply("copied", "not copied by this process"),
+  observe: createAlwaysApplyObserver("copied", "not copied by this process"),
   async apply(context) {
     const { log: say } = context;
-    const { from, to, roots, excluded } = resolveStepTree(context);
+    const { from, to, roots, excluded } = resolveStepTreeCopySpec(context);
     try {
       const { seconds, ...counts } = await copyTree({
         source: from,

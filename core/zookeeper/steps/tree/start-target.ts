@@ -20,7 +20,7 @@ export interface StoppedTarget {
 }
 
 export function planTargetStart(target: Ensemble, { outdated }: StoppedTarget): Stage[] {
-  const { servers } = target.only(outdated);
+  const { servers } = target.selectServers(outdated);
   return buildStages(
     "prepare",
     servers.map((server) => stopStep(target, server, { note: "its data is replaced" })),
@@ -37,10 +37,10 @@ export const retireData = defineServerStep({
   role: "prepare",
   params,
   describe: () => ({ action: "rename the outdated version-2 to version-2.aside-…, so that it starts empty" }),
-  observe: observeRetired,
+  observe: observeDataBackedUp,
   async apply(context) {
     // Never back up twice: when a run starts over, the new directories may already hold other clients' writes.
-    if ((await observeRetired(context)).done) return;
+    if ((await observeDataBackedUp(context)).done) return;
     const { server } = context;
     await requireServerStopped(server);
     await backUpVersionDirs(server.host, toBackup(context));
@@ -48,7 +48,7 @@ export const retireData = defineServerStep({
   },
 });
 
-async function observeRetired(context: Context) {
+async function observeDataBackedUp(context: Context) {
   const found = await observeBackup(context.server.host, toBackup(context));
   return { done: found === "empty" || found.startsWith("files in "), found };
 }

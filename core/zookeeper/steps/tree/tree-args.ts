@@ -36,8 +36,8 @@ export const defineTreeStep = createStepDefiner({
   }),
   host: ({ to }) => to.servers[0]?.name,
   find: ({ to, fromServers, toServers }, args) => ({
-    from: args.ensemble(to === "target" ? "source" : "target").only(fromServers),
-    to: args.ensemble(to).only(toServers),
+    from: args.ensemble(to === "target" ? "source" : "target").selectServers(fromServers),
+    to: args.ensemble(to).selectServers(toServers),
     roots: args.treeRoots(),
   }),
 });
@@ -48,25 +48,25 @@ export const defineTreeStep = createStepDefiner({
  */
 export const treeParams = z.object({ excluded: z.array(z.string()) });
 
-export function resolveStepTree({
+export function resolveStepTreeCopySpec({
   runtime,
   from,
   to,
   roots,
   params,
 }: StepContextFor<typeof treeParams, Subject>): TreeCopySpec {
-  return buildTreeCopy(runtime, { from, to, roots, excluded: params.excluded });
+  return buildTreeCopySpec(runtime, { from, to, roots, excluded: params.excluded });
 }
 
 /** The name of the secret that holds one `user:password` per line. */
 export const DIGESTS_SECRET = "strategy.digests";
 
 /** Returns a reader of the digest credentials that every session of a copy authenticates with, on both sides. */
-export function createDigestReader(runtime: Pick<RuntimeContext, "secret">): () => string[] {
+export function createDigestCredentialsReader(runtime: Pick<RuntimeContext, "secret">): () => string[] {
   return () => runtime.secret(DIGESTS_SECRET)?.split("\n") ?? [];
 }
 
-export function buildTreeCopy(
+export function buildTreeCopySpec(
   runtime: Pick<RuntimeContext, "secret">,
   { from, to, roots, excluded }: TreePart,
 ): TreeCopySpec {
@@ -74,7 +74,7 @@ export function buildTreeCopy(
     createNamespace({
       name: listServerNames(ensemble).join(","),
       servers: ensemble.servers,
-      digest: createDigestReader(runtime),
+      digest: createDigestCredentialsReader(runtime),
     });
   const excludedPaths = new Set(excluded);
   return { from: toNamespace(from), to: toNamespace(to), roots, excluded: (path) => excludedPaths.has(path) };

@@ -5,11 +5,17 @@
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { alwaysApply } from "../definition/define-step";
+import { createAlwaysApplyObserver } from "../definition/define-step";
 import { compareTrees, type TreeComparison } from "../../tree/compare";
 import { copyTree } from "../../tree/copy";
 import { formatTreeProgress } from "../../tree/progress";
-import { defineTreeStep, resolveStepTree, treeParams, type TreeCopySpec, type TreePart } from "./tree-args";
+import {
+  defineTreeStep,
+  resolveStepTreeCopySpec,
+  treeParams,
+  type TreeCopySpec,
+  type TreePart,
+} from "./tree-args";
 
 export function verifyCopyStep({ excluded, ...part }: TreePart): Step {
   return verifyCopy.step(part, { params: { excluded: [...excluded] } });
@@ -28,8 +34,8 @@ export const verifyCopy = defineTreeStep({
       "behind",
     verifies: "the copy is the same",
   }),
-  observe: alwaysApply("equal", "not compared by this process"),
-  apply: (context) => copyAndVerify(resolveStepTree(context), context.log),
+  observe: createAlwaysApplyObserver("equal", "not compared by this process"),
+  apply: (context) => copyAndVerify(resolveStepTreeCopySpec(context), context.log),
 });
 
 /**

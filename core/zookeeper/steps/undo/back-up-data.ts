@@ -7,7 +7,7 @@ import { z } from "zod";
 import { CommandFailed, Refusal, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { defineServerStep, zxidParam, type StepContextFor } from "../definition/define-step";
-import { enableServer, getDisablingLogPath } from "../../server/disable";
+import { enableServer, getStartBlockingTxnLogPath } from "../../server/disable";
 import { listObserverNames, type Server } from "../../server/ensemble";
 import { pathExists } from "../../../host/exists";
 import { hasServingQuorum } from "../../server/quorum";
@@ -26,7 +26,7 @@ import { getDataFilePath, getVersionDir } from "../../server/data/data-directory
 import {
   collectWrites,
   formatWriteList,
-  readReplicaWrites,
+  readClientWritesOnReplica,
   readServerWrites,
   type Writes,
 } from "../../server/writes-since";
@@ -82,7 +82,7 @@ export const backUpData = defineServerStep({
     if (
       found === "empty" &&
       !applied &&
-      !(await pathExists(host, getDisablingLogPath(server.directories.log)))
+      !(await pathExists(host, getStartBlockingTxnLogPath(server.directories.log)))
     )
       return { done: false, found: "empty, but not disabled" };
     return { done: found === "empty", found };
@@ -91,7 +91,7 @@ export const backUpData = defineServerStep({
     const { server, host } = context;
     await requireServerStopped(server);
     const startsOver = await hasBackup(host, toBackup(context));
-    await requireNoClientWrites(context, startsOver ? readWritesInCopy : readWritesSincePlanned);
+    await requireNoClientWrites(context, startsOver ? readClientWritesInCopy : readWritesSincePlanned);
     await backUpVersionDirs(host, toBackup(context));
     await server.disable();
   },
@@ -100,7 +100,7 @@ export const backUpData = defineServerStep({
     if (await hasBackup(host, toBackup(context))) {
       await requireServerStopped(server);
       await refuseIfOnlyCopy(context);
-      await requireNoClientWrites(context, readWritesInCopy);
+      await requireNoClientWrites(context, readClientWritesInCopy);
       await restoreVersionDirs(host, toBackup(context));
     }
     if (await shouldStayDisabled(context)) await server.disable();
@@ -124,16 +124,16 @@ async function shouldStayDisabled({
   if (servesOthers) return false;
   if (server.ensemble.side === "source" || resultIfAny(tail)) return true;
   // The restored directory shows whether the server was disabled before the move.
-  return pathExists(server.host, getDisablingLogPath(server.directories.log));
+  return pathExists(server.host, getStartBlockingTxnLogPath(server.directories.log));
 }
 
 /** Reads the writes of clients in the files that this step replaces on a server. */
 type ReadWrites = (context: Context, server: Server) => Promise<Writes>;
 
-const readWritesInCopy: ReadWrites = async (context, server) => {
+const readClientWritesInCopy: ReadWrites = async (context, server) => {
   const isFollowing = context.params.isReplicating && !context.resultIfAny(tail);
   return isFollowing && (await hasBackup(server.host, toBackup(context)))
-    ? readReplicaWrites(server)
+    ? readClientWritesOnReplica(server)
     : ABSENT;
 };
 
@@ -148,7 +148,7 @@ const readWritesSincePlanned: ReadWrites = async (context, server) => {
 async function requireNoClientWrites(context: Context, readWrites: ReadWrites): Promise<void> {
   const { name, directories: folders } = context.server;
   const own = await readWrites(context, context.server);
-  const writes = own.state === "unknown" ? await checkOtherVoters(context, readWrites) : own;
+  const writes = own.state === "unknown" ? await checkOtherVotersForWrites(context, readWrites) : own;
   if (writes.state === "absent") return;
   throw new Refusal([
     {
@@ -168,8 +168,8 @@ async function requireNoClientWrites(context: Context, readWrites: ReadWrites): 
  * Consults the other voters when a server's own logs are inconclusive. A voter that has client writes protects them by
  * refusing its own step, so only the number of inconclusive voters matters here.
  */
-function checkOtherVoters(context: Context, readWrites: ReadWrites): Promise<Writes> {
-  const { voters } = context.server.ensemble.with({ observers: context.params.observers });
+function checkOtherVotersForWrites(context: Context, readWrites: ReadWrites): Promise<Writes> {
+  const { voters } = context.server.ensemble.withTraits({ observers: context.params.observers });
   return collectWrites(voters, async (voter) => {
     if (voter.name === context.server.name) return unknownFact("logs that cannot tell");
     const hasConclusiveLogs = () =>
@@ -195,7 +195,7 @@ function checkOtherVoters(context: Context, readWrites: ReadWrites): Promise<Wri
 async function refuseIfOnlyCopy(context: Context): Promise<void> {
   const { runtime, server } = context;
   const other = runtime.ensemble(server.ensemble.side === "source" ? "target" : "source");
-  const from = other.with({ observers: context.params.fromObservers });
+  const from = other.withTraits({ observers: context.params.fromObservers });
   if (!(await hasCompleteCopy(context)) || (await hasServingQuorum(from))) return;
   throw new MigrationError(
     "only-copy-kept",

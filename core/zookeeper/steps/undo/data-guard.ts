@@ -12,7 +12,7 @@ import { HostUnreachable, MigrationError } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
 import type { Step } from "../../../engine/step";
 import { CannotUndo } from "../../../engine/undo";
-import { defineMoveStep, alwaysApply, zxidParam } from "../definition/define-step";
+import { defineMoveStep, createAlwaysApplyObserver, zxidParam } from "../definition/define-step";
 import { formatServers, listObserverNames, type Server } from "../../server/ensemble";
 import { formatZxid } from "../../protocol/files/file-name";
 import { getZxidCounter } from "../../protocol/files/zxid-order";
@@ -47,9 +47,11 @@ export const dataGuard = defineMoveStep({
     action: "record the last acknowledged zxid",
     undo: `proceed only if the files of ${params.servers.join(", ")} still reach that zxid`,
   }),
-  observe: alwaysApply("recorded", "not recorded yet"),
+  observe: createAlwaysApplyObserver("recorded", "not recorded yet"),
   async apply({ from, params }) {
-    return { zxid: findHighestZxid(await from.only(params.servers).status({ quick: true }))?.toString() };
+    return {
+      zxid: findHighestZxid(await from.selectServers(params.servers).status({ quick: true }))?.toString(),
+    };
   },
   async undo({ from, to, params, resultIfAny }): Promise<void> {
     const required = selectRequiredZxid(
@@ -57,8 +59,8 @@ export const dataGuard = defineMoveStep({
       resultIfAny(stage),
     );
     if (required === undefined) return;
-    const { servers, quorum } = from.with({ observers: params.observers }).voters;
-    const gaps = await Promise.all(servers.map((server) => describeGap(server, required)));
+    const { servers, quorum } = from.withTraits({ observers: params.observers }).voters;
+    const gaps = await Promise.all(servers.map((server) => describeMissingTxns(server, required)));
     const lacking = gaps.filter((gap) => gap !== undefined);
     // If fewer than a quorum lack the data, every quorum includes a server that has it, and the highest zxid wins the
     // election.
@@ -110,7 +112,7 @@ function selectRequiredZxid(
  * Describes why the server's files do not reach the `required` zxid.
  * @returns undefined if the server has the data, or if its host is unreachable and the undo therefore cannot start it
  */
-async function describeGap(server: Server, required: bigint): Promise<string | undefined> {
+async function describeMissingTxns(server: Server, required: bigint): Promise<string | undefined> {
   try {
     const zxid = await readLastLoggedZxid(server);
     if (zxid === undefined) return `${server.name} has a corrupt log`;

@@ -9,7 +9,7 @@ import { z } from "zod";
 import { defineProblem, Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import { defineServerStep, alwaysApply } from "../definition/define-step";
+import { defineServerStep, createAlwaysApplyObserver } from "../definition/define-step";
 import { unmarkPortClosed } from "../../server/disable";
 import { listServerNames, listObserverNames, type Ensemble, type Server } from "../../server/ensemble";
 import { openClientPort, buildPortRule } from "../../server/port-rule";
@@ -44,29 +44,29 @@ export const rejoin = defineServerStep({
   describe: () => ({
     action: "back up its outdated version-2, and start it empty so that it syncs with the leader",
   }),
-  observe: alwaysApply("it has joined", "not joined yet"),
+  observe: createAlwaysApplyObserver("it has joined", "not joined yet"),
   async apply({ server, params, run }) {
     const { host, directories: folders, endpoint } = server;
-    const ensemble = server.ensemble.with({ observers: params.observers });
+    const ensemble = server.ensemble.withTraits({ observers: params.observers });
     const holders = listServerNames(ensemble.voters).filter((name) => !params.leftOut.includes(name));
     // The quorum is checked before the stop, which must not break it, and again afterwards, because this server may
     // have been the leader.
-    await awaitServing(ensemble.only(holders), ensemble.quorum, ELECTION_TIMEOUT_MS);
+    await awaitServing(ensemble.selectServers(holders), ensemble.quorum, ELECTION_TIMEOUT_MS);
     await server.stop({ disable: true });
-    await awaitServing(ensemble.only(holders), ensemble.quorum, ELECTION_TIMEOUT_MS);
+    await awaitServing(ensemble.selectServers(holders), ensemble.quorum, ELECTION_TIMEOUT_MS);
     await backUpVersionDirs(host, { dataDir: folders.data, dataLogDir: folders.log, run });
     await Promise.all([openClientPort(host, buildPortRule(server)), unmarkPortClosed(endpoint)]);
     await server.start();
-    await awaitServing(ensemble.only([server.name]), 1, JOIN_TIMEOUT_MS);
+    await awaitServing(ensemble.selectServers([server.name]), 1, JOIN_TIMEOUT_MS);
   },
 });
 
 async function awaitServing(servers: Ensemble, needed: number, timeoutMs: number): Promise<void> {
-  const observe = async () => {
+  const observeServingCount = async () => {
     const statuses = await servers.status();
     return { done: statuses.filter(hasLeader).length >= needed, found: formatServerAnswers(statuses) };
   };
-  const { done, found } = await waitFor(observe, { timeoutMs });
+  const { done, found } = await waitFor(observeServingCount, { timeoutMs });
   if (!done) throw new Refusal([tooFewServingProblem(listServerNames(servers), found, needed)]);
 }
 

@@ -70,8 +70,8 @@ export const undoGuard = defineEnsembleStep({
 });
 
 function getEnsembleViews({ ensemble, params: { servers, observers } }: Context) {
-  const whole = ensemble.with({ observers });
-  return { whole, started: whole.only(servers) };
+  const whole = ensemble.withTraits({ observers });
+  return { whole, started: whole.selectServers(servers) };
 }
 
 /**

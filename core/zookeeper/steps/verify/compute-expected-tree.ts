@@ -4,7 +4,7 @@
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
-import { defineServerStep, alwaysApply, zxidParam } from "../definition/define-step";
+import { defineServerStep, createAlwaysApplyObserver, zxidParam } from "../definition/define-step";
 import { computeExpectedTree } from "../../protocol/files/expected-tree";
 import { distribute } from "../seed/distribute";
 import type { MoveArgs, MoveFacts } from "../definition/move";
@@ -32,7 +32,7 @@ export const computeExpectedTreeDefinition = defineServerStep({
   params: z.object({}),
   result: expectedTreeSchema,
   describe: () => ({ action: "compute from the files what each server must hold" }),
-  observe: alwaysApply("computed", "not computed yet"),
+  observe: createAlwaysApplyObserver("computed", "not computed yet"),
   async apply({ server: { host, directories: folders }, result, resultIfAny }) {
     const { name, zxid, znodes, digest, aclDigest } = result(distribute);
     // Without a log tail, as in a live move, the expected tree is that of the distributed snapshot.

@@ -11,7 +11,7 @@ import { defineProblem, type Problem } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
 import type { Ensemble, Server } from "../../server/ensemble";
 import { formatZxid, parseFileZxid } from "../../protocol/files/file-name";
-import { describeSnapshot } from "../../protocol/files/rewrite-snapshot";
+import { summarizeSnapshot } from "../../protocol/files/rewrite-snapshot";
 import type { TreeSums } from "../../protocol/files/replayed-tree";
 import { decompressSnapshot } from "../../protocol/files/unpack";
 import type { ExpectedTree } from "./compute-expected-tree";
@@ -100,8 +100,8 @@ async function compareLoggedDigest(
 
 async function compareWrittenSnapshot(host: Host, path: string, expected: TreeSums): Promise<Problem[]> {
   const plain = decompressSnapshot(path, (await host.readStream(path)) as AsyncIterable<Buffer>);
-  const { summary } = await describeSnapshot(path, plain);
-  return compareSums(`${host.name}:${path}`, summary, expected);
+  const { summary } = await summarizeSnapshot(path, plain);
+  return compareTreeDigests(`${host.name}:${path}`, summary, expected);
 }
 
 /** Compares the tree in the leader's memory, for servers that record nothing about the tree that they loaded. */
@@ -111,11 +111,11 @@ export async function compareServedTree(
 ): Promise<{ readonly leader: string; readonly isRead: boolean; readonly problems: readonly Problem[] }> {
   const { leader, tree } = await readLeaderTree(ensemble);
   if (!tree) return { leader: leader.name, isRead: false, problems: [] };
-  const problems = compareSums(`${leader.name}, in memory`, tree, expected);
+  const problems = compareTreeDigests(`${leader.name}, in memory`, tree, expected);
   return { leader: leader.name, isRead: true, problems };
 }
 
-function compareSums(where: string, tree: TreeSums, sums: TreeSums): Problem[] {
+function compareTreeDigests(where: string, tree: TreeSums, sums: TreeSums): Problem[] {
   const expected = `digest ${sums.digest}, of the ACLs ${sums.aclDigest}`;
   const found = `digest ${tree.digest}, of the ACLs ${tree.aclDigest}`;
   return found === expected ? [] : [treeDiffersProblem(where, found, expected)];

@@ -9,7 +9,11 @@ import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { findHighestZxid } from "../../protocol/srvr";
-import { defineEnsembleStep, alwaysApply, type StepContextFor } from "../definition/define-step";
+import {
+  defineEnsembleStep,
+  createAlwaysApplyObserver,
+  type StepContextFor,
+} from "../definition/define-step";
 import type { Ensemble } from "../../server/ensemble";
 import { formatZxid } from "../../protocol/files/file-name";
 import { probeWrite } from "../../server/probe";
@@ -69,7 +73,7 @@ export const verifyTree = defineEnsembleStep({
     action: `verify: znodes, digest and zxid as computed on every server${step.params.isReplicating ? "" : "; probe a write and its sync"}`,
     verifies: "the tree is whole on every server",
   }),
-  observe: alwaysApply("verified", "not verified yet"),
+  observe: createAlwaysApplyObserver("verified", "not verified yet"),
   async apply(context) {
     const { ensemble, result } = context;
     const { servers } = context.params;
@@ -81,7 +85,7 @@ export const verifyTree = defineEnsembleStep({
     const compared = { servers, trees, ...expected };
     if (context.params.isReplicating)
       return { ...compared, probe: "no test write, since the servers replicate" };
-    const started = ensemble.only(servers);
+    const started = ensemble.selectServers(servers);
     await probeWrite(started.servers);
     const zxid = findHighestZxid(await started.status());
     return {
@@ -98,7 +102,7 @@ export const verifyTree = defineEnsembleStep({
  */
 async function hasClientWrites(context: Context, { zxid }: ExpectedTree): Promise<boolean> {
   if (context.params.isReplicating) return false;
-  const started = context.ensemble.only(context.params.servers);
+  const started = context.ensemble.selectServers(context.params.servers);
   const answers = await Promise.all(started.servers.map((server) => readServerWrites(server, { zxid })));
   return answers.some(({ state }) => state === "known");
 }
@@ -106,7 +110,7 @@ async function hasClientWrites(context: Context, { zxid }: ExpectedTree): Promis
 /** @returns the names of the servers whose whole tree was compared */
 async function compareTrees(context: Context, expected: TreeExpectation): Promise<readonly string[]> {
   const { ensemble, result, log: say } = context;
-  const started = ensemble.only(context.params.servers);
+  const started = ensemble.selectServers(context.params.servers);
   const { name: distributed } = result(distribute);
   const compared = await Promise.all(
     started.servers.map(async (server) => {

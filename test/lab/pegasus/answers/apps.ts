@@ -62,7 +62,11 @@ export function buildAppListTables(
 /**
  * Builds the output of `app <name> [-d]`. The totals row is named `total` in HTTP, and has an empty name in the shell.
  */
-export function buildAppTables(table: AppView, flavour: OutputFlavour, detailed: boolean): readonly Table[] {
+export function buildAppDetailTables(
+  table: AppView,
+  flavour: OutputFlavour,
+  detailed: boolean,
+): readonly Table[] {
   const general: Table = {
     name: "general",
     pairs: [
@@ -90,7 +94,7 @@ export function buildAppTables(table: AppView, flavour: OutputFlavour, detailed:
     {
       name: "nodes",
       columns: ["node", "primary", "secondary", "total"],
-      rows: buildNodeShareRows(table, flavour),
+      rows: buildReplicasPerNodeRows(table, flavour),
     },
     {
       name: "healthy",
@@ -161,7 +165,7 @@ function countPartitionHealth(partitions: readonly PartitionRecord[]): Health {
   return { full, unhealthy: partitions.length - full, write, read };
 }
 
-function buildNodeShareRows(table: AppView, flavour: OutputFlavour): readonly (readonly string[])[] {
+function buildReplicasPerNodeRows(table: AppView, flavour: OutputFlavour): readonly (readonly string[])[] {
   const names = new Set(
     table.partitions.flatMap((partition) => listPartitionMembers(partition).map(({ name }) => name)),
   );
@@ -172,11 +176,12 @@ function buildNodeShareRows(table: AppView, flavour: OutputFlavour): readonly (r
       partition.secondaries.some((node) => node.name === name),
     ).length,
   }));
-  const sumShares = (key: "primary" | "secondary") => counted.reduce((total, share) => total + share[key], 0);
+  const sumReplicaCounts = (key: "primary" | "secondary") =>
+    counted.reduce((total, share) => total + share[key], 0);
   const totals = {
     name: flavour === "http" ? "total" : "",
-    primary: sumShares("primary"),
-    secondary: sumShares("secondary"),
+    primary: sumReplicaCounts("primary"),
+    secondary: sumReplicaCounts("secondary"),
   };
   return [...counted, totals].map(({ name, primary, secondary }) => [
     name,

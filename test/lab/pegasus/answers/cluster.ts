@@ -5,7 +5,7 @@ import type { PairsTable, Table } from "./tables";
 
 /** @param clusterName passed only by the shell; the HTTP response has no cluster name */
 export function buildClusterInfoTable(view: ClusterView, clusterName?: string): PairsTable {
-  const [primaries, totals] = formatReplicaDeviations(view);
+  const [primaries, totals] = formatReplicaCountStddevs(view);
   return {
     name: "cluster_info",
     pairs: [
@@ -88,7 +88,7 @@ function countNodeReplicas(view: ClusterView, node: Node): { primaries: number; 
  * Returns the standard deviations of the primary and total replica counts, over the nodes that hold at least one
  * replica.
  */
-function formatReplicaDeviations(view: ClusterView): readonly [primaries: string, totals: string] {
+function formatReplicaCountStddevs(view: ClusterView): readonly [primaries: string, totals: string] {
   const counts = view.nodes.map((node) => countNodeReplicas(view, node)).filter(({ total }) => total > 0);
   return [
     formatStandardDeviation(counts.map(({ primaries }) => primaries)),

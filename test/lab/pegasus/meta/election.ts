@@ -27,7 +27,7 @@ export class Election {
    * Joins the lock queue and resolves once this meta's znode exists. `onLead` is called when that znode reaches the
    * front.
    */
-  async enter(onLead: () => void): Promise<void> {
+  async joinElection(onLead: () => void): Promise<void> {
     const directory = `${this.lockRoot}/${LOCK_ID}`;
     await this.session.ensurePath(directory);
     await this.removeOwnStaleNodes(directory);

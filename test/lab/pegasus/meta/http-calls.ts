@@ -2,7 +2,7 @@
  * Answers GET `/meta/*` with the same tables as the shell, as JSON on one line. While the metas wait for recovery,
  * there are no tables, and the status is 200.
  */
-import { buildAppListTables, buildAppTables } from "../answers/apps";
+import { buildAppListTables, buildAppDetailTables } from "../answers/apps";
 import { buildClusterInfoTable, buildNodeTables } from "../answers/cluster";
 import { toTablesJson } from "../answers/tables";
 import { toJsonResponse } from "../server/common-calls";
@@ -38,5 +38,5 @@ function answerAppRequest(view: ClusterView, name: string, detailed: boolean): H
     (candidate) => candidate.app_name === name && candidate.status === "AVAILABLE",
   );
   if (found === undefined) return { status: 404, body: `table not found: "${name}"` };
-  return toJsonResponse(toTablesJson(buildAppTables(found, "http", detailed)));
+  return toJsonResponse(toTablesJson(buildAppDetailTables(found, "http", detailed)));
 }

@@ -32,9 +32,9 @@ export class Leader {
   ) {}
 
   /** Starts to repair partitions, every `[meta_server] lb_interval_ms` like the real server. */
-  start(): void {
+  startRepairLoop(): void {
     const round = this.config.getNumber("meta_server", "lb_interval_ms", 10_000);
-    setInterval(() => void this.cureAll(), round);
+    setInterval(() => void this.repairAllPartitions(), round);
   }
 
   handleConfigSync({ node, stored }: Calls["config-sync"]["request"]): Reply<"config-sync"> {
@@ -50,7 +50,7 @@ export class Leader {
     };
   }
 
-  async updateConfig({
+  async updatePartitionConfig({
     gpid,
     ballot,
     type,
@@ -65,11 +65,11 @@ export class Leader {
       await this.savePartition(config);
       return { err: "ERR_OK" as const, config };
     });
-    if (written.err === "ERR_OK") setImmediate(() => void this.curePartition(gpid));
+    if (written.err === "ERR_OK") setImmediate(() => void this.repairPartition(gpid));
     return written;
   }
 
-  controlMeta({ level }: Calls["control-meta"]["request"]): Reply<"control-meta"> {
+  setMetaLevel({ level }: Calls["control-meta"]["request"]): Reply<"control-meta"> {
     if (!LEVELS.includes(level)) return { err: "ERR_INVALID_PARAMETERS" };
     return { err: "ERR_OK", oldLevel: this.state.setLevel(level) };
   }
@@ -87,7 +87,7 @@ export class Leader {
       const app = buildNewApp(id, { name, partitions, replicas, initPartitions: partitions, envs });
       await this.storage.createApp(app);
       this.state.apps.set(id, app);
-      setImmediate(() => void this.cureApp(app));
+      setImmediate(() => void this.repairAppPartitions(app));
       return { err: "ERR_OK", appId: id };
     });
   }
@@ -116,7 +116,11 @@ export class Leader {
     return this.changeApp(name, (app) => ({ ...app, app_name: newName }));
   }
 
-  addNodeData({ kind, name, data }: Calls["add-node-data"]["request"]): Promise<Reply<"add-node-data">> {
+  addBackupPolicyOrDuplication({
+    kind,
+    name,
+    data,
+  }: Calls["add-node-data"]["request"]): Promise<Reply<"add-node-data">> {
     return this.runSerialized(async () => {
       const id = Math.floor(Date.now() / 1000) + this.nextId++;
       if (kind === "backup") {
@@ -131,16 +135,17 @@ export class Leader {
   }
 
   /** Removes dead primaries, then sends the next proposal for each partition. */
-  async cureAll(): Promise<void> {
-    for (const app of this.state.apps.values()) if (app.status === "AVAILABLE") await this.cureApp(app);
+  async repairAllPartitions(): Promise<void> {
+    for (const app of this.state.apps.values())
+      if (app.status === "AVAILABLE") await this.repairAppPartitions(app);
   }
 
   /** Repairs the partitions sequentially, because each placement affects the load that the next placement considers. */
-  private async cureApp(app: AppView): Promise<void> {
-    for (const { pid } of app.partitions) await this.curePartition(pid);
+  private async repairAppPartitions(app: AppView): Promise<void> {
+    for (const { pid } of app.partitions) await this.repairPartition(pid);
   }
 
-  private async curePartition(gpid: string): Promise<void> {
+  private async repairPartition(gpid: string): Promise<void> {
     await this.runSerialized(async () => {
       const partition = this.state.partition(gpid);
       if (partition?.primary === undefined || this.state.isAlive(partition.primary)) return;

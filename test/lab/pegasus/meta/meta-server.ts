@@ -66,7 +66,7 @@ export class MetaServer {
     this.phase = "following";
     await this.awaitOrAbort(
       "enter election",
-      this.election.enter(() => void this.assumeLeadership()),
+      this.election.joinElection(() => void this.assumeLeadership()),
     );
     setInterval(
       () => this.state.markDeadNodes(this.getGraceMs()),
@@ -85,7 +85,7 @@ export class MetaServer {
     this.phase = "loading";
     this.leaderSince = Date.now();
     const recover = config.getBoolean("meta_server", "recover_from_replica_server", false);
-    const apps = await this.awaitOrAbort("load", storage.load());
+    const apps = await this.awaitOrAbort("load", storage.loadApps());
     if (apps !== undefined && recover) {
       const expected = "[meta_server].recover_from_replica_server = true";
       return log.fatal("initialize_data_structure()", `find apps from remote storage, but ${expected}`);
@@ -104,17 +104,17 @@ export class MetaServer {
         "initialize_data_structure()",
         "can't find apps from remote storage, start to initialize default apps",
       );
-      await this.awaitOrAbort("initialise", storage.initialise(loaded));
+      await this.awaitOrAbort("initialise", storage.writeInitialApps(loaded));
     }
     this.state.load(loaded);
     await this.startLeading(storage);
   }
 
   private async startLeading(storage: Storage): Promise<void> {
-    await this.awaitOrAbort("service roots", storage.ensureServiceRoots());
+    await this.awaitOrAbort("service roots", storage.ensureBackupAndBulkLoadRoots());
     this.leader = new Leader(this.process.config, this.state, storage, this.process.log);
     this.phase = "leading";
-    this.leader.start();
+    this.leader.startRepairLoop();
     this.process.log.info("start()", "start meta_service succeed");
   }
 
@@ -132,7 +132,7 @@ export class MetaServer {
       this.phase = "waiting";
       return { err: rebuilt.err, hint: rebuilt.hint };
     }
-    await this.awaitOrAbort("write the recovered tables", storage.initialise(rebuilt.apps));
+    await this.awaitOrAbort("write the recovered tables", storage.writeInitialApps(rebuilt.apps));
     this.state.load(rebuilt.apps);
     await this.startLeading(storage);
     return { err: "ERR_OK", hint: rebuilt.hint };
@@ -166,18 +166,19 @@ export class MetaServer {
 
   private buildRpcHandlers(): RpcHandlers {
     if (this.phase === "starting" || this.phase === "loading") return {};
-    const info = () => ({
+    const buildServerInfoReply = () => ({
       err: "ERR_OK" as const,
       version: getStandInVersion(this.process.config.release),
       started: PROCESS_START_TIME,
     });
-    if (this.phase === "following") return { ...buildFollowerHandlers(() => this.election?.leader), info };
+    if (this.phase === "following")
+      return { ...buildFollowerHandlers(() => this.election?.leader), info: buildServerInfoReply };
     const { leader } = this;
     return {
       ...(leader === undefined
         ? buildAwaitingRecoveryHandlers()
         : { ...buildLeaderHandlers(leader), view: () => this.buildViewReply() }),
-      info,
+      info: buildServerInfoReply,
       beacon: ({ node }) => {
         this.state.recordBeacon(node);
         return {

@@ -8,29 +8,29 @@ import type { Leader } from "./leader";
 
 export function buildFollowerHandlers(leader: () => string | undefined): RpcHandlers {
   return {
-    ...buildUniformHandlers(() => ({ err: "ERR_FORWARD_TO_OTHERS", leader: leader() })),
+    ...buildHandlersWithSameReply(() => ({ err: "ERR_FORWARD_TO_OTHERS", leader: leader() })),
     beacon: () => ({ err: "ERR_OK", isMaster: false, primary: leader() ?? "", leaderSince: 0 }),
   };
 }
 
 export function buildAwaitingRecoveryHandlers(): RpcHandlers {
-  return buildUniformHandlers(() => ({ err: "ERR_UNDER_RECOVERY" }));
+  return buildHandlersWithSameReply(() => ({ err: "ERR_UNDER_RECOVERY" }));
 }
 
 export function buildLeaderHandlers(leader: Leader): RpcHandlers {
   return {
-    "control-meta": (request) => leader.controlMeta(request),
+    "control-meta": (request) => leader.setMetaLevel(request),
     "create-app": (request) => leader.createApp(request),
     "drop-app": (request) => leader.dropApp(request),
     "rename-app": (request) => leader.renameApp(request),
     "set-envs": (request) => leader.setEnvs(request),
-    "add-node-data": (request) => leader.addNodeData(request),
+    "add-node-data": (request) => leader.addBackupPolicyOrDuplication(request),
     "config-sync": (request) => leader.handleConfigSync(request),
-    "update-config": (request) => leader.updateConfig(request),
+    "update-config": (request) => leader.updatePartitionConfig(request),
   };
 }
 
-function buildUniformHandlers(reply: () => { err: ErrorCode; leader?: string }): RpcHandlers {
+function buildHandlersWithSameReply(reply: () => { err: ErrorCode; leader?: string }): RpcHandlers {
   return {
     view: reply,
     "control-meta": reply,

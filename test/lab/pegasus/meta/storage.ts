@@ -33,7 +33,7 @@ export class Storage {
    * Loads all tables from ZooKeeper. Returns undefined if there are none, or if they are only half written.
    * @throws Error if `apps` holds anything other than `lock` or `unlock`
    */
-  async load(): Promise<readonly AppView[] | undefined> {
+  async loadApps(): Promise<readonly AppView[] | undefined> {
     const state = await this.session.get(`${this.root}/apps`);
     if (state === undefined || state === "lock") return undefined;
     if (state !== "unlock") throw new Error(`invalid data "${state}" on ${this.root}/apps`);
@@ -52,7 +52,7 @@ export class Storage {
   }
 
   /** Writes all tables to a root that has none. */
-  async initialise(apps: readonly AppView[]): Promise<void> {
+  async writeInitialApps(apps: readonly AppView[]): Promise<void> {
     await this.session.ensureNode(`${this.root}/apps`);
     await this.session.set(`${this.root}/apps`, "lock");
     for (const app of apps) await this.createApp(app);
@@ -62,7 +62,7 @@ export class Storage {
   /**
    * Creates the `backup` and `bulk_load` znodes if they are missing, as every new leader does after loading the tables.
    */
-  async ensureServiceRoots(): Promise<void> {
+  async ensureBackupAndBulkLoadRoots(): Promise<void> {
     await this.session.ensureNode(`${this.root}/backup`);
     await this.session.ensureNode(`${this.root}/bulk_load`);
   }

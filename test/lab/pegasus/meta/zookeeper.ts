@@ -109,9 +109,9 @@ export class MetaSession {
    */
   async listChildren(path: string, onChange?: () => void): Promise<readonly string[]> {
     const { code, value } = await requestWithRetry<string[]>((onReply) => {
-      const done = (code: number, _error: unknown, names: string[]) => onReply(code, names);
-      if (onChange === undefined) this.client.a_get_children(path, false, done);
-      else this.client.aw_get_children(path, onChange, done);
+      const onChildren = (code: number, _error: unknown, names: string[]) => onReply(code, names);
+      if (onChange === undefined) this.client.a_get_children(path, false, onChildren);
+      else this.client.aw_get_children(path, onChange, onChildren);
     });
     if (code === NO_NODE) return [];
     throwIfFailed(code, `children of ${path}`);

@@ -42,13 +42,13 @@ export class ReplicaServer {
       }),
       "query-replicas": () => ({ err: "ERR_OK", replicas: replicas.stored }),
       proposal: (request) => replicas.handleProposal(request),
-      learn: (request) => replicas.learn(request),
+      learn: (request) => replicas.handleLearnRequest(request),
       "group-check": (request) => replicas.handleGroupCheck(request),
-      prepare: (request) => replicas.prepare(request),
+      prepare: (request) => replicas.storeReplicatedWrite(request),
       read: (request) => replicas.read(request),
       write: (request) => replicas.write(request),
     }));
-    setInterval(() => this.checkLease(), this.readDurationMs("fd_check_interval_seconds", 2));
+    setInterval(() => this.deactivateIfLeaseExpired(), this.readDurationMs("fd_check_interval_seconds", 2));
     setInterval(
       () => void this.syncConfig(),
       config.getNumber("replication", "config_sync_interval_ms", 30_000),
@@ -65,16 +65,16 @@ export class ReplicaServer {
     const interval = this.readDurationMs("fd_beacon_interval_seconds", 3);
     const { master } = this;
     if (master === undefined) return interval;
-    this.checkLease();
+    this.deactivateIfLeaseExpired();
     const sent = Date.now();
-    const remainingMs = (ms: number) => Math.max(0, sent + ms - Date.now());
+    const getRemainingMs = (ms: number) => Math.max(0, sent + ms - Date.now());
     const timeoutMs = Math.round((interval * 2) / 3);
     // Wait at least 2 s, because on a busy machine a healthy meta server may need longer than the lab's short timeout.
     const reply = await callServer(master, "beacon", { node: self }, Math.max(timeoutMs, 2000));
     if (reply.err !== "ERR_OK") {
       // Like the real server, treat a refused connection as a timeout, and wait for the whole timeout to pass.
       const isStopped = reply.err === "ERR_NETWORK_FAILURE";
-      if (isStopped) await pause(remainingMs(timeoutMs));
+      if (isStopped) await pause(getRemainingMs(timeoutMs));
       const err = isStopped ? "ERR_TIMEOUT" : reply.err;
       log.error(
         "end_ping_internal()",
@@ -87,23 +87,23 @@ export class ReplicaServer {
       return named ? 0 : config.getNumber("stand_in", "next_meta_after_ms", 1000);
     }
     // Check the lease before renewing it, in case it expired while this process was starved of CPU time.
-    this.checkLease();
+    this.deactivateIfLeaseExpired();
     this.lastAcknowledged = sent;
     if (this.connectedTo !== reply.leaderSince) {
       this.connectedTo = reply.leaderSince;
       void this.syncConfig();
     }
-    return remainingMs(interval);
+    return getRemainingMs(interval);
   }
 
-  private checkLease(): void {
+  private deactivateIfLeaseExpired(): void {
     if (this.connectedTo === undefined) return;
     // Give up the lease early if it would expire before the next check, as `failure_detector::check_all_records` does.
     const next = Date.now() + this.readDurationMs("fd_check_interval_seconds", 2);
     if (next - this.lastAcknowledged <= this.readDurationMs("fd_lease_seconds", 20)) return;
     this.process.log.error("check_all_records()", `master ${this.master} disconnected`);
     this.connectedTo = undefined;
-    this.replicas.deactivate();
+    this.replicas.deactivateAll();
   }
 
   /**

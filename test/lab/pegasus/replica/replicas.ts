@@ -50,7 +50,7 @@ export class Replicas {
   }
 
   /** Called when the lease expires: all replicas stop serving and discard their membership. */
-  deactivate(): void {
+  deactivateAll(): void {
     for (const replica of this.replicas.values()) {
       this.setStatus(replica, "PS_INACTIVE");
       replica.config = undefined;
@@ -98,7 +98,7 @@ export class Replicas {
   }
 
   /** Handles a primary's request to add a replica on this server. */
-  learn({ app, config, of }: Calls["learn"]["request"]): Promise<Reply<"learn">> {
+  handleLearnRequest({ app, config, of }: Calls["learn"]["request"]): Promise<Reply<"learn">> {
     return this.runSerialized(config.pid, async () => {
       const replica = this.replicas.get(config.pid) ?? this.createReplica(app, config);
       if (replica.status === "PS_PRIMARY" || replica.status === "PS_SECONDARY")
@@ -143,7 +143,7 @@ export class Replicas {
   }
 
   /** Stores a client's write that the primary forwarded to this secondary. */
-  prepare(written: WriteRequest): Promise<Reply<"prepare">> {
+  storeReplicatedWrite(written: WriteRequest): Promise<Reply<"prepare">> {
     return this.runSerialized(written.gpid, async () => {
       const replica = this.replicas.get(written.gpid);
       if (replica?.status !== "PS_SECONDARY") return { err: "ERR_INVALID_STATE" };

@@ -11,7 +11,7 @@ import { parseIni } from "../../../../core/editors/ini/parse-ini";
 /** The Pegasus release to imitate. 2.4 has the same output as 2.5, but its `/config` knows fewer options. */
 export type Release = "HEAD" | "2.5" | "2.4";
 
-export function readRelease(text: string | undefined): Release {
+export function parseRelease(text: string | undefined): Release {
   return text === "2.5" || text === "2.4" ? text : "HEAD";
 }
 
@@ -64,7 +64,7 @@ export class Config {
 
   /** The Pegasus release to imitate: `[stand_in] release = HEAD | 2.5 | 2.4`. */
   get release(): Release {
-    return readRelease(this.text("stand_in", "release", "HEAD"));
+    return parseRelease(this.text("stand_in", "release", "HEAD"));
   }
 }
 

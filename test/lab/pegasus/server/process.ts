@@ -17,7 +17,7 @@ export interface StandInProcess {
 }
 
 /** @param argv `CONFIG.ini -app_list <role>` */
-export async function startProcess(
+export async function initStandInProcess(
   role: "meta" | "replica",
   argv: readonly string[],
 ): Promise<StandInProcess> {
@@ -26,7 +26,7 @@ export async function startProcess(
     process.stderr.write(`This is a stand-in. Usage: ${role}.ts CONFIG.ini -app_list ${role}\n`);
     process.exit(1);
   }
-  const config = loadOrAbort(path);
+  const config = loadConfigOrAbort(path);
   const version = getStandInVersion(config.release);
   process.stdout.write(
     `${formatLogPrefix("I")} : Pegasus server starting, pid(${process.pid}), version($Version: Pegasus Server ${version} ` +
@@ -45,7 +45,7 @@ export async function startProcess(
   return { config, log, port, self: { name: config.release !== "HEAD" ? ip : `${host}:${port}`, ip } };
 }
 
-function loadOrAbort(path: string): Config {
+function loadConfigOrAbort(path: string): Config {
   try {
     return Config.load(path);
   } catch (error) {

@@ -32,7 +32,7 @@ export function parseOptionSpecs(text: string): readonly OptionSpec[] {
     });
 }
 
-export function readOptions(
+export function parseOptions(
   command: string,
   words: readonly string[],
   specs: readonly OptionSpec[],
@@ -69,7 +69,7 @@ export function readOptions(
 }
 
 /** The words of a line. Spaces inside quotes do not split a word. */
-export function splitLine(line: string): readonly string[] {
+export function splitCommandLine(line: string): readonly string[] {
   return [...line.matchAll(/"([^"]*)"|'([^']*)'|(\S+)/g)].map(
     ([, double, single, bare]) => double ?? single ?? bare ?? "",
   );

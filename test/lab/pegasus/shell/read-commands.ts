@@ -2,13 +2,13 @@
  * Commands that only read: `cluster_info`, `nodes`, `ls`, `app`, `get_app_envs`, `get_meta_level`, `ddd_diagnose`,
  * `server_info`.
  */
-import { buildAppTables, buildAppListTables } from "../answers/apps";
+import { buildAppDetailTables, buildAppListTables } from "../answers/apps";
 import { buildClusterInfoTable, buildNodeTables } from "../answers/cluster";
 import type { Table } from "../answers/tables";
 import { GIT_COMMIT } from "../server/config";
 import { type ClusterView, callServer } from "../server/protocol";
 import type { PartitionRecord } from "../server/records";
-import { parseOptionSpecs, readOptions } from "./arguments";
+import { parseOptionSpecs, parseOptions } from "./arguments";
 import {
   type Outcome,
   type ShellContext,
@@ -24,7 +24,7 @@ export async function runClusterInfoCommand(
   context: ShellContext,
   words: readonly string[],
 ): Promise<Outcome> {
-  const options = readOptions("cluster_info", words, parseOptionSpecs("r:resolve_ip o:output= j:json"));
+  const options = parseOptions("cluster_info", words, parseOptionSpecs("r:resolve_ip o:output= j:json"));
   if (!options.ok) return reportUsageError(options.problem);
   const found = await fetchClusterView(
     context,
@@ -45,7 +45,7 @@ export async function runGetAppEnvsCommand(
   context: ShellContext,
   words: readonly string[],
 ): Promise<Outcome> {
-  const options = readOptions("get_app_envs", words, parseOptionSpecs("j:json"));
+  const options = parseOptions("get_app_envs", words, parseOptionSpecs("j:json"));
   if (!options.ok) return reportUsageError(options.problem);
   if (context.currentApp === undefined) return reportNoAppInUse();
   const formatFailure = (code: string) => `get app env failed with err = ${code}`;
@@ -71,7 +71,7 @@ const NODES_OPTIONS =
   "d:detailed j:json r:resolve_ip o:output= s:status= u:resource_usage q:qps i:sample_interval_ms=";
 
 export async function runNodesCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
-  const options = readOptions("nodes", words, parseOptionSpecs(NODES_OPTIONS));
+  const options = parseOptions("nodes", words, parseOptionSpecs(NODES_OPTIONS));
   if (!options.ok) return reportUsageError(options.problem);
   const status = options.values.get("status") ?? "all";
   if (status !== "all" && status !== "alive" && status !== "unalive") return "usage";
@@ -95,7 +95,7 @@ export async function runNodesCommand(context: ShellContext, words: readonly str
 }
 
 export async function runLsCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
-  const options = readOptions("ls", words, parseOptionSpecs("a:all d:detailed j:json o:output= s:status="));
+  const options = parseOptions("ls", words, parseOptionSpecs("a:all d:detailed j:json o:output= s:status="));
   if (!options.ok) return reportUsageError(options.problem);
   const found = await fetchClusterView(context, "RPC_CM_LIST_APPS", (code) => {
     const detail =
@@ -113,7 +113,7 @@ export async function runLsCommand(context: ShellContext, words: readonly string
 }
 
 export async function runAppCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
-  const options = readOptions("app", words, parseOptionSpecs("d:detailed r:resolve_ip j:json o:output="));
+  const options = parseOptions("app", words, parseOptionSpecs("d:detailed r:resolve_ip j:json o:output="));
   if (!options.ok) return reportUsageError(options.problem);
   const [name] = options.rest;
   if (name === undefined) return "usage";
@@ -135,7 +135,7 @@ export async function runAppCommand(context: ShellContext, words: readonly strin
       ["detailed", String(detailed)],
     ],
   };
-  const tables = [parameters, ...buildAppTables(table, "shell", detailed)];
+  const tables = [parameters, ...buildAppDetailTables(table, "shell", detailed)];
   printTables(tables, { json: options.flags.has("json"), output: options.values.get("output") });
   return "done";
 }
@@ -155,7 +155,7 @@ export async function runDddDiagnoseCommand(
   context: ShellContext,
   words: readonly string[],
 ): Promise<Outcome> {
-  const options = readOptions(
+  const options = parseOptions(
     "ddd_diagnose",
     words,
     parseOptionSpecs("g:gpid= d:diagnose a:auto_diagnose s:skip_prompt o:output="),
@@ -187,7 +187,7 @@ export async function runServerInfoCommand(
   context: ShellContext,
   words: readonly string[],
 ): Promise<Outcome> {
-  const options = readOptions("server_info", words, parseOptionSpecs("t:type= l:list= r:resolve_ip"));
+  const options = parseOptions("server_info", words, parseOptionSpecs("t:type= l:list= r:resolve_ip"));
   if (!options.ok) return reportUsageError(options.problem);
   const wanted = options.values.get("type") ?? "all";
   const reply = await callMeta(context, "view", { task: "RPC_CM_LIST_NODES" });

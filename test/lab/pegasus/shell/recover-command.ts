@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { lookup } from "node:dns/promises";
-import { parseOptionSpecs, readOptions } from "./arguments";
+import { parseOptionSpecs, parseOptions } from "./arguments";
 import { type Outcome, type ShellContext, callMeta, writeStderr, writeStdout } from "./context";
 
 const SEPARATOR_LINE = "=============================";
@@ -13,7 +13,7 @@ export async function runRecoverCommand(context: ShellContext, words: readonly s
   const specs = parseOptionSpecs(
     "f:node_list_file= s:node_list_str= w:wait_seconds= b:skip_bad_nodes l:skip_lost_partitions o:output=",
   );
-  const options = readOptions("recover", words, specs);
+  const options = parseOptions("recover", words, specs);
   if (!options.ok) return reportUsageError(options.problem);
   const { flags, values } = options;
   const wait = Number(values.get("wait_seconds") ?? "100");
@@ -36,8 +36,8 @@ export async function runRecoverCommand(context: ShellContext, words: readonly s
   };
   const output = values.get("output");
   const printed: string[] = [];
-  const print = output === undefined ? writeStdout : (text: string) => void printed.push(text);
-  const result = await requestRecovery(context, { nodes, ...flagsAsked }, wait, print);
+  const printOrBuffer = output === undefined ? writeStdout : (text: string) => void printed.push(text);
+  const result = await requestRecovery(context, { nodes, ...flagsAsked }, wait, printOrBuffer);
   if (output !== undefined) {
     writeFileSync(output, printed.join(""));
     writeStdout(`recover complete with err = ${result}\n`);

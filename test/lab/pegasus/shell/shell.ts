@@ -8,7 +8,7 @@
 import { createInterface } from "node:readline";
 import { GIT_COMMIT, getStandInVersion } from "../server/config";
 import { formatLogPrefix } from "../server/log";
-import { splitLine } from "./arguments";
+import { splitCommandLine } from "./arguments";
 import { type Outcome, type ShellContext, writeStderr, writeStdout } from "./context";
 import {
   runAppCommand,
@@ -100,7 +100,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
 };
 
 export async function runShell(context: ShellContext, input: NodeJS.ReadableStream): Promise<void> {
-  const warnings = formatWarnings();
+  const warnings = formatStartupWarnings();
   writeStderr(warnings);
   writeStdout(warnings);
   writeStdout(`Pegasus Shell ${getStandInVersion(context.release)}\n`);
@@ -110,7 +110,7 @@ export async function runShell(context: ShellContext, input: NodeJS.ReadableStre
     `The cluster name is: ${context.clusterName}\nThe cluster meta list is: ${context.metas.join(",")}\n`,
   );
   for await (const line of createInterface({ input })) {
-    const [name, ...words] = splitLine(line);
+    const [name, ...words] = splitCommandLine(line);
     if (name === undefined) continue;
     if (name === "exit" || name === "quit") break;
     const command = Object.hasOwn(COMMANDS, name) ? COMMANDS[name] : undefined;
@@ -139,7 +139,7 @@ function formatUsage(name: string, { usage }: Command): string {
   return usage.map((line, index) => `\t${(index === 0 ? name : "").padEnd(27)}${line}\n`).join("");
 }
 
-function formatWarnings(): string {
+function formatStartupWarnings(): string {
   const calls = ["RPC_CM_QUERY_PARTITION_CONFIG_BY_INDEX", "RPC_CM_QUERY_PARTITION_CONFIG_BY_INDEX_ACK"];
   return calls
     .map(

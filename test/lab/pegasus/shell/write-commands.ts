@@ -6,7 +6,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import type { ErrorCode } from "../server/protocol";
 import { listPartitionMembers } from "../server/records";
-import { parseOptionSpecs, readOptions } from "./arguments";
+import { parseOptionSpecs, parseOptions } from "./arguments";
 import {
   type Outcome,
   type ShellContext,
@@ -36,7 +36,7 @@ export async function runSetMetaLevelCommand(
 }
 
 export async function runCreateCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
-  const options = readOptions(
+  const options = parseOptions(
     "create",
     words,
     parseOptionSpecs("p:partition_count= r:replica_count= f:fail_if_exist e:envs="),
@@ -54,14 +54,14 @@ export async function runCreateCommand(context: ShellContext, words: readonly st
     return "done";
   }
   writeStdout(`create app ${name} succeed, waiting for app ready\n`);
-  const failure = await waitUntilReady(context, name, partitions, replicas);
+  const failure = await waitUntilTableReady(context, name, partitions, replicas);
   if (failure === undefined) writeStdout(`create app "${name}" succeed\n`);
   else writeStdout(`create app "${name}" failed, error = ${failure}\n`);
   return "done";
 }
 
 export async function runDropCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
-  const options = readOptions("drop", words, parseOptionSpecs("r:reserve_seconds="));
+  const options = parseOptions("drop", words, parseOptionSpecs("r:reserve_seconds="));
   const name = options.ok ? options.rest[0] : undefined;
   if (!options.ok || name === undefined) return "usage";
   const reserveSeconds = Number(options.values.get("reserve_seconds") ?? "0");
@@ -144,7 +144,7 @@ export async function runAddBackupPolicyCommand(
   const specs = parseOptionSpecs(
     "p:policy_name= b:backup_provider_type= a:app_ids= i:backup_interval_seconds= s:start_time= c:backup_history_cnt=",
   );
-  const options = readOptions("add_backup_policy", words, specs);
+  const options = parseOptions("add_backup_policy", words, specs);
   const name = options.ok ? options.values.get("policy_name") : undefined;
   if (!options.ok || name === undefined) return "usage";
   const data = JSON.stringify(Object.fromEntries(options.values));
@@ -155,7 +155,7 @@ export async function runAddBackupPolicyCommand(
 }
 
 /** Like the real shell, polls until each partition has all of its replicas, or until no meta answers. */
-async function waitUntilReady(
+async function waitUntilTableReady(
   context: ShellContext,
   name: string,
   partitions: number,

@@ -50,7 +50,7 @@ modelScript(disableServerScript, ({ disk }, { dataDir, dataLogDir }) => {
 });
 modelScript(enableServerScript, ({ disk }, { dataDir, dataLogDir, closedMark }) => {
   const [myid, renamed] = [`${dataDir}/myid`, `${dataDir}/${RENAMED_MYID}`];
-  if (closedMark) disk.link(`${dataLogDir}/version-2/${NO_LOG}`, closedMark);
+  if (closedMark) disk.createSymlink(`${dataLogDir}/version-2/${NO_LOG}`, closedMark);
   else disk.remove(`${dataLogDir}/version-2/${NO_LOG}`);
   disk.remove(`${dataLogDir}/version-2/${NO_LOG_DIR}`);
   if (disk.exists(myid)) disk.remove(renamed);
@@ -71,7 +71,8 @@ modelScript(unmarkClosedScript, ({ disk }, { mark, link }) => {
 modelScript(backUpScript, ({ disk }, { dataDir, dataLogDir, backup }) => {
   for (const directory of [dataDir, dataLogDir]) {
     disk.makeDirectory(`${directory}/version-2`);
-    if (disk.exists(`${directory}/${backup}`)) retireVersionDirectory(disk, directory, dataLogDir, backup);
+    if (disk.exists(`${directory}/${backup}`))
+      archiveOrRemoveVersionDirectory(disk, directory, dataLogDir, backup);
     else disk.move(`${directory}/version-2`, `${directory}/${backup}`);
     disk.makeDirectory(`${directory}/version-2`);
   }
@@ -79,7 +80,7 @@ modelScript(backUpScript, ({ disk }, { dataDir, dataLogDir, backup }) => {
 modelScript(restoreScript, ({ disk }, { dataDir, dataLogDir, backup }) => {
   for (const directory of [dataDir, dataLogDir]) {
     if (!disk.exists(`${directory}/${backup}`)) continue;
-    retireVersionDirectory(disk, directory, dataLogDir, backup);
+    archiveOrRemoveVersionDirectory(disk, directory, dataLogDir, backup);
     disk.move(`${directory}/${backup}`, `${directory}/version-2`);
   }
 });
@@ -142,7 +143,12 @@ function readFileSizes(disk: Disk, directory: string): Record<string, number> {
 }
 
 /** Removes `version-2`, keeping it under a new name only if there are logs. */
-function retireVersionDirectory(disk: Disk, directory: string, dataLogDir: string, backup: string): void {
+function archiveOrRemoveVersionDirectory(
+  disk: Disk,
+  directory: string,
+  dataLogDir: string,
+  backup: string,
+): void {
   let number = 1;
   while (disk.exists(`${dataLogDir}/${backup}.${number}`)) number++;
   const kept = `${directory}/${backup}.${number}`;

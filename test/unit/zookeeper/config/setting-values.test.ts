@@ -6,7 +6,7 @@ import {
 } from "../../../../core/zookeeper/config/setting-values";
 import { parseJvmProperties } from "../../../../core/zookeeper/config/settings";
 
-const makeSettings = (key: string, value: string | undefined) =>
+const buildSingleSettingMap = (key: string, value: string | undefined) =>
   new Map(value === undefined ? [] : [[key, value]]);
 
 test.each([
@@ -21,7 +21,7 @@ test.each([
   ["skipACL", "true", false],
   ["kerberos.removeHostFromPrincipal", "True", false],
 ] as const)("the switch %s=%s is %s", (key, value, expected) => {
-  expect(isEnabled(makeSettings(key, value), key)).toBe(expected);
+  expect(isEnabled(buildSingleSettingMap(key, value), key)).toBe(expected);
 });
 
 test.each([
@@ -34,7 +34,7 @@ test.each([
   ["maxClientCnxns", "0100", 100],
   ["maxClientCnxns", undefined, 60],
 ] as const)("the integer %s=%s is %s", (key, value, expected) => {
-  expect(readInteger(makeSettings(key, value), key)).toBe(expected);
+  expect(readInteger(buildSingleSettingMap(key, value), key)).toBe(expected);
 });
 
 test("a JVM flag does not set what ZooKeeper reads only from zoo.cfg", () => {

@@ -1,8 +1,8 @@
 /** Tests which settings a new ensemble inherits, and the warnings and problems for the other settings. */
 import { ensembleSchema } from "../../../../core/zookeeper/config/args";
 import { compareSettings } from "../../../../core/migration/preflight/compare-settings";
-import { completeEnsemble } from "../../../../core/zookeeper/discovery/complete";
-import { withTlsProtocol } from "../../../../core/zookeeper/security/credentials";
+import { completeEnsembleArgs } from "../../../../core/zookeeper/discovery/complete";
+import { pinDefaultTlsProtocol } from "../../../../core/zookeeper/security/credentials";
 import { selectInheritedSettings } from "../../../../core/zookeeper/config/settings";
 import type { EnsembleInput } from "../../inputs";
 import { buildEnsembleArgs, buildEnsembleInput } from "../samples";
@@ -15,7 +15,7 @@ function inheritSettings(servers: Settings[], written: Partial<EnsembleInput> = 
     version,
     servers: new Map(servers.map((settings, index) => [`zk${index}`, new Map(Object.entries(settings))])),
   };
-  const target = completeEnsemble(
+  const target = completeEnsembleArgs(
     ensembleSchema.parse(buildEnsembleInput(written)),
     selectInheritedSettings(source),
   );
@@ -58,7 +58,7 @@ test("the user's own value wins, with a warning if the value is worse for client
 describe("the default protocol of a TLS port", () => {
   const tls = { secureClientPort: "2281" };
   const getEffectiveSettings = (settings: Settings, version = "3.7.1") =>
-    Object.fromEntries(withTlsProtocol(new Map(Object.entries(settings)), version));
+    Object.fromEntries(pinDefaultTlsProtocol(new Map(Object.entries(settings)), version));
 
   test("is inherited from the releases that have TLS 1.2", () => {
     expect(inheritSettings([getEffectiveSettings(tls, "3.9.1")]).target.zooCfg).toEqual({

@@ -22,7 +22,7 @@ afterEach(() => {
 /**
  * Starts a parent process called `name` with one child, which exits when its input is closed. Returns the child's pid.
  */
-async function startChildProcess(name: string, env: NodeJS.ProcessEnv = {}): Promise<number> {
+async function startChildOfNamedParent(name: string, env: NodeJS.ProcessEnv = {}): Promise<number> {
   const program = join(directory, name);
   writeFileSync(program, "#!/bin/sh\nexec 3<&0\ncat <&3 & echo $!\nwait\n");
   chmodSync(program, 0o755);
@@ -37,29 +37,34 @@ async function startChildProcess(name: string, env: NodeJS.ProcessEnv = {}): Pro
 
 test("recognizes runit and supervisord by the parent process", async () => {
   const host = createShellHost("zk1", "stat() { echo owner=root; }");
-  const runit = await findSupervisor(host, await startChildProcess("runsv"));
+  const runit = await findSupervisor(host, await startChildOfNamedParent("runsv"));
   expect(buildSupervisorCommands(getKnownValue(runit)!).stop).toBe(`sv stop ${directory}`);
   running?.stdin?.end();
   const names = { SUPERVISOR_GROUP_NAME: "zk", SUPERVISOR_PROCESS_NAME: "server" };
-  const supervisord = await findSupervisor(host, await startChildProcess("supervisord", names));
+  const supervisord = await findSupervisor(host, await startChildOfNamedParent("supervisord", names));
   expect(buildSupervisorCommands(getKnownValue(supervisord)!).stop).toBe("supervisorctl stop zk:server");
 });
 
 test("a process that a user's shell has started has no supervisor", async () => {
-  expect(await findSupervisor(createShellHost("zk1"), await startChildProcess("sh-of-a-user"))).toEqual({
-    state: "absent",
-  });
+  expect(await findSupervisor(createShellHost("zk1"), await startChildOfNamedParent("sh-of-a-user"))).toEqual(
+    {
+      state: "absent",
+    },
+  );
 });
 
 test("a name that could be taken for an option or a command is never used", async () => {
   const names = { SUPERVISOR_GROUP_NAME: "zk; reboot", SUPERVISOR_PROCESS_NAME: "server" };
-  const found = await findSupervisor(createShellHost("zk1"), await startChildProcess("supervisord", names));
+  const found = await findSupervisor(
+    createShellHost("zk1"),
+    await startChildOfNamedParent("supervisord", names),
+  );
   expect(found.state).toBe("unknown");
 });
 
 test("the commands of a supervisor that a user runs have only that user's rights", async () => {
   const host = createShellHost("zk1", "stat() { echo owner=mallory; }");
-  const runit = await findSupervisor(host, await startChildProcess("runsv"));
+  const runit = await findSupervisor(host, await startChildOfNamedParent("runsv"));
   expect(buildSupervisorCommands(getKnownValue(runit)!).start).toBe(
     `runuser -u mallory -- sv start ${directory}`,
   );
@@ -85,11 +90,15 @@ describe("a systemd unit, with a fake /proc and a fake systemctl", () => {
     const fakes = `systemctl() { printf 'MainPID=${processes[0]?.[0]}\\nRestart=no\\n'; }; docker() { echo false /db no; }`;
     const host = createShellHost("zk1", fakes);
     const runInShell = host.fallback;
-    const redirect = (text: string) =>
+    const redirectSystemPaths = (text: string) =>
       text.replaceAll("/proc/", `${directory}/proc/`).replace("/run/systemd/system", "/");
     host.fallback = (script, params, options) => {
       const { text, args } = script.render(params);
-      return runInShell({ ...script, render: () => ({ text: redirect(text), args }) }, params, options);
+      return runInShell(
+        { ...script, render: () => ({ text: redirectSystemPaths(text), args }) },
+        params,
+        options,
+      );
     };
     const supervisor = await findSupervisor(host, SERVER_PID);
     return supervisor.state === "known" ? buildSupervisorCommands(supervisor.value).stop : supervisor.state;

@@ -36,15 +36,18 @@ function createFiles(...paths: readonly string[]): void {
   }
 }
 
-function buildArgs(change: Record<string, string> = {}) {
+function buildArgsWithTempDirectories(change: Record<string, string> = {}) {
   const directories = { installDir: "opt", dataDir: "data", dataLogDir: "txn", logDir: "logs", ...change };
   return buildEnsembleArgs(
     Object.fromEntries(Object.entries(directories).map(([name, path]) => [name, join(top, path)])),
   );
 }
 
-async function findProblems(change?: Record<string, string>): Promise<string[]> {
-  const problems = await checkInstallDirectories(createShellHost("zk1"), buildArgs(change));
+async function findDirectoryProblems(change?: Record<string, string>): Promise<string[]> {
+  const problems = await checkInstallDirectories(
+    createShellHost("zk1"),
+    buildArgsWithTempDirectories(change),
+  );
   return problems.map((problem) => problem.found.replaceAll(`${top}/`, ""));
 }
 
@@ -81,15 +84,15 @@ test.each([
 });
 
 test("accepts directories that are new or hold only an ensemble's leftovers", async () => {
-  expect(await findProblems()).toEqual([]);
+  expect(await findDirectoryProblems()).toEqual([]);
   createFiles(...ENSEMBLE_FILES, "data/lost+found/1");
-  expect(await findProblems()).toEqual([]);
+  expect(await findDirectoryProblems()).toEqual([]);
 });
 
 test("reports unrelated files, even behind a symbolic link", async () => {
   createFiles("shared/mysql/ibdata1", "logs/syslog");
   symlinkSync(join(top, "shared"), join(top, "data"));
-  expect(await findProblems()).toEqual([
+  expect(await findDirectoryProblems()).toEqual([
     "unrelated files, such as shared/mysql, shared/mysql/ibdata1",
     "unrelated files, such as logs/syslog",
   ]);
@@ -98,21 +101,23 @@ test("reports unrelated files, even behind a symbolic link", async () => {
 test("lets directories coincide or contain each other and the release, but nothing else", async () => {
   const nested = { dataDir: "opt", dataLogDir: "opt", logDir: "opt/var/logs" };
   createFiles("opt/myid", `${HOME}/bin/zkServer.sh`, "opt/var/logs/gc.log");
-  expect(await findProblems(nested)).toEqual([]);
+  expect(await findDirectoryProblems(nested)).toEqual([]);
   createFiles("opt/var/mail");
-  expect(new Set(await findProblems(nested))).toEqual(new Set(["unrelated files, such as opt/var/mail"]));
+  expect(new Set(await findDirectoryProblems(nested))).toEqual(
+    new Set(["unrelated files, such as opt/var/mail"]),
+  );
 });
 
 test("refuses a directory that resolves to a system directory, into the release or into the data", async () => {
   createFiles(`${HOME}/data/myid`);
   symlinkSync("/var/tmp", join(top, "txn"));
   symlinkSync(join(top, HOME, "data"), join(top, "data"));
-  expect(await findProblems()).toEqual([
+  expect(await findDirectoryProblems()).toEqual([
     expect.stringContaining("inside the release"),
     "the system directory /var/tmp",
   ]);
   const inData = { dataDir: "a", dataLogDir: "a", logDir: "a/version-2/logs" };
-  expect(await findProblems(inData)).toEqual([
+  expect(await findDirectoryProblems(inData)).toEqual([
     expect.stringContaining("inside ZooKeeper's own files in dataDir"),
   ]);
 });
@@ -121,14 +126,14 @@ test("does not refuse an installed ensemble's directory because of files that we
   createFiles("data/notes", "logs/notes", `${HOME}/conf/zoo.cfg`);
   writeFileSync(join(top, HOME, "conf/zoo.cfg"), `dataDir=${top}/data\n`);
   writeFileSync(join(top, HOME, "conf/java.env"), `export ZOO_LOG_DIR='${top}/logs'\n`);
-  expect(await findProblems()).toEqual([]);
+  expect(await findDirectoryProblems()).toEqual([]);
 });
 
 test("removeData removes the ensemble's own files, and a directory only if it is then empty", async () => {
   mkdirSync(join(top, "disk"));
   symlinkSync(join(top, "disk"), join(top, "data"));
   createFiles(...ENSEMBLE_FILES, `${HOME}/bin/zkServer.sh`, "data/mysql/version-2", "logs/syslog");
-  const args = { ...buildArgs(), removeData: true };
+  const args = { ...buildArgsWithTempDirectories(), removeData: true };
   const step = listSteps(planRemoval(args, toEnsemble("target", args), { servers: [] })).at(-1)!;
   const runtime = new FakeRuntime([]).withArguments({ installed: () => args });
   runtime.hosts.set(step.host, createShellHost(step.host));
@@ -150,7 +155,7 @@ test("removeData leaves the operator's copies of ZooKeeper's files", async () =>
     "txn/version-2.bak/log.1",
   ];
   createFiles(...ENSEMBLE_FILES, `data/${RENAMED_MYID}`, ...copies);
-  const args = { ...buildArgs(), removeData: true };
+  const args = { ...buildArgsWithTempDirectories(), removeData: true };
   const step = removeStep(args, "zk-new1");
   const runtime = new FakeRuntime([]).withArguments({ installed: () => args });
   runtime.hosts.set(step.host, createShellHost(step.host));

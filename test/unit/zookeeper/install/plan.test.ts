@@ -150,13 +150,13 @@ test("repairs a stopped server first, because the quorum needs it", () => {
 });
 
 /** Plans the ensemble, and returns one line of step ids for each stage. */
-function listStageIds(zooCfg: EnsembleInput["zooCfg"], servers: readonly ServerState[]): string[] {
+function planStepIdsByStage(zooCfg: EnsembleInput["zooCfg"], servers: readonly ServerState[]): string[] {
   const { stages } = planEnsemble(buildEnsembleArgs({ zooCfg }), { servers });
   return stages.map(({ steps }) => steps.map(({ id }) => id).join(", "));
 }
 
 test("starts all stopped servers before waiting for a quorum", () => {
-  const stages = listStageIds({}, [
+  const stages = planStepIdsByStage({}, [
     buildInstalledServer("zk-new1", "down"),
     buildInstalledServer("zk-new2", "down"),
     buildInstalledServer("zk-new3", "no quorum", { tickTime: 3000 }),
@@ -171,15 +171,15 @@ test("starts all stopped servers before waiting for a quorum", () => {
 });
 
 describe("members that have lost their data", () => {
-  const isStart = (stage: string) => !stage.startsWith("metrics");
+  const isNotMetricsStage = (stage: string) => !stage.startsWith("metrics");
 
   test("join one at a time after the member with data, and get their myid only when it is their turn", () => {
-    const stages = listStageIds({}, [
+    const stages = planStepIdsByStage({}, [
       buildWipedServer("zk-new1"),
       buildWipedServer("zk-new2"),
       buildInstalledServer("zk-new3", "down"),
     ]);
-    expect(stages.filter(isStart)).toEqual([
+    expect(stages.filter(isNotMetricsStage)).toEqual([
       "start zk-new3",
       "configure zk-new1",
       "start zk-new1",
@@ -191,12 +191,12 @@ describe("members that have lost their data", () => {
   });
 
   test("are stopped if they run without a leader, so that they cannot elect an outdated member", () => {
-    const stages = listStageIds({}, [
+    const stages = planStepIdsByStage({}, [
       buildWipedServer("zk-new1", "no quorum", 0n),
       buildInstalledServer("zk-new2", "down"),
       buildInstalledServer("zk-new3", "down"),
     ]);
-    expect(stages.filter(isStart)).toEqual([
+    expect(stages.filter(isNotMetricsStage)).toEqual([
       "stop zk-new1",
       "start zk-new2, start zk-new3",
       "joined zk-new2 zk-new3",
@@ -206,7 +206,7 @@ describe("members that have lost their data", () => {
   });
 
   test("wait for a member that is still loading its data", () => {
-    const stages = listStageIds({}, [
+    const stages = planStepIdsByStage({}, [
       buildWipedServer("zk-new1"),
       buildWipedServer("zk-new2"),
       buildInstalledServer("zk-new3", "no answer"),
@@ -215,7 +215,7 @@ describe("members that have lost their data", () => {
   });
 
   test("start after the member with the newest snapshot if no log is left", () => {
-    const stages = listStageIds({}, [
+    const stages = planStepIdsByStage({}, [
       buildWipedServer("zk-new1"),
       buildWipedServer("zk-new2", "down", 0x100000005n),
       buildWipedServer("zk-new3", "down", 0x200000005n),
@@ -249,7 +249,7 @@ describe("members that have lost their data", () => {
 const TLS = { sslQuorum: "true" };
 
 test("waits for a server that a change keeps from joining before it stops another", () => {
-  const stages = listStageIds(TLS, [
+  const stages = planStepIdsByStage(TLS, [
     buildInstalledServer("zk-new1", "no quorum", { zooCfg: TLS }),
     buildInstalledServer("zk-new2", "leader"),
     buildInstalledServer("zk-new3", "follower"),
@@ -258,7 +258,7 @@ test("waits for a server that a change keeps from joining before it stops anothe
 });
 
 test("waits for a server without a quorum even if its configuration is up to date", () => {
-  const stages = listStageIds(TLS, [
+  const stages = planStepIdsByStage(TLS, [
     buildInstalledServer("zk-new1", "no quorum", { zooCfg: TLS }),
     buildInstalledServer("zk-new2", "leader", { zooCfg: TLS }),
     buildInstalledServer("zk-new3", "follower", { zooCfg: TLS }),
@@ -267,7 +267,7 @@ test("waits for a server without a quorum even if its configuration is up to dat
 });
 
 test("repairs the server that cannot join first once the argument is reverted", () => {
-  const stages = listStageIds({ maxClientCnxns: "60" }, [
+  const stages = planStepIdsByStage({ maxClientCnxns: "60" }, [
     buildInstalledServer("zk-new1", "no quorum", { zooCfg: TLS }),
     buildInstalledServer("zk-new2", "leader"),
     buildInstalledServer("zk-new3", "follower"),
@@ -284,22 +284,22 @@ test("repairs the server that cannot join first once the argument is reverted", 
 
 test("prepares servers that are to stay down without starting or awaiting them", () => {
   const getOverrides = buildEnsembleArgs({ tickTime: 3000 });
-  const planLeavingDown = (...modes: ServerState["mode"][]) => {
+  const planWithoutStartingServers = (...modes: ServerState["mode"][]) => {
     const servers = modes.map((mode, index) => buildInstalledServer(`zk-new${index + 1}`, mode));
     return planEnsemble(getOverrides, { servers }, true).stages.map(({ steps }) =>
       steps.map(({ id }) => id).join(", "),
     );
   };
-  expect(planLeavingDown("down", "down", "down")).toEqual([
+  expect(planWithoutStartingServers("down", "down", "down")).toEqual([
     "configure zk-new1, configure zk-new2, configure zk-new3",
   ]);
-  expect(planLeavingDown("down", "down", "no quorum")).toEqual([
+  expect(planWithoutStartingServers("down", "down", "no quorum")).toEqual([
     "stop zk-new3",
     "configure zk-new1, configure zk-new2, configure zk-new3",
     "start zk-new3",
     "metrics zk-new3",
   ]);
-  expect(planLeavingDown("leader", "follower", "follower")).toContain("joined after zk-new1");
+  expect(planWithoutStartingServers("leader", "follower", "follower")).toContain("joined after zk-new1");
   expect(
     planEnsemble(
       buildEnsembleArgs(),
@@ -310,7 +310,7 @@ test("prepares servers that are to stay down without starting or awaiting them",
 });
 
 test("repairs all servers together if the ensemble never had a quorum", () => {
-  const stages = listStageIds(
+  const stages = planStepIdsByStage(
     {},
     ["zk-new1", "zk-new2", "zk-new3"].map((name) => buildInstalledServer(name, "no quorum", { zooCfg: TLS })),
   );

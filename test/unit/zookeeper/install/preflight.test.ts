@@ -163,7 +163,7 @@ test("reports a version-2 with another owner, and flags that the host's Java rej
   writeFileSync(join(dataDir, "version-2/snapshot.0"), "");
   const runtime = new FakeRuntime(["zk1"]);
   runtime.hosts.set("zk1", createShellHost("zk1"));
-  const observe = async (runAs: string, flags: string[]) => {
+  const inspectHostWithUserAndFlags = async (runAs: string, flags: string[]) => {
     const wanted = buildEnsembleArgs({
       hosts: { zk1: { connection: { host: "10.0.0.21" } } },
       dataDir,
@@ -174,8 +174,8 @@ test("reports a version-2 with another owner, and flags that the host's Java rej
   };
   const owner = userInfo().username;
   const [wrong, right] = await Promise.all([
-    observe("daemon", ["-XX:+UseG1GC -XX:+PrintGCDateStampsOfJava8", "-Dsome=thing"]),
-    observe(owner, ["-XX:+UseG1GC", "-javaagent:/nowhere.jar", "-Xmx900000g"]),
+    inspectHostWithUserAndFlags("daemon", ["-XX:+UseG1GC -XX:+PrintGCDateStampsOfJava8", "-Dsome=thing"]),
+    inspectHostWithUserAndFlags(owner, ["-XX:+UseG1GC", "-javaagent:/nowhere.jar", "-Xmx900000g"]),
   ]);
   rmSync(dataDir, { recursive: true });
   expect(wrong?.foreignFiles).toEqual(new Map([[join(dataDir, "version-2"), owner]]));

@@ -14,7 +14,7 @@ import { createShellHost } from "../../shell";
 import { buildEnsembleArgs } from "../samples";
 
 const root = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-steps-"));
-const resolvePath = (name: string) => join(root, name);
+const resolveTempPath = (name: string) => join(root, name);
 afterAll(() => rmSync(root, { recursive: true }));
 
 /**
@@ -36,28 +36,28 @@ const SYSTEMCTL = `#!/bin/sh
 [ "$1" != disable ] || [ -e ${UNIT_PATH} ]`;
 
 beforeAll(() => {
-  mkdirSync(resolvePath("bin"));
-  writeFileSync(resolvePath("bin/rm"), RM, { mode: 0o755 });
-  writeFileSync(resolvePath("bin/systemctl"), SYSTEMCTL, { mode: 0o755 });
+  mkdirSync(resolveTempPath("bin"));
+  writeFileSync(resolveTempPath("bin/rm"), RM, { mode: 0o755 });
+  writeFileSync(resolveTempPath("bin/systemctl"), SYSTEMCTL, { mode: 0o755 });
 });
 
 function createDataDirectory(name: string): string {
-  mkdirSync(resolvePath(`${name}/version-2`), { recursive: true });
-  writeFileSync(resolvePath(`${name}/version-2/log.1`), "");
-  return resolvePath(name);
+  mkdirSync(resolveTempPath(`${name}/version-2`), { recursive: true });
+  writeFileSync(resolveTempPath(`${name}/version-2/log.1`), "");
+  return resolveTempPath(name);
 }
 
-function buildContext(kind: string, change: Partial<EnsembleArgs>, args: JsonObject = {}) {
+function buildStepContext(kind: string, change: Partial<EnsembleArgs>, args: JsonObject = {}) {
   const folders = {
     installDir: root,
-    dataDir: resolvePath("data"),
-    dataLogDir: resolvePath("log"),
-    logDir: resolvePath("log"),
+    dataDir: resolveTempPath("data"),
+    dataLogDir: resolveTempPath("log"),
+    logDir: resolveTempPath("log"),
   };
   const hosts = { zk1: { connection: { host: "10.0.0.21" } } };
   const installed = { ...buildEnsembleArgs({ hosts }), runAs: userInfo().username, ...folders, ...change };
   const runtime = new FakeRuntime(["zk1"]).withArguments({ installed: () => installed });
-  const host = createShellHost("zk1", `PATH=${resolvePath("bin")}:$PATH`);
+  const host = createShellHost("zk1", `PATH=${resolveTempPath("bin")}:$PATH`);
   // The only program that is run without a script is `systemctl daemon-reload`.
   host.run = async () => ({ code: 0, stdout: "", stderr: "" });
   runtime.hosts.set("zk1", host);
@@ -70,19 +70,19 @@ const remove = ensembleHandlers["zk.remove"]!;
 
 test("removes the installation, and succeeds when it is repeated", async () => {
   createDataDirectory(HOME);
-  const context = buildContext("zk.remove", { removeData: true, dataDir: createDataDirectory("data") });
+  const context = buildStepContext("zk.remove", { removeData: true, dataDir: createDataDirectory("data") });
   expect(await remove.observe(context)).toEqual({
     done: false,
-    found: `${resolvePath(HOME)}, ${resolvePath("data/version-2")} left`,
+    found: `${resolveTempPath(HOME)}, ${resolveTempPath("data/version-2")} left`,
   });
   await remove.apply(context);
   expect(await remove.observe(context)).toEqual({ done: true, found: "nothing is left" });
-  expect(existsSync(resolvePath("data"))).toBe(false);
+  expect(existsSync(resolveTempPath("data"))).toBe(false);
   await expect(remove.apply(context)).resolves.toBeUndefined();
 });
 
 test("empties a mount point, counts it as removed, and continues with the other paths", async () => {
-  const context = buildContext("zk.remove", {
+  const context = buildStepContext("zk.remove", {
     removeData: true,
     dataDir: createDataDirectory("mounted"),
     dataLogDir: createDataDirectory("log"),
@@ -90,32 +90,32 @@ test("empties a mount point, counts it as removed, and continues with the other 
   expect(await remove.observe(context)).toMatchObject({ done: false });
   await remove.apply(context);
   expect(await remove.observe(context)).toMatchObject({ done: true });
-  expect(existsSync(resolvePath("log"))).toBe(false);
+  expect(existsSync(resolveTempPath("log"))).toBe(false);
 });
 
 test("removes a partly installed ensemble that has no unit to disable", async () => {
   createDataDirectory(HOME);
-  const context = buildContext("zk.remove", { service: "systemd" });
+  const context = buildStepContext("zk.remove", { service: "systemd" });
   await remove.apply(context);
-  expect(existsSync(resolvePath(HOME))).toBe(false);
+  expect(existsSync(resolveTempPath(HOME))).toBe(false);
 });
 
 test("fails and keeps the archive if the release's directory cannot be replaced", async () => {
-  mkdirSync(resolvePath("release/lib"), { recursive: true });
-  writeFileSync(resolvePath("release/lib/zookeeper-3.7.1.jar"), "");
+  mkdirSync(resolveTempPath("release/lib"), { recursive: true });
+  writeFileSync(resolveTempPath("release/lib/zookeeper-3.7.1.jar"), "");
   createDataDirectory(`mounted-install/${HOME}`);
-  const archive = resolvePath(`mounted-install/.${HOME}.tar.gz`);
+  const archive = resolveTempPath(`mounted-install/.${HOME}.tar.gz`);
   execFileSync("tar", ["-czf", archive, "-C", root, "release"]);
-  const args = { installDir: resolvePath("mounted-install") };
-  await expect(ensembleHandlers["zk.unpack"]!.apply(buildContext("zk.unpack", args))).rejects.toThrow(
+  const args = { installDir: resolveTempPath("mounted-install") };
+  await expect(ensembleHandlers["zk.unpack"]!.apply(buildStepContext("zk.unpack", args))).rejects.toThrow(
     "Device or resource busy",
   );
   expect(existsSync(archive)).toBe(true);
 });
 
 test("creates a directory that the configuration names, for the server's user", async () => {
-  const logDir = resolvePath("logs/zookeeper");
-  const context = buildContext("zk.configure", { logDir }, { files: ["zoo.cfg"], javaMajor: 11 });
+  const logDir = resolveTempPath("logs/zookeeper");
+  const context = buildStepContext("zk.configure", { logDir }, { files: ["zoo.cfg"], javaMajor: 11 });
   expect(await ensembleHandlers["zk.configure"]!.observe(context)).toMatchObject({ done: false });
   await ensembleHandlers["zk.configure"]!.apply(context);
   expect(statSync(logDir).mode & 0o777).toBe(0o750);

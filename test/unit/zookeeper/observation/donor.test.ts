@@ -17,7 +17,7 @@ import { listFilesScript } from "../../../../core/zookeeper/server/data/data-dir
 
 const source = toEnsemble("source", { ...EXISTING_ENSEMBLE, clientPort: 2181 });
 
-function buildFacts(change: Partial<EnsembleFacts> = {}): EnsembleFacts {
+function buildEnsembleFacts(change: Partial<EnsembleFacts> = {}): EnsembleFacts {
   const servers = [
     buildServingFacts(source, "zk-old1", "follower"),
     buildServingFacts(source, "zk-old2", "leader"),
@@ -30,7 +30,7 @@ const formatProblems = (problems: readonly Parameters<typeof formatProblem>[0][]
   problems.map(formatProblem);
 
 test("chooses the leader of a serving ensemble", () => {
-  expect(chooseMigrationDonor(buildFacts())).toEqual({
+  expect(chooseMigrationDonor(buildEnsembleFacts())).toEqual({
     chosen: { donor: "zk-old2", donorDescription: "leader", donorLeads: true },
     problems: [],
   });
@@ -40,15 +40,18 @@ const unreachable = { server: source.servers[0]!, unreachable: "connection refus
 
 test("refuses an ensemble without a single leader or with an unreachable host, and lists each server's state", () => {
   const down = buildServingFacts(source, "zk-old3", "follower", { answer: { kind: "unanswered" } as never });
-  const headless = buildFacts({ leader: undefined, servers: [...buildFacts().servers.slice(0, 2), down] });
+  const headless = buildEnsembleFacts({
+    leader: undefined,
+    servers: [...buildEnsembleFacts().servers.slice(0, 2), down],
+  });
   expect(formatProblems(chooseMigrationDonor(headless).problems)).toEqual([
     expect.stringMatching(
       /^zk-old1, zk-old2, zk-old3: found no single leader: zk-old1 follower, zk-old2 leader, zk-old3 unanswered; /,
     ),
   ]);
-  const alone = buildFacts({
+  const alone = buildEnsembleFacts({
     servers: [
-      ...buildFacts().servers.slice(1, 2),
+      ...buildEnsembleFacts().servers.slice(1, 2),
       ...[1, 3].map((n) => ({ ...down, server: source.servers[n - 1]! })),
     ],
   });
@@ -58,7 +61,7 @@ test("refuses an ensemble without a single leader or with an unreachable host, a
     ),
   ]);
   const choice = chooseMigrationDonor(
-    buildFacts({ servers: [unreachable, ...buildFacts().servers.slice(1)] }),
+    buildEnsembleFacts({ servers: [unreachable, ...buildEnsembleFacts().servers.slice(1)] }),
   );
   expect(choice.chosen).toBeUndefined();
   expect(formatProblems(choice.problems)).toEqual([
@@ -67,12 +70,16 @@ test("refuses an ensemble without a single leader or with an unreachable host, a
 });
 
 test("tolerates one unreachable host of an ensemble that keeps serving, and reports each host if a quorum is unreachable", () => {
-  expect(checkQuorumServes(buildFacts())).toEqual([]);
-  expect(checkQuorumServes(buildFacts({ servers: [unreachable, ...buildFacts().servers.slice(1)] }))).toEqual(
-    [],
-  );
+  expect(checkQuorumServes(buildEnsembleFacts())).toEqual([]);
+  expect(
+    checkQuorumServes(
+      buildEnsembleFacts({ servers: [unreachable, ...buildEnsembleFacts().servers.slice(1)] }),
+    ),
+  ).toEqual([]);
   const another = { server: source.servers[2]!, unreachable: "no route" };
-  const minority = buildFacts({ servers: [unreachable, ...buildFacts().servers.slice(1, 2), another] });
+  const minority = buildEnsembleFacts({
+    servers: [unreachable, ...buildEnsembleFacts().servers.slice(1, 2), another],
+  });
   expect(formatProblems(checkQuorumServes(minority))).toEqual([
     expect.stringMatching(/^zk-old1: found that it cannot be asked over SSH: connection refused/),
     expect.stringMatching(/^zk-old3: found that it cannot be asked over SSH: no route/),
@@ -86,7 +93,7 @@ describe("the rollback", () => {
   test("does not choose a leader that serves from memory and has no files", async () => {
     const runtime = new FakeRuntime(source.servers.map(({ name }) => name));
     const choice = await chooseRollbackDonor(source.withHosts(runtime), {
-      ...buildFacts(),
+      ...buildEnsembleFacts(),
       acceptDataLoss: false,
     });
     expect(choice.chosen).toBeUndefined();
@@ -98,7 +105,7 @@ describe("the rollback", () => {
   test("reports a gap in the logs of the leader and of a follower, and advises how to avoid data loss", async () => {
     const runtime = new FakeRuntime(source.servers.map(({ name }) => name));
     const logs = [{ name: "log.1", bytes: 100 }];
-    const servers = buildFacts().servers.map(({ server, seen }) => {
+    const servers = buildEnsembleFacts().servers.map(({ server, seen }) => {
       const log = server.name === "zk-old3" ? encodeLog(1n, 2n, 3n) : encodeLog(1n, 3n);
       runtime.host(server.name).on(listFilesScript, () => ({ snapshots: [], logs }));
       Object.assign(runtime.host(server.name), {
@@ -107,7 +114,7 @@ describe("the rollback", () => {
       return { server, seen: { ...seen!, logs } };
     });
     const choice = await chooseRollbackDonor(source.withHosts(runtime), {
-      ...buildFacts({ servers }),
+      ...buildEnsembleFacts({ servers }),
       acceptDataLoss: false,
     });
     expect(choice.chosen?.donor).toBe("zk-old3");
@@ -155,7 +162,7 @@ test("reports directories that differ from the running server's, ignoring a trai
   expect(
     formatProblems(checkDataDirArguments(buildFactsWithConfig({ dataDir: "/data" }), source)),
   ).toHaveLength(2);
-  expect(checkDataDirArguments(buildFacts(), source)).toEqual([]);
+  expect(checkDataDirArguments(buildEnsembleFacts(), source)).toEqual([]);
 });
 
 test.each<[string[], string[], number, string[]]>([
@@ -167,13 +174,15 @@ test.each<[string[], string[], number, string[]]>([
 ])(
   "a leader with the snapshots %j, the logs %j and %d znodes has the problems %j",
   (snapshots, logs, nodeCount, codes) => {
-    const toFiles = (names: string[]) => names.map((name) => ({ name, bytes: 1 }));
+    const toStoredFiles = (names: string[]) => names.map((name) => ({ name, bytes: 1 }));
     const leader = buildServingFacts(source, "zk-old2", "leader", {
       answer: { kind: "serving", mode: "leader", version: "3.4.14", zxid: 0x200000005n, nodeCount },
-      snapshots: toFiles(snapshots),
-      logs: toFiles(logs),
+      snapshots: toStoredFiles(snapshots),
+      logs: toStoredFiles(logs),
     });
-    const problems = checkLeaderHasSnapshot(buildFacts({ servers: buildFacts().servers.with(1, leader) }));
+    const problems = checkLeaderHasSnapshot(
+      buildEnsembleFacts({ servers: buildEnsembleFacts().servers.with(1, leader) }),
+    );
     expect(problems.map(({ code }) => code)).toEqual(codes);
   },
 );

@@ -1,10 +1,10 @@
 import fc from "fast-check";
 import {
   isForeignWrite,
-  encodeMark,
-  createMilestone,
+  encodeZxidAsCxid,
+  createMilestoneRequest,
   CheckpointReader,
-  decodeMark,
+  decodeZxidFromCxid,
 } from "../../../../core/zookeeper/protocol/mark";
 import { OpCode } from "../../../../core/zookeeper/protocol/files/txn-types";
 
@@ -21,14 +21,14 @@ test("a mark decodes to the next zxid that has this mark", () => {
     fc.property(near, ({ epoch, counter, epochs, more }) => {
       const after = makeZxid(epoch, counter);
       const next = epochs === 0 ? makeZxid(epoch, counter + more) : makeZxid(epoch + epochs, more);
-      expect(encodeMark(next)).toBeLessThan(0);
-      expect(encodeMark(next)).toBeGreaterThanOrEqual(-(2 ** 31));
-      expect(decodeMark(encodeMark(next), after)).toBe(next);
+      expect(encodeZxidAsCxid(next)).toBeLessThan(0);
+      expect(encodeZxidAsCxid(next)).toBeGreaterThanOrEqual(-(2 ** 31));
+      expect(decodeZxidFromCxid(encodeZxidAsCxid(next), after)).toBe(next);
     }),
   );
 });
 
-function encodeHeader(clientId: bigint, cxid: number, type: number): Buffer {
+function encodeTxnHeader(clientId: bigint, cxid: number, type: number): Buffer {
   const bytes = Buffer.alloc(32);
   bytes.writeBigInt64BE(clientId);
   bytes.writeInt32BE(cxid, 8);
@@ -37,9 +37,13 @@ function encodeHeader(clientId: bigint, cxid: number, type: number): Buffer {
 }
 
 const encodeRelayedTxn = (originalZxid: bigint, type: number = OpCode.create) =>
-  encodeHeader(77n, encodeMark(originalZxid), type);
+  encodeTxnHeader(77n, encodeZxidAsCxid(originalZxid), type);
 const encodeMilestone = (position: bigint) =>
-  encodeHeader(createMilestone(position).session, createMilestone(position).cxid, OpCode.error);
+  encodeTxnHeader(
+    createMilestoneRequest(position).session,
+    createMilestoneRequest(position).cxid,
+    OpCode.error,
+  );
 
 function readCheckpoints(...payloads: readonly Buffer[]): CheckpointReader {
   const trail = new CheckpointReader();
@@ -75,8 +79,11 @@ describe("the relay's position in the destination's log", () => {
   });
 
   it("is reported together with the transactions of other writers", () => {
-    const [write, expiry] = [encodeHeader(5n, 3, OpCode.setData), encodeHeader(77n, 0, OpCode.closeSession)];
-    const harmless = [encodeHeader(5n, 0, OpCode.createSession), encodeHeader(5n, 4, OpCode.error)];
+    const [write, expiry] = [
+      encodeTxnHeader(5n, 3, OpCode.setData),
+      encodeTxnHeader(77n, 0, OpCode.closeSession),
+    ];
+    const harmless = [encodeTxnHeader(5n, 0, OpCode.createSession), encodeTxnHeader(5n, 4, OpCode.error)];
     expect(
       readCheckpoints(encodeMilestone(a), write, ...harmless, encodeRelayedTxn(b), expiry),
     ).toMatchObject({

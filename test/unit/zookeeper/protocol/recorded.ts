@@ -43,10 +43,10 @@ export function encodeLog(...zxids: readonly bigint[]): Buffer {
   const header = Buffer.alloc(16);
   header.write("ZKLG");
   header.writeInt32BE(2, 4);
-  return Buffer.concat([header, ...zxids.map(encodeRecord)]);
+  return Buffer.concat([header, ...zxids.map(encodeLogRecord)]);
 }
 
-function encodeRecord(zxid: bigint): Buffer {
+function encodeLogRecord(zxid: bigint): Buffer {
   const bytes = Buffer.alloc(12 + 36 + 1);
   bytes.writeInt32BE(36, 8);
   bytes.writeBigInt64BE(zxid, 12 + 12);

@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { END_AT_CUTOVER_TIMEOUT_MS } from "../../../../core/zookeeper/relay/sessions";
 import {
-  decodeOwnTimeout,
-  extendTimeout,
+  decodeOriginalTimeout,
+  extendSessionTimeout,
   SEEDED_SESSION_EXTENSION_MS,
   RELAYED_SESSION_EXTENSION_MS,
 } from "../../../../core/zookeeper/protocol/timeouts";
@@ -15,11 +15,11 @@ const ROUND_TIMEOUTS = fc.integer({ min: 1, max: 150_000 }).map((tens) => 10 * t
 test("a client's own timeout can be read back from the extended timeout", () => {
   fc.assert(
     fc.property(ROUND_TIMEOUTS, EXTENSIONS, (ownMs, extensionMs) => {
-      const storedMs = extendTimeout(ownMs, extensionMs);
+      const storedMs = extendSessionTimeout(ownMs, extensionMs);
       expect(storedMs).toBeGreaterThanOrEqual(extensionMs);
       expect(storedMs).not.toBe(END_AT_CUTOVER_TIMEOUT_MS);
-      expect(decodeOwnTimeout(storedMs) ?? storedMs).toBe(ownMs);
-      expect(decodeOwnTimeout(ownMs)).toBeUndefined();
+      expect(decodeOriginalTimeout(storedMs) ?? storedMs).toBe(ownMs);
+      expect(decodeOriginalTimeout(ownMs)).toBeUndefined();
     }),
   );
 });
@@ -27,8 +27,8 @@ test("a client's own timeout can be read back from the extended timeout", () => 
 test("extending twice equals extending once, so a replayed transaction equals its original", () => {
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 1_500_000 }), (ms) => {
-      const once = extendTimeout(ms, RELAYED_SESSION_EXTENSION_MS);
-      expect(extendTimeout(once, RELAYED_SESSION_EXTENSION_MS)).toBe(once);
+      const once = extendSessionTimeout(ms, RELAYED_SESSION_EXTENSION_MS);
+      expect(extendSessionTimeout(once, RELAYED_SESSION_EXTENSION_MS)).toBe(once);
     }),
   );
 });
@@ -37,5 +37,5 @@ test.each([
   [6_667, 6_660],
   [119_999, 119_990],
 ])("%i ms are restored as %i ms", (ownMs, restoredMs) => {
-  expect(decodeOwnTimeout(extendTimeout(ownMs, RELAYED_SESSION_EXTENSION_MS))).toBe(restoredMs);
+  expect(decodeOriginalTimeout(extendSessionTimeout(ownMs, RELAYED_SESSION_EXTENSION_MS))).toBe(restoredMs);
 });

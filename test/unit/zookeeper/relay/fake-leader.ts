@@ -15,7 +15,7 @@ jest.mock("../../../../core/zookeeper/relay/observe-commits", () => ({
   observeCommits: (_peers: unknown, options: ObserveCommitsOptions) => observeFakeLeader(options),
 }));
 jest.mock("../../../../core/zookeeper/relay/status", () => ({
-  readReplicationStatus: async (_peers: unknown, seed: bigint) => readStatus(seed),
+  readReplicationStatus: async (_peers: unknown, seed: bigint) => readFakeReplicationStatus(seed),
 }));
 
 /** The fake leader's state, which is reset before each test. */
@@ -28,7 +28,7 @@ export const leader = {
 beforeEach(() => Object.assign(leader, { log: [], alter: undefined }));
 
 /** Derives the relay's position and the open sessions from the log, as `relay/status.ts` does. */
-export function readStatus(seed: bigint) {
+export function readFakeReplicationStatus(seed: bigint) {
   const [checkpoints, sessions] = [new CheckpointReader(), new SessionTable()];
   for (const payload of leader.log) {
     checkpoints.add(payload);
@@ -43,7 +43,7 @@ async function* observeFakeLeader({ signal, onReady }: ObserveCommitsOptions): A
   const commits = new EventEmitter();
   const committed = on(commits, "commit", { signal });
   const send = (packets: Buffer) => {
-    for (const request of parseRequests(packets)) commits.emit("commit", commit(request));
+    for (const request of parseRequests(packets)) commits.emit("commit", commitRequest(request));
   };
   onReady?.({ send, touchSessions() {} } as unknown as Observer);
   try {
@@ -68,7 +68,7 @@ function* parseRequests(packets: Buffer): Generator<Buffer> {
 }
 
 /** Converts a request (long session, int cxid, int type, body) to a transaction, and appends it to the leader's log. */
-function commit(request: Buffer): Buffer {
+function commitRequest(request: Buffer): Buffer {
   const header = Buffer.alloc(32);
   request.copy(header, 0, 0, 12);
   header.writeBigInt64BE(BigInt(leader.log.length + 1), 12);

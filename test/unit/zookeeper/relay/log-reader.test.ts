@@ -42,9 +42,10 @@ class FakeServer {
   }
 }
 
-const listZxids = (epoch: bigint, from: number, to: number) =>
+const listZxidRange = (epoch: bigint, from: number, to: number) =>
   Array.from({ length: to - from + 1 }, (_, index) => epoch + BigInt(from + index));
-const encodeLogRange = (epoch: bigint, from: number, to: number) => encodeLog(...listZxids(epoch, from, to));
+const encodeLogRange = (epoch: bigint, from: number, to: number) =>
+  encodeLog(...listZxidRange(epoch, from, to));
 const createReader = (files: Record<string, Buffer>, last: bigint) =>
   new LogReader(new FakeServer(files).server, last);
 const SNAPSHOT = Buffer.alloc(0);
@@ -62,8 +63,11 @@ test("reads across several logs and an election, and stops at the committed zxid
     "log.600000001": encodeLogRange(E6, 1, 5),
   };
   const reader = createReader(files, E5 + 8n);
-  expect(await collectZxids(reader.upTo(E6 + 2n))).toEqual([...listZxids(E5, 9, 12), ...listZxids(E6, 1, 2)]);
-  expect(await collectZxids(reader.readRemaining())).toEqual(listZxids(E6, 3, 5));
+  expect(await collectZxids(reader.upTo(E6 + 2n))).toEqual([
+    ...listZxidRange(E5, 9, 12),
+    ...listZxidRange(E6, 1, 2),
+  ]);
+  expect(await collectZxids(reader.readRemaining())).toEqual(listZxidRange(E6, 3, 5));
   expect(reader.position).toEqual({ log: "log.600000001", bytes: files["log.600000001"].length });
 });
 
@@ -76,7 +80,7 @@ test("reads a log that grows by a few bytes at a time and rolls between two poll
     fake.files = { "log.500000001": whole.subarray(0, written) };
     if (written >= whole.length) fake.files["log.500000005"] = encodeLogRange(E5, 5, 6);
   };
-  expect(await collectZxids(new LogReader(fake.server, E5).upTo(E5 + 6n))).toEqual(listZxids(E5, 1, 6));
+  expect(await collectZxids(new LogReader(fake.server, E5).upTo(E5 + 6n))).toEqual(listZxidRange(E5, 1, 6));
 });
 
 test("reads a log and a record that are each longer than one read", async () => {
@@ -87,28 +91,31 @@ test("reads a log and a record that are each longer than one read", async () => 
   frame.writeInt32BE(payload.length, 8);
   const long = Buffer.concat([encodeLogRange(E5, 1, 30_000), frame, payload, Buffer.from([0x42])]);
   const reader = createReader({ "log.500000001": long }, E5 + 29_999n);
-  expect(await collectZxids(reader.readRemaining())).toEqual(listZxids(E5, 30_000, 30_001));
+  expect(await collectZxids(reader.readRemaining())).toEqual(listZxidRange(E5, 30_000, 30_001));
 });
 
 test("transactions that are logged twice are read once", async () => {
   const reader = createReader(
-    { "log.500000001": encodeLog(...listZxids(E5, 1, 4), ...listZxids(E5, 3, 6)) },
+    { "log.500000001": encodeLog(...listZxidRange(E5, 1, 4), ...listZxidRange(E5, 3, 6)) },
     E5 + 1n,
   );
-  expect(await collectZxids(reader.upTo(E5 + 6n))).toEqual(listZxids(E5, 2, 6));
+  expect(await collectZxids(reader.upTo(E5 + 6n))).toEqual(listZxidRange(E5, 2, 6));
 });
 
 test("uncommitted transactions are not read, so the server may truncate them", async () => {
   const fake = new FakeServer({ "log.500000001": encodeLogRange(E5, 1, 9) });
   const reader = new LogReader(fake.server, E5);
-  expect(await collectZxids(reader.upTo(E5 + 3n))).toEqual(listZxids(E5, 1, 3));
-  fake.files = { "log.500000001": encodeLog(...listZxids(E5, 1, 4), ...listZxids(E6, 1, 2)) };
-  expect(await collectZxids(reader.upTo(E6 + 2n))).toEqual([E5 + 4n, ...listZxids(E6, 1, 2)]);
+  expect(await collectZxids(reader.upTo(E5 + 3n))).toEqual(listZxidRange(E5, 1, 3));
+  fake.files = { "log.500000001": encodeLog(...listZxidRange(E5, 1, 4), ...listZxidRange(E6, 1, 2)) };
+  expect(await collectZxids(reader.upTo(E6 + 2n))).toEqual([E5 + 4n, ...listZxidRange(E6, 1, 2)]);
 });
 
 test("reading up to an empty epoch stops at the end of the previous epoch", async () => {
   for (const later of [[], [E6 + 1n]]) {
-    const reader = createReader({ "log.500000001": encodeLog(...listZxids(E5, 1, 3), ...later) }, E5 + 2n);
+    const reader = createReader(
+      { "log.500000001": encodeLog(...listZxidRange(E5, 1, 3), ...later) },
+      E5 + 2n,
+    );
     expect(await collectZxids(reader.upTo(E6))).toEqual([E5 + 3n]);
   }
 });
@@ -118,14 +125,14 @@ test("continues with the next log if a fully read log is purged", async () => {
   const reader = new LogReader(fake.server, E5);
   await collectZxids(reader.upTo(E5 + 3n));
   fake.files = { "log.500000004": encodeLogRange(E5, 4, 5) };
-  expect(await collectZxids(reader.upTo(E5 + 5n))).toEqual(listZxids(E5, 4, 5));
+  expect(await collectZxids(reader.upTo(E5 + 5n))).toEqual(listZxidRange(E5, 4, 5));
 });
 
 test("a bookmark saves reading what comes before", async () => {
   const damaged = Buffer.from(encodeLogRange(E5, 1, 9)).fill(1, 16, 100);
   const known = { log: "log.500000001", bytes: encodeLogRange(E5, 1, 6).length };
   const reader = new LogReader(new FakeServer({ [known.log]: damaged }).server, E5 + 7n, known);
-  expect(await collectZxids(reader.readRemaining())).toEqual(listZxids(E5, 8, 9));
+  expect(await collectZxids(reader.readRemaining())).toEqual(listZxidRange(E5, 8, 9));
 });
 
 const AROUND_ELECTION = {
@@ -182,7 +189,7 @@ describe("an ensemble", () => {
     );
   }
 
-  async function readUpTo(fakes: readonly FakeServer[], last: bigint): Promise<bigint[]> {
+  async function tailLogsUpToZxid(fakes: readonly FakeServer[], last: bigint): Promise<bigint[]> {
     const controller = new AbortController();
     const zxids: bigint[] = [];
     const committed = new LogTailer(
@@ -200,14 +207,14 @@ describe("an ensemble", () => {
 
   test("reads from a follower's log what the leader's log lacks", async () => {
     const whole = { ...AROUND_ELECTION, "log.500000001": encodeLogRange(E5, 1, 5) };
-    expect(await readUpTo(createFakeServers(LAGGED, LAGGED, whole), E7 + 3n)).toEqual([
-      ...listZxids(E5, 3, 5),
-      ...listZxids(E7, 1, 3),
+    expect(await tailLogsUpToZxid(createFakeServers(LAGGED, LAGGED, whole), E7 + 3n)).toEqual([
+      ...listZxidRange(E5, 3, 5),
+      ...listZxidRange(E7, 1, 3),
     ]);
   });
 
   test("refuses if no server's log has the next transaction", () =>
-    expect(readUpTo(createFakeServers(LAGGED, LAGGED), E7 + 3n)).rejects.toThrow(
+    expect(tailLogsUpToZxid(createFakeServers(LAGGED, LAGGED), E7 + 3n)).rejects.toThrow(
       /^zk-old1:.*\[live-log-gap\]$/,
     ));
 });

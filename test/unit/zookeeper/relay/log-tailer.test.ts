@@ -12,7 +12,7 @@ afterEach(() => jest.restoreAllMocks());
  * Tails a log from zxid 5, while the fake leader reports each of `zxids` in turn as its last committed zxid, 4 s apart.
  * @returns how many transactions were read
  */
-async function readWhileLeaderReports(...zxids: number[]): Promise<number> {
+async function countTxnsReadWhileLeaderReportsZxids(...zxids: number[]): Promise<number> {
   let nowMs = 0;
   jest.spyOn(performance, "now").mockImplementation(() => nowMs);
   const finished = new AbortController();
@@ -33,9 +33,11 @@ async function readWhileLeaderReports(...zxids: number[]): Promise<number> {
 }
 
 test("waits for a leader that has logged a transaction, but not yet committed it", async () => {
-  expect(await readWhileLeaderReports(4, 4, 6)).toBe(1);
+  expect(await countTxnsReadWhileLeaderReportsZxids(4, 4, 6)).toBe(1);
 });
 
 test("refuses a leader that stays behind what was read, since that was never committed", async () => {
-  await expect(readWhileLeaderReports(4, 4, 4, 4, 4)).rejects.toMatchObject({ code: "live-leader-behind" });
+  await expect(countTxnsReadWhileLeaderReportsZxids(4, 4, 4, 4, 4)).rejects.toMatchObject({
+    code: "live-leader-behind",
+  });
 });

@@ -10,7 +10,7 @@ import { streamInChunks } from "../protocol/recorded";
 const EPOCH = 5n << 32n;
 
 function encodeTxn(zxid: bigint): Buffer {
-  return new JuteWriter().long(1n).int(1).long(zxid).long(0n).int(-11).frame().subarray(4);
+  return new JuteWriter().long(1n).int(1).long(zxid).long(0n).int(-11).toFramedBytes().subarray(4);
 }
 
 interface FakeConnection {
@@ -125,7 +125,7 @@ test("the observer acknowledges newLeader and upToDate, but never a proposal", a
   const reader = new JuteStream("sent", streamInChunks(Buffer.concat(sent)));
   const answers = [];
   while (await reader.fill(1)) answers.push(await readPacket(reader));
-  const kept = new JuteWriter().long(7n).int(60_000).frame().subarray(4);
+  const kept = new JuteWriter().long(7n).int(60_000).toFramedBytes().subarray(4);
   expect(answers).toEqual([
     expect.objectContaining({ type: PacketType.observerInfo }),
     expect.objectContaining({ type: PacketType.ackEpoch, zxid: EPOCH + 1n }),

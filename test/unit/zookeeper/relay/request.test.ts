@@ -6,17 +6,17 @@ import { encodeRequestBody } from "../../../../core/zookeeper/relay/request";
 import { normalizeTxn, isFailedTxn } from "../../../../core/zookeeper/protocol/transaction";
 import { streamInChunks, readRecordedFile } from "../protocol/recorded";
 
-const encodeBytes = (fill: (to: JuteWriter) => void) => {
+const encodeWithJuteWriter = (fill: (to: JuteWriter) => void) => {
   const writer = new JuteWriter();
   fill(writer);
-  return writer.frame().subarray(4);
+  return writer.toFramedBytes().subarray(4);
 };
 const writeOpenAcl = (to: JuteWriter) => to.int(1).int(31).string("world").string("anyone");
 const writeDigest = (to: JuteWriter) => to.int(2).long(0x1234567890n);
 
 /** Encodes a transaction as a leader sends it. From 3.6 on, a digest is appended. */
-function encodePayload(type: number, body: (to: JuteWriter) => void, digest = false): Buffer {
-  return encodeBytes((to) => {
+function encodeTxnPayload(type: number, body: (to: JuteWriter) => void, digest = false): Buffer {
+  return encodeWithJuteWriter((to) => {
     to.long(0x77n).int(5).long(0x100000009n).long(1_700_000_000_000n).int(type);
     body(to);
     if (digest) writeDigest(to);
@@ -25,9 +25,9 @@ function encodePayload(type: number, body: (to: JuteWriter) => void, digest = fa
 
 type Write = (to: JuteWriter) => void;
 const writeZnode = (to: JuteWriter) => writeOpenAcl(to.string("/a/b-0000000007").buffer(Buffer.from("x")));
-const writeParts = (to: JuteWriter, ...list: [number, Write][]) =>
-  to.vector(list, ([type, body]) => to.int(type).buffer(encodeBytes(body)));
-const writeMultiPart = (to: JuteWriter, type: number, body: Write) => {
+const writeMultiTxnParts = (to: JuteWriter, ...list: [number, Write][]) =>
+  to.vector(list, ([type, body]) => to.int(type).buffer(encodeWithJuteWriter(body)));
+const writeMultiRequestPart = (to: JuteWriter, type: number, body: Write) => {
   to.int(type).boolean(false).int(-1);
   body(to);
 };
@@ -134,7 +134,7 @@ const TABLE: Row[] = [
     txn: [
       OpCode.multi,
       (to) =>
-        writeParts(
+        writeMultiTxnParts(
           to,
           [OpCode.create2, (part) => writeZnode(part).boolean(false).int(3)],
           [OpCode.check, (part) => part.string("/a").int(4)],
@@ -145,10 +145,12 @@ const TABLE: Row[] = [
     request: [
       OpCode.multi,
       (to) => {
-        writeMultiPart(to, OpCode.create, (part) => writeZnode(part).int(0));
-        writeMultiPart(to, OpCode.check, (part) => part.string("/a").int(3));
-        writeMultiPart(to, OpCode.setData, (part) => part.string("/a").buffer(Buffer.from("y")).int(4));
-        writeMultiPart(to, OpCode.delete, (part) => part.string("/b").int(-1));
+        writeMultiRequestPart(to, OpCode.create, (part) => writeZnode(part).int(0));
+        writeMultiRequestPart(to, OpCode.check, (part) => part.string("/a").int(3));
+        writeMultiRequestPart(to, OpCode.setData, (part) =>
+          part.string("/a").buffer(Buffer.from("y")).int(4),
+        );
+        writeMultiRequestPart(to, OpCode.delete, (part) => part.string("/b").int(-1));
         to.int(-1).boolean(true).int(-1);
       },
     ],
@@ -162,10 +164,10 @@ describe("the request that leads to a transaction", () => {
       [true, newer],
     ] as const) {
       for (const digest of [false, true]) {
-        const txn = normalizeTxn(knowsContainers, encodePayload(type, body, digest));
+        const txn = normalizeTxn(knowsContainers, encodeTxnPayload(type, body, digest));
         expect([getTxnTypeName(txn.type), encodeRequestBody(txn)]).toEqual([
           getTxnTypeName(requestType),
-          encodeBytes(requestBody),
+          encodeWithJuteWriter(requestBody),
         ]);
       }
     }
@@ -177,11 +179,16 @@ describe("the request that leads to a transaction", () => {
     [
       "a multi of which a part failed",
       OpCode.multi,
-      (to) => writeParts(to, [OpCode.error, (part) => part.int(0)], [OpCode.error, (part) => part.int(-103)]),
+      (to) =>
+        writeMultiTxnParts(
+          to,
+          [OpCode.error, (part) => part.int(0)],
+          [OpCode.error, (part) => part.int(-103)],
+        ),
     ],
   ])("no request is sent for %s", (_, type, body) => {
     for (const knowsContainers of [false, true]) {
-      expect(isFailedTxn(normalizeTxn(knowsContainers, encodePayload(type, body, true)))).toBe(true);
+      expect(isFailedTxn(normalizeTxn(knowsContainers, encodeTxnPayload(type, body, true)))).toBe(true);
     }
   });
 });

@@ -2,25 +2,25 @@
 import { connect, createServer, type AddressInfo } from "node:net";
 import { JuteWriter } from "../../../../core/zookeeper/protocol/client/jute";
 import { BrokenFileError } from "../../../../core/zookeeper/protocol/files/broken-file";
-import { describeSnapshot } from "../../../../core/zookeeper/protocol/files/rewrite-snapshot";
+import { summarizeSnapshot } from "../../../../core/zookeeper/protocol/files/rewrite-snapshot";
 import { TreeSummarizer } from "../../../../core/zookeeper/protocol/files/tree-summary";
 import { toEnsemble } from "../../../../core/zookeeper/server/build-ensemble";
 import { findQuorumAddress, readServedTree } from "../../../../core/zookeeper/relay/served-tree";
 import { streamInChunks, readRecordedFile } from "../protocol/recorded";
 import { buildRunningConfig, EXISTING_ENSEMBLE, buildServingFacts } from "../samples";
 import type { Server } from "../../../../core/zookeeper/server/ensemble";
-import { parseExisting } from "../../inputs";
+import { parseExistingEnsemble } from "../../inputs";
 
 const HEADER_BYTES = 16;
 const SEAL_BYTES = 13;
-const buildPacket = (type: number, data: Buffer | null = null) =>
-  new JuteWriter().int(type).long(0x100000007n).buffer(data).int(-1).frame().subarray(4);
+const encodeQuorumPacket = (type: number, data: Buffer | null = null) =>
+  new JuteWriter().int(type).long(0x100000007n).buffer(data).int(-1).toFramedBytes().subarray(4);
 
 /** @param end the bytes that the leader sends after the tree */
-async function readFromFakeLeader(tree: Buffer, end: string, snap = 15) {
+async function readTreeFromFakeLeader(tree: Buffer, end: string, snap = 15) {
   const leader = createServer((socket) => {
-    socket.write(buildPacket(17, Buffer.from([0, 1, 0, 0])));
-    socket.end(Buffer.concat([buildPacket(snap), tree, Buffer.from(end)]));
+    socket.write(encodeQuorumPacket(17, Buffer.from([0, 1, 0, 0])));
+    socket.end(Buffer.concat([encodeQuorumPacket(snap), tree, Buffer.from(end)]));
   });
   await new Promise<void>((resolve) => leader.listen(0, "127.0.0.1", resolve));
   const { port } = leader.address() as AddressInfo;
@@ -44,23 +44,25 @@ describe("a tree from a leader", () => {
   const bytes = readRecordedFile("3.4.14", "snapshot.4a");
 
   it("equals the tree in the leader's snapshot", async () => {
-    const { summary, seal } = await describeSnapshot("s", streamInChunks(bytes));
+    const { summary, seal } = await summarizeSnapshot("s", streamInChunks(bytes));
     const tree = bytes.subarray(HEADER_BYTES, seal.treeBytes - SEAL_BYTES);
-    expect(await readFromFakeLeader(tree, "\0\0\0\nBenWasHere")).toEqual({ zxid: 0x100000007n, summary });
+    expect(await readTreeFromFakeLeader(tree, "\0\0\0\nBenWasHere")).toEqual({ zxid: 0x100000007n, summary });
   });
 
   it("is rejected if it ends early", async () => {
-    await expect(readFromFakeLeader(bytes.subarray(HEADER_BYTES, 5000), "")).rejects.toThrow(BrokenFileError);
+    await expect(readTreeFromFakeLeader(bytes.subarray(HEADER_BYTES, 5000), "")).rejects.toThrow(
+      BrokenFileError,
+    );
   });
 
   it("is reported as missing if another packet arrives instead", async () => {
-    await expect(readFromFakeLeader(Buffer.alloc(0), "", 13)).rejects.toThrow(
+    await expect(readTreeFromFakeLeader(Buffer.alloc(0), "", 13)).rejects.toThrow(
       "found a packet of type 13 for an observer, expected 15",
     );
   });
 });
 
-const side = toEnsemble("source", parseExisting(EXISTING_ENSEMBLE));
+const side = toEnsemble("source", parseExistingEnsemble(EXISTING_ENSEMBLE));
 const buildLeaderFacts = (config: Record<string, string>, mode: "leader" | "standalone" = "leader") =>
   buildServingFacts(side, "zk-old1", mode, { config: buildRunningConfig(config, "/etc/zoo.cfg") });
 

@@ -18,7 +18,7 @@ beforeEach(() => (root = mkdtempSync(join(tmpdir(), "backup-"))));
 afterEach(() => rmSync(root, { recursive: true }));
 
 describe.each(["data", "logs"])("with the logs in %s", (logs) => {
-  const buildBackup = () => ({ dataDir: join(root, "data"), dataLogDir: join(root, logs), run: "r" });
+  const buildBackupParams = () => ({ dataDir: join(root, "data"), dataLogDir: join(root, logs), run: "r" });
   const listFileNames = () =>
     readdirSync(root, { recursive: true, encoding: "utf8" })
       .filter((path) => /\/(snapshot|log)\./.test(path))
@@ -34,26 +34,26 @@ describe.each(["data", "logs"])("with the logs in %s", (logs) => {
 
   test("restores the original files, and deletes a copy that no server has written to", async () => {
     createFiles("snapshot.1", "log.1");
-    await backUpVersionDirs(host, buildBackup());
-    await disableServer(host, { ...buildBackup(), alone: true });
-    expect([await observeBackup(host, buildBackup()), await hasBackup(host, buildBackup())]).toEqual([
-      "empty",
-      true,
-    ]);
+    await backUpVersionDirs(host, buildBackupParams());
+    await disableServer(host, { ...buildBackupParams(), alone: true });
+    expect([
+      await observeBackup(host, buildBackupParams()),
+      await hasBackup(host, buildBackupParams()),
+    ]).toEqual(["empty", true]);
     createFiles("snapshot.2");
-    await restoreVersionDirs(host, buildBackup());
-    await restoreVersionDirs(host, buildBackup());
+    await restoreVersionDirs(host, buildBackupParams());
+    await restoreVersionDirs(host, buildBackupParams());
     expect(listFileNames()).toEqual(["version-2/log.1", "version-2/snapshot.1"]);
-    expect(await hasBackup(host, buildBackup())).toBe(false);
+    expect(await hasBackup(host, buildBackupParams())).toBe(false);
   });
 
   test("keeps directories with logs when the run starts over and when it is undone", async () => {
     for (const dir of ["data", logs]) mkdirSync(join(root, dir), { recursive: true });
-    await backUpVersionDirs(host, buildBackup());
+    await backUpVersionDirs(host, buildBackupParams());
     createFiles("snapshot.2", "log.2");
-    await backUpVersionDirs(host, buildBackup());
+    await backUpVersionDirs(host, buildBackupParams());
     createFiles("snapshot.3", "log.3");
-    await restoreVersionDirs(host, buildBackup());
+    await restoreVersionDirs(host, buildBackupParams());
     expect(listFileNames()).toEqual([
       "version-2.aside-r.1/log.2",
       "version-2.aside-r.1/snapshot.2",

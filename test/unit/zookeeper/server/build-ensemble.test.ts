@@ -31,14 +31,14 @@ test("a managed ensemble runs zkServer.sh as its own user, or uses systemd", () 
 
 test("a managed ensemble has a digest log only if its servers compute digests", () => {
   const log = "/alidata1/log/zookeeper/zookeeper.log";
-  const getDigestLog = (change: Partial<EnsembleInput>) =>
+  const getDigestLogPath = (change: Partial<EnsembleInput>) =>
     toEnsemble("target", buildEnsembleArgs(change)).managed?.digestLog;
-  expect(getDigestLog({})).toBe(log);
-  expect(getDigestLog({ version: "3.5.9" })).toBeUndefined();
-  expect(getDigestLog({ zooCfg: { "digest.enabled": "false" } })).toBeUndefined();
+  expect(getDigestLogPath({})).toBe(log);
+  expect(getDigestLogPath({ version: "3.5.9" })).toBeUndefined();
+  expect(getDigestLogPath({ zooCfg: { "digest.enabled": "false" } })).toBeUndefined();
   const flags = ["-Xss1m -Dzookeeper.digest.enabled=false"];
-  expect(getDigestLog({ jvm: { flags } })).toBeUndefined();
-  expect(getDigestLog({ jvm: { flags }, zooCfg: { "digest.enabled": "true" } })).toBe(log);
+  expect(getDigestLogPath({ jvm: { flags } })).toBeUndefined();
+  expect(getDigestLogPath({ jvm: { flags }, zooCfg: { "digest.enabled": "true" } })).toBe(log);
 });
 
 test("a managed ensemble knows the content of its /zookeeper/config", () => {
@@ -56,7 +56,7 @@ test("an existing ensemble uses its owners' commands, and the observed limits or
     juteMaxBuffer: 0xfffff,
     extendedTypes: false,
   });
-  expect(toEnsemble("source", parsed).with({ juteMaxBuffer: 9, extendedTypes: true })).toMatchObject({
+  expect(toEnsemble("source", parsed).withTraits({ juteMaxBuffer: 9, extendedTypes: true })).toMatchObject({
     juteMaxBuffer: 9,
     extendedTypes: true,
   });

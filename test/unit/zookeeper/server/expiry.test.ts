@@ -3,7 +3,11 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { toEnsemble } from "../../../../core/zookeeper/server/build-ensemble";
-import { readExpiryScript, restartWithExpiry, type Expiry } from "../../../../core/zookeeper/server/expiry";
+import {
+  readExpiryScript,
+  restartWithExpiryMode,
+  type Expiry,
+} from "../../../../core/zookeeper/server/expiry";
 import { startScript } from "../../../../core/zookeeper/server/start-server";
 import { awaitStopScript, stopScript } from "../../../../core/zookeeper/server/stop-server";
 import { start, startStep } from "../../../../core/zookeeper/steps/service/start";
@@ -23,7 +27,7 @@ describe("the start script, in a real shell with a fake systemctl", () => {
   afterEach(() => rmSync(units, { recursive: true }));
 
   /** @returns the calls of systemctl, and the drop-ins that it had loaded when the unit was started */
-  async function runStart(expiry: Expiry, { unitEnvironment = "", exitCode = 0 } = {}) {
+  async function runStartScript(expiry: Expiry, { unitEnvironment = "", exitCode = 0 } = {}) {
     const systemctl = `systemctl() {
       echo "$1" >> ${units}/calls
       case $1 in
@@ -49,14 +53,14 @@ describe("the start script, in a real shell with a fake systemctl", () => {
   }
 
   test("gives the flag to the server's unit alone, and only for that start", async () => {
-    const { startedWith, calls } = await runStart("suspended");
+    const { startedWith, calls } = await runStartScript("suspended");
     expect(startedWith).toBe(`[Service]\nEnvironment=_JAVA_OPTIONS=${FLAG}\n`);
     expect(calls).not.toContain("set-environment");
     expect(readFileSync(join(units, "loaded"), "utf8")).toBe("");
   });
 
   test("removes the drop-in and keeps the exit code if the start fails", async () => {
-    await expect(runStart("suspended", { exitCode: 5 })).rejects.toMatchObject({ exitCode: 5 });
+    await expect(runStartScript("suspended", { exitCode: 5 })).rejects.toMatchObject({ exitCode: 5 });
     expect(existsSync(join(units, "zk.service.d"))).toBe(false);
   });
 
@@ -64,11 +68,13 @@ describe("the start script, in a real shell with a fake systemctl", () => {
     mkdirSync(join(units, "zk.service.d"));
     for (const file of ["zk.service.d/pulumi-zookeeper-expiry.conf", "loaded"])
       writeFileSync(join(units, file), FLAG);
-    expect((await runStart("normal")).startedWith).toBe("");
+    expect((await runStartScript("normal")).startedWith).toBe("");
   });
 
   test("does not replace the unit's own _JAVA_OPTIONS", async () => {
-    expect((await runStart("suspended", { unitEnvironment: "_JAVA_OPTIONS=-Xmx8g" })).startedWith).toBe("");
+    expect((await runStartScript("suspended", { unitEnvironment: "_JAVA_OPTIONS=-Xmx8g" })).startedWith).toBe(
+      "",
+    );
   });
 
   test("passes the flag to a start command that is not a unit", async () => {
@@ -86,7 +92,7 @@ test("the unit is known for an installed ensemble, and for a discovered one with
 });
 
 /** Sets up fake servers zk1, zk2, … that keep their role across a restart. The running servers start with `expiry`. */
-function setUp(states: readonly FakeServerState[], expiry: Expiry) {
+function setUpFakeServers(states: readonly FakeServerState[], expiry: Expiry) {
   const names = states.map((_, index) => `zk${index + 1}`);
   const runtime = new FakeRuntime(names).withArguments({ ensemble: (side) => fakeEnsemble(side, names) });
   const expiries = new Map<string, Expiry>();
@@ -119,7 +125,7 @@ test.each<[string, Expiry, boolean, true | undefined]>([
   ["replicates a tree without containers", "normal", true, undefined],
   ["does not replicate", "normal", false, true],
 ])("a server that %s is started with %s expiry", async (_, expected, follows, hasExpiring) => {
-  const { runtime, ensemble, expiries } = setUp(["stopped"], "normal");
+  const { runtime, ensemble, expiries } = setUpFakeServers(["stopped"], "normal");
   const sums = { znodes: 5, digest: "1", aclDigest: "1", dataBytes: 0, sessions: 0, ephemerals: 0 };
   const distributed = { ...sums, name: "snapshot.1", sha256: "", zxid: "1", hasExpiring };
   const context = createTestContext(
@@ -146,19 +152,19 @@ test.each<[readonly FakeServerState[], readonly string[]]>([
   [["leader", "follower", "stopped"], []],
   [["leader", "follower", "stopped", "observer", "observer"], []],
 ])("resuming the expiry on %j restarts %j", async (states, expected) => {
-  const { ensemble, restarted } = setUp(states, "suspended");
-  await restartWithExpiry(ensemble, "normal", () => undefined);
+  const { ensemble, restarted } = setUpFakeServers(states, "suspended");
+  await restartWithExpiryMode(ensemble, "normal", () => undefined);
   expect(restarted).toEqual(expected);
 });
 
 test("a replicating ensemble is restarted even without a server to spare, since it has no clients", async () => {
-  const { ensemble, restarted } = setUp(["leader", "follower", "stopped"], "normal");
-  await restartWithExpiry(ensemble, "suspended", () => undefined);
+  const { ensemble, restarted } = setUpFakeServers(["leader", "follower", "stopped"], "normal");
+  await restartWithExpiryMode(ensemble, "suspended", () => undefined);
   expect(restarted).toEqual(["zk2", "zk1"]);
 });
 
 test("restarts that would cost the quorum are postponed with a warning, and stay due", async () => {
-  const { runtime, ensemble } = setUp(["leader", "follower", "stopped"], "suspended");
+  const { runtime, ensemble } = setUpFakeServers(["leader", "follower", "stopped"], "suspended");
   const say = jest.fn();
   const context = { ...createTestContext(resumeExpiryStep(ensemble, ["zk1", "zk2"]), runtime), log: say };
   await resumeExpiry.handler.apply(context);

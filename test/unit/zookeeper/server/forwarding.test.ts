@@ -1,5 +1,5 @@
 /** Tests parsing the clients that nftables has recorded, and refusing clients that cannot be forwarded. */
-import { checkIpv4 } from "../../../../core/migration/preflight/check-forwarding";
+import { checkClientsUseIpv4 } from "../../../../core/migration/preflight/check-forwarding";
 import { parseRecentClient } from "../../../../core/host/firewall/forwarding";
 
 test.each([
@@ -14,7 +14,7 @@ test("a client over IPv6 is refused", () => {
     own: { address, port: 2181 },
     peer: { address, port: 40000 },
   });
-  expect(checkIpv4([buildClient("192.0.2.7"), buildClient("2001:db8::7")]).map(({ where }) => where)).toEqual(
-    ["2001:db8::7"],
-  );
+  expect(
+    checkClientsUseIpv4([buildClient("192.0.2.7"), buildClient("2001:db8::7")]).map(({ where }) => where),
+  ).toEqual(["2001:db8::7"]);
 });

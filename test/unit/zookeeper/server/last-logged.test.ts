@@ -7,9 +7,9 @@ import { readLastLoggedZxid } from "../../../../core/zookeeper/server/last-logge
 import { fakeEnsemble, FakeRuntime } from "../../runtime";
 import { encodeLog, readRecordedFile } from "../protocol/recorded";
 import { FakeDiskHost } from "../steps/fake-disk-host";
-import { buildLog } from "../steps/fenced-source";
+import { buildLogUpToZxid } from "../steps/fenced-source";
 
-function setUp(files: Readonly<Record<string, Buffer>>) {
+function setUpServerWithFiles(files: Readonly<Record<string, Buffer>>) {
   const runtime = new FakeRuntime([]);
   const host = new FakeDiskHost("zk1", files);
   runtime.hosts.set("zk1", host);
@@ -24,7 +24,7 @@ function buildLogWithData(data: Buffer): Buffer {
   const writer = new TailWriter("log.1", { after: 0n, sessions: [], unknown: new Set(), now: 0 });
   const header = new JuteWriter().long(1n).int(1).long(1n).long(0n).int(OpCode.setData);
   writer.add(toUnframedBytes(header.string("/large").buffer(data).int(0)));
-  return Buffer.concat(writer.take());
+  return Buffer.concat(writer.takeOutput());
 }
 
 const EMPTY = Buffer.alloc(0);
@@ -36,8 +36,12 @@ test.each<[string, Record<string, Buffer>, bigint]>([
     0x51n,
   ],
   ["no files", {}, 0n],
-  ["a snapshot that the leader sent after the last log", { "log.1": buildLog(4), "snapshot.9": EMPTY }, 9n],
-  ["a snapshot of an empty epoch", { "log.1": buildLog(4), "snapshot.100000000": EMPTY }, 4n],
+  [
+    "a snapshot that the leader sent after the last log",
+    { "log.1": buildLogUpToZxid(4), "snapshot.9": EMPTY },
+    9n,
+  ],
+  ["a snapshot of an empty epoch", { "log.1": buildLogUpToZxid(4), "snapshot.100000000": EMPTY }, 4n],
   ["a last record that is very large", { "log.1": buildLogWithData(Buffer.alloc(100_000, 1)) }, 1n],
   [
     "znode data that looks like log records",
@@ -45,11 +49,11 @@ test.each<[string, Record<string, Buffer>, bigint]>([
     1n,
   ],
 ])("%s", async (_, files, expected) => {
-  expect(await readLastLoggedZxid(setUp(files).server)).toBe(expected);
+  expect(await readLastLoggedZxid(setUpServerWithFiles(files).server)).toBe(expected);
 });
 
 test("reads only the end of a long log, because writes are paused meanwhile", async () => {
-  const { host, server } = setUp({ "log.1": buildLog(2000) });
+  const { host, server } = setUpServerWithFiles({ "log.1": buildLogUpToZxid(2000) });
   const readStream = jest.spyOn(host, "readStream");
   expect(await readLastLoggedZxid(server)).toBe(2000n);
   expect(readStream.mock.calls).toEqual([

@@ -12,7 +12,7 @@ let directory: string;
 beforeEach(() => (directory = mkdtempSync(join(tmpdir(), "relay-output-"))));
 afterEach(() => rmSync(directory, { recursive: true }));
 
-function runInShell(startCommand: string) {
+function runStartCommandInShell(startCommand: string) {
   const { text, args } = startScript.render({ dataDir: directory, port: 1, startCommand });
   return spawnSync("sh", ["-c", text, "sh", ...args], { cwd: directory, encoding: "utf8", timeout: 20_000 });
 }
@@ -26,15 +26,15 @@ test("a server's start command that fails is reported with what it printed", asy
 });
 
 test("a start command sees none of the script's parameters, and may end with a comment", () => {
-  expect(runInShell('echo "$# $port$data_dir$start_command." # comment').stdout).toBe("0 .\n");
+  expect(runStartCommandInShell('echo "$# $port$data_dir$start_command." # comment').stdout).toBe("0 .\n");
 });
 
 test("a daemon does not keep the caller waiting, and can keep writing to its console", async () => {
   const daemon = `until [ -e go ] || [ ! -d '${directory}' ]; do sleep 0.02; done; seq 100000 && touch wrote`;
-  const result = runInShell(`(${daemon}) & echo started`);
+  const result = runStartCommandInShell(`(${daemon}) & echo started`);
   expect(result).toMatchObject({ status: 0, stdout: "started\n" });
   expect(result.error).toBeUndefined();
   writeFileSync(join(directory, "go"), "");
-  const hasWritten = async () => ({ done: existsSync(join(directory, "wrote")), found: "" });
-  expect((await waitFor(hasWritten, { timeoutMs: 20_000 })).done).toBe(true);
+  const observeDaemonWrote = async () => ({ done: existsSync(join(directory, "wrote")), found: "" });
+  expect((await waitFor(observeDaemonWrote, { timeoutMs: 20_000 })).done).toBe(true);
 }, 45_000);

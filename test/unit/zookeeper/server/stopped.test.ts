@@ -9,7 +9,7 @@ import { createFakeServerSocket } from "../fake-client-port";
 let runtime: FakeRuntime;
 beforeEach(() => (runtime = new FakeRuntime(["zk1", "zk2", "zk3"])));
 
-const observe = (timeoutMs?: number) =>
+const observeZk1Stopped = (timeoutMs?: number) =>
   observeStopped(runtime, { host: runtime.host("zk1"), port: 2181 }, timeoutMs);
 
 /** Makes zk1's address answer only when zk2 connects to it. */
@@ -18,12 +18,12 @@ function fakeDialFromZk2(dial: () => Promise<ReturnType<typeof createFakeServerS
 }
 
 test("a server is stopped if no process listens and every address refuses", async () => {
-  expect(await observe()).toMatchObject({ done: true });
+  expect(await observeZk1Stopped()).toMatchObject({ done: true });
 });
 
 test("a server is not stopped while its process listens, even if it never answers", async () => {
   fakeSockets(runtime.host("zk1"), { listener: 7 });
-  expect(await observe()).toEqual({ done: false, found: "pid 7 listens on 2181" });
+  expect(await observeZk1Stopped()).toEqual({ done: false, found: "pid 7 listens on 2181" });
 });
 
 test.each(["zk1", "127.0.0.1", "::1"])(
@@ -31,7 +31,7 @@ test.each(["zk1", "127.0.0.1", "::1"])(
   async (answeringAddress) => {
     runtime.host("zk1").dial = async (_, address) =>
       createFakeServerSocket(address === answeringAddress ? "no quorum" : "stopped");
-    expect(await observe()).toEqual({
+    expect(await observeZk1Stopped()).toEqual({
       done: false,
       found: expect.stringContaining(`an answer at ${answeringAddress}:2181`),
     });
@@ -40,21 +40,24 @@ test.each(["zk1", "127.0.0.1", "::1"])(
 
 test("a server is not stopped if it answers only to another host", async () => {
   fakeDialFromZk2(async () => createFakeServerSocket("follower"));
-  expect(await observe()).toEqual({ done: false, found: expect.stringContaining("asked from zk2") });
+  expect(await observeZk1Stopped()).toEqual({
+    done: false,
+    found: expect.stringContaining("asked from zk2"),
+  });
 });
 
 test("does not wait for another host whose connection attempt hangs", async () => {
   let giveUp = (_: Error): void => undefined;
   fakeDialFromZk2(() => new Promise((_, reject) => (giveUp = reject)));
-  expect(await observe(STOP_PROBE_TIMEOUT_MS.cutover)).toMatchObject({ done: true });
+  expect(await observeZk1Stopped(STOP_PROBE_TIMEOUT_MS.cutover)).toMatchObject({ done: true });
   giveUp(new HostUnreachable("zk2", { code: "ssh-unreachable", reason: "no answer", fix: "" }));
 });
 
 test("a port that accepts connections without answering counts as running, unless the server was just killed", async () => {
   fakeDialFromZk2(async () => Object.assign(new PassThrough(), { write: () => true }));
-  expect(await observe()).toEqual({
+  expect(await observeZk1Stopped()).toEqual({
     done: false,
     found: expect.stringContaining("an open port at zk1:2181"),
   });
-  expect(await observe(STOP_PROBE_TIMEOUT_MS.cutover)).toMatchObject({ done: true });
+  expect(await observeZk1Stopped(STOP_PROBE_TIMEOUT_MS.cutover)).toMatchObject({ done: true });
 });

@@ -15,12 +15,16 @@ test("names a writer that is still connected, and ignores an unreachable host", 
     ensemble: () => source,
     consumer: () => consumer,
   });
-  const observe = () => awaitWritersDisconnected.handler.observe(createTestContext(step, runtime));
+  const observeWritersDisconnected = () =>
+    awaitWritersDisconnected.handler.observe(createTestContext(step, runtime));
   runtime.host("zk1").down = "no route";
   const setConnectedPeers = (peers: string[]) =>
     fakeSockets(runtime.host("zk2"), { connections: peers.map((peer) => ["10.0.0.12:2181", peer]) });
   setConnectedPeers(["10.0.0.60:4711"]);
-  expect(await observe()).toEqual({ done: false, found: "still connected after the pause: 10.0.0.60" });
+  expect(await observeWritersDisconnected()).toEqual({
+    done: false,
+    found: "still connected after the pause: 10.0.0.60",
+  });
   setConnectedPeers([]);
-  expect(await observe()).toMatchObject({ done: true });
+  expect(await observeWritersDisconnected()).toMatchObject({ done: true });
 });

@@ -5,13 +5,13 @@ import { CommandFailed } from "../../../../core/engine/errors";
 import { JuteWriter } from "../../../../core/zookeeper/protocol/client/jute";
 import { TailWriter } from "../../../../core/zookeeper/protocol/files/tail-writer";
 import { OpCode } from "../../../../core/zookeeper/protocol/files/txn-types";
-import { encodeMark } from "../../../../core/zookeeper/protocol/mark";
+import { encodeZxidAsCxid } from "../../../../core/zookeeper/protocol/mark";
 import { toUnframedBytes } from "../../../../core/zookeeper/protocol/quorum-packet";
 import { createTestContext, fakeEnsemble, FakeRuntime } from "../../runtime";
 import { encodeLog } from "../protocol/recorded";
 import { FakeDiskHost } from "./fake-disk-host";
 import { hasBackupScript, observeBackupScript } from "../../../../core/zookeeper/server/data/backup";
-import { readReplicaWrites, type Writes } from "../../../../core/zookeeper/server/writes-since";
+import { readClientWritesOnReplica, type Writes } from "../../../../core/zookeeper/server/writes-since";
 
 type Files = Readonly<Record<string, Buffer>>;
 
@@ -25,7 +25,7 @@ const CORRUPT = { ...SEED, "log.3": Buffer.from("this is not a transaction log")
  * Sets up three stopped servers of a live move.
  * @param hasBackup whether the run has already replaced their own data
  */
-function setUp(files: readonly Files[], { hasBackup = false } = {}) {
+function setUpStoppedServers(files: readonly Files[], { hasBackup = false } = {}) {
   const runtime = new FakeRuntime([]).withArguments({
     ensemble: (side) => fakeEnsemble(side, NAMES, { dataDir: "/logs" }),
   });
@@ -44,10 +44,16 @@ function buildRelayedLog(zxid: bigint): Buffer {
   const writer = new TailWriter("log", { after: 0n, sessions: [], unknown: new Set(), now: 0 });
   writer.add(
     toUnframedBytes(
-      new JuteWriter().long(1n).int(encodeMark(zxid)).long(zxid).long(0n).int(OpCode.delete).string("/a"),
+      new JuteWriter()
+        .long(1n)
+        .int(encodeZxidAsCxid(zxid))
+        .long(zxid)
+        .long(0n)
+        .int(OpCode.delete)
+        .string("/a"),
     ),
   );
-  return Buffer.concat(writer.take());
+  return Buffer.concat(writer.takeOutput());
 }
 
 test.each<[string, Files, Writes["state"]]>([
@@ -63,7 +69,9 @@ test.each<[string, Files, Writes["state"]]>([
   ["purged logs, after which the relay continued", { "log.9": buildRelayedLog(9n) }, "absent"],
   ["purged logs, and no sign of the relay since", { "log.9": encodeLog(9n) }, "unknown"],
 ])("reads the client writes on a replica with %s", async (_, files, expected) => {
-  expect(await readReplicaWrites(setUp([files]).server, "2")).toMatchObject({ state: expected });
+  expect(await readClientWritesOnReplica(setUpStoppedServers([files]).server, "2")).toMatchObject({
+    state: expected,
+  });
 });
 
 describe.each([
@@ -71,22 +79,22 @@ describe.each([
   ["the copy, when the run starts over", "apply", true],
   ["the copy, in an undo", "undo", true],
 ] as const)("replacing %s on a server with a gap in its logs", (_, method, hasBackup) => {
-  const replace = (files: readonly Files[]) =>
-    backUpData.handler[method]!(setUp(files, { hasBackup }).context);
+  const runBackUpDataStep = (files: readonly Files[]) =>
+    backUpData.handler[method]!(setUpStoppedServers(files, { hasBackup }).context);
 
   test("is allowed if the logs of the other two are conclusive", async () => {
-    await expect(replace([GAP, INTACT, INTACT])).resolves.toBeUndefined();
+    await expect(runBackUpDataStep([GAP, INTACT, INTACT])).resolves.toBeUndefined();
   });
 
   test("is refused if the logs of a quorum are inconclusive", async () => {
-    await expect(replace([GAP, CORRUPT, INTACT])).rejects.toThrow(
+    await expect(runBackUpDataStep([GAP, CORRUPT, INTACT])).rejects.toThrow(
       /logs with a gap or damage.*\[writes-in-replaced-files\]/,
     );
   });
 });
 
 test("reads another server again if that server's own step renames its directory meanwhile", async () => {
-  const { runtime, context } = setUp([GAP, INTACT, INTACT]);
+  const { runtime, context } = setUpStoppedServers([GAP, INTACT, INTACT]);
   const vanished = new CommandFailed("zk2", "read", { code: 1, output: "No such file or directory" });
   jest.spyOn(runtime.host("zk2"), "readStream").mockRejectedValueOnce(vanished);
   await expect(backUpData.handler.apply(context)).resolves.toBeUndefined();
@@ -95,7 +103,7 @@ test("reads another server again if that server's own step renames its directory
 test.each([true, false])(
   "after a kill, emptied directories count as done only if the server is disabled: %s",
   async (isDisabled) => {
-    const { runtime, context } = setUp([]);
+    const { runtime, context } = setUpStoppedServers([]);
     const host = runtime.host("zk1");
     host.on(observeBackupScript, () => "empty");
     host.run = async () => ({ code: isDisabled ? 0 : 1, stdout: "", stderr: "" });

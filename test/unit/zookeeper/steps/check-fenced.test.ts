@@ -9,11 +9,12 @@ import { buildEnsembleArgs } from "../samples";
 import { toEnsemble } from "../../../../core/zookeeper/server/build-ensemble";
 import type { ActiveSide } from "../../../../core/engine/operation";
 
-const buildSide = (side: ActiveSide) => toEnsemble(side, buildEnsembleArgs({ service: "systemd" }));
+const buildEnsembleForSide = (side: ActiveSide) =>
+  toEnsemble(side, buildEnsembleArgs({ service: "systemd" }));
 const createRuntime = () =>
-  new FakeRuntime(["zk-new1", "zk-new2", "zk-new3"]).withArguments({ ensemble: buildSide });
+  new FakeRuntime(["zk-new1", "zk-new2", "zk-new3"]).withArguments({ ensemble: buildEnsembleForSide });
 const { handler } = checkFenced;
-const getErrorMessage = (step: Step) =>
+const applyStepAndGetErrorMessage = (step: Step) =>
   handler.apply(createTestContext(step, createRuntime())).then(
     () => "",
     (error: Error) => error.message,
@@ -34,7 +35,7 @@ test("passes if every server is stopped or unreachable", async () => {
       .readFile("/")
       .then(() => dial(port));
   hosts.host("zk-new2").down = "no route";
-  const step = checkFencedStep(buildSide("target"), "repoint ck1");
+  const step = checkFencedStep(buildEnsembleForSide("target"), "repoint ck1");
   expect(await handler.observe(createTestContext(step, hosts))).toEqual({
     done: true,
     found: "does not serve",
@@ -42,7 +43,9 @@ test("passes if every server is stopped or unreachable", async () => {
 });
 
 test("in a migration, advises stopping the source again, or rolling back while the target is unused", async () => {
-  const forward = await getErrorMessage(checkFencedStep(buildSide("source"), undefined));
+  const forward = await applyStepAndGetErrorMessage(
+    checkFencedStep(buildEnsembleForSide("source"), undefined),
+  );
   expect(forward).toContain("zk-new1, zk-new2, zk-new3: found the ensemble serving");
   expect(forward).toContain("Stop it again");
   expect(forward).toContain("nobody has used the target, set active: source");
@@ -53,14 +56,16 @@ test("names the supervisor of a running server, and the command that stops it fo
   const host = hosts.host("zk-new2");
   fakeSockets(host, createServerSockets());
   host.on(findSupervisorScript, () => ({ kind: "systemd", unit: "zk.service", restarts: true }));
-  const applied = handler.apply(createTestContext(checkFencedStep(buildSide("source"), undefined), hosts));
+  const applied = handler.apply(
+    createTestContext(checkFencedStep(buildEnsembleForSide("source"), undefined), hosts),
+  );
   await expect(applied).rejects.toThrow(
     "zk-new2 is run by systemd (zk.service): stop it by systemctl stop zk.service. Stop it again",
   );
 });
 
 test("in a rollback, advises stopping the target again, and says that its writes stay in its files", async () => {
-  const back = await getErrorMessage(checkFencedStep(buildSide("target"), undefined));
+  const back = await applyStepAndGetErrorMessage(checkFencedStep(buildEnsembleForSide("target"), undefined));
   expect(back).toContain("is not on the source. It stays in the files on those hosts");
   expect(back).toContain(
     "Stop it again, on each of its hosts: echo disabled-by-pulumi-zookeeper >/opt/zookeeper/log/version-2/log.7fffffffffffffff; systemctl stop zookeeper; then run the same command",

@@ -14,7 +14,7 @@ const step = checkLeader.step(
   { id: "zk2 still leads", params: { servers: NAMES, observers: [] } },
 );
 
-function buildContext(...states: readonly FakeServerState[]) {
+function buildContextWithServerStates(...states: readonly FakeServerState[]) {
   const runtime = new FakeRuntime(NAMES).withArguments({ ensemble: () => source });
   states.forEach(
     (state, index) => (runtime.host(NAMES[index]!).dial = async () => createFakeServerSocket(state)),
@@ -32,7 +32,7 @@ test.each<[string, FakeServerState[]]>([
   ["the followers were stopped, and the donor has not noticed", ["stopped", "leader", "stopped"]],
   ["only a rebooted server is running, without a quorum", ["stopped", "stopped", "no quorum"]],
 ])("%s: passed", async (_, states) => {
-  const context = buildContext(...states);
+  const context = buildContextWithServerStates(...states);
   expect(await handler.observe(context)).toMatchObject({ done: true });
   await expect(handler.apply(context)).resolves.toBeUndefined();
 });
@@ -48,13 +48,15 @@ test.each<[string, FakeServerState[]]>([
     ["no quorum", "leader", "no quorum"],
   ],
 ])("%s: refused", async (_, states) => {
-  const context = buildContext(...states);
+  const context = buildContextWithServerStates(...states);
   expect(await handler.observe(context)).toMatchObject({ done: false });
   await expect(handler.apply(context)).rejects.toThrow(Refusal);
 });
 
 test("the refusal lists each server's answer, and says that running the command again plans a new move", async () => {
-  await expect(handler.apply(buildContext("leader", "follower", "unreachable"))).rejects.toThrow(
+  await expect(
+    handler.apply(buildContextWithServerStates("leader", "follower", "unreachable")),
+  ).rejects.toThrow(
     "zk2: found zk1 leader 3.4.14, zk2 follower 3.4.14, zk3 is out of reach; expected zk2 in the lead, as when the move was " +
       "planned: its files are taken, and it is stopped last. Run the same command again: it plans the move from the server that leads then.",
   );

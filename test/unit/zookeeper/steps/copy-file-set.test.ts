@@ -1,5 +1,5 @@
 /** Tests which of a server's files are staged for compaction, and which settings the compaction needs to load them. */
-import { describeSnapshot } from "../../../../core/zookeeper/protocol/files/rewrite-snapshot";
+import { summarizeSnapshot } from "../../../../core/zookeeper/protocol/files/rewrite-snapshot";
 import {
   copyFileSet,
   createStagingScript,
@@ -52,7 +52,7 @@ test.each([
     const { files, getStagedSize } = await stageFiles(version, [name, log]);
     const path = `/staging/data/version-2/${name.replace(/\.(gz|snappy)$/, "")}`;
     expect(files.get(path)).toEqual(await collectBytes(streamRecordedSnapshot(version, name)));
-    const { seal } = await describeSnapshot(name, streamInChunks(files.get(path)!));
+    const { seal } = await summarizeSnapshot(name, streamInChunks(files.get(path)!));
     expect(getStagedSize(path)).toBe(seal.treeBytes);
     expect(seal.treeBytes).toBeLessThan(files.get(path)!.length);
   },

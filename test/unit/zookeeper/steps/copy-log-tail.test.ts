@@ -22,7 +22,7 @@ const older = readRecordedFile("3.7.1", "log.1");
 const newer = readRecordedFile("3.7.1", "log.3a");
 
 /** Returns the position of the last staged transaction, which is the last in the older log. */
-async function findStagedEnd(): Promise<NonNullable<TailSource["last"]>> {
+async function findLastStagedTxnPosition(): Promise<NonNullable<TailSource["last"]>> {
   return { log: "log.1", offset: (await validateLog("log.1", streamInChunks(older))).lastOffset ?? 0 };
 }
 
@@ -37,7 +37,7 @@ async function copyTail(
     {
       from: new FakeDiskHost("zk-old2", files),
       directories: folders,
-      last: await findStagedEnd(),
+      last: await findLastStagedTxnPosition(),
       atLeast: undefined,
       ...source,
     },
@@ -92,7 +92,7 @@ const expectRefusal = async (copying: Promise<unknown>, message: RegExp) => {
 };
 
 test("refuses a log that was truncated or purged, because the staged files may hold unacknowledged writes", async () => {
-  const { offset } = await findStagedEnd();
+  const { offset } = await findLastStagedTxnPosition();
   const cut = older.subarray(0, offset);
   await expectRefusal(
     copyTail({ "log.1": cut, "log.3a": newer }),

@@ -1,5 +1,5 @@
 /** The cutover step with the real relay, between fake hosts and a fake leader of the new ensemble. */
-import { leader, readStatus } from "../relay/fake-leader";
+import { leader, readFakeReplicationStatus } from "../relay/fake-leader";
 import { parseTxn } from "../../../../core/zookeeper/protocol/files/txn";
 import { OpCode } from "../../../../core/zookeeper/protocol/files/txn-types";
 import { cutover, cutoverStep } from "../../../../core/zookeeper/steps/cutover/cutover";
@@ -15,13 +15,14 @@ function runCutover({ runtime, toContext }: Source) {
   return cutover.handler.apply(toContext(cutoverStep(MOVE, FACTS))).finally(() => endRelay(runtime));
 }
 
-const countDeletes = () => leader.log.filter((payload) => parseTxn(payload).type === OpCode.delete).length;
+const countRelayedDeletes = () =>
+  leader.log.filter((payload) => parseTxn(payload).type === OpCode.delete).length;
 const FOLLOWER = { reported: 5, logged: 8 };
 
 test("relays the rest of the stopped leader's log, and returns its last zxid", async () => {
   const source = await fenceSource({ reported: 8, logged: 8 }, FOLLOWER, FOLLOWER);
   expect(await runCutover(source)).toMatchObject({ lastZxid: "8" });
-  expect(countDeletes()).toBe(3);
+  expect(countRelayedDeletes()).toBe(3);
 });
 
 test("refuses logs that all end before the zxid that a server reported", async () => {
@@ -49,8 +50,8 @@ test("can be repeated after it has ended the sessions, and relays nothing twice"
   const source = await fenceSource({ reported: 8, logged: 8 }, FOLLOWER, FOLLOWER);
   await runCutover(source);
   expect(await runCutover(source)).toMatchObject({ lastZxid: "8" });
-  const { position, sessions } = readStatus(BigInt(STAGED_ZXID));
-  expect({ position, open: sessions.open.size, deletes: countDeletes() }).toEqual({
+  const { position, sessions } = readFakeReplicationStatus(BigInt(STAGED_ZXID));
+  expect({ position, open: sessions.open.size, deletes: countRelayedDeletes() }).toEqual({
     position: 8n,
     open: 0,
     deletes: 3,
@@ -61,7 +62,7 @@ test("can be repeated if only some of the sessions were ended", async () => {
   const source = await fenceSource({ reported: 8, logged: 8 }, FOLLOWER, FOLLOWER);
   await runCutover(source);
   leader.log.length = leader.log.findIndex((payload) => parseTxn(payload).type === OpCode.closeSession) + 1;
-  expect(readStatus(BigInt(STAGED_ZXID)).sessions.open.size).toBeGreaterThan(0);
+  expect(readFakeReplicationStatus(BigInt(STAGED_ZXID)).sessions.open.size).toBeGreaterThan(0);
   expect(await runCutover(source)).toMatchObject({ lastZxid: "8" });
-  expect(readStatus(BigInt(STAGED_ZXID)).sessions.open.size).toBe(0);
+  expect(readFakeReplicationStatus(BigInt(STAGED_ZXID)).sessions.open.size).toBe(0);
 });

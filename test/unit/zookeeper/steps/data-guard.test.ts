@@ -3,19 +3,19 @@ import { requiresDecision } from "../../../../core/engine/advice";
 import { CannotUndo } from "../../../../core/engine/undo";
 import { dataGuard, dataGuardStep } from "../../../../core/zookeeper/steps/undo/data-guard";
 import { FakeDiskHost } from "./fake-disk-host";
-import { buildLog, FACTS, fenceSource, MOVE, type OldServer } from "./fenced-source";
+import { buildLogUpToZxid, FACTS, fenceSource, MOVE, type OldServer } from "./fenced-source";
 
 const AT_ZXID_8: OldServer = { reported: 8, logged: 8 };
 const WITHOUT_QUORUM: OldServer = { logged: 8 };
 
 /** @param logs the last zxid in each server's log at the time of the undo; 0 for an empty directory */
-async function fenceAndChangeDisks(server: OldServer, logs: readonly (number | "unreachable")[]) {
+async function fenceSourceAndReplaceLogs(server: OldServer, logs: readonly (number | "unreachable")[]) {
   const { runtime, results, toContext } = await fenceSource(server, server, server);
   for (const [index, lastZxid] of logs.entries()) {
     const name = `old${index + 1}`;
     const disk = new FakeDiskHost(
       name,
-      lastZxid === 0 || lastZxid === "unreachable" ? {} : { "log.1": buildLog(lastZxid) },
+      lastZxid === 0 || lastZxid === "unreachable" ? {} : { "log.1": buildLogUpToZxid(lastZxid) },
     );
     if (lastZxid === "unreachable") disk.down = "no route";
     runtime.hosts.set(name, disk);
@@ -29,7 +29,7 @@ test.each<[string, (number | "unreachable")[]]>([
   ["one server has lost its files", [8, 0, 8]],
   ["one server is behind, and another cannot be started anyway", [8, 6, "unreachable"]],
 ])("lets the undo proceed if %s", async (_, logs) => {
-  const { undo } = await fenceAndChangeDisks(AT_ZXID_8, logs);
+  const { undo } = await fenceSourceAndReplaceLogs(AT_ZXID_8, logs);
   await expect(undo()).resolves.toBeUndefined();
 });
 
@@ -39,7 +39,7 @@ test.each([
 ])(
   "refuses to restart servers whose directories %s, and names the remaining copy",
   async (_, logs, found) => {
-    const { undo } = await fenceAndChangeDisks(AT_ZXID_8, logs);
+    const { undo } = await fenceSourceAndReplaceLogs(AT_ZXID_8, logs);
 
     const error = await undo().catch((failure: Error) => failure);
 
@@ -52,12 +52,12 @@ test.each([
 );
 
 test("refuses empty folders even if no server reported a zxid", async () => {
-  const { undo } = await fenceAndChangeDisks(WITHOUT_QUORUM, [0, 0, 0]);
+  const { undo } = await fenceSourceAndReplaceLogs(WITHOUT_QUORUM, [0, 0, 0]);
   await expect(undo()).rejects.toMatchObject({ code: "fenced-data-lost-before-cutover" });
 });
 
 test("keeps the move if the destination already has all the data", async () => {
-  const { results, undo } = await fenceAndChangeDisks(AT_ZXID_8, [0, 0, 0]);
+  const { results, undo } = await fenceSourceAndReplaceLogs(AT_ZXID_8, [0, 0, 0]);
   results.set("tail", { lastZxid: "8", zxid: "9" });
   await expect(undo()).rejects.toThrow(CannotUndo);
 });

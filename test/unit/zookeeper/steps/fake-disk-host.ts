@@ -32,12 +32,12 @@ export class FakeDiskHost extends FakeHost {
     fakeIdleHost(this);
     this.on(removeEarlierTailScript, () => undefined);
     this.on(listFilesScript, ({ dataDir, dataLogDir }) => ({
-      snapshots: this.list(dataDir).snapshots,
-      logs: this.list(dataLogDir).logs,
+      snapshots: this.listDataFiles(dataDir).snapshots,
+      logs: this.listDataFiles(dataLogDir).logs,
     }));
   }
 
-  private list(folder: string): DataFiles {
+  private listDataFiles(folder: string): DataFiles {
     const files = folder === "/logs" ? [...this.files] : [];
     return toDataFiles(
       Object.fromEntries(files.map(([path, { length }]) => [path.slice(LOG_DIRECTORY.length + 1), length])),

@@ -42,7 +42,7 @@ export interface OldServer {
 }
 
 /** Builds a log that ends at `lastZxid`. Odd zxids open a session with that id, and even zxids delete a znode. */
-export function buildLog(lastZxid: number): Buffer {
+export function buildLogUpToZxid(lastZxid: number): Buffer {
   const writer = new TailWriter("log.1", { after: 0n, sessions: [], unknown: new Set(), now: 0 });
   for (let zxid = 1; zxid <= lastZxid; zxid++) {
     const opensSession = zxid % 2 === 1;
@@ -56,7 +56,7 @@ export function buildLog(lastZxid: number): Buffer {
       : header.int(OpCode.delete).string(`/znode-${zxid}`);
     writer.add(toUnframedBytes(txn));
   }
-  return Buffer.concat(writer.take());
+  return Buffer.concat(writer.takeOutput());
 }
 
 /**
@@ -75,7 +75,7 @@ export async function fenceSource(...servers: readonly [OldServer, OldServer, Ol
     result: (id: string) => results.get(id)!,
   });
   for (const [index, { reported, logged }] of [...servers.entries()].toReversed()) {
-    const host = new FakeDiskHost(OLD[index]!, { "log.1": buildLog(logged) });
+    const host = new FakeDiskHost(OLD[index]!, { "log.1": buildLogUpToZxid(logged) });
     const mode = index === 0 ? "leader" : "follower";
     const srvr = SRVR_3_4_14.replace("standalone", mode).replace(
       /Zxid: \w+/,

@@ -13,7 +13,7 @@ import { parseMigration } from "../../inputs";
 import { createTestContext, FakeRuntime } from "../../runtime";
 import { fakeIdleHost, fakeSockets, type FakeProcess } from "../../sockets";
 import { createFakeServerSocket } from "../fake-client-port";
-import { CONS_DENIED, formatCons } from "../fake-cons";
+import { CONS_DENIED, formatConsResponse } from "../fake-cons";
 import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs, NEW_HOSTS, OLD_HOSTS } from "../samples";
 import { FakeHost } from "../../fake-host";
 
@@ -39,7 +39,7 @@ function setUpMove(options: object, side: ActiveSide = "target", sourceVersion =
   const all = { ...OLD_HOSTS, ...NEW_HOSTS, ...CLICKHOUSE.hosts, ...APP.hosts };
   for (const [name, { connection }] of Object.entries(all))
     runtime.hosts.set(name, fakeIdleHost(new FakeHost(name, connection.host)));
-  const source = runtime.ensemble("source").with({ version: sourceVersion });
+  const source = runtime.ensemble("source").withTraits({ version: sourceVersion });
   const [from, to] =
     side === "target" ? [source, runtime.ensemble("target")] : [runtime.ensemble("target"), source];
   const move = { from, to, consumerAddresses: ["10.0.0.31", "10.0.0.61"], writerAddresses: ["10.0.0.40"] };
@@ -48,7 +48,7 @@ function setUpMove(options: object, side: ActiveSide = "target", sourceVersion =
   const setConsResponse = (name: string, cons: string) =>
     (runtime.host(name).dial = async () =>
       createFakeServerSocket("follower", undefined, { cons, "cons\n": cons }));
-  for (const { name } of from.servers) setConsResponse(name, formatCons({}));
+  for (const { name } of from.servers) setConsResponse(name, formatConsResponse({}));
   return {
     args,
     runtime,
@@ -83,7 +83,7 @@ describe("without forwarding", () => {
     const move = setUpMove(OPTIONS);
     move.setConsResponse(
       "zk-old1",
-      formatCons({ 1: "10.0.0.31:40001", 2: "10.0.0.99:40002", 3: "10.0.0.40:40003" }),
+      formatConsResponse({ 1: "10.0.0.31:40001", 2: "10.0.0.99:40002", 3: "10.0.0.40:40003" }),
     );
     move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40001", "10.0.0.11:2181"));
     await move.applyKeepSessionsStep();
@@ -94,7 +94,7 @@ describe("without forwarding", () => {
     const move = setUpMove(OPTIONS);
     move.setConsResponse(
       "zk-old1",
-      formatCons({ 1: "10.0.0.31:40001", 2: "10.0.0.31:40002", 3: "10.0.0.31:40003" }),
+      formatConsResponse({ 1: "10.0.0.31:40001", 2: "10.0.0.31:40002", 3: "10.0.0.31:40003" }),
     );
     move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40001", "10.0.0.11:2181"), {
       pid: 80,
@@ -108,7 +108,7 @@ describe("without forwarding", () => {
   test("names a server that denies cons, whose clients lose their sessions", async () => {
     const move = setUpMove(OPTIONS);
     move.setConsResponse("zk-old1", CONS_DENIED);
-    move.setConsResponse("zk-old2", formatCons({ 2: "10.0.0.99:40002" }));
+    move.setConsResponse("zk-old2", formatConsResponse({ 2: "10.0.0.99:40002" }));
     await move.applyKeepSessionsStep();
     expect(move.selectKeptSessions(1, 2)).toEqual([2]);
     expect(move.lines).toEqual([expect.stringMatching(/^zk-old1: no answer to cons/)]);
@@ -117,15 +117,15 @@ describe("without forwarding", () => {
   test("lists processes in the pause only if a consumer's host has opened a session since", async () => {
     const move = setUpMove(OPTIONS);
     const { calls } = move.runtime.host("ck1");
-    move.setConsResponse("zk-old1", formatCons({ 1: "10.0.0.31:40001" }));
+    move.setConsResponse("zk-old1", formatConsResponse({ 1: "10.0.0.31:40001" }));
     move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40001", "10.0.0.11:2181"));
     await move.applyKeepSessionsStep();
 
-    move.setConsResponse("zk-old1", formatCons({ 1: "10.0.0.31:40001", 2: "10.0.0.99:40002" }));
+    move.setConsResponse("zk-old1", formatConsResponse({ 1: "10.0.0.31:40001", 2: "10.0.0.99:40002" }));
     await move.applyKeepSessionsStep("before the fence");
     expect([calls.length, move.selectKeptSessions(1, 2)]).toEqual([1, [2]]);
 
-    move.setConsResponse("zk-old1", formatCons({ 3: "10.0.0.31:40003" }));
+    move.setConsResponse("zk-old1", formatConsResponse({ 3: "10.0.0.31:40003" }));
     move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40003", "10.0.0.11:2181"));
     await move.applyKeepSessionsStep("before the fence");
     expect([calls.length, move.selectKeptSessions(1, 3)]).toEqual([2, []]);
@@ -133,10 +133,10 @@ describe("without forwarding", () => {
 
   test("does not take the only remaining client of a host for the consumer that was stopped there", async () => {
     const move = setUpMove({ consumers: [{ ...APP, fence: "stopped" }], acceptForeignClients: true });
-    move.setConsResponse("zk-old1", formatCons({ 1: "10.0.0.61:40001" }));
+    move.setConsResponse("zk-old1", formatConsResponse({ 1: "10.0.0.61:40001" }));
     move.setProcesses("app1", { pid: 70, command: "app", sockets: [["10.0.0.61:40001", "10.0.0.11:2181"]] });
     await move.applyKeepSessionsStep();
-    move.setConsResponse("zk-old1", formatCons({ 2: "10.0.0.61:40002" }));
+    move.setConsResponse("zk-old1", formatConsResponse({ 2: "10.0.0.61:40002" }));
     move.setProcesses("app1", { pid: 80, command: "job", sockets: [["10.0.0.61:40002", "10.0.0.11:2181"]] });
     for (const asked of ["before the fence", "before the pause"] as const) {
       move.results.delete("sessions before the fence");
@@ -152,8 +152,8 @@ describe("with forwarding", () => {
   test("a rollback keeps the forwarded clients of an old host on which ClickHouse runs", async () => {
     const move = setUpMove({ consumers: [ON_OLD_HOST], forwardClientPort: true }, "source");
     // Session 2 is forwarded, and happens to have the same source port as ClickHouse's connection to another server.
-    move.setConsResponse("zk-new1", formatCons({ 2: "10.0.0.11:40001", 3: "10.0.0.11:40003" }));
-    move.setConsResponse("zk-new2", formatCons({ 1: "10.0.0.11:40001" }));
+    move.setConsResponse("zk-new1", formatConsResponse({ 2: "10.0.0.11:40001", 3: "10.0.0.11:40003" }));
+    move.setConsResponse("zk-new2", formatConsResponse({ 1: "10.0.0.11:40001" }));
     move.setProcesses("zk-old1", makeClickHouseProcess("10.0.0.11:40001", "10.0.0.22:2181"));
     await move.applyKeepSessionsStep();
     expect(move.selectKeptSessions(1, 2, 3, 4)).toEqual([2, 3, 4]);
@@ -161,8 +161,8 @@ describe("with forwarding", () => {
 
   test("ends the session of a consumer that dials its own host's server over loopback", async () => {
     const move = setUpMove({ consumers: [ON_OLD_HOST], forwardClientPort: true });
-    move.setConsResponse("zk-old1", formatCons({ 1: "127.0.0.1:40001" }));
-    move.setConsResponse("zk-old2", formatCons({ 2: "127.0.0.1:40001" }));
+    move.setConsResponse("zk-old1", formatConsResponse({ 1: "127.0.0.1:40001" }));
+    move.setConsResponse("zk-old2", formatConsResponse({ 2: "127.0.0.1:40001" }));
     move.setProcesses("zk-old1", makeClickHouseProcess("127.0.0.1:40001", "127.0.0.1:2181"));
     await move.applyKeepSessionsStep();
     expect(move.selectKeptSessions(1, 2)).toEqual([2]);
@@ -170,7 +170,7 @@ describe("with forwarding", () => {
 
   test("ends the session of a consumer that is itself still forwarded", async () => {
     const move = setUpMove({ consumers: [CLICKHOUSE], forwardClientPort: true }, "source");
-    move.setConsResponse("zk-new1", formatCons({ 1: "10.0.0.11:40001", 2: "10.0.0.11:40002" }));
+    move.setConsResponse("zk-new1", formatConsResponse({ 1: "10.0.0.11:40001", 2: "10.0.0.11:40002" }));
     move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40001", "10.0.0.11:2181"));
     await move.applyKeepSessionsStep();
     expect(move.selectKeptSessions(1, 2)).toEqual([2]);
@@ -178,7 +178,7 @@ describe("with forwarding", () => {
 
   test("keeps every session of a consumer's host that is unreachable, and logs a warning", async () => {
     const move = setUpMove({ consumers: [CLICKHOUSE], forwardClientPort: true }, "source");
-    move.setConsResponse("zk-new1", formatCons({ 1: "10.0.0.31:40001" }));
+    move.setConsResponse("zk-new1", formatConsResponse({ 1: "10.0.0.31:40001" }));
     move.runtime.host("ck1").down = "no route";
     await move.applyKeepSessionsStep();
     expect(move.selectKeptSessions(1)).toEqual([1]);
@@ -192,7 +192,7 @@ describe("with forwarding", () => {
     "a generic consumer keeps its session on %s, and its restart closes %j",
     async (version, oldSessions) => {
       const move = setUpMove({ consumers: [APP], forwardClientPort: true }, "source", version);
-      move.setConsResponse("zk-new1", formatCons({ 1: "10.0.0.61:40001", 2: "10.0.0.61:40002" }));
+      move.setConsResponse("zk-new1", formatConsResponse({ 1: "10.0.0.61:40001", 2: "10.0.0.61:40002" }));
       move.setProcesses("app1", {
         pid: 70,
         command: "app",
@@ -202,13 +202,13 @@ describe("with forwarding", () => {
       await move.applyKeepSessionsStep("before the pause");
       expect(move.selectKeptSessions(1, 2)).toEqual([1, 2]);
 
-      const lastDone = (id: string) =>
+      const findRecordedResult = (id: string) =>
         move.results.get(id) && { result: move.results.get(id)!, stands: true };
       const stages = planRepointStages(
         move.args,
         {
           consumer: move.args.consumers[0]!,
-          past: { worked: { on: "target" }, fencedBy: "run-2", findLastResult: lastDone },
+          past: { worked: { on: "target" }, fencedBy: "run-2", findLastResult: findRecordedResult },
         },
         { to: "source", strategy: "live", fromKeepsServing: false, toServesOthers: false, forwards: true },
       );

@@ -90,13 +90,13 @@ test.each<Row>([
 ])("%s", async (_, files, relay, isComplete, tail) => {
   const host = new FakeDiskHost("zk1", files);
   expect({
-    relay: await readAsRelay(host).catch(toErrorCode),
+    relay: await readLastZxidViaRelay(host).catch(toErrorCode),
     isComplete: (await listChangesAfter(host, FOLDERS, { zxid: String(AFTER) })) !== undefined,
-    tail: await readAsTail(host).catch(toErrorCode),
+    tail: await readLastZxidViaTailCopy(host).catch(toErrorCode),
   }).toEqual({ relay, isComplete, tail });
 });
 
-async function readAsRelay(host: FakeDiskHost): Promise<bigint> {
+async function readLastZxidViaRelay(host: FakeDiskHost): Promise<bigint> {
   const server = { name: host.name, host, directories: { data: "/logs", log: "/logs" } } as unknown as Server;
   let last = AFTER;
   for await (const payloads of new LogReader(server, AFTER).readRemaining())
@@ -104,7 +104,7 @@ async function readAsRelay(host: FakeDiskHost): Promise<bigint> {
   return last;
 }
 
-async function readAsTail(host: FakeDiskHost): Promise<bigint> {
+async function readLastZxidViaTailCopy(host: FakeDiskHost): Promise<bigint> {
   const { originZxid } = await copyLogTail(
     { from: host, directories: FOLDERS, last: undefined, atLeast: undefined },
     { hosts: [new FakeDiskHost("zk2")], dataLogDir: "/logs", limits: LIMITS },

@@ -77,7 +77,7 @@ test.each([
   ["3.4.6", source.servers, ["zk.awaitQuorum", "zk.verifyTree"]],
 ])("a rollback to %s checks session ids only if they can collide (%#)", (version, servers, kinds) => {
   const { stages } = buildPlan(
-    { route: { ...FORWARD, to: "source" }, from: target, to: source.with({ version }) },
+    { route: { ...FORWARD, to: "source" }, from: target, to: source.withTraits({ version }) },
     { donor: "zk-new1", reachableFrom: listServerNames(target), reachableTo: listServerNames({ servers }) },
   );
   const afterStart = stages.filter(({ phase }) => phase === "start").slice(1);
@@ -159,7 +159,7 @@ test("tells the tail step which steps recorded the last zxid, with or without st
 });
 
 test("compacts with a buffer that fits the largest znode of either side", () => {
-  const huge = buildPlan({ from: source.with({ juteMaxBuffer: 128 << 20 }) });
+  const huge = buildPlan({ from: source.withTraits({ juteMaxBuffer: 128 << 20 }) });
   const compact = huge.stages.flatMap(({ steps }) => steps).find(({ id }) => id === "compact");
   expect(compact?.params["juteMaxBuffer"]).toBe(128 << 20);
 });

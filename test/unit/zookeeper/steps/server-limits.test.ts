@@ -1,14 +1,17 @@
 /** Tests which data a destination of a given version could not load, or would delete at start. */
-import { describeSnapshot } from "../../../../core/zookeeper/protocol/files/rewrite-snapshot";
+import { summarizeSnapshot } from "../../../../core/zookeeper/protocol/files/rewrite-snapshot";
 import { toEnsemble } from "../../../../core/zookeeper/server/build-ensemble";
 import { checkTreeLoadable, getServerLimits } from "../../../../core/zookeeper/steps/seed/server-limits";
 import { streamRecordedSnapshot } from "../protocol/recorded";
 import { EXISTING_ENSEMBLE } from "../samples";
-import { parseExisting } from "../../inputs";
+import { parseExistingEnsemble } from "../../inputs";
 
 const getLimitsForVersion = (version: string | undefined) =>
   getServerLimits(
-    toEnsemble("source", parseExisting(EXISTING_ENSEMBLE)).with({ version, extendedTypes: true }),
+    toEnsemble("source", parseExistingEnsemble(EXISTING_ENSEMBLE)).withTraits({
+      version,
+      extendedTypes: true,
+    }),
     false,
   );
 
@@ -20,7 +23,7 @@ test.each([
 ])(
   "checks whether containers can be rolled back to an existing ensemble of version %s",
   async (version, found) => {
-    const { summary } = await describeSnapshot("s", streamRecordedSnapshot("3.9.3-gz", "snapshot.2e.gz"));
+    const { summary } = await summarizeSnapshot("s", streamRecordedSnapshot("3.9.3-gz", "snapshot.2e.gz"));
     const problems = checkTreeLoadable("zk-old1", getLimitsForVersion(version), summary);
     expect(problems.map((problem) => problem.found)).toEqual(found);
   },

@@ -104,7 +104,7 @@ test.each<[readonly FakeServerState[], readonly string[], RegExp]>([
   [["follower", "leader", "stopped"], [], /^zk3 nobody listens: session ids not checked/],
 ])("session ids before a live move: of %j, only %j are restarted", async (modes, restarted, warning) => {
   const { runtime } = setUpServers(modes);
-  const ensemble = runtime.ensemble("source").with({ version: "3.4.5" });
+  const ensemble = runtime.ensemble("source").withTraits({ version: "3.4.5" });
   const [step] = sessionIdsSteps(ensemble, true) as [Step];
   const logged: string[] = [];
   await sessionIds.handler.apply({ ...createTestContext(step, runtime), log: (line) => logged.push(line) });

@@ -3,11 +3,11 @@ import type { MoveArgs, MoveFacts } from "../../../../core/zookeeper/steps/defin
 import { tail, tailStep } from "../../../../core/zookeeper/steps/tail/tail";
 import { encodeLog, readRecordedFile } from "../protocol/recorded";
 import { LOG_DIRECTORY } from "./fake-disk-host";
-import { buildLog, FACTS, fenceSource, MOVE } from "./fenced-source";
+import { buildLogUpToZxid, FACTS, fenceSource, MOVE } from "./fenced-source";
 
 type Source = Awaited<ReturnType<typeof fenceSource>>;
 
-function runTail(
+function applyTailStep(
   { runtime, results, toContext }: Source,
   facts: Partial<MoveFacts> = {},
   move: Partial<MoveArgs> = {},
@@ -18,23 +18,25 @@ function runTail(
   return tail.handler.apply(toContext(tailStep({ ...MOVE, ...move }, { ...FACTS, ...facts })));
 }
 
-const fenceWithLogs = (donor: number, second: number, third: number) =>
+const fenceSourceWithLastZxids = (donor: number, second: number, third: number) =>
   fenceSource({ logged: donor }, { logged: second }, { logged: third });
 
 test("accepts a donor whose log is the longest", async () => {
-  expect(await runTail(await fenceWithLogs(8, 8, 6))).toMatchObject({ lastZxid: "8" });
+  expect(await applyTailStep(await fenceSourceWithLastZxids(8, 8, 6))).toMatchObject({ lastZxid: "8" });
 });
 
 test.each([
   ["both followers", 8],
   ["one follower", 5],
 ])("refuses if %s logged more than the leader", async (_, third) => {
-  await expect(runTail(await fenceWithLogs(5, 8, third))).rejects.toMatchObject({ code: "donor-log-behind" });
+  await expect(applyTailStep(await fenceSourceWithLastZxids(5, 8, third))).rejects.toMatchObject({
+    code: "donor-log-behind",
+  });
 });
 
 test("refuses logs that all end before the zxid that a server reported", async () => {
   const source = await fenceSource({ reported: 8, logged: 5 }, { logged: 5 }, { logged: 5 });
-  await expect(runTail(source)).rejects.toMatchObject({ code: "logs-end-before-server" });
+  await expect(applyTailStep(source)).rejects.toMatchObject({ code: "logs-end-before-server" });
 });
 
 describe.each<[string, (source: Source, name: string) => void]>([
@@ -43,67 +45,73 @@ describe.each<[string, (source: Source, name: string) => void]>([
   [
     "has a corrupt log",
     ({ runtime }, name) =>
-      runtime.host(name).files.set(`${LOG_DIRECTORY}/log.1`, buildLog(8).fill(1, 300, 310)),
+      runtime.host(name).files.set(`${LOG_DIRECTORY}/log.1`, buildLogUpToZxid(8).fill(1, 300, 310)),
   ],
   ["was not stopped", ({ results }, name) => results.delete(`stop ${name}`)],
 ])("a follower that %s", (_, damage) => {
   test("is not needed if the other one can be read", async () => {
-    const source = await fenceWithLogs(8, 8, 8);
+    const source = await fenceSourceWithLastZxids(8, 8, 8);
     damage(source, "old2");
-    expect(await runTail(source)).toMatchObject({ lastZxid: "8" });
+    expect(await applyTailStep(source)).toMatchObject({ lastZxid: "8" });
   });
 
   test("is no evidence that the donor has every write", async () => {
-    const source = await fenceWithLogs(8, 8, 8);
+    const source = await fenceSourceWithLastZxids(8, 8, 8);
     for (const name of ["old2", "old3"]) damage(source, name);
-    await expect(runTail(source)).rejects.toThrow(/^old2, old3: .*\[fenced-logs-unreadable\]$/);
+    await expect(applyTailStep(source)).rejects.toThrow(/^old2, old3: .*\[fenced-logs-unreadable\]$/);
   });
 });
 
 test("does not wait for a follower that hangs once the other one has answered", async () => {
-  const source = await fenceWithLogs(8, 8, 8);
+  const source = await fenceSourceWithLastZxids(8, 8, 8);
   source.runtime.host("old2").query = () => new Promise(() => {});
-  expect(await runTail(source)).toMatchObject({ lastZxid: "8" });
+  expect(await applyTailStep(source)).toMatchObject({ lastZxid: "8" });
 });
 
 test("ignores an observer, which acknowledges nothing", async () => {
-  const from = MOVE.from.with({ observers: ["old3"] });
-  expect(await runTail(await fenceWithLogs(5, 5, 8), {}, { from })).toMatchObject({ lastZxid: "5" });
+  const from = MOVE.from.withTraits({ observers: ["old3"] });
+  expect(await applyTailStep(await fenceSourceWithLastZxids(5, 5, 8), {}, { from })).toMatchObject({
+    lastZxid: "5",
+  });
 });
 
 describe("without a leader, in a rollback", () => {
   const facts = { donorLeads: false };
 
   test("a minority may be ahead of the donor, but a quorum may not", async () => {
-    expect(await runTail(await fenceWithLogs(5, 8, 5), facts)).toMatchObject({ lastZxid: "5" });
-    await expect(runTail(await fenceWithLogs(5, 8, 8), facts)).rejects.toMatchObject({
+    expect(await applyTailStep(await fenceSourceWithLastZxids(5, 8, 5), facts)).toMatchObject({
+      lastZxid: "5",
+    });
+    await expect(applyTailStep(await fenceSourceWithLastZxids(5, 8, 8), facts)).rejects.toMatchObject({
       code: "donor-log-behind",
     });
   });
 
   test("acceptDataLoss accepts losing the writes that the donor lacks, but only without a leader", async () => {
     const accepted = { acceptDataLoss: true };
-    expect(await runTail(await fenceWithLogs(5, 8, 8), facts, accepted)).toMatchObject({ lastZxid: "5" });
-    await expect(runTail(await fenceWithLogs(5, 8, 8), {}, accepted)).rejects.toMatchObject({
+    expect(await applyTailStep(await fenceSourceWithLastZxids(5, 8, 8), facts, accepted)).toMatchObject({
+      lastZxid: "5",
+    });
+    await expect(applyTailStep(await fenceSourceWithLastZxids(5, 8, 8), {}, accepted)).rejects.toMatchObject({
       code: "donor-log-behind",
     });
   });
 });
 
 test.each<[string, Record<string, Buffer>]>([
-  ["an empty log follows the last one", { "log.1": buildLog(8), "log.9": encodeLog() }],
-  ["its last record is torn", { "log.1": buildLog(9).subarray(0, -5) }],
+  ["an empty log follows the last one", { "log.1": buildLogUpToZxid(8), "log.9": encodeLog() }],
+  ["its last record is torn", { "log.1": buildLogUpToZxid(9).subarray(0, -5) }],
 ])("finds the end of a follower's log if %s", async (_, files) => {
-  const source = await fenceWithLogs(5, 5, 5);
+  const source = await fenceSourceWithLastZxids(5, 5, 5);
   for (const [name, bytes] of Object.entries(files))
     source.runtime.host("old2").files.set(`${LOG_DIRECTORY}/${name}`, bytes);
-  await expect(runTail(source)).rejects.toThrow("old2 logged up to 0x8;");
+  await expect(applyTailStep(source)).rejects.toThrow("old2 logged up to 0x8;");
 });
 
 test("gives the same result and the same log when it is applied twice", async () => {
-  const source = await fenceWithLogs(8, 8, 8);
-  const first = await runTail(source);
+  const source = await fenceSourceWithLastZxids(8, 8, 8);
+  const first = await applyTailStep(source);
   const files = [...source.runtime.host("new1").files.keys()];
-  expect(await runTail(source)).toEqual(first);
+  expect(await applyTailStep(source)).toEqual(first);
   expect([...source.runtime.host("new1").files.keys()]).toEqual(files);
 });

@@ -9,7 +9,7 @@ import { FakeDiskHost } from "./fake-disk-host";
 const NAMES = ["zk1", "zk2", "zk3"];
 
 /** Undoes the guard on three servers whose logs have no write of a client. */
-function undoGuardStepWith({ unstoppable = [] as string[], corrupt = [] as string[] }) {
+function undoGuardStepWithFaultyServers({ unstoppable = [] as string[], corrupt = [] as string[] }) {
   const runtime = new FakeRuntime([]).withArguments({ ensemble: (side) => fakeEnsemble(side, NAMES) });
   for (const name of NAMES) {
     const host = new FakeDiskHost(name, {
@@ -30,17 +30,17 @@ function undoGuardStepWith({ unstoppable = [] as string[], corrupt = [] as strin
 }
 
 test("proceeds if the servers that are still running are fewer than a quorum", async () => {
-  await expect(undoGuardStepWith({ unstoppable: ["zk1"] })).resolves.toBeUndefined();
+  await expect(undoGuardStepWithFaultyServers({ unstoppable: ["zk1"] })).resolves.toBeUndefined();
 });
 
 test("refuses if a quorum may still run, although no log has a write yet", async () => {
-  await expect(undoGuardStepWith({ unstoppable: ["zk1", "zk2"] })).rejects.toMatchObject({
+  await expect(undoGuardStepWithFaultyServers({ unstoppable: ["zk1", "zk2"] })).rejects.toMatchObject({
     code: "writes-unknown",
   });
 });
 
 test("refuses if the logs of a quorum cannot be read", async () => {
-  await expect(undoGuardStepWith({ corrupt: ["zk1", "zk2"] })).rejects.toMatchObject({
+  await expect(undoGuardStepWithFaultyServers({ corrupt: ["zk1", "zk2"] })).rejects.toMatchObject({
     code: "writes-unknown",
   });
 });

@@ -90,7 +90,7 @@ test("deferred work is done before the walk ends", async () => {
   await frontier.walk({
     visit: async ([group]) => void (deferred += group?.names.length ?? 0),
     list: async () => {},
-    rest: (full) => {
+    runDeferredBatch: (full) => {
       if (deferred === 0 || full) return undefined;
       deferred--;
       return Promise.resolve().then(() => void done.push(1));

@@ -1,6 +1,6 @@
 /** The parts of a tree copy that need no server: limits, ACLs, counters, paths, progress, lines of a dump. */
 import {
-  isMasked,
+  hasMaskedDigest,
   canManageChildren,
   buildTemporaryAcl,
   isSameAcl,
@@ -33,9 +33,12 @@ test("batches keep the order and both limits, and an oversized item gets its own
 });
 
 test("ACL helpers detect masked digests and create rights, build temporary ACLs, and ignore order", () => {
-  expect(isMasked([makeWorldAcl(1), makeDigestAcl("owner:x")])).toBe(true);
+  expect(hasMaskedDigest([makeWorldAcl(1), makeDigestAcl("owner:x")])).toBe(true);
   expect(
-    isMasked([makeDigestAcl("owner:Vj++wdU3sMAbt+g9TyKj1BT+usI="), { ...makeWorldAcl(1), id: "host:x" }]),
+    hasMaskedDigest([
+      makeDigestAcl("owner:Vj++wdU3sMAbt+g9TyKj1BT+usI="),
+      { ...makeWorldAcl(1), id: "host:x" },
+    ]),
   ).toBe(false);
   expect(canManageChildren([makeWorldAcl(1)], [])).toBe(false);
   expect(canManageChildren([makeWorldAcl(4), makeDigestAcl("me:1", 8)], [makeDigestAcl("me:1")])).toBe(true);
@@ -75,8 +78,8 @@ test("path helpers handle the root and chroots, and reserve only the top-level /
     expect(joinChildPath(parent, name)).toBe(path);
   }
   const [plain, below] = [
-    { name: "zk", open: failToOpen },
-    { name: "zk", chroot: "/c", open: failToOpen },
+    { name: "zk", open: throwOnOpen },
+    { name: "zk", chroot: "/c", open: throwOnOpen },
   ];
   expect([
     toServerPath(plain, "/"),
@@ -111,6 +114,6 @@ test("lines of a dump are read as they were written, and nothing else is", () =>
     expect(parseDumpLine(text)).toBeUndefined();
 });
 
-function failToOpen(): never {
+function throwOnOpen(): never {
   throw new Error("nothing is to be opened here");
 }

@@ -1,6 +1,6 @@
 import { BrokenFileError } from "../../../../../core/zookeeper/protocol/files/broken-file";
 import type { LogFacts } from "../../../../../core/zookeeper/protocol/files/chain-logs";
-import { describeSnapshot } from "../../../../../core/zookeeper/protocol/files/rewrite-snapshot";
+import { summarizeSnapshot } from "../../../../../core/zookeeper/protocol/files/rewrite-snapshot";
 import {
   chooseFileSet,
   type FileSet,
@@ -63,7 +63,7 @@ it.each([
     const snapshots: SnapshotFacts[] = [];
     for (const name of snaps) {
       const bytes = readRecordedFile(version, name);
-      const { summary, seal } = await describeSnapshot(name, streamInChunks(bytes));
+      const { summary, seal } = await summarizeSnapshot(name, streamInChunks(bytes));
       const { treeBytes } = seal;
       snapshots.push({ name, whole: true, maxZxid: summary.maxZxid, treeBytes });
     }

@@ -4,7 +4,7 @@ import { encodeInt } from "../../../../../core/zookeeper/protocol/files/jute-str
 import { createEmptyVerdict, walkLog } from "../../../../../core/zookeeper/protocol/files/log";
 import { downgradeTxn } from "../../../../../core/zookeeper/protocol/files/downgrade-txn";
 import { computeExpectedTree } from "../../../../../core/zookeeper/protocol/files/expected-tree";
-import { describeSnapshot } from "../../../../../core/zookeeper/protocol/files/rewrite-snapshot";
+import { summarizeSnapshot } from "../../../../../core/zookeeper/protocol/files/rewrite-snapshot";
 import { readSessionIds } from "../../../../../core/zookeeper/protocol/files/snapshot";
 import { TailWriter, type WrittenTail } from "../../../../../core/zookeeper/protocol/files/tail-writer";
 import { listTxnChanges, parseTxn } from "../../../../../core/zookeeper/protocol/files/txn";
@@ -17,19 +17,19 @@ const toReadableFile = (name: string, bytes: Buffer) => ({
   open: async () => streamInChunks(bytes, 4000),
 });
 
-const summarizeRecorded = async (version: Version, name: string) =>
-  (await describeSnapshot(name, streamRecordedSnapshot(version, name))).summary;
+const summarizeRecordedSnapshot = async (version: Version, name: string) =>
+  (await summarizeSnapshot(name, streamRecordedSnapshot(version, name))).summary;
 
 /** Computes the tree that results from a recorded snapshot and a log. */
 async function replayLog(version: Version, snapshot: string, log: Buffer) {
-  const { znodes, digest, aclDigest } = await summarizeRecorded(version, snapshot);
+  const { znodes, digest, aclDigest } = await summarizeRecordedSnapshot(version, snapshot);
   const before = { znodes, digest, aclDigest };
   const open = async () => streamRecordedSnapshot(version, snapshot);
   return computeExpectedTree({ file: snapshot, open }, before, toReadableFile("log", log));
 }
 
 /** Writes the part of a recorded log that follows a recorded snapshot, as it is distributed to the destination. */
-async function writeTail(
+async function buildLogTail(
   version: Version,
   snapshot: string,
   log: string,
@@ -46,8 +46,8 @@ async function writeTail(
     streamInChunks(readRecordedFile(version, log), 700),
     (payload) => writer.add(payload),
   ));
-  writer.finish();
-  return { bytes: Buffer.concat(writer.take()), tail: writer.result() };
+  writer.closeOpenSessions();
+  return { bytes: Buffer.concat(writer.takeOutput()), tail: writer.result() };
 }
 
 /**
@@ -70,10 +70,14 @@ const RECORDED = [
 test.each(RECORDED)(
   "%s: %s and %s produce the tree and digests of %s",
   async (version, snapshot, log, next) => {
-    const expected = await summarizeRecorded(version, next);
+    const expected = await summarizeRecordedSnapshot(version, next);
     // Leaves out what the snapshot already has, as a server does when it replays the log.
     const zxid = BigInt(`0x${snapshot.split(".")[1]}`);
-    const found = await replayLog(version, snapshot, dropRecordsUpTo(readRecordedFile(version, log), zxid));
+    const found = await replayLog(
+      version,
+      snapshot,
+      dropRecordsUpToZxid(readRecordedFile(version, log), zxid),
+    );
     expect(found).toEqual({
       znodes: expected.znodes,
       digest: expected.digest,
@@ -86,8 +90,8 @@ test.each(RECORDED)(
 test.each(RECORDED)(
   "%s: %s and the tail of %s end every session of %s",
   async (version, snapshot, log, next) => {
-    const last = await summarizeRecorded(version, next);
-    const { bytes, tail } = await writeTail(version, snapshot, log);
+    const last = await summarizeRecordedSnapshot(version, next);
+    const { bytes, tail } = await buildLogTail(version, snapshot, log);
     expect(tail).toMatchObject({
       originZxid: BigInt(`0x${next.split(".")[1]}`),
       lastZxid: BigInt(`0x${next.split(".")[1]}`) + BigInt(tail.closedSessions),
@@ -100,7 +104,7 @@ test.each(RECORDED)(
 );
 
 test("a log downgraded for 3.4 has no unknown types, and gives the same tree except for the znode kinds", async () => {
-  const { bytes, tail } = await writeTail("3.7.1", "snapshot.0", "log.1", UNKNOWN_TO_34);
+  const { bytes, tail } = await buildLogTail("3.7.1", "snapshot.0", "log.1", UNKNOWN_TO_34);
   const types = new Set<number>();
   for await (const _ of walkLog(createEmptyVerdict("tail"), streamInChunks(bytes), (payload) =>
     types.add(parseTxn(payload).type),
@@ -108,7 +112,7 @@ test("a log downgraded for 3.4 has no unknown types, and gives the same tree exc
   expect([...types].filter((type) => UNKNOWN_TO_34.has(type))).toEqual([]);
   expect(tail.created.container.count).toBeGreaterThan(0);
   expect(tail.created.ttl.count).toBeGreaterThan(0);
-  const asIs = await writeTail("3.7.1", "snapshot.0", "log.1");
+  const asIs = await buildLogTail("3.7.1", "snapshot.0", "log.1");
   const [older, newer] = await Promise.all(
     [bytes, asIs.bytes].map((log) => replayLog("3.7.1", "snapshot.0", log)),
   );
@@ -123,13 +127,13 @@ test("a log that does not continue from the snapshot is refused, with the path",
 });
 
 test("a log that is cut short is refused", async () => {
-  const { bytes } = await writeTail("3.7.1", "snapshot.39", "log.3a");
+  const { bytes } = await buildLogTail("3.7.1", "snapshot.39", "log.3a");
   const cut = bytes.subarray(0, bytes.length - 3);
   await expect(replayLog("3.7.1", "snapshot.39", cut)).rejects.toThrow("part of a record");
 });
 
 /** Returns the log's header, followed by the records whose zxid is greater than `after`. */
-function dropRecordsUpTo(log: Buffer, after: bigint): Buffer {
+function dropRecordsUpToZxid(log: Buffer, after: bigint): Buffer {
   const parts = [log.subarray(0, 16)];
   for (let offset = 16; offset + 12 <= log.length;) {
     const size = 12 + log.readInt32BE(offset + 8) + 1;

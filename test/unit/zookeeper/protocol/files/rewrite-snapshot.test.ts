@@ -1,6 +1,6 @@
 import {
   rewriteSnapshot,
-  describeSnapshot,
+  summarizeSnapshot,
 } from "../../../../../core/zookeeper/protocol/files/rewrite-snapshot";
 import { dumpSnapshot, type DumpedZnode } from "../dump-snapshot";
 import { BrokenFileError } from "../../../../../core/zookeeper/protocol/files/broken-file";
@@ -21,7 +21,7 @@ describe("a rewritten snapshot", () => {
     const result = rewrite.result();
 
     expect(await dumpZnodes(written)).toEqual(await dumpZnodes(bytes));
-    const { summary, seal } = await describeSnapshot("refit", streamInChunks(written));
+    const { summary, seal } = await summarizeSnapshot("refit", streamInChunks(written));
     expect(summary).toEqual(result.written);
     // The rewritten snapshot has no trailing digest: it uses the format of 3.4, which every version can read.
     expect(seal).toEqual({ treeBytes: written.length, treeDigest: undefined });

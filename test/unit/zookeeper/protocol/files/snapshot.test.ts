@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { adler32 } from "../../../../../core/zookeeper/protocol/files/adler32";
-import { describeSnapshot } from "../../../../../core/zookeeper/protocol/files/rewrite-snapshot";
+import { summarizeSnapshot } from "../../../../../core/zookeeper/protocol/files/rewrite-snapshot";
 import { dumpSnapshot, type DumpedZnode } from "../dump-snapshot";
 import { validateSnapshot, readSessionIds } from "../../../../../core/zookeeper/protocol/files/snapshot";
 import { decompressSnapshot } from "../../../../../core/zookeeper/protocol/files/unpack";
@@ -12,7 +12,7 @@ import {
   computeReferenceAdler32,
 } from "../recorded";
 
-const validateBytes = (bytes: Buffer, size?: number) =>
+const validateSnapshotBytes = (bytes: Buffer, size?: number) =>
   validateSnapshot("host:snapshot.1", streamInChunks(bytes, size));
 
 describe("digest", () => {
@@ -21,7 +21,7 @@ describe("digest", () => {
     ["snapshot.39", "108676597292"],
     ["snapshot.51", "144500511864"],
   ])("of %s is what 3.7.1 logged when it loaded that tree", async (name, digest) => {
-    const { summary, seal } = await describeSnapshot(name, streamInChunks(readRecordedFile("3.7.1", name)));
+    const { summary, seal } = await summarizeSnapshot(name, streamInChunks(readRecordedFile("3.7.1", name)));
     expect(summary.digest).toBe(digest);
     if (seal.treeDigest?.zxid) expect(seal.treeDigest.digest.toString()).toBe(digest);
   });
@@ -32,14 +32,14 @@ describe("digest", () => {
     ["3.9.3-gz", "snapshot.1a.gz"],
     ["3.9.3-gz", "snapshot.2e.gz"],
   ] as const)("of %s, %s equals the digest that its server wrote after the tree", async (version, name) => {
-    const { summary, seal } = await describeSnapshot(name, streamRecordedSnapshot(version, name));
+    const { summary, seal } = await summarizeSnapshot(name, streamRecordedSnapshot(version, name));
     expect(seal.treeDigest?.digest.toString()).toBe(summary.digest);
   });
 });
 
 describe("a snapshot of each version", () => {
   it("is summarized: 3.7.1", async () => {
-    const { summary, seal } = await describeSnapshot(
+    const { summary, seal } = await summarizeSnapshot(
       "s",
       streamInChunks(readRecordedFile("3.7.1", "snapshot.51"), 1000),
     );
@@ -57,7 +57,7 @@ describe("a snapshot of each version", () => {
   });
 
   it("is summarized: 3.4.14, fuzzy", async () => {
-    const { summary, seal } = await describeSnapshot(
+    const { summary, seal } = await summarizeSnapshot(
       "s",
       streamInChunks(readRecordedFile("3.4.14", "snapshot.4a")),
     );
@@ -82,18 +82,21 @@ describe("a snapshot of each version", () => {
 
   it("reads the same in chunks of any size", async () => {
     const bytes = readRecordedFile("3.7.1", "snapshot.39");
-    const whole = await describeSnapshot("s", streamInChunks(bytes));
+    const whole = await summarizeSnapshot("s", streamInChunks(bytes));
     for (const size of [97, 4096, bytes.length]) {
-      expect(await describeSnapshot("s", streamInChunks(bytes, size))).toEqual(whole);
+      expect(await summarizeSnapshot("s", streamInChunks(bytes, size))).toEqual(whole);
     }
     const small = readRecordedFile("3.7.1", "snapshot.0");
-    expect(await describeSnapshot("s", streamInChunks(small, 1))).toEqual(
-      await describeSnapshot("s", streamInChunks(small)),
+    expect(await summarizeSnapshot("s", streamInChunks(small, 1))).toEqual(
+      await summarizeSnapshot("s", streamInChunks(small)),
     );
   });
 
   it("recognizes the ephemerals of 3.4.5, whose session ids resemble TTL markers", async () => {
-    const { summary } = await describeSnapshot("s", streamInChunks(readRecordedFile("3.4.5", "snapshot.16")));
+    const { summary } = await summarizeSnapshot(
+      "s",
+      streamInChunks(readRecordedFile("3.4.5", "snapshot.16")),
+    );
     expect(summary).toMatchObject({ ephemerals: { count: 3 }, ttls: { count: 0 }, sessions: 1 });
     const sessions = await readSessionIds("s", streamInChunks(readRecordedFile("3.4.5", "snapshot.16")));
     expect(sessions.map((id) => BigInt.asUintN(64, id) >> 56n)).toEqual([0xffn]);
@@ -101,9 +104,9 @@ describe("a snapshot of each version", () => {
 
   it("is read to its end if 3.9 wrote no digest, and is a valid 3.4 snapshot when cut after its tree", async () => {
     const bytes = readRecordedFile("3.9.3-no-digest", "snapshot.2c");
-    const { summary, seal } = await describeSnapshot("s", streamInChunks(bytes));
+    const { summary, seal } = await summarizeSnapshot("s", streamInChunks(bytes));
     expect(seal).toEqual({ treeBytes: bytes.length - 21, treeDigest: undefined });
-    const cut = await describeSnapshot("s", streamInChunks(bytes.subarray(0, seal.treeBytes)));
+    const cut = await summarizeSnapshot("s", streamInChunks(bytes.subarray(0, seal.treeBytes)));
     expect(cut).toEqual({ summary, seal });
   });
 
@@ -114,12 +117,14 @@ describe("a snapshot of each version", () => {
     "is reported as broken if its compressed form (%s) is truncated or damaged",
     async (version, name) => {
       const bytes = readRecordedFile(version, name);
-      const read = (packed: Buffer) =>
+      const validateCompressedSnapshot = (packed: Buffer) =>
         validateSnapshot(name, decompressSnapshot(name, streamInChunks(packed, 500)));
-      expect(await read(bytes)).toMatchObject({ complete: true });
+      expect(await validateCompressedSnapshot(bytes)).toMatchObject({ complete: true });
       for (const length of [0, 3, 100, bytes.length - 12])
-        expect(await read(bytes.subarray(0, length))).toMatchObject({ broken: { kind: "truncated" } });
-      const wrong = await read(Buffer.from("this is not compressed at all"));
+        expect(await validateCompressedSnapshot(bytes.subarray(0, length))).toMatchObject({
+          broken: { kind: "truncated" },
+        });
+      const wrong = await validateCompressedSnapshot(Buffer.from("this is not compressed at all"));
       expect(wrong).toMatchObject({ complete: false, broken: { kind: "bad-compression" } });
     },
   );
@@ -129,7 +134,7 @@ describe("damage", () => {
   it("is found at every truncation, except at the length that 3.4 would have written", async () => {
     const bytes = readRecordedFile("3.7.1", "snapshot.0");
     for (let length = 0; length < bytes.length; length++) {
-      const verdict = await validateBytes(bytes.subarray(0, length));
+      const verdict = await validateSnapshotBytes(bytes.subarray(0, length));
       if (length === bytes.length - 33)
         expect(verdict).toMatchObject({ complete: true, seal: { treeBytes: length } });
       // Cut here, the file is as long as a 3.9 snapshot without a digest, so it fails on the checksum rather than as
@@ -145,7 +150,10 @@ describe("damage", () => {
     for (let at = 0; at < bytes.length; at++) {
       const flipped = Buffer.from(bytes);
       flipped[at] = flipped[at]! ^ 0x41;
-      expect({ at, complete: (await validateBytes(flipped)).complete }).toEqual({ at, complete: false });
+      expect({ at, complete: (await validateSnapshotBytes(flipped)).complete }).toEqual({
+        at,
+        complete: false,
+      });
     }
   });
 
@@ -159,19 +167,21 @@ describe("damage", () => {
       fc.asyncProperty(damage, async (bytesToSet) => {
         const damaged = Buffer.from(bytes);
         for (const [at, value] of bytesToSet) damaged[at] = value;
-        expect((await validateBytes(damaged, 512)).complete).toBe(false);
+        expect((await validateSnapshotBytes(damaged, 512)).complete).toBe(false);
       }),
       { numRuns: 200 },
     );
   });
 
   it("is reported for a file of another type and for an implausible length", async () => {
-    expect(await validateBytes(readRecordedFile("3.7.1", "log.3a"))).toMatchObject({
+    expect(await validateSnapshotBytes(readRecordedFile("3.7.1", "log.3a"))).toMatchObject({
       broken: { kind: "bad-magic", offset: 0 },
     });
     const bytes = Buffer.from(readRecordedFile("3.7.1", "snapshot.0"));
     bytes.writeInt32BE(0x7fff_ffff, 40);
-    expect(await validateBytes(bytes)).toMatchObject({ broken: { kind: "bad-structure", offset: 40 } });
+    expect(await validateSnapshotBytes(bytes)).toMatchObject({
+      broken: { kind: "bad-structure", offset: 40 },
+    });
   });
 });
 

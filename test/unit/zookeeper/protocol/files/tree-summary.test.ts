@@ -15,7 +15,10 @@ function encodeAcl(...entries: (readonly [scheme: string, id: string])[]): Buffe
 function makeZnode(path: string, aclKey: number): ZnodeView {
   const stat = Buffer.alloc(60);
   const node = new ZnodeView();
-  node.moveTo(toUnframedBytes(new JuteWriter().string(path).int(-1).long(BigInt(aclKey)).encoded(stat)), 0);
+  node.moveTo(
+    toUnframedBytes(new JuteWriter().string(path).int(-1).long(BigInt(aclKey)).writeRawBytes(stat)),
+    0,
+  );
   return node;
 }
 
