@@ -59,7 +59,7 @@ export class Load {
     await this.stopWriting();
   }
 
-  /** Continues on other servers after {@link stop}, in the same sessions, like clients that know both ensembles. */
+  /** Resumes after {@link stopWriting} on other servers, in the same sessions, like clients that know both sides. */
   async resumeOnPorts(ports: readonly number[]): Promise<void> {
     this.ports = ports;
     await Promise.all(this.clients.map((_, index) => this.reconnect(index)));

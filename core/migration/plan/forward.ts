@@ -18,7 +18,7 @@ import {
 } from "../preflight/clients";
 import {
   checkConsumer,
-  listConsumerEndpoints,
+  listTargetPortsByConsumerHost,
   buildConsumerMove,
   observeConsumers,
 } from "../state/consumers";
@@ -75,7 +75,7 @@ export async function observeForwardFacts(
   const ofForwarding = forwards ? await checkForwarding(context, { source, target, ensemble, clients }) : [];
   // Probe the ports last, so that no other check mistakes the probe's listeners for servers.
   const ports = await testPortConnectivity(target, args.target, {
-    clients: listConsumerEndpoints(context),
+    clients: listTargetPortsByConsumerHost(context),
     listens: isPreview,
   });
   return {

@@ -13,9 +13,13 @@
  *   their pause ends within this plan.
  *
  * Stages run in order, and the steps of a stage run concurrently (`engine/execute.ts`). A stage without `quorum` needs
- * every one of its steps to succeed. If a stage fails before the point of no return (see 7), the steps that ran are
- * undone in reverse order, and `from` serves again from its own files. After that point, the run can only be resumed,
- * and going back is a rollback that copies the data. If this process dies, the next run resumes from the journal.
+ * every one of its steps to succeed. If this process dies, the next run resumes from the journal. If a stage fails
+ * (`operations/move-recovery.ts`):
+ * - Before the point of no return (see 7), the steps that ran are undone in reverse order, and `from` serves again from
+ *   its own files. The guards run first, and keep the move instead if the undo would lose writes.
+ * - After that point, the run can only be resumed, and going back is a rollback that copies the data.
+ * - A rollback that has begun to fence is undone only if a check refused it. After any other failure it stays paused
+ *   until the operator resumes it or returns to `from`.
  *
  * A live move is planned only if every host is reachable, because the relay must be able to follow any new leader.
  */

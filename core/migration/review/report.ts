@@ -90,7 +90,7 @@ function buildLatestMoveReport(args: MigrationArgs, runs: readonly Run[], error:
   const route = findMoveRun(moveRuns).plan.route ?? forward ?? getRequestedRoute(args, "target");
   const report = buildReport(moveRuns, runs.slice(0, runs.length - moveRuns.length), {
     migration: getMigrationId(args),
-    facts: [...formatMigrationFacts(args, route), ["versions", formatVersions()]],
+    facts: [...formatMigrationFacts(args, route), ["versions", formatProviderAndNodeVersions()]],
     accepted: listAcceptedRisks(args, route),
     onCall: formatOnCallRows(args),
     error,
@@ -123,7 +123,7 @@ function getLastEntryTime({ entries, begun }: Run): string {
   return entries[entries.length - 1]?.at ?? begun;
 }
 
-function formatVersions(): string {
+function formatProviderAndNodeVersions(): string {
   return `pulumi-zookeeper ${readPackageVersion()}, Node.js ${process.versions.node}`;
 }
 

@@ -131,7 +131,7 @@ export function getAllConsumerHosts({ runtime, args }: Pick<MigrationContext, "r
 }
 
 /** Pairs each consumer host with the target port that the consumer will connect to. */
-export function listConsumerEndpoints({
+export function listTargetPortsByConsumerHost({
   runtime,
   args,
 }: Pick<MigrationContext, "runtime" | "args">): Endpoint<Host>[] {

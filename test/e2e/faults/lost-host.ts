@@ -59,7 +59,7 @@ export function registerLostHostTests(strategy: SceneStrategy): void {
     // The rebooted host may have been the leader, so wait for a new election.
     if (to === "target" && result.failed !== "") await waitForLabQuorum(scene.lab.oldEnsemble);
     await scene.expectMoveSucceeds(to);
-    // The lost server must be back in service, too.
+    // In a live move (the default strategy), also check that the lost server has rejoined its ensemble.
     if (!strategy) await waitForLabQuorum(to === "target" ? scene.newEnsemble : scene.lab.oldEnsemble);
   });
 
@@ -78,7 +78,7 @@ export function registerLostHostTests(strategy: SceneStrategy): void {
     expectSuccessOrActionableError(result, name);
     await scene.waitUntilHostLocksAreFree();
     await scene.expectMoveSucceeds(to);
-    // The lost server must be back in service, too.
+    // In a live move (the default strategy), also check that the lost server has rejoined its ensemble.
     if (!strategy) await waitForLabQuorum(to === "target" ? scene.newEnsemble : scene.lab.oldEnsemble);
   });
 }

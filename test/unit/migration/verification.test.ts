@@ -3,7 +3,8 @@ import { fake, buildMigrationArgs, buildHistoryAfterMove, NEW, OLD, setServerSta
 import { listSteps } from "../../../core/engine/step";
 import { readHistory, type History } from "../../../core/migration/state/history";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { verifyMigration } from "../../../core/migration/operations/verification";
+import { requireOutcomeVerified, verifyMigration } from "../../../core/migration/operations/verification";
+import type { Session } from "../../../core/migration/session/session";
 import { DialFailed } from "../../../core/host/contract";
 import { parseSrvr } from "../../../core/zookeeper/protocol/four-letter-words";
 import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
@@ -56,6 +57,26 @@ function disconnectHostFromOperator(name: string, state: FakeServerState): void 
 
 test("finds nothing when only the target serves", async () => {
   expect(await listVerificationFindings()).toEqual([]);
+});
+
+test("an operation reports success only after the verification, and fails on a critical finding", async () => {
+  const args = buildMigrationArgs();
+  const log = jest.fn();
+  const fakeSession = {
+    runtime: fake.runtime,
+    progress: { log },
+    runs: async () => buildHistoryAfterMove(args).runs,
+  } as unknown as Session;
+
+  setServerState(NEW, "stopped");
+  await expect(requireOutcomeVerified(fakeSession, args)).rejects.toMatchObject({
+    code: "outcome-not-verified",
+  });
+  expect(log).not.toHaveBeenCalled();
+
+  setServerState(NEW, "serving");
+  await requireOutcomeVerified(fakeSession, args);
+  expect(log).toHaveBeenCalledWith(expect.stringContaining("verified: the target accepts writes"));
 });
 
 test("a target that serves only behind its firewall rule is critical", async () => {

@@ -58,8 +58,10 @@ export class Replicas {
   }
 
   /**
-   * Applies the meta's configuration to inactive replicas. Every replica obeys its table's current envs, but its stored
-   * record keeps the envs from its creation and only picks up a new table name (`replica::on_config_sync`).
+   * Handles a configuration sync from the meta, like `replica::on_config_sync`:
+   * - An inactive replica adopts the meta's configuration of its partition.
+   * - Every replica starts to obey its table's current envs, but keeps its original envs on disk.
+   * - Every replica stores its table's current name.
    */
   async applyConfigs(partitions: readonly PartitionRecord[], apps: readonly AppRecord[]): Promise<void> {
     const byId = new Map(apps.map((app) => [app.app_id, app]));
