@@ -79,8 +79,7 @@ test("every metric in the rules and the dashboard is exported by the servers", a
     ),
   ];
   const answers = await Promise.all(ports.map(async (url) => (await fetch(url)).text()));
-  // Gets the names of the textfile metrics from Prometheus's history, because they existed only while the source
-  // served.
+  // The textfile metrics disappeared when the source stopped, so read their names from Prometheus's history.
   const kept = await prometheus.query(
     'count by (__name__) (last_over_time({__name__=~"zookeeper_srvr_.+"}[1h]))',
   );

@@ -26,7 +26,7 @@ interface DeclaredHost extends ServerFacts {
 /** The membership according to one server. */
 interface MembershipView {
   readonly owner: DeclaredHost;
-  /** The origin of this view, such as `zk1:/etc/zoo.cfg`. */
+  /** The host and file that this list of members was read from, such as `zk1:/etc/zoo.cfg`. */
   readonly where: string;
   /** The members, with their host names resolved on the owner's host. */
   readonly members: readonly Member[];

@@ -90,7 +90,7 @@ export function getConfigEntries(seen: ObservedServer | undefined): ReadonlyMap<
   return getKnownValue(seen?.config)?.entries ?? new Map();
 }
 
-/** Whether a process holds the server's port. */
+/** Whether a process may hold the server's port: true if that is unknown, but false if the host was not observed. */
 export function hasProcess({ seen }: ServerFacts): boolean {
   return seen !== undefined && seen.process.state !== "absent";
 }

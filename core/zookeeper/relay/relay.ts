@@ -53,8 +53,8 @@ export class Relay {
   private readonly applying: Promise<void>;
   private readonly tailer: LogTailer;
   private hasExpiring = false;
-  /** Whether the relay is waiting for {@link RelayOptions.suspendExpiry}. */
-  isSuspending = false;
+  /** Whether replication is paused while the destination restarts with container and TTL expiry turned off. */
+  isSuspendingExpiry = false;
 
   private constructor(
     private readonly options: RelayOptions,
@@ -159,9 +159,9 @@ export class Relay {
     // Right before the cutover, there is no time to restart the servers with expiry suspended. If the new leader
     // deletes a container or TTL znode before the cutover, the relay fails.
     if (this.tailer.isHurried) return;
-    this.isSuspending = true;
+    this.isSuspendingExpiry = true;
     await this.options.suspendExpiry?.();
-    this.isSuspending = false;
+    this.isSuspendingExpiry = false;
   }
 }
 

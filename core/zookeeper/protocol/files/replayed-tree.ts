@@ -29,7 +29,7 @@ export interface ReplayedSums extends TreeSums {
   readonly lastZxid: bigint | undefined;
 }
 
-/** Sums over a whole tree, as in {@link TreeSummary}. */
+/** Totals over all znodes of a tree. The fields mean the same as in {@link TreeSummary}. */
 export interface TreeSums {
   /** The number of znodes, counting the root once. */
   readonly znodes: number;

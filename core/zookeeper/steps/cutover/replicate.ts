@@ -66,7 +66,7 @@ export const replicate = defineMoveStep({
     const relay = getRunningRelay(runtime);
     if (!relay) return { done: false, found: "not replicating" };
     const { behind } = relay.progress();
-    const done = behind <= MAX_CUTOVER_LAG_TXNS && !relay.isSuspending;
+    const done = behind <= MAX_CUTOVER_LAG_TXNS && !relay.isSuspendingExpiry;
     if (done && params.again) {
       await Promise.all([...from.servers, ...to.servers].map(({ host }) => ifReachable(host.warmUp())));
       relay.speedUpPolling();
@@ -85,11 +85,11 @@ export const replicate = defineMoveStep({
       await Promise.race([failed, pause(POLL_INTERVAL_MS)]);
       const now = performance.now();
       const progress = relay.progress();
-      if (relay.isReady && !relay.isSuspending && progress.behind <= CAUGHT_UP_LAG_TXNS) return;
+      if (relay.isReady && !relay.isSuspendingExpiry && progress.behind <= CAUGHT_UP_LAG_TXNS) return;
       // If `from` is already stopped, as in a run that is resumed after the fence, stop waiting. The cutover reads the
       // rest from the donor's log.
       if (!relay.isReady && (await isQuorumDown(from))) return;
-      if (progress.behind < smallestLag.behind || relay.isSuspending)
+      if (progress.behind < smallestLag.behind || relay.isSuspendingExpiry)
         smallestLag = { behind: progress.behind, at: now };
       if (now > smallestLag.at + STALL_TIMEOUT_MS) throw buildTooSlowRefusal(progress);
       if (now < lastLogged.at + LOG_INTERVAL_MS) continue;
