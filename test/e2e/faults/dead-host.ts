@@ -62,7 +62,7 @@ export const DEAD_HOST_ROLLBACK_FAULTS: FaultScenarios = {
     const result = await scene.moveWithFaultBetweenSteps("source", scene.points.beforeFence, () =>
       scene.cutPower(dead),
     );
-    expect(result.failed).toContain("Bring it back");
+    expect(result.failed).toMatch(/Bring the hosts? back/);
     expect((await withCommandTimeout(scene.moveBack())).failed).toContain("acceptDataLoss: true");
     expect(await withCommandTimeout(scene.rollBackAcceptingLoss())).toMatchObject({ failed: "" });
     await scene.expectSideHasAllZnodes("source");

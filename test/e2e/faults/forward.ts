@@ -93,10 +93,13 @@ export const MIGRATION_FAULTS: FaultScenarios = {
     const result = await scene.moveWithConcurrentFault("target", afterStep("zk.backUpData"), () =>
       scene.runOnHost(leader, `${SOURCE_SERVER_SCRIPT} restart`),
     );
-    expect(result.failed).toContain(`${leader} in the lead, as when the move was planned`);
-    expect(result.failed).toContain("the source serves again, untouched");
-    expect(result.output).not.toMatch(/stop \((follower|leader)\)/);
-    await waitForLabQuorum(scene.lab.oldEnsemble);
+    // A move by snapshot copies the files of one leader, whereas a live move can follow the next one.
+    if (scene.strategy === "snapshot") {
+      expect(result.failed).toContain(`${leader} in the lead, as when the move was planned`);
+      expect(result.failed).toContain("the source serves again, untouched");
+      expect(result.output).not.toContain("freeze the");
+    } else expectSuccessOrActionableError(result, leader);
+    if (result.failed !== "") await waitForLabQuorum(scene.lab.oldEnsemble);
     await scene.expectMoveSucceeds("target");
   },
 
