@@ -50,13 +50,9 @@ test("servers in systemd units migrate with their settings, survive a power cut 
 
   const { refused, summary } = await runPreview(buildArgsWithMinimalSource());
   expect(refused).toBe("");
-  for (const found of [
-    `dataLogDir ${ZK_DATA_LOG_DIR}`,
-    "stop systemctl stop zk.service",
-    "skipACL=yes",
-    "are not inherited: fancy",
-  ])
+  for (const found of [`dataLogDir ${ZK_DATA_LOG_DIR}`, "stop systemctl stop zk.service", "skipACL=yes"])
     expect(summary).toContain(found);
+  expect(summary).toMatch(/^Not inherited .*\bfancy\b/m);
   await scene.installTarget(
     (await discoverMigrationArgs(buildArgsWithMinimalSource({}, { strategy: "live" }))).target,
   );
