@@ -14,6 +14,8 @@ import { createDirectDialler } from "../../core/host/direct";
 import { probeSessionId } from "../../core/zookeeper/server/probe";
 import { createConnector } from "../../core/zookeeper/protocol/client/connect";
 import { formatLabConnectString, ZK_CLIENT_PORT, type HostSpec } from "../lab/layout";
+import { simulateCrashAtPoint } from "./direct/faults";
+import { afterStep } from "./direct/run-points";
 import { Scene } from "./direct/scene";
 import { createZnodes } from "./direct/tree";
 import { withCoarseClocks } from "./faults/host-clock";
@@ -50,16 +52,28 @@ test("one session survives from before the migration until after destroy", async
   expect(acknowledged).toBeGreaterThan(100);
 });
 
-test.each([
-  ["is undone", false],
-  ["is followed by a rollback", true],
-])("the source servers issue distinct session ids after a move by snapshot that %s", async (_, isUsed) => {
-  const args = scene.buildArgs((args) => (args["strategy"] = "snapshot"));
-  expect((await scene.migrate(args)).failed).toBe("");
-  if (isUsed) await createZnodes(scene.lab.inventory.new, "/used", 1);
-  const { output: said, failed } = await withCoarseClocks(scene, () => scene.moveBack(args));
-  expect([failed, said.includes("verify: znodes")]).toEqual(["", isUsed]);
-  await expectDistinctSessionIds();
+describe("the source servers issue distinct session ids after a move by snapshot", () => {
+  const buildSnapshotArgs = () => scene.buildArgs((args) => (args["strategy"] = "snapshot"));
+
+  test("that is undone", async () => {
+    const crashed = await scene.migrate(buildSnapshotArgs(), simulateCrashAtPoint(afterStep("zk.pin")));
+    expect(crashed.failed).toContain("dies here");
+    // An undo only thaws servers that are alive, and their session ids would not change.
+    for (const { name } of scene.lab.oldEnsemble) await scene.runOnHost(name, "pkill -KILL -x java");
+    await expectReturnToSource({ copiesData: false });
+  });
+
+  test("that is followed by a rollback", async () => {
+    expect((await scene.migrate(buildSnapshotArgs())).failed).toBe("");
+    await createZnodes(scene.lab.inventory.new, "/used", 1);
+    await expectReturnToSource({ copiesData: true });
+  });
+
+  async function expectReturnToSource({ copiesData }: { readonly copiesData: boolean }): Promise<void> {
+    const { output, failed } = await withCoarseClocks(scene, () => scene.moveBack(buildSnapshotArgs()));
+    expect([failed, output.includes("verify: znodes")]).toEqual(["", copiesData]);
+    await expectDistinctSessionIds();
+  }
 });
 
 /**
