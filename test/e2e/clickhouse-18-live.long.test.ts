@@ -89,14 +89,14 @@ test("nothing is undone if a target server goes down after the operator crashed 
   expect(await Promise.all(scene.lab.oldEnsemble.map(queryServerMode))).not.toContain("leader");
 });
 
-test("a rollback by snapshot that is killed after its test write passes verification again", async () => {
+test("a rollback by snapshot that is killed after its test write is undone, and then copied and verified again", async () => {
   const back = { ...buildLiveMigrationArgs(), strategy: "snapshot", active: "source" } as const;
   expect((await scene.up(back, simulateCrashAtPoint(afterStep("zk.verifyTree")))).failed).toContain(
     "dies here",
   );
   expect(await scene.up(back)).toMatchObject({
     failed: "",
-    output: expect.stringContaining("verify: znodes"),
+    output: expect.stringMatching(/thaw or start[^]*verify: znodes/),
   });
   await expectAllInsertedRows();
 });

@@ -21,7 +21,7 @@ import { SOURCE_SERVER_SCRIPT, Scene, captureRun } from "./direct/scene";
 
 const ZOOKEEPER_XML = ENSEMBLE_FILES["config.d"];
 const CONFIG_D = "/etc/clickhouse-server/config.d";
-const FENCED = /stop \((leader|standalone)|block ClickHouse/;
+const FENCED = /freeze the source|block ClickHouse/;
 
 let scene: Scene;
 let ck1: HostSpec, ck2: HostSpec;

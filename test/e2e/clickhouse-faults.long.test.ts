@@ -1,8 +1,8 @@
 /**
  * A ClickHouse host loses power or becomes unreachable for the operator, in each phase of a move. The move must
  * succeed, or fail in bounded time with a message that names the host. Once the host is back, the same command must
- * succeed and leave both replicas writable with every row. The tests for a version share one lab, and the last test
- * migrates with everything that the others left behind.
+ * succeed and leave both replicas writable with every row. The tests for a version share one lab, so each migrates
+ * with everything that the earlier ones left behind. The last test leaves both ensembles serving.
  *
  * These moves are by snapshot. clickhouse-live-faults.long.test.ts injects the same faults with the default strategy.
  */
@@ -50,59 +50,40 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
     await expectRowCountOnAllReplicas(written);
   });
 
-  describe("a write to the source after the copy stops the migration, and the rollback keeps the write", () => {
-    async function expectRollbackKeepsLateSourceWrite(
-      buildSideArgs: (active: ActiveSide) => MigrationArgs,
-      afterReboot: () => Promise<unknown>,
-    ) {
-      const result = await runWithConcurrentFault(
-        (onStep) => scene.up(buildSideArgs("target"), onStep),
-        afterStep("zk.verifyTree"),
-        () => scene.lab.host("ck1").kill(),
-      );
-      expectSuccessOrActionableError(result, "ck1");
-      await scene.lab.host("ck1").start();
-      await afterReboot();
-      const written = ++row;
-      await pollUntil("ck1 takes a row", () => insertTestRow(written).then(() => undefined, String));
+  /**
+   * Reboots ck1 after the copy, so that it is not repointed, and inserts a row while it uses the source.
+   * @param afterReboot makes the source serve, if the move has stopped it
+   */
+  async function writeToSourceAfterCopy(
+    args: MigrationArgs,
+    afterReboot?: () => Promise<unknown>,
+  ): Promise<void> {
+    const result = await runWithConcurrentFault(
+      (onStep) => scene.up(args, onStep),
+      afterStep("zk.verifyTree"),
+      () => scene.lab.host("ck1").kill(),
+    );
+    expectSuccessOrActionableError(result, "ck1");
+    await scene.lab.host("ck1").start();
+    await afterReboot?.();
+    const written = ++row;
+    await pollUntil("ck1 takes a row", () => insertTestRow(written).then(() => undefined, String));
+  }
 
-      const { failed } = await withCommandTimeout(scene.up(buildSideArgs("target")));
-      expect(await withCommandTimeout(scene.up(buildSideArgs("source")))).toMatchObject({ failed: "" });
-      await expectRowCountOnAllReplicas(written);
-      return failed;
-    }
-
-    test("with fence consumersOnly, when a ClickHouse host reboots", async () => {
-      const buildConsumersOnlyArgs = (active: ActiveSide) => ({
-        ...buildArgsForActiveSide(active),
-        fence: "consumersOnly" as const,
-      });
-      const failed = await expectRollbackKeepsLateSourceWrite(buildConsumersOnlyArgs, async () => undefined);
-      expect(failed).toContain("ck1 (connected to 10.");
-      expect(failed).toContain("was started after it was fenced");
+  test("with fence consumersOnly, a write by a rebooted host stops the migration, and the rollback keeps it", async () => {
+    const buildConsumersOnlyArgs = (active: ActiveSide) => ({
+      ...buildArgsForActiveSide(active),
+      fence: "consumersOnly" as const,
     });
+    await writeToSourceAfterCopy(buildConsumersOnlyArgs("target"));
 
-    test("with fence stopSource, when the source host reboots and its disabled server is started by hand", async () => {
-      const failed = await expectRollbackKeepsLateSourceWrite(buildArgsForActiveSide, async () => {
-        for (const { name } of scene.lab.oldEnsemble) {
-          await scene.lab.host(name).kill();
-          await scene.lab.host(name).start();
-          await pollUntil(`${name}: its server has tried to start`, async () =>
-            (await scene.runOnHost(name, "cat /var/log/zookeeper/*")).includes(NO_LOG_DIR)
-              ? undefined
-              : "not yet",
-          );
-          await pollUntil(
-            `${name}: its server has ended`,
-            async () => (await scene.runOnHost(name, "pgrep -x java || true")) || undefined,
-          );
-          await scene.reenableAndStartServer(name, `${SOURCE_SERVER_SCRIPT} start`);
-        }
-        await waitForLabQuorum(scene.lab.oldEnsemble);
-      });
-      // The move itself has finished, so its verification refuses before any consumer is repointed.
-      expect(failed).toMatch(/zk-old1: found the old ensemble serving again.*\[source-serves-again\]/);
+    const { failed } = await withCommandTimeout(scene.up(buildConsumersOnlyArgs("target")));
+    expect(failed).toContain("ck1 (connected to 10.");
+    expect(failed).toContain("was started after it was fenced");
+    expect(await withCommandTimeout(scene.up(buildConsumersOnlyArgs("source")))).toMatchObject({
+      failed: "",
     });
+    await expectRowCountOnAllReplicas(row);
   });
 
   test("a replica that never comes back blocks neither direction once it is removed from the arguments", async () => {
@@ -134,14 +115,22 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
   test("the preview of an interrupted move says what up will do, and a move after the undo waits for ClickHouse to recover", async () => {
     const written = ++row;
     await insertTestRow(written);
-    const crash = simulateCrashAtPoint(afterStep("zk.start"));
-    expect((await withCommandTimeout(scene.up(buildArgsForActiveSide("target"), crash))).failed).toContain(
-      "dies here",
-    );
+    const crashAfter = async (step: string) => {
+      const crash = simulateCrashAtPoint(afterStep(step));
+      const { failed } = await withCommandTimeout(scene.up(buildArgsForActiveSide("target"), crash));
+      expect(failed).toContain("dies here");
+    };
     const previewMove = (active: ActiveSide) =>
       previewMigration(buildArgsForActiveSide(active), { log: () => undefined });
     const begun = expect.stringMatching(/^the move to the target, begun \S+ by /);
+    await crashAfter("zk.seed");
     expect(await previewMove("target")).toMatchObject({ plan: { Resumes: begun } });
+
+    // The source is frozen by now, and a move that was interrupted under its lease is never resumed.
+    await crashAfter("zk.start");
+    expect(await previewMove("target")).toMatchObject({
+      plan: { Undoes: begun, Then: expect.stringContaining("the move to the target is planned once") },
+    });
     expect(await previewMove("source")).toMatchObject({
       plan: { Undoes: begun, Then: "the source serves as before" },
     });
@@ -153,5 +142,38 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
       failed: "",
     });
     await expectRowCountOnAllReplicas(written);
+  });
+
+  test("if the disabled source is started by hand and takes a write, both directions are refused and the write stays", async () => {
+    expect(await withCommandTimeout(scene.up(buildArgsForActiveSide("source")))).toMatchObject({
+      failed: "",
+    });
+    await writeToSourceAfterCopy(buildArgsForActiveSide("target"), async () => {
+      for (const { name } of scene.lab.oldEnsemble) {
+        await scene.lab.host(name).kill();
+        await scene.lab.host(name).start();
+        await pollUntil(`${name}: its server has tried to start`, async () =>
+          (await scene.runOnHost(name, "cat /var/log/zookeeper/*")).includes(NO_LOG_DIR)
+            ? undefined
+            : "not yet",
+        );
+        await pollUntil(
+          `${name}: its server has ended`,
+          async () => (await scene.runOnHost(name, "pgrep -x java || true")) || undefined,
+        );
+        await scene.reenableAndStartServer(name, `${SOURCE_SERVER_SCRIPT} start`);
+      }
+      await waitForLabQuorum(scene.lab.oldEnsemble);
+    });
+
+    // The move itself has finished, so its verification refuses before any consumer is repointed.
+    expect((await withCommandTimeout(scene.up(buildArgsForActiveSide("target")))).failed).toMatch(
+      /zk-old1: found the old ensemble serving again.*\[source-serves-again\]/,
+    );
+    // After the commit, going back copies the target's data over the source's.
+    expect((await withCommandTimeout(scene.up(buildArgsForActiveSide("source")))).failed).toMatch(
+      /zk-old1: found .* clients have written there.*\[writes-would-be-replaced\]/,
+    );
+    await expectRowCountOnAllReplicas(row);
   });
 });
