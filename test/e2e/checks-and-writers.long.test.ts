@@ -154,7 +154,7 @@ test("a check that fails before the fence stops the migration, and the report sa
 
   expect(failed).toContain("ck2: echo 0 rows; exit 3 ended with exit code 3: 0 rows");
   expect(failed).toContain("[move-undone]");
-  expect(said).not.toMatch(/pause writers|stop \(/);
+  expect(said).not.toMatch(/pause writers|stop \(|freeze the/);
   expect(await readCommandLog()).toBe("");
   expect(await isSourceServing()).toBe(true);
   expect(readReports()).toMatchObject([{ outcome: "undone", error: expect.stringContaining("0 rows") }]);
@@ -191,7 +191,7 @@ test("if a pause command fails, the writers are resumed and the source is untouc
 
   expect(failed).toContain("no such job");
   expect(failed).toContain("[move-undone]");
-  expect(said).not.toMatch(/stop \((leader|follower)\)/);
+  expect(said).not.toContain("freeze the");
   expect((await readCommandLog()).split("\n").join(" ")).toBe(
     "checked pause-offline resume-real-time resume-offline",
   );
