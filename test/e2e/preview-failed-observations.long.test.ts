@@ -114,45 +114,57 @@ function buildRawArgs(): Arguments {
 const REPORTS_GAP_PATTERN =
   /could not|cannot|not tested|not ruled out|whoever else|by snapshot, with a longer pause/;
 
+/** Splits a summary into lines, without the column padding and the estimated pause, which is measured in each preview. */
+function splitNormalizedLines(summary: string): string[] {
+  return summary.split("\n").map((line) => line.replace(/ +/g, " ").replace(/about [\d.]+ m?s/, "about N"));
+}
+
+type Outcome = "refused" | "says the same" | "admits it" | "says less" | "crashes";
+
+/** Runs a preview with the injected failure, and compares its summary with the lines of the baseline. */
+async function compareWithBaseline(baseline: readonly string[]): Promise<[Outcome, details?: string]> {
+  try {
+    const { refused, summary } = await runPreview(buildRawArgs());
+    if (refused) return ["refused"];
+    const lines = splitNormalizedLines(summary);
+    if (lines.some((line) => !baseline.includes(line) && REPORTS_GAP_PATTERN.test(line)))
+      return ["admits it"];
+    const lost = baseline.filter((line) => !lines.includes(line));
+    return lost.length === 0 ? ["says the same"] : ["says less", lost.join(" | ")];
+  } catch (error) {
+    return ["crashes", (error as Error).stack];
+  }
+}
+
 test("no failed observation makes a preview pass with fewer findings", async () => {
   const baseline = await runPreview(buildRawArgs());
   expect(baseline.refused).toBe("");
   for (const output of ["NOT a consumer", "skipACL=yes", "fancy", "Puppet"])
     expect(baseline.summary).toContain(output);
   expect(observations.size).toBeGreaterThan(30);
-  const splitNormalizedLines = (summary: string) =>
-    summary.split("\n").map((line) => line.replace(/ +/g, " "));
+  const baselineLines = splitNormalizedLines(baseline.summary);
 
-  const outcomes: Record<string, string[]> = {
+  const outcomes: Record<Outcome, string[]> = {
     refused: [],
     "says the same": [],
     "admits it": [],
     "says less": [],
+    crashes: [],
   };
   for (const to of observations)
     for (const how of ["fails", "answers nothing"] as const) {
       injectedFailure = { to, how };
-      const { refused, summary } = await runPreview(buildRawArgs());
-      const lost = splitNormalizedLines(baseline.summary).filter(
-        (line) => !splitNormalizedLines(summary).includes(line),
-      );
-      const added = splitNormalizedLines(summary).filter(
-        (line) => !splitNormalizedLines(baseline.summary).includes(line),
-      );
-      const admits = added.some((line) => REPORTS_GAP_PATTERN.test(line));
-      const outcome = refused
-        ? "refused"
-        : admits
-          ? "admits it"
-          : lost.length === 0
-            ? "says the same"
-            : "says less";
+      const [outcome, details] = await compareWithBaseline(baselineLines);
       const short = to.replace(/\s+/g, " ").replace(/^(.{25}).{10,}(.{70})$/, "$1…$2");
-      outcomes[outcome]?.push(`${short} ${how}${outcome === "says less" ? `: ${lost.join(" | ")}` : ""}`);
+      outcomes[outcome].push(`${short} ${how}${details ? `: ${details}` : ""}`);
     }
   const counts = Object.entries(outcomes).map(([outcome, all]) => `${all.length} ${outcome}`);
   console.log(
-    `${observations.size} observations: ${counts.join(", ")}\n${outcomes["says the same"]?.join("\n")}`,
+    `${observations.size} observations: ${counts.join(", ")}\n${outcomes["says the same"].join("\n")}`,
   );
-  expect(outcomes["says less"]).toEqual([]);
+  expect([...outcomes["says less"], ...outcomes.crashes]).toEqual([]);
+
+  // An injected failure that left something behind would have made all later previews refuse, and prove nothing.
+  injectedFailure = undefined;
+  expect(await compareWithBaseline(baselineLines)).toEqual(["says the same"]);
 }, 2_000_000);

@@ -137,10 +137,11 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
   "target.dataDir": defineWrongValues({ "a folder of somebody else": "/home/sre" }),
   "target.dataLogDir": defineWrongValues({ "a folder of somebody else": "/home/sre" }),
   "target.logDir": defineWrongValues({ "a folder of the system": "/var/log" }),
-  "target.jvm.maxHeap": defineWrongValues({
-    "more than the host has": "9999g",
-    "less than the tree": "1k",
-  }),
+  "target.jvm.maxHeap": {
+    ...defineWrongValues({ "more than the host has": "9999g", "less than the tree": "1k" }),
+    // Otherwise the small heap would be refused for being less than `initialHeap`, before the tree is measured.
+    given: (all) => Object.assign(all.target["jvm"] as object, { initialHeap: "1k" }),
+  },
   "target.jvm.flags": defineWrongValues({ "one that Java does not know": ["-XX:+Nonsense"] }),
   "target.files": defineWrongValues({
     "a local file that does not exist": { one: { path: "/etc/zookeeper/one", localPath: "/nowhere" } },
