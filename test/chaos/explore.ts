@@ -90,6 +90,11 @@ const SAVED_LAB_NAME = "chaos-begin";
 const LAB_LIFE_MS = 8 * 60_000;
 /** Alternating commands make hardly any progress. After this many kills, the last command may run to its end. */
 const MAX_ALTERNATING_KILLS = 12;
+/**
+ * A move that is killed between its freeze and its commit starts over, so a series of short gaps may never end. After this
+ * many kills, each further kill lengthens the gaps by one journal entry, which has two crash points.
+ */
+const KILLS_BEFORE_LONGER_GAPS = 30;
 
 export class Explorer {
   private state: State = "nothing";
@@ -158,7 +163,9 @@ export class Explorer {
     let kills = 0;
     for (;;) {
       const isFinalRun = mode === "alternating" && kills >= MAX_ALTERNATING_KILLS;
-      const ended = await this.runAndFollowAdvice(command, isFinalRun ? 0 : (gaps.next().value as number));
+      const extraPoints = 2 * Math.max(0, kills - KILLS_BEFORE_LONGER_GAPS);
+      const crashAt = isFinalRun ? 0 : (gaps.next().value as number) + extraPoints;
+      const ended = await this.runAndFollowAdvice(command, crashAt);
       if (ended.how !== "killed") {
         this.state = command === direction.command ? direction.to : direction.from;
         const findings = await this.collectFindings(

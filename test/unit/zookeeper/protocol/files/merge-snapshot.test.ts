@@ -324,6 +324,12 @@ describe("generated files", () => {
   const buildServer = (...requests: [Request["kind"], string][]) =>
     new FakeServer(requests.map(([kind, path]) => ({ kind, path, session: 1n })));
 
+  test("a znode of the snapshot that the logs delete is left out", async () => {
+    const server = buildServer(["create", "/a"], ["delete", "/a"]);
+    const { znodes } = await merge(server.writeSnapshot(1), server.readChanges(1));
+    expect([...znodes.keys()]).toEqual([""]);
+  });
+
   test("a session that ends between writing a parent and its ephemeral changes the parent's pzxid", async () => {
     const requests = (["session", "ephemeral", "session"] as const).map((kind) => ({
       kind,
