@@ -2,13 +2,17 @@
  * Decides to which server each old host forwards its clients. If that server is down, the clients are refused and try
  * their next address.
  */
+import { UnknownHost } from "../../engine/errors";
 import type { Server, EnsemblePair } from "./ensemble";
 import type { Forwarding } from "./forwarding-rules";
 import { getExternalClientPorts } from "../config/client-ports";
 
+/** @throws UnknownHost if `from` has no such server, or `to` has no servers, like the source of a finalized migration */
 export function getForwardingDestination({ from, to }: EnsemblePair, name: string): Server {
   const index = from.servers.indexOf(from.server(name));
-  return to.servers[index % to.servers.length] as Server;
+  const destination = to.servers[index % to.servers.length];
+  if (!destination) throw new UnknownHost(`the forwarding destination of ${name}`, []);
+  return destination;
 }
 
 export function buildForwardingSpec(move: EnsemblePair, name: string): Forwarding {
