@@ -55,10 +55,13 @@ const PAIRS = SOURCES.flatMap((source) =>
   TARGETS.filter((target) => gte(target, source)).map((target) => ({ source, target })),
 );
 
+/** The releases that the preview recommends. */
+const RECOMMENDED = ["3.8.6", "3.9.5"].map((target) => ({ source: "3.4.14", target }));
+
 export const CASES: readonly VersionCase[] = [
   ...PAIRS,
   ...UNUSUAL,
-  ...PAIRS.map((pair) => ({ ...pair, what: "live", strategy: "live" as const })),
+  ...[...PAIRS, ...RECOMMENDED].map((pair) => ({ ...pair, what: "live", strategy: "live" as const })),
 ];
 
 export const formatCaseName = ({ source, target, what }: VersionCase) =>
