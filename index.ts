@@ -1,5 +1,5 @@
 /** The Pulumi program of a project that `init` creates, and of this repository: one migration or one ensemble. */
-import type { Output } from "@pulumi/pulumi";
+import { output, type Output } from "@pulumi/pulumi";
 import { createResourcesFromConfig } from "./stacks/migration";
 import { refuseStaleBuild } from "./stacks/refuse-stale";
 
@@ -13,20 +13,21 @@ const {
   onDestroy: destroyEffect,
 } = createResourcesFromConfig();
 
+/** The target's addresses, also while the source is active. */
 export const connectString = ensemble.connectString;
 export const activeSide = orNull(migration?.activeSide);
 /** The preview of `pulumi destroy` calls no provider, but it shows the stack's outputs. */
 export const onDestroy =
   destroyEffect ?? "STOPS and uninstalls the ensemble, unless a migration to it was finalized";
 /** The length of each consumer's write pause. */
-export const writePauseSeconds = Object.fromEntries(
-  Object.entries(repoints).map(([name, repoint]) => [name, repoint.writePauseSeconds]),
+export const writePauseSeconds = output(
+  Object.fromEntries(Object.entries(repoints).map(([name, repoint]) => [name, repoint.writePauseSeconds])),
 );
 /** The paths of the plan page and the report, on the machines that ran the preview and `up`. */
 export const planPage = orNull(migration?.planPage);
 export const report = orNull(reportPath);
 
 /** Pulumi warns about undefined outputs, and a page's path is undefined until the page has been written. */
-function orNull<T>(output: Output<T | undefined> | undefined): Output<T | null> | null {
-  return output?.apply((value) => value ?? null) ?? null;
+function orNull<T>(optional: Output<T | undefined> | undefined): Output<T | null> | null {
+  return optional?.apply((value) => value ?? null) ?? null;
 }

@@ -18,7 +18,8 @@ export function queryPulumi(command: readonly string[], stack: string | undefine
     );
   if (status !== 0)
     // @cause The Pulumi CLI could not export the stack's state or configuration.
-    // @remedy Run the command in the project's directory, after pulumi login and with the stack's passphrase set.
+    // @remedy Run the command in the project's directory, after pulumi login and pulumi stack select, and with the
+    // stack's passphrase set.
     throw new MigrationError("stack-export-failed", `pulumi ${args.join(" ")}: ${stderr.trim()}`);
   return stdout;
 }

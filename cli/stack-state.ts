@@ -2,13 +2,14 @@
  * Reads a migration's arguments from the stack's state, so that they are not stored twice and secrets stay in memory.
  */
 import { MigrationError } from "../core/engine/errors";
+import type { ActiveSide } from "../core/engine/operation";
 import type { MigrationArgs } from "../core/migration/state/args";
 import { migrationSchema } from "../core/migration/state/schema";
 import { discoverEnsemble, discoverMigration } from "../core/migration/session/discover";
 import { parseResourceArgs } from "../core/resources/lifecycle";
 import { discoverFinalized } from "../core/migration/session/finalized";
 import { ensembleSchema, type EnsembleArgs } from "../core/zookeeper/config/args";
-import { applyCurrentSettings } from "../stacks/current-settings";
+import { applyCurrentSettings, readConfiguredSide } from "../stacks/current-settings";
 import { queryPulumi } from "./query-pulumi";
 
 interface Resource {
@@ -22,14 +23,20 @@ export function loadStackMigration(stack: string | undefined): Promise<Migration
   return loadMigration(exportStack(stack));
 }
 
-/** Returns the stack's migration or, if it has none, its only ensemble. */
+/** Returns the stack's migration and the side that its file asks for or, if it has no migration, its only ensemble. */
 export async function loadStackSubject(
   stack: string | undefined,
-): Promise<{ readonly migration: MigrationArgs } | { readonly ensemble: EnsembleArgs }> {
+): Promise<
+  | { readonly migration: MigrationArgs; readonly configured?: ActiveSide }
+  | { readonly ensemble: EnsembleArgs }
+> {
   const state = exportStack(stack);
   const [ensemble, ...others] = listResources(state, "ZooKeeperEnsemble");
   if (!ensemble?.inputs || others.length > 0 || listResources(state, "ZkDataMigration").length > 0)
-    return { migration: await loadMigration(state) };
+    return {
+      migration: await loadMigration(state),
+      configured: readConfiguredSide(findMigrationInputs(state)),
+    };
   const { consumers: _consumers, ...inputs } = applyCurrentSettings("ensemble", ensemble.inputs);
   return {
     ensemble: await discoverEnsemble({

@@ -1,5 +1,6 @@
 /** Implements `pulumi-zookeeper status`, which checks the ensembles and consumers after a move, or a managed ensemble. */
-import { MigrationError } from "../core/engine/errors";
+import { getErrorText, MigrationError } from "../core/engine/errors";
+import type { ActiveSide } from "../core/engine/operation";
 import { closeConnectionPool } from "../core/migration/session/runtime";
 import { observeEnsembleStatus } from "../core/migration/operations/ensemble-status";
 import {
@@ -9,6 +10,7 @@ import {
   type MigrationStatus,
 } from "../core/migration/operations/status";
 import type { Level } from "../core/zookeeper/observation/verify-serving";
+import type { Row } from "../core/report/model";
 import { formatFacts } from "../core/report/plan-text";
 import { loadStackSubject } from "./stack-state";
 
@@ -33,22 +35,42 @@ export async function printStatus({
   console.log(
     json
       ? JSON.stringify(status, undefined, 2)
-      : formatFacts([[level.toUpperCase(), head], ...formatStatusRows(status)]),
+      : formatFacts([[level.toUpperCase(), head], ...formatStatusRows(status), ...formatPendingMove(status)]),
   );
   return EXIT_CODES[level];
 }
 
-type StatusResult = Omit<MigrationStatus, "active" | "finalized"> & Partial<MigrationStatus>;
+type StatusResult = Omit<MigrationStatus, "active" | "finalized"> &
+  Partial<MigrationStatus> & {
+    /** The value of `active` in this checkout's stack file. Absent in a user's own program. */
+    readonly configured?: ActiveSide;
+  };
+
+/** The level stays as it is, because the hosts are healthy: only this checkout differs from them. */
+function formatPendingMove({
+  active,
+  configured,
+  finalized,
+}: Pick<StatusResult, "active" | "configured" | "finalized">): Row[] {
+  if (!active || !configured || finalized || active === configured) return [];
+  const move = configured === "target" ? "migrate" : "roll back";
+  return [
+    ["Caution", `your stack file means active: ${configured}, so pulumi up would ${move}. Is it up to date?`],
+  ];
+}
 
 async function queryStatus(stack: string | undefined): Promise<StatusResult> {
   try {
     const subject = await loadStackSubject(stack);
-    if ("migration" in subject) return await observeStatus(subject.migration);
+    if ("migration" in subject)
+      return { ...(await observeStatus(subject.migration)), configured: subject.configured };
     const { ensemble, findings } = await observeEnsembleStatus(subject.ensemble);
     return { level: findWorstLevel(findings), servers: {}, ensemble, findings };
   } catch (error) {
-    if (!(error instanceof MigrationError)) throw error;
-    return { level: "unknown", servers: {}, findings: [{ level: "unknown", text: error.message }] };
+    // A bug is reported as unknown too. Node would exit with 1, which monitoring takes for a mere warning.
+    if (!(error instanceof MigrationError)) console.error(error);
+    const text = error instanceof MigrationError ? error.message : `internal error: ${getErrorText(error)}`;
+    return { level: "unknown", servers: {}, findings: [{ level: "unknown", text }] };
   } finally {
     await closeConnectionPool();
   }

@@ -8,6 +8,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { parse } from "yaml";
 import { isMap } from "../core/arguments/schema-lookup";
+import type { ActiveSide } from "../core/engine/operation";
 import { getSelfUrn, type Properties } from "../core/resources/lifecycle";
 import { dropMissingKeyFiles, replaceOperatorSettings } from "../core/resources/operator-settings";
 import { resolveLocalPath } from "../core/host/local-path";
@@ -25,13 +26,18 @@ export type ResourceKind = "ensemble" | "migration" | "monitoring" | "repoint";
  * @throws MigrationError if OpenSSH's configuration cannot be read
  */
 export function applyCurrentSettings(kind: ResourceKind, stored: Properties): Properties {
-  const [, stack, project] = /^urn:pulumi:(.+?)::(.+?)::/.exec(getSelfUrn(stored) ?? "") ?? [];
-  const config = stack && project ? readStackConfig(stack, project) : undefined;
+  const config = readStackConfig(stored, readDecryptedConfig);
   const addLogins = createLoginCompleter();
   const usable = addLogins(dropMissingKeyFiles(stored, (path) => existsSync(resolveLocalPath(path))));
   if (!config) return usable;
   const current = selectResourceArguments(kind, readConfiguration(config.texts).args, stored);
   return replaceOperatorSettings(usable, current, { keepsSecrets: config.lacksSecrets });
+}
+
+/** Returns the side that the stack's file asks for, or undefined for a user's own program. */
+export function readConfiguredSide(stored: Properties): ActiveSide | undefined {
+  const config = readStackConfig(stored, readStackFile);
+  return config && (config.texts["active"] === "source" ? "source" : "target");
 }
 
 /** The part of the component's arguments that a resource gets, see `components/zookeeper-migration.ts`. */
@@ -53,12 +59,13 @@ interface StackConfig {
 }
 
 /** @returns undefined unless the configuration is that of this package's program */
-function readStackConfig(stack: string, project: string): StackConfig | undefined {
-  const file = readStackFile(stack);
-  // Ask the CLI only if secrets must be decrypted. It fails if it would have to prompt for the passphrase, and the file
-  // is then used.
-  const decrypted = !file || file.lacksSecrets ? readConfigFromCli(stack) : undefined;
-  const { texts: all = {}, lacksSecrets = false } = decrypted ?? file ?? {};
+function readStackConfig(
+  stored: Properties,
+  read: (stack: string) => StackConfig | undefined,
+): StackConfig | undefined {
+  const [, stack, project] = /^urn:pulumi:(.+?)::(.+?)::/.exec(getSelfUrn(stored) ?? "") ?? [];
+  if (!stack || !project) return undefined;
+  const { texts: all = {}, lacksSecrets = false } = read(stack) ?? {};
   const entries = Object.entries(all).flatMap(([key, text]) => {
     const [namespace, name] = key.includes(":") ? key.split(":") : [project, key];
     return namespace === project && name ? [[name, text] as const] : [];
@@ -66,6 +73,12 @@ function readStackConfig(stack: string, project: string): StackConfig | undefine
   const texts = Object.fromEntries(entries);
   const isOurs = "target" in texts && entries.every(([name]) => name in stackSchema.shape);
   return isOurs ? { texts, lacksSecrets } : undefined;
+}
+
+/** Asks the CLI only if secrets must be decrypted. If it would have to prompt for the passphrase, the file is used. */
+function readDecryptedConfig(stack: string): StackConfig | undefined {
+  const file = readStackFile(stack);
+  return (!file || file.lacksSecrets ? readConfigFromCli(stack) : undefined) ?? file;
 }
 
 function readStackFile(stack: string): StackConfig | undefined {

@@ -14,7 +14,7 @@ import { groupConsumers, nameConsumerGroups } from "./group-consumers";
 import { MachineRegistry, withHosts, type Machine } from "./machines";
 import { OperatorPrompt } from "./operator";
 import { ensureProject } from "./project";
-import { findRelease } from "./release";
+import { findRelease, verifyLocalArchive } from "./release";
 import { findSource, type Source } from "./source";
 import { openStackFile, writeStackFile } from "./stack-file";
 import { runPulumi } from "../../stacks/run-pulumi";
@@ -55,8 +55,10 @@ async function discoverAndWriteStackFile(options: InitOptions, operator: Operato
   const source = await findSource(options.source, machines, operator);
   const targetMachines: Machine[] = [];
   for (const address of options.target.split(","))
-    targetMachines.push(await machines.logInAndRegister(address.trim()));
+    targetMachines.push(await machines.logInAndRegister(address.trim(), "a new host"));
   const release = await findRelease(options, source.version);
+  if (options.distribution !== undefined)
+    operator.log(verifyLocalArchive(options.distribution, release.distribution.sha512));
   const recognized = source.consumers.map((consumer) => consumer.recognized);
   const obstacle = recognized.some(({ withoutForwarding }) => withoutForwarding)
     ? await findForwardingObstacle(source, targetMachines, release)
@@ -64,6 +66,7 @@ async function discoverAndWriteStackFile(options: InitOptions, operator: Operato
   const proposal = obstacle && proposeStrategyWithoutForwarding(recognized, obstacle);
   const lostNames = Object.keys(source.lost);
   const values = {
+    active: "target",
     ...(Object.keys(ssh).length > 0 && { ssh }),
     source: {
       hosts: toHostsConfig(source.machines),
@@ -85,7 +88,11 @@ async function discoverAndWriteStackFile(options: InitOptions, operator: Operato
       ? []
       : [OTHER_CLIENTS_HEADING, ...source.others.map((client) => `- ${client}`)];
   const notes = [...(proposal?.notes ?? []), ...others];
-  writeStackFile(file, values, { source: describeSource(source), consumers: notes });
+  writeStackFile(file, values, {
+    active: [ACTIVE_COMMENT],
+    source: describeSource(source),
+    consumers: notes,
+  });
   const formatNames = (group: readonly Machine[]) => group.map(({ name }) => name).join(", ");
   for (const line of [
     `Source: ZooKeeper ${source.version ?? "without a leader"} on ${formatNames(source.machines)}${lostNames.length > 0 ? `; lost: ${lostNames.join(", ")}` : ""}`,
@@ -96,6 +103,9 @@ async function discoverAndWriteStackFile(options: InitOptions, operator: Operato
   ])
     operator.log(line);
 }
+
+const ACTIVE_COMMENT =
+  "pulumi up moves the data to this side. Set it to source to roll back, and commit every change.";
 
 const OTHER_CLIENTS_HEADING =
   "Other clients. They are forwarded where possible. Repoint each before finalized, or add it as a consumer of kind: generic:";

@@ -37,16 +37,19 @@ export class MachineRegistry {
   /**
    * Logs in to a host once its key is known or accepted. A host already known under another address is not added again.
    * @param address a destination as `ssh` accepts it
+   * @param role what the host is, for the question about its key: `a new host`
    * @throws MigrationError if the login fails
    */
-  async logInAndRegister(address: string): Promise<Machine> {
+  async logInAndRegister(address: string, role: string): Promise<Machine> {
     const earlier = this.known.find(
       (machine) => machine.addresses.has(address) || machine.host.connection.host === address,
     );
     if (earlier) return earlier;
     const given = this.buildHostArgs(address, {});
     const key =
-      given.connection.hostKey === undefined ? await this.confirmHostKey(address, given.connection) : {};
+      given.connection.hostKey === undefined
+        ? await this.confirmHostKey(address, role, given.connection)
+        : {};
     const host = this.buildHostArgs(address, key);
     const [hostname, addresses] = await withHosts([{ name: address, host }], async (getHost) => {
       const opened = getHost(address);
@@ -83,11 +86,15 @@ export class MachineRegistry {
     throw new Refusal(problems);
   }
 
-  private async confirmHostKey(address: string, connection: Connection): Promise<PlainObject> {
+  private async confirmHostKey(address: string, role: string, connection: Connection): Promise<PlainObject> {
     const hostKey = await fetchHostKey(address, connection).catch((error: unknown) => {
       throw new Refusal([noSshServerProblem(address, getErrorText(error))]);
     });
-    if (await this.operator.confirmHostKey(`${address} shows the host key ${formatKeyFingerprint(hostKey)}`))
+    if (
+      await this.operator.confirmHostKey(
+        `${address}, ${role}, shows the host key ${formatKeyFingerprint(hostKey)}`,
+      )
+    )
       return { hostKey };
     throw new Refusal([hostKeyNotAcceptedProblem(address, formatKeyFingerprint(hostKey))]);
   }

@@ -22,7 +22,7 @@ export class OperatorPrompt {
     console.log(line);
   }
 
-  /** @param what the start of the question, such as `192.0.2.11 shows the host key SHA256:…` */
+  /** @param what the start of the question, such as `192.0.2.11, an old server, shows the host key SHA256:…` */
   async confirmHostKey(what: string): Promise<boolean> {
     if (!this.acceptsKeys) return /^y(es)?$/i.test(await promptUser(`${what}. Accept it? [y/N] `));
     this.log(`${what}: accepted`);

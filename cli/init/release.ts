@@ -1,6 +1,6 @@
 /** Chooses the ZooKeeper release for the new hosts and determines its checksum. */
 import { createHash } from "node:crypto";
-import { createReadStream } from "node:fs";
+import { createReadStream, existsSync, readFileSync } from "node:fs";
 import { basename } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { gt, valid } from "semver";
@@ -41,11 +41,30 @@ export async function findRelease(
   return { version, distribution: { url, sha512: await fetchChecksum(`${url}.sha512`, get) } };
 }
 
+/**
+ * Compares an archive's checksum with the `.sha512` file beside it, which Apache publishes with each release.
+ * @returns a line that tells the operator whether the archive was verified
+ * @throws Refusal if that file has another checksum, or none
+ */
+export function verifyLocalArchive(archive: string, sha512: string): string {
+  const path = `${resolveLocalPath(archive)}.sha512`;
+  if (!existsSync(path))
+    return `Not verified: ${archive}. Compare the stack's sha512 with the published checksum.`;
+  const published = findChecksum(readFileSync(path, "utf8"));
+  if (published?.toLowerCase() !== sha512)
+    throw new Refusal([checksumDiffersProblem(path, published, sha512)]);
+  return `Verified ${archive} against its .sha512 file.`;
+}
+
+function findChecksum(text: string): string | undefined {
+  return /\b[0-9a-f]{128}\b/i.exec(text)?.[0];
+}
+
 async function fetchChecksum(url: string, get: typeof fetch): Promise<string> {
   const createRefusal = (found: string) => new Refusal([checksumUnavailableProblem(url, found)]);
   try {
     const answer = await get(url, { redirect: "error", signal: AbortSignal.timeout(30_000) });
-    const sha512 = /\b[0-9a-f]{128}\b/i.exec(await answer.text())?.[0];
+    const sha512 = findChecksum(await answer.text());
     if (answer.ok && sha512) return sha512;
     throw createRefusal(answer.ok ? "no checksum in the answer" : `the status ${answer.status}`);
   } catch (error) {
@@ -60,3 +79,14 @@ const checksumUnavailableProblem = defineProblem("init-release-unknown", (where:
   expected: "the SHA-512 of a release",
   fix: "Check --release. Without internet, fetch apache-zookeeper-VERSION-bin.tar.gz yourself, check it, and name it by --distribution.",
 }));
+
+// @cause The release archive does not match the .sha512 file beside it.
+const checksumDiffersProblem = defineProblem(
+  "init-archive-checksum-differs",
+  (where: string, published: string | undefined, actual: string) => ({
+    where,
+    found: published ?? "no checksum",
+    expected: `${actual}, the SHA-512 of the archive`,
+    fix: "Download both files again from Apache.",
+  }),
+);

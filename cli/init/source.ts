@@ -47,7 +47,7 @@ export async function findSource(
   operator: OperatorPrompt,
 ): Promise<Source> {
   const [, address = where, port] = /^([^:]+):(\d+)$/.exec(where) ?? [];
-  const first = await registry.logInAndRegister(address);
+  const first = await registry.logInAndRegister(address, "an old server");
   const { server, peers } = await withHosts([first], async (hostOf) => {
     const host = hostOf(first.name);
     const server = await findServer(host, { clientPort: port === undefined ? undefined : Number(port) });
@@ -58,7 +58,7 @@ export async function findSource(
   const silent: SilentMember[] = [];
   for (const { isOwn, dialled, name } of peers) {
     try {
-      const machine = isOwn ? first : await registry.logInAndRegister(dialled);
+      const machine = isOwn ? first : await registry.logInAndRegister(dialled, "an old server");
       machines.push(isLoopback(dialled) ? machine : registry.withDialAddress(machine, dialled));
     } catch (error) {
       if (!isSilentHostError(error)) throw error;
@@ -159,10 +159,12 @@ async function logInToClients(
   );
   const logins = new Map<string, Machine | string>();
   for (const address of [...new Set(addresses)].sort().slice(0, MAX_CLIENT_LOGINS)) {
-    const login = await registry.logInAndRegister(address).catch((error: unknown) => {
-      if (error instanceof MigrationError) return `not looked at: ${error.code}`;
-      throw error;
-    });
+    const login = await registry
+      .logInAndRegister(address, "a client of the old servers")
+      .catch((error: unknown) => {
+        if (error instanceof MigrationError) return `not looked at: ${error.code}`;
+        throw error;
+      });
     logins.set(address, login);
   }
   return logins;

@@ -65,8 +65,9 @@ export async function execute<Runtime>(execution: Execution<Runtime>): Promise<M
     deferredHosts: new Set(deferred.map(({ host }) => host)),
   };
   for (const { phase, stages } of groupStagesByPhase(plan.stages.slice(from))) {
-    const hosts = listSteps({ stages }).map(({ host }) => host);
-    execution.progress.begin?.({ phase, operation: plan.operation, hosts });
+    const steps = listSteps({ stages });
+    const [hosts, fences] = [steps.map(({ host }) => host), steps.some(({ role }) => role === "fence")];
+    execution.progress.begin?.({ phase, operation: plan.operation, hosts, fences });
     for (const stage of stages) await runStage(pass, stage);
   }
   await journal.write(isStandbyOperation(plan.operation) ? [] : [{ event: "end", outcome: "done" }]);
@@ -259,7 +260,7 @@ async function runStep<Runtime>(pass: PlanPass<Runtime>, step: Step): Promise<Jo
     const result = applied ?? after.result ?? {};
     results.set(step.id, result);
     const state = before.done ? "already done" : "done";
-    emitStepEvent(progress, { step, state, plan: pass.plan, seconds: getSecondsSince(startedAt) });
+    emitStepEvent(progress, { step, state, plan: pass.plan, seconds: getSecondsSince(startedAt), result });
     return { event: "done", step: step.id, found: after.found, result };
   } catch (error) {
     const reason = toError(error);

@@ -1,6 +1,6 @@
 /** Progress reporting for a run: events for programs and lines for people. */
 import type { Operation } from "./operation";
-import type { Phase, Plan, Step } from "./step";
+import type { JsonObject, Phase, Plan, Step } from "./step";
 
 /** Emitted when a step succeeds. A failed step throws instead. */
 export interface StepEvent {
@@ -9,6 +9,8 @@ export interface StepEvent {
   /** The plan that the step belongs to. */
   readonly plan: Plan;
   readonly seconds: number;
+  /** Absent for an undo. */
+  readonly result?: JsonObject;
 }
 
 /** Emitted when a phase of a run begins, or its undo. */
@@ -17,6 +19,8 @@ export interface PhaseEvent {
   readonly operation: Operation;
   /** The host of each step, until the next phase. */
   readonly hosts: readonly string[];
+  /** Whether one of these steps blocks writes. @default false */
+  readonly fences?: boolean;
 }
 
 /** Reports progress to the user. Each line is either a sentence or `host  action  1.2 s`. */
@@ -36,7 +40,9 @@ export function showProgress(progress: Progress, line: string): void {
 
 export function emitStepEvent(progress: Progress, event: StepEvent): void {
   const { step, state, seconds } = event;
-  const duration = state === "already done" ? state : `${seconds.toFixed(1)} s`;
+  // A check that passes at its first observation has not been skipped.
+  const unchanged = step.role === "check" || step.role === "verify" ? "ok" : state;
+  const duration = state === "already done" ? unchanged : `${seconds.toFixed(1)} s`;
   showProgress(progress, `${step.host}  ${state === "undone" ? step.undo : step.description}  ${duration}`);
   progress.step?.(event);
 }

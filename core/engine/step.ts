@@ -49,10 +49,13 @@ export const ROLE_NAMES = [
   "cleanup",
 ] as const;
 
+/** The host of a step that runs on the machine that runs Pulumi. */
+export const LOCAL_HOST = "localhost";
+
 export interface Step {
   /** Unique within the plan and stable across replanning, such as `stop zk-old1`. */
   readonly id: string;
-  /** Short name of the host that is changed; `ops` for the machine that runs Pulumi. */
+  /** Short name of the host that is changed, or {@link LOCAL_HOST}. */
   readonly host: string;
   /** Selects the {@link Handler} that runs the step. */
   readonly kind: string;

@@ -76,7 +76,7 @@ the run left behind. [Troubleshooting](../guides/troubleshooting.md) covers reco
 export function renderCodesPage(): string {
   const sections = findCodes().map(
     ({ code, file, cause = "", remedy = "" }) =>
-      `### ${code}\n\n- **Cause:** ${escapeMarkdown(cause)}\n- **Remedy:** ${escapeMarkdown(remedy)}\n- [Source](../../${file})\n`,
+      `### ${code}\n\n- **Cause:** ${escapeMarkdown(cause)}\n- **Remedy:** ${escapeMarkdown(remedy)}\n- **Raised in:** \`${file}\`\n`,
   );
   return [PAGE_HEADER, ...sections].join("\n");
 }

@@ -135,7 +135,10 @@ test("Alice sees Bob's migration as finished, and rolls it back", async () => {
 
 test("Bob sees the rollback, and removes the target", async () => {
   await shareBackendWithBob();
-  expect(await bob.runOrThrow("pulumi-zookeeper status")).toMatch(/^OK +the source is active/);
+  // His stack file is outdated, because Alice has changed only her own.
+  expect(await bob.runOrThrow("pulumi-zookeeper status")).toMatch(
+    /^OK +the source is active.*^Caution .*pulumi up would migrate/ms,
+  );
   await bob.runOrThrow("pulumi destroy --skip-preview");
   await stage.expectClientsUndisturbed("old");
 });

@@ -2,6 +2,8 @@
  * Tests clients that know only the source's addresses and are never reconfigured: kazoo (also on a source host),
  * Curator, and two Kafka brokers. Each test continues from the state that the previous test left.
  */
+import { observeStatus } from "../../core/migration/operations/status";
+import { discoverFinalized } from "../../core/migration/session/finalized";
 import type { MigrationArgs } from "../../core/migration/state/args";
 import type { Arguments } from "../lab/arguments";
 import { BRIDGE_ADDRESS, filterByRole } from "../lab/layout";
@@ -147,14 +149,18 @@ test("another migration repoints Kafka in the same order, and no message is lost
 
 test("finalized removes the forwarding once no client uses it", async () => {
   const args = await discoverMigrationArgs(buildArgsWithKafka());
+  await withZooKeeperSession(scene.lab.inventory.old, (session) => session.get("/kafka/controller"));
   await pollUntil(
     "nobody comes",
     async () => ((await listForwardedClients(args)).length > 0 ? "somebody does" : undefined),
     90_000,
   );
-  expect((await runPreview(buildArgsWithKafka({ finalized: true }))).summary).toContain(
-    "came through the old addresses in the last week",
-  );
+  // The brokers came that way too, but they have been repointed since.
+  const { summary } = await runPreview(buildArgsWithKafka({ finalized: true }));
+  expect(summary).toContain(`${BRIDGE_ADDRESS} came through the old addresses in the last week`);
+  for (const { address } of listBrokers()) expect(summary).not.toContain(address);
   await previewAndUp(buildArgsWithKafka({ finalized: true }));
   await expectNoForwardingLeftovers(scene);
+  const finalized = await discoverFinalized({ ...args, finalized: true });
+  expect(await observeStatus(finalized)).toMatchObject({ level: "ok", finalized: true });
 });

@@ -36,7 +36,7 @@ test("a live migration loses no acknowledged write", async () => {
   await load.waitForWrites();
   const upOutput = expectSuccess(await stage.pulumi.up());
   expect(upOutput).toMatch(/replicate from zk-old\d until caught up/);
-  expect(upOutput).toMatch(/\d+ transactions came out the same; \d+ sessions ended/);
+  expect(upOutput).toMatch(/\d+ transactions replicated and verified; \d+ sessions ended/);
   await stage.expectNoWritesLost("new");
   const { writePauseSeconds } = await stage.pulumi.outputs();
   console.log(`writes were paused, in seconds: ${JSON.stringify(writePauseSeconds)}`);

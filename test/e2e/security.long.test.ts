@@ -102,7 +102,7 @@ test("a run that root on one source host has forged is refused and not replicate
   const steps = [
     {
       id: "a",
-      host: "ops",
+      host: "localhost",
       kind: "user.command",
       params: { consumer: "clickhouse", list: "pause", index: 0, undo },
     },

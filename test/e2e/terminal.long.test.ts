@@ -117,7 +117,7 @@ test("the review fits on a screen, and its lines break between words", async () 
   expectScreensMatch(screens, [
     /PREVIEW +checks passed; no changes were made/,
     /WRITES PAUSE +about \d+ s, aborted after \d+ s, from step \d+ to step \d+/,
-    /Next +pulumi up \(with --plan=FILE/,
+    /Next +pulumi-zookeeper plan lists the steps; then pulumi up/,
   ]);
   // Drops the continuation of the report's path, which in the lab is longer than a line.
   const reviews = screens.map(({ fullOutput }) =>
@@ -127,7 +127,7 @@ test("the review fits on a screen, and its lines break between words", async () 
       .trim(),
   );
   for (const [index, review] of reviews.entries()) {
-    expect(review).toMatch(/Left to up [^]*canary/);
+    expect(review).toMatch(/Checked later [^]*canary/);
     expect(review.split("\n").length).toBeLessThanOrEqual(MAX_REVIEW_LINES[index]!);
   }
   // Every line must be indented: an unindented line would mean that the terminal had wrapped an overlong line.

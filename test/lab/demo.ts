@@ -85,12 +85,7 @@ async function runPulumi(stack: PulumiStack, command: "preview" | Move["command"
   const onLine = (line: string) => {
     appendFileSync(STEPS_LOG, `${line}\n`);
     const phase = /\d\d:\d\d:\d\d {2}(?:\w+ → \w+ {2})?([^:]+)/.exec(line)?.[1]?.trim() ?? "";
-    if (unseen.delete(phase))
-      log(
-        phase === PHASE_DESCRIPTIONS.fence
-          ? "fence the ensemble: from here on, inserts wait in ClickHouse"
-          : phase,
-      );
+    if (unseen.delete(phase)) log(phase);
   };
   const { code, output } = await stack[command]([], { onLine });
   if (code !== 0) {

@@ -6,7 +6,7 @@
  */
 import { z } from "zod";
 import { isRemovedHostError, MigrationError } from "../../engine/errors";
-import type { Step } from "../../engine/step";
+import { LOCAL_HOST, type Step } from "../../engine/step";
 import type { UserCommand } from "../../host/contract";
 import {
   nameParam,
@@ -35,7 +35,7 @@ const ROLES = {
 
 /** One step for each command, in the order in which they run. */
 export function commandSteps(subject: Commands, list: CommandList): Step[] {
-  return listCommands(subject, list).map(({ on = "ops" }, index) =>
+  return listCommands(subject, list).map(({ on = LOCAL_HOST }, index) =>
     userCommand.step(subject, {
       id: `${formatPurpose(subject, list)} ${index + 1}`,
       host: on,

@@ -54,7 +54,7 @@ import type { Caller } from "../session/progress";
 import { readJournal, withSession, type Session } from "../session/session";
 import { shortenConnectTimeouts, withRuntime } from "../session/runtime";
 import { deleteEnsembleDiscovery, saveEnsembleDiscovery } from "../session/discover";
-import { findHighestZxid } from "../../zookeeper/protocol/srvr";
+import { findHighestZxid, formatServerAnswers } from "../../zookeeper/protocol/srvr";
 import { requireServing } from "./verification";
 import { collectEnsembleSecrets } from "../session/secrets";
 import { runPreviewChecks } from "../session/preview-checks";
@@ -157,7 +157,11 @@ async function runRound(session: Session, roster: Roster, change: Change): Promi
   const run = await session.run(plan).catch(async (error: unknown) => {
     throw error instanceof StepFailed ? await recoverFromFailure(session, { roster, round }, error) : error;
   });
-  if (!leftDown && !removesLeader(servers, round)) await requireServing(session, round.live, zxidBefore);
+  if (leftDown || removesLeader(servers, round)) return buildTimeline(run);
+  await requireServing(session, round.live, zxidBefore);
+  // A first installation is usually followed by a migration, which reports the outcome.
+  if (rounds.length === 1 && servers.some(isServing))
+    progress.log(`DONE  the ensemble is updated: ${formatServerAnswers(await members.status())}`);
   return buildTimeline(run);
 }
 

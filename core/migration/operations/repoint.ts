@@ -28,7 +28,7 @@ import { readHistory } from "../state/history";
 import type { RepointAction } from "../state/next";
 import { decideRepointAction, listEarlierRepointings } from "../state/next";
 import { readMigrationHistory, withMigrationRuntime } from "../session/open";
-import { formatTimeOfDay } from "../session/progress";
+import { formatWritesResumed } from "../session/progress";
 import type { Session } from "../session/session";
 import type { Drift } from "./consumer-drift";
 import { NO_DRIFT, readConsumerDrift } from "./consumer-drift";
@@ -140,12 +140,7 @@ export async function repointConsumer(session: Session, request: RepointRequest)
     const timeline = buildTimeline(run);
     const pause = findWritePause(history, consumer.name, run);
     showProgress(progress, formatTimeline(timeline));
-    if (pause) {
-      const { until, seconds } = pause;
-      progress.log(
-        `${formatTimeOfDay(until)}  WRITES RESUMED: ${consumer.name}, after ${seconds.toFixed(1)} s`,
-      );
-    }
+    if (pause && !pause.isForwarded) progress.log(formatWritesResumed(consumer.name, pause));
     return { timeline, writePauseSeconds: pause?.seconds };
   } catch (error) {
     if (!(error instanceof MigrationError) || !history.awaitsRepointing(consumer.name)) throw error;
@@ -229,13 +224,14 @@ export function findWritePause(
   { runs }: History,
   consumer: string,
   repointing: Run,
-): { until: Date; seconds: number } | undefined {
+): { until: Date; seconds: number; isForwarded: boolean } | undefined {
   // Use the last finished move, because a standby or an undone rollback has not paused this consumer.
   const move = runs.findLast(({ plan, outcome }) => plan.operation.kind === "move" && outcome === "done");
   const pausedAt = move && findWritesPausedTime(move, consumer);
   if (!move || pausedAt === undefined) return undefined;
-  const end = findWritesResumedTime(isConsumerForwarded(move, consumer) ? move : repointing);
+  const isForwarded = isConsumerForwarded(move, consumer);
+  const end = findWritesResumedTime(isForwarded ? move : repointing);
   if (end === undefined) return undefined;
   const until = new Date(end);
-  return { until, seconds: (until.getTime() - Date.parse(pausedAt)) / 1000 };
+  return { until, seconds: (until.getTime() - Date.parse(pausedAt)) / 1000, isForwarded };
 }

@@ -138,7 +138,7 @@ async function queryDataSize({ source, ensemble: { leader } }: ForwardFacts): Pr
 function formatDataSize(znodes: number, tree: TreeSummary | undefined): string {
   const inSnapshot = tree
     ? `in the newest snapshot under ${formatBytesUpperBound(tree.dataBytes)}, largest under ${formatBytesUpperBound(tree.largest.bytes)} ${tree.largest.path}`
-    : "no whole snapshot yet, all of it in logs";
+    : "so far only in the transaction logs";
   return `under ${formatCountUpperBound(znodes)} znodes; ${inSnapshot}`;
 }
 

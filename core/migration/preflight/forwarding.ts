@@ -144,7 +144,7 @@ export async function listForwardedClients(
     observeForwardedClients({ from: runtime.ensemble("source"), to: runtime.ensemble("target") }),
     listRepointedHosts(context),
   ]);
-  // A consumer's own requests from before its repointing must not delay `finalized`.
+  // A consumer's own requests from before its repointing say nothing about who still needs the old addresses.
   const wasRepointedSince = ({ isConnected, through, address = "", lastSeen = "" }: ForwardedClient) =>
     !isConnected &&
     repointed.some(
@@ -152,7 +152,7 @@ export async function listForwardedClients(
         (isLoopback(address) ? name === through : addresses.includes(address)) &&
         Date.parse(lastSeen) <= until,
     );
-  return clients.map((client) => (wasRepointedSince(client) ? { ...client, isCurrent: false } : client));
+  return clients.filter((client) => !wasRepointedSince(client));
 }
 
 /** How much later a request may appear than it was sent, because of rounding and the time that the query takes. */

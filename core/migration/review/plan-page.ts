@@ -123,7 +123,7 @@ function formatReviewDetails(review: Review | undefined): Row[] {
     ["clients", review.clients.join("\n")],
     ["not inherited", review.notInherited.join("\n")],
     ["write pause", review.pause],
-    ["stays behind", review.cannotMove.join("\n")],
+    ["not migrated", review.cannotMove.join("\n")],
   ];
   return facts.filter(([, value]) => value !== "");
 }

@@ -63,13 +63,14 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
     ...(keepSessions.findParams(plan)?.lingers ? [formatDeadSessionsWarning("the cutover")] : []),
   ];
   const facts: Row[] = [
-    review ? ["Move", review.moves] : ["Plan", plan.title],
+    review ? ["Move", review.moves] : [route.to === "source" ? "Roll back" : "Plan", plan.title],
     ["Data", review?.size ?? ""],
     ["Discovered", review?.discovered.join("; ") ?? ""],
     ["Inherited", review?.inherited.join(" ") ?? ""],
     ["Not inherited", formatNotInherited(review?.notInherited ?? [])],
     ["Clients", brief ? formatClients(brief) : ""],
     ["Forwarding", route.forwards ? describeForwarding(route.to) : ""],
+    ["Access", route.forwards && route.to === "target" ? FORWARDED_ACCESS : ""],
     ["Rehearsal", brief?.rehearsal ?? ""],
     ["Preparation", brief?.preparation ?? ""],
     [WRITE_PAUSE_LABEL, formatPause(chapters, [...(brief ? [brief.pause] : []), ...pauseLimit.limit])],
@@ -87,7 +88,7 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
         ),
       ),
     ],
-    ["Restarts", joinNonEmpty(repointings.map(({ stages }) => formatRestarts(stages)))],
+    ["Applied by", joinNonEmpty(repointings.map(({ stages }) => formatRestarts(stages)))],
     [
       "Checks",
       joinNonEmpty([...new Set(repointings.flatMap(({ state, stages }) => listChecks(args, state, stages)))]),
@@ -99,16 +100,18 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
   return facts.filter(([, value]) => value !== "");
 }
 
-/** Says what the forwarding leaves on the hosts and until when, and what it changes for operators. */
+/** Says what the forwarding leaves on the hosts and until when. */
 function describeForwarding(to: ActiveSide): string {
   const left =
     "firewall rules, routing rules, the sysctls forwarding and route_localnet, and a service that restores them";
   return to === "source"
     ? `the new hosts forward their client port until the consumers are repointed. Until then they have ${left}`
-    : `the old hosts forward their client port until finalized or a rollback. Until then they have ${left}. ` +
-        "The new servers see the old hosts' addresses instead of the clients', the old hosts' INPUT rules no longer " +
-        "limit who may connect, and monitors of the old addresses stay green";
+    : `the old hosts forward their client port until finalized or a rollback. Until then they have ${left}`;
 }
+
+const FORWARDED_ACCESS =
+  "the old hosts' INPUT rules no longer limit who may connect, the new servers see the old hosts' addresses instead " +
+  "of the clients', and monitors of the old addresses stay green";
 
 /**
  * Returns the numbers of the steps that begin and end the write pause. A consumer's pause ends at its release step, or
@@ -183,6 +186,8 @@ function joinNonEmpty(parts: readonly string[]): string {
   return parts.filter((part) => part !== "").join("; ");
 }
 
+const UP_HINT = "pulumi up [--plan=FILE]";
+
 /**
  * Returns the rows of the preview in the terminal.
  * @param page the plan page's absolute path
@@ -192,7 +197,7 @@ export function formatPreviewRows(summary: readonly Row[], page: string | undefi
     ["PREVIEW", "checks passed; no changes were made"],
     ...summary,
     ...(page === undefined ? [] : [["Page", page] as const]),
-    ["Next", "pulumi up (with --plan=FILE, if you have saved the plan)"],
+    ["Next", `${page === undefined ? "" : "pulumi-zookeeper plan lists the steps; then "}${UP_HINT}`],
   ];
 }
 
@@ -225,6 +230,11 @@ export function formatOutcomeRows(
 ): Row[] {
   const { active, finalized, consumers } = args;
   const repointed = moveRuns.filter(({ plan }) => plan.operation.kind === "repoint").length;
+  if (moveRuns.some(({ plan }) => plan.operation.kind === "finalize"))
+    return [
+      ["DONE", "the migration is finalized"],
+      ["Report", page],
+    ];
   if (repointed < consumers.length) return [["Report", page]];
   return [
     ["DONE", `the ${active} is active${formatMeasuredPause(report)}`],
@@ -247,7 +257,8 @@ function formatMeasuredPause({ writePause, clientPause }: Report): string {
   return `; writes were paused for ${format(writePause.seconds)}${details.length > 0 ? ` (${details.join(", ")})` : ""}`;
 }
 
-const FINALIZE_HINT = "to give up the rollback: pulumi config set finalized true && pulumi up";
+const FINALIZE_HINT =
+  "pulumi-zookeeper status; once you no longer need the rollback: pulumi config set finalized true && pulumi up";
 
 /** Once the source is active, the row shows how to migrate again instead. */
 function formatRollbackRow(active: ActiveSide): Row {

@@ -13,7 +13,7 @@ import type { BeginEntry, Entry, Run } from "../../engine/journal";
 import { formatRun, mapRunSteps } from "../../engine/journal";
 import type { Operation } from "../../engine/operation";
 import type { JsonObject, Step } from "../../engine/step";
-import { listSteps } from "../../engine/step";
+import { listSteps, LOCAL_HOST } from "../../engine/step";
 import type { StepDescriber, StoredStep } from "../../engine/stored-plan";
 import { replaceControlCharacters } from "../../engine/stored-plan";
 import { getMigrationDirectory } from "../../journal/state-directory";
@@ -49,7 +49,7 @@ export function checkResume(run: Run, args: MigrationArgs): void {
  * @throws Refusal if any other step to be undone does not match the arguments
  */
 export function checkUndo(run: Run, args: MigrationArgs): { run: Run; skipped: readonly Step[] } {
-  const declared = new Set(["ops", ...listHostMaps(args).flatMap((hosts) => Object.keys(hosts))]);
+  const declared = new Set([LOCAL_HOST, ...listHostMaps(args).flatMap((hosts) => Object.keys(hosts))]);
   const describe = createStepDescriber(args);
   const undone = run.begunSteps.filter(({ undo }) => undo !== undefined);
   const skipped = undone.filter((step) => !declared.has(step.host) && !describe(step, run.plan.operation));

@@ -57,7 +57,7 @@ export async function runPreviewChecks(
 
 /** Returns the summary's row about the checks that were not run, if there are any. */
 export function formatSkippedChecks(leftToUp: readonly string[] = []): Row[] {
-  return leftToUp.length > 0 ? [["Left to up", leftToUp.join("; ")]] : [];
+  return leftToUp.length > 0 ? [["Checked later", leftToUp.join("; ")]] : [];
 }
 
 interface PlannedCheck extends PreviewCheck {

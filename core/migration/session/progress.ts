@@ -2,7 +2,9 @@
 import { compareHostNames } from "../../arguments/hosts";
 import { getOppositeSide } from "../../engine/advice";
 import { formatTruncatedList } from "../../engine/errors";
-import type { PhaseEvent, Progress } from "../../engine/progress";
+import { createInterval } from "../../engine/interval";
+import type { PhaseEvent, Progress, StepEvent } from "../../engine/progress";
+import { clientPauseSchema } from "../../engine/timeline";
 import type { LockOptions } from "../../journal/lock";
 
 /** The resource that requests an operation. */
@@ -32,17 +34,41 @@ export function createCaller(urn: string | undefined, earlier?: string): Caller 
     log: (text) => sink({ text, urn }),
     show: (text) => sink({ text, urn, passing: true }),
     begin: (event) => sink({ text: `${formatTimeOfDay()}  ${formatPhase(event)}`, urn }),
+    step(event) {
+      const text = formatForwardedResume(event);
+      if (text !== undefined) sink({ text, urn });
+    },
   };
+}
+
+/** Formats as `01:10:22  WRITES RESUMED: clickhouse, after 0.7 s`. */
+export function formatWritesResumed(
+  writers: string,
+  { until, seconds }: { until: Date; seconds: number },
+): string {
+  return `${formatTimeOfDay(until)}  WRITES RESUMED: ${writers}, after ${seconds.toFixed(1)} s`;
+}
+
+/** With forwarding, the commit ends the pause. Consumers that were fenced announce their own, once they are repointed. */
+function formatForwardedResume({ plan, result }: StepEvent): string | undefined {
+  const pause = clientPauseSchema.safeParse(result?.["clientPause"]).data;
+  if (!pause || !plan.route?.forwards) return undefined;
+  const { seconds } = createInterval(pause.from, pause.to);
+  return formatWritesResumed("forwarded clients", { until: new Date(pause.to), seconds });
 }
 
 const MAX_LISTED_HOSTS = 8;
 
 /** Formats as `source → target  repoint the consumer: ck1, ck2`. Only moves and repointings have a direction. */
-export function formatPhase({ phase, operation, hosts }: PhaseEvent): string {
+export function formatPhase({ phase, operation, hosts, fences }: PhaseEvent): string {
   const direction = "to" in operation ? `${getOppositeSide(operation.to)} → ${operation.to}  ` : "";
   const names = formatTruncatedList([...new Set(hosts)].sort(compareHostNames), MAX_LISTED_HOSTS);
-  return `${direction}${PHASE_DESCRIPTIONS[phase]}${names && `: ${names}`}`;
+  const description = phase === "fence" && !fences ? FENCE_WITHOUT_PAUSE : PHASE_DESCRIPTIONS[phase];
+  return `${direction}${description}${names && `: ${names}`}`;
 }
+
+/** If no consumer has to be fenced, a live move pauses writes only in the next phase. */
+const FENCE_WITHOUT_PAUSE = "prepare the cutover (writes continue)";
 
 export const PHASE_DESCRIPTIONS: Readonly<Record<PhaseEvent["phase"], string>> = {
   install: "install the servers",
@@ -51,7 +77,7 @@ export const PHASE_DESCRIPTIONS: Readonly<Record<PhaseEvent["phase"], string>> =
   replicate: "replicate transactions (writes continue)",
   fence: "WRITES PAUSED",
   copy: "copy the last transactions",
-  cutover: "cut over",
+  cutover: "cut over (WRITES PAUSED)",
   start: "start and verify the servers",
   repoint: "repoint the consumer",
   release: "resume the writers",

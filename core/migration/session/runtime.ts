@@ -1,4 +1,5 @@
 /** Opens the hosts for an operation, and always closes them afterwards. */
+import { LOCAL_HOST } from "../../engine/step";
 import { hostname, userInfo } from "node:os";
 import { CommandFailed, gatherOrRefuse, Refusal, UnknownHost } from "../../engine/errors";
 import type { Progress } from "../../engine/progress";
@@ -117,7 +118,8 @@ export function formatProcessIdentity(): string {
 
 async function runCommand(runtime: Pick<RuntimeContext, "host">, command: UserCommand): Promise<RunResult> {
   const { run, on, timeoutSeconds = 60 } = command;
-  if (on === undefined) return requireCommandSuccess("ops", command, await runLocally(run, timeoutSeconds));
+  if (on === undefined)
+    return requireCommandSuccess(LOCAL_HOST, command, await runLocally(run, timeoutSeconds));
   const result = await runtime.host(on).userCommand(run, { timeoutMs: timeoutSeconds * 1000, accept: "any" });
   return requireCommandSuccess(on, command, result);
 }

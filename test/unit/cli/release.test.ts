@@ -1,5 +1,8 @@
 /** Tests which ZooKeeper release `init` chooses, with faked responses from Apache's download site. */
-import { findRelease } from "../../../cli/init/release";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { findRelease, verifyLocalArchive } from "../../../cli/init/release";
 
 const SHA512 = "ab".repeat(64);
 const createFakeFetch = (text: string, status = 200) =>
@@ -24,4 +27,17 @@ test("an unpublished release, a page without a checksum and a missing file are r
   await expect(findRelease({ distribution: "/nowhere.tar.gz" }, undefined)).rejects.toThrow(
     "[init-release-unknown]",
   );
+});
+
+test("a local archive is verified only if a checksum file is beside it, and refused if that differs", () => {
+  const directory = mkdtempSync(join(tmpdir(), "release-"));
+  const archive = join(directory, "zookeeper.tar.gz");
+  try {
+    expect(verifyLocalArchive(archive, SHA512)).toMatch(/^Not verified/);
+    writeFileSync(`${archive}.sha512`, `${SHA512.toUpperCase()}  zookeeper.tar.gz\n`);
+    expect(verifyLocalArchive(archive, SHA512)).toMatch(/^Verified/);
+    expect(() => verifyLocalArchive(archive, "cd".repeat(64))).toThrow("[init-archive-checksum-differs]");
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
 });

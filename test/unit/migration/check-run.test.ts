@@ -92,6 +92,17 @@ test.each([
   }
 });
 
+test("forwarded runs can still be read after finalizing, when the source has no hosts", () => {
+  const args = buildArgs({ strategy: "live", forwardClientPort: true, consumers: [ck] });
+  const describeStep = createStepDescriber({ ...args, source: { ...args.source, hosts: {} } });
+  for (const to of ["target", "source"] as const) {
+    const run = buildRunWithAllStepsBegun(args, createMoveOperation(to));
+    expect(listSteps(rereadFromJournal(run, describeStep).plan).map(({ kind }) => kind)).toContain(
+      "zk.forward",
+    );
+  }
+});
+
 test("a run with steps and values that depend on observed facts is resumed and undone", () => {
   const args = buildArgs();
   const { from, to } = getMoveEnsembles(args, "source");
@@ -158,8 +169,8 @@ test.each<[kind: string, params: JsonObject, host: string]>([
   ["zk.start", { start: "reboot", stop: "reboot" }, "zk-new1"],
   ["zk.start", { start: EXISTING_ENSEMBLE.start }, "ck1"],
   ["ck.stop", { restart: "reboot" }, "ck1"],
-  ["pg.setBlind", { shell: { run: "reboot", metas: [] } }, "ops"],
-  ["user.command", { command: { run: "stop-jobs", on: "zk-new1" }, undo: [] }, "ops"],
+  ["pg.setBlind", { shell: { run: "reboot", metas: [] } }, "localhost"],
+  ["user.command", { command: { run: "stop-jobs", on: "zk-new1" }, undo: [] }, "localhost"],
   ["zk.cleanSource", { dataDir: EXISTING_ENSEMBLE.dataDir }, "zk-old1"],
   ["zk.cleanSource", { side: "source" }, "zk-old1"],
   ["zk.remove", { paths: [] }, "zk-new1"],

@@ -65,7 +65,7 @@ function buildInterruptedMoveEntries(
 
 function buildTouchStep(proof: string) {
   const touch = { run: `touch ${proof}` };
-  return { host: "ops", kind: "user.command", params: { command: touch, undo: [touch] } };
+  return { host: "localhost", kind: "user.command", params: { command: touch, undo: [touch] } };
 }
 
 test.each([[["zk-old3"]], [OLD]])(
@@ -142,7 +142,7 @@ test("the command from the arguments is shown and run, whatever the journal clai
     }),
   );
   expect(await previewMigration(args, caller)).toMatchObject({
-    plan: { steps: [`01 ops  touch ${own}`] },
+    plan: { steps: [`01 localhost  touch ${own}`] },
   });
   await moveData(args, "source", caller);
   expect([existsSync(forged), existsSync(own)]).toEqual([false, true]);

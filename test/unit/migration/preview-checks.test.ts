@@ -70,7 +70,7 @@ test("checks that write something are not run, but listed", async () => {
   expect(shown).toMatchObject({
     summary: expect.arrayContaining([
       [
-        "Left to up",
+        "Checked later",
         "a trial write of the consumers' files; your verify commands; file permissions; whether watchdogs can be started; loading the copied data",
       ],
     ]),

@@ -3,7 +3,7 @@ import { execute } from "../../../core/engine/execute";
 import type { PhaseEvent } from "../../../core/engine/progress";
 import type { Plan } from "../../../core/engine/step";
 import { undoRun } from "../../../core/engine/undo";
-import { formatPhase } from "../../../core/migration/session/progress";
+import { createCaller, formatPhase, setProgressSink } from "../../../core/migration/session/progress";
 import { beginExecution, buildTestPlan, FakeRuntime, fakeStep, MemoryStore } from "../engine/fake-execution";
 
 test("each phase and the undo name the direction and the hosts", async () => {
@@ -38,4 +38,33 @@ test("an installation has no direction", () => {
   expect(formatPhase({ phase: "install", operation: { kind: "install" }, hosts: ["zk1"] })).toBe(
     "install the servers: zk1",
   );
+});
+
+test("writes are announced as paused only by a phase that blocks them", () => {
+  const format = (phase: "fence" | "cutover", fences: boolean) =>
+    formatPhase({ phase, operation: { kind: "install" }, hosts: [], fences });
+  expect([format("fence", true), format("fence", false), format("cutover", false)]).toEqual([
+    "WRITES PAUSED",
+    "prepare the cutover (writes continue)",
+    "cut over (WRITES PAUSED)",
+  ]);
+});
+
+test("the commit announces that writes have resumed only if the old addresses are forwarded", () => {
+  const lines: string[] = [];
+  setProgressSink(({ text }) => void lines.push(text));
+  const clientPause = { from: "2026-01-31T01:10:22.000Z", to: "2026-01-31T01:10:22.700Z", abortedMs: [] };
+  for (const route of [{ forwards: true }, {}]) {
+    const plan = { ...buildTestPlan(), route } as Plan;
+    createCaller(undefined).step?.({
+      step: fakeStep("commit"),
+      state: "done",
+      plan,
+      seconds: 0,
+      result: { clientPause },
+    });
+  }
+  expect(lines).toEqual([
+    expect.stringMatching(/^[\d:]{8} {2}WRITES RESUMED: forwarded clients, after 0\.7 s$/),
+  ]);
 });

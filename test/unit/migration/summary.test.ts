@@ -58,11 +58,11 @@ test("a preview of two consumers fits on a screen, and shows the steps of the wr
     clickhouse    SELECTs fail while the replicas restart, all at the same time
     stats         SELECTs fail while the replicas restart, all at the same time
     Edits         ck1, ck2 the ZooKeeper configuration; ck3 the ZooKeeper configuration
-    Restarts      ck1, ck2 reload the configuration, or before 20.10 restart (ck restart); ck3 reload the configuration, or before 20.10 restart (ck restart)
-    Checks        every replicated table writable, all replicas active; canary; /usr/local/bin/check-orders
+    Applied by    ck1, ck2 reload the configuration, or before 20.10 restart (ck restart); ck3 reload the configuration, or before 20.10 restart (ck restart)
+    Checks        replicated tables writable; canary; /usr/local/bin/check-orders
     Rollback      pulumi config set active source && pulumi up
     Page          /reports/plan.html
-    Next          pulumi up (with --plan=FILE, if you have saved the plan)"
+    Next          pulumi-zookeeper plan lists the steps; then pulumi up [--plan=FILE]"
   `);
   expect(text.split("\n").length).toBeLessThanOrEqual(20);
 });
@@ -113,7 +113,7 @@ function summarizePlanWithConsumer(consumer: object) {
 test("the preview shows commands and paths in full", () => {
   const [restart, configPath] = ["ck-ctl restart --roles server, keeper", "/etc/a, b edit c.xml"];
   const summary = summarizePlanWithConsumer({ ...consumers.stats, restart, configPath });
-  expect(summary.get("Restarts")).toContain(restart);
+  expect(summary.get("Applied by")).toContain(restart);
   expect(summary.get("Edits")).toContain(configPath);
 });
 
@@ -127,7 +127,7 @@ test("the preview shows the start command of Pegasus's meta servers, whatever it
     method: "copy",
     ...commands,
   });
-  expect(summary.get("Restarts")).toBe("meta1, meta2 /bin/meta up a, b");
+  expect(summary.get("Applied by")).toBe("meta1, meta2 /bin/meta up a, b");
 });
 
 test.each(["3.8.3", "3.9.1"])("the preview warns of CVE-2024-23944 in %s", (version) => {

@@ -15,7 +15,7 @@ function buildMoveRun(route: Route): Run {
   return buildSampleRun(
     { title: "move", operation: createMoveOperation("target"), route },
     [
-      { phase: "fence", host: "ops", description: "pause", takes: 0.1, params: { consumer: "paused" } },
+      { phase: "fence", host: "localhost", description: "pause", takes: 0.1, params: { consumer: "paused" } },
       { phase: "cutover", host: "zk-new1", description: "cut over", takes: 1 },
       { phase: "clean up", host: "zk-old1", description: "keep forwarding", takes: 3 },
     ],

@@ -39,6 +39,7 @@ export const verifyHealthy = defineClickHouseStep({
   }),
   describe: (step) => ({
     action: `every replicated table writable${isRollback(step) || step.params.alone ? "" : ", all replicas active"}`,
+    brief: "replicated tables writable",
     verifies: "replicated tables work",
   }),
   observe: observeHealth,

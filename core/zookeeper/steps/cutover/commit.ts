@@ -146,7 +146,9 @@ async function endSessions(context: Context): Promise<string | undefined> {
   try {
     const relay = await ensureRelay(context);
     const ended = await relay.endSessions(buildKeptSessionFilter(context));
-    log(`${relay.progress().verified} transactions came out the same; ${ended.sessions} sessions ended`);
+    log(
+      `${relay.progress().verified} transactions replicated and verified; ${ended.sessions} sessions ended as planned`,
+    );
     for (const id of ended.brokers)
       log(
         `session ${formatZxid(id)} is ended: its Kafka broker registered during the move, and registers again`,

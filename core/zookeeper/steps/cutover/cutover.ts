@@ -63,7 +63,7 @@ export const cutover = defineMoveStep({
   }),
   describe: ({ from }) => ({
     action: `freeze the ${from.side}, replay its last transactions and pin it; abort if that takes too long`,
-    verifies: "each transaction since the snapshot came out the same",
+    verifies: "each replicated transaction had the same result on both ensembles",
   }),
   observe: createAlwaysApplyObserver("nothing is missing", "no cutover yet"),
   async apply(context) {

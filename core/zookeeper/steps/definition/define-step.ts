@@ -19,7 +19,7 @@ import type {
   HandlerContext,
   StepTexts,
 } from "../../../engine/step";
-import { listSteps } from "../../../engine/step";
+import { listSteps, LOCAL_HOST } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
 import type { Arguments, RuntimeContext } from "./runtime";
 import type { Ensemble, Server, EnsemblePair } from "../../server/ensemble";
@@ -95,7 +95,7 @@ interface Scope<Names extends z.ZodRawShape, Subject> {
 
 /** How the preview treats a step that checks something before the write pause. */
 export interface PreviewCheck {
-  /** What is checked, as a noun phrase. The preview lists it under "Left to up" if it does not run the step. */
+  /** What is checked, as a noun phrase. The preview lists it under "Checked later" if it does not run the step. */
   readonly name: string;
   /**
    * - `always`: the step changes nothing that lasts or that clients notice, and needs no earlier step.
@@ -204,7 +204,7 @@ export function createStepDefiner<Names extends z.ZodRawShape, Subject extends o
         undo: undo && (async (context) => undo(buildContext(context))),
         canSkipUndo: canSkipUndo && (async (context, failure) => canSkipUndo(buildContext(context), failure)),
       },
-      step(subject, { params, host = scope.host?.(subject) ?? "ops", ...flags }) {
+      step(subject, { params, host = scope.host?.(subject) ?? LOCAL_HOST, ...flags }) {
         return {
           ...flags,
           id: requireStepId({ kind, id: flags.id ?? id }),

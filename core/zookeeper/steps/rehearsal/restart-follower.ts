@@ -16,7 +16,7 @@ import {
 } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
 import { computeFingerprint } from "../../../engine/plan-text";
-import type { Step } from "../../../engine/step";
+import { LOCAL_HOST, type Step } from "../../../engine/step";
 import { findServerProcesses } from "../../discovery/process";
 import { observeClients, type Client } from "../../observation/clients";
 import { checkDataDirArguments } from "../../observation/donor";
@@ -65,7 +65,7 @@ export function formatUntestedWarning(obstacle: string): string {
 /** Returns the two steps, which must run one after the other. */
 export function restartFollowerSteps(ensemble: Ensemble): Step[] {
   return [selectFollower, restartFollower].map((kind) =>
-    kind.step({ ensemble }, { host: "ops", params: {} }),
+    kind.step({ ensemble }, { host: LOCAL_HOST, params: {} }),
   );
 }
 
