@@ -25,10 +25,16 @@ import {
   withFailingFirewallTools,
 } from "./direct/faults";
 import { afterStep, FROZEN } from "./direct/run-points";
-import { SOURCE_SERVER_SCRIPT, Scene, captureRun, type StepListener, type CapturedRun } from "./direct/scene";
+import {
+  SOURCE_SERVER_SCRIPT,
+  Scene,
+  captureRun,
+  type StepListener,
+  type CapturedRun,
+  TARGET_SERVER_SCRIPT,
+} from "./direct/scene";
 import { readTree, withZooKeeperSession, createZnodes } from "./direct/tree";
 
-const NEW_SERVER = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/bin/zkServer.sh";
 const SILENT = { log: () => undefined };
 const LOST_HOSTS = ["zk-new2", "zk-new3"];
 
@@ -106,7 +112,9 @@ test(
       acknowledged.push(...(await writeAsUndeclaredClient(["zk-new1", "zk-new2"], "/early"))),
     );
 
-    const { failed } = await withFailingServerStart("zk-new3", NEW_SERVER, () => scene.up(buildArgs()));
+    const { failed } = await withFailingServerStart("zk-new3", TARGET_SERVER_SCRIPT, () =>
+      scene.up(buildArgs()),
+    );
 
     expect(failed).toMatch(/zk-new3.*create \/early.*nothing is undone.*run the same command again/s);
     await expectAdvisedUpSucceeds(buildArgs());

@@ -42,6 +42,8 @@ interface SceneOptions extends LabOptions {
 
 /** The script that starts and stops a source server of the default version. */
 export const SOURCE_SERVER_SCRIPT = "/opt/zookeeper-3.4.14/bin/zkServer.sh";
+/** The same for a target server. */
+export const TARGET_SERVER_SCRIPT = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/bin/zkServer.sh";
 
 const INSTALLED_CHECKPOINT = "direct-installed";
 

@@ -5,7 +5,7 @@ import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
 import { pollUntil } from "../../lab/wait";
 import { simulateCrashAtPoint, withCommandTimeout } from "../direct/faults";
 import { afterStep, ARMED, LAST_WRITES, type RunPoint } from "../direct/run-points";
-import { SOURCE_SERVER_SCRIPT } from "../direct/scene";
+import { SOURCE_SERVER_SCRIPT, TARGET_SERVER_SCRIPT } from "../direct/scene";
 import { type FaultScene, type FaultScenarios } from "./scene";
 
 export const DEAD_HOST_MIGRATION_FAULTS: FaultScenarios = {
@@ -14,10 +14,18 @@ export const DEAD_HOST_MIGRATION_FAULTS: FaultScenarios = {
   ) {
     const leader = await scene.findSourceLeader();
     const name = leader === "zk-old1" ? "zk-old2" : "zk-old1";
-    // A majority of the target dies too, because the move would otherwise succeed without the source server.
+    // A majority of the target fails too, because the move would otherwise succeed without the source server. Their
+    // hosts stay up, or the run would lose its lock and could undo nothing.
+    const broken = ["zk-new2", "zk-new3"];
+    const runOnBroken = (script: string) =>
+      Promise.all(broken.map((host) => scene.runOnHost(host, script, TARGET_SERVER_SCRIPT)));
     const result = await scene.moveWithFaultBetweenSteps("target", ARMED, () =>
-      scene.cutPower([name, "zk-new2", "zk-new3"]),
+      Promise.all([
+        scene.cutPower([name]),
+        runOnBroken(`sed -i.good '2i [ "$1" = start ] && exit 1' "$1"; pkill -9 java || true`),
+      ]),
     );
+    await runOnBroken('mv "$1.good" "$1"');
     expect(result.failed).toMatch(/zk-new[23]/);
     expect(result.failed).toContain("the source serves again");
     expect(result.output).toContain(`${name}  could not thaw or start; continuing without it`);

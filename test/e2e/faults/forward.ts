@@ -11,12 +11,11 @@ import { pollUntil } from "../../lab/wait";
 import { setOperatorClock } from "../../operator-clock";
 import { expectSuccessOrActionableError, runWithConcurrentFault, withCommandTimeout } from "../direct/faults";
 import { afterStep, LAST_WRITES, FROZEN } from "../direct/run-points";
-import { SOURCE_SERVER_SCRIPT } from "../direct/scene";
+import { SOURCE_SERVER_SCRIPT, TARGET_SERVER_SCRIPT } from "../direct/scene";
 import { installFakeClocks, shiftHostClockByDays } from "./host-clock";
 import { type FaultScenarios } from "./scene";
 
 const HOUR_MS = 3_600_000;
-const NEW_SERVER = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/bin/zkServer.sh";
 const SRVR_COMMAND = `exec 3<>/dev/tcp/${RESERVED_ADDRESS}/${ZK_CLIENT_PORT} && echo srvr >&3 && cat <&3`;
 
 /** Formats a local date as `2026-12-09`, using the Swedish locale because it has that format. */
@@ -109,12 +108,12 @@ export const MIGRATION_FAULTS: FaultScenarios = {
     await scene.runOnHost(
       "zk-new2",
       `cp "$1" "$1.good"; sed -i '2i [ "$1" = start ] && { ${flip}; }' "$1"`,
-      NEW_SERVER,
+      TARGET_SERVER_SCRIPT,
     );
     const result = await withCommandTimeout(scene.migrate());
     expect(result.failed).toContain("zk-new2");
     expect(result.failed).toContain("the source serves again, untouched");
-    await scene.runOnHost("zk-new2", 'mv "$1.good" "$1"', NEW_SERVER);
+    await scene.runOnHost("zk-new2", 'mv "$1.good" "$1"', TARGET_SERVER_SCRIPT);
     await scene.expectMoveSucceeds("target");
   },
 

@@ -14,7 +14,7 @@ const rollbackFaults = Object.entries({ ...BROKEN_TARGET_FAULTS, ...DEAD_HOST_RO
 
 export function registerRoundTripFaultTests(strategy: SceneStrategy): void {
   const getScene = useFaultScene(strategy);
-  afterEach(() => Promise.all(getScene().newEnsemble.map(({ name }) => getScene().lab.host(name).start())));
+  afterEach(() => Promise.all(getScene().lab.specs.map(({ name }) => getScene().lab.host(name).start())));
 
   for (let round = 0; round < Math.max(migrationFaults.length, rollbackFaults.length); round++) {
     for (const [name, fault] of migrationFaults.slice(round, round + 1)) {
