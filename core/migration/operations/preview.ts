@@ -73,11 +73,9 @@ export async function previewMigration(
     const problems = args.active === "target" ? await checkSourceStopped(context) : [];
     if (problems.length > 0) return { problems };
     if (actions.some(({ kind }) => kind === "finalize")) await checkBeforeFinalize(context);
-    const [preview, deferred] = await Promise.all([
-      previewActions(context, actions, caller),
-      planDeferred(context),
-    ]);
-    if (deferred && !("problems" in preview)) return prependDeferredSteps(deferred, preview);
+    const deferred = await planDeferred(context);
+    if (deferred) return previewWithDeferredSteps(context, { deferred, actions }, caller);
+    const preview = await previewActions(context, actions, caller);
     return "isSettled" in preview ? { ...preview, takesOver: owner && formatTakeoverNotice(owner) } : preview;
   });
 }
@@ -130,10 +128,32 @@ async function findUnfinishedUndoOnReachableHosts(
   return (await findReachable(hosts)).size > 0 ? first.run : undefined;
 }
 
-/** Puts the deferred steps at the start of the preview, because `up` runs them first. */
-function prependDeferredSteps(deferred: Plan, preview: Exclude<Preview, { problems: unknown }>): Preview {
+/**
+ * Puts the deferred steps at the start of the preview, because `up` runs them first. Until then, a host that missed a
+ * cutover may hold a pinned server and its firewall rules, which fail the checks of the next move. So those problems are
+ * only warnings here: `up` checks again after the deferred steps.
+ */
+async function previewWithDeferredSteps(
+  context: PreviewContext,
+  { deferred, actions }: { readonly deferred: Plan; readonly actions: readonly Action[] },
+  caller: Caller,
+): Promise<Preview> {
+  const move = actions[0]?.kind === "move" ? actions[0] : undefined;
+  const preview = await previewActions(context, actions, caller).catch((error: unknown): Preview => {
+    if (move && error instanceof Refusal) return { problems: error.problems };
+    throw error;
+  });
   const steps = describeSteps(deferred);
   if ("isSettled" in preview) return buildStepsPreview([["Plan", deferred.title]], steps);
+  if ("problems" in preview) {
+    if (!move) return preview;
+    const summary = [
+      ["First", deferred.title] as const,
+      ["Then", formatNextAction(move, context.args)] as const,
+    ];
+    const heading = "unless these steps resolve it, the move will be refused";
+    return buildStepsPreview(summary, steps, formatProblemWarnings(context, heading, preview.problems));
+  }
   return {
     ...preview,
     plan: { deferred: steps, ...preview.plan },
@@ -213,14 +233,19 @@ async function previewRollback(context: PreviewContext, progress: Caller): Promi
  */
 async function previewResumption(context: PreviewContext, run: Run): Promise<Preview> {
   const { problems, leftToUp } = await runCheckSteps(context, run.plan, { earlier: run });
-  const warnings = problems.map((problem): Row => [
-    "Warning",
-    `pulumi up is expected to fail at a check: ${formatProblem(problem)}`,
-  ]);
   return buildStepsPreview([["Resumes", `the ${formatRun(run)}`]], describeSteps(run.plan), [
-    ...concealSecrets(warnings, collectMigrationSecrets(context.args)),
+    ...formatProblemWarnings(context, "pulumi up is expected to fail at a check", problems),
     ...formatSkippedChecks(leftToUp),
   ]);
+}
+
+function formatProblemWarnings(
+  { args }: MigrationContext,
+  heading: string,
+  problems: readonly Problem[],
+): Row[] {
+  const warnings = problems.map((problem): Row => ["Warning", `${heading}: ${formatProblem(problem)}`]);
+  return concealSecrets(warnings, collectMigrationSecrets(args));
 }
 
 async function runCheckSteps(

@@ -1,6 +1,8 @@
 /**
  * Faults in which a host dies permanently. The error must say how to proceed, and that advice must keep every znode.
  */
+import { previewMigration } from "../../../core/migration/operations/preview";
+import { blockSsh, unblockSsh } from "../../chaos/outage";
 import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
 import { pollUntil } from "../../lab/wait";
 import { simulateCrashAtPoint, withCommandTimeout } from "../direct/faults";
@@ -74,6 +76,18 @@ export const DEAD_HOST_ROLLBACK_FAULTS: FaultScenarios = {
     expect((await withCommandTimeout(scene.moveBack())).failed).toContain("acceptDataLoss: true");
     expect(await withCommandTimeout(scene.rollBackAcceptingLoss())).toMatchObject({ failed: "" });
     await scene.expectSideHasAllZnodes("source");
+  },
+
+  async "if a follower misses the commit and returns, its leftovers do not fail the next preview"(scene) {
+    const [name] = await scene.findTargetFollowers();
+    const host = scene.lab.host(name);
+    const result = await scene.moveWithFaultBetweenSteps("source", LAST_WRITES, () => blockSsh(host));
+    await unblockSsh(host);
+    expect(result).toMatchObject({ failed: "" });
+    const preview = await previewMigration(scene.buildArgs(), { log: () => undefined });
+    expect(preview).not.toHaveProperty("problems");
+    expect(JSON.stringify(preview)).toContain(`complete the steps deferred on ${name}`);
+    await scene.expectMoveSucceeds("source");
   },
 
   async "if the donor dies after the copy, the next rollback succeeds without it"(scene) {
