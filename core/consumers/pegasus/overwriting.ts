@@ -5,6 +5,7 @@ import { movesWholeEnsemble } from "../../engine/route";
 import { nameParam } from "../../zookeeper/steps/definition/define-step";
 import type { ConsumerStepContext } from "../define-step";
 import type { PegasusArgs } from "./args";
+import { isRolling } from "./check";
 import { findMetasUsingEnsemble, toDestinationEnsemble } from "./destination-ensemble";
 import type { PegasusMove } from "./observe";
 import type { MetaPort } from "./running-metas";
@@ -18,11 +19,11 @@ export const overwritingParams = z.object({
 });
 type Overwriting = z.output<typeof overwritingParams>;
 
-export function toOverwritingParams({ consumer, facts, route }: PegasusMove): Overwriting {
-  return {
-    copiesOver: !movesWholeEnsemble(route) && consumer.method !== "recover" && !consumer.acceptLost,
-    since: facts.fencedBy,
-  };
+export function toOverwritingParams(move: PegasusMove): Overwriting {
+  const { consumer, facts, route } = move;
+  // A rolling restart copies nothing, and in a repair the metas are expected to run on the destination.
+  const copies = !movesWholeEnsemble(route) && consumer.method !== "recover" && !isRolling(move);
+  return { copiesOver: copies && !consumer.acceptLost, since: facts.fencedBy };
 }
 
 /**

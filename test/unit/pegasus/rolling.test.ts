@@ -106,6 +106,15 @@ describe("the plan", () => {
     );
   });
 
+  test("a repair after a move by tree accepts metas that run on the destination, unlike that move", async () => {
+    const move = await observeMove(TREE, { method: "copy" });
+    const findRecordParams = (stages: readonly Stage[]) =>
+      listSteps({ stages }).find(({ id }) => id === "record pegasus")?.params;
+    expect(findRecordParams(pegasus.planFence(move))).toMatchObject({ copiesOver: true });
+    const repair = pegasus.planRepoint({ ...move, staleHosts: ["pg-meta2"] });
+    expect(findRecordParams(repair)).toMatchObject({ copiesOver: false });
+  });
+
   test("a migration without forwarding is refused, with the configuration that works instead", async () => {
     expect(pegasus.check(await observeMove({ strategy: "live" }), true)).toContainEqual(
       expect.objectContaining({
