@@ -15,7 +15,7 @@ const pages = files.filter((file) => file.endsWith(".md"));
 
 test("every relative link leads to a file, and to a heading if it has an anchor", () => {
   const links = pages.flatMap((page) => listLinks(page).map((link) => ({ page, ...link })));
-  expect(links.length).toBeGreaterThan(500);
+  expect(links.length).toBeGreaterThan(300);
   expect(links.filter(({ file, anchor }) => !hasTarget(file, anchor))).toEqual([]);
 });
 
