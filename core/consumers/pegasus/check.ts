@@ -39,6 +39,7 @@ export function checkPegasus(move: PegasusMove, healthMatters: boolean): Problem
         ? []
         : checkStrategyFitsMethod(consumer, facts, route)),
     ...checkNotLeftBehind(move),
+    ...checkNoStrayMetas(move),
     ...(isRolling(move) ? facts.metas.flatMap((meta) => checkSafeToRestart(move, meta)) : []),
     ...(healthMatters ? checkHealth(consumer, facts) : []),
     ...(staleHosts ? [] : checkRecoveryLosses(consumer, facts)),
@@ -71,6 +72,23 @@ function checkNotLeftBehind({ consumer, facts, route }: PegasusMove): Problem[] 
       fix: "Remove the consumer again and reverse the move. Then declare the consumer, and move again.",
     },
   ];
+}
+
+/**
+ * Refuses to repair the file of a meta that was started with it, if the abandoned ensemble still serves. That meta leads a
+ * second cluster there, and restarting it would silently discard the changes that it has accepted.
+ */
+function checkNoStrayMetas({ consumer, facts, route, staleHosts }: PegasusMove): Problem[] {
+  if (!staleHosts || !route.fromKeepsServing || consumer.acceptLost) return [];
+  return (facts.strayMetas ?? []).map((name) => ({
+    code: "pegasus-meta-on-abandoned-ensemble",
+    where: name,
+    found: "a meta server that runs on the abandoned ensemble, where it may have accepted changes to tables",
+    expected: `every running meta server on the ${route.to}`,
+    fix:
+      "Note the tables that its shell lists, stop it, and run the same command again. Changes made through it are not " +
+      "copied; acceptLost: true restarts it without this check.",
+  }));
 }
 
 /**

@@ -84,6 +84,19 @@ export async function findMetasUsingEnsemble(
   return (await Promise.all(found)).flat();
 }
 
+/** Finds the metas that run on the ensemble that the cluster has left. Metas on unreachable hosts are omitted. */
+export async function findStrayMetas(
+  runtime: RuntimeContext,
+  metas: readonly MetaPort[],
+  ensemble: DestinationEnsemble,
+): Promise<string[]> {
+  const found = metas.map(async ({ name, port }) => {
+    const loaded = await ifReachable(observeLoadedConfig(runtime.host(name), { ...ensemble, port }));
+    return loaded && hasSameServers(loaded.hostsList, ensemble.left) ? [name] : [];
+  });
+  return (await Promise.all(found)).flat();
+}
+
 async function collectHostsLists(
   runtime: RuntimeContext,
   { name, port }: MetaPort,

@@ -17,7 +17,7 @@ import {
   formatCrashImpact,
   formatRecoveryImpact,
 } from "./check";
-import { findMetasUsingEnsemble, toDestinationEnsemble } from "./destination-ensemble";
+import { findMetasUsingEnsemble, findStrayMetas, toDestinationEnsemble } from "./destination-ensemble";
 import {
   observeMetas,
   observePegasus,
@@ -78,7 +78,9 @@ export const pegasus = {
   configFiles: listConfigFiles,
   selectOwn: (programs) => programs.filter(isMeta),
   recognize: recognizeMetaServer,
-  async observe({ runtime, consumer, from, to: { side }, past }) {
+  async observe(context) {
+    const { runtime, consumer, from, past, operation } = context;
+    const { side } = context.to;
     const unfencedMove = findUnfencedMove(consumer, past);
     // Forwarded metas have worked on the move's destination since its cutover, whatever their files say.
     const { on, perhapsOn }: ConsumerPlacement = unfencedMove?.forwards
@@ -93,7 +95,12 @@ export const pegasus = {
       fencedBy: unfencedMove ? undefined : past.fencedBy,
       unfencedMove,
     });
-    return { ...facts, excludedPaths: listLockQueuePaths(consumer, facts) };
+    const isRepointed = operation === "repoint" && newest === "joined" && facts.record && !past.precedingMove;
+    const reachable = facts.metas.filter(({ unreachable }) => unreachable === undefined);
+    const strayMetas = isRepointed
+      ? await findStrayMetas(runtime, reachable, toDestinationEnsemble(context))
+      : undefined;
+    return { ...facts, strayMetas, excludedPaths: listLockQueuePaths(consumer, facts) };
   },
   check: checkPegasus,
   planPreflight: (move) => planPreflight(fillMissingFacts(move)),

@@ -71,6 +71,8 @@ export interface PegasusFacts {
   readonly fencedBy?: string;
   /** The route of the last move, if that move left the metas running and they have not been repointed since. */
   readonly unfencedMove?: Route;
+  /** The metas of a repointed cluster that run on `from` again. Absent if the cluster awaits repointing. */
+  readonly strayMetas?: readonly string[];
 }
 
 /** A cluster's arguments and observed facts, from which its steps are planned. */

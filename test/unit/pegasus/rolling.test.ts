@@ -115,6 +115,27 @@ describe("the plan", () => {
     expect(findRecordParams(repair)).toMatchObject({ copiesOver: false });
   });
 
+  test("a repair is refused while a meta runs on an abandoned ensemble that still serves", async () => {
+    const { runtime } = fakeCluster();
+    const past: Partial<ConsumerHistory> = {
+      worked: { on: "target" },
+      findLastResult: () => ({ result: RECORD as unknown as JsonObject, stands: true }),
+    };
+    const checkRepair = async (route: Partial<Route>, acceptLost = false) => {
+      const move = await observeMove(route, { method: "copy", past, runtime });
+      const repair = { ...move, consumer: { ...move.consumer, acceptLost }, staleHosts: ["pg-meta2"] };
+      return pegasus.check(repair, false).map(({ where, code }) => `${where} ${code}`);
+    };
+    expect(await checkRepair(TREE)).toEqual([]);
+
+    const reverted = CONFIG.replace(TARGET, fakeConsumerMove({}).from.connectString);
+    runtime.host("pg-meta2").files.set(CONFIG_PATH, Buffer.from(reverted));
+
+    expect(await checkRepair(TREE)).toEqual(["pg-meta2 pegasus-meta-on-abandoned-ensemble"]);
+    expect(await checkRepair(TREE, true)).toEqual([]);
+    expect(await checkRepair(FORWARDED)).toEqual([]);
+  });
+
   test("a migration without forwarding is refused, with the configuration that works instead", async () => {
     expect(pegasus.check(await observeMove({ strategy: "live" }), true)).toContainEqual(
       expect.objectContaining({
