@@ -26,7 +26,12 @@ import type { MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
 import { checkQuorumReachable } from "../preflight/check-move";
 import { checkOverwrittenWrites, findLastCopiedZxid } from "../preflight/abandoned-writes";
-import { checkDisconnectedClients, checkForeignClients, classifyClients } from "../preflight/clients";
+import {
+  checkDisconnectedClients,
+  checkForeignClients,
+  classifyClients,
+  classifyClientsAfterBlock,
+} from "../preflight/clients";
 import { checkStrayServers } from "../preflight/stray-servers";
 import { applyObservedTraits, applyRecordedTraits } from "../state/sides";
 import type { Ensembles } from "../preflight/facts";
@@ -164,7 +169,11 @@ async function checkSourceClients(
   const { args } = context;
   if (args.acceptForeignClients && args.acceptDataLoss) return [];
   if (!facts.servers.some(({ seen }) => seen?.answer.kind === "serving")) return [];
-  const { foreign, unnamed } = await classifyClients(context, source.withHosts(context.runtime), facts);
+  const { foreign, unnamed } = await classifyClientsAfterBlock(
+    context,
+    source.withHosts(context.runtime),
+    facts,
+  );
   return checkDisconnectedClients({ foreign, unnamed }, { side: "source", isRollback: true }).map(
     (problem) => ({
       ...problem,

@@ -3,6 +3,7 @@ import type { ConsumerArgs } from "../../consumers/driver";
 import { isSecure } from "../../consumers/secure";
 import { ifReachable, type Problem } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
+import { waitFor } from "../../engine/wait";
 import {
   countConnectionsByClient,
   formatConnectionCount,
@@ -91,6 +92,31 @@ export async function classifyClients(
         !isFromLostConsumerHost(client),
     ),
   };
+}
+
+/** Covers ZooKeeper's default limit for a session's timeout, 40 s, and the tick in which the session then expires. */
+const HALF_OPEN_TIMEOUT_MS = 45_000;
+
+/**
+ * Like {@link classifyClients}, but waits while all foreign connections may be half-open. A consumer that its firewall has
+ * cut off cannot tell the server that it has closed its socket, so the server keeps the connection until the session expires.
+ * A connection that outlives the wait stays foreign.
+ */
+export async function classifyClientsAfterBlock(
+  context: Pick<MigrationContext, "runtime" | "args">,
+  ensemble: Ensemble,
+  facts: EnsembleFacts,
+): Promise<ClassifiedClients> {
+  const mayBeHalfOpen = ({ origin, program }: Client) => origin !== undefined && !program;
+  const observe = async () => {
+    const clients = await classifyClients(context, ensemble, facts);
+    return {
+      clients,
+      done: clients.foreign.length === 0 || !clients.foreign.every(mayBeHalfOpen),
+      found: "",
+    };
+  };
+  return (await waitFor(observe, { timeoutMs: HALF_OPEN_TIMEOUT_MS, everyMs: 1_000 })).clients;
 }
 
 async function listSourceAddresses({ ensemble }: MigrationContext["runtime"]): Promise<string[]> {
