@@ -11,7 +11,8 @@ const BUNDLED_ARTIFACTS = [
   "commons-cli:commons-cli",
   "org.eclipse.jetty:jetty-servlet",
   "com.fasterxml.jackson.core:jackson-databind",
-  "jline:jline",
+  // 3.8.6 and 3.9.5 have moved to JLine 3, which only the interactive shell uses, and no longer manage this artifact.
+  "jline:jline:2.14.6",
 ];
 /** Additional jars that releases ship since 3.6. */
 const METRICS_AND_SNAPSHOT_ARTIFACTS = [
