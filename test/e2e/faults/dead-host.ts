@@ -3,11 +3,10 @@
  */
 import { previewMigration } from "../../../core/migration/operations/preview";
 import { blockSsh, unblockSsh } from "../../chaos/outage";
-import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
-import { pollUntil } from "../../lab/wait";
+import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import { simulateCrashAtPoint, withCommandTimeout } from "../direct/faults";
 import { afterStep, ARMED, LAST_WRITES, type RunPoint } from "../direct/run-points";
-import { SOURCE_SERVER_SCRIPT, TARGET_SERVER_SCRIPT } from "../direct/scene";
+import { TARGET_SERVER_SCRIPT } from "../direct/scene";
 import { type FaultScene, type FaultScenarios } from "./scene";
 
 export const DEAD_HOST_MIGRATION_FAULTS: FaultScenarios = {
@@ -33,14 +32,7 @@ export const DEAD_HOST_MIGRATION_FAULTS: FaultScenarios = {
     expect(result.output).toContain(`${name}  could not thaw or start; continuing without it`);
     await scene.expectMoveSucceeds("source");
     await scene.lab.host(name).start();
-    // Re-enables the server and retries its start, because the start at boot may have failed while it was disabled.
-    await scene.reenableAndStartServer(name, "true");
-    await pollUntil(`${name}: its server runs`, async () => {
-      const mode = await queryServerMode(scene.lab.host(name).spec);
-      if (/^(leader|follower)$/.test(mode)) return undefined;
-      await scene.runOnHost(name, `${SOURCE_SERVER_SCRIPT} start || true`);
-      return mode;
-    });
+    // The server was never pinned, so it starts at boot.
     await waitForLabQuorum(scene.lab.oldEnsemble);
   },
 };
