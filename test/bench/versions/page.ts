@@ -13,7 +13,7 @@ export interface Row extends RoundTripResult {
 
 const PAGE = join(__dirname, "../../../docs/reference/versions.md");
 const HEAD = [
-  "| from → to | write pause: move | rolling back | moving again | result | tested |",
+  "| from → to | write pause: move | rollback | moving again | result | tested |",
   "|---|--:|--:|--:|---|---|",
 ];
 
