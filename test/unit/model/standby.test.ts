@@ -24,6 +24,8 @@ jest.mock("../../../core/migration/operations/preview", () => ({
   previewMigration: async () => ({ plan: {}, summary: [] }),
 }));
 
+jest.setTimeout(TIME_LIMIT_MS);
+
 const LIVE_SCENARIOS = SCENARIOS.filter(({ strategy }) => strategy === "live");
 const MIGRATION = LIVE_SCENARIOS.find(({ to, hasConsumer }) => to === "target" && !hasConsumer)!;
 const ROLLBACK = LIVE_SCENARIOS.find(({ to, hasConsumer }) => to === "source" && !hasConsumer)!;
@@ -136,27 +138,21 @@ describe.each(LIVE_SCENARIOS)("the standby of a $title", (scenario) => {
     expect(listViolationsAfterFinish(cluster, command, before)).toEqual([]);
   });
 
-  test(
-    "is resumed or reversed after a kill at any point of the cutover",
-    async () => {
-      const { before, cluster } = await prepareStandby();
-      const killed: Cluster[] = [];
-      const atCrashPoint = () => killed.push(copyCluster(cluster));
-      expect(
-        await runUpWithClients(cluster, scenario, { active: scenario.to, atCrashPoint }),
-      ).toBeUndefined();
-      const findings = [];
-      for (const [point, state] of sampleCases([...killed.entries()], 2)) {
-        for (const active of point % 2 === 0 ? [scenario.to] : [from, scenario.to]) {
-          const error = await runUpWithClients(state, scenario, { active });
-          if (error) findings.push(`killed at point ${point}, then active: ${active}: ${error}`);
-        }
-        findings.push(...listViolationsAfterFinish(state, command, before));
+  test("is resumed or reversed after a kill at any point of the cutover", async () => {
+    const { before, cluster } = await prepareStandby();
+    const killed: Cluster[] = [];
+    const atCrashPoint = () => killed.push(copyCluster(cluster));
+    expect(await runUpWithClients(cluster, scenario, { active: scenario.to, atCrashPoint })).toBeUndefined();
+    const findings = [];
+    for (const [point, state] of sampleCases([...killed.entries()], 2)) {
+      for (const active of point % 2 === 0 ? [scenario.to] : [from, scenario.to]) {
+        const error = await runUpWithClients(state, scenario, { active });
+        if (error) findings.push(`killed at point ${point}, then active: ${active}: ${error}`);
       }
-      expect(findings).toEqual([]);
-    },
-    TIME_LIMIT_MS,
-  );
+      findings.push(...listViolationsAfterFinish(state, command, before));
+    }
+    expect(findings).toEqual([]);
+  });
 });
 
 test("a standby restarts a replica that was rebooted while it did not run, without a new copy", async () => {
