@@ -9,7 +9,7 @@ import { discoverEnsemble, discoverMigration } from "../core/migration/session/d
 import { parseResourceArgs } from "../core/resources/lifecycle";
 import { discoverFinalized } from "../core/migration/session/finalized";
 import { ensembleSchema, type EnsembleArgs } from "../core/zookeeper/config/args";
-import { applyCurrentSettings, readConfiguredSide } from "../stacks/current-settings";
+import { applyCurrentSettings, readConfiguredActiveSide } from "../stacks/current-settings";
 import { queryPulumi } from "./query-pulumi";
 
 interface Resource {
@@ -20,7 +20,7 @@ interface Resource {
 
 /** @param stack the stack's name; defaults to the selected stack */
 export function loadStackMigration(stack: string | undefined): Promise<MigrationArgs> {
-  return loadMigration(exportStack(stack));
+  return loadMigration(findMigrationInputs(exportStack(stack)));
 }
 
 /** Returns the stack's migration and the side that its file asks for or, if it has no migration, its only ensemble. */
@@ -32,11 +32,13 @@ export async function loadStackSubject(
 > {
   const state = exportStack(stack);
   const [ensemble, ...others] = listResources(state, "ZooKeeperEnsemble");
-  if (!ensemble?.inputs || others.length > 0 || listResources(state, "ZkDataMigration").length > 0)
+  if (!ensemble?.inputs || others.length > 0 || listResources(state, "ZkDataMigration").length > 0) {
+    const migrationInputs = findMigrationInputs(state);
     return {
-      migration: await loadMigration(state),
-      configured: readConfiguredSide(findMigrationInputs(state)),
+      migration: await loadMigration(migrationInputs),
+      configured: readConfiguredActiveSide(migrationInputs),
     };
+  }
   const { consumers: _consumers, ...inputs } = applyCurrentSettings("ensemble", ensemble.inputs);
   return {
     ensemble: await discoverEnsemble({
@@ -46,11 +48,8 @@ export async function loadStackSubject(
   };
 }
 
-function loadMigration(state: string): Promise<MigrationArgs> {
-  const written = parseResourceArgs(
-    migrationSchema,
-    applyCurrentSettings("migration", findMigrationInputs(state)),
-  );
+function loadMigration(inputs: Readonly<Record<string, unknown>>): Promise<MigrationArgs> {
+  const written = parseResourceArgs(migrationSchema, applyCurrentSettings("migration", inputs));
   return written.finalized ? discoverFinalized(written) : discoverMigration(written);
 }
 

@@ -35,7 +35,11 @@ export async function printStatus({
   console.log(
     json
       ? JSON.stringify(status, undefined, 2)
-      : formatFacts([[level.toUpperCase(), head], ...formatStatusRows(status), ...formatPendingMove(status)]),
+      : formatFacts([
+          [level.toUpperCase(), head],
+          ...formatStatusRows(status),
+          ...formatStackFileMismatch(status),
+        ]),
   );
   return EXIT_CODES[level];
 }
@@ -46,8 +50,8 @@ type StatusResult = Omit<MigrationStatus, "active" | "finalized"> &
     readonly configured?: ActiveSide;
   };
 
-/** The level stays as it is, because the hosts are healthy: only this checkout differs from them. */
-function formatPendingMove({
+/** Warns if the stack file names the inactive side. The exit code is unaffected, because the hosts may be healthy. */
+function formatStackFileMismatch({
   active,
   configured,
   finalized,

@@ -35,7 +35,7 @@ export function applyCurrentSettings(kind: ResourceKind, stored: Properties): Pr
 }
 
 /** Returns the side that the stack's file asks for, or undefined for a user's own program. */
-export function readConfiguredSide(stored: Properties): ActiveSide | undefined {
+export function readConfiguredActiveSide(stored: Properties): ActiveSide | undefined {
   const config = readStackConfig(stored, readStackFile);
   return config && (config.texts["active"] === "source" ? "source" : "target");
 }

@@ -66,8 +66,9 @@ export async function execute<Runtime>(execution: Execution<Runtime>): Promise<M
   };
   for (const { phase, stages } of groupStagesByPhase(plan.stages.slice(from))) {
     const steps = listSteps({ stages });
-    const [hosts, fences] = [steps.map(({ host }) => host), steps.some(({ role }) => role === "fence")];
-    execution.progress.begin?.({ phase, operation: plan.operation, hosts, fences });
+    const hosts = steps.map(({ host }) => host);
+    const blocksWrites = steps.some(({ role }) => role === "fence");
+    execution.progress.begin?.({ phase, operation: plan.operation, hosts, blocksWrites });
     for (const stage of stages) await runStage(pass, stage);
   }
   await journal.write(isStandbyOperation(plan.operation) ? [] : [{ event: "end", outcome: "done" }]);

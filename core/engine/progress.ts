@@ -9,7 +9,7 @@ export interface StepEvent {
   /** The plan that the step belongs to. */
   readonly plan: Plan;
   readonly seconds: number;
-  /** Absent for an undo. */
+  /** The step's result, as it is journaled. Absent if the step was undone. */
   readonly result?: JsonObject;
 }
 
@@ -19,8 +19,8 @@ export interface PhaseEvent {
   readonly operation: Operation;
   /** The host of each step, until the next phase. */
   readonly hosts: readonly string[];
-  /** Whether one of these steps blocks writes. @default false */
-  readonly fences?: boolean;
+  /** Whether a step of this phase has the role `fence`, and so blocks writes. @default false */
+  readonly blocksWrites?: boolean;
 }
 
 /** Reports progress to the user. Each line is either a sentence or `host  action  1.2 s`. */

@@ -11,7 +11,7 @@ const BUNDLED_ARTIFACTS = [
   "commons-cli:commons-cli",
   "org.eclipse.jetty:jetty-servlet",
   "com.fasterxml.jackson.core:jackson-databind",
-  // 3.8.6 and 3.9.5 have moved to JLine 3, which only the interactive shell uses, and no longer manage this artifact.
+  // The parent POMs of 3.8.6 and 3.9.5 give no version for this artifact, because their shell uses JLine 3.
   "jline:jline:2.14.6",
 ];
 /** Additional jars that releases ship since 3.6. */

@@ -88,7 +88,7 @@ async function runStandbyAndCrash(): Promise<void> {
   expect(failed).toContain("dies here");
 }
 
-/** Crashes a move once the target serves. Its hosts have no firewall meanwhile, so it is open before the commit. */
+/** Crashes a move once the target serves. The target's firewall tools fail, so it accepts clients before the commit. */
 async function crashWithTargetOpen(args: MigrationArgs): Promise<void> {
   const migrate = scene.newEnsemble.reduce(
     (act, { name }) =>

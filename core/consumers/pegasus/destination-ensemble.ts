@@ -85,7 +85,7 @@ export async function findMetasUsingEnsemble(
 }
 
 /** Finds the metas that run on the ensemble that the cluster has left. Metas on unreachable hosts are omitted. */
-export async function findStrayMetas(
+export async function findMetasOnAbandonedEnsemble(
   runtime: RuntimeContext,
   metas: readonly MetaPort[],
   ensemble: DestinationEnsemble,

@@ -17,7 +17,11 @@ import {
   formatCrashImpact,
   formatRecoveryImpact,
 } from "./check";
-import { findMetasUsingEnsemble, findStrayMetas, toDestinationEnsemble } from "./destination-ensemble";
+import {
+  findMetasUsingEnsemble,
+  findMetasOnAbandonedEnsemble,
+  toDestinationEnsemble,
+} from "./destination-ensemble";
 import {
   observeMetas,
   observePegasus,
@@ -98,7 +102,7 @@ export const pegasus = {
     const isRepointed = operation === "repoint" && newest === "joined" && facts.record && !past.precedingMove;
     const reachable = facts.metas.filter(({ unreachable }) => unreachable === undefined);
     const strayMetas = isRepointed
-      ? await findStrayMetas(runtime, reachable, toDestinationEnsemble(context))
+      ? await findMetasOnAbandonedEnsemble(runtime, reachable, toDestinationEnsemble(context))
       : undefined;
     return { ...facts, strayMetas, excludedPaths: listLockQueuePaths(consumer, facts) };
   },

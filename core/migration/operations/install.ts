@@ -159,7 +159,7 @@ async function runRound(session: Session, roster: Roster, change: Change): Promi
   });
   if (leftDown || removesLeader(servers, round)) return buildTimeline(run);
   await requireServing(session, round.live, zxidBefore);
-  // A first installation is usually followed by a migration, which reports the outcome.
+  // Print DONE after the last round of a change. A first installation prints none, because a migration usually follows.
   if (rounds.length === 1 && servers.some(isServing))
     progress.log(`DONE  the ensemble is updated: ${formatServerAnswers(await members.status())}`);
   return buildTimeline(run);

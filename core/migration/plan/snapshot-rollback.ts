@@ -30,7 +30,7 @@ import {
   checkDisconnectedClients,
   checkForeignClients,
   classifyClients,
-  classifyClientsAfterBlock,
+  classifyClientsAfterHalfOpenExpiry,
 } from "../preflight/clients";
 import { checkStrayServers } from "../preflight/stray-servers";
 import { applyObservedTraits, applyRecordedTraits } from "../state/sides";
@@ -169,7 +169,7 @@ async function checkSourceClients(
   const { args } = context;
   if (args.acceptForeignClients && args.acceptDataLoss) return [];
   if (!facts.servers.some(({ seen }) => seen?.answer.kind === "serving")) return [];
-  const { foreign, unnamed } = await classifyClientsAfterBlock(
+  const { foreign, unnamed } = await classifyClientsAfterHalfOpenExpiry(
     context,
     source.withHosts(context.runtime),
     facts,

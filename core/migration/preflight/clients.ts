@@ -102,7 +102,7 @@ const HALF_OPEN_TIMEOUT_MS = 45_000;
  * cut off cannot tell the server that it has closed its socket, so the server keeps the connection until the session expires.
  * A connection that outlives the wait stays foreign.
  */
-export async function classifyClientsAfterBlock(
+export async function classifyClientsAfterHalfOpenExpiry(
   context: Pick<MigrationContext, "runtime" | "args">,
   ensemble: Ensemble,
   facts: EnsembleFacts,

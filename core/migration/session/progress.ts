@@ -60,10 +60,10 @@ function formatForwardedResume({ plan, result }: StepEvent): string | undefined 
 const MAX_LISTED_HOSTS = 8;
 
 /** Formats as `source → target  repoint the consumer: ck1, ck2`. Only moves and repointings have a direction. */
-export function formatPhase({ phase, operation, hosts, fences }: PhaseEvent): string {
+export function formatPhase({ phase, operation, hosts, blocksWrites }: PhaseEvent): string {
   const direction = "to" in operation ? `${getOppositeSide(operation.to)} → ${operation.to}  ` : "";
   const names = formatTruncatedList([...new Set(hosts)].sort(compareHostNames), MAX_LISTED_HOSTS);
-  const description = phase === "fence" && !fences ? FENCE_WITHOUT_PAUSE : PHASE_DESCRIPTIONS[phase];
+  const description = phase === "fence" && !blocksWrites ? FENCE_WITHOUT_PAUSE : PHASE_DESCRIPTIONS[phase];
   return `${direction}${description}${names && `: ${names}`}`;
 }
 

@@ -6,7 +6,7 @@ import { toStepArguments } from "../../../core/migration/state/args";
 import {
   checkForeignClients,
   classifyClients,
-  classifyClientsAfterBlock,
+  classifyClientsAfterHalfOpenExpiry,
 } from "../../../core/migration/preflight/clients";
 import { formatClient } from "../../../core/zookeeper/observation/clients";
 import { observeEnsemble } from "../../../core/zookeeper/observation/observe";
@@ -84,7 +84,8 @@ describe("after a consumer was blocked by its firewall", () => {
       .getCalls(readSocketsScript)
       .filter(({ owners }) => owners === "all").length;
   const listForeignClients = async () =>
-    (await classifyEnsembleClients({ consumers: [CLICKHOUSE] }, "source", classifyClientsAfterBlock)).foreign;
+    (await classifyEnsembleClients({ consumers: [CLICKHOUSE] }, "source", classifyClientsAfterHalfOpenExpiry))
+      .foreign;
   beforeEach(() => fakeHostProcesses("ck1"));
   afterEach(() => jest.restoreAllMocks());
 

@@ -41,8 +41,8 @@ test("an installation has no direction", () => {
 });
 
 test("writes are announced as paused only by a phase that blocks them", () => {
-  const format = (phase: "fence" | "cutover", fences: boolean) =>
-    formatPhase({ phase, operation: { kind: "install" }, hosts: [], fences });
+  const format = (phase: "fence" | "cutover", blocksWrites: boolean) =>
+    formatPhase({ phase, operation: { kind: "install" }, hosts: [], blocksWrites });
   expect([format("fence", true), format("fence", false), format("cutover", false)]).toEqual([
     "WRITES PAUSED",
     "prepare the cutover (writes continue)",

@@ -101,8 +101,8 @@ export const verifyTree = defineEnsembleStep({
 });
 
 /**
- * Whether a client has written to the new servers. Outside a live move, the servers are open as soon as they start, so
- * any client that knows their addresses may already have written.
+ * Whether a client has written to the new servers. A destination without a firewall rule is open as soon as it starts,
+ * so any client that knows their addresses may already have written.
  */
 async function hasClientWrites(context: Context, { zxid }: ExpectedTree): Promise<boolean> {
   if (context.params.isReplicating) return false;
