@@ -1,6 +1,6 @@
 /**
  * Tests `standby` before a migration, with the real Pulumi CLI and under load. It must outlast what happens over days:
- * other runs, elections, purged logs and a kill. `live.test.ts` covers the standby for a rollback.
+ * other runs, elections, purged logs and a kill. `live.test.ts` covers the standby for an ordinary rollback.
  */
 import { join } from "node:path";
 import type { MigrationStatus } from "../../core/migration/operations/status";
@@ -102,6 +102,33 @@ test("after an election, a reviewed up is only the cutover, and ends the standby
 
 test("destroy rolls back a migration that began as a standby", async () => {
   expect(expectSuccess(await stage.pulumi.destroy())).toMatch(/DONE +the source is active/);
+  await stage.expectNoWritesLost("old");
+});
+
+test("if the whole target dies, the rollback keeps what the standby has replicated", async () => {
+  expectSuccess(await stage.pulumi.up());
+  standby = new StandbyProcess(stage.pulumi, ["--to", "source"]);
+  await standby.waitUntilReady();
+  await load.waitForWrites();
+  await load.sendCommand("pause");
+  await pollUntil("the standby has caught up", async () => {
+    const lag = (await queryStatus()).standby?.lagTransactions;
+    return lag === 0 ? undefined : `${lag} transactions behind`;
+  });
+  await Promise.all(stage.new.map(({ name }) => stage.lab.host(name).kill()));
+
+  setActiveSide("source");
+  const refused = await stage.pulumi.up();
+  expect([refused.code === 0, refused.output]).toEqual([
+    false,
+    expect.stringContaining("acceptDataLoss: true"),
+  ]);
+  stage.configure(
+    (config) =>
+      Object.assign(config, { active: "source", options: { ...config.options, acceptDataLoss: true } }),
+    { withLoad: true, rehearses: true },
+  );
+  expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the source is active/);
   await stage.expectNoWritesLost("old");
 });
 

@@ -1,8 +1,8 @@
 /**
  * Plans a whole-ensemble rollback from whatever is left of the target.
  *
- * If none of the target's files are readable, the source can restart on its own files as of the fence. All later writes
- * are then lost, so the operator is told since when and must accept the loss.
+ * If none of the target's files are readable, the source can restart on its own files: those of the fence, or the copy
+ * that an unfinished rollback has left. All later writes are then lost, so the operator must accept the loss.
  */
 import type { ConsumerArgs } from "../../consumers/driver";
 import type { Problem } from "../../engine/errors";
@@ -152,7 +152,8 @@ function checkDataLoss(
       expected: "one at least, to bring back what was written since the move",
       fix:
         `Bring back a host with an intact disk. Or set acceptDataLoss: true and active: source, and run pulumi up: the source ` +
-        `then goes on with its own files, and every write acknowledged since the move (${then}, begun ${forward?.begun ?? "?"}) is lost.`,
+        `then continues with its own files. Every write acknowledged since the move (${then}, begun ${forward?.begun ?? "?"}) is lost, ` +
+        "unless a standby or an unfinished rollback has already copied it.",
     },
   ];
 }

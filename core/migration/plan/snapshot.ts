@@ -111,8 +111,8 @@ function planStartAndVerify(
 }
 
 /**
- * The rollback of last resort, for when no files of `from` can be read: `to` restarts on the files that it had at the
- * fence, and everything written on `from` is lost.
+ * The rollback of last resort, for when no files of `from` can be read: `to` restarts on the files that it has, and
+ * every write on `from` that they lack is lost.
  *
  * @param members the data of each reachable server of `to`
  */
@@ -152,6 +152,6 @@ export function planRestartOnOwnFiles(
     { phase: "start", steps: planStopForwarding(move, hosts), quorum: buildStageQuorum(to, hosts) },
     ...planRetireUnreachable(move, hosts),
   ];
-  const title = `let ${formatServers(to)} continue with their own files; what ${formatServers(from)} took is lost`;
+  const title = `restart ${formatServers(to)} on their own files; later writes on ${formatServers(from)} are lost`;
   return buildPlan(move, stages, title);
 }

@@ -1,5 +1,5 @@
 /** Particular outages, and what the user is told about them. `failing-hosts.test.ts` tries outages at every point. */
-import { hasPulumiChanges, runPulumiUp, runStatus } from "./operator";
+import { hasPulumiChanges, runPulumiUp, runStandbyUntilReady, runStatus, type Command } from "./operator";
 import { prepareCluster, SCENARIOS, runUpWithClients } from "./scenarios";
 import { getOppositeSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
@@ -156,27 +156,63 @@ test("a rollback whose source of data loses its quorum before the freeze succeed
   await run.healAndFinish("source");
 });
 
-test.each(["rollback (live)", "rollback (snapshot)"])(
-  "if the whole target dies just before the commit of a %s, the source continues with the copied data",
-  async (title) => {
-    const scenario = SCENARIOS.find((candidate) => candidate.title === title)!;
-    const cluster = copyCluster(await prepareCluster(scenario));
-    let interrupted: Cluster | undefined;
-    const atCrashPoint = () => {
-      if (getMembers(cluster, "target").some(isPinned)) interrupted ??= copyCluster(cluster);
-    };
-    const back = { ...scenario, active: "source" } as const;
-    await runPulumiUp(cluster, { ...back, atCrashPoint });
-    createPowerOffFault("zk-new1", "zk-new2", "zk-new3").begin(interrupted!, "target");
+describe("if the whole target dies before the commit, the source continues with the copied data", () => {
+  const TARGET_DEATH = createPowerOffFault("zk-new1", "zk-new2", "zk-new3");
 
-    expect(await runPulumiUp(interrupted!, back)).toContain("acceptDataLoss: true");
-    const failure = await runPulumiUp(interrupted!, {
+  async function prepareRollback(title: string) {
+    const scenario = SCENARIOS.find((candidate) => candidate.title === title)!;
+    const back = { ...scenario, active: "source" } as const;
+    return { cluster: copyCluster(await prepareCluster(scenario)), back };
+  }
+
+  /** Kills a rollback as soon as `isDue`, and then powers the target off. */
+  async function interruptRollback(title: string, isDue: (cluster: Cluster, journal: string) => boolean) {
+    const { cluster, back } = await prepareRollback(title);
+    const earlier = cluster.servers[0]!.journal.length;
+    let killed: Cluster | undefined;
+    const atCrashPoint = () => {
+      if (isDue(cluster, cluster.servers[0]!.journal.slice(earlier))) killed ??= copyCluster(cluster);
+    };
+    await runPulumiUp(cluster, { ...back, atCrashPoint });
+    TARGET_DEATH.begin(killed!, "target");
+    return { cluster: killed!, back };
+  }
+
+  async function expectRollbackKeepsCopy({ cluster, back }: { cluster: Cluster; back: Command }) {
+    expect(await runPulumiUp(cluster, back)).toContain("acceptDataLoss: true");
+    const failure = await runPulumiUp(cluster, {
       ...back,
       configure: (args) => ({ ...args, acceptDataLoss: true }),
     });
-    expect(failure ?? listViolationsAfterSuccess(interrupted!, back)).toEqual([]);
-  },
-);
+    expect(failure ?? listViolationsAfterSuccess(cluster, back)).toEqual([]);
+  }
+
+  test.each(["rollback (live)", "rollback (snapshot)"])(
+    "of a %s that was killed at the pin",
+    async (title) => {
+      await expectRollbackKeepsCopy(
+        await interruptRollback(title, (cluster) => getMembers(cluster, "target").some(isPinned)),
+      );
+    },
+  );
+
+  test.each([
+    ["rollback (live)", "[live-origin-without-leader]"],
+    ["rollback (snapshot)", "[only-copy-kept]"],
+  ])("of a %s that was killed after the seeding", async (title, code) => {
+    const run = await interruptRollback(title, (_, journal) => journal.includes('"done","step":"seed"'));
+    // The first command resumes the rollback, and undoes it when that fails.
+    expect(await runPulumiUp(run.cluster, run.back)).toContain(code);
+    await expectRollbackKeepsCopy(run);
+  });
+
+  test("of a standby", async () => {
+    const run = await prepareRollback("rollback (live)");
+    expect(await runStandbyUntilReady(run.cluster, run.back)).toBeUndefined();
+    TARGET_DEATH.begin(run.cluster, "target");
+    await expectRollbackKeepsCopy(run);
+  });
+});
 
 test("a migration that starts over does not take its own firewall rule for one that blocks the forwarding", async () => {
   const run = await runWithFault(

@@ -7,7 +7,7 @@ import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { defineMoveStep } from "../definition/define-step";
-import { hasContainerSupport } from "../../server/ensemble";
+import { formatServers, hasContainerSupport, type Ensemble } from "../../server/ensemble";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import type { RelayProgress } from "../../relay/relay";
 import { endRelay, ensureRelay, relayParams, getRunningRelay } from "./running-relay";
@@ -79,7 +79,8 @@ export const replicate = defineMoveStep({
       if (relay.isReady && !relay.isSuspendingExpiry && progress.behind <= CAUGHT_UP_LAG_TXNS) return;
       if (progress.behind < smallestLag.behind || relay.isSuspendingExpiry)
         smallestLag = { behind: progress.behind, at: now };
-      if (now > smallestLag.at + STALL_TIMEOUT_MS) throw buildTooSlowRefusal(progress);
+      if (now > smallestLag.at + STALL_TIMEOUT_MS)
+        throw relay.isReady ? buildTooSlowRefusal(progress) : buildNoLeaderRefusal(context.from);
       if (now < lastLogged.at + LOG_INTERVAL_MS) continue;
       log(formatProgress(lastLogged, { ...progress, at: now }));
       lastLogged = { ...progress, at: now };
@@ -112,6 +113,18 @@ function buildTooSlowRefusal({ behind }: RelayProgress): Refusal {
       found: `${behind} transactions behind, and not fewer for ${STALL_TIMEOUT_MS / 1000} s: clients write faster than it can be relayed`,
       expected: "an ensemble that catches up",
       fix: "Run the same command again when the write load is lower, or use strategy snapshot.",
+    },
+  ]);
+}
+
+function buildNoLeaderRefusal(from: Ensemble): Refusal {
+  return new Refusal([
+    {
+      code: "live-origin-without-leader",
+      where: formatServers(from),
+      found: `no leader that has answered within ${STALL_TIMEOUT_MS / 1000} s`,
+      expected: `a serving ${from.side} to replicate from`,
+      fix: "Bring back the hosts and start the servers that are down, and run the same command again.",
     },
   ]);
 }

@@ -21,9 +21,9 @@ import {
 import { seed } from "../seed/seed";
 import { isLiveMove, type MoveArgs } from "../definition/move";
 import { namesParam } from "../definition/params";
-import { dataGuard } from "./data-guard";
 import { tail } from "../tail/tail";
-import { getDataFilePath, getVersionDir } from "../../server/data/data-directory";
+import { getVersionDir, listServerFiles } from "../../server/data/data-directory";
+import { parseFileZxid } from "../../protocol/files/file-name";
 import {
   collectWrites,
   formatWriteList,
@@ -189,15 +189,12 @@ function checkOtherVotersForWrites(context: Context, readWrites: ReadWrites): Pr
   });
 }
 
-/**
- * Refuses the undo if this server has received all the data and `from` is not serving, because this may be the only
- * copy.
- */
+/** Refuses the undo if this server has received the data and `from` is not serving, because this may be the only copy. */
 async function refuseIfOnlyCopy(context: Context): Promise<void> {
   const { runtime, server } = context;
   const other = runtime.ensemble(server.ensemble.side === "source" ? "target" : "source");
   const from = other.withTraits({ observers: context.params.fromObservers });
-  if (!(await hasCompleteCopy(context)) || (await hasServingQuorum(from))) return;
+  if (!(await hasCopiedData(context)) || (await hasServingQuorum(from))) return;
   throw new MigrationError(
     "only-copy-kept",
     `${server.name}:${getVersionDir(server.directories.data)} keeps the copied data: the ensemble that it was copied from does not ` +
@@ -220,19 +217,13 @@ export async function requireServerStopped(server: Server): Promise<void> {
 }
 
 /**
- * Whether the server holds the snapshot and what followed it: the log tail or, in a live rollback that has
- * reached its fence, the replicated transactions. Checks the files themselves, because a run that started over may have emptied the directories since.
+ * Whether the server holds the seeded snapshot or a later one. Even without the last transactions, that is more recent
+ * than its backup, unless the backup has the data of other clients. Checks the files themselves, because a run that
+ * started over may have emptied the directories since.
  */
-async function hasCompleteCopy({ server, params, resultIfAny }: Context): Promise<boolean> {
-  const { host, directories, ensemble } = server;
-  const [seeded, copiedTail] = [resultIfAny(seed), resultIfAny(tail)];
-  const isReplica =
-    params.isReplicating && ensemble.side === "source" && resultIfAny(dataGuard) !== undefined;
-  if (!seeded || !(copiedTail || isReplica)) return false;
-  const files = [
-    getDataFilePath(directories.data, seeded.name),
-    ...(copiedTail?.log === undefined ? [] : [getDataFilePath(directories.log, copiedTail.log)]),
-  ];
-  const present = await Promise.all(files.map((path) => pathExists(host, path)));
-  return !present.includes(false);
+async function hasCopiedData({ server, params, resultIfAny }: Context): Promise<boolean> {
+  const seeded = resultIfAny(seed);
+  if (!seeded || (params.servesOthers && !resultIfAny(tail))) return false;
+  const { snapshots } = await listServerFiles(server.host, server.ensemble);
+  return snapshots.some(({ name }) => parseFileZxid(name) >= parseFileZxid(seeded.name));
 }
