@@ -133,9 +133,10 @@ function runTests(copy: string, files: readonly string[]): JestOutput {
 
 /** Runs the chaos explorer on the mutated copy, and returns whether it reported a finding. */
 function explorerFindsBug(copy: string): boolean {
-  // Use the snapshot scenario: with this seed, no kill of a live move exposes the mutant that trusts the journal.
+  // A move is resumed only if it was killed before its fence, and planned again otherwise. This seed's first 20 gaps
+  // between kills are all short, so the series cannot skip that part.
   const scenario = ["--scenario", "snapshot", "--only", "up"];
-  const sample = ["--points", "0", "--seed", "1", "--lanes", "1", "--bail"];
+  const sample = ["--points", "0", "--seed", "3", "--lanes", "1", "--bail"];
   const argv = ["--import", "tsx", "test/chaos/main.ts", ...scenario, ...sample];
   return spawnSync(process.execPath, argv, { cwd: copy, stdio: "inherit" }).status === FINDINGS_EXIT_CODE;
 }
