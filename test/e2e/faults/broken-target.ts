@@ -55,7 +55,7 @@ export const BROKEN_TARGET_FAULTS: FaultScenarios = {
     const refused = await scene.moveBack();
     expect(refused.failed).toContain("target: found no server with a complete set of data files");
     expect(refused.failed).toMatch(
-      /every write acknowledged since the move \(zxid 0x[0-9a-f]+, begun .+\) is lost/,
+      /Every write acknowledged since the move \(zxid 0x[0-9a-f]+, begun .+\) is lost/,
     );
     expect((await scene.rollBackAcceptingLoss()).failed).toBe("");
     expect(await scene.collectLostPaths()).toEqual([...scene.writtenOnTarget].sort());
