@@ -3,7 +3,7 @@
  * says what to do, and repeating the command must then succeed with every znode.
  */
 import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
-import { ZK_CLIENT_PORT } from "../../lab/layout";
+import { ZK_CLIENT_PORT, ZK_DATA_DIR } from "../../lab/layout";
 import { getNamespaceName } from "../../lab/network";
 import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import { runAndCapture, runOrThrow } from "../../lab/shell";
@@ -89,8 +89,10 @@ export const MIGRATION_FAULTS: FaultScenarios = {
 
   async "the source's leader loses leadership while its files are staged"(scene) {
     const leader = await scene.findSourceLeader();
+    // A fast move cuts over before the restart has ended. The server is then disabled, and cannot start.
+    const restart = `${SOURCE_SERVER_SCRIPT} restart || [ ! -e ${ZK_DATA_DIR}/myid ]`;
     const result = await scene.moveWithConcurrentFault("target", afterStep("zk.backUpData"), () =>
-      scene.runOnHost(leader, `${SOURCE_SERVER_SCRIPT} restart`),
+      scene.runOnHost(leader, restart),
     );
     // A move by snapshot copies the files of one leader, whereas a live move can follow the next one.
     if (scene.strategy === "snapshot") {
