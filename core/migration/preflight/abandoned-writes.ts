@@ -2,11 +2,14 @@
  * Protects an abandoned ensemble's data from being replaced or deleted while it has writes that the active side lacks.
  * The last move is read from the journal, because the arguments may have changed since.
  */
+import { getOppositeSide } from "../../engine/advice";
 import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { type Server, formatServers } from "../../zookeeper/server/ensemble";
 import { getEpoch } from "../../zookeeper/protocol/files/zxid-order";
+import { cutover } from "../../zookeeper/steps/cutover/cutover";
+import { pin } from "../../zookeeper/steps/cutover/pin";
 import { replicate } from "../../zookeeper/steps/cutover/replicate";
 import { hasBackup } from "../../zookeeper/server/data/backup";
 import type { WriteBaseline } from "../../zookeeper/server/data/changes-after";
@@ -29,12 +32,27 @@ import { ABSENT } from "../../engine/fact";
  * ensemble.
  */
 export function findLastCopiedZxid(history: History, side: ActiveSide): WriteBaseline | undefined {
-  const move = history.findLastMoveTo(side === "source" ? "target" : "source");
+  const move = history.findLastMoveTo(getOppositeSide(side));
   const zxid = tail.findResult(move)?.lastZxid;
   if (!move || zxid === undefined) return undefined;
   // If the rollback accepted data loss, return the end of that epoch, so that the lost writes are not reported again.
   const isRestLost = side === "target" && readEarlierMove(move)?.acceptDataLoss === true;
-  return { zxid: isRestLost ? String(((getEpoch(BigInt(zxid)) + 1n) << 32n) - 1n) : zxid };
+  return isRestLost ? toEndOfEpoch({ zxid }) : { zxid };
+}
+
+function toEndOfEpoch({ zxid }: WriteBaseline): WriteBaseline {
+  return { zxid: String(((getEpoch(BigInt(zxid)) + 1n) << 32n) - 1n) };
+}
+
+/**
+ * Whether the move that abandoned the server's ensemble has pinned a quorum without it. Its log may then go beyond the
+ * fence, as that of a leader that lost power does. Those proposals were never acknowledged, because every quorum
+ * includes a pinned server, whose log ends at the fence.
+ */
+function hasMissedPin(history: History, { name, ensemble }: Server): boolean {
+  const move = history.findLastMoveTo(getOppositeSide(ensemble.side));
+  const pinned = move && (cutover.isIn(move.plan) ? cutover : pin).findResult(move)?.pinned;
+  return pinned !== undefined && !pinned.includes(name);
 }
 
 /** Reads what clients have written on the inactive side since it was abandoned, whether or not its servers run. */
@@ -55,7 +73,8 @@ export async function readWritesSinceAbandoned(
     }
     // Report no writes for a target that no rollback has copied: it was either never abandoned, or its loss was
     // accepted.
-    return side === "target" && !own ? ABSENT : readServerWrites(server, own);
+    if (side === "target" && !own) return ABSENT;
+    return readServerWrites(server, own && hasMissedPin(history, server) ? toEndOfEpoch(own) : own);
   });
 }
 

@@ -1,9 +1,11 @@
 /** The ways in which hosts of the {@link Cluster} fail, and come back. */
+import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { startConsumer } from "./clients";
 import { getLeader, getMachines, isServer, type Cluster, type Machine } from "./cluster";
 import { settleCluster } from "./invariants";
-import { flushLog, startServer } from "./zookeeper";
+import { createTxn, encodeSetCounterTxn } from "./data-files";
+import { flushLog, startServer, getReportedZxid } from "./zookeeper";
 
 export interface Fault {
   readonly title: string;
@@ -51,6 +53,20 @@ export const STALLED_LEADER: Fault = {
   begin(cluster, from) {
     const leader = getLeader(cluster, from);
     if (leader) leader.isDiskStalled = true;
+  },
+};
+
+/** Cuts the leader's power after it has logged a write that no follower has received, and no client was told of. */
+export const LEADER_DIES_WITH_PROPOSAL: Fault = {
+  title: "the leader powered off with an uncommitted proposal",
+  begin(cluster, from) {
+    const leader = getLeader(cluster, from)!;
+    const body = encodeSetCounterTxn(leader.process!.tree.counter!.version + 1);
+    const request = { session: 1n, cxid: 1, type: OpCode.setData, body };
+    const proposal = createTxn(request, getReportedZxid(leader.process!) + 1n);
+    leader.process = { ...leader.process!, unlogged: [proposal] };
+    flushLog(leader);
+    createPowerOffFault(leader.name).begin(cluster, from);
   },
 };
 

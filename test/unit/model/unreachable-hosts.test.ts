@@ -8,6 +8,7 @@ import {
   createSshOutageFault,
   endAllFaults,
   createPowerOffFault,
+  LEADER_DIES_WITH_PROPOSAL,
   STALLED_LEADER,
   type Fault,
 } from "./faults";
@@ -156,14 +157,14 @@ test("a rollback whose source of data loses its quorum before the freeze succeed
   await run.healAndFinish("source");
 });
 
+async function prepareRollback(title: string) {
+  const scenario = SCENARIOS.find((candidate) => candidate.title === title)!;
+  const back = { ...scenario, active: "source" } as const;
+  return { cluster: copyCluster(await prepareCluster(scenario)), back };
+}
+
 describe("if the whole target dies before the commit, the source continues with the copied data", () => {
   const TARGET_DEATH = createPowerOffFault("zk-new1", "zk-new2", "zk-new3");
-
-  async function prepareRollback(title: string) {
-    const scenario = SCENARIOS.find((candidate) => candidate.title === title)!;
-    const back = { ...scenario, active: "source" } as const;
-    return { cluster: copyCluster(await prepareCluster(scenario)), back };
-  }
 
   /** Kills a rollback as soon as `isDue`, and then powers the target off. */
   async function interruptRollback(title: string, isDue: (cluster: Cluster, journal: string) => boolean) {
@@ -212,6 +213,20 @@ describe("if the whole target dies before the commit, the source continues with 
     TARGET_DEATH.begin(run.cluster, "target");
     await expectRollbackKeepsCopy(run);
   });
+});
+
+test("an uncommitted proposal of a leader that missed the pin does not refuse the next move", async () => {
+  const { cluster, back } = await prepareRollback("rollback (live)");
+  const earlier = cluster.servers[0]!.journal.length;
+  let hasDied = false;
+  const atCrashPoint = () => {
+    if (hasDied || !cluster.servers[0]!.journal.includes('"intent","step":"tail"', earlier)) return;
+    hasDied = true;
+    LEADER_DIES_WITH_PROPOSAL.begin(cluster, "target");
+  };
+  expect(await runPulumiUp(cluster, { ...back, atCrashPoint })).toBeUndefined();
+  endAllFaults(cluster);
+  expect(await runPulumiUp(cluster, { ...back, active: "target" })).toBeUndefined();
 });
 
 test("a migration that starts over does not take its own firewall rule for one that blocks the forwarding", async () => {
