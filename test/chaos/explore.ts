@@ -11,7 +11,7 @@ import { appendFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { formatActivateCommand } from "../../core/engine/advice";
 import { STATE_DIRECTORY } from "../../core/journal/state-directory";
-import { UNDO_AFTER_FAILURE } from "../../core/migration/operations/move-recovery";
+import { UNDO_AFTER_FAILURE_MESSAGE } from "../../core/migration/operations/move-recovery";
 import { collectNewCrashes } from "../lab/clickhouse-log";
 import { saveFailureLogs } from "../lab/failure-logs";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";
@@ -168,7 +168,7 @@ export class Explorer {
       const crashAt = isFinalRun ? 0 : (gaps.next().value as number) + extraPoints;
       const ended = await this.runAndFollowAdvice(command, crashAt);
       // A kill must not hide that the run had already failed: the next command would finish the undo and start afresh.
-      const how = ended.output.includes(UNDO_AFTER_FAILURE) ? "failed" : ended.how;
+      const how = ended.output.includes(UNDO_AFTER_FAILURE_MESSAGE) ? "failed" : ended.how;
       if (how !== "killed") {
         this.state = command === direction.command ? direction.to : direction.from;
         const findings = await this.collectFindings(

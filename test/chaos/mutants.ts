@@ -134,7 +134,7 @@ function runTests(copy: string, files: readonly string[]): JestOutput {
 /** Runs the chaos explorer on the mutated copy, and returns whether it reported a finding. */
 function explorerFindsBug(copy: string): boolean {
   // A move is resumed only if it was killed before its fence, and planned again otherwise. This seed's first 20 gaps
-  // between kills are all short, so the series cannot skip that part.
+  // between kills are all short, so several kills hit the steps before the fence.
   const scenario = ["--scenario", "snapshot", "--only", "up"];
   const sample = ["--points", "0", "--seed", "3", "--lanes", "1", "--bail"];
   const argv = ["--import", "tsx", "test/chaos/main.ts", ...scenario, ...sample];

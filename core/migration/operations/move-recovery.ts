@@ -35,8 +35,8 @@ export interface MoveRecoveryOptions {
   readonly destinationHosts: ReadonlySet<string>;
 }
 
-/** Ends the progress line that announces a failed move. */
-export const UNDO_AFTER_FAILURE = "undoing what was done";
+/** Printed after the error when a failed move is about to be undone. The chaos explorer searches the output for it. */
+export const UNDO_AFTER_FAILURE_MESSAGE = "undoing what was done";
 
 /** Runs a move, and handles its failure as described at the top of this file. */
 export async function withMoveRecovery(
@@ -60,7 +60,7 @@ export async function withMoveRecovery(
     if (to === "source" && hasFenced(failed) && !hasArmed(failed) && !isRefusal(error))
       throw createRollbackStoppedFencedError(error);
     // The line is transient, because the error that ends the operation repeats it.
-    showProgress(session.progress, `${error.text}; ${UNDO_AFTER_FAILURE}`);
+    showProgress(session.progress, `${error.text}; ${UNDO_AFTER_FAILURE_MESSAGE}`);
     const leftOvers = await undoToleratingDestinationFailures(session, failed, destinationHosts).catch(
       (second: Error) => {
         if (!(second instanceof CannotUndo)) throw createUndoFailedError(error, second, to);

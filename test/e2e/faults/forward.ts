@@ -89,7 +89,7 @@ export const MIGRATION_FAULTS: FaultScenarios = {
 
   async "the source's leader loses leadership while its files are staged"(scene) {
     const leader = await scene.findSourceLeader();
-    // A fast move cuts over before the restart has ended. The server is then disabled, and cannot start.
+    // The restart may fail only if the cutover has already disabled the server, which renames its myid.
     const restart = `${SOURCE_SERVER_SCRIPT} restart || [ ! -e ${ZK_DATA_DIR}/myid ]`;
     const result = await scene.moveWithConcurrentFault("target", afterStep("zk.backUpData"), () =>
       scene.runOnHost(leader, restart),

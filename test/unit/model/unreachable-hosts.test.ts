@@ -166,13 +166,16 @@ async function prepareRollback(title: string) {
 describe("if the whole target dies before the commit, the source continues with the copied data", () => {
   const TARGET_DEATH = createPowerOffFault("zk-new1", "zk-new2", "zk-new3");
 
-  /** Kills a rollback as soon as `isDue`, and then powers the target off. */
-  async function interruptRollback(title: string, isDue: (cluster: Cluster, journal: string) => boolean) {
+  /** Kills a rollback at the first crash point for which `shouldKill` is true, and then powers the target off. */
+  async function interruptRollback(
+    title: string,
+    shouldKill: (cluster: Cluster, journal: string) => boolean,
+  ) {
     const { cluster, back } = await prepareRollback(title);
     const earlier = cluster.servers[0]!.journal.length;
     let killed: Cluster | undefined;
     const atCrashPoint = () => {
-      if (isDue(cluster, cluster.servers[0]!.journal.slice(earlier))) killed ??= copyCluster(cluster);
+      if (shouldKill(cluster, cluster.servers[0]!.journal.slice(earlier))) killed ??= copyCluster(cluster);
     };
     await runPulumiUp(cluster, { ...back, atCrashPoint });
     TARGET_DEATH.begin(killed!, "target");

@@ -4,6 +4,7 @@
  * else.
  */
 import { z } from "zod";
+import { getOppositeSide } from "../../../engine/advice";
 import { CommandFailed, Refusal, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { defineServerStep, zxidParam, type StepContextFor } from "../definition/define-step";
@@ -192,7 +193,7 @@ function checkOtherVotersForWrites(context: Context, readWrites: ReadWrites): Pr
 /** Refuses the undo if this server has received the data and `from` is not serving, because this may be the only copy. */
 async function refuseIfOnlyCopy(context: Context): Promise<void> {
   const { runtime, server } = context;
-  const other = runtime.ensemble(server.ensemble.side === "source" ? "target" : "source");
+  const other = runtime.ensemble(getOppositeSide(server.ensemble.side));
   const from = other.withTraits({ observers: context.params.fromObservers });
   if (!(await hasCopiedData(context)) || (await hasServingQuorum(from))) return;
   throw new MigrationError(
