@@ -137,7 +137,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "finalizing ignores forwarded clients",
-    file: "core/migration/plan/finalize.ts",
+    file: "core/migration/prepare/finalize.ts",
     text: "checkNoForwardedClients((await listForwardedClients(context)) ?? [])",
     instead: "checkNoForwardedClients([])",
     caughtBy: "test/unit/migration/finalize.test.ts",

@@ -7,7 +7,7 @@ import { readArguments } from "../../core/arguments/read";
 import { migrationSchema } from "../../core/migration/state/schema";
 import { reviewEnsemble } from "../../core/migration/operations/install";
 import { readHistory } from "../../core/migration/state/history";
-import { checkForwardMove, observeForwardFacts } from "../../core/migration/plan/forward";
+import { runMigrationChecks, observeMigrationFacts } from "../../core/migration/prepare/migration";
 import { withMigrationRuntime } from "../../core/migration/session/open";
 import { queryClickHouse } from "../lab/clickhouse";
 import { BRIDGE_ADDRESS } from "../lab/layout";
@@ -56,9 +56,9 @@ async function getMigrationPreviewProblems(change: (args: Arguments) => void): P
   const { output: said, failed } = await captureRun(async (log) => {
     const args = scene.buildArgs(change);
     const problems = await withMigrationRuntime(args, async (runtime) =>
-      checkForwardMove(
+      runMigrationChecks(
         args,
-        await observeForwardFacts({ runtime, args, history: readHistory([]) }),
+        await observeMigrationFacts({ runtime, args, history: readHistory([]) }),
         getRequestedRoute(args, "target"),
       ),
     );

@@ -1,12 +1,12 @@
 /**
  * The checks that come before an action is planned. `up` and the preview both call these functions.
  *
- * Add a check here, to a planner (`plan/forward.ts`, `plan/rollback.ts`) or as a step of the plan, and never to
+ * Add a check here, to a planner (`prepare/migration.ts`, `prepare/rollback.ts`) or as a step of the plan, and never to
  * `move.ts`: the preview would then pass where `up` fails.
  */
 import { Refusal } from "../../engine/errors";
 import type { MigrationContext } from "../state/context";
-import { checkFinalize } from "../plan/finalize";
+import { checkFinalize } from "../prepare/finalize";
 import { refuseChangedForwarding } from "../preflight/forwarding";
 import { refuseConflictingMigration } from "../session/other-migrations";
 

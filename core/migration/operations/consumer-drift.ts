@@ -9,7 +9,7 @@ import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { History } from "../state/history";
 import { planRepointStages } from "../plan/consumer-stages";
 import { handlers } from "../session/handlers";
-import type { RepointRequest } from "../plan/repoint";
+import type { RepointRequest } from "../prepare/repoint";
 import { chooseRepointRoute } from "../state/route";
 
 export interface Drift {

@@ -34,7 +34,7 @@ import { chooseMoveMethod, decideNextActions } from "../state/next";
 import { isTargetUnused } from "../state/unused";
 import { toGoal } from "../session/goal";
 import type { MigrationArgs, RepointArgs } from "../state/args";
-import { planFinalize } from "../plan/finalize";
+import { planFinalize } from "../prepare/finalize";
 import type { MoveRecoveryOptions } from "./move-recovery";
 import {
   withMoveRecovery,
@@ -42,9 +42,14 @@ import {
   createRolledBackError,
   undoToleratingDestinationFailures,
 } from "./move-recovery";
-import { checkForwardMove, chooseMigrationRoute, observeForwardFacts, planForward } from "../plan/forward";
+import {
+  runMigrationChecks,
+  chooseMigrationRoute,
+  observeMigrationFacts,
+  planMigration,
+} from "../prepare/migration";
 import { summarizeFacts } from "../review/review";
-import { planRollback } from "../plan/rollback";
+import { planRollback } from "../prepare/rollback";
 import { getRequestedRoute, hasStoppedSource, mayFallBack } from "../state/route";
 import { requireOutcomeVerified } from "./verification";
 import { isReplicationRefusal } from "./fallback";
@@ -54,8 +59,8 @@ import {
   saveDiscoveryAfterReplacement,
   saveMigrationDiscovery,
 } from "../session/discover";
-import { planDeferred } from "../plan/deferred";
-import { planMaintenance } from "../plan/maintenance";
+import { planDeferred } from "../prepare/deferred";
+import { planMaintenance } from "../prepare/maintenance";
 import { checkResume } from "../session/check-run";
 
 export interface MoveResult {
@@ -228,7 +233,7 @@ async function runMove(session: Session, args: MigrationArgs, to: ActiveSide): P
       return standby ? session.continueStandby(standby, plan) : session.run(plan);
     });
   if (to === "target") {
-    const planned = await planForwardMove(context);
+    const planned = await planMoveToTarget(context);
     await saveMigrationDiscovery(runtime, args);
     return runPlan(planned);
   }
@@ -278,12 +283,12 @@ async function repointConsumersStartedWhileFenced(
   return repointed ? { ...context, history: readHistory(await session.runs()) } : context;
 }
 
-async function planForwardMove(context: MigrationContext): Promise<Plan> {
+async function planMoveToTarget(context: MigrationContext): Promise<Plan> {
   const { args } = context;
-  const facts = await observeForwardFacts(context);
+  const facts = await observeMigrationFacts(context);
   const { route, problems } = await chooseMigrationRoute(context, facts);
-  if (problems.length > 0) throw new Refusal([...checkForwardMove(args, facts, route), ...problems]);
-  return { ...planForward(args, facts, route), found: summarizeFacts(args, facts, route) };
+  if (problems.length > 0) throw new Refusal([...runMigrationChecks(args, facts, route), ...problems]);
+  return { ...planMigration(args, facts, route), found: summarizeFacts(args, facts, route) };
 }
 
 export function buildRecoveryOptions(args: MigrationArgs, to: ActiveSide): MoveRecoveryOptions {

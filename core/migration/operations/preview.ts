@@ -33,15 +33,20 @@ import { checkResume, checkUndo } from "../session/check-run";
 import { isTargetUnused } from "../state/unused";
 import { toGoal } from "../session/goal";
 import type { MigrationArgs } from "../state/args";
-import { planFinalize, reviewFinalize } from "../plan/finalize";
-import { checkForwardMove, chooseMigrationRoute, observeForwardFacts, planForward } from "../plan/forward";
-import { reviewForwardMove } from "../review/review";
+import { planFinalize, reviewFinalize } from "../prepare/finalize";
+import {
+  runMigrationChecks,
+  chooseMigrationRoute,
+  observeMigrationFacts,
+  planMigration,
+} from "../prepare/migration";
+import { reviewMigration } from "../review/review";
 import type { ReviewedChoices } from "../review/reviewed-choices";
-import { planRollback } from "../plan/rollback";
+import { planRollback } from "../prepare/rollback";
 import { isAutoStrategy } from "../state/route";
 import { observeServers, formatStatusRows } from "./status";
-import { planDeferred } from "../plan/deferred";
-import { planMaintenance } from "../plan/maintenance";
+import { planDeferred } from "../prepare/deferred";
+import { planMaintenance } from "../prepare/maintenance";
 import { concealSecrets } from "../../report/conceal";
 import { collectMigrationSecrets } from "../session/secrets";
 import { formatStandbyRow, observeStandby } from "./standby-status";
@@ -111,7 +116,7 @@ async function previewActions(
     case "move": {
       const how = await chooseMoveMethod(history, first.to, () => isTargetUnused(context));
       if (how.kind === "undo") return previewUndo(how.run, args, "nothing: nobody has used the target yet");
-      const previewMove = first.to === "target" ? previewForwardMove : previewRollback;
+      const previewMove = first.to === "target" ? previewMoveToTarget : previewRollback;
       return appendStandbyRows(context, await previewMove(context, caller));
     }
   }
@@ -170,10 +175,10 @@ async function appendStandbyRows(context: PreviewContext, preview: Preview): Pro
   return { ...preview, summary: [...preview.summary, formatStandbyRow(standby), ...warnings] };
 }
 
-async function previewForwardMove(context: PreviewContext, progress: Caller): Promise<Preview> {
+async function previewMoveToTarget(context: PreviewContext, progress: Caller): Promise<Preview> {
   const { runtime, args } = context;
   await tryHostPrerequisites(runtime);
-  const facts = await observeForwardFacts(context, { isPreview: true });
+  const facts = await observeMigrationFacts(context, { isPreview: true });
   const {
     route,
     instead,
@@ -186,12 +191,12 @@ async function previewForwardMove(context: PreviewContext, progress: Caller): Pr
     await writePlanPage({ args, route, install, problems, consumers }, progress);
     return { problems };
   };
-  const planningProblems = [...checkForwardMove(args, facts, route), ...forwardingProblems];
+  const planningProblems = [...runMigrationChecks(args, facts, route), ...forwardingProblems];
   if (planningProblems.length > 0) return writePlanPageWithProblems(planningProblems);
-  const plan = planForward(args, facts, route);
+  const plan = planMigration(args, facts, route);
   const isInstallPending = async () => install.plan?.stages.length !== 0;
   const { problems, leftToUp } = await runCheckSteps(context, plan, { isInstallPending });
-  const { review, brief } = await reviewForwardMove({ runtime, args, route, instead }, facts, plan).catch(
+  const { review, brief } = await reviewMigration({ runtime, args, route, instead }, facts, plan).catch(
     (error: unknown) => {
       throw error instanceof Refusal ? new Refusal([...error.problems, ...problems]) : error;
     },

@@ -32,8 +32,8 @@ import { formatWritesResumed } from "../session/progress";
 import type { Session } from "../session/session";
 import type { Drift } from "./consumer-drift";
 import { NO_DRIFT, readConsumerDrift } from "./consumer-drift";
-import type { RepointRequest } from "../plan/repoint";
-import { planRepoint } from "../plan/repoint";
+import type { RepointRequest } from "../prepare/repoint";
+import { planRepoint } from "../prepare/repoint";
 
 export interface RepointResult {
   readonly timeline: readonly PhaseSpan[];

@@ -25,10 +25,10 @@ import { endRelay, getRunningRelay } from "../../zookeeper/steps/cutover/running
 import { restartFollower } from "../../zookeeper/steps/rehearsal/restart-follower";
 import { seed } from "../../zookeeper/steps/seed/seed";
 import { attachArgumentFingerprint } from "../plan/choices";
-import { planDeferred } from "../plan/deferred";
-import { chooseMigrationRoute, observeForwardFacts, planForward } from "../plan/forward";
+import { planDeferred } from "../prepare/deferred";
+import { chooseMigrationRoute, observeMigrationFacts, planMigration } from "../prepare/migration";
 import { isRehearsed } from "../plan/rehearsal";
-import { planRollback } from "../plan/rollback";
+import { planRollback } from "../prepare/rollback";
 import { selectStandbyStages } from "../plan/standby";
 import { dropCachedDiscovery, saveMigrationDiscovery } from "../session/discover";
 import { toGoal } from "../session/goal";
@@ -202,7 +202,7 @@ async function beginStandby(session: Session, args: MigrationArgs, state: Standb
   const [fenced] = findFencedConsumers(context);
   if (fenced) throw new Refusal([unfinishedMoveProblem(`repointing of ${fenced}`)]);
   await checkMigration(context);
-  const move = await (to === "target" ? planMigration(context, progress) : planLiveRollback(context));
+  const move = await (to === "target" ? planLiveMigration(context, progress) : planLiveRollback(context));
   const operation: Move = { kind: "move", to, standby: true };
   const plan = attachArgumentFingerprint({ ...move, operation, stages: selectStandbyStages(move) }, args);
   session.lost.throwIfAborted();
@@ -211,7 +211,7 @@ async function beginStandby(session: Session, args: MigrationArgs, state: Standb
 }
 
 /** Runs the checks of a preview, so that the standby refuses now what `pulumi up` would refuse on the night. */
-async function planMigration(asked: MigrationContext, progress: Progress): Promise<Plan> {
+async function planLiveMigration(asked: MigrationContext, progress: Progress): Promise<Plan> {
   const { runtime, history } = asked;
   if (getRequestedRoute(asked.args, "target").strategy !== "live")
     throw new Refusal([notLiveProblem("target")]);
@@ -219,10 +219,10 @@ async function planMigration(asked: MigrationContext, progress: Progress): Promi
   const preview = await previewMigration(args, { ...progress, urns: [] });
   if ("problems" in preview) throw new Refusal(preview.problems);
   const context = { runtime, args, history };
-  const facts = await observeForwardFacts(context);
+  const facts = await observeMigrationFacts(context);
   const { route } = await chooseMigrationRoute(context, facts);
   // The consumers' steps are left to `pulumi up`, so that changing a consumer does not invalidate the standby.
-  const plan = planForward(args, { ...facts, consumers: [], isRehearsed: isRehearsed(context) }, route);
+  const plan = planMigration(args, { ...facts, consumers: [], isRehearsed: isRehearsed(context) }, route);
   const announced = ["Warning", ...(restartFollower.isIn(plan) ? ["Rehearsal"] : [])];
   for (const [label, text] of "summary" in preview ? preview.summary : [])
     if (announced.includes(label)) progress.log(`${label.toLowerCase()}: ${text}`);

@@ -32,7 +32,7 @@ import {
 import type { MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
 import { readHistory, type History } from "../state/history";
-import { listDeferredSteps } from "../plan/deferred";
+import { listDeferredSteps } from "../prepare/deferred";
 import { checkAbandonedSide, findAbandonedSide } from "../preflight/abandoned-side";
 import type { Session } from "../session/session";
 import { recordOutage } from "../session/status";

@@ -10,7 +10,7 @@ import { listOfflineConsumers } from "../state/consumers";
 import type { MigrationArgs } from "../state/args";
 import { getMoveEnsembles } from "../state/sides";
 import { getRequestedRoute, chooseRollbackRoute } from "../state/route";
-import { STRATEGIES } from "./strategies";
+import { STRATEGIES } from "../prepare/strategies";
 import { planRepointStages, addConsumerFence } from "./consumer-stages";
 import { planPreflightChecks, insertVerifyStages } from "./verify";
 import { planRehearsal } from "./rehearsal";

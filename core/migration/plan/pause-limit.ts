@@ -11,7 +11,7 @@ import { commit } from "../../zookeeper/steps/cutover/commit";
 import { cutover, MAX_CUTOVER_ATTEMPTS } from "../../zookeeper/steps/cutover/cutover";
 import { freeze } from "../../zookeeper/steps/fence/freeze";
 import type { MigrationArgs } from "../state/args";
-import type { ForwardFacts } from "../preflight/facts";
+import type { MigrationFacts } from "../preflight/facts";
 import { roundUpToBound } from "./bounds";
 
 /** Covers starting the JVMs and an election. Two 3.4.14 servers have needed 42 s to elect a leader without the third. */
@@ -57,7 +57,7 @@ export function describePauseLimit(
 export async function estimateCutoverPause({
   source,
   ensemble: { leader },
-}: ForwardFacts): Promise<string | undefined> {
+}: MigrationFacts): Promise<string | undefined> {
   if (!leader) return undefined;
   const roundTrips: number[] = [];
   while (roundTrips.length < 3) {
@@ -76,7 +76,7 @@ export async function estimateCutoverPause({
  */
 export async function warnOfShortSessions(
   { maxPauseSeconds }: MigrationArgs,
-  facts: ForwardFacts,
+  facts: MigrationFacts,
 ): Promise<string[]> {
   const neededMs = 3 * maxPauseSeconds * 1000;
   const timeouts = (await readTimeoutsFromCons(facts.source)) ?? (await readTimeoutsFromLeader(facts));
@@ -97,7 +97,7 @@ async function readTimeoutsFromCons({ servers }: Ensemble): Promise<number[] | u
   return texts.flatMap(parseCons).flatMap(({ sessionId, timeout }) => (sessionId && timeout ? timeout : []));
 }
 
-async function readTimeoutsFromLeader({ source, ensemble }: ForwardFacts): Promise<number[] | undefined> {
+async function readTimeoutsFromLeader({ source, ensemble }: MigrationFacts): Promise<number[] | undefined> {
   const leader = ensemble.servers.find(({ server }) => server.name === ensemble.leader?.name);
   const quorum = leader && findQuorumAddress(leader, leader.seen?.myid);
   if (!leader || !quorum) return undefined;

@@ -6,7 +6,7 @@ import { ifReachable } from "../../engine/errors";
 import { tryObserve, getKnownValue, knownFact } from "../../engine/fact";
 import { defineScript, type ScriptOutput } from "../../host/script";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import type { ForwardFacts } from "./facts";
+import type { MigrationFacts } from "./facts";
 
 export const findManagementSignsScript = defineScript<{ path: string; isServer: boolean }>(
   __dirname,
@@ -16,7 +16,7 @@ export const findManagementSignsScript = defineScript<{ path: string; isServer: 
 /** @param stopsSource whether the move stops the old servers */
 export async function warnOfConfigManagement(
   runtime: RuntimeContext,
-  { ensemble, consumers }: Pick<ForwardFacts, "ensemble" | "consumers">,
+  { ensemble, consumers }: Pick<MigrationFacts, "ensemble" | "consumers">,
   stopsSource: boolean,
 ): Promise<string[]> {
   const edited = consumers.flatMap(({ files = [] }) => files.filter(({ content }) => content));

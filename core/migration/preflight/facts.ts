@@ -10,7 +10,7 @@ import type { ClassifiedClients } from "./clients";
 import type { Run } from "../../engine/journal";
 
 /** Everything that a migration is planned from and that its preview shows. */
-export interface ForwardFacts {
+export interface MigrationFacts {
   readonly source: Ensemble;
   readonly target: Ensemble;
   readonly ensemble: EnsembleFacts;
@@ -46,9 +46,9 @@ export interface Ensembles {
  * it.
  */
 export function memoizePerObservation<Where, Found>(
-  observe: (where: Where, facts: ForwardFacts) => Promise<Found>,
+  observe: (where: Where, facts: MigrationFacts) => Promise<Found>,
 ): typeof observe {
-  const known = new WeakMap<ForwardFacts["ensemble"], Promise<Found>>();
+  const known = new WeakMap<MigrationFacts["ensemble"], Promise<Found>>();
   return (where, facts) => {
     const found = known.get(facts.ensemble) ?? observe(where, facts);
     known.set(facts.ensemble, found);

@@ -22,7 +22,7 @@ import { testPortForwarding } from "../../zookeeper/steps/forwarding/try-forward
 import { findReplicationBlocker } from "./check-live";
 import { checkReservedAddress } from "./check-reserved-address";
 import { checkForwardedIdentities } from "./compare-security";
-import type { ForwardFacts } from "./facts";
+import type { MigrationFacts } from "./facts";
 import { readInteger } from "../../zookeeper/config/setting-values";
 
 /**
@@ -31,7 +31,7 @@ import { readInteger } from "../../zookeeper/config/setting-values";
  */
 export async function checkMigrationForwarding(
   { args }: Pick<MigrationContext, "args">,
-  { source, target, ensemble, clients }: Pick<ForwardFacts, "source" | "target" | "ensemble" | "clients">,
+  { source, target, ensemble, clients }: Pick<MigrationFacts, "source" | "target" | "ensemble" | "clients">,
   { tries }: { readonly tries: boolean },
 ): Promise<Problem[]> {
   const move = { from: source, to: target };

@@ -12,11 +12,11 @@ import {
   selectLogsToReplay,
 } from "../../zookeeper/server/data/data-directory";
 import type { Host } from "../../host/contract";
-import type { ForwardFacts } from "./facts";
+import type { MigrationFacts } from "./facts";
 
 const MAX_LISTED_PATHS = 20;
 
-type SourceFacts = Pick<ForwardFacts, "source" | "ensemble">;
+type SourceFacts = Pick<MigrationFacts, "source" | "ensemble">;
 
 /** Creates a search for every name and address under which the arguments or the leader know the source's servers. */
 export async function createAddressSearch(

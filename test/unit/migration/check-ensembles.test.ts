@@ -10,7 +10,7 @@ import {
   setServerState,
 } from "./fake-migration";
 import { Readable } from "node:stream";
-import { planRollback } from "../../../core/migration/plan/rollback";
+import { planRollback } from "../../../core/migration/prepare/rollback";
 import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
 import type { Script } from "../../../core/host/contract";
 import { inspectProcessScript, type ProcessView } from "../../../core/zookeeper/discovery/running-config";

@@ -19,7 +19,7 @@ import type { MigrationArgs } from "../../../core/migration/state/args";
 import { addConsumerFence } from "../../../core/migration/plan/consumer-stages";
 import { planOperationOffline } from "../../../core/migration/plan/offline";
 import { getMoveEnsembles } from "../../../core/migration/state/sides";
-import { STRATEGIES } from "../../../core/migration/plan/strategies";
+import { STRATEGIES } from "../../../core/migration/prepare/strategies";
 import { rereadFromJournal, buildFakeRun } from "../engine/fake-execution";
 import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs } from "../zookeeper/samples";
 import { getRequestedRoute } from "../../../core/migration/state/route";

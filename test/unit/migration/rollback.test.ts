@@ -15,7 +15,7 @@ import { listSteps, type Plan } from "../../../core/engine/step";
 import { isTargetUnused } from "../../../core/migration/state/unused";
 import { toStepArguments } from "../../../core/migration/state/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { planRollback } from "../../../core/migration/plan/rollback";
+import { planRollback } from "../../../core/migration/prepare/rollback";
 import { handlers } from "../../../core/migration/session/handlers";
 import { isDisabled, disableServer } from "../../../core/zookeeper/server/disable";
 import { createTestContext } from "../runtime";

@@ -18,7 +18,7 @@ import {
 } from "../zookeeper/samples";
 import { getRequestedRoute } from "../../../core/migration/state/route";
 import { getMoveEnsembles } from "../../../core/migration/state/sides";
-import { STRATEGIES } from "../../../core/migration/plan/strategies";
+import { STRATEGIES } from "../../../core/migration/prepare/strategies";
 import { parseMigration } from "../inputs";
 
 const consumers = {

@@ -16,7 +16,7 @@ import { readHistory } from "../../../core/migration/state/history";
 import { isTargetUnused } from "../../../core/migration/state/unused";
 import { planRepointStages } from "../../../core/migration/plan/consumer-stages";
 import { planOperationOffline } from "../../../core/migration/plan/offline";
-import { planRollback } from "../../../core/migration/plan/rollback";
+import { planRollback } from "../../../core/migration/prepare/rollback";
 import { verifyCopy } from "../../../core/zookeeper/steps/tree/verify-copy";
 import { buildFakeRun } from "../engine/fake-execution";
 import { createTestContext } from "../runtime";

@@ -4,7 +4,7 @@
  */
 import type { Problem } from "../../engine/errors";
 import type { Plan, Stage } from "../../engine/step";
-import type { Ensembles, ForwardFacts } from "../preflight/facts";
+import type { Ensembles, MigrationFacts } from "../preflight/facts";
 import type { MigrationContext } from "../state/context";
 import type { MigrationArgs } from "../state/args";
 import type { Route } from "../../engine/route";
@@ -12,9 +12,9 @@ import type { Ensemble, EnsemblePair } from "../../zookeeper/server/ensemble";
 
 export interface Strategy {
   /** Returns the problems that prevent migrating the observed source. Pure. */
-  check(args: MigrationArgs, facts: ForwardFacts): Problem[];
+  check(args: MigrationArgs, facts: MigrationFacts): Problem[];
   /** Plans the move to the target. Pure. */
-  plan(move: DataMove, facts: ForwardFacts): Plan;
+  plan(move: DataMove, facts: MigrationFacts): Plan;
   /** Plans a move between two healthy ensembles, from the arguments alone. Pure. */
   offline(move: DataMove): Plan;
   /** Inspects both ensembles, either of which may be damaged, before a rollback. */
@@ -25,7 +25,7 @@ export interface Strategy {
    */
   review(
     context: Pick<MigrationContext, "runtime" | "args">,
-    facts: ForwardFacts,
+    facts: MigrationFacts,
     route: Route,
   ): Promise<DataReview>;
 }
@@ -38,8 +38,8 @@ export interface DataMove extends EnsemblePair {
   readonly forwardedConsumers: readonly string[];
   /** Znodes of the consumers that are never copied. */
   readonly excluded: readonly string[];
-  /** See {@link ForwardFacts.clients}. Missing for an offline plan. */
-  readonly clients?: ForwardFacts["clients"];
+  /** See {@link MigrationFacts.clients}. Missing for an offline plan. */
+  readonly clients?: MigrationFacts["clients"];
   readonly args: MigrationArgs;
 }
 

@@ -9,7 +9,7 @@ import {
   type WriteRate,
 } from "../../zookeeper/relay/measure";
 import { countZnodes } from "../../zookeeper/observation/observe";
-import { memoizePerObservation, type ForwardFacts } from "../preflight/facts";
+import { memoizePerObservation, type MigrationFacts } from "./facts";
 
 interface Load {
   readonly leader: string;
@@ -37,13 +37,13 @@ const measureLoad = memoizePerObservation(async (_: undefined, facts): Promise<L
   return { leader: leader.name, writes, bytes, link: await measureLinkSpeed(leader, first.host) };
 });
 
-export async function checkReplicationCanKeepUp(facts: ForwardFacts): Promise<Problem[]> {
+export async function checkReplicationCanKeepUp(facts: MigrationFacts): Promise<Problem[]> {
   const load = await measureLoad(undefined, facts);
   return load?.writes ? checkRelayCanCatchUp(load.leader, load.writes, load.link) : [];
 }
 
 /** Formats the estimate, such as `about 90 s, at 40 MB/s; the source takes 1200 writes a second`. */
-export async function estimatePreparationTime(facts: ForwardFacts): Promise<string | undefined> {
+export async function estimatePreparationTime(facts: MigrationFacts): Promise<string | undefined> {
   const load = await measureLoad(undefined, facts);
   if (!load) return undefined;
   const { bytes, link, writes } = load;

@@ -4,10 +4,10 @@ import { Refusal } from "../../engine/errors";
 import type { Plan } from "../../engine/step";
 import { checkQuorumServes } from "../../zookeeper/observation/donor";
 import { createNamespace, maskedAclError, surveyTree } from "../../zookeeper/tree";
-import { planTreeMove } from "./tree";
+import { planTreeMove } from "../plan/tree";
 import { planTargetStart } from "../../zookeeper/steps/tree/start-target";
-import type { ForwardFacts } from "../preflight/facts";
-import { formatBytesUpperBound, formatCountUpperBound, roundUpToBound } from "./bounds";
+import type { MigrationFacts } from "../preflight/facts";
+import { formatBytesUpperBound, formatCountUpperBound, roundUpToBound } from "../plan/bounds";
 import { findNonServingServerNames, applyObservedTraits } from "../state/sides";
 import type { DataMove, Strategy } from "./strategy";
 import { createMoveOperation } from "../../engine/operation";
@@ -47,7 +47,7 @@ export const tree: Strategy = {
   },
 };
 
-export function planPartialMigration(move: DataMove, { ensemble, stoppedTarget }: ForwardFacts): Plan {
+export function planPartialMigration(move: DataMove, { ensemble, stoppedTarget }: MigrationFacts): Plan {
   const plan = planPartialMove(move, findNonServingServerNames(ensemble));
   return stoppedTarget
     ? { ...plan, stages: [...planTargetStart(move.to, stoppedTarget), ...plan.stages] }

@@ -26,9 +26,9 @@ import { checkFirewalls, collectReloadWarnings } from "../../zookeeper/server/po
 import { isManaged, type MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
 import { describeNewestSnapshot, checkSource, reviewTree, snapshot } from "./snapshot-strategy";
-import { memoizePerObservation, type ForwardFacts } from "../preflight/facts";
-import { checkReplicationCanKeepUp } from "./load";
-import { estimateCutoverPause, warnOfShortSessions } from "./pause-limit";
+import { memoizePerObservation, type MigrationFacts } from "../preflight/facts";
+import { checkReplicationCanKeepUp } from "../preflight/load";
+import { estimateCutoverPause, warnOfShortSessions } from "../plan/pause-limit";
 import type { Strategy } from "./strategy";
 import { tryQuorumPort } from "../preflight/try-quorum-port";
 import { getConsumerDriver } from "../../consumers/drivers";
@@ -75,7 +75,7 @@ export const live: Strategy = {
 
 export async function checkForwardedAcls(
   { runtime }: Pick<MigrationContext, "runtime">,
-  facts: ForwardFacts,
+  facts: MigrationFacts,
 ): Promise<Problem[]> {
   const tree = await describeNewestSnapshot(runtime, facts);
   return tree ? checkNoIpAcls(formatServers(facts.source), tree) : [];
@@ -83,7 +83,7 @@ export async function checkForwardedAcls(
 
 async function mayHaveExpiringZnodes(
   { runtime }: Pick<MigrationContext, "runtime">,
-  facts: ForwardFacts,
+  facts: MigrationFacts,
 ): Promise<boolean> {
   if (facts.standby) return (await listServersWithExpiryMode(facts.target, "suspended")).length > 0;
   const tree = await describeNewestSnapshot(runtime, facts);
@@ -116,13 +116,13 @@ const ROLLING_RESTART_WARNING =
 /** Returns the problems that rule out a live move but not a snapshot move. */
 export async function checkLiveSupport(
   context: Pick<MigrationContext, "runtime" | "args">,
-  facts: ForwardFacts,
+  facts: MigrationFacts,
 ): Promise<Problem[]> {
   const problems = checkSettingsAllowLive(context.args, facts);
   return problems.length > 0 ? problems : checkHosts(context, facts);
 }
 
-function checkSettingsAllowLive({ target }: MigrationArgs, { ensemble, clients }: ForwardFacts): Problem[] {
+function checkSettingsAllowLive({ target }: MigrationArgs, { ensemble, clients }: MigrationFacts): Problem[] {
   return [
     ...checkContainersCanBlockClients(ensemble, clients.named),
     ...checkTargetNotStandalone(target),
@@ -134,7 +134,7 @@ const checkHosts = memoizePerObservation(checkHostsAllowLiveUncached);
 
 async function checkHostsAllowLiveUncached(
   { runtime, args }: Pick<MigrationContext, "runtime" | "args">,
-  facts: ForwardFacts,
+  facts: MigrationFacts,
 ): Promise<Problem[]> {
   const { source, target } = facts;
   const tree = await describeNewestSnapshot(runtime, facts);

@@ -5,12 +5,12 @@ import type { ActiveSide, Repointing } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
 import type { Plan } from "../../engine/step";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { attachArgumentFingerprint } from "./choices";
+import { attachArgumentFingerprint } from "../plan/choices";
 import type { MigrationArgs } from "../state/args";
 import type { History } from "../state/history";
-import { planRepointStages } from "./consumer-stages";
+import { planRepointStages } from "../plan/consumer-stages";
 import { checkRouteAfterMove, chooseRepointRoute } from "../state/route";
-import { insertVerifyStages } from "./verify";
+import { insertVerifyStages } from "../plan/verify";
 import type { Consumer } from "../../consumers/drivers";
 import { checkConsumer, buildConsumerMove, observeConsumer } from "../state/consumers";
 

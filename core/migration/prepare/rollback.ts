@@ -12,9 +12,9 @@ import { toSnapshotRoute, checkRollbackRoute, findMigrationRoute, chooseRollback
 import type { ForwardingChoice } from "../state/args";
 import { chooseRollbackForwarding } from "./choose-forwarding";
 import { STRATEGIES } from "./strategies";
-import { addConsumerFence } from "./consumer-stages";
+import { addConsumerFence } from "../plan/consumer-stages";
 import { movesWholeEnsemble } from "../../engine/route";
-import { omitSeeding } from "./standby";
+import { omitSeeding } from "../plan/standby";
 
 /**
  * With a standby, a live plan has only the rest of the rollback. For any other plan, the standby must be undone first.

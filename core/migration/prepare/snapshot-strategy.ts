@@ -18,7 +18,7 @@ import {
   checkLeaderHasSnapshot,
   type Donor,
 } from "../../zookeeper/observation/donor";
-import { planMove } from "./whole-ensemble";
+import { planMove } from "../plan/whole-ensemble";
 import {
   checkTreeLoadable,
   listUnsupportedZnodeKinds,
@@ -26,13 +26,13 @@ import {
 } from "../../zookeeper/steps/seed/server-limits";
 import type { MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
-import { formatBytesUpperBound, formatCountUpperBound, roundUpToBound } from "./bounds";
+import { formatBytesUpperBound, formatCountUpperBound, roundUpToBound } from "../plan/bounds";
 import { checkHeapFitsTree, checkSessionIdsFitExtendedTypes } from "../preflight/check-move";
 import { toMoveArgs, observeSnapshotRollback } from "./snapshot-rollback";
-import { memoizePerObservation, type ForwardFacts } from "../preflight/facts";
+import { memoizePerObservation, type MigrationFacts } from "../preflight/facts";
 import { createAddressSearch, warnOfStoredAddresses } from "../preflight/stored-addresses";
-import { estimatePreparationTime } from "./load";
-import { computeSnapshotLeaseSeconds } from "./pause-limit";
+import { estimatePreparationTime } from "../preflight/load";
+import { computeSnapshotLeaseSeconds } from "../plan/pause-limit";
 import type { DataMove, DataReview, Strategy } from "./strategy";
 import { parseMntr } from "../../zookeeper/protocol/four-letter-words";
 import { getDataFilePath } from "../../zookeeper/server/data/data-directory";
@@ -68,7 +68,7 @@ export const snapshot: Strategy = {
 };
 
 /** Returns the problems that prevent copying the source's files. */
-export function checkSource(args: MigrationArgs, { ensemble, source }: ForwardFacts): Problem[] {
+export function checkSource(args: MigrationArgs, { ensemble, source }: MigrationFacts): Problem[] {
   return [
     ...chooseMigrationDonor(ensemble).problems,
     ...checkDataDirArguments(ensemble, source),
@@ -98,7 +98,7 @@ function getFirstServerName({ servers: [first] }: Ensemble): string {
 /** @throws Refusal if the target could not load the tree */
 export async function reviewTree(
   { runtime, args }: Pick<MigrationContext, "runtime" | "args">,
-  facts: ForwardFacts,
+  facts: MigrationFacts,
 ): Promise<DataReview> {
   const scan = await scanLeaderSnapshot(runtime, facts);
   const tree = scan?.tree;
@@ -128,7 +128,7 @@ export async function reviewTree(
  * Returns the data size that the leader reports, or 0 if `mntr` is unavailable, in which case the snapshot's size is
  * used.
  */
-async function queryDataSize({ source, ensemble: { leader } }: ForwardFacts): Promise<number> {
+async function queryDataSize({ source, ensemble: { leader } }: MigrationFacts): Promise<number> {
   const answer = leader && (await source.server(leader.name).sendFourLetterWord("mntr"));
   return (
     (answer?.kind === "answered" ? parseMntr(answer.text).numbers.get("zk_approximate_data_size") : 0) ?? 0
@@ -168,7 +168,7 @@ function formatPauseEstimate(znodes: number): Pick<DataReview, "pause" | "pauseP
 /** Describes the newest snapshot on the leader's disk. It may be days old. With a standby, no snapshot is read. */
 export async function describeNewestSnapshot(
   runtime: MigrationContext["runtime"],
-  facts: ForwardFacts,
+  facts: MigrationFacts,
 ): Promise<TreeSummary | undefined> {
   return (await scanLeaderSnapshot(runtime, facts))?.tree;
 }
@@ -176,7 +176,7 @@ export async function describeNewestSnapshot(
 const scanLeaderSnapshot = memoizePerObservation(readNewestSnapshot);
 
 /** Summarises the snapshot, and searches it for the old servers' addresses in the same pass. */
-async function readNewestSnapshot(runtime: MigrationContext["runtime"], facts: ForwardFacts) {
+async function readNewestSnapshot(runtime: MigrationContext["runtime"], facts: MigrationFacts) {
   const { ensemble, source } = facts;
   const leader = ensemble.servers.find(({ server }) => server.name === ensemble.leader?.name);
   if (facts.standby || !leader?.seen) return undefined;

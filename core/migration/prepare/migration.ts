@@ -34,25 +34,25 @@ import type { MigrationArgs } from "../state/args";
 import { applyObservedTraits } from "../state/sides";
 import { STRATEGIES } from "./strategies";
 import { checkLiveSupport } from "./live-strategy";
-import type { ForwardFacts } from "../preflight/facts";
-import { addConsumerFence } from "./consumer-stages";
-import { planPreflightChecks } from "./verify";
+import type { MigrationFacts } from "../preflight/facts";
+import { addConsumerFence } from "../plan/consumer-stages";
+import { planPreflightChecks } from "../plan/verify";
 import type { RouteChoice } from "../state/route";
 import { getRequestedRoute, chooseRoute } from "../state/route";
 import { checkForwardingRoute } from "../preflight/forwarding";
 import { chooseMigrationForwarding, type ForwardingDecision } from "./choose-forwarding";
 import { checkClientPorts, compareSecurity } from "../preflight/compare-security";
-import { isRehearsed, planRehearsal } from "./rehearsal";
-import { omitSeeding } from "./standby";
+import { isRehearsed, planRehearsal } from "../plan/rehearsal";
+import { omitSeeding } from "../plan/standby";
 
 /** How long to wait for consumers after an undo. A consumer that lost its session needs some seconds to reconnect. */
 const RECONNECT_TIMEOUT_MS = 60_000;
 
 /** Observes the hosts before a migration. The target need not be installed yet. */
-export async function observeForwardFacts(
+export async function observeMigrationFacts(
   context: MigrationContext,
   { isPreview = false } = {},
-): Promise<ForwardFacts> {
+): Promise<MigrationFacts> {
   const { runtime, args } = context;
   const fenced = findFencedConsumers(context);
   const consumers = await observeConsumersWhenHealthy(context, fenced);
@@ -130,7 +130,7 @@ async function observeConsumersWhenHealthy(
 /** Resolves `auto` in the strategy and then in the forwarding, which only a live move can have. */
 export async function chooseMigrationRoute(
   context: MigrationContext,
-  facts: ForwardFacts,
+  facts: MigrationFacts,
 ): Promise<RouteChoice & ForwardingDecision> {
   const args = facts.standby ? { ...context.args, reviewed: "live" } : context.args;
   const { route, instead } = await chooseRoute(args, () => checkLiveSupport(context, facts));
@@ -141,7 +141,7 @@ export async function chooseMigrationRoute(
 }
 
 /** Returns every problem that prevents the migration. */
-export function checkForwardMove(args: MigrationArgs, facts: ForwardFacts, route: Route): Problem[] {
+export function runMigrationChecks(args: MigrationArgs, facts: MigrationFacts, route: Route): Problem[] {
   const { ensemble, clients, consumers } = facts;
   return [
     ...STRATEGIES[route.strategy].check(args, facts),
@@ -164,9 +164,9 @@ export function checkForwardMove(args: MigrationArgs, facts: ForwardFacts, route
  * With a standby, plans only the rest of the move.
  * @throws Refusal with every problem
  */
-export function planForward(args: MigrationArgs, facts: ForwardFacts, route: Route): Plan {
+export function planMigration(args: MigrationArgs, facts: MigrationFacts, route: Route): Plan {
   const { source, target, consumers, fenced } = facts;
-  const problems = checkForwardMove(args, facts, route);
+  const problems = runMigrationChecks(args, facts, route);
   if (problems.length > 0) throw new Refusal(problems);
   const sides = { route, from: source, to: target };
   const plan = STRATEGIES[route.strategy].plan(addConsumerFence({ args, ...sides }, consumers), facts);

@@ -12,7 +12,7 @@
 import type { Problem } from "../../engine/errors";
 import type { Route } from "../../engine/route";
 import { checkForeignClients } from "../preflight/clients";
-import type { ForwardFacts } from "../preflight/facts";
+import type { MigrationFacts } from "../preflight/facts";
 import { checkMigrationForwarding, checkRollbackForwarding } from "../preflight/forwarding";
 import type { ForwardingChoice } from "../state/args";
 import type { MigrationContext } from "../state/context";
@@ -32,7 +32,7 @@ export interface ForwardingDecision {
 /** Tries the forwarding in both directions, unless the preview has already decided against it. */
 export async function chooseMigrationForwarding(
   context: Context,
-  facts: ForwardFacts,
+  facts: MigrationFacts,
   wanted: Route,
 ): Promise<ForwardingDecision> {
   const { args } = context;
