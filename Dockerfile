@@ -24,7 +24,7 @@ RUN apt-get update \
 
 # Go builds actionlint and the Go example, and the Pulumi CLI if no official build can be downloaded.
 COPY --from=golang:1.26-bookworm /usr/local/go /usr/local/go
-# One test of the release tier needs Java 8, which Debian 12 does not have.
+# One test of the nightly tier needs Java 8, which Debian 12 does not have.
 COPY --from=eclipse-temurin:8-jdk /opt/java/openjdk /opt/temurin-8
 ENV PATH=$PATH:/usr/local/go/bin JAVA8_HOME=/opt/temurin-8 LANG=C.UTF-8
 

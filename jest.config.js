@@ -1,7 +1,5 @@
 /**
- * One project per kind of test, so that `npm run test:unit` never opens a socket. End-to-end files named
- * `*.long.test.ts` run with `npm run test:long`, and the others with `npm run test:journeys`. The tiers are in
- * scripts/tiers/.
+ * One project per kind of test, so that `npm run test:unit` never opens a socket. The tiers are in scripts/tiers/.
  *
  * The time limits are generous, to allow for slow machines. Hangs are caught earlier by the polling helpers, which time
  * out with a message that names the unmet condition.
@@ -34,21 +32,13 @@ module.exports = {
   projects: [
     { name: "unit", limit: MINUTE / 6 },
     { name: "contract", limit: MINUTE },
-    {
-      name: "journeys",
-      limit: 30 * MINUTE,
-      environment: ON_LAB,
-      matched: "test/e2e/*.test.ts",
-      ignored: ["\\.long\\.test\\.ts$"],
-    },
-    { name: "long", limit: 30 * MINUTE, environment: ON_LAB, matched: "test/e2e/*.long.test.ts" },
-  ].map(({ name, limit, environment = "node", matched = `test/${name}/**/*.test.ts`, ignored = [] }) => ({
+    { name: "journeys", limit: 30 * MINUTE, environment: ON_LAB, matched: "test/e2e/*/*.test.ts" },
+  ].map(({ name, limit, environment = "node", matched = `test/${name}/**/*.test.ts` }) => ({
     ...common,
     displayName: name,
     testEnvironment: environment,
     globals: { TIME_LIMIT_MS: limit },
     setupFilesAfterEnv: ["<rootDir>/test/time-limit.ts"],
     testMatch: [`<rootDir>/${matched}`],
-    testPathIgnorePatterns: ["/node_modules/", ...ignored],
   })),
 };

@@ -6,35 +6,30 @@ import { CHECKOUT } from "./setup/paths.mjs";
 import { SetupError } from "./setup/steps.mjs";
 
 const E2E_DIR = "test/e2e";
+const TEST_SUFFIX = ".test.ts";
 /** Memory needed by one lab and its Pulumi CLI, including headroom. */
 const LAB_MEMORY_BYTES = 4 * 2 ** 30;
 
-/**
- * Returns the files in alphabetical order. For `NAME.long.test.ts`, `name` is `NAME` and the Jest project is `long`.
- * @returns {{ name: string, file: string, project: "journeys" | "long", usesPulumi: boolean }[]}
- */
-export function listE2eFiles() {
-  const files = readdirSync(join(CHECKOUT, E2E_DIR)).filter((file) => file.endsWith(".test.ts"));
-  return files.sort().map((file) => ({
-    name: toE2eName(file),
-    file: `${E2E_DIR}/${file}`,
-    project: file.endsWith(".long.test.ts") ? "long" : "journeys",
-    usesPulumi: /harness\/(stage|program|layout-round-trip)"/.test(
-      readFileSync(join(CHECKOUT, E2E_DIR, file), "utf8"),
-    ),
-  }));
-}
+/** The directories of test/e2e/ that the release gate runs. */
+export const GATE_GROUPS = ["journeys", "faults", "refusals"];
+export const E2E_GROUPS = [...GATE_GROUPS, "extended"];
 
 /**
- * @param {string} word a name, with or without `.long`, or the path of a file
- * @throws SetupError listing the valid names, if no file matches
+ * @param {string[]} words names or paths of files, or names of groups. An empty list selects every file.
+ * @returns {{ name: string, group: string, file: string, usesPulumi: boolean }[]}
+ * @throws SetupError listing the valid names, if a word matches nothing
  */
-export function findE2eFile(word) {
-  const all = listE2eFiles();
-  const found = all.find(({ name }) => name === toE2eName(word));
-  if (found) return found;
-  const names = all.map(({ name }) => `\n  ${name}`).join("");
-  throw new SetupError(`found "${word}"; expected the name of an end-to-end test. There are:${names}`);
+export function selectE2eFiles(words) {
+  const all = E2E_GROUPS.flatMap(listGroupFiles);
+  if (words.length === 0) return all;
+  return words.flatMap((word) => {
+    const found = all.filter(({ name, group }) => group === word || name === basename(word, TEST_SUFFIX));
+    if (found.length > 0) return found;
+    const names = all.map(({ name, group }) => `\n  ${group}/${name}`).join("");
+    throw new SetupError(
+      `found "${word}"; expected the name of an end-to-end test or group. There are:${names}`,
+    );
+  });
 }
 
 /** The labs that may run at the same time: one for each core, counted from `PULUMI_ZOOKEEPER_LAB`. */
@@ -49,6 +44,12 @@ export function getInMemoryDisksEnv() {
   return totalmem() > 3 * LAB_MEMORY_BYTES ? { PULUMI_ZOOKEEPER_LAB_IN_MEMORY: "1" } : {};
 }
 
-function toE2eName(path) {
-  return basename(path).replace(/(\.long)?(\.test\.ts)?$/, "");
+function listGroupFiles(group) {
+  const entries = readdirSync(join(CHECKOUT, E2E_DIR, group)).filter((entry) => entry.endsWith(TEST_SUFFIX));
+  return entries.sort().map((entry) => {
+    const file = `${E2E_DIR}/${group}/${entry}`;
+    const source = readFileSync(join(CHECKOUT, file), "utf8");
+    const usesPulumi = /harness\/(stage|program|layout-round-trip)"/.test(source);
+    return { name: basename(entry, TEST_SUFFIX), group, file, usesPulumi };
+  });
 }

@@ -42,6 +42,17 @@ export async function setUpMachine(options) {
   await runSetupStep("machine", () => ensureMachinePackages(options));
 }
 
+/** Returns why this machine cannot host a lab and what the user can do, or undefined if it can. */
+export async function findLabObstacle() {
+  try {
+    requireDebianRoot();
+    return undefined;
+  } catch (error) {
+    if (error instanceof SetupError) return error.message;
+    throw error;
+  }
+}
+
 const ensureNodeModulesLocked = () =>
   withSetupLock("node_modules", () => runSetupStep("node_modules", ensureNodeModules));
 

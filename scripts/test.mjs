@@ -1,89 +1,76 @@
 /**
  * Sets up what tests need, and runs them. The exit code is 0 only if all passed.
  *
- * - `test.mjs [--check|--ci|--release] [--keep-logs]`: a tier of tiers/parts.mjs. By default, that of `npm test`.
- * - `test.mjs --release [--fresh] [--rerun PART,…] [--assume-unaffected]`: resumes the last run; see tiers/ledger.mjs.
- * - `test.mjs --release --shard N/TOTAL`: one of TOTAL shares of the release tier, to spread it over several machines.
+ * - `test.mjs [--check|--ci|--release|--nightly] [--keep-logs]`: a tier of tiers/parts.mjs. By default, that of `npm test`.
+ *   `--shard N/TOTAL` runs one share of the tier, to spread it over several machines.
  * - `test.mjs unit|contract… [options of Jest]`: Unit tests use all cores. Contract tests run two files at a time: they
  *   often wait, but some have short deadlines.
- * - `test.mjs journeys NAME… [options of Jest]`: these end-to-end files, long or not, on the lab `PULUMI_ZOOKEEPER_LAB`.
- * - `test.mjs journeys|long…`: all end-to-end files of that kind, on several labs. With options of Jest, on one.
+ * - `test.mjs journeys NAME… [options of Jest]`: these end-to-end files, on the lab `PULUMI_ZOOKEEPER_LAB`.
+ * - `test.mjs journeys [GROUP…] [--keep-logs]`: these directories of test/e2e/, on several labs. By default, `journeys`.
  */
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { listE2eFiles, getInMemoryDisksEnv, findE2eFile } from "./journeys.mjs";
-import { runMain, setUp, setUpLabOnly, setUpMachine } from "./setup.mjs";
+import { E2E_GROUPS, getInMemoryDisksEnv, selectE2eFiles } from "./journeys.mjs";
+import { findLabObstacle, runMain, setUp, setUpLabOnly, setUpMachine } from "./setup.mjs";
 import { CHECKOUT, addPulumiToEnv } from "./setup/paths.mjs";
 import { SetupError } from "./setup/steps.mjs";
-import { Ledger } from "./tiers/ledger.mjs";
-import { listTierParts, listProjectParts, selectShard } from "./tiers/parts.mjs";
+import { listTierParts, listE2eParts, selectShard } from "./tiers/parts.mjs";
 import { runParts } from "./tiers/schedule.mjs";
 
 const WITHOUT_LAB = {
   unit: { prepare: () => setUp("unit"), options: ["--maxWorkers=100%"] },
   contract: { prepare: setUpLabOnly, options: ["--maxWorkers=2", "--verbose"] },
 };
-const ON_LABS = ["journeys", "long"];
-const TIER_OPTIONS = ["release", "ci", "check"];
-const RELEASE_OPTIONS = {
-  shard: { type: "string" },
-  fresh: { type: "boolean" },
-  rerun: { type: "string", multiple: true },
-  "assume-unaffected": { type: "boolean" },
-};
+const E2E_PROJECT = "journeys";
+/** The largest tier comes first, because `.ci/run --release` also passes `--ci`. */
+const TIER_OPTIONS = ["nightly", "release", "ci", "check"];
 const KEEP_LOGS = "--keep-logs";
 /** CI kills a job after 90 minutes. Stopping earlier leaves time to report which parts did not run. */
 const CI_MINUTES = 85;
 
 await runMain(async () => {
   const args = process.argv.slice(2);
-  const [projects, rest] = splitWhile(args, (arg) => arg in WITHOUT_LAB || ON_LABS.includes(arg));
+  const [projects, rest] = splitWhile(args, (arg) => arg in WITHOUT_LAB || arg === E2E_PROJECT);
   if (projects.length === 0) return runTier(args);
   for (const name of projects.filter((project) => project in WITHOUT_LAB)) {
     await WITHOUT_LAB[name].prepare();
     runJest(...WITHOUT_LAB[name].options, ...rest, "--selectProjects", name);
   }
-  const onLabs = projects.filter((project) => ON_LABS.includes(project));
-  if (onLabs.length > 0) await runE2eTests(onLabs, rest);
+  if (projects.includes(E2E_PROJECT)) await runE2eTests(rest);
 });
 
 async function runTier(args) {
   const values = parseTierOptions(args);
   const tier = TIER_OPTIONS.find((name) => values[name]) ?? "test";
-  const releaseOption = Object.keys(RELEASE_OPTIONS).find((name) => values[name]);
-  if (releaseOption && tier !== "release")
-    throw new SetupError(
-      `found --${releaseOption} without --release; only the release tier has this option.`,
-    );
   const tierParts = listTierParts(tier);
   const parts = values.shard === undefined ? tierParts : selectShard(tierParts, values.shard);
-  const resume = {
-    fresh: values.fresh,
-    rerun: values.rerun?.flatMap((names) => names.split(",")),
-    assumeUnaffected: values["assume-unaffected"],
-  };
+  const obstacle = tier === "check" ? undefined : await findLabObstacle();
+  // Only `npm test` may pass without real servers.
+  if (obstacle && tier !== "test") {
+    console.log(`${obstacle}\n0 passed, ${parts.length} failed`);
+    process.exitCode = 1;
+    return;
+  }
+  // The parts write to logs, where nobody would see which packages are about to be installed.
+  if (tier !== "check" && tier !== "test") await setUpMachine({ forTests: true });
   const options = {
     keepLogs: values["keep-logs"] === true,
     minutes: tier === "ci" ? CI_MINUTES : undefined,
-    // The ledger gets the whole tier, because it forgets the results of parts that it is not given.
-    ledger: tier === "release" ? new Ledger(CHECKOUT, tierParts, resume) : undefined,
-    shard: values.shard,
+    labObstacle: obstacle,
   };
-  // The parts write to logs, where nobody would see which packages are about to be installed.
-  if (tier !== "check") await setUpMachine({ forTests: true });
   if (!(await runParts(parts, options))) process.exitCode = 1;
 }
 
 function parseTierOptions(args) {
   const flags = [...TIER_OPTIONS, "keep-logs"].map((name) => [name, { type: "boolean" }]);
-  const options = { ...Object.fromEntries(flags), ...RELEASE_OPTIONS };
+  const options = { ...Object.fromEntries(flags), shard: { type: "string" } };
   try {
     return parseArgs({ args, options }).values;
   } catch (error) {
     const expected = [
       ...Object.keys(WITHOUT_LAB),
-      ...ON_LABS,
+      E2E_PROJECT,
       ...Object.keys(options).map((name) => `--${name}`),
     ];
     throw new SetupError(
@@ -92,18 +79,16 @@ function parseTierOptions(args) {
   }
 }
 
-async function runE2eTests(projects, args) {
-  if (args.every((arg) => arg === KEEP_LOGS)) {
+async function runE2eTests(args) {
+  const [words, options] = splitWhile(args, (arg) => !arg.startsWith("-"));
+  const names = words.length > 0 ? words : ["journeys"];
+  if (names.every((name) => E2E_GROUPS.includes(name)) && options.every((option) => option === KEEP_LOGS)) {
     await setUpMachine({ forTests: true });
     buildPackage();
-    if (!(await runParts(listProjectParts(projects), { keepLogs: args.length > 0 }))) process.exitCode = 1;
+    if (!(await runParts(listE2eParts(names), { keepLogs: options.length > 0 }))) process.exitCode = 1;
     return;
   }
-  const [names, options] = splitWhile(args, (arg) => !arg.startsWith("-"));
-  const e2eFiles =
-    names.length > 0
-      ? names.map(findE2eFile)
-      : listE2eFiles().filter(({ project }) => projects.includes(project));
+  const e2eFiles = selectE2eFiles(names);
   if (e2eFiles.some(({ usesPulumi }) => usesPulumi)) {
     await setUp("tests");
     buildPackage();

@@ -1,5 +1,5 @@
-# Runs the release tier (all tests) every night. It takes many hours on one machine, and GitHub ends a job after six, so
-# it is split into shards. To repeat one locally: .ci/run --release --shard N/16
+# Runs all tests every night. It takes many hours on one machine, and GitHub ends a job after six, so
+# it is split into shards. To repeat one locally: .ci/run --nightly --shard N/16
 name: Nightly
 
 on:
@@ -26,4 +26,4 @@ jobs:
           persist-credentials: false
       - run: docker build --tag pulumi-zookeeper-lab .
       # The lab needs root with namespaces and mounts.
-      - run: docker run --privileged --init --rm --env CI pulumi-zookeeper-lab .ci/run --release --shard "$SHARD"
+      - run: docker run --privileged --init --rm --env CI pulumi-zookeeper-lab .ci/run --nightly --shard "$SHARD"

@@ -1,156 +1,26 @@
 /**
- * What each test tier runs. Each tier includes the smaller tiers. A part is a shell command that can also be run on its
- * own.
+ * What each test tier runs. A part is a shell command that can also be run on its own.
  *
  * @typedef {object} Part
  * @property {string} name
  * @property {string} command a shell command, run in the checkout
  * @property {number} minutes timeout, generous enough that only a hanging part reaches it
- * @property {string} [tier] the smallest tier that includes the part
- * @property {"quick" | "alone" | "lab" | "beside" | "set-up"} runs see schedule.mjs
+ * @property {"set-up" | "quick" | "alone" | "long"} runs see schedule.mjs
+ * @property {boolean} [usesLab]
  * @property {boolean} [usesPulumi]
- * @property {boolean} [prepares] later parts need what it leaves on the machine, so a resumed run never skips it
- * @property {string[]} [reads] prefixes of the paths that it tests or reads itself; see {@link classifyChanges}
+ * @property {boolean} [prepares] later parts need what it leaves on the machine, so every shard runs it
  */
-import { listE2eFiles, findE2eFile } from "../journeys.mjs";
+import { GATE_GROUPS, selectE2eFiles } from "../journeys.mjs";
 import { SetupError } from "../setup/steps.mjs";
-
-/** The command of each tier, the smallest first. */
-export const TIERS = {
-  check: "npm run check",
-  test: "npm test",
-  ci: ".ci/run",
-  release: ".ci/run --release",
-};
-
-/**
- * The npm script of each quick check. This list and those below put the slowest first, so that no slow part starts
- * last.
- */
-const QUICK_CHECKS = {
-  unit: "test:unit",
-  lint: "lint",
-  format: "format:check",
-  "dead-code": "dead-code",
-  imports: "imports",
-  types: "types",
-  build: "build",
-};
-const TEST_TIER_E2E = ["up-and-destroy"];
-/**
- * The end-to-end files that CI runs. They cannot be selected by what a change affects, because each imports all of
- * core.
- */
-const CI_TIER_E2E = [
-  "forward-back-forward",
-  "live",
-  "pegasus-pulumi",
-  "chaos",
-  "init-forwarding",
-  "refusals",
-];
-/** Only determines the order in which the files run. Files missing from this list run first. */
-const E2E_LONGEST_FIRST = [
-  "other-languages",
-  "round-trip-snapshot-faults",
-  "forwarding",
-  "secured-ensembles",
-  "preview-failed-observations",
-  "round-trip-faults",
-  "wrong-arguments",
-  "pegasus-faults",
-  "faults",
-  "discovery",
-  "clickhouse-faults",
-  "clickhouse-live-faults",
-  "secured-edge-cases",
-  "pegasus-killed",
-  "snapshot-faults",
-  "pegasus-error-advice",
-  "pegasus-concurrent-changes",
-  "generic-consumer",
-  "clickhouse-configurations",
-  "error-advice",
-  "ensemble-lifecycle",
-  "abandoned-ensemble",
-  "clickhouse-18-snapshot",
-  "live-clients",
-  "documented-commands",
-  "init",
-  "clickhouse-large",
-  "kafka-and-curator",
-  "pegasus-round-trip",
-  "monitoring",
-  "pegasus-checks",
-  "forwarding-edge-cases",
-  "security",
-  "terminal",
-  "pegasus-old-releases",
-  "checks-and-writers",
-  "clickhouse-18-live",
-  "unusual-ensembles",
-  "preview",
-  "pegasus-and-clickhouse",
-  "source-data-files",
-  "pegasus-envs",
-  "live-sources",
-  "java-8",
-  "clickhouse-18",
-  "finalize",
-  "installed-elsewhere",
-  "clickhouse-tls",
-  "clickhouse-mixed",
-  "hardened-hosts",
-  "install",
-];
-
-/** The full `chaos` and `versions` suites take hours, so a release runs a sample of each. */
-const SAMPLES = [
-  {
-    name: "mutants",
-    command: "npm run mutants -- --lab",
-    minutes: 60,
-    reads: ["test/unit/", "test/contract/", "test/chaos/"],
-  },
-  { name: "crash-points", command: "npm run chaos -- --lanes 1 --no-relays --points 8", minutes: 30 },
-  {
-    name: "unreachable-hosts",
-    command: "npm run chaos -- --fault unreachable --lanes 1 --points 8",
-    minutes: 30,
-  },
-  {
-    name: "crash-points-18.16",
-    command: "npm run chaos -- --scenario clickhouse-18.16 --lanes 1 --no-relays --points 4",
-    minutes: 30,
-  },
-  {
-    name: "crash-points-forwarding",
-    command: "npm run chaos -- --scenario forwarding --lanes 1 --no-relays --points 8",
-    minutes: 30,
-  },
-  {
-    name: "crash-points-tls",
-    command: "npm run chaos -- --scenario tls --lanes 1 --no-relays --points 4",
-    minutes: 30,
-  },
-  { name: "versions", command: "npm run versions -- --sample", minutes: 30 },
-];
-
-/** Checks that the first command a new contributor runs works in a clone with nothing installed. */
-const FRESH_CLONE_COMMAND =
-  'clone=$(mktemp -d) && git clone --quiet . "$clone" && npm --prefix "$clone" run test:unit -- engine/ && rm -rf "$clone"';
-
-const DEMO_KEEP_COMMAND = "npm run demo -- --keep && npm run lab -- down";
-
-/** The documents that an end-to-end file takes its commands from. */
-const E2E_DOCUMENTS = { "documented-commands": ["README.md", "docs/getting-started.md"] };
 
 /** @returns {Part[]} */
 export function listTierParts(tier) {
-  const tiers = Object.keys(TIERS);
-  return tiers
-    .slice(0, tiers.indexOf(tier) + 1)
-    .flatMap((tierName) => PARTS_ADDED_BY_TIER[tierName]().map((part) => ({ ...part, tier: tierName })));
+  return TIERS[tier]();
+}
+
+/** @returns {Part[]} the set-up, and a part for each of the named end-to-end files or groups */
+export function listE2eParts(names) {
+  return [SET_UP, ...toE2eParts(names)];
 }
 
 /**
@@ -169,94 +39,117 @@ export function selectShard(parts, shard) {
   return parts.filter((part) => part.prepares || dealt.indexOf(part) % total === number - 1);
 }
 
-/** @returns {Part[]} the setup part, and a part for each end-to-end file of these Jest projects */
-export function listProjectParts(projects) {
-  return [SET_UP, ...toSortedE2eParts(listE2eFiles().filter(({ project }) => projects.includes(project)))];
+const TIERS = {
+  check: () => QUICK_CHECKS,
+  test: () => [UNIT, TYPES, ...toE2eParts(["round-trip"])],
+  ci: () => [...CI_BASE, toModelPart(1), ...toE2eParts(CI_E2E)],
+  release: () => [...CI_BASE, toModelPart(5), ...toE2eParts(GATE_GROUPS), DEMO],
+  nightly: () => [...CI_BASE, toModelPart(40), ...NIGHTLY_SUITES, ...toE2eParts([]), DEMO],
+};
+
+const SET_UP = { name: "set-up", command: "nice npm run setup", minutes: 40, runs: "set-up", prepares: true };
+const UNIT = toQuickPart("unit", "test:unit");
+const TYPES = toQuickPart("types");
+const DEMO = { ...toLabPart("demo", "npm run demo"), usesPulumi: true };
+
+/** The slowest come first, so that no slow check starts last. */
+const QUICK_CHECKS = [
+  UNIT,
+  toQuickPart("lint"),
+  toQuickPart("format", "format:check"),
+  toQuickPart("dead-code"),
+  toQuickPart("imports"),
+  TYPES,
+  { ...toQuickPart("build"), prepares: true },
+];
+
+const CI_BASE = [
+  SET_UP,
+  ...QUICK_CHECKS,
+  toQuickPart("shellcheck"),
+  { name: "contract", command: "npm run test:contract", minutes: 15, runs: "alone" },
+];
+
+/** A fixed list, because every end-to-end file imports all of core/, so any change may affect any of them. */
+const CI_E2E = [
+  "round-trip",
+  "up-and-destroy",
+  "forward-back-forward",
+  "live",
+  "pegasus-pulumi",
+  "chaos",
+  "init-forwarding",
+  "preflight",
+];
+
+/** The release gate's files by measured duration, so that all cores finish together. Unlisted files run first. */
+const E2E_LONGEST_FIRST = [
+  "round-trip-faults",
+  "cutover-faults",
+  "secured-ensembles",
+  "lost-hosts",
+  "pegasus-faults",
+  "clickhouse-live-faults",
+  "error-advice",
+  "abandoned-ensemble",
+  "standby",
+  "ensemble-changes",
+  "documented-commands",
+  "snapshot-faults",
+  "linearizability",
+  "forward-back-forward",
+  "live",
+  "pegasus-pulumi",
+  "chaos",
+  "layout-cloudera",
+  "source-data-files",
+  "up-and-destroy",
+  "init-forwarding",
+  "preflight",
+  "round-trip",
+];
+
+/** Checks that the first command a new contributor runs works in a clone with nothing installed. */
+const FRESH_CLONE_COMMAND =
+  'clone=$(mktemp -d) && git clone --quiet . "$clone" && npm --prefix "$clone" test && rm -rf "$clone"';
+
+/** The full `chaos` and `versions` suites take hours each, so even the nightly tier runs samples. */
+const NIGHTLY_SUITES = [
+  { ...toLabPart("mutants", "npm run mutants -- --lab"), minutes: 60 },
+  { name: "fuzz", command: "npm run fuzz", minutes: 60, runs: "long" },
+  ...Object.entries({
+    "crash-points": "--no-relays --points 8",
+    "crash-points-unforwarded": "--scenario unforwarded --no-relays --points 4",
+    "crash-points-18.16": "--scenario clickhouse-18.16 --no-relays --points 4",
+    "crash-points-tls": "--scenario tls --no-relays --points 4",
+    "unreachable-hosts": "--fault unreachable --points 8",
+  }).map(([name, options]) => toLabPart(name, `npm run chaos -- --lanes 1 ${options}`)),
+  toLabPart("versions", "npm run versions -- --sample"),
+  toLabPart("fresh-clone", FRESH_CLONE_COMMAND),
+  { ...DEMO, name: "demo-keep", command: "npm run demo -- --keep && npm run lab -- down" },
+  { name: "actionlint", command: "npm run actionlint", minutes: 15, runs: "long" },
+];
+
+function toQuickPart(name, script = name) {
+  return { name, command: `npm run ${script}`, minutes: 15, runs: "quick" };
+}
+
+function toLabPart(name, command) {
+  return { name, command, minutes: 40, runs: "long", usesLab: true };
 }
 
 /**
- * Whether changed files affect a part. The import graph cannot answer that, because every end-to-end file imports all
- * of core, so any file may affect any part, except for the few that nothing imports.
- *
- * @param {Part} part
- * @param {string[]} files relative to the checkout
- * @returns {"none" | "possible" | "certain"}
+ * The model tests get one worker, because the other cores run labs.
+ * @param {number} scale multiplies the number of sampled cases
  */
-export function classifyChanges({ reads = [] }, files) {
-  if (files.some((file) => reads.some((prefix) => file.startsWith(prefix)))) return "certain";
-  return files.every((file) => STANDALONE_FILES.some((pattern) => pattern.test(file))) ? "none" : "possible";
+function toModelPart(scale) {
+  const command = `PULUMI_ZOOKEEPER_MODEL_CASES=${scale} npm run test:model -- --maxWorkers=1`;
+  return { name: "model", command, minutes: 15 + 3 * scale, runs: "long" };
 }
 
-/** Files that affect only the parts that name them in `reads`. SECURITY.md is left out: a test runs its sudoers list. */
-const STANDALONE_FILES = [
-  /^test\/.*\.test\.ts(\.snap)?$/,
-  /^docs\/.*\.md$/,
-  /^(README|CHANGELOG|CONTRIBUTING|ARCHITECTURE)\.md$/,
-  /^\.github\//,
-];
-const EVERY_FILE = [""];
-
-const SET_UP = { name: "set-up", command: "nice npm run setup", minutes: 40, runs: "set-up", prepares: true };
-
-const PARTS_ADDED_BY_TIER = {
-  check: () =>
-    Object.entries(QUICK_CHECKS).map(([name, script]) => ({
-      name,
-      command: `npm run ${script}`,
-      minutes: 15,
-      runs: "quick",
-      reads: EVERY_FILE,
-      prepares: name === "build",
-    })),
-  test: () => [
-    SET_UP,
-    { name: "contract", command: "npm run test:contract", minutes: 15, runs: "alone", reads: EVERY_FILE },
-    ...TEST_TIER_E2E.map(findE2eFile).map(toE2ePart),
-  ],
-  ci: () => [
-    { name: "shellcheck", command: "npm run shellcheck", minutes: 15, runs: "quick", reads: EVERY_FILE },
-    ...CI_TIER_E2E.map(findE2eFile).map(toE2ePart),
-  ],
-  release: () => [
-    {
-      name: "actionlint",
-      command: "npm run actionlint",
-      minutes: 15,
-      runs: "beside",
-      reads: [".github/", "examples/github-actions/"],
-    },
-    ...SAMPLES.map((part) => ({ ...part, runs: "lab" })),
-    ...toSortedE2eParts(
-      listE2eFiles().filter(({ name }) => ![...TEST_TIER_E2E, ...CI_TIER_E2E].includes(name)),
-    ),
-    { name: "demo", command: "npm run demo", minutes: 20, runs: "lab", usesPulumi: true },
-    { name: "demo-keep", command: DEMO_KEEP_COMMAND, minutes: 20, runs: "lab", usesPulumi: true },
-    {
-      name: "model",
-      command: "npm run test:model",
-      minutes: 90,
-      runs: "beside",
-      reads: ["test/unit/model/"],
-    },
-    { name: "fuzz", command: "npm run fuzz", minutes: 60, runs: "beside", reads: ["test/unit/fuzz/"] },
-    { name: "fresh-clone", command: FRESH_CLONE_COMMAND, minutes: 15, runs: "beside", reads: EVERY_FILE },
-  ],
-};
-
-function toSortedE2eParts(e2eFiles) {
+function toE2eParts(names) {
   const getSortPosition = ({ name }) => E2E_LONGEST_FIRST.indexOf(name);
-  return e2eFiles
+  return selectE2eFiles(names)
     .toSorted((first, second) => getSortPosition(first) - getSortPosition(second))
-    .map(toE2ePart);
-}
-
-function toE2ePart({ name, file, usesPulumi }) {
-  return {
-    name,
-    command: `npm run test:journeys -- ${name}`,
-    minutes: 40,
-    runs: "lab",
-    usesPulumi,
-    reads: [file, ...(E2E_DOCUMENTS[name] ?? [])],
-  };
+    .map(({ name, usesPulumi }) => ({ ...toLabPart(name, `npm run test:journeys -- ${name}`), usesPulumi }));
 }

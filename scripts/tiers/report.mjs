@@ -1,12 +1,12 @@
 /**
- * Prints each part's result as it arrives, and the time at which each tier finished. The summary repeats the failures
- * with their reasons and ends with `N passed, N failed`. With a ledger, the summary also lists every part with its
- * commit, including results reused from earlier runs.
+ * Prints each part's result and duration as it arrives. The summary repeats the failures with their reasons, names the
+ * tested commit and the omitted parts, and ends with `N passed, N failed`.
  */
+import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { TIERS } from "./parts.mjs";
+import { CHECKOUT } from "../setup/paths.mjs";
 
 /** Number of lines printed for each failed test, and from the end of a log that names no failed test. */
 const REASON_LINES = 14;
@@ -18,37 +18,18 @@ export class Report {
   #startedAt = Date.now();
   #logDirectory = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-tests-"));
   #results = new Map();
-  /** The summary line of each finished tier. */
-  #finishedTiers = new Map();
-  #onResult = () => undefined;
+  #commit = describeCommit();
   #parts;
   #keepLogs;
-  #shard;
-  #ledger;
 
   /**
    * @param {import("./parts.mjs").Part[]} parts
-   * @param {{ keepLogs: boolean, ledger?: import("./ledger.mjs").Ledger, shard?: string }} options
+   * @param {{ keepLogs: boolean }} options
    */
-  constructor(parts, { keepLogs, ledger, shard }) {
+  constructor(parts, { keepLogs }) {
     this.#parts = parts;
     this.#keepLogs = keepLogs;
-    this.#ledger = ledger;
-    this.#shard = shard;
     console.log(`${parts.length} parts. Their logs are in ${this.#logDirectory}`);
-    for (const part of parts) {
-      const earlier = ledger?.findReusable(part);
-      if (earlier) this.#results.set(part, earlier);
-    }
-    if (this.#results.size > 0)
-      console.log(
-        `Resuming: ${this.#results.size} have passed before, and are skipped. --fresh runs them all.`,
-      );
-    this.#logFinishedTiers();
-  }
-
-  hasResult(part) {
-    return this.#results.has(part);
   }
 
   getLogPath({ name }) {
@@ -58,26 +39,9 @@ export class Report {
   /** @param {{ ms: number, fault?: string }} result */
   add(part, result) {
     this.#results.set(part, result);
-    this.#ledger?.record(part, result);
     console.log(this.#formatResult(part));
     if (result.fault) console.log(this.#formatFailure(part));
     else if (!this.#keepLogs) rmSync(this.getLogPath(part));
-    this.#logFinishedTiers();
-    this.#onResult();
-  }
-
-  #logFinishedTiers() {
-    for (const [tier, command] of Object.entries(TIERS)) {
-      const own = this.#parts.filter((part) => part.tier === tier);
-      if (!own.every((part) => this.#results.has(part))) break;
-      if (own.length === 0 || this.#finishedTiers.has(tier)) continue;
-      const scope = this.#shard ? `shard ${this.#shard} of ${command}` : command;
-      this.#finishedTiers.set(
-        tier,
-        `== through after ${formatMinutesAndSeconds(Date.now() - this.#startedAt)}: ${scope}`,
-      );
-      console.log(this.#finishedTiers.get(tier));
-    }
   }
 
   /** Whether any part of this scheduling class (`Part.runs`) has failed. */
@@ -85,35 +49,29 @@ export class Report {
     return [...this.#results].some(([part, { fault }]) => fault && part.runs === runs);
   }
 
-  /** Resolves when all tiers before `tier` have finished. Supports only one waiter at a time. */
-  waitForEarlierTiers(tier) {
-    const tiers = Object.keys(TIERS);
-    const before = tiers.slice(0, Math.max(0, tiers.indexOf(tier)));
-    const earlierParts = this.#parts.filter((part) => before.includes(part.tier));
-    return new Promise((resolve) => {
-      this.#onResult = () => earlierParts.every((part) => this.#results.has(part)) && resolve(undefined);
-      this.#onResult();
-    });
-  }
-
   /**
-   * @param {string} [stoppedBecause] why some parts have no result
+   * @param {object} run
+   * @param {string} [run.stoppedBecause] why some parts have no result
+   * @param {import("./parts.mjs").Part[]} run.omitted the parts that were left out because of `labObstacle`
+   * @param {string} [run.labObstacle]
    * @returns whether all parts passed
    */
-  end(stoppedBecause) {
+  end({ stoppedBecause, omitted, labObstacle }) {
     const failed = this.#parts.filter((part) => this.#results.get(part)?.fault);
     const left = this.#parts.filter((part) => !this.#results.has(part));
     console.log("");
     const passed = this.#parts.filter((part) => !failed.includes(part) && !left.includes(part));
-    if (this.#ledger) for (const part of passed) console.log(this.#formatResult(part));
     for (const part of failed) console.log(`${this.#formatResult(part)}\n${this.#formatFailure(part)}`);
-    for (const line of this.#finishedTiers.values()) console.log(line);
     if (left.length > 0)
       console.log(`No result, since ${stoppedBecause}: ${left.map(({ name }) => name).join(", ")}`);
     if (this.#parts.some((part) => existsSync(this.getLogPath(part))))
       console.log(`Logs: ${this.#logDirectory}`);
     else rmSync(this.#logDirectory, { recursive: true });
-    if (this.#ledger) console.log(this.#ledger.summarize(passed));
+    const duration = formatMinutesAndSeconds(Date.now() - this.#startedAt).trim();
+    const caveat = describeCommit() === this.#commit ? "" : ", but the checkout changed during the run";
+    console.log(`Took ${duration} at ${this.#commit}${caveat}`);
+    for (const { name, command } of omitted)
+      console.log(`NOT RUN: ${name}, on real servers. ${labObstacle}\nThen run: ${command}`);
     // Count unfinished parts as failures, so that an interrupted run does not look successful.
     const failures = failed.length || left.length;
     console.log(`${passed.length} passed, ${failures} failed`);
@@ -122,8 +80,7 @@ export class Report {
 
   #formatResult(part) {
     const { ms, fault } = this.#results.get(part);
-    const origin = this.#ledger ? `${this.#ledger.describe(part)}   ` : "";
-    return `${fault ? "FAILED" : "passed"}  ${part.name.padEnd(30)} ${formatMinutesAndSeconds(ms)}   ${origin}${part.command}`;
+    return `${fault ? "FAILED" : "passed"}  ${part.name.padEnd(30)} ${formatMinutesAndSeconds(ms)}   ${part.command}`;
   }
 
   #formatFailure(part) {
@@ -136,6 +93,15 @@ export class Report {
     lines.push(`${this.#results.get(part).fault}. All of its output: ${this.getLogPath(part)}`);
     return lines.map((line) => `        ${line}`).join("\n");
   }
+}
+
+/** Returns the abbreviated commit, with `-dirty` if a tracked file has changed. */
+function describeCommit() {
+  const { stdout } = spawnSync("git", ["describe", "--always", "--dirty"], {
+    cwd: CHECKOUT,
+    encoding: "utf8",
+  });
+  return stdout?.trim() || "an unknown commit";
 }
 
 /** Returns a fixed-width duration such as ` 3 min 07 s`. */

@@ -15,17 +15,15 @@ export class Runner {
   /** Why the runner has stopped starting parts, or undefined while it is still running. */
   stoppedBecause;
   #report;
-  #ledger;
   /** A function to terminate each running part. */
   #running = new Set();
 
   /**
    * @param {import("./report.mjs").Report} report
-   * @param {{ minutes?: number, ledger?: import("./ledger.mjs").Ledger }} options `minutes` limits all parts together
+   * @param {{ minutes?: number }} options `minutes` limits all parts together
    */
-  constructor(report, { minutes, ledger }) {
+  constructor(report, { minutes }) {
     this.#report = report;
-    this.#ledger = ledger;
     for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"])
       process.once(signal, () => this.stop(`got ${signal}`));
     if (minutes) setTimeout(() => this.stop(`${minutes} minutes are over`), minutes * MINUTE_MS).unref();
@@ -65,10 +63,8 @@ export class Runner {
     clearTimeout(kill);
     if (ended) signalGroup(child, "SIGKILL");
     // A terminated part had no chance to take its lab down, so do that here.
-    if (ended && lab !== undefined) await once(spawnPart("npm run lab -- down", log, env), "exit");
+    if (ended && part.usesLab) await once(spawnPart("npm run lab -- down", log, env), "exit");
     if (ended?.stopped) return appendFileSync(log, `\nstopped: ${this.stoppedBecause}\n`);
-    // If the checkout changed while the part ran, its result belongs to no commit, so discard it and stop.
-    if (this.#ledger?.hasCheckoutChanged()) return this.stop("the checkout was changed during the run");
     const fault =
       ended?.fault ?? (code === 0 ? undefined : signal ? `ended by ${signal}` : `exit code ${code}`);
     this.#report.add(part, { ms: Date.now() - startedAt, fault });
@@ -77,7 +73,7 @@ export class Runner {
 
 /**
  * Ends the part's process group once descriptor 3 is closed, which the kernel does even if this process gets SIGKILL.
- * Otherwise the part would keep using the lab that a resumed run needs.
+ * Otherwise the part would keep using the lab that the next run needs.
  */
 const END_WITH_PARENT = "( { read -r _ <&3; kill -s TERM 0; } & ); exec 3<&-";
 

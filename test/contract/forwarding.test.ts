@@ -1,4 +1,4 @@
-/** The forwarding scripts with real firewall tools. `old-hosts.long.test.ts` runs the same tests with nftables 0.9.8. */
+/** The forwarding scripts with real firewall tools. `old-hosts.test.ts` runs the same tests with nftables 0.9.8. */
 import { testForwarding } from "./forwarding-suite";
 import { buildIptablesToolset, NFTABLES } from "./namespace-host";
 

@@ -1,41 +1,43 @@
 /** The program behind `npm test` and `.ci/run`. The parts that it runs here are fakes: shell commands that boot no lab. */
 import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { availableParallelism } from "node:os";
-import { join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { parse } from "yaml";
 import { getCheckoutDir } from "../lab/layout";
+import { readProcessStartTime } from "../lab/processes";
 import { runAndCapture } from "../lab/shell";
+import { pollUntil } from "../lab/wait";
 
 const directories: string[] = [];
 afterAll(() => directories.forEach((directory) => rmSync(directory, { recursive: true, force: true })));
 
-test("each tier includes the one before, and the release tier has every end-to-end file once", async () => {
+test("each tier includes the one before, and only the extended files are outside the release gate", async () => {
   const { stdout } = await evaluateModule(`
-    const { listTierParts, TIERS } = await import("${toScriptUrl("tiers/parts.mjs")}");
-    console.log(JSON.stringify(Object.keys(TIERS).map((tier) => listTierParts(tier).map(({ command }) => command))));`);
-  const [check = [], test = [], ci = [], release = []] = JSON.parse(stdout) as string[][];
-  expect([test.slice(0, check.length), ci.slice(0, test.length), release.slice(0, ci.length)]).toEqual([
-    check,
-    test,
-    ci,
-  ]);
-  const files = readdirSync(join(getCheckoutDir(), "test/e2e")).flatMap(
-    (file) => /^[^.]+(?=.*\.test\.ts$)/.exec(file) ?? [],
-  );
-  expect(release.flatMap((command) => /(?<=test:journeys -- ).*/.exec(command) ?? []).sort()).toEqual(
-    files.sort(),
-  );
+    const { listTierParts } = await import("${toScriptUrl("tiers/parts.mjs")}");
+    const tiers = ["check", "test", "ci", "release", "nightly"];
+    console.log(JSON.stringify(tiers.map((tier) => listTierParts(tier).map(({ name }) => name))));`);
+  const [check = [], test = [], ci = [], release = [], nightly = []] = JSON.parse(stdout) as string[][];
+  expect(ci).toEqual(expect.arrayContaining([...check, ...test]));
+  expect(release).toEqual(expect.arrayContaining(ci));
+  expect(nightly).toEqual(expect.arrayContaining(release));
+  expect(new Set(nightly).size).toBe(nightly.length);
+
+  const files = readdirSync(join(getCheckoutDir(), "test/e2e"), { recursive: true, encoding: "utf8" });
+  const listMissingFrom = (tier: readonly string[]) =>
+    files.filter((file) => file.endsWith(".test.ts") && !tier.includes(basename(file, ".test.ts")));
+  expect(listMissingFrom(nightly)).toEqual([]);
+  expect(new Set(listMissingFrom(release).map((file) => dirname(file)))).toEqual(new Set(["extended"]));
 });
 
-test("the nightly shards run every part of the release tier once, and each sets up and builds", async () => {
+test("the nightly shards run every part once, and each sets up and builds", async () => {
   const workflow = parse(readFileSync(join(getCheckoutDir(), ".github/workflows/nightly.yml"), "utf8")) as {
     jobs: { run: { strategy: { matrix: { shard: number[] } } } };
   };
   const numbers = workflow.jobs.run.strategy.matrix.shard;
   const { stdout } = await evaluateModule(`
     const { listTierParts, selectShard } = await import("${toScriptUrl("tiers/parts.mjs")}");
-    const parts = listTierParts("release");
+    const parts = listTierParts("nightly");
     const shards = ${JSON.stringify(numbers)}.map((number) => selectShard(parts, number + "/${numbers.length}"));
     console.log(JSON.stringify([parts, ...shards].map((list) => list.map(({ name }) => name))));`);
   const [all = [], ...shards] = JSON.parse(stdout) as string[][];
@@ -47,38 +49,61 @@ test("the nightly shards run every part of the release tier once, and each sets 
 
 test.each(["0/4", "5/4", "2"])("the shard %s is refused", async (shard) => {
   const program = join(getCheckoutDir(), "scripts/test.mjs");
-  const { code, stderr } = await runAndCapture([process.execPath, program, "--release", "--shard", shard]);
+  const { code, stderr } = await runAndCapture([process.execPath, program, "--nightly", "--shard", shard]);
   expect([code, stderr]).toEqual([1, expect.stringContaining(`--shard: found "${shard}"; expected N/TOTAL`)]);
 });
 
 test("a failed quick check ends the set-up, and no lab part begins", async () => {
   const { code, lines } = await runFakeParts([
-    { name: "types", tier: "check", runs: "quick", command: "echo no such name; exit 2" },
-    { name: "set-up", tier: "test", runs: "set-up", command: "sleep 600" },
-    { name: "move", tier: "test", runs: "lab", command: "true" },
+    { name: "types", runs: "quick", command: "echo no such name; exit 2" },
+    { name: "set-up", runs: "set-up", command: "sleep 600" },
+    { name: "move", runs: "long", command: "true" },
   ]);
   expect(lines).toContainEqual(expect.stringMatching(/^ +no such name$/));
   expect(lines).toContain("No result, since a quick check failed: set-up, move");
   expect([code, lines.at(-1)]).toEqual([1, "0 passed, 1 failed"]);
 });
 
-test("a failed lab part keeps its log and does not stop other parts, and each tier reports when it finished", async () => {
+test("a failed lab part keeps its log and does not stop other parts", async () => {
   const { code, lines, logs } = await runFakeParts([
-    { name: "types", tier: "check", runs: "quick", command: "true" },
-    { name: "move", tier: "test", runs: "lab", command: "echo lost; false" },
-    { name: "faults", tier: "ci", runs: "lab", command: "true" },
-    { name: "fuzz", tier: "release", runs: "beside", command: "true" },
+    { name: "types", runs: "quick", command: "true" },
+    { name: "move", runs: "long", command: "echo lost; false" },
+    { name: "faults", runs: "long", command: "true" },
+    { name: "fuzz", runs: "long", command: "true" },
   ]);
   expect(readdirSync(logs)).toEqual(["move.log"]);
-  const through = lines.flatMap((line) => /(?<=^== through after .* s: ).*/.exec(line) ?? []);
-  expect(through.slice(-4)).toEqual(["npm run check", "npm test", ".ci/run", ".ci/run --release"]);
   expect([code, lines.at(-1)]).toEqual([1, "3 passed, 1 failed"]);
+});
+
+test("without a lab, the last lines say what was not run, why, and how to run it", async () => {
+  const { code, lines } = await runFakeParts(
+    [
+      { name: "types", runs: "quick", command: "true" },
+      { name: "move", runs: "long", usesLab: true, command: "false" },
+    ],
+    { labObstacle: "Use Linux." },
+  );
+  expect([code, ...lines.slice(-3)]).toEqual([
+    0,
+    "NOT RUN: move, on real servers. Use Linux.",
+    "Then run: false",
+    "1 passed, 0 failed",
+  ]);
+});
+
+test("a part ends if the runner gets SIGKILL", async () => {
+  const { logs } = await runFakeParts([
+    { name: "move", runs: "long", command: "echo $$; kill -9 $PPID; exec sleep 600" },
+  ]);
+  const pid = Number(readFileSync(join(logs, "move.log"), "utf8"));
+  expect(pid).toBeGreaterThan(0);
+  await pollUntil("the part has ended", async () => readProcessStartTime(pid) && "it still runs");
 });
 
 test("there is at most one lab for each core", async () => {
   const parts = Array.from({ length: 12 }, (_, index) => ({
     name: `move-${index}`,
-    runs: "lab",
+    runs: "long",
     command: "echo $PULUMI_ZOOKEEPER_LAB",
   }));
   const { code, logs } = await runFakeParts(parts, { keepLogs: true });
@@ -105,11 +130,11 @@ test("an unknown name of an end-to-end test is refused with all names", async ()
   ]);
   expect([code, stderr]).toEqual([
     1,
-    expect.stringMatching(/found "fault"; expected the name .*\n {2}faults\n/s),
+    expect.stringMatching(/found "fault"; expected the name .*\n {2}faults\/cutover-faults\n/s),
   ]);
 });
 
-async function runFakeParts(parts: readonly object[], options = { keepLogs: false }) {
+async function runFakeParts(parts: readonly object[], options: object = { keepLogs: false }) {
   const all = parts.map((part) => ({ minutes: 1, ...part }));
   const { code, stdout } = await evaluateModule(`
     const { runParts } = await import("${toScriptUrl("tiers/schedule.mjs")}");

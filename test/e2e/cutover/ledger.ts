@@ -11,7 +11,6 @@ import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connec
 import { SessionExpired } from "../../../core/zookeeper/protocol/client/errors";
 import { ZK_CLIENT_PORT } from "../../lab/layout";
 import { pollUntil } from "../../lab/wait";
-import { withZooKeeperSession } from "../direct/tree";
 
 interface Write {
   readonly name: string;
@@ -62,13 +61,11 @@ export class Ledger {
     await Promise.all(this.clients);
   }
 
-  /** Lists the acknowledged writes that the given ensemble lacks. */
-  async listLost(connectString: string): Promise<string[]> {
-    const present = await withZooKeeperSession(connectString, async (session) => {
-      await session.sync(this.parent);
-      return new Set(await session.children(this.parent));
-    });
-    return this.writes.map(({ name }) => name).filter((name) => !present.has(name));
+  /** Lists the writes that were acknowledged before this call, and that are not among the parent's children. */
+  async listLost(readChildren: () => Promise<readonly string[]>): Promise<string[]> {
+    const acknowledged = this.writes.map(({ name }) => name);
+    const present = new Set(await readChildren());
+    return acknowledged.filter((name) => !present.has(name));
   }
 
   /**
@@ -92,7 +89,7 @@ export class Ledger {
     for (let attempt = 0; !this.isStopping; attempt++, await sleep(10)) {
       let client: ZooKeeperClient | undefined;
       try {
-        client = await connect(addresses[attempt % addresses.length]!, options);
+        client = await connectToServer(addresses[attempt % addresses.length]!, options);
         for (; !this.isStopping; await sleep(20)) await this.write(client);
         await withTimeout(client.close());
       } catch (error) {
@@ -109,7 +106,7 @@ export class Ledger {
     for (; !this.isStopping; await sleep(300)) {
       let client: ZooKeeperClient | undefined;
       try {
-        client = await connect(address);
+        client = await connectToServer(address);
         await this.write(client);
         await withTimeout(client.close());
       } catch (error) {
@@ -120,7 +117,7 @@ export class Ledger {
   }
 }
 
-function connect(address: string, options: ConnectOptions = {}): Promise<ZooKeeperClient> {
+export function connectToServer(address: string, options: ConnectOptions = {}): Promise<ZooKeeperClient> {
   const endpoint = { host: createDirectDialler(address), port: ZK_CLIENT_PORT };
   const connecting = connectZooKeeper(endpoint, { sessionTimeoutMs: SESSION_TIMEOUT_MS, ...options });
   return withTimeout(connecting).catch((error: unknown) => {

@@ -256,7 +256,7 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
     mistakes: { "that of another consumer": (_, all) => [getClickHouseAddress(all, "ck1")] },
   },
 
-  // The Kafka claims are tested in `forwarding.long.test.ts`, which has real brokers.
+  // The Kafka claims are tested in `forwarding.test.ts`, which has real brokers.
   "consumers.kafka.hosts": {
     mistakes: {
       "one too many": (correct, all) => ({ ...(correct as Hosts), "zk-old3": all.source.hosts["zk-old3"] }),
@@ -313,7 +313,7 @@ export const CHOICES: readonly string[] = [
     "target",
     "myIds installDir runAs inheritFrom notInherited tickTime initLimit syncLimit zooCfg",
   ),
-  // Needs no wrong value here: `secured-edge-cases.long.test.ts` tests a key store that cannot be opened.
+  // Needs no wrong value here: `secured-edge-cases.test.ts` tests a key store that cannot be opened.
   "target.secretSettings",
   ...prefixArgumentPaths("target", "metrics metrics.exportJvmInfo jvm.initialHeap startsWithData removeData"),
   "source.acceptEmptyMajority",

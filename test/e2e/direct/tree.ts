@@ -25,6 +25,13 @@ export async function readTree(connectString: string, root = "/"): Promise<Tree>
   });
 }
 
+export function readChildren(connectString: string, path: string): Promise<string[]> {
+  return withZooKeeperSession(connectString, async (session) => {
+    await session.sync(path);
+    return session.children(path);
+  });
+}
+
 export async function withZooKeeperSession<T>(
   connectString: string,
   act: (session: ZooKeeperSession) => Promise<T>,

@@ -1,4 +1,4 @@
-/** The documented commands themselves are run by test/e2e/documented-commands.long.test.ts. */
+/** The documented commands themselves are run by test/e2e/journeys/documented-commands.test.ts. */
 import { spawnSync } from "node:child_process";
 import { listDocumentedCommands } from "../../documents";
 

@@ -1,6 +1,6 @@
 /**
  * Fakes of a replicated consumer on three hosts: ClickHouse, Kafka or Pegasus's meta servers, as far as their drivers
- * can observe them. The end-to-end test `rolling-repoint.long.test.ts` runs the real ClickHouse and Kafka.
+ * can observe them. The end-to-end test `rolling-repoint.test.ts` runs the real ClickHouse and Kafka.
  */
 import type { Duplex } from "node:stream";
 import { DEFAULT_META_PORT } from "../../../core/consumers/pegasus/config";

@@ -1,0 +1,405 @@
+/**
+ * Tests real-world configurations of ClickHouse 25.8: other files, auxiliary ensembles, users with few grants, and
+ * HTTPS. Each must be migrated, or refused before the fence.
+ */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { formatProblem } from "../../../core/engine/errors";
+import type { MigrationArgs } from "../../../core/migration/state/args";
+import { getMigrationId } from "../../../core/migration/state/args";
+import { previewMigration } from "../../../core/migration/operations/preview";
+import type { Arguments } from "../../lab/arguments";
+import { CLICKHOUSE_SERVICE, queryClickHouse, waitForWritableTables } from "../../lab/clickhouse";
+import { ENSEMBLE_FILES, METRIKA_XML } from "../../lab/clickhouse-config";
+import type { HostSpec } from "../../lab/layout";
+import { pollUntil } from "../../lab/wait";
+import { runWithFaultBetweenSteps, simulateCrashAtPoint, withFailingFirewallTools } from "../direct/faults";
+import { afterStep } from "../direct/run-points";
+import { expectWriterRowsOnAllReplicas, insertClickHouseRow } from "../direct/rows";
+import { SOURCE_SERVER_SCRIPT, Scene, captureRun } from "../direct/scene";
+
+const ZOOKEEPER_XML = ENSEMBLE_FILES["config.d"];
+const CONFIG_D = "/etc/clickhouse-server/config.d";
+const FENCED = /freeze the source|block ClickHouse/;
+
+let scene: Scene;
+let ck1: HostSpec, ck2: HostSpec;
+let old: string, directory: string;
+
+beforeAll(async () => {
+  directory = mkdtempSync(join(tmpdir(), "clickhouse-configurations-"));
+  scene = await Scene.open("clickhouse-single", { clickhouseVersion: "25.8", clickhouseLayout: "config.d" });
+  [ck1, ck2] = scene.lab.clickhouse as [HostSpec, HostSpec];
+  old = scene.lab.oldEnsemble[0]!.address;
+});
+beforeEach(async () => {
+  await scene.reset();
+  await waitForWritableTables(scene.lab.clickhouse);
+});
+afterAll(async () => {
+  rmSync(directory, { recursive: true });
+  await scene.close();
+});
+
+function buildClickHouseMigrationArgs(consumer: object = {}, migration: object = {}): MigrationArgs {
+  return scene.buildArgs((input) => {
+    input.consumers = input["lab consumers"] as Arguments["consumers"];
+    Object.assign(input.consumers["clickhouse"]!, consumer);
+    Object.assign(input, { reports: directory }, migration);
+  });
+}
+
+/** Returns the reasons for the refusal, or the preview's summary. */
+async function previewMigrationAsText(migration = buildClickHouseMigrationArgs()): Promise<string> {
+  const { output: said, failed } = await captureRun(async (log) => {
+    const shown = await previewMigration(migration, { log: () => undefined });
+    if ("problems" in shown) shown.problems.forEach((problem) => log(`REFUSED ${formatProblem(problem)}`));
+    if ("summary" in shown) shown.summary.forEach((fact) => log(fact.join("  ")));
+  });
+  return `${said}${failed}`;
+}
+
+const writeHostFile = ({ name }: HostSpec, path: string, text: string) =>
+  scene.runOnHost(name, 'printf %s "$2" >"$1"', path, text);
+const readHostFile = ({ name }: HostSpec, path: string) => scene.runOnHost(name, 'cat "$1"', path);
+const runOnBothReplicas = <T>(act: (host: HostSpec) => Promise<T>) => Promise.all([ck1, ck2].map(act));
+const reloadConfigs = () => runOnBothReplicas((host) => queryClickHouse(host, "SYSTEM RELOAD CONFIG"));
+const readServerPids = () => runOnBothReplicas((host) => readHostFile(host, "/run/clickhouse-server.pid"));
+const formatNodeXml = (address: string, port = 2181) =>
+  `<node><host>${address}</host><port>${port}</port></node>`;
+const formatConfigXml = (content: string) => `<clickhouse>${content}</clickhouse>\n`;
+const listFirewallTables = () => runOnBothReplicas(({ name }) => scene.runOnHost(name, "nft list tables"));
+const queryZooKeeperConnections = (host: HostSpec) =>
+  queryClickHouse(host, "SELECT name, host, port FROM system.zookeeper_connection ORDER BY name");
+
+async function restartClickHouse(host: HostSpec): Promise<void> {
+  await scene.runOnHost(host.name, `${CLICKHOUSE_SERVICE} restart`);
+  await pollUntil(`${host.name} answers`, () => queryClickHouse(host, "SELECT 1").then(() => undefined));
+}
+
+async function expectUpSucceeds(migration: MigrationArgs): Promise<string> {
+  const { output: said, failed } = await scene.up(migration);
+  expect(failed).toBe("");
+  return said;
+}
+
+/** Runs `act` under inserts and SELECTs that are never paused or retried, and expects that none of them fails. */
+async function withUnpausedLoad(act: () => Promise<unknown>): Promise<void> {
+  let [rows, isRunning] = [0, true];
+  const errors: string[] = [];
+  const repeatStatementUntilStopped = async (runStatement: () => Promise<unknown>) => {
+    while (isRunning) await runStatement().catch((error: Error) => errors.push(error.message));
+  };
+  const insert = `INSERT INTO lab.audit (writer, id) SELECT 'load', sleep(0.1) + `;
+  const load = Promise.all([
+    repeatStatementUntilStopped(() => queryClickHouse(ck1, `${insert}${rows}`, 140_000).then(() => rows++)),
+    repeatStatementUntilStopped(() => queryClickHouse(ck2, "SELECT count(), sleep(0.1) FROM lab.audit")),
+  ]);
+  await act().finally(() => ((isRunning = false), load));
+  expect(errors).toEqual([]);
+  await expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "load", rows);
+}
+
+describe("the loaded configuration is queried from the server", () => {
+  test("a metrika.xml that nothing includes is refused as configPath, and otherwise left alone", async () => {
+    const stale = `<yandex><zookeeper-servers>${formatNodeXml(old)}</zookeeper-servers></yandex>`;
+    await runOnBothReplicas((host) => writeHostFile(host, METRIKA_XML, stale));
+    expect(await previewMigrationAsText(buildClickHouseMigrationArgs({ configPath: METRIKA_XML }))).toContain(
+      `REFUSED ck1:${METRIKA_XML}: found that ClickHouse does not load this file; it takes its ZooKeeper nodes from ${ZOOKEEPER_XML} (zookeeper)`,
+    );
+    expect(await previewMigrationAsText()).toContain(`Edits  ck1, ck2 ${ZOOKEEPER_XML}`);
+    await expectUpSucceeds(buildClickHouseMigrationArgs());
+    expect(await readHostFile(ck1, METRIKA_XML)).toBe(stale);
+  });
+
+  test("auxiliary ensembles on the source are repointed too, even if hidden, addressed by name, or using an identity", async () => {
+    const identity = "<identity>clickhouse:s3cret</identity>";
+    const files = {
+      [ZOOKEEPER_XML]: formatConfigXml(`<zookeeper>${formatNodeXml(old)}${identity}</zookeeper>`),
+      [`${CONFIG_D}/second.xml`]: formatConfigXml(
+        `<auxiliary_zookeepers><second>${formatNodeXml("zk-old1")}${identity}</second>` +
+          `<hidden hide_in_preprocessed="true">${formatNodeXml(old)}${identity}</hidden></auxiliary_zookeepers>`,
+      ),
+    };
+    const names = ["default", "hidden", "second"];
+    for (const [path, text] of Object.entries(files))
+      await runOnBothReplicas((host) => writeHostFile(host, path, text));
+    await reloadConfigs();
+    await waitForWritableTables(scene.lab.clickhouse);
+    for (const name of names) {
+      const path = `${name === "default" ? "" : `${name}:`}/${name}/t`;
+      const engine = `ReplicatedMergeTree('${path}', '{replica}') ORDER BY id`;
+      for (const host of [ck1, ck2])
+        await queryClickHouse(host, `CREATE TABLE lab.${name}_t (id UInt64) ENGINE = ${engine}`);
+    }
+    const insertIntoEachEnsembleTable = (id: number) =>
+      Promise.all(names.map((name) => queryClickHouse(ck1, `INSERT INTO lab.${name}_t VALUES (${id})`)));
+    const before = await readServerPids();
+
+    const said = await expectUpSucceeds(buildClickHouseMigrationArgs({ element: "zookeeper" }));
+    const target = scene.newEnsemble.map(({ address }) => address);
+    const hosts = (await queryZooKeeperConnections(ck2)).split("\n").map((row) => row.split("\t")[1]);
+    expect(hosts.filter((host) => target.includes(host ?? ""))).toHaveLength(names.length);
+    await insertIntoEachEnsembleTable(1);
+
+    await expectUpSucceeds(buildClickHouseMigrationArgs({}, { active: "source" }));
+    await insertIntoEachEnsembleTable(2);
+    for (const [path, text] of Object.entries(files)) expect(await readHostFile(ck1, path)).toBe(text.trim());
+    for (const name of names) {
+      await queryClickHouse(ck2, `SYSTEM SYNC REPLICA lab.${name}_t`);
+      expect(await queryClickHouse(ck2, `SELECT count() FROM lab.${name}_t`)).toBe("2");
+    }
+    expect(await readServerPids()).toEqual(before);
+    const journal = await scene.runOnHost(
+      "zk-old1",
+      "cat /var/lib/pulumi-zookeeper/migration-*/journal.jsonl",
+    );
+    expect(said + journal).not.toContain("s3cret");
+  });
+
+  test("a replica on another ensemble is refused, and so are nodes that no file has", async () => {
+    const other =
+      'mkdir -p /tmp/other; printf "dataDir=/tmp/other\\nclientPort=2182\\n" >/tmp/other.cfg; "$1" start /tmp/other.cfg';
+    await scene.runOnHost("zk-old1", other, SOURCE_SERVER_SCRIPT);
+    await writeHostFile(
+      ck1,
+      ZOOKEEPER_XML,
+      formatConfigXml(`<zookeeper>${formatNodeXml(old, 2182)}</zookeeper>`),
+    );
+    await pollUntil("ck1 is on the other ensemble", async () => {
+      await queryClickHouse(ck1, "SYSTEM RELOAD CONFIG");
+      return (await queryZooKeeperConnections(ck1)).endsWith("2182") ? undefined : "not yet";
+    });
+    await writeHostFile(ck2, "/etc/clickhouse-server/hosts.xml", formatConfigXml(`<first>${old}</first>`));
+    const included =
+      '<include_from>/etc/clickhouse-server/hosts.xml</include_from><zookeeper><node><host incl="first"/></node></zookeeper>';
+    await writeHostFile(ck2, ZOOKEEPER_XML, formatConfigXml(included));
+    await queryClickHouse(ck2, "SYSTEM RELOAD CONFIG");
+
+    const said = await previewMigrationAsText();
+    expect(said).toContain(
+      `REFUSED ck1: found that it uses ${old}:2182, which is not a server of the source`,
+    );
+    expect(said).toMatch(new RegExp(`REFUSED ck2:${ZOOKEEPER_XML}: found .*incl`));
+  });
+
+  test("an unhealthy cluster and a user who cannot see the tables are refused with advice", async () => {
+    await queryClickHouse(ck1, "CREATE USER blind");
+    await queryClickHouse(ck1, "GRANT SELECT ON system.* TO blind");
+    expect(await previewMigrationAsText(buildClickHouseMigrationArgs({ query: { user: "blind" } }))).toMatch(
+      /REFUSED ck1: .*SHOW TABLES.*GRANT SHOW ON \*\.\* TO blind/,
+    );
+    await scene.runOnHost("ck2", `${CLICKHOUSE_SERVICE} stop`);
+    await pollUntil("ck1 misses ck2", async () => {
+      const active = await queryClickHouse(ck1, "SELECT max(active_replicas) FROM system.replicas");
+      return active === "1" ? undefined : `${active} are active`;
+    });
+    const said = await previewMigrationAsText();
+    expect(said).toMatch(
+      /ck1: found lab\.\w+ has 1 of 2 replicas active, like 2 more tables.*SYSTEM DROP REPLICA/,
+    );
+    expect(said).toMatch(/ck2: found nothing that listens on port 8123.*Start ClickHouse/);
+  });
+
+  test("the preview derives the impact on writers from the settings and the query log", async () => {
+    await runOnBothReplicas((host) => queryClickHouse(host, "SYSTEM FLUSH LOGS"));
+    const quiet = await previewMigrationAsText();
+    expect(quiet).toContain("inserts wait and do not fail, for up to 143 s (async inserts: 120 s)");
+    expect(quiet).toContain("system.query_log shows none since yesterday, so no writers.pause is needed");
+
+    await queryClickHouse(ck1, "CREATE SETTINGS PROFILE hasty SETTINGS insert_keeper_max_retries = 0");
+    await queryClickHouse(
+      ck2,
+      "INSERT INTO lab.audit (writer, id) SETTINGS insert_quorum = 2 VALUES ('quorum', 1)",
+    );
+    await queryClickHouse(
+      ck1,
+      "CREATE TABLE lab.everywhere ON CLUSTER lab_cluster (id UInt8) ENGINE = Memory",
+    );
+    await queryClickHouse(ck1, "ALTER TABLE lab.events ADD COLUMN more UInt8");
+    await runOnBothReplicas((host) => queryClickHouse(host, "SYSTEM FLUSH LOGS"));
+    const busy = await previewMigrationAsText();
+    expect(busy).toContain(
+      "inserts with the settings of hasty fail, since insert_keeper_max_retries is 0 there",
+    );
+    expect(busy).toMatch(
+      /shows since yesterday: quorum inserts \(default\), ON CLUSTER.*, ALTER of replicated tables \(default\), changes of users \(default\)\. Stop them with writers\.pause/,
+    );
+  });
+});
+
+describe("the prerequisites of the cutover are checked before the fence", () => {
+  test("a file in config.d that does not parse or load is refused", async () => {
+    await writeHostFile(
+      ck2,
+      `${CONFIG_D}/drop.xml`,
+      "<clickhouse><max_table_size_to_drop>0</max_table_size_to_drop><clickhouse>",
+    );
+    expect(await previewMigrationAsText()).toMatch(
+      new RegExp(`REFUSED ck2:${CONFIG_D}/drop.xml: found .*Repair or remove the file`),
+    );
+
+    await writeHostFile(
+      ck2,
+      `${CONFIG_D}/drop.xml`,
+      formatConfigXml("<max_table_size_to_drop>never</max_table_size_to_drop>"),
+    );
+    const { output: said, failed } = await scene.up(buildClickHouseMigrationArgs());
+    expect(failed).toMatch(/ck2: found that SYSTEM RELOAD CONFIG fails: .*never/);
+    expect(said).not.toMatch(FENCED);
+  });
+
+  test("a user who may not reload is refused, but can roll back", async () => {
+    const grants = ["SELECT ON system.*", "SHOW ON *.*", "ALL ON default.*"];
+    await queryClickHouse(ck1, "CREATE USER mover");
+    for (const grant of grants) await queryClickHouse(ck1, `GRANT ${grant} TO mover`);
+    const mover = { query: { user: "mover" } };
+    const { output: said, failed } = await scene.up(buildClickHouseMigrationArgs(mover));
+    expect(failed).toContain("GRANT SYSTEM RELOAD CONFIG ON *.* TO mover");
+    expect(said).not.toMatch(FENCED);
+
+    await queryClickHouse(ck1, "GRANT SYSTEM RELOAD CONFIG ON *.* TO mover");
+    await expectUpSucceeds(buildClickHouseMigrationArgs(mover));
+    await queryClickHouse(ck1, "REVOKE SYSTEM RELOAD CONFIG ON *.* FROM mover");
+    await withUnpausedLoad(() => expectUpSucceeds(buildClickHouseMigrationArgs(mover, { active: "source" })));
+  });
+
+  test("the HTTPS certificate is verified", async () => {
+    const make =
+      "cd /etc/clickhouse-server; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ck " +
+      '-addext "subjectAltName=IP:$1" -keyout key.pem -out cert.pem 2>/dev/null; chmod 644 key.pem; cat cert.pem';
+    const caFile = join(directory, "ca.pem");
+    writeFileSync(
+      caFile,
+      (await runOnBothReplicas(({ name, address }) => scene.runOnHost(name, make, address))).join("\n"),
+    );
+    const files =
+      "<certificateFile>/etc/clickhouse-server/cert.pem</certificateFile><privateKeyFile>/etc/clickhouse-server/key.pem</privateKeyFile>";
+    const https = `<https_port>8443</https_port><openSSL><server>${files}<verificationMode>none</verificationMode></server></openSSL>`;
+    await runOnBothReplicas(async (host) => {
+      await writeHostFile(host, `${CONFIG_D}/https.xml`, formatConfigXml(https));
+      await restartClickHouse(host);
+    });
+    await waitForWritableTables(scene.lab.clickhouse);
+
+    expect(await previewMigrationAsText(buildClickHouseMigrationArgs({ query: { https: true } }))).toMatch(
+      /REFUSED ck1: .*self.signed.*query\.caFile/,
+    );
+    expect(
+      await previewMigrationAsText(
+        buildClickHouseMigrationArgs({ query: { https: true, caFile, serverName: "other.example.com" } }),
+      ),
+    ).toMatch(/REFUSED ck1: .*other\.example\.com/);
+    await expectUpSucceeds(buildClickHouseMigrationArgs({ query: { https: true, caFile } }));
+  });
+});
+
+describe("the canary", () => {
+  const findCanaryLeftovers = () =>
+    queryClickHouse(
+      ck2,
+      "SELECT name FROM system.tables WHERE name LIKE 'pulumi%' UNION ALL SELECT table FROM system.dropped_tables " +
+        "UNION ALL SELECT name FROM system.zookeeper WHERE path = '/clickhouse' AND name LIKE 'pulumi%'",
+    );
+
+  test("runs again at once after a kill, and leaves nothing", async () => {
+    const migration = buildClickHouseMigrationArgs({ query: { cluster: "lab_cluster" } });
+    expect((await scene.migrate(migration)).failed).toBe("");
+    expect((await scene.up(migration, simulateCrashAtPoint(afterStep("ck.canary")))).failed).toContain(
+      "dies here",
+    );
+    // Recreates the canary table that a kill in the middle of the step would leave behind.
+    const name = `pulumi_zookeeper_canary_${getMigrationId(migration).replace("migration-", "")}_0badf00d`;
+    await queryClickHouse(
+      ck2,
+      `CREATE TABLE ${name} (id UInt8) ENGINE = ReplicatedMergeTree('/clickhouse/${name}', 'ck2') ORDER BY id`,
+    );
+    await expectUpSucceeds(migration);
+    expect(await findCanaryLeftovers()).toBe("");
+  });
+
+  test.each([
+    ["one shard", "{shard}"],
+    ["two shards", "{replica}"],
+  ])("works in a Replicated database with %s", async (_, shard) => {
+    for (const host of [ck1, ck2])
+      await queryClickHouse(
+        host,
+        `CREATE DATABASE rdb ENGINE = Replicated('/clickhouse/rdb', '${shard}', '{replica}')`,
+      );
+    await expectUpSucceeds(
+      buildClickHouseMigrationArgs({ query: { database: "rdb", cluster: "lab_cluster" } }),
+    );
+    // Polls, because the other replica drops its canary table a moment later.
+    await pollUntil("nothing is left", async () => (await findCanaryLeftovers()) || undefined);
+  });
+});
+
+describe("the configuration edit takes effect immediately", () => {
+  test("after a kill just after the edit, the rollback keeps what the server wrote to the target", async () => {
+    const migration = buildClickHouseMigrationArgs();
+    const { failed } = await scene.up(migration, simulateCrashAtPoint(afterStep("ck.edit")));
+    expect(failed).toContain("dies here");
+    await insertClickHouseRow(scene.lab.clickhouse, "after the edit", 1);
+    const before = await readServerPids();
+    await withUnpausedLoad(async () => expect((await scene.destroy(migration)).failed).toBe(""));
+    await expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "after the edit", 1);
+    expect(await readServerPids()).toEqual(before);
+    expect(await listFirewallTables()).toEqual(["", ""]);
+  });
+});
+
+describe("fence consumersOnly", () => {
+  const buildConsumersOnlyArgs = (more: object = {}) =>
+    buildClickHouseMigrationArgs({}, { fence: "consumersOnly", ...more });
+
+  test("a migration and a rollback stop no server and fail no insert or SELECT", async () => {
+    const before = await readServerPids();
+    await withUnpausedLoad(async () => {
+      expect(await expectUpSucceeds(buildConsumersOnlyArgs())).toContain(
+        "block ClickHouse's connections to the old servers",
+      );
+      expect(await queryZooKeeperConnections(ck1)).not.toContain(old);
+      await expectUpSucceeds(buildConsumersOnlyArgs({ active: "source" }));
+    });
+    expect(await readServerPids()).toEqual(before);
+    expect(await listFirewallTables()).toEqual(["", ""]);
+  });
+
+  test("a rollback keeps the writes of a host that rebooted and lost its firewall rules before it was repointed", async () => {
+    expect((await scene.migrate(buildConsumersOnlyArgs())).failed).toBe("");
+    await scene.lab.host("ck1").kill();
+    await scene.lab.host("ck1").start();
+    await pollUntil("ck1 takes a row", () =>
+      insertClickHouseRow(scene.lab.clickhouse, "booted", 1).then(() => undefined),
+    );
+    expect((await scene.up(buildConsumersOnlyArgs())).failed).toMatch(
+      /ck1 \(connected to .*\) was started after it was fenced/,
+    );
+    await expectUpSucceeds(buildConsumersOnlyArgs({ active: "source" }));
+    await expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "booted", 1);
+    expect(await listFirewallTables()).toEqual(["", ""]);
+  });
+
+  test("inserts resume if the move fails after the fence", async () => {
+    await withUnpausedLoad(async () => {
+      const { failed } = await runWithFaultBetweenSteps(
+        (onStep) => scene.migrate(buildConsumersOnlyArgs(), onStep),
+        afterStep("zk.awaitNoWrites"),
+        () => scene.lab.host("zk-new1").kill(),
+      );
+      expect(failed).toContain("the source serves again");
+    });
+    expect(await listFirewallTables()).toEqual(["", ""]);
+  });
+
+  test("a host without a firewall is stopped instead, and the preview says so", async () => {
+    await withFailingFirewallTools(scene.lab.host("ck2"), async () => {
+      expect(await previewMigrationAsText(buildConsumersOnlyArgs())).toMatch(
+        /ck2: stopped while writes are paused.*firewall cannot be used/,
+      );
+      expect(await expectUpSucceeds(buildConsumersOnlyArgs())).toMatch(/^ck2 +stop ClickHouse/m);
+    });
+  });
+});

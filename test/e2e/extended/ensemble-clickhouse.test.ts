@@ -1,0 +1,85 @@
+/** Replaces members of an ensemble that ClickHouse uses, before and after the migration is finalized. */
+import { queryConnectedZooKeeper } from "../../lab/clickhouse";
+import { ZK_CLIENT_PORT } from "../../lab/layout";
+import type { Load } from "../../lab/load/process";
+import { expectRefusal, expectSuccess } from "../harness/expect";
+import { buildHostsArg, getReleaseArgs, NEWEST_VERSION, queryMembers } from "../harness/members";
+import { useStage } from "../harness/stage";
+
+const stage = useStage({ scenario: "clickhouse-spares", znodes: 0 });
+
+let members = ["zk-new1", "zk-new2", "zk-new3"];
+let load: Load;
+
+test("an upgrade, more members and a stack without its source are refused until the migration is finalized", async () => {
+  configure();
+  expectSuccess(await stage.pulumi.up());
+  configure({ ...(await getReleaseArgs(NEWEST_VERSION)) });
+  expect(expectRefusal(await stage.pulumi.preview())).toMatch(/version: found.*\[change-before-finalize\]/s);
+  configure({ hosts: buildHostsArg(stage.lab, [...members, "app1"]) });
+  expect(expectRefusal(await stage.pulumi.preview())).toContain("found 4 members in place of 3");
+  const { ssh, target } = stage.buildConfig();
+  stage.pulumi.configure({ ssh, target });
+  expect(expectRefusal(await stage.pulumi.preview())).toContain("[source-removed-early]");
+});
+
+test("a dead member is replaced before finalizing, and the forwarding and ClickHouse follow", async () => {
+  load = await stage.startUnpausedLoad();
+  const dead = (await queryMembers(stage.lab, members)).find(({ mode }) => mode === "follower")!.name;
+  await stage.lab.host(dead).kill();
+  members = [...members.filter((name) => name !== dead), "app1"];
+  configure();
+  expect(expectSuccess(await stage.pulumi.up())).toContain("because app1 has its id");
+
+  // The rules are read, because a connection through an old address would count as a client and prevent finalizing.
+  const deadAddress = stage.lab.host(dead).spec.address;
+  for (const { name } of stage.old) {
+    const { stdout } = await stage.lab.host(name).exec(["nft", "list", "ruleset"]);
+    expect(stdout).toMatch(/dnat/);
+    expect(stdout).not.toContain(deadAddress);
+  }
+  await expectClickHouseUndisturbed();
+  expectSuccess(await stage.pulumi.preview(["--expect-no-changes"]));
+});
+
+test("after finalizing, ClickHouse is repointed before a running member is removed", async () => {
+  configure({}, { finalized: true });
+  expectSuccess(await stage.pulumi.up());
+  const used = await queryConnectedZooKeeper(stage.clickhouse[0]!);
+  const removed = members.find((name) => getAddress(name) === used)!;
+  members = [...members.filter((name) => name !== removed), "app2"];
+  configure({}, { finalized: true });
+  const preview = expectSuccess(await stage.pulumi.preview());
+  expect(preview).toMatch(new RegExp(`Add +app2.*Repoint .*Remove +${removed}`, "s"));
+  expectSuccess(await stage.pulumi.up());
+
+  await expectClickHouseUndisturbed();
+  const { code, stdout } = await stage.runCli("status");
+  expect([code, stdout]).toEqual([0, expect.stringMatching(/Quorum +3 of 3 members serve/)]);
+});
+
+function configure(target: object = {}, stack: object = {}): void {
+  stage.configure((config) => {
+    Object.assign(config["target"] as object, { hosts: buildHostsArg(stage.lab, members) }, target);
+    Object.assign(config.options, { forwardClientPort: true });
+    Object.assign(config, stack);
+  });
+}
+
+function getAddress(name: string): string {
+  return `${stage.lab.host(name).spec.address}:${ZK_CLIENT_PORT}`;
+}
+
+async function expectClickHouseUndisturbed(): Promise<void> {
+  await load.waitForWrites();
+  const addresses = members.map(getAddress);
+  for (const host of stage.clickhouse) {
+    expect(addresses).toContain(await queryConnectedZooKeeper(host));
+    const { stdout } = await stage.lab
+      .host(host.name)
+      .exec(["grep", "-rh", "<host>", "/etc/clickhouse-server"]);
+    for (const name of members) expect(stdout).toContain(stage.lab.host(name).spec.address);
+  }
+  const { missing } = await load.verify(stage.lab.inventory, addresses.join());
+  expect({ missing, failures: load.getStatementStats().failures }).toEqual({ missing: [], failures: [] });
+}

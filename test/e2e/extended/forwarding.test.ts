@@ -1,0 +1,166 @@
+/**
+ * Tests clients that know only the source's addresses and are never reconfigured: kazoo (also on a source host),
+ * Curator, and two Kafka brokers. Each test continues from the state that the previous test left.
+ */
+import { observeStatus } from "../../../core/migration/operations/status";
+import { discoverFinalized } from "../../../core/migration/session/finalized";
+import type { MigrationArgs } from "../../../core/migration/state/args";
+import type { Arguments } from "../../lab/arguments";
+import { BRIDGE_ADDRESS, filterByRole } from "../../lab/layout";
+import { queryServerMode } from "../../lab/old-zookeeper";
+import { pollUntil } from "../../lab/wait";
+import { expectNoForwardingLeftovers, listForwardedClients } from "../clients/forwarded";
+import { buildKafkaConsumer, KAFKA_CONFIG, readKafkaLog, startKafka, Witness } from "../clients/real-clients";
+import { discoverMigrationArgs, runPreview } from "../direct/discovered";
+import { Scene } from "../direct/scene";
+import { withZooKeeperSession } from "../direct/tree";
+import { registerWrongArgumentTests } from "../direct/wrong-claims";
+
+let scene: Scene;
+let java: Witness;
+let kazoos: Witness[] = [];
+beforeAll(async () => {
+  // Uses 3.6.4 to cover a source that, by default, does not list its clients through the four-letter word `cons`.
+  scene = await Scene.openWithoutTarget({
+    scenario: "apps",
+    sourceVersion: "3.6.4",
+    systemd: true,
+    metrics: false,
+  });
+  const { old } = scene.lab.inventory;
+  await startKafka(scene, old);
+  java = await Witness.startCuratorAndKafkaClient(scene, old);
+  kazoos = await Promise.all([
+    Witness.startKazoo(scene, old),
+    Witness.startKazoo(scene, "127.0.0.1:2181", "zk-old2"),
+  ]);
+}, 900_000);
+afterAll(() => {
+  for (const witness of [java, ...kazoos]) witness?.kill();
+  return scene?.close();
+});
+
+const listBrokers = () => filterByRole(scene.lab.specs, "app");
+
+function buildForwardingArgs(more: object = {}): Arguments {
+  return scene.buildRawArgs((args) => Object.assign(args, { forwardClientPort: true }, more));
+}
+
+function buildArgsWithKafka(more: object = {}): Arguments {
+  return buildForwardingArgs({ consumers: { kafka: buildKafkaConsumer(scene) }, ...more });
+}
+
+async function previewAndUp(wanted: Arguments): Promise<{ args: MigrationArgs; output: string }> {
+  expect((await runPreview(wanted)).refused).toBe("");
+  const args = await discoverMigrationArgs(wanted);
+  await scene.installTarget(args.target);
+  const { failed, output: said } = await scene.up(args);
+  expect(failed).toBe("");
+  return { args, output: said };
+}
+
+test("the refusal of unknown clients suggests forwarding first, and the forwarding trial leaves no rules", async () => {
+  expect((await runPreview(buildForwardingArgs({ forwardClientPort: false }))).refused).toMatch(
+    /will be stopped\. With a live move and forwardClientPort/,
+  );
+  expect((await runPreview(buildArgsWithKafka())).refused).toBe("");
+  await expectNoForwardingLeftovers(scene);
+});
+
+describe("wrong arguments", () => registerWrongArgumentTests(buildArgsWithKafka, { areOfKafka: true }));
+
+test("after up, status lists every forwarded client by address and session", async () => {
+  const { args } = await previewAndUp(buildForwardingArgs());
+  const addresses = [BRIDGE_ADDRESS, "127.0.0.1", ...listBrokers().map(({ address }) => address)];
+  await pollUntil("all six sessions are listed", async () => {
+    const clients = (await listForwardedClients(args)).filter(({ session }) => session);
+    return clients.length === 6 &&
+      addresses.every((expectedAddress) => clients.some(({ address }) => address === expectedAddress))
+      ? undefined
+      : JSON.stringify(clients);
+  });
+});
+
+test("an old host that reboots forwards again, and its server stays down", async () => {
+  const host = scene.lab.host("zk-old1");
+  await host.kill();
+  await host.start();
+  await pollUntil("its address answers", async () =>
+    /leader|follower/.test(await queryServerMode(host.spec)) ? undefined : "not yet",
+  );
+  await pollUntil(
+    "its server has exited",
+    async () => (await scene.runOnHost("zk-old1", "pgrep -x java || true")) || undefined,
+  );
+});
+
+test("a rollback leaves no rule behind", async () => {
+  await previewAndUp(buildForwardingArgs({ active: "source" }));
+  await expectNoForwardingLeftovers(scene);
+});
+
+test("after a second migration, every client still has its first session", async () => {
+  await previewAndUp(buildForwardingArgs());
+  for (const kazoo of kazoos) await kazoo.expectNoFaults("end kazoo");
+  await java.expectNoFaults("end curator");
+  for (const { name } of listBrokers()) expect(readKafkaLog(scene, name)).not.toContain("Session expired");
+});
+
+test("finalized is refused while the brokers come through the old addresses", async () => {
+  const { refused } = await runPreview(buildForwardingArgs({ finalized: true }));
+  for (const { address } of listBrokers())
+    expect(refused).toMatch(new RegExp(`found ${address} through .*old-addresses-in-use`));
+  expect(
+    (await scene.up(await discoverMigrationArgs(buildForwardingArgs({ finalized: true })))).failed,
+  ).toContain("old-addresses-in-use");
+});
+
+async function expectUpRepointsKafka(active: "target" | "source"): Promise<void> {
+  const controller = await withZooKeeperSession(scene.lab.inventory.old, async (session) =>
+    /"brokerid":(\d)/.exec(String((await session.get("/kafka/controller")).data)),
+  );
+  const { output: said } = await previewAndUp(buildArgsWithKafka({ active }));
+  expect(said.match(/app\d(?= +restart \()/g)).toEqual([
+    `app${3 - Number(controller?.[1])}`,
+    `app${controller?.[1]}`,
+  ]);
+  expect(said).not.toContain("systemctl stop kafka");
+  const servers = scene.lab.inventory[active === "target" ? "new" : "old"];
+  for (const { name } of listBrokers()) {
+    expect(String(scene.lab.host(name).readFile(KAFKA_CONFIG))).toContain(
+      `zookeeper.connect=${servers}/kafka\n`,
+    );
+    expect(readKafkaLog(scene, name)).not.toContain("Proceeding to do an unclean shutdown");
+  }
+  await java.waitForInSyncReplicas();
+}
+
+test("Kafka is repointed one broker at a time, the controller last", () => expectUpRepointsKafka("target"));
+
+test("a rollback repoints Kafka in the same order, while the target hosts forward", async () => {
+  await expectUpRepointsKafka("source");
+  await expectNoForwardingLeftovers(scene);
+});
+
+test("another migration repoints Kafka in the same order, and no message is lost", async () => {
+  await expectUpRepointsKafka("target");
+  await java.expectNoFaults("end kafka");
+});
+
+test("finalized removes the forwarding once no client uses it", async () => {
+  const args = await discoverMigrationArgs(buildArgsWithKafka());
+  await withZooKeeperSession(scene.lab.inventory.old, (session) => session.get("/kafka/controller"));
+  await pollUntil(
+    "nobody comes",
+    async () => ((await listForwardedClients(args)).length > 0 ? "somebody does" : undefined),
+    90_000,
+  );
+  // The brokers came that way too, but they have been repointed since.
+  const { summary } = await runPreview(buildArgsWithKafka({ finalized: true }));
+  expect(summary).toContain(`${BRIDGE_ADDRESS} came through the old addresses in the last week`);
+  for (const { address } of listBrokers()) expect(summary).not.toContain(address);
+  await previewAndUp(buildArgsWithKafka({ finalized: true }));
+  await expectNoForwardingLeftovers(scene);
+  const finalized = await discoverFinalized({ ...args, finalized: true });
+  expect(await observeStatus(finalized)).toMatchObject({ level: "ok", finalized: true });
+});

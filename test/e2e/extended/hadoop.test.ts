@@ -1,0 +1,84 @@
+/**
+ * Migrates and rolls back the ensemble of real HDFS and HBase servers, with the consumers that `init` writes, while a
+ * client puts rows. Each test continues from the state that the previous test left.
+ */
+import { buildInitOptions } from "../../lab/stack-config";
+import { findLogTimes, HADOOP_HOSTS, startHdfsAndHBase } from "../clients/hadoop";
+import { Witness } from "../clients/real-clients";
+import { withZooKeeperSession } from "../direct/tree";
+import { expectSuccess } from "../harness/expect";
+import { useStage } from "../harness/stage";
+
+/** The default of `ha.zookeeper.session-timeout.ms` in Hadoop 3. */
+const ZKFC_SESSION_TIMEOUT_MS = 10_000;
+const SITE_FILES = ["/etc/hadoop/conf/core-site.xml", "/etc/hbase/conf/hbase-site.xml"];
+
+const stage = useStage({ scenario: "apps", systemd: true, znodes: 50 });
+
+const readSiteFiles = () =>
+  HADOOP_HOSTS.flatMap((host) => SITE_FILES.map((path) => String(stage.lab.host(host).readFile(path))));
+
+let client: Witness;
+let originalFiles: string[];
+beforeAll(async () => {
+  await startHdfsAndHBase(stage.lab);
+  client = await Witness.startHBaseClient(stage.lab);
+  originalFiles = readSiteFiles();
+}, 900_000);
+afterAll(() => client?.kill());
+
+test("init writes a consumer for each role, and the preview names a znode with the old addresses", async () => {
+  stage.pulumi.configure({ reports: undefined });
+  const wrote = await stage.runCli("init", ...buildInitOptions(stage.lab.inventory), "--accept-host-keys");
+  expect(wrote).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining("Consumers: zkfc, hbase-regionservers, hbase-masters"),
+  });
+  await withZooKeeperSession(stage.lab.inventory.old, (session) =>
+    session.create("/peer", "zk-old1,zk-old2,zk-old3:2181:/hbase2"),
+  );
+  expectSuccess(await stage.pulumi.run(["config", "set", "reports", stage.pulumi.reports]));
+  const preview = expectSuccess(await stage.pulumi.preview());
+  console.log(preview);
+  expect(preview).toContain("znodes whose data names an old server: /peer. ");
+});
+
+test("the migration repoints every role", async () => {
+  const since = Date.now();
+  expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
+  for (const file of readSiteFiles()) expect(file).toContain(stage.lab.inventory.new);
+  await expectUndisturbedSince(since);
+});
+
+test("the rollback restores the files", async () => {
+  const since = Date.now();
+  expectSuccess(await stage.pulumi.destroy());
+  expect(readSiteFiles()).toEqual(originalFiles);
+  await expectUndisturbedSince(since);
+});
+
+async function expectUndisturbedSince(since: number): Promise<void> {
+  const findTimes = (unit: string, pattern: RegExp) => findLogTimes(stage.lab, unit, pattern, since);
+  const deactivations = findTimes("hadoop-hdfs-namenode", /Stopping services started for active state/);
+  const activations = findTimes(
+    "hadoop-hdfs-zkfc",
+    /Controller: Successfully transitioned .* to active state/,
+  );
+  const gapsMs = deactivations.map((start) => (activations.find((end) => end > start) ?? Infinity) - start);
+  const masterFailovers = findTimes("hbase-master", /Registered as active master/).length;
+  console.log(
+    `HDFS was without an active NameNode for [${gapsMs.join()}] ms; ${masterFailovers} HBase master failover`,
+  );
+  await client.expectNoFaults("puts");
+  expect({ failovers: gapsMs.length, masterFailovers }).toEqual({ failovers: 1, masterFailovers: 1 });
+  expect(Math.max(...gapsMs)).toBeLessThan(ZKFC_SESSION_TIMEOUT_MS);
+
+  // The first region server's regions were open again before the second one was stopped.
+  const stops = findTimes("hbase-regionserver", /STOPPING region server/);
+  const closings = findTimes("hbase-regionserver", /HRegion: Closed ledger,/);
+  const openings = findTimes("hbase-regionserver", /AssignRegionHandler: Opened ledger,/);
+  const countBeforeSecondStop = (times: number[]) => times.filter((time) => time < (stops[1] ?? 0)).length;
+  expect(stops).toHaveLength(2);
+  expect(closings).not.toEqual([]);
+  expect(countBeforeSecondStop(openings)).toBe(countBeforeSecondStop(closings));
+}

@@ -1,0 +1,130 @@
+/**
+ * Tests clients whose connect string lists both ensembles during a live move. They must be unable to connect to the
+ * destination before the cutover, and must keep their session, ephemeral znodes and writes in both directions. The
+ * source is the oldest supported version, which keeps the fewest transactions for a follower and whose servers can
+ * issue duplicate session ids (ZOOKEEPER-1622).
+ */
+import { connect } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { PhaseSpan } from "../../../core/engine/timeline";
+import { ensureEnsemble } from "../../../core/migration/operations/install";
+import type { MigrationArgs } from "../../../core/migration/state/args";
+import { moveData, rollBack } from "../../../core/migration/operations/move";
+import { createDirectDialler } from "../../../core/host/direct";
+import { probeSessionId } from "../../../core/zookeeper/server/probe";
+import { createConnector } from "../../../core/zookeeper/protocol/client/connect";
+import { formatLabConnectString, ZK_CLIENT_PORT, type HostSpec } from "../../lab/layout";
+import { simulateCrashAtPoint } from "../direct/faults";
+import { afterStep } from "../direct/run-points";
+import { Scene } from "../direct/scene";
+import { createZnodes } from "../direct/tree";
+import { withCoarseClocks } from "../faults/host-clock";
+import { SessionWriter } from "../../lab/load/session-writer";
+
+let scene: Scene;
+beforeAll(async () => {
+  scene = await Scene.openWithoutTarget({ scenario: "zookeeper", sourceVersion: "3.4.5", metrics: false });
+});
+afterAll(() => scene?.close());
+
+const SILENT = { log: () => undefined };
+
+test("one session survives from before the migration until after destroy", async () => {
+  const { newEnsemble, lab } = scene;
+  const { oldEnsemble } = lab;
+  const args = scene.buildArgs((args) => {
+    args["strategy"] = "live";
+    args["acceptForeignClients"] = true;
+    args.target["startsWithData"] = true;
+  });
+  const client = await SessionWriter.start(formatLabConnectString([...oldEnsemble, ...newEnsemble]));
+  await ensureEnsemble(args.target, SILENT);
+
+  await moveWhileProbingPorts(newEnsemble, args, "target");
+  await withCoarseClocks(scene, () => moveWhileProbingPorts(oldEnsemble, args, "source"));
+  await expectDistinctSessionIds();
+  await moveWhileProbingPorts(newEnsemble, args, "target");
+  await rollBack(args, SILENT);
+
+  const { acknowledged, missing, lost, longestGapMs } = await client.end();
+  console.log(`${acknowledged} writes, longest gap ${longestGapMs} ms`);
+  expect({ missing, lost }).toEqual({ missing: [], lost: "" });
+  expect(acknowledged).toBeGreaterThan(100);
+});
+
+describe("the source servers issue distinct session ids after a move by snapshot", () => {
+  const buildSnapshotArgs = () => scene.buildArgs((args) => (args["strategy"] = "snapshot"));
+
+  test("that is undone", async () => {
+    const crashed = await scene.migrate(buildSnapshotArgs(), simulateCrashAtPoint(afterStep("zk.pin")));
+    expect(crashed.failed).toContain("dies here");
+    // An undo only thaws servers that are alive, and their session ids would not change.
+    for (const { name } of scene.lab.oldEnsemble) await scene.runOnHost(name, "pkill -KILL -x java");
+    await expectReturnToSource({ copiesData: false });
+  });
+
+  test("that is followed by a rollback", async () => {
+    expect((await scene.migrate(buildSnapshotArgs())).failed).toBe("");
+    await createZnodes(scene.lab.inventory.new, "/used", 1);
+    await expectReturnToSource({ copiesData: true });
+  });
+
+  async function expectReturnToSource({ copiesData }: { readonly copiesData: boolean }): Promise<void> {
+    const { output, failed } = await withCoarseClocks(scene, () => scene.moveBack(buildSnapshotArgs()));
+    expect([failed, output.includes("verify: znodes")]).toEqual(["", copiesData]);
+    await expectDistinctSessionIds();
+  }
+});
+
+/**
+ * Expects that the three source servers issue session ids from different ranges. The lower 16 bits are ignored, because
+ * 3.4.5 servers that joined in the same millisecond would differ only in those bits (ZOOKEEPER-1622).
+ */
+async function expectDistinctSessionIds(): Promise<void> {
+  const joinedAt = new Set<bigint>();
+  for (const host of scene.lab.oldEnsemble)
+    joinedAt.add((await probeSessionId(createConnector(toClientEndpoint(host)))) >> 16n);
+  expect(joinedAt.size).toBe(3);
+}
+
+function toClientEndpoint({ address }: HostSpec) {
+  return { host: createDirectDialler(address), port: ZK_CLIENT_PORT };
+}
+
+/** Runs a move while probing the destination's client port, which must reject clients until the cutover. */
+async function moveWhileProbingPorts(
+  destination: readonly HostSpec[],
+  args: MigrationArgs,
+  to: "target" | "source",
+): Promise<void> {
+  const over = new AbortController();
+  const opened = destination.map((host) => probeUntilPortOpens(host, over.signal));
+  const { timeline } = await moveData(args, to, SILENT).finally(() => over.abort());
+  const [replication, cutover] = [findPhaseSpan(timeline, "replicate"), findPhaseSpan(timeline, "cutover")];
+  expect(Date.parse(replication.to)).toBeLessThanOrEqual(Date.parse(cutover.from));
+  for (const openedAt of await Promise.all(opened))
+    expect(openedAt).toBeGreaterThanOrEqual(Date.parse(cutover.from));
+}
+
+function findPhaseSpan(timeline: readonly PhaseSpan[], phase: PhaseSpan["phase"]): PhaseSpan {
+  const span = timeline.find((candidate) => candidate.phase === phase);
+  if (!span)
+    throw new Error(`no phase ${phase} in ${timeline.map((candidate) => candidate.phase).join(", ")}`);
+  return span;
+}
+
+/**
+ * Returns the time at which the host's client port first accepted an outside connection, or Infinity if it never did.
+ */
+async function probeUntilPortOpens({ address }: HostSpec, signal: AbortSignal): Promise<number> {
+  while (!signal.aborted) {
+    const isOpen = await new Promise<boolean>((resolve) => {
+      const socket = connect({ host: address, port: ZK_CLIENT_PORT });
+      socket.once("connect", () => (socket.destroy(), resolve(true)));
+      socket.once("error", () => resolve(false));
+    });
+    if (isOpen) return Date.now();
+    await sleep(20);
+  }
+  return Infinity;
+}

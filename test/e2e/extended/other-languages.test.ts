@@ -1,0 +1,158 @@
+/**
+ * Programs in Python, Go and YAML migrate the lab's ensemble and ClickHouse, and roll back. They come from examples/
+ * and are installed as docs/guides/pulumi-programs.md describes. Like all languages but TypeScript, they use the plugin.
+ */
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { parse, stringify } from "yaml";
+import { buildLabArguments } from "../../lab/arguments";
+import { getCheckoutDir } from "../../lab/layout";
+import { runOrThrow, type Output } from "../../lab/shell";
+import { initProgramStack } from "../harness/program";
+import { useStage } from "../harness/stage";
+
+const stage = useStage({ scenario: "clickhouse-single" });
+beforeAll(async () => (await stage.startLoad()).waitForWrites());
+const directory = mkdtempSync(join(tmpdir(), "other-languages-"));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
+
+const SDK = "sdks/zookeeper";
+
+/**
+ * For each language, a function that installs a program's dependencies. `host` is the directory of Pulumi's language
+ * host.
+ * @returns extra directories for PATH
+ */
+const DEPENDENCY_INSTALLERS: Readonly<Record<string, (program: string, host: string) => Promise<string[]>>> =
+  {
+    async python(program) {
+      await runOrThrow(["python3", "-m", "venv", join(program, "venv")]);
+      const requirements = join(program, "requirements.txt");
+      await runOrThrow([
+        join(program, "venv/bin/pip"),
+        "install",
+        "--quiet",
+        "--no-compile",
+        "-r",
+        requirements,
+        join(program, SDK),
+      ]);
+      // Puts the virtual environment on PATH, because the Python language host used here is too old for Pulumi's
+      // `virtualenv` option.
+      return [join(program, "venv/bin")];
+    },
+    async go(program, host) {
+      await runOrThrow(["env", `PATH=${host}:${process.env.PATH}`, "go", "-C", program, "mod", "tidy"]);
+      return [];
+    },
+  };
+
+/** The languages to test. Set `OTHER_LANGUAGES=python,yaml` to skip Go, which takes minutes to compile. */
+const languages = process.env.OTHER_LANGUAGES?.split(",") ?? ["python", "yaml", "go"];
+
+// The tests share one lab, so each language after the first must cope with data that `destroy` left on the target.
+test.each(languages)(
+  "a %s program migrates and rolls back without losing an acknowledged write",
+  async (language) => {
+    const pulumi = await installExample(language);
+
+    expectExitCodeZero(await pulumi("up", "--yes", "--skip-preview"));
+    const outputs = JSON.parse((await pulumi("stack", "output", "--json")).stdout) as Record<string, unknown>;
+    expect(outputs).toMatchObject({ activeSide: "target", connectString: stage.lab.inventory.new });
+    await stage.expectNoWritesLost("new");
+
+    expectExitCodeZero(await pulumi("destroy", "--yes", "--skip-preview"));
+    await stage.expectNoWritesLost("old");
+  },
+);
+
+/**
+ * Installs the language's example program, configures it for the lab, and returns a function that runs `pulumi` on it.
+ */
+async function installExample(language: string): Promise<(...args: string[]) => Promise<Output>> {
+  const program = join(directory, language);
+  cpSync(join(getCheckoutDir(), "examples", language), program, { recursive: true });
+  const host = getLastLine(
+    await runOrThrow([process.execPath, join(getCheckoutDir(), "scripts/setup/language-host.mjs"), language]),
+  );
+  symlinkSync(await installPlugin(), join(program, "node_modules"));
+  if (language in DEPENDENCY_INSTALLERS) await generateSdk(program, language);
+  const path = [...((await DEPENDENCY_INSTALLERS[language]?.(program, host)) ?? []), host];
+  const pulumi = await initProgramStack(program, ...path);
+  const { source, target, consumers } = buildLabArguments(stage.lab.inventory, { withLoad: true });
+  const stackFile = join(program, "Pulumi.test.yaml");
+  const config = { "move-zookeeper:source": source, "move-zookeeper:target": target };
+  writeFileSync(
+    stackFile,
+    stringify({
+      ...(parse(readFileSync(stackFile, "utf8")) as object),
+      config: { ...config, "move-zookeeper:consumers": consumers },
+    }),
+  );
+  return pulumi;
+}
+
+/** Imitates `pulumi package add`: fetches the plugin's schema and passes it to Pulumi's SDK generator. */
+async function generateSdk(program: string, language: string): Promise<void> {
+  const generator = getLastLine(
+    await runOrThrow([process.execPath, join(getCheckoutDir(), "scripts/setup/sdk-generator.mjs")]),
+  );
+  const schema = join(directory, "schema.json");
+  const environment = Object.entries(stage.pulumi.env).map(([name, value]) => `${name}=${value}`);
+  const binary = join(program, "node_modules/.bin/pulumi-resource-zookeeper");
+  writeFileSync(
+    schema,
+    await runOrThrow(["env", "-C", directory, ...environment, "pulumi", "package", "get-schema", binary]),
+  );
+  await runOrThrow([generator, language, schema, join(program, SDK)]);
+}
+
+/**
+ * Installs the packed package once for all programs.
+ * @returns the path of node_modules
+ */
+async function installPlugin(): Promise<string> {
+  const shared = join(directory, "plugin");
+  const modules = join(shared, "node_modules");
+  if (existsSync(modules)) return modules;
+  mkdirSync(shared);
+  const packed = await runOrThrow([
+    "npm",
+    "pack",
+    "--silent",
+    "--pack-destination",
+    shared,
+    getCheckoutDir(),
+  ]);
+  const tarball = join(shared, getLastLine(packed));
+  await runOrThrow([
+    "npm",
+    "install",
+    "--prefix",
+    shared,
+    "--prefer-offline",
+    "--no-audit",
+    "--no-fund",
+    tarball,
+  ]);
+  return modules;
+}
+
+function getLastLine(text: string): string {
+  return text.trim().split("\n").at(-1) ?? "";
+}
+
+function expectExitCodeZero({ code, stdout, stderr }: Output): void {
+  console.log(stdout + stderr);
+  expect(code).toBe(0);
+}

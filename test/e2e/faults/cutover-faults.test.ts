@@ -1,0 +1,195 @@
+/**
+ * Injects each kind of fault at each step of the live cutover, on real servers and under a ledger of acknowledged writes.
+ * A move that was not committed is left for the next test's operator to undo. After a commit, the direction changes.
+ */
+import { spawn, type ChildProcess } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { getOppositeSide } from "../../../core/engine/advice";
+import type { ActiveSide } from "../../../core/engine/operation";
+import { observeStatus } from "../../../core/migration/operations/status";
+import type { MigrationArgs } from "../../../core/migration/state/args";
+import { waitForLabQuorum } from "../../lab/old-zookeeper";
+import { pollUntil } from "../../lab/wait";
+import { Ledger } from "../cutover/ledger";
+import type { ProtocolStep } from "../cutover/operator";
+import { Scene } from "../direct/scene";
+import { createZnodes, readChildren } from "../direct/tree";
+
+const LIMIT_MS = 3_000;
+/** Followers give up on a leader that has lost power after syncLimit, which is 10 s in the lab, and then elect another. */
+const ELECTION_MS = 15_000;
+const BEFORE_PIN: readonly ProtocolStep[] = ["arm", "freeze", "drain", "pin"];
+const STEPS: readonly ProtocolStep[] = [...BEFORE_PIN, "commit", "clean up"];
+
+let scene: Scene;
+let active: ActiveSide = "source";
+let operator: ChildProcess | undefined;
+let ledger: Ledger | undefined;
+
+beforeAll(async () => {
+  scene = await Scene.open("zookeeper");
+  await scene.enableTargetStartAtBoot();
+});
+afterEach(async () => {
+  operator?.kill("SIGKILL");
+  await ledger?.stop();
+  await startAllHosts();
+});
+afterAll(() => scene?.close());
+
+const listServers = (side: ActiveSide) => (side === "source" ? scene.lab.oldEnsemble : scene.newEnsemble);
+const listNames = (side: ActiveSide) => listServers(side).map(({ name }) => name);
+const startAllHosts = () => Promise.all(scene.lab.specs.map(({ name }) => scene.lab.host(name).start()));
+const runOnHosts = (names: readonly string[], script: string) =>
+  Promise.all(names.map((name) => scene.runOnHost(name, script)));
+
+function buildArgs(to: ActiveSide): MigrationArgs {
+  return scene.buildArgs((input) => {
+    Object.assign(input, {
+      active: to,
+      forwardClientPort: true,
+      acceptForeignClients: true,
+      rehearseRollback: false,
+    });
+    for (const { connection } of [input.source, input.target].flatMap(({ hosts }) => Object.values(hosts)))
+      Object.assign(connection, { dialErrorLimit: 2, perDialTimeout: 5 });
+  });
+}
+
+interface Fault {
+  /** Runs while the operator's process is blocked at the step. It calls `resume` unless it kills that process. */
+  inject(context: { from: ActiveSide; step: ProtocolStep; resume: () => void }): Promise<unknown>;
+  /** Whether writes resume without a further command, and within the limit. */
+  resumesWrites(step: ProtocolStep): boolean;
+}
+
+const FAULTS: Readonly<Record<string, Fault>> = {
+  "the operator is killed": {
+    inject: async () => operator?.kill("SIGKILL"),
+    resumesWrites: (step) => step !== "commit",
+  },
+  "the operator is partitioned and comes back late": {
+    async inject({ resume }) {
+      const hosts = [...listNames("source"), ...listNames("target")];
+      await runOnHosts(
+        hosts,
+        "nft 'add table inet cut { chain input { type filter hook input priority -50; tcp dport 22 drop; }; }'",
+      );
+      resume();
+      // The partition outlasts the lease but not the SSH connections, so the held messages arrive afterwards.
+      await sleep(LIMIT_MS + 1_500);
+      await runOnHosts(hosts, "nft delete table inet cut");
+    },
+    resumesWrites: () => true,
+  },
+  "a source host loses power": {
+    async inject({ resume }) {
+      await scene.lab.host(leader).kill();
+      resume();
+    },
+    resumesWrites: () => true,
+  },
+  "a majority of the target loses power": {
+    async inject({ from, resume }) {
+      await Promise.all(
+        listNames(getOppositeSide(from))
+          .slice(1)
+          .map((name) => scene.lab.host(name).kill()),
+      );
+      resume();
+    },
+    resumesWrites: (step) => BEFORE_PIN.includes(step),
+  },
+  "a watchdog is killed": {
+    async inject({ from, step, resume }) {
+      // After the pin, the watchdogs may have exited already.
+      const kill = "kill -9 $(head -n 1 /run/pulumi-zookeeper/fence-*/watchdogs)";
+      await runOnHosts(listNames(from), BEFORE_PIN.includes(step) ? kill : `${kill} || true`);
+      // The operator stays blocked, so that only the other watchdog can end a freeze.
+      if (BEFORE_PIN.includes(step)) await ledger?.waitForWrite(LIMIT_MS + ELECTION_MS);
+      resume();
+    },
+    resumesWrites: () => true,
+  },
+};
+
+/** The leader of the ensemble that the current test moves away from. */
+let leader: string;
+
+describe.each(Object.entries(FAULTS))("%s", (title, fault) => {
+  test.each(STEPS)("at the step %s", async (step) => {
+    const [from, to] = [active, getOppositeSide(active)];
+    const args = buildArgs(to);
+    const getConnectString = (side: ActiveSide) => scene.lab.inventory[side === "source" ? "old" : "new"];
+    const parent = `/ledger-${Date.now()}`;
+    await createZnodes(getConnectString(from), parent, 0);
+    leader = await (from === "source" ? scene.findSourceLeader() : scene.findTargetLeader());
+    ledger = new Ledger(
+      parent,
+      [from, to].flatMap(listServers).map(({ address }) => address),
+    );
+
+    const run = startOperator(args, step);
+    await pollUntil(
+      `the step ${step}`,
+      async () => (run.output.includes("at step\n") ? undefined : run.output),
+      180_000,
+    );
+    await fault.inject({ from, step, resume: () => operator?.stdin?.write("\n") });
+    if (fault.resumesWrites(step)) await ledger.waitForWrite(LIMIT_MS + ELECTION_MS);
+    await run.exited;
+    const { longestGapMs } = ledger;
+    const pinnedFor = /pinned for (.*?) of them/.exec(run.output)?.[1];
+    const isLeftPinned = !fault.resumesWrites(step) && operator?.signalCode === "SIGKILL";
+
+    const status = await observeStatus(args);
+    const findings = status.findings.map(({ text }) => text).join("\n");
+    if (fault.resumesWrites(step)) {
+      await ledger.waitForWrite(ELECTION_MS);
+      expect(longestGapMs).toBeLessThan(LIMIT_MS + ELECTION_MS);
+      expect(ledger.expiredSessions).toBe(0);
+      expect(status.level === "critical" ? findings : "").toBe("");
+    } else if (isLeftPinned) expect(findings).toContain("pinned by an interrupted cutover");
+    // If the loss of the target was noticed between the pin and the commit, the cutover was still aborted.
+    else if (pinnedFor) expect(status.level).toBe("critical");
+    else await ledger.waitForWrite(ELECTION_MS);
+
+    await startAllHosts();
+    // Servers that were already open start at boot. Before the commit has opened them, only the next run starts them.
+    if (step === "clean up") await waitForLabQuorum(listServers(to));
+    if (pinnedFor || isLeftPinned) {
+      expect(await scene.up(args)).toMatchObject({ failed: "" });
+      active = to;
+    }
+    await ledger.waitForWrite(ELECTION_MS);
+    await ledger.stop();
+    await waitForLabQuorum(listServers(active));
+    expect(await ledger.listLost(() => readChildren(getConnectString(active), parent))).toEqual([]);
+    expect(ledger.listOutOfOrder()).toEqual([]);
+
+    const outcome = pinnedFor ? `committed, pinned for ${pinnedFor}` : "not committed";
+    const gap = fault.resumesWrites(step) ? `longest gap ${longestGapMs} ms` : "not bounded";
+    process.stdout.write(`${title}, at ${step}, moving to the ${to}: ${outcome}; ${gap}\n`);
+  });
+});
+
+function startOperator(args: MigrationArgs, step: ProtocolStep) {
+  const argsFile = join(mkdtempSync(join(tmpdir(), "cutover-")), "args.json");
+  writeFileSync(argsFile, JSON.stringify(args));
+  const child = spawn(process.execPath, [
+    "--import",
+    "tsx",
+    join(__dirname, "../cutover/operator.ts"),
+    argsFile,
+    step,
+  ]);
+  operator = child;
+  const run = { output: "", exited: once(child, "exit") };
+  for (const stream of [child.stdout, child.stderr])
+    stream.on("data", (chunk: Buffer) => (run.output += String(chunk)));
+  return run;
+}

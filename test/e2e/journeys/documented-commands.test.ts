@@ -1,0 +1,212 @@
+/**
+ * Runs the commands of the README and the getting-started guide, read from those documents, as two operators. Alice
+ * installs the package and saves a plan, Bob applies it, and Alice rolls back. They have different Unix users, folders,
+ * SSH users and keys, and share only the project's committed files, the backend and the passphrase.
+ *
+ * Two things differ from the documents: `init` gets the lab's addresses and release archive, and an environment variable
+ * answers Pulumi's confirmation. Each test continues from the state that the previous test left.
+ */
+import {
+  chmodSync,
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { basename, join } from "node:path";
+import { version } from "../../../package.json";
+import { listDocumentedCommands } from "../../documents";
+import { findAssets } from "../../lab/assets";
+import { getCheckoutDir } from "../../lab/layout";
+import { toFileBackendUrl } from "../../lab/pulumi";
+import { runOrThrow } from "../../lab/shell";
+import { OperatorShell } from "../harness/operator-shell";
+import { useStage } from "../harness/stage";
+
+const README = "README.md";
+const GUIDE = "docs/getting-started.md";
+const PASSPHRASE = "shared by the team";
+const BOB_ID = 64_000;
+
+const stage = useStage({ systemd: true, znodes: 1_000 });
+
+const root = mkdtempSync(join(tmpdir(), "operators-"));
+const homes = { alice: join(root, "alice"), bob: join(root, "bob") };
+const projects = { alice: join(homes.alice, "move-zookeeper"), bob: join(homes.bob, "checkout") };
+const executed = new Set<string>();
+let alice: OperatorShell;
+let bob: OperatorShell;
+
+beforeAll(async () => {
+  chmodSync(root, 0o755);
+  const clone = join(root, "clone");
+  const copySources = 'mkdir "$2" && cd "$1" && git ls-files -z | xargs -0 cp --parents -t "$2"';
+  await runOrThrow(["sh", "-c", copySources, "sh", getCheckoutDir(), clone]);
+  // Bob cannot read root's home, which holds the Pulumi CLI and possibly Node.
+  await runOrThrow(["cp", "-rL", findAssets().pulumiBin!, join(root, "bin")]);
+  copyFileSync(process.execPath, join(root, "bin/node"));
+  const host = stage.lab.inventory.hosts["ck1"]!;
+  createHome(homes.alice, host.plainUser);
+  createHome(homes.bob, host);
+  // Only Alice knows the host keys. Bob gets them from the stack file.
+  const knownHosts = Object.values(stage.lab.inventory.hosts).map(
+    (known) => `${known.address} ${known.hostKey}\n`,
+  );
+  writeFileSync(join(homes.alice, ".ssh/known_hosts"), knownHosts.join(""));
+
+  const userPath = (process.env.PATH ?? "")
+    .split(":")
+    .filter((directory) => !directory.includes("node_modules"));
+  const env = {
+    PATH: [join(root, "bin"), ...userPath].join(":"),
+    PULUMI_SKIP_CONFIRMATIONS: "true",
+    PULUMI_SKIP_UPDATE_CHECK: "true",
+    GOGC: "400",
+  };
+  alice = new OperatorShell({ id: 0, home: homes.alice, env: { ...(await readNpmEnvironment()), ...env } });
+  bob = new OperatorShell({ id: BOB_ID, home: homes.bob, env });
+  await alice.runOrThrow(`cd ${clone}`);
+});
+afterAll(() => {
+  alice?.close();
+  bob?.close();
+  rmSync(root, { recursive: true, force: true });
+});
+
+test("the tarball installs in an empty folder, and works without the clone", async () => {
+  await runCommands(alice, listDocumentedCommands(README, "Installation"));
+  rmSync(join(root, "clone"), { recursive: true });
+
+  const output = await runCommands(alice, listRemainingCommands(GUIDE, "2. Install"));
+  expect(output.split("\n")).toContain(version);
+});
+
+test("init creates the project and a stack whose preview passes", async () => {
+  const { path } = stage.lab.inventory.distribution;
+  copyFileSync(path, join(projects.alice, basename(path)));
+  await runCommands(alice, listDocumentedCommands(GUIDE, "3. Generate the configuration"));
+
+  const stackFile = readFileSync(join(projects.alice, "Pulumi.production.yaml"), "utf8");
+  const [, schema = "no schema"] = /\$schema=(\S+)/.exec(stackFile) ?? [];
+  expect(existsSync(join(projects.alice, schema))).toBe(true);
+  expect(await runCommands(alice, ["pulumi preview"])).toMatch(/PREVIEW +checks passed/);
+  expect(await alice.runOrThrow("pulumi-zookeeper host-keys")).toContain(
+    stage.lab.inventory.hosts["ck1"]!.hostKey,
+  );
+});
+
+test("a plan that Alice has saved is applied by Bob in his own folder", async () => {
+  await runCommands(alice, listDocumentedCommands(GUIDE, "5. Preview"));
+  expectNothingPersonal(readFileSync(join(projects.alice, "plan.json"), "utf8"));
+
+  await alice.runOrThrow("git init --quiet && git add --all");
+  await alice.runOrThrow(
+    `git checkout-index --all --prefix=${projects.bob}/ && cp plan.json ${projects.bob}`,
+  );
+  // Alice's shell installs Bob's dependencies, because only root can use this machine's npm cache.
+  await alice.runOrThrow(`npm ci --prefix ${projects.bob}`);
+  await shareBackendWithBob();
+  await bob.runOrThrow(`cd ${projects.bob} && export PULUMI_CONFIG_PASSPHRASE='${PASSPHRASE}'`);
+  await bob.runOrThrow('export PATH="$PATH:$PWD/node_modules/.bin"');
+  await bob.runOrThrow(`pulumi login '${toFileBackendUrl(homes.alice)}' && pulumi stack select production`);
+
+  const output = await runCommands(bob, listDocumentedCommands(GUIDE, "6. Migrate"));
+  expect(output).toMatch(/DONE +the target is active.*^OK +the target is active/ms);
+  // The load starts only now, because it grows this small tree enough to outdate the saved plan.
+  await stage.startUnpausedLoad();
+  await stage.expectClientsUndisturbed("new");
+});
+
+test("Alice sees Bob's migration as finished, and rolls it back", async () => {
+  expect(await alice.runOrThrow("pulumi-zookeeper status")).toMatch(/^OK +the target is active/);
+  expectNothingPersonal(await alice.runOrThrow("pulumi stack export --show-secrets"));
+  const unchanged = await runCommands(alice, ["pulumi up"]);
+  expect(unchanged).toMatch(/\d+ unchanged/);
+  expect(unchanged).not.toMatch(/\d+ (created|updated)/);
+
+  const output = await runCommands(alice, listDocumentedCommands(GUIDE, "7. Roll back or finalize"));
+  expect(output).toMatch(/DONE +the source is active/);
+  await stage.expectClientsUndisturbed("old");
+});
+
+test("Bob sees the rollback, and removes the target", async () => {
+  await shareBackendWithBob();
+  // His stack file is outdated, because Alice has changed only her own.
+  expect(await bob.runOrThrow("pulumi-zookeeper status")).toMatch(
+    /^OK +the source is active.*^Caution .*pulumi up would migrate/ms,
+  );
+  await bob.runOrThrow("pulumi destroy --skip-preview");
+  await stage.expectClientsUndisturbed("old");
+});
+
+test("every other command in the two documents is a part of the nightly tier", async () => {
+  const printCommands = `import { listTierParts } from "${getCheckoutDir()}/scripts/tiers/parts.mjs";
+    for (const { command } of listTierParts("nightly")) console.log(command);`;
+  const printed = await runOrThrow([process.execPath, "--input-type=module", "--eval", printCommands]);
+  const tierCommands = printed.split(/\n| && /);
+  const remaining = [README, GUIDE].flatMap((document) => listRemainingCommands(document));
+  expect(remaining.filter((command) => !tierCommands.includes(command))).toEqual([]);
+});
+
+/** Runs documented commands, all of which must succeed, and returns their output. */
+async function runCommands(shell: OperatorShell, commands: readonly string[]): Promise<string> {
+  const outputs: string[] = [];
+  for (const command of commands) {
+    const typed = command.startsWith("read ") ? PASSPHRASE : "";
+    outputs.push(await shell.runOrThrow(pointInitAtLab(command), typed));
+    executed.add(command);
+  }
+  return outputs.join("\n");
+}
+
+function listRemainingCommands(document: string, heading?: string): string[] {
+  return listDocumentedCommands(document, heading).filter((command) => !executed.has(command));
+}
+
+function pointInitAtLab(command: string): string {
+  if (!command.startsWith("pulumi-zookeeper init ")) return command;
+  const withAddresses = command.replace(/192\.0\.2\.([12])(\d)/g, (_, side: string, number: string) => {
+    const hosts = side === "1" ? stage.old : stage.new;
+    return hosts[Number(number) - 1]!.address;
+  });
+  // An absolute path, which `init` must store relative to the project for Bob to find the file.
+  return `${withAddresses} --distribution "$PWD/${basename(stage.lab.inventory.distribution.path)}"`;
+}
+
+function createHome(
+  home: string,
+  { user, keyPath }: { readonly user: string; readonly keyPath: string },
+): void {
+  const key = `.ssh/key-of-${basename(home)}`;
+  mkdirSync(join(home, ".ssh"), { recursive: true });
+  copyFileSync(keyPath, join(home, key));
+  writeFileSync(join(home, ".ssh/config"), `User ${user}\nIdentityFile ~/${key}\n`);
+}
+
+/** Alice is root, so she can still use the files afterwards. */
+async function shareBackendWithBob(): Promise<void> {
+  await runOrThrow(["chown", "-R", `${BOB_ID}:${BOB_ID}`, homes.bob, join(homes.alice, ".pulumi")]);
+}
+
+function expectNothingPersonal(text: string): void {
+  const { user } = stage.lab.inventory.hosts["ck1"]!.plainUser;
+  expect([root, "key-of-", `"user": "${user}"`].filter((personal) => text.includes(personal))).toEqual([]);
+}
+
+/** Lets npm keep this machine's cache, registry and certificates in a shell with another home. */
+async function readNpmEnvironment(): Promise<Record<string, string | undefined>> {
+  const readSetting = async (name: string) => (await runOrThrow(["npm", "config", "get", name])).trim();
+  const network = Object.entries(process.env).filter(([name]) => /_proxy$|^NODE_EXTRA_CA_CERTS$/i.test(name));
+  return {
+    ...Object.fromEntries(network),
+    npm_config_cache: await readSetting("cache"),
+    npm_config_userconfig: await readSetting("userconfig"),
+    npm_config_registry: await readSetting("registry"),
+    npm_config_prefer_offline: "true",
+    npm_config_audit: "false",
+  };
+}

@@ -1,0 +1,389 @@
+/**
+ * Tests the preflight refusals and their messages. All tests share one lab that is never reset, because a refusal must
+ * not change anything. The last test verifies that for the files of every host.
+ */
+import { formatProblem } from "../../../core/engine/errors";
+import { readArguments } from "../../../core/arguments/read";
+import { migrationSchema } from "../../../core/migration/state/schema";
+import { reviewEnsemble } from "../../../core/migration/operations/install";
+import { readHistory } from "../../../core/migration/state/history";
+import { runMigrationChecks, observeMigrationFacts } from "../../../core/migration/prepare/migration";
+import { withMigrationRuntime } from "../../../core/migration/session/open";
+import { queryClickHouse } from "../../lab/clickhouse";
+import { BRIDGE_ADDRESS } from "../../lab/layout";
+import { pollUntil } from "../../lab/wait";
+import type { Arguments, Ensemble } from "../../lab/arguments";
+import { withDownloadServer } from "../direct/download";
+import { Scene, captureRun } from "../direct/scene";
+import { ensureEnsemble } from "../../../core/migration/operations/install";
+import { withZooKeeperSession } from "../direct/tree";
+import { getRequestedRoute } from "../../../core/migration/state/route";
+
+const METRIKA = "/etc/clickhouse-server/metrika.xml";
+let scene: Scene;
+let before: string;
+
+beforeAll(async () => {
+  scene = await Scene.openWithoutTarget();
+  before = await checksumHostFiles();
+});
+afterAll(() => scene?.close());
+
+/**
+ * Returns checksums of every file that the provider could change on any host: installation, state and configuration.
+ */
+async function checksumHostFiles(): Promise<string> {
+  const lines = await Promise.all(
+    scene.lab.specs.map(async ({ name }) => {
+      const script = `find /opt/zookeeper /var/lib/pulumi-zookeeper /etc/clickhouse-server -type f ! -path "*/version-2/*" ! -name "*.pid" 2>/dev/null | sort | xargs -r sha256sum; id zookeeper 2>/dev/null; true`;
+      return `${name}\n${await scene.runOnHost(name, script)}`;
+    }),
+  );
+  return lines.join("\n");
+}
+
+/** Returns the problems that the preview of the target ensemble reports. */
+async function getTargetPreviewProblems(change: (target: Ensemble) => void): Promise<string> {
+  const { output: said, failed } = await captureRun(async (log) => {
+    const { problems } = await reviewEnsemble(scene.buildTargetArgs(change));
+    problems.forEach((problem) => log(formatProblem(problem)));
+  });
+  return `${said}${failed}`;
+}
+
+/** Returns the problems that the preview of the migration reports. */
+async function getMigrationPreviewProblems(change: (args: Arguments) => void): Promise<string> {
+  const { output: said, failed } = await captureRun(async (log) => {
+    const args = scene.buildArgs(change);
+    const problems = await withMigrationRuntime(args, async (runtime) =>
+      runMigrationChecks(
+        args,
+        await observeMigrationFacts({ runtime, args, history: readHistory([]) }),
+        getRequestedRoute(args, "target"),
+      ),
+    );
+    problems.forEach((problem) => log(formatProblem(problem)));
+  });
+  return `${said}${failed}`;
+}
+
+function createClickHouseConsumerAdder(
+  change: (consumer: Record<string, unknown>) => void = () => undefined,
+) {
+  return (args: Arguments) => {
+    const clickhouse = structuredClone((args["lab consumers"] as Arguments["consumers"])["clickhouse"] ?? {});
+    change(clickhouse);
+    args.consumers["clickhouse"] = clickhouse;
+  };
+}
+
+/** Waits until ClickHouse's loaded configuration satisfies the predicate. ClickHouse reloads every two seconds. */
+async function waitForConfigReload(isExpected: (config: string) => boolean): Promise<void> {
+  await pollUntil("ck1 has loaded its files again", async () => {
+    const config = await scene.runOnHost("ck1", "cat /var/lib/clickhouse/preprocessed_configs/config.xml");
+    return isExpected(config) ? undefined : "not yet";
+  });
+}
+
+const getHost = (ensemble: Ensemble, name: string) => {
+  const host = ensemble.hosts[name];
+  if (!host) throw new Error(`no ${name} in the arguments`);
+  return host;
+};
+
+/** Extracts the error code from the end of each line. */
+const extractErrorCodes = (output: string) =>
+  output.split("\n").map((line) => /\[([\w-]+)\]$/.exec(line)?.[1]);
+
+test("the unmodified lab passes all checks", async () => {
+  expect(await getTargetPreviewProblems(() => undefined)).toBe("");
+  expect(await getMigrationPreviewProblems(createClickHouseConsumerAdder())).toBe("");
+});
+
+describe("the target's hosts", () => {
+  test("a wrong host key is refused", async () => {
+    const other = scene.lab.inventory.hosts["zk-new1"]?.hostKey;
+    const output = await getTargetPreviewProblems((target) => {
+      getHost(target, "zk-new2").connection["hostKey"] = other;
+    });
+    expect(output).toContain("hosts.zk-new2.connection.hostKey");
+    expect(output).toContain("[host-key-mismatch]");
+  });
+
+  test("a missing host key is refused with the command that fetches it", async () => {
+    const output = await getTargetPreviewProblems((target) => {
+      delete getHost(target, "zk-new2").connection["hostKey"];
+    });
+    expect(output).toContain("hosts.zk-new2.connection.hostKey");
+    expect(output).toContain(`ssh-keyscan`);
+  });
+
+  test("a port that is in use is refused", async () => {
+    const output = await getTargetPreviewProblems((target) => {
+      target["electionPort"] = 22;
+    });
+    expect(output).toMatch(/zk-new1: found port 22 taken by .*sshd.*; expected electionPort free/);
+    expect(extractErrorCodes(output)).toContain("port-taken");
+  });
+
+  test("a host without Java is refused", async () => {
+    await scene.runOnHost(
+      "zk-new3",
+      "which -a java > /run/javas; for java in $(cat /run/javas); do mount --bind /etc/hostname $java; done",
+    );
+    const output = await getTargetPreviewProblems(() => undefined);
+    // A binary that has two names was mounted over twice, so every name is unmounted.
+    await scene.runOnHost("zk-new3", "for java in $(cat /run/javas); do umount $java; done; java -version");
+    expect(extractErrorCodes(output)).toEqual(["java-missing"]);
+    expect(output).toMatch(/^zk-new3: /);
+  });
+
+  test("a host with too little disk space is refused", async () => {
+    await scene.runOnHost(
+      "zk-new2",
+      "mkdir -p /var/log/zookeeper && mount -t tmpfs -o size=20m tmpfs /var/log/zookeeper",
+    );
+    const output = await getTargetPreviewProblems(() => undefined);
+    await scene.runOnHost("zk-new2", "umount /var/log/zookeeper && rmdir /var/log/zookeeper");
+    expect(extractErrorCodes(output)).toEqual(["install-disk-full"]);
+    expect(output).toContain("zk-new2:/var/log/zookeeper: found 20 MiB free");
+  });
+
+  test("a host that does not exist is refused", async () => {
+    const output = await getTargetPreviewProblems((target) => {
+      const host = getHost(target, "zk-new3");
+      host.connection["host"] = String(host.connection["host"]).replace(/\d+$/, "99");
+    });
+    expect(output).toMatch(/^zk-new3: found no SSH connection: .*\.99:22 after 1 try/);
+    expect(extractErrorCodes(output)).toEqual(["install-host-unreachable"]);
+  });
+
+  test("a loopback address is refused, such as the published procedure's typo of 127 for 172", async () => {
+    const output = await getTargetPreviewProblems((target) => {
+      getHost(target, "zk-new3").connection["host"] = "127.26.64.168";
+    });
+    expect(extractErrorCodes(output)).toEqual(["address-is-loopback"]);
+  });
+
+  test("two servers with the same myid are refused", async () => {
+    const output = await getTargetPreviewProblems((target) => {
+      target["myIds"] = { "zk-new1": 1, "zk-new2": 2, "zk-new3": 2 };
+    });
+    expect(extractErrorCodes(output)).toEqual(["myid-used-twice"]);
+  });
+});
+
+describe("the source and its clients", () => {
+  test("a source whose zoo.cfg lists a target server is refused", async () => {
+    const config = "/opt/zookeeper-3.4.14/conf/zoo.cfg";
+    const { address } = scene.lab.inventory.hosts["zk-new1"] ?? { address: "" };
+    await scene.runOnHost(
+      "zk-old2",
+      `cp -p ${config} /run/zoo.cfg && echo server.4=${address}:2888:3888 >> ${config}`,
+    );
+    const output = await getMigrationPreviewProblems(() => undefined);
+    await scene.runOnHost("zk-old2", `cat /run/zoo.cfg > ${config}`);
+    expect(output).toContain(`zk-old2:`);
+    expect(output).toContain(`found server.4=${address}:2888:3888`);
+    expect(extractErrorCodes(output)).toContain("ensembles-know-each-other");
+  });
+
+  test("a client that is not a consumer is refused unless acceptForeignClients is set", async () => {
+    await withZooKeeperSession(scene.lab.inventory.old, async () => {
+      const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
+      expect(output).toContain(`${BRIDGE_ADDRESS}: found 1 connection`);
+      expect(extractErrorCodes(output)).toEqual(["foreign-clients"]);
+      expect(output).toContain("acceptForeignClients: true");
+      const accepted = await getMigrationPreviewProblems((args) => {
+        createClickHouseConsumerAdder()(args);
+        args["acceptForeignClients"] = true;
+      });
+      expect(accepted).toBe("");
+    });
+  });
+});
+
+test("a consumer that is declared by host name is recognized by the address from which it connects", async () => {
+  const byName = createClickHouseConsumerAdder((consumer) => {
+    for (const [name, host] of Object.entries((consumer as unknown as Ensemble).hosts)) host.address = name;
+  });
+  expect(await getMigrationPreviewProblems(byName)).toBe("");
+});
+
+describe("ClickHouse", () => {
+  test("a table with an inactive replica is refused", async () => {
+    const ck2 = scene.lab.host("ck2").spec;
+    await queryClickHouse(ck2, "DETACH TABLE lab.events");
+    const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
+    await queryClickHouse(ck2, "ATTACH TABLE lab.events");
+    expect(output).toContain("ck1: found lab.events has 1 of 2 replicas active");
+    expect(extractErrorCodes(output)).toContain("clickhouse-replica-inactive");
+  });
+
+  test("a read-only replica is refused", async () => {
+    const buildBlackholeRouteCommands = (verb: string) =>
+      scene.lab.oldEnsemble.map(({ address }) => `ip route ${verb} blackhole ${address}`).join("; ");
+    await scene.runOnHost("ck2", buildBlackholeRouteCommands("add"));
+    await pollUntil("lab.audit is read-only", async () => {
+      const [ck2] = scene.lab.clickhouse.slice(1);
+      if (!ck2) return "no ck2";
+      const sql = "SELECT is_readonly FROM system.replicas WHERE table = 'audit'";
+      return (await queryClickHouse(ck2, sql)) === "1" ? undefined : "it is not";
+    });
+
+    const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
+    await scene.runOnHost("ck2", buildBlackholeRouteCommands("del"));
+    await scene.lab.waitUntilReady();
+
+    expect(output).toContain("ck2: found lab.audit is read-only, like 2 more tables");
+    expect(extractErrorCodes(output)).toContain("clickhouse-table-read-only");
+  });
+
+  test("a replica that is not among the consumer's hosts is refused", async () => {
+    const output = await getMigrationPreviewProblems((args) => {
+      args["acceptForeignClients"] = true;
+      createClickHouseConsumerAdder((consumer) => delete (consumer as unknown as Ensemble).hosts["ck2"])(
+        args,
+      );
+    });
+    expect(output).toMatch(/^ck2: found ck2, a replica of lab\.\w+/);
+    expect(extractErrorCodes(output)).toContain("clickhouse-replica-undeclared");
+  });
+
+  test("ZooKeeper nodes that partly come from another file are refused", async () => {
+    const directory = "/etc/clickhouse-server/config.d";
+    const writeZooKeeperNodeXml = (file: string, node: string) =>
+      scene.runOnHost(
+        "ck1",
+        'mkdir -p "$1"; printf %s "$3" > "$1/$2"',
+        directory,
+        file,
+        `<yandex><zookeeper>${node}<port>2181</port></node></zookeeper></yandex>`,
+      );
+    await writeZooKeeperNodeXml("one.xml", '<node index="1"><host>10.9.9.1</host>');
+    await writeZooKeeperNodeXml("two.xml", "<node><host>10.9.9.2</host>");
+    await waitForConfigReload((config) => config.includes("10.9.9.2"));
+    const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
+    await scene.runOnHost("ck1", 'rm "$1"/one.xml "$1"/two.xml', directory);
+    await waitForConfigReload((config) => !config.includes("10.9.9.2"));
+    expect(output).toContain(
+      `ck1:${METRIKA}: found only some of the servers that ClickHouse uses; it has loaded 10.9.9.1:2181, 10.9.9.2:2181 from another file`,
+    );
+    expect(extractErrorCodes(output)).toContain("clickhouse-nodes-not-editable");
+    expect(output).toContain(`${directory}/two.xml`);
+  });
+
+  test("a configuration file that cannot be written is refused", async () => {
+    await scene.runOnHost("ck1", 'mount --bind "$1" "$1" && mount -o remount,bind,ro "$1"', METRIKA);
+    const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
+    await scene.runOnHost("ck1", 'umount "$1"', METRIKA);
+    expect(output).toContain(
+      `ck1:${METRIKA}: found a file that cannot be opened for writing: Read-only file system`,
+    );
+    expect(extractErrorCodes(output)).toContain("file-not-writable");
+  });
+
+  test("a replica that cannot reach the target is refused", async () => {
+    const { address = "" } = scene.lab.inventory.hosts["zk-new2"] ?? {};
+    await scene.runOnHost("ck2", 'ip route add unreachable "$1"', address);
+    const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
+    await scene.runOnHost("ck2", 'ip route del unreachable "$1"', address);
+    expect(output).toContain(`ck2: found no connection to ${address}:2181: No route to host`);
+    expect(extractErrorCodes(output)).toContain("consumer-cannot-reach-target");
+  });
+
+  test("a host whose sshd forbids TCP forwarding is refused", async () => {
+    const setTcpForwarding = (value: string) => scene.runOnHost("ck1", ALLOW_FORWARDING, value);
+    await setTcpForwarding("no");
+    const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
+    await setTcpForwarding("yes");
+    expect(output).toMatch(/^ck1: found cannot connect to .*:8123 from the host/);
+    expect(extractErrorCodes(output)).toEqual(["ssh-forwarding-forbidden"]);
+  });
+
+  test("a wrong password is refused", async () => {
+    const output = await getMigrationPreviewProblems(
+      createClickHouseConsumerAdder(
+        (consumer) => (consumer["query"] = { user: "default", password: "wrong" }),
+      ),
+    );
+    expect(output).toMatch(
+      /^ck1: found ClickHouse refused the user default: Code: \d+.*Authentication failed/,
+    );
+    expect(output).toContain("clickhousePassword");
+    expect(extractErrorCodes(output)).toContain("clickhouse-user-refused");
+  });
+
+  test("an element that is not in the file is refused", async () => {
+    const output = await getMigrationPreviewProblems(
+      createClickHouseConsumerAdder((consumer) => {
+        consumer["element"] = "zookeeper-server";
+      }),
+    );
+    expect(output).toContain(`ck1:${METRIKA}: found`);
+    expect(output).toContain("zookeeper-servers");
+  });
+
+  test("an element that occurs twice is refused", async () => {
+    const twin = "<zookeeper-servers><node><host>a</host><port>2181</port></node></zookeeper-servers>";
+    await scene.runOnHost(
+      "ck2",
+      `cp -p ${METRIKA} /run/m.xml && sed 's,</yandex>,${twin}</yandex>,' /run/m.xml > ${METRIKA}`,
+    );
+    const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
+    await scene.runOnHost("ck2", `cat /run/m.xml > ${METRIKA}`);
+    expect(output).toContain(`ck2:${METRIKA}: found`);
+    expect(output).not.toContain("ck1:");
+  });
+});
+
+describe("the release", () => {
+  const WRONG_SHA512 = "0".repeat(128);
+
+  test("a wrong SHA-512 of an uploaded file is refused in the preview", async () => {
+    const { path, sha512 } = scene.lab.inventory.distribution;
+    const output = await getTargetPreviewProblems((target) => {
+      target["distribution"] = { path, sha512: WRONG_SHA512 };
+    });
+    expect(output).toContain(
+      `distribution.path: found SHA-512 ${sha512} of ${path}; expected SHA-512 ${WRONG_SHA512}`,
+    );
+  });
+
+  test("a wrong SHA-512 of a downloaded file is refused before anything is installed", async () => {
+    const { path, sha512 } = scene.lab.inventory.distribution;
+    await withDownloadServer(path, async (url) => {
+      const args = scene.buildTargetArgs(
+        (target) => (target["distribution"] = { url, sha512: WRONG_SHA512 }),
+      );
+      const { failed } = await captureRun((log) => ensureEnsemble(args, { log }));
+      expect(failed).toContain(`zk-new1: ${url}: found SHA-512 ${sha512}; expected SHA-512 ${WRONG_SHA512}`);
+      expect(failed).toContain("Nothing was installed.");
+    });
+  });
+});
+
+test("a misspelled argument is refused with a suggestion", () => {
+  const read = readArguments(migrationSchema, { ...scene.buildRawArgs(), fense: "stopSource" });
+  expect("problems" in read && read.problems.map(formatProblem).join()).toContain("Did you mean fence?");
+});
+
+test("the refusals have changed nothing on any host, except the journals of the two installations", async () => {
+  const listLinesOutsideJournalDirectory = (text: string) =>
+    text.split("\n").filter((line) => line !== "" && !line.includes("/var/lib/pulumi-zookeeper/"));
+  expect(listLinesOutsideJournalDirectory(await checksumHostFiles())).toEqual(
+    listLinesOutsideJournalDirectory(before),
+  );
+});
+
+/**
+ * Sets AllowTcpForwarding to $1 and reloads sshd. Ends the existing connections so that none is reused, and waits until
+ * sshd listens again.
+ */
+const ALLOW_FORWARDING = `
+listener() { awk '$2 ~ /:0016$/ && $4 == "0A" { print $10 }' /proc/net/tcp; }
+before=$(listener)
+sed -i "s/^AllowTcpForwarding.*/AllowTcpForwarding $1/" /etc/ssh/sshd_config
+kill -HUP $(pgrep -o sshd)
+while pkill -f "^sshd[^ ]*: root"; do sleep 0.02; done
+until now=$(listener) && [ -n "$now" ] && [ "$now" != "$before" ]; do sleep 0.02; done`;

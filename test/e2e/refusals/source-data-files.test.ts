@@ -1,0 +1,285 @@
+/**
+ * Tests damaged or unusual data files on real source servers. The move must preserve every znode, or be refused with a
+ * message that names the file while the source keeps serving.
+ */
+import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connect";
+import { createLabHostDialler } from "../direct/dial";
+import { SOURCE_SERVER_SCRIPT, Scene } from "../direct/scene";
+import { readTree, withZooKeeperSession, createZnodes } from "../direct/tree";
+import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
+import { pollUntil } from "../../lab/wait";
+
+const DATA = "/opt/zookeeper/data/version-2";
+const LOGS = "/opt/zookeeper/log/version-2";
+/** The maximum number of transactions between two snapshots of a source server. */
+const SNAP_COUNT = 200;
+
+let scene: Scene;
+beforeAll(async () => {
+  scene = await Scene.open("zookeeper", { sourceSettings: [`snapCount=${SNAP_COUNT}`] });
+});
+afterAll(() => scene?.close());
+beforeEach(() => scene.reset());
+
+const getSourceConnectString = () => scene.lab.inventory.old;
+const getTargetConnectString = () => scene.lab.inventory.new;
+
+const listFiles = async (host: string, glob: string) =>
+  (await scene.runOnHost(host, `ls -1tr ${glob} 2>/dev/null || true`)).split("\n").filter(Boolean);
+
+/**
+ * Writes until the leader has several logs, and snapshots between them.
+ * @returns the leader and its files, oldest first
+ */
+async function writeUntilSeveralSnapshots(): Promise<{
+  leader: string;
+  logs: string[];
+  snapshots: string[];
+}> {
+  // Writes in rounds, because a server skips a snapshot while it is still writing the previous snapshot.
+  for (let round = 0; round < 8; round++)
+    await createZnodes(getSourceConnectString(), `/busy${round}`, SNAP_COUNT / 2);
+  const leader = await scene.findSourceLeader();
+  const listFilesByZxid = async (dir: string, kind: string) =>
+    (await listFiles(leader, `${dir}/${kind}.*`)).sort((a, b) => parseFileZxid(a) - parseFileZxid(b));
+  return {
+    leader,
+    logs: await listFilesByZxid(LOGS, "log"),
+    snapshots: await listFilesByZxid(DATA, "snapshot"),
+  };
+}
+
+const parseFileZxid = (file: string) => parseInt(file.split(".").pop() ?? "", 16);
+
+/**
+ * Elects a leader whose logs go back to the ensemble's first transaction; a server that joined late has a snapshot
+ * instead. The other servers are wiped and started one by one, so that they sync from that leader.
+ * @returns the name of the leader
+ */
+async function electLeaderWithAllLogs(): Promise<string> {
+  const names = scene.lab.oldEnsemble.map(({ name }) => name);
+  const logs = await Promise.all(names.map((name) => listFiles(name, `${LOGS}/log.100000001`)));
+  const first = names.find((_, index) => logs[index]?.length === 1) ?? "";
+  const others = names.filter((name) => name !== first);
+  await Promise.all(names.map((name) => scene.runOnHost(name, `${SOURCE_SERVER_SCRIPT} stop`)));
+  await Promise.all(others.map((name) => scene.runOnHost(name, `rm -rf ${DATA} ${LOGS}`)));
+  const begun = [first];
+  await scene.runOnHost(first, `${SOURCE_SERVER_SCRIPT} start`);
+  for (const name of others) {
+    begun.push(name);
+    await scene.runOnHost(name, `${SOURCE_SERVER_SCRIPT} start`);
+    await waitForLabQuorum(scene.lab.oldEnsemble.filter((server) => begun.includes(server.name)));
+  }
+  expect(await scene.findSourceLeader()).toBe(first);
+  return first;
+}
+
+/** Expects that the source has all its data and accepts writes, as if nothing had been tried. */
+async function expectSourceServes(before: Awaited<ReturnType<typeof readTree>>): Promise<void> {
+  expect(await readTree(getSourceConnectString())).toEqual(before);
+  await createZnodes(getSourceConnectString(), "/after", 1);
+}
+
+test("a leader without a snapshot is compacted from its first log, and the target does not keep snapshot.trust.empty", async () => {
+  const leader = await electLeaderWithAllLogs();
+  const before = await readTree(getSourceConnectString());
+  await scene.runOnHost(leader, `rm -f ${DATA}/snapshot.*`);
+
+  expect(await scene.migrate()).toMatchObject({ failed: "" });
+
+  expect(await readTree(getTargetConnectString())).toEqual(before);
+  for (const { name } of scene.newEnsemble) {
+    const traces = await scene.runOnHost(
+      name,
+      "tr '\\0' ' ' < /proc/$(pgrep -f QuorumPeerMain | head -n 1)/cmdline; cat /opt/zookeeper/*/conf/java.env",
+    );
+    expect(traces).not.toContain("trust.empty");
+  }
+});
+
+test("a truncated snapshot is reported and replaced by an older snapshot and its logs, and stray copies are ignored", async () => {
+  const { leader, logs, snapshots } = await writeUntilSeveralSnapshots();
+  const before = await readTree(getSourceConnectString());
+  const [oldest = "", ...between] = snapshots;
+  const newest = between.pop() ?? "";
+  // Stray copies such as an administrator might leave behind, which a server would load if it found them.
+  await scene.runOnHost(
+    leader,
+    `cp ${newest} ${DATA}/snapshot.ffffffffff.bak; cp ${newest} ${DATA}/snapshot.`,
+  );
+  await scene.runOnHost(leader, `rm -f ${between.join(" ")}; truncate -s -100 ${newest}`);
+  expect(logs.filter((log) => parseFileZxid(log) > parseFileZxid(oldest)).length).toBeGreaterThan(1);
+
+  const { output: said, failed } = await scene.migrate();
+
+  expect(failed).toBe("");
+  expect(said).toMatch(new RegExp(`skipped ${newest.split("/").pop()}`));
+  expect(await readTree(getTargetConnectString())).toEqual(before);
+});
+
+test("a truncated log in the middle is refused before the fence, with the file and the gap", async () => {
+  const { leader, logs, snapshots } = await writeUntilSeveralSnapshots();
+  const before = await readTree(getSourceConnectString());
+  const middle = logs.find((log) => parseFileZxid(log) > parseFileZxid(snapshots[0] ?? "")) ?? "";
+  expect(middle).not.toBe(logs[logs.length - 1]);
+  await scene.runOnHost(leader, `rm ${snapshots.slice(1).join(" ")}; truncate -s 2000 ${middle}`);
+
+  const { output: said, failed } = await scene.migrate();
+
+  expect(failed).toContain(`${leader}:/opt/zookeeper/data/`);
+  expect(failed).toMatch(/as the next transaction after 0x[0-9a-f]+ in log\.[0-9a-f]+.*torn or empty/);
+  expect(failed).toContain("Take the files of another server");
+  expect(failed).toContain("the source serves again, untouched");
+  expect(said).not.toContain("freeze the");
+  await expectSourceServes(before);
+});
+
+test("a log that is missing at the end of an epoch is noticed in the other servers' logs", async () => {
+  await writeUntilSeveralSnapshots();
+  // Restarting all servers begins a new epoch in a new log.
+  for (const command of ["stop", "start"])
+    await Promise.all(
+      scene.lab.oldEnsemble.map(({ name }) => scene.runOnHost(name, `${SOURCE_SERVER_SCRIPT} ${command}`)),
+    );
+  await waitForLabQuorum(scene.lab.oldEnsemble);
+  const before = await readTree(getSourceConnectString());
+  const leader = await scene.findSourceLeader();
+  const lastOfEpoch = (await listFiles(leader, `${LOGS}/log.*`)).at(-2) ?? "";
+  const laterSnapshots = (await listFiles(leader, `${DATA}/snapshot.*`)).filter(
+    (snapshot) => parseFileZxid(snapshot) > parseFileZxid(lastOfEpoch) - SNAP_COUNT / 2,
+  );
+  await scene.runOnHost(leader, `rm ${lastOfEpoch} ${laterSnapshots.join(" ")}`);
+
+  const { failed } = await scene.migrate();
+
+  expect(failed).toMatch(
+    new RegExp(`${leader}: found files that continue with a new epoch.*\\[epoch-log-missing\\]`, "s"),
+  );
+  await expectSourceServes(before);
+});
+
+test("existing data on the target is backed up, and a supervisor cannot restart the source servers", async () => {
+  const before = await readTree(getSourceConnectString());
+  const supervise = `while :; do pgrep -x java >/dev/null || ${SOURCE_SERVER_SCRIPT} start; sleep 0.2; done`;
+  for (const { name } of scene.lab.oldEnsemble)
+    await scene.runOnHost(name, 'setsid sh -c "$1" </dev/null >/dev/null 2>&1 &', supervise);
+  await scene.runOnHost(
+    "zk-new2",
+    `mkdir -p ${DATA} ${LOGS} && echo old > ${DATA}/snapshot.ffff00000001 && echo old > ${LOGS}/log.ffff00000002`,
+  );
+
+  expect(await scene.migrate()).toMatchObject({ failed: "" });
+
+  expect(await readTree(getTargetConnectString())).toEqual(before);
+  expect(
+    await listFiles("zk-new2", "/opt/zookeeper/data/version-2.aside-*/snapshot.ffff00000001"),
+  ).toHaveLength(1);
+  expect(await listFiles("zk-new2", "/opt/zookeeper/log/version-2.aside-*/log.ffff00000002")).toHaveLength(1);
+
+  for (const { name } of scene.lab.oldEnsemble)
+    await pollUntil(`${name}: its supervisor has tried`, async () =>
+      /myid file is missing/.test(await scene.runOnHost(name, "cat /var/log/zookeeper/*"))
+        ? undefined
+        : "not yet",
+    );
+  expect(await scene.moveBack()).toMatchObject({ failed: "" });
+  expect(await readTree(getSourceConnectString())).toEqual(before);
+});
+
+test("a source without a leader is refused, with the state of each server", async () => {
+  const leader = await scene.findSourceLeader();
+  const down = scene.lab.oldEnsemble.filter(({ name }) => name !== leader).map(({ name }) => name);
+  await Promise.all(down.map((name) => scene.runOnHost(name, `${SOURCE_SERVER_SCRIPT} stop`)));
+  // Waits for the leader to step down, which takes a few ticks after it loses its followers. Unit tests cover that
+  // window.
+  await pollUntil(`${leader} has lost its lead`, async () => {
+    const modes = await Promise.all(
+      scene.lab.oldEnsemble.filter(({ name }) => name === leader).map((host) => queryServerMode(host)),
+    );
+    return modes.includes("leader") ? "leader" : undefined;
+  });
+
+  const { output: said, failed } = await scene.migrate();
+
+  expect(failed).toContain(
+    "zk-old1, zk-old2, zk-old3: found no single leader: " +
+      scene.lab.oldEnsemble
+        .map(({ name }) => `${name} ${name === leader ? "notServing" : "refused"}`)
+        .join(", "),
+  );
+  expect(failed).toContain("Fix that ensemble first");
+  expect(said).toBe("");
+});
+
+describe("a znode above the default jute.maxbuffer", () => {
+  const BIG_ZNODE_BYTES = 3_000_000;
+
+  beforeEach(async () => {
+    for (const { name } of scene.lab.oldEnsemble) {
+      await scene.runOnHost(
+        name,
+        `echo 'export JVMFLAGS="$JVMFLAGS -Djute.maxbuffer=4194304"' >> /opt/zookeeper-3.4.14/conf/java.env; ${SOURCE_SERVER_SCRIPT} restart`,
+      );
+    }
+    await waitForLabQuorum(scene.lab.oldEnsemble);
+    const client = await connectZooKeeper(
+      { host: createLabHostDialler(scene.lab.oldEnsemble[0]), port: 2181 },
+      {
+        maxRequestBytes: 4_000_000,
+      },
+    );
+    await client.create("/big", Buffer.alloc(BIG_ZNODE_BYTES, "x"));
+    await client.close();
+  });
+
+  test("is refused until the target's limit is raised, and then migrates", async () => {
+    const refused = await scene.migrate();
+    expect(refused.failed).toContain(`/big: found a znode of ${BIG_ZNODE_BYTES} bytes`);
+    expect(refused.failed).toContain("less than jute.maxbuffer of zk-new1,zk-new2,zk-new3");
+    expect(refused.failed).toContain("-Djute.maxbuffer=4194304");
+    expect(refused.failed).toContain("the source serves again, untouched");
+
+    const args = scene.buildArgs(({ target }) => {
+      (target["jvm"] as { flags: string[] }).flags.push("-Djute.maxbuffer=4194304");
+    });
+    await scene.installTarget(args.target);
+    expect(await scene.migrate(args)).toMatchObject({ failed: "" });
+    const client = await connectZooKeeper({ host: createLabHostDialler(scene.newEnsemble[0]), port: 2181 });
+    expect((await client.exists("/big"))?.dataLength).toBe(BIG_ZNODE_BYTES);
+    await client.close();
+  });
+});
+
+test("a rollback to 3.4 needs acceptDataLoss to make TTL and container znodes persistent", async () => {
+  const args = scene.buildArgs((args) => {
+    // Moves by snapshot, because a live rollback cannot replicate TTL and container znodes to 3.4.
+    args["strategy"] = "snapshot";
+    args.target["zooCfg"] = { extendedTypesEnabled: "true" };
+  });
+  await scene.installTarget(args.target);
+  expect(await scene.migrate(args)).toMatchObject({ failed: "" });
+  const client = await connectZooKeeper({ host: createLabHostDialler(scene.newEnsemble[0]), port: 2181 });
+  await client.create2("/lease", Buffer.from("x"), { mode: { ttlMs: 3_600_000 } });
+  await client.create("/box", null, { mode: "container" });
+  await client.create("/box/child", null);
+  await client.create("/kept", Buffer.from("written on the new side"));
+  expect((await scene.moveBack(args)).failed).toContain(
+    "1 connection to the target, and no consumer that it belongs to",
+  );
+  await client.close();
+
+  const refused = await scene.moveBack(args);
+  expect(refused.failed).toContain("found 1 container znode to load, for example /box");
+  expect(refused.failed).toContain("found 1 TTL znode to load, for example /lease");
+  expect(refused.failed).toContain("acceptDataLoss: true");
+  expect(refused.failed).toContain("the target still serves, with all its data");
+  expect(Object.keys(await readTree(getTargetConnectString()))).toContain("/kept");
+
+  expect(await scene.moveBack({ ...args, acceptDataLoss: true })).toMatchObject({ failed: "" });
+  const tree = await readTree(getSourceConnectString());
+  expect(tree).toMatchObject({ "/kept": expect.anything(), "/lease": expect.anything() });
+  // /box must have become persistent. Otherwise 3.4 would delete it as an ephemeral of a dead session, orphaning its
+  // child.
+  expect(tree).toHaveProperty(["/box/child"]);
+  await withZooKeeperSession(getSourceConnectString(), (session) => session.remove("/kept"));
+});
