@@ -55,10 +55,9 @@ export class Invariants {
       ...(await catchErrorAsFinding("left over", async () =>
         waitForNoLeftovers(lab, this.isClientPortForwarded(active) ? listSideServers(lab, "source") : []),
       )),
-      ...(this.subject.args["forwardClientPort"] && active === "source"
-        ? await findForwardingLeftovers(lab)
-        : []
-      ).map((what): ChaosFinding => ({ kind: "left over", what })),
+      ...(this.subject.forwards && active === "source" ? await findForwardingLeftovers(lab) : []).map(
+        (what): ChaosFinding => ({ kind: "left over", what }),
+      ),
     ];
     this.checked = entries.length;
     await this.load.sendCommand("resume");
@@ -75,7 +74,7 @@ export class Invariants {
 
   /** Whether the source hosts forward their client port to the target. */
   private isClientPortForwarded(active: Side): boolean {
-    return active === "target" && this.subject.args["forwardClientPort"] === true;
+    return active === "target" && this.subject.forwards;
   }
 
   private async waitUntilOtherSideIsUnused(active: Side): Promise<void> {

@@ -100,7 +100,7 @@ function parsePositiveInteger(value: string): number {
 
 void new Command("chaos")
   .addOption(
-    new Option("--scenario <name>", "what is moved; clickhouse has the default strategy")
+    new Option("--scenario <name>", "what is moved; clickhouse has the default options")
       .choices(Object.keys(SCENARIO_SUBJECTS))
       .default("clickhouse"),
   )

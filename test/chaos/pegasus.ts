@@ -25,6 +25,7 @@ export function createPegasusSubject(lab: Lab, method: PegasusMethod): Subject {
     configs: cluster.metas.map(({ name }) => ({ host: name, path: PEGASUS_CONFIG })),
     intendedTexts: CONFIG_VERSIONS[method],
     movesAll: false,
+    forwards: false,
     load: { inserts: 0, znodes: 10 },
     waitUntilConsumersHealthy: async (active) => {
       await cluster.readStateOnceHealthy();

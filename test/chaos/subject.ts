@@ -24,6 +24,8 @@ export interface Subject {
    * source.
    */
   readonly movesAll: boolean;
+  /** Whether the source hosts must forward their client port after a migration. */
+  readonly forwards: boolean;
   readonly load: LoadOptions;
   /**
    * Waits until the consumers work on the `active` ensemble. May also write consumer-specific data, such as a Pegasus

@@ -6,12 +6,11 @@ import { BRIDGE_ADDRESS } from "../lab/layout";
 import { createPegasusSubject } from "./pegasus";
 import { listAddresses, type Subject } from "./subject";
 
-/** The subjects of each scenario. `clickhouse` has the default strategy and version. Pegasus has one for each method. */
+/** The subjects of each scenario. `clickhouse` has the default options and version. Pegasus has one for each method. */
 export const SCENARIO_SUBJECTS = {
   clickhouse: ["clickhouse"],
-  live: ["clickhouse live"],
   snapshot: ["clickhouse snapshot"],
-  forwarding: ["clickhouse forwarding"],
+  unforwarded: ["clickhouse unforwarded"],
   tls: ["clickhouse tls"],
   "clickhouse-18.16": ["clickhouse 18.16"],
   pegasus: ["pegasus copy", "pegasus recover"],
@@ -29,14 +28,14 @@ export function createSubject(lab: Lab, name: SubjectName): Subject {
   switch (name) {
     case "clickhouse":
     case "clickhouse 18.16":
-      return createClickHouseSubject(lab);
-    case "clickhouse live":
+      return createClickHouseSubject(lab, { forwards: true });
     case "clickhouse tls":
-      return createClickHouseSubject(lab, { strategy: "live" });
+      // The new servers' certificates do not name the old hosts, so `auto` cannot forward.
+      return createClickHouseSubject(lab, { forwards: false, options: { strategy: "live" } });
     case "clickhouse snapshot":
-      return createClickHouseSubject(lab, { strategy: "snapshot" });
-    case "clickhouse forwarding":
-      return createClickHouseSubject(lab, { forwardClientPort: true });
+      return createClickHouseSubject(lab, { forwards: false, options: { strategy: "snapshot" } });
+    case "clickhouse unforwarded":
+      return createClickHouseSubject(lab, { forwards: false, options: { forwardClientPort: false } });
     case "pegasus copy":
       return createPegasusSubject(lab, "copy");
     case "pegasus recover":
@@ -44,14 +43,18 @@ export function createSubject(lab: Lab, name: SubjectName): Subject {
   }
 }
 
-function createClickHouseSubject(lab: Lab, overrides: object = {}): Subject {
+function createClickHouseSubject(
+  lab: Lab,
+  { forwards, options }: { forwards: boolean; options?: object },
+): Subject {
   return {
     lab,
-    args: { ...buildLabArguments(lab.inventory, { withLoad: true }), ...overrides },
+    args: { ...buildLabArguments(lab.inventory, { withLoad: true }), ...options },
     clients: [...listAddresses(lab.clickhouse), BRIDGE_ADDRESS],
     configs: lab.clickhouse.map(({ name }) => ({ host: name, path: METRIKA_XML })),
     intendedTexts: 2,
     movesAll: true,
+    forwards,
     load: { inserts: 1, znodes: 5 },
     waitUntilConsumersHealthy: () => waitForWritableTables(lab.clickhouse),
   };

@@ -17,7 +17,7 @@ export interface Ensemble {
 
 /**
  * Builds the stack's configuration, adds the SSH login to every host and flattens `options`, as stacks/configuration.ts
- * does. `forwardClientPort` is false, so a test of forwarding has to set it.
+ * does.
  */
 export function buildLabArguments(inventory: Inventory, options: StackOptions = {}): Arguments {
   const {
@@ -28,7 +28,7 @@ export function buildLabArguments(inventory: Inventory, options: StackOptions = 
     ssh: { readonly user: string; readonly privateKeyFile: string };
     options?: Record<string, unknown>;
   };
-  const args: Arguments = { forwardClientPort: false, ...rest, ...extraOptions };
+  const args: Arguments = { ...rest, ...extraOptions };
   // Keep `perDialTimeout` short, because the fault tests wait that long for each host that is off. It still allows a
   // handshake on a busy machine.
   const login = {

@@ -57,7 +57,7 @@ export interface StackOptions {
    */
   readonly withLoad?: boolean;
   /**
-   * Leaves `rehearseRollback` at the product's default. Most tests turn it off, because it restarts a JVM in every migration.
+   * Leaves `rehearseRollback` at the product's default. Every test through Pulumi does; fault loops save the JVM restart.
    * @default false
    */
   readonly rehearses?: boolean;

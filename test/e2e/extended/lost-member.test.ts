@@ -14,7 +14,7 @@ import { useStage } from "../harness/stage";
 
 const DEAD = "zk-old2";
 
-const stage = useStage({ znodes: 200, forwards: true, systemd: true });
+const stage = useStage({ znodes: 200, systemd: true });
 
 let dead: HostSpec;
 beforeAll(async () => {

@@ -16,7 +16,7 @@ import { expectSuccess } from "../harness/expect";
 import { useStage } from "../harness/stage";
 
 describe("on hosts like CentOS 7", () => {
-  const stage = useStage({ scenario: "zookeeper", systemd: true, oldHosts: true, forwards: true });
+  const stage = useStage({ scenario: "zookeeper", systemd: true, oldHosts: true });
   let writer: SessionWriter;
 
   const listWholeHostSyncs = (hosts: readonly { name: string }[]) =>

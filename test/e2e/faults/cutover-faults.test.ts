@@ -49,12 +49,7 @@ const runOnHosts = (names: readonly string[], script: string) =>
 
 function buildArgs(to: ActiveSide): MigrationArgs {
   return scene.buildArgs((input) => {
-    Object.assign(input, {
-      active: to,
-      forwardClientPort: true,
-      acceptForeignClients: true,
-      rehearseRollback: false,
-    });
+    Object.assign(input, { active: to, acceptForeignClients: true });
     for (const { connection } of [input.source, input.target].flatMap(({ hosts }) => Object.values(hosts)))
       Object.assign(connection, { dialErrorLimit: 2, perDialTimeout: 5 });
   });

@@ -6,13 +6,17 @@ import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import type { SceneStrategy } from "../direct/scene";
 import { BROKEN_TARGET_FAULTS } from "./broken-target";
 import { DEAD_HOST_ROLLBACK_FAULTS, DEAD_HOST_MIGRATION_FAULTS } from "./dead-host";
-import { MIGRATION_FAULTS } from "./forward";
-import { useFaultScene } from "./scene";
+import { MIGRATION_FAULTS } from "./migration-faults";
+import { useFaultScene, type FaultScenarios } from "./scene";
 
-const migrationFaults = Object.entries({ ...DEAD_HOST_MIGRATION_FAULTS, ...MIGRATION_FAULTS });
-const rollbackFaults = Object.entries({ ...BROKEN_TARGET_FAULTS, ...DEAD_HOST_ROLLBACK_FAULTS });
+const ALL_FAULTS: Readonly<Record<"migration" | "rollback", FaultScenarios>> = {
+  migration: { ...DEAD_HOST_MIGRATION_FAULTS, ...MIGRATION_FAULTS },
+  rollback: { ...BROKEN_TARGET_FAULTS, ...DEAD_HOST_ROLLBACK_FAULTS },
+};
 
-export function registerRoundTripFaultTests(strategy: SceneStrategy): void {
+export function registerRoundTripFaultTests(strategy: SceneStrategy, faults = ALL_FAULTS): void {
+  const migrationFaults = Object.entries(faults.migration);
+  const rollbackFaults = Object.entries(faults.rollback);
   const getScene = useFaultScene(strategy);
   afterEach(() => Promise.all(getScene().lab.specs.map(({ name }) => getScene().lab.host(name).start())));
 

@@ -104,6 +104,8 @@ export class FaultScene extends Scene {
   async expectSideHasAllZnodes(side: ActiveSide): Promise<void> {
     const { old, new: target } = this.lab.inventory;
     expect(await readTree(side === "target" ? target : old)).toEqual(this.expected);
+    // A live migration forwards by default, so a silent fallback would leave the old addresses dead.
+    if (side === "target" && !this.strategy) expect(await readTree(old)).toEqual(this.expected);
   }
 
   rollBackAcceptingLoss(): Promise<CapturedRun> {

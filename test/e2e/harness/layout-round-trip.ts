@@ -52,7 +52,7 @@ export function testLayoutRoundTrip(
 
     const settings = [
       `reports=${stage.pulumi.reports}`,
-      forwards ? "options.forwardClientPort=true" : "options.acceptForeignClients=true",
+      ...(forwards ? [] : ["options.acceptForeignClients=true"]),
       "target.jvm.initialHeap=256m",
       "target.jvm.maxHeap=768m",
     ];

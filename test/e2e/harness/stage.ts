@@ -38,16 +38,11 @@ export interface StageOptions
   readonly metrics?: boolean;
   /** Forces the migration strategy, for tests that depend on its steps. @default the provider's default */
   readonly strategy?: "snapshot";
-  /** Whether `forwardClientPort` keeps its default, `auto`. @default it is false, so consumers are repointed at once */
-  readonly forwards?: boolean;
 }
 
 /** Registers the hooks that boot and shut down the fixture. Call it at the top level of a test file. */
-export function useStage({ metrics = false, strategy, forwards, ...options }: StageOptions = {}): Stage {
-  const stage = new Stage(metrics, {
-    ...(strategy && { strategy }),
-    ...(!forwards && { forwardClientPort: false }),
-  });
+export function useStage({ metrics = false, strategy, ...options }: StageOptions = {}): Stage {
+  const stage = new Stage(metrics, { ...(strategy && { strategy }) });
   process.env.NODE_OPTIONS = `${process.env.NODE_OPTIONS ?? ""} --require "${require.resolve("./code-cache.cjs")}"`;
   beforeAll(() => stage.boot({ znodes: 500, ...options }));
   afterAll(() => stage.shutDown());
@@ -99,7 +94,9 @@ export class Stage {
   }
 
   buildConfig(options: StackOptions = {}): StackConfig {
-    const stackSettings = structuredClone(buildStackConfig(this.lab.inventory, options));
+    const stackSettings = structuredClone(
+      buildStackConfig(this.lab.inventory, { rehearses: true, ...options }),
+    );
     if (!this.metrics) Object.assign(stackSettings["target"] as object, { metrics: false });
     return {
       ...stackSettings,

@@ -18,10 +18,8 @@ let witness: SessionWriter | undefined;
 afterAll(() => witness?.end());
 
 test("after finalizing, the stack needs only its target", async () => {
-  const options = { forwardClientPort: false };
-  stage.configure((config) => Object.assign(config, { options }));
   expectSuccess(await stage.pulumi.up());
-  stage.configure((config) => Object.assign(config, { options, finalized: true }));
+  stage.configure((config) => Object.assign(config, { finalized: true }));
   expectSuccess(await stage.pulumi.up());
   for (const { name } of stage.old) await stage.lab.host(name).kill();
   witness = await SessionWriter.start(stage.lab.inventory.new, { keep: 5000 });

@@ -14,7 +14,7 @@ import { useStage } from "../harness/stage";
 
 const LOCK = "/lock";
 
-const stage = useStage({ scenario: "zookeeper", znodes: 50, forwards: true });
+const stage = useStage({ scenario: "zookeeper", znodes: 50 });
 
 let client: ZooKeeperSession;
 beforeAll(async () => {

@@ -56,7 +56,7 @@ describe.each(LABS)("%s, to %s", (kind, targetVersion) => {
       delete target.secretSettings;
       delete target.files[SECRET_FILE[kind].replace(".", "-")];
       for (const { name } of stage.new) target.files[name] = { path, hosts: [name] };
-      config.options = { ...config.options, strategy: "live", acceptForeignClients: true };
+      config.options = { ...config.options, acceptForeignClients: true };
     });
     for (const key of passwords)
       setPulumiConfigSecret(stage, `target.secretSettings["${key}"]`, security.password);
@@ -76,6 +76,7 @@ describe.each(LABS)("%s, to %s", (kind, targetVersion) => {
       }),
     );
     const up = expectSuccess(await pulumi.up());
+    expect(up).toMatch(/replicate from zk-old\d until caught up/);
     console.log(/DONE.*/.exec(up)?.[0]);
     await expectAuthenticatedSessionIntact(lab, client);
     expect(await getUnauthenticatedReadError(stage.new[0]!)).toContain("NoAuth");

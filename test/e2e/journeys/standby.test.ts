@@ -12,9 +12,9 @@ import { pollUntil } from "../../lab/wait";
 import { expectSuccess } from "../harness/expect";
 import { useStage } from "../harness/stage";
 
-const stage = useStage({ forwards: true, sourceSettings: ["snapCount=100"] });
+const stage = useStage({ sourceSettings: ["snapCount=100"] });
 const setActiveSide = (active: "source" | "target") =>
-  stage.configure((config) => (config["active"] = active), { withLoad: true, rehearses: true });
+  stage.configure((config) => (config["active"] = active), { withLoad: true });
 
 let load: Load;
 let standby: StandbyProcess;
@@ -50,7 +50,6 @@ test("it lets another run have the lock, and then continues without a new copy",
   const printed = standby.output.length;
   stage.configure((config) => Object.assign(config, { active: "source", onCall: [{ name: "Li Wei" }] }), {
     withLoad: true,
-    rehearses: true,
   });
   expectSuccess(await stage.pulumi.up());
   await standby.waitUntilReady({ times: 2 });
@@ -126,7 +125,7 @@ test("if the whole target dies, the rollback keeps what the standby has replicat
   stage.configure(
     (config) =>
       Object.assign(config, { active: "source", options: { ...config.options, acceptDataLoss: true } }),
-    { withLoad: true, rehearses: true },
+    { withLoad: true },
   );
   expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the source is active/);
   await stage.expectNoWritesLost("old");

@@ -8,7 +8,7 @@ import { expectSuccess } from "../harness/expect";
 import { createMigrationHold, WAIT_WHILE_HELD } from "../harness/hold";
 import { useStage } from "../harness/stage";
 
-const stage = useStage({ forwards: true });
+const stage = useStage();
 
 test("if up is killed while writes are paused, the next up resumes and loses no acknowledged write", async () => {
   stage.configure(
@@ -16,7 +16,7 @@ test("if up is killed while writes are paused, the next up resumes and loses no 
       const { clickhouse } = config["consumers"] as { clickhouse: { writers: { pause: object[] } } };
       clickhouse.writers.pause.push({ run: WAIT_WHILE_HELD, on: "ck1" });
     },
-    { withLoad: true, rehearses: true },
+    { withLoad: true },
   );
   await stage.startLoad();
   const hold = await createMigrationHold(stage.lab, [{ name: "ck1" }]);
