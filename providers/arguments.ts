@@ -776,11 +776,6 @@ export interface Migration {
    */
   readonly consumers?: Readonly<Record<string, ClickHouse | Pegasus | Kafka | GenericConsumer>> | readonly (ClickHouse | Pegasus | Kafka | GenericConsumer)[];
   /**
-   * How writes are stopped: stopSource stops the old ensemble, consumersOnly leaves it running for others.
-   * @default "stopSource"
-   */
-  readonly fence?: "stopSource" | "consumersOnly";
-  /**
    * Whether the rollback is closed.
    * @default false
    */

@@ -29,7 +29,10 @@ export function toArgumentProblems(schema: z.ZodType, value: unknown, issue: Iss
   const location = issue.path.reduce(getChildLocation, { schema, value, where: "" });
   switch (issue.code) {
     case "unrecognized_keys":
-      return issue.keys.map((key) => checkRenamed(location, key) ?? unknownArgumentProblem(location, key));
+      return issue.keys.map(
+        (key) =>
+          checkRenamed(location, key) ?? checkRemoved(location, key) ?? unknownArgumentProblem(location, key),
+      );
     case "invalid_union":
       return describeUnionIssue(location, issue, (deeper) => toArgumentProblems(schema, value, deeper));
     case "invalid_value":
@@ -106,9 +109,29 @@ function suggestFix({ value, where }: ArgumentLocation, wanted: unknown): string
   return `Correct ${where || "them"}.`;
 }
 
-function checkRenamed({ schema, value, where }: ArgumentLocation, key: string): Problem | undefined {
+function listFields({ schema, value }: ArgumentLocation): [string, unknown][] {
   const resolved = resolveSchema(schema, value);
-  const fields = Object.entries<unknown>(resolved instanceof z.ZodObject ? resolved.shape : {});
+  return Object.entries<unknown>(resolved instanceof z.ZodObject ? resolved.shape : {});
+}
+
+function checkRemoved(location: ArgumentLocation, key: string): Problem | undefined {
+  const removed = listFields(location)
+    .map(([, field]) => getFieldMetadata(field).supersedes)
+    .find((superseded) => superseded?.key === key);
+  if (!removed) return undefined;
+  return {
+    // @cause The argument existed in an earlier release.
+    // @remedy Remove it. The message says what replaces it.
+    code: "argument-removed",
+    where: getChildLocation(location, key).where,
+    found: "an argument that was removed",
+    expected: "no such argument",
+    fix: removed.fix,
+  };
+}
+
+function checkRenamed(location: ArgumentLocation, key: string): Problem | undefined {
+  const fields = listFields(location);
   const [name, field] = fields.find(([, inner]) => getFieldMetadata(inner).renamedFrom?.key === key) ?? [];
   if (name === undefined) return undefined;
   const conversion = getFieldMetadata(field).renamedFrom?.conversion ?? "and keep its value";
@@ -116,7 +139,7 @@ function checkRenamed({ schema, value, where }: ArgumentLocation, key: string): 
     // @cause The argument has another name than in an earlier release.
     // @remedy Rename it as the message says.
     code: "argument-renamed",
-    where: where === "" ? key : `${where}.${key}`,
+    where: getChildLocation(location, key).where,
     found: "an argument that was renamed",
     expected: name,
     fix: `Rename it to ${name}, ${conversion}.`,

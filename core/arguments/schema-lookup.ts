@@ -15,6 +15,8 @@ export interface FieldMetadata {
   readonly secret?: boolean;
   /** The field's name in an earlier release, which is refused, and how to convert its value if that has changed too. */
   readonly renamedFrom?: { readonly key: string; readonly conversion?: string };
+  /** A sibling of the field in an earlier release, which is refused, and what to do instead. */
+  readonly supersedes?: { readonly key: string; readonly fix: string };
   /** The name of the field's type in the generated SDKs. */
   readonly title?: string;
   /**

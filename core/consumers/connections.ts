@@ -11,13 +11,13 @@ import { isLoopback, readOwnAddresses, resolveServers, splitHostAndPort } from "
 export type Sides = Readonly<Record<"from" | "to", Pick<Ensemble, "addresses">>>;
 
 /** The canonical form of every loopback address. */
-export const LOOPBACK = "127.0.0.1";
+const LOOPBACK = "127.0.0.1";
 
 /**
  * Returns a function that lists every `host:port` by which a program on `host` may know a server: the given name, its
  * resolved addresses, and {@link LOOPBACK} if the server runs on the same host.
  */
-export async function createAliasResolver(
+async function createAliasResolver(
   host: Host,
   servers: readonly string[],
 ): Promise<(server: string) => readonly string[]> {

@@ -12,7 +12,7 @@ import { formatOperation, isStandbyOperation } from "./operation";
 import type { JsonObject, Plan, Step } from "./step";
 import { listSteps } from "./step";
 import type { StepDescriber, StoredPlan } from "./stored-plan";
-import { JOURNAL_FORMAT, fromStoredPlan, toStoredPlan } from "./stored-plan";
+import { type PREVIOUS_JOURNAL_FORMAT, JOURNAL_FORMAT, fromStoredPlan, toStoredPlan } from "./stored-plan";
 
 export type Entry = {
   /** The id of the run that the entry belongs to. Every run starts with a `begin` entry, and a standby gets a second. */
@@ -24,7 +24,7 @@ export type Entry = {
 } & (
   | {
       readonly event: "begin";
-      readonly format: typeof JOURNAL_FORMAT;
+      readonly format: typeof JOURNAL_FORMAT | typeof PREVIOUS_JOURNAL_FORMAT;
       readonly owner: string;
       readonly plan: StoredPlan;
       /** The number of earlier runs. Runs are ordered by this number because clocks may be wrong. */

@@ -1,5 +1,6 @@
 /** The single refusal for a journal or Pulumi state that another release wrote in a different format. */
-import { defineProblem } from "./errors";
+import { defineProblem, type Problem } from "./errors";
+import { JOURNAL_FORMAT } from "./stored-plan";
 
 interface StoredFormat {
   readonly where: string;
@@ -21,9 +22,22 @@ export const unsupportedFormatProblem = defineProblem(
     found: `${found}, written by another release of pulumi-zookeeper`,
     expected,
     fix:
-      "Nothing was changed. Install the release that wrote it. To change releases, first use that release to finalize or " +
+      "Nothing was changed. Install the release that wrote it. A migration in journal format 3 (0.4.0) only has to be " +
+      "finalized with that release. To change releases otherwise, first use that release to finalize or " +
       "roll back the migration, and then to run pulumi destroy. (A stack with an ensemble but no migration must stay on its " +
       `release, because destroy would remove the ensemble.) Afterwards, move ${journalDirectory} out of ` +
       "/var/lib/pulumi-zookeeper on every host. If nobody has used another release here, the entry is forged: see SECURITY.md.",
   }),
 );
+
+export function unsupportedJournalProblem(
+  { run, format }: { readonly run: string; readonly format: number },
+  journalDirectory: string,
+): Problem {
+  return unsupportedFormatProblem({
+    where: `${journalDirectory}/journal.jsonl`,
+    found: `the run ${run} in journal format ${format}`,
+    expected: `format ${JOURNAL_FORMAT}`,
+    journalDirectory,
+  });
+}

@@ -89,15 +89,10 @@ export function readSockets(host: Host, filter: SocketFilter): Promise<SocketTab
   });
 }
 
-/** The users that own the listening sockets on the port, on any address. */
-export async function findListeningUids({ host, port }: Endpoint<Host>): Promise<number[]> {
-  const { sockets } = await readSockets(host, { states: ["listening"], ownPorts: [port] });
-  return [...new Set(sockets.map(({ uid }) => uid))];
-}
-
 /** Whether a process listens on the port, on any address. */
-export async function isListening(endpoint: Endpoint<Host>): Promise<boolean> {
-  return (await findListeningUids(endpoint)).length > 0;
+export async function isListening({ host, port }: Endpoint<Host>): Promise<boolean> {
+  const { sockets } = await readSockets(host, { states: ["listening"], ownPorts: [port] });
+  return sockets.length > 0;
 }
 
 /** Finds the lowest port, starting at `first`, that no process listens on. */

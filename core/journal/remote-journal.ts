@@ -21,6 +21,7 @@ import type { IsTrusted, JournalLine } from "./copy-policy";
 import { canCopyLine, TRUSTS_NO_PLAN } from "./copy-policy";
 import { getMigrationDirectory } from "./state-directory";
 import { isQuorum } from "./quorum";
+import { requireSupportedMoves } from "./previous-format";
 
 /** How long an urgent append waits for the other hosts once a majority has synced it. They still get it, in order. */
 const URGENT_GRACE_MS = 5;
@@ -53,7 +54,9 @@ export class RemoteJournal implements JournalStore {
   }
 
   async read(): Promise<readonly Entry[]> {
-    return parseJournals(await this.readCopies(), this.directory);
+    const entries = parseJournals(await this.readCopies(), this.directory);
+    requireSupportedMoves(entries, this.directory);
+    return entries;
   }
 
   /**
@@ -69,6 +72,8 @@ export class RemoteJournal implements JournalStore {
       const holders = held.map((own) => own?.has(text) === true);
       return entry ? [{ text, entry, counts: isQuorum(holders, this.sourceHosts) }] : [];
     });
+    const entries = lines.map(({ entry }) => entry);
+    requireSupportedMoves(entries, this.directory);
     const copied = lines
       .filter(({ text }) => held.some((own) => own?.has(text) === false))
       .filter((line) => canCopyLine(line, lines, isTrusted))
@@ -77,7 +82,7 @@ export class RemoteJournal implements JournalStore {
       const own = held[index];
       return own ? [[name, copied.filter((text) => !own.has(text))] as const] : [];
     });
-    return { entries: lines.map(({ entry }) => entry), missed: new Map(missed) };
+    return { entries, missed: new Map(missed) };
   }
 
   /** Writes the missing lines to each host. @throws MigrationError when it cannot write to a majority of the hosts */

@@ -10,7 +10,7 @@ import { Refusal, type Problem } from "../engine/errors";
 /**
  * - `serving`: clients use it, and everything is watched.
  * - `idle`: it runs and must be healthy, but must have no clients (the new side before the cutover).
- * - `stopped`: it must not run (the source after the cutover, with `fence: "stopSource"`).
+ * - `stopped`: it must not run (the source after a move of the whole ensemble).
  */
 export type Role = "serving" | "idle" | "stopped";
 

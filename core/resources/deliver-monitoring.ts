@@ -25,6 +25,7 @@ import { getRequestedRoute } from "../migration/state/route";
 import type { Caller } from "../migration/session/progress";
 import { withRuntime } from "../migration/session/runtime";
 import { discoverMigration } from "../migration/session/discover";
+import { movesWholeEnsemble } from "../engine/route";
 
 export function getMonitoringId({ migration }: MonitoringArguments): string {
   return `${getMigrationId(migration)}-monitoring`;
@@ -144,7 +145,7 @@ function getMonitoringRoles(
 ): Record<ActiveSide, Role> {
   if (active === "source") return { source: "serving", target: "idle" };
   return {
-    source: getRequestedRoute(migration, active).fromKeepsServing ? "serving" : "stopped",
+    source: movesWholeEnsemble(getRequestedRoute(migration, active)) ? "stopped" : "serving",
     target: "serving",
   };
 }

@@ -14,6 +14,7 @@ import { readArguments } from "../arguments/read";
 import { createCaller } from "../migration/session/progress";
 import { formatStatus } from "../migration/session/status";
 import { isDeepStrictEqual } from "node:util";
+import { isMap } from "../arguments/schema-lookup";
 
 export type Properties = Readonly<Record<string, unknown>>;
 
@@ -186,22 +187,32 @@ export function toPartialFailure(error: unknown, id: string, inputs: Properties)
 export function withSchemaCheck(lifecycle: Lifecycle): Lifecycle {
   return {
     ...lifecycle,
-    diff: async (id, olds, news) => lifecycle.diff(id, requireSupportedSchemaVersion(olds), news),
-    update: async (id, olds, news) => lifecycle.update(id, requireSupportedSchemaVersion(olds), news),
-    read: async (id, props) => lifecycle.read(id, requireSupportedSchemaVersion(props)),
-    delete: async (id, props) => lifecycle.delete(id, requireSupportedSchemaVersion(props)),
+    check: async (olds, news) => lifecycle.check(omitRemovedArguments(olds), news),
+    diff: async (id, olds, news) => lifecycle.diff(id, readStoredState(olds), news),
+    update: async (id, olds, news) => lifecycle.update(id, readStoredState(olds), news),
+    read: async (id, props) => lifecycle.read(id, readStoredState(props)),
+    delete: async (id, props) => lifecycle.delete(id, readStoredState(props)),
   };
 }
 
-function requireSupportedSchemaVersion(state: Properties): Properties {
+function readStoredState(state: Properties): Properties {
   const version = state["schemaVersion"];
-  if (version === undefined || version === SCHEMA_VERSION) return state;
+  if (version === undefined || version === SCHEMA_VERSION) return omitRemovedArguments(state);
   const problem = unsupportedFormatProblem({
     where: "the stack's state",
     found: `schema version ${JSON.stringify(version)}`,
     expected: `version ${SCHEMA_VERSION}`,
   });
   throw stripStackTrace(new Refusal([problem]));
+}
+
+/**
+ * Drops the migration's `fence`, which a state of 0.4.0 may contain. Its value no longer matters: a finalized migration never
+ * contacts its source, and the journal of any other is refused.
+ */
+function omitRemovedArguments({ fence: _fence, ...state }: Properties): Properties {
+  const { migration } = state;
+  return isMap(migration) ? { ...state, migration: omitRemovedArguments(migration) } : state;
 }
 
 /** Transforms the outputs of a create or update, or the partial state that its failure carries. */

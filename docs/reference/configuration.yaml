@@ -195,7 +195,6 @@ config:
   # Migration options.
   pulumi-zookeeper:options:
     strategy: auto # or `live`, or `snapshot`; see docs/concepts/how-it-works.md. For Pegasus: { kind: tree, roots: [/pegasus/onebox] } or { kind: none }
-    fence: stopSource # `consumersOnly`: the source keeps serving other clients
     onFailure: stop # `rollBack`: if a consumer or check fails after the move, roll back at once
     maxPauseSeconds: 3 # a live cutover that takes longer is aborted, and the source resumes
     forwardClientPort: auto # where possible, the old addresses keep working for every client; see docs/guides/forwarding.md

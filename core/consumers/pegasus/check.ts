@@ -61,7 +61,7 @@ const rollingNeedsForwardingProblem = defineProblem(
 /** Refuses to repoint metas that were declared only after the move, and have kept working on the ensemble that it left. */
 function checkNotLeftBehind({ consumer, facts, route }: PegasusMove): Problem[] {
   const { unfencedMove, leftHasNewest } = facts;
-  if (unfencedMove?.to !== route.to || !unfencedMove.fromKeepsServing || !leftHasNewest) return [];
+  if (unfencedMove?.to !== route.to || movesWholeEnsemble(unfencedMove) || !leftHasNewest) return [];
   return [
     {
       code: "pegasus-declared-after-move",
@@ -79,7 +79,7 @@ function checkNotLeftBehind({ consumer, facts, route }: PegasusMove): Problem[] 
  * second cluster there, and restarting it would silently discard the changes that it has accepted.
  */
 function checkNoStrayMetas({ consumer, facts, route, staleHosts }: PegasusMove): Problem[] {
-  if (!staleHosts || !route.fromKeepsServing || consumer.acceptLost) return [];
+  if (!staleHosts || movesWholeEnsemble(route) || consumer.acceptLost) return [];
   return (facts.strayMetas ?? []).map((name) => ({
     code: "pegasus-meta-on-abandoned-ensemble",
     where: name,

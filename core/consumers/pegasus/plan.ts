@@ -190,7 +190,7 @@ function needsRecovery({ consumer, facts }: PegasusMove): boolean {
  * servers' data.
  */
 function canCopyBeOutdated({ consumer, route }: PegasusMove): boolean {
-  return consumer.method !== "recover" && route.fromKeepsServing;
+  return consumer.method !== "recover" && !movesWholeEnsemble(route);
 }
 
 /** Returns the metas with the primary first. The primary is the current leader or, if no meta runs, the last leader. */

@@ -295,8 +295,8 @@ const notLiveProblem = defineProblem("standby-not-possible", (to: ActiveSide) =>
   where: "standby",
   found:
     to === "target"
-      ? "a strategy or fence that rules out a live migration"
+      ? "a strategy that rules out a live migration"
       : "a migration that was moved by snapshot, a target without a leader, a host that cannot be reached, or a source that is standalone or has a quorum login",
-  expected: "strategy live or auto, fence stopSource, an active ensemble that serves, and all hosts",
+  expected: "strategy live or auto, an active ensemble that serves, and all hosts",
   fix: `The move also works without a standby, and then copies the data first: ${formatActivateCommand(to)}`,
 }));

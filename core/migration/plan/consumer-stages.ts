@@ -3,7 +3,7 @@ import type { ConsumerMove, ConsumerState } from "../../consumers/driver";
 import { getConsumerDriver } from "../../consumers/drivers";
 import { sortForStopping } from "../../consumers/order";
 import { commandSteps } from "../../consumers/steps/command";
-import type { Route } from "../../engine/route";
+import { movesWholeEnsemble, type Route } from "../../engine/route";
 import { buildStages, listSteps, type Stage, type Step } from "../../engine/step";
 import { checkFencedStep } from "../../zookeeper/steps/fence/check-fenced";
 import { awaitWritersDisconnectedStep } from "../../zookeeper/steps/fence/await-writers-disconnected";
@@ -60,9 +60,9 @@ function stripUndo(stages: readonly Stage[]): Stage[] {
 export function planRepointStages(args: MigrationArgs, state: ConsumerState, route: Route): Stage[] {
   const move = buildConsumerMove(args, state, route);
   const stages = getConsumerDriver(state.consumer).planRepoint(move);
-  const guard = route.fromKeepsServing
-    ? []
-    : [checkFencedStep(move.from, findLastStepNeedingFence(stages)?.id)];
+  const guard = movesWholeEnsemble(route)
+    ? [checkFencedStep(move.from, findLastStepNeedingFence(stages)?.id)]
+    : [];
   const resumes = state.staleHosts ? [] : commandSteps(move, "resume");
   const resumeAt = stages.findLastIndex(({ phase }) => phase === "release") + 1 || stages.length;
   return [

@@ -27,7 +27,7 @@ export function planRollbackOffline(
   forward?: Route,
 ): Plan {
   const route = chooseRollbackRoute(args, forward);
-  const move = planRoute(args, route, { consumers, mayForward: forward?.forwards });
+  const move = planRoute(args, route, { consumers, mayForward: forward?.forwards || undefined });
   const release = consumers.flatMap((state) => planRepointStages(args, state, route));
   return { ...move, stages: [...move.stages, ...release] };
 }

@@ -17,7 +17,7 @@ import type { MigrationContext } from "../state/context";
 import type { History } from "../state/history";
 import { getConsumerDriver } from "../../consumers/drivers";
 import { buildConsumerMove, isForwardedDuringMove, listClientHosts } from "../state/consumers";
-import { findMigrationRoute, getRequestedRoute } from "../state/route";
+import { findMigrationRoute } from "../state/route";
 import { testPortForwarding } from "../../zookeeper/steps/forwarding/try-forwarding";
 import { findReplicationBlocker } from "./check-live";
 import { checkReservedAddress } from "./check-reserved-address";
@@ -71,7 +71,7 @@ const unknownCertificatesProblem = defineProblem("rollback-forwarding-tls", (con
 
 /** Whether a consumer is stopped for the move and cannot report its sessions, which the cutover must end. */
 function needsConsToFindSessions(args: MigrationArgs): boolean {
-  const route: Route = { ...getRequestedRoute(args, "target"), forwards: true };
+  const route: Route = { to: "target", strategy: "live", forwards: true };
   return args.consumers.some(
     (consumer) =>
       !getConsumerDriver(consumer).listSessions &&
@@ -96,7 +96,7 @@ export function checkForwardingRoute({ forwardClientPort }: MigrationArgs, route
       where: "forwardClientPort",
       found: `true, with a move by ${route.strategy}`,
       expected: "a live move, since no other keeps the clients' sessions",
-      fix: "Set strategy: live and fence: stopSource. If that cannot be, the preview then says why.",
+      fix: "Set strategy: live. If that cannot be, the preview then says why.",
     },
   ];
 }

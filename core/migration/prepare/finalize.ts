@@ -18,6 +18,7 @@ import { markFinalizedStep } from "../../zookeeper/steps/finalize/mark-finalized
 import type { Row } from "../../report/model";
 import { removeForwardingStep } from "../../zookeeper/steps/forwarding/steps";
 import { checkNoForwardedClients, listForwardedClients } from "../preflight/forwarding";
+import { movesWholeEnsemble } from "../../engine/route";
 
 const OCCASIONAL_CLIENTS_WARNING =
   "clients that connect only occasionally, such as HBase clients and scheduled jobs, may not have been seen. " +
@@ -90,7 +91,7 @@ async function checkSourceCleanUpSafe(context: MigrationContext): Promise<Proble
 /** @param history absent for an offline plan */
 export function planFinalize(args: MigrationArgs, history?: History): Plan {
   const isStopped =
-    !getRequestedRoute(args, "target").fromKeepsServing && (!history || hasStoppedSource(history));
+    movesWholeEnsemble(getRequestedRoute(args, "target")) && (!history || hasStoppedSource(history));
   const route = history ? findMigrationRoute(history) : getRequestedRoute(args, "target");
   const target = toEnsemble("target", args.target);
   const source = toEnsemble("source", args.source);

@@ -65,7 +65,7 @@ export async function observeMigrationFacts(
     observeSettings(source, ensemble),
     findCrossReferences(runtime, ensemble, target),
     checkUserCommands(runtime, args),
-    getRequestedRoute(args, "target").fromKeepsServing ? [] : checkServiceCommands(source, ensemble),
+    movesWholeEnsemble(getRequestedRoute(args, "target")) ? checkServiceCommands(source, ensemble) : [],
   ]);
   const requested = getRequestedRoute(args, "target");
   const stoppedTarget = movesWholeEnsemble(requested) ? undefined : await findStoppedTarget(context);
@@ -150,7 +150,7 @@ export function runMigrationChecks(args: MigrationArgs, facts: MigrationFacts, r
     ...checkTargetVersion(args, ensemble),
     ...facts.ports.problems,
     ...(movesWholeEnsemble(route) ? facts.settings.problems : []),
-    ...(route.fromKeepsServing || route.forwards ? [] : checkForeignClients(args, clients)),
+    ...(!movesWholeEnsemble(route) || route.forwards ? [] : checkForeignClients(args, clients)),
     ...checkSecureSetting(args.source, clients),
     ...consumers.flatMap((state) =>
       checkConsumer(buildConsumerMove(args, state, route), !facts.fenced.has(state.consumer.name)),

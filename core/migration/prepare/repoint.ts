@@ -33,7 +33,7 @@ export async function planRepoint(
   const route = chooseRepointRoute(migration, history, to);
   const problems = [
     ...checkConsumer(buildConsumerMove(migration, observed, route), false),
-    ...(history.awaitsRepointing(consumer.name) ? checkRouteAfterMove(route, history) : []),
+    ...(history.awaitsRepointing(consumer.name) ? checkRouteAfterMove(migration, history, to) : []),
   ];
   if (problems.length > 0) throw new Refusal(problems);
   const plan: Plan = {

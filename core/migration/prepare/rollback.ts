@@ -37,7 +37,7 @@ export async function planRollback(
     observeConsumers(context, "source"),
   ]);
   const rollback = await STRATEGIES[wanted.strategy].observeRollback(context, { source, target });
-  const { route, forwarding = wanted.forwards && { forwards: false, warnings: [] } } =
+  const { route, forwarding = wanted.forwards ? { forwards: false, warnings: [] } : undefined } =
     await chooseRollbackForwarding(
       context,
       allowsLive && rollback.canReplicate ? wanted : toSnapshotRoute(wanted),

@@ -26,12 +26,7 @@ import type { MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
 import { checkQuorumReachable } from "../preflight/check-move";
 import { checkOverwrittenWrites, findLastCopiedZxid } from "../preflight/abandoned-writes";
-import {
-  checkDisconnectedClients,
-  checkForeignClients,
-  classifyClients,
-  classifyClientsAfterHalfOpenExpiry,
-} from "../preflight/clients";
+import { checkDisconnectedClients, checkForeignClients, classifyClients } from "../preflight/clients";
 import { checkStrayServers } from "../preflight/stray-servers";
 import { applyObservedTraits, applyRecordedTraits } from "../state/sides";
 import type { Ensembles } from "../preflight/facts";
@@ -170,11 +165,7 @@ async function checkSourceClients(
   const { args } = context;
   if (args.acceptForeignClients && args.acceptDataLoss) return [];
   if (!facts.servers.some(({ seen }) => seen?.answer.kind === "serving")) return [];
-  const { foreign, unnamed } = await classifyClientsAfterHalfOpenExpiry(
-    context,
-    source.withHosts(context.runtime),
-    facts,
-  );
+  const { foreign, unnamed } = await classifyClients(context, source.withHosts(context.runtime), facts);
   return checkDisconnectedClients({ foreign, unnamed }, { side: "source", isRollback: true }).map(
     (problem) => ({
       ...problem,

@@ -15,6 +15,7 @@ import { closePort } from "../../zookeeper/steps/fence/close-port";
 import { start } from "../../zookeeper/steps/service/start";
 import { backUpData } from "../../zookeeper/steps/undo/back-up-data";
 import { isRehearsalUnfinished } from "../../zookeeper/steps/rehearsal/restart-follower";
+import { movesWholeEnsemble } from "../../engine/route";
 
 export interface History {
   /** The side with the authoritative data: the source, until a move to the target has finished. */
@@ -94,7 +95,8 @@ export function readHistory(runs: readonly Run[]): History {
   const isUndoable =
     active === "target" &&
     moves.at(-1) === moved &&
-    moved?.plan.route?.fromKeepsServing === true &&
+    moved?.plan.route !== undefined &&
+    !movesWholeEnsemble(moved.plan.route) &&
     !moved.kept &&
     !repointedSince.some((run) => isToTarget(run) && (isDone(run) || isPastPointOfNoReturn(run)));
   const finalized = runs.some((run) => run.plan.operation.kind === "finalize" && isDone(run));

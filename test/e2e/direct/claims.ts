@@ -300,7 +300,6 @@ export const CHOICES: readonly string[] = [
     "strategy",
     "strategy.tree.kind",
     "strategy.none.kind",
-    "fence",
     "finalized",
     "cleanUpSource",
     "forwardClientPort",

@@ -5,7 +5,6 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { migrationLifecycle } from "../../../core/resources/migration";
 import { repointLifecycle } from "../../../core/resources/repoint";
 import type { Report } from "../../../core/report/model";
@@ -14,7 +13,7 @@ import { waitForWritableTables } from "../../lab/clickhouse";
 import { queryServerMode } from "../../lab/old-zookeeper";
 import type { Arguments } from "../../lab/arguments";
 import { Scene, captureRun } from "../direct/scene";
-import { readTree, withZooKeeperSession, createZnodes } from "../direct/tree";
+import { readTree, createZnodes } from "../direct/tree";
 
 const LOG = "/var/tmp/commands.log";
 const METRIKA = "/etc/clickhouse-server/metrika.xml";
@@ -195,28 +194,6 @@ test("if a pause command fails, the writers are resumed and the source is untouc
   expect((await readCommandLog()).split("\n").join(" ")).toBe(
     "checked pause-offline resume-real-time resume-offline",
   );
-});
-
-test("an ineffective pause is detected by the changing zxid, and the writers are resumed", async () => {
-  const args = buildArgsWithWritersAndCheck((input) => (input["fence"] = "consumersOnly"));
-  const writer = { stopped: false };
-  const writing = withZooKeeperSession(scene.lab.inventory.old, async (session) => {
-    await session.create("/busy", "");
-    for (let count = 0; !writer.stopped; count++) {
-      await session.create(`/busy/n${count}`, "still here");
-      // Ten writes per second keep the zxid changing without starving other tests of CPU.
-      await sleep(100);
-    }
-  });
-
-  const { failed } = await migrateByCreatingResources({ ...args, acceptForeignClients: true }).finally(
-    () => (writer.stopped = true),
-  );
-  await writing;
-
-  expect(failed).toMatch(/zxid.*still|writes.*pause/i);
-  expect((await readCommandLog()).split("\n").slice(-2).join(" ")).toBe("resume-real-time resume-offline");
-  await waitForWritableTables(scene.lab.clickhouse);
 });
 
 test("after a failed restart or check, ClickHouse 18.16 stays fenced, both options are shown, and up resumes after the fix", async () => {

@@ -1,27 +1,26 @@
 /**
  * Tests ClickHouse 18.16, which has to be restarted, and its writers when a move fails halfway, when ClickHouse is
- * repointed too early, and when the source keeps serving other clients. The tests share one lab, and each continues
+ * repointed too early, and when the list of source hosts changes. The tests share one lab, and each continues
  * from the previous test's state unless it resets the lab.
  *
  * The moves are by snapshot, so ClickHouse stays fenced until it is repointed. For live moves, see
  * clickhouse-18-live.test.ts.
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import { migrationLifecycle as zkDataMigration } from "../../../core/resources/migration";
 import { repointLifecycle as zkRepoint } from "../../../core/resources/repoint";
 import { ensureEnsemble } from "../../../core/migration/operations/install";
 import { repointOrRollBack } from "../../../core/migration/operations/move";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { formatServiceCommand } from "../../../core/zookeeper/server/build-ensemble";
-import { METRIKA_XML, queryClickHouse, waitForWritableTables } from "../../lab/clickhouse";
+import { METRIKA_XML, waitForWritableTables } from "../../lab/clickhouse";
 import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
 import type { Arguments } from "../../lab/arguments";
 import type { LabHost } from "../../lab/host";
 import { runWithFaultBetweenSteps } from "../direct/faults";
-import { afterStep, FROZEN } from "../direct/run-points";
+import { FROZEN } from "../direct/run-points";
 import { expectWriterRowsOnAllReplicas, insertClickHouseRow } from "../direct/rows";
 import { Scene, captureRun, type CapturedRun } from "../direct/scene";
-import { readTree, withZooKeeperSession, createZnodes } from "../direct/tree";
+import { readTree, createZnodes } from "../direct/tree";
 import { listConnectedServers } from "../harness/connections";
 
 let scene: Scene;
@@ -263,58 +262,15 @@ describe("after a move", () => {
   });
 });
 
-describe("fence consumersOnly", () => {
-  const buildConsumersOnlyArgs = () => buildArgsWithWriters((input) => (input["fence"] = "consumersOnly"));
+describe("after a finished migration", () => {
   beforeAll(() => scene.reset());
 
-  test("a client that keeps writing is detected, and ClickHouse runs on the source again", async () => {
-    await withZooKeeperSession(scene.lab.inventory.old, async (client) => {
-      await client.create("/late", "");
-      let writing: Promise<void> | undefined;
-      let moving = true;
-      const createZnodesDuringMove = async () => {
-        for (let n = 0; moving; n++) await client.create(`/late/n${n}`, "").then(() => sleep(100));
-      };
-      const { failed } = await scene.migrate(buildConsumersOnlyArgs(), (event) => {
-        if (afterStep("zk.awaitNoWrites").isAt(event)) writing = createZnodesDuringMove();
-      });
-      moving = false;
-      await writing;
-      expect(failed).toContain("[written-during-copy]");
-      expect(failed).toContain("[move-undone]");
-    });
-    await waitForWritableTables(scene.lab.clickhouse);
-    const [first] = scene.lab.clickhouse;
-    expect(first && (await queryClickHouse(first, "SELECT count() FROM lab.events"))).toBe("0");
-    expect(await readPauseAndResumeLog()).toEqual(["pause", "resume"]);
-  });
-
-  test("the source keeps serving other clients, while ClickHouse uses only the target", async () => {
-    await withZooKeeperSession(scene.lab.inventory.old, async (client) => {
-      await client.create("/others", "are at rest");
-      expect((await scene.migrate(buildConsumersOnlyArgs())).failed).toBe("");
-      expect((await repointClickHouse(buildConsumersOnlyArgs())).failed).toBe("");
-      expect((await client.get("/others")).data.toString()).toBe("are at rest");
-    });
-    expect((await Promise.all(scene.lab.oldEnsemble.map(queryServerMode))).sort()).toEqual([
-      "follower",
-      "follower",
-      "leader",
-    ]);
-    await waitForWritableTables(scene.lab.clickhouse);
-    for (const { name } of scene.lab.clickhouse) {
-      for (const address of await listConnectedServers(scene.lab.host(name))) {
-        expect(listAddresses(scene.newEnsemble)).toContain(address);
-      }
-    }
-  });
-
   test("changing the source's hosts after the move is refused, because only the target has the latest data", async () => {
-    expect((await scene.up(buildConsumersOnlyArgs())).failed).toBe("");
+    expect((await scene.up(buildArgsWithWriters())).failed).toBe("");
     const written = await createZnodes(scene.lab.inventory.new, "/since", 3);
     for (const active of ["target", "source"]) {
       const changed = (input: Arguments) => {
-        Object.assign(input, { fence: "consumersOnly", active });
+        input["active"] = active;
         delete input.source.hosts["zk-old3"];
       };
       const refusal = expect.stringMatching(
@@ -328,7 +284,7 @@ describe("fence consumersOnly", () => {
       expect.arrayContaining(written),
     );
 
-    const back = { ...buildConsumersOnlyArgs(), active: "source" as const };
+    const back = { ...buildArgsWithWriters(), active: "source" as const };
     expect((await scene.up(back)).failed).toBe("");
     expect(Object.keys(await readTree(scene.lab.inventory.old, "/since"))).toEqual(
       expect.arrayContaining(written),

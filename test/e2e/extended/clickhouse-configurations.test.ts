@@ -14,14 +14,14 @@ import { CLICKHOUSE_SERVICE, queryClickHouse, waitForWritableTables } from "../.
 import { ENSEMBLE_FILES, METRIKA_XML } from "../../lab/clickhouse-config";
 import type { HostSpec } from "../../lab/layout";
 import { pollUntil } from "../../lab/wait";
-import { runWithFaultBetweenSteps, simulateCrashAtPoint, withFailingFirewallTools } from "../direct/faults";
+import { runWithFaultBetweenSteps, simulateCrashAtPoint } from "../direct/faults";
 import { afterStep } from "../direct/run-points";
 import { expectWriterRowsOnAllReplicas, insertClickHouseRow } from "../direct/rows";
 import { SOURCE_SERVER_SCRIPT, Scene, captureRun } from "../direct/scene";
 
 const ZOOKEEPER_XML = ENSEMBLE_FILES["config.d"];
 const CONFIG_D = "/etc/clickhouse-server/config.d";
-const FENCED = /freeze the source|block ClickHouse/;
+const FENCED = /freeze the source|stop ClickHouse/;
 
 let scene: Scene;
 let ck1: HostSpec, ck2: HostSpec;
@@ -69,7 +69,6 @@ const readServerPids = () => runOnBothReplicas((host) => readHostFile(host, "/ru
 const formatNodeXml = (address: string, port = 2181) =>
   `<node><host>${address}</host><port>${port}</port></node>`;
 const formatConfigXml = (content: string) => `<clickhouse>${content}</clickhouse>\n`;
-const listFirewallTables = () => runOnBothReplicas(({ name }) => scene.runOnHost(name, "nft list tables"));
 const queryZooKeeperConnections = (host: HostSpec) =>
   queryClickHouse(host, "SELECT name, host, port FROM system.zookeeper_connection ORDER BY name");
 
@@ -337,69 +336,27 @@ describe("the canary", () => {
 });
 
 describe("the configuration edit takes effect immediately", () => {
-  test("after a kill just after the edit, the rollback keeps what the server wrote to the target", async () => {
-    const migration = buildClickHouseMigrationArgs();
+  test("after a kill just after the edit, an unforwarded rollback stops the servers and keeps what they wrote to the target", async () => {
+    const migration = buildClickHouseMigrationArgs({}, { forwardClientPort: false });
     const { failed } = await scene.up(migration, simulateCrashAtPoint(afterStep("ck.edit")));
     expect(failed).toContain("dies here");
     await insertClickHouseRow(scene.lab.clickhouse, "after the edit", 1);
-    const before = await readServerPids();
-    await withUnpausedLoad(async () => expect((await scene.destroy(migration)).failed).toBe(""));
+    expect(await scene.destroy(migration)).toMatchObject({
+      failed: "",
+      output: expect.stringContaining("stop ClickHouse"),
+    });
     await expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "after the edit", 1);
-    expect(await readServerPids()).toEqual(before);
-    expect(await listFirewallTables()).toEqual(["", ""]);
   });
 });
 
-describe("fence consumersOnly", () => {
-  const buildConsumersOnlyArgs = (more: object = {}) =>
-    buildClickHouseMigrationArgs({}, { fence: "consumersOnly", ...more });
-
-  test("a migration and a rollback stop no server and fail no insert or SELECT", async () => {
-    const before = await readServerPids();
-    await withUnpausedLoad(async () => {
-      expect(await expectUpSucceeds(buildConsumersOnlyArgs())).toContain(
-        "block ClickHouse's connections to the old servers",
-      );
-      expect(await queryZooKeeperConnections(ck1)).not.toContain(old);
-      await expectUpSucceeds(buildConsumersOnlyArgs({ active: "source" }));
-    });
-    expect(await readServerPids()).toEqual(before);
-    expect(await listFirewallTables()).toEqual(["", ""]);
-  });
-
-  test("a rollback keeps the writes of a host that rebooted and lost its firewall rules before it was repointed", async () => {
-    expect((await scene.migrate(buildConsumersOnlyArgs())).failed).toBe("");
-    await scene.lab.host("ck1").kill();
-    await scene.lab.host("ck1").start();
-    await pollUntil("ck1 takes a row", () =>
-      insertClickHouseRow(scene.lab.clickhouse, "booted", 1).then(() => undefined),
+test("inserts resume if a move by snapshot fails after the fence", async () => {
+  const migration = buildClickHouseMigrationArgs({}, { strategy: "snapshot" });
+  await withUnpausedLoad(async () => {
+    const { failed } = await runWithFaultBetweenSteps(
+      (onStep) => scene.migrate(migration, onStep),
+      afterStep("zk.freeze"),
+      () => scene.lab.host("zk-new1").kill(),
     );
-    expect((await scene.up(buildConsumersOnlyArgs())).failed).toMatch(
-      /ck1 \(connected to .*\) was started after it was fenced/,
-    );
-    await expectUpSucceeds(buildConsumersOnlyArgs({ active: "source" }));
-    await expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "booted", 1);
-    expect(await listFirewallTables()).toEqual(["", ""]);
-  });
-
-  test("inserts resume if the move fails after the fence", async () => {
-    await withUnpausedLoad(async () => {
-      const { failed } = await runWithFaultBetweenSteps(
-        (onStep) => scene.migrate(buildConsumersOnlyArgs(), onStep),
-        afterStep("zk.awaitNoWrites"),
-        () => scene.lab.host("zk-new1").kill(),
-      );
-      expect(failed).toContain("the source serves again");
-    });
-    expect(await listFirewallTables()).toEqual(["", ""]);
-  });
-
-  test("a host without a firewall is stopped instead, and the preview says so", async () => {
-    await withFailingFirewallTools(scene.lab.host("ck2"), async () => {
-      expect(await previewMigrationAsText(buildConsumersOnlyArgs())).toMatch(
-        /ck2: stopped while writes are paused.*firewall cannot be used/,
-      );
-      expect(await expectUpSucceeds(buildConsumersOnlyArgs())).toMatch(/^ck2 +stop ClickHouse/m);
-    });
+    expect(failed).toContain("the source serves again");
   });
 });

@@ -52,11 +52,11 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
 
   /**
    * Reboots ck1 after the copy, so that it is not repointed, and inserts a row while it uses the source.
-   * @param afterReboot makes the source serve, if the move has stopped it
+   * @param afterReboot makes the source serve again
    */
   async function writeToSourceAfterCopy(
     args: MigrationArgs,
-    afterReboot?: () => Promise<unknown>,
+    afterReboot: () => Promise<unknown>,
   ): Promise<void> {
     const result = await runWithConcurrentFault(
       (onStep) => scene.up(args, onStep),
@@ -65,26 +65,10 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
     );
     expectSuccessOrActionableError(result, "ck1");
     await scene.lab.host("ck1").start();
-    await afterReboot?.();
+    await afterReboot();
     const written = ++row;
     await pollUntil("ck1 takes a row", () => insertTestRow(written).then(() => undefined, String));
   }
-
-  test("with fence consumersOnly, a write by a rebooted host stops the migration, and the rollback keeps it", async () => {
-    const buildConsumersOnlyArgs = (active: ActiveSide) => ({
-      ...buildArgsForActiveSide(active),
-      fence: "consumersOnly" as const,
-    });
-    await writeToSourceAfterCopy(buildConsumersOnlyArgs("target"));
-
-    const { failed } = await withCommandTimeout(scene.up(buildConsumersOnlyArgs("target")));
-    expect(failed).toContain("ck1 (connected to 10.");
-    expect(failed).toContain("was started after it was fenced");
-    expect(await withCommandTimeout(scene.up(buildConsumersOnlyArgs("source")))).toMatchObject({
-      failed: "",
-    });
-    await expectRowCountOnAllReplicas(row);
-  });
 
   test("a replica that never comes back blocks neither direction once it is removed from the arguments", async () => {
     const buildArgsWithoutCk2 = (active: ActiveSide) => {

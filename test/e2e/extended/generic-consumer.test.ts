@@ -55,7 +55,7 @@ beforeAll(async () => {
   await readAndClearServiceCallLog();
 });
 
-function configureStackWithGenericConsumer(more: Record<string, unknown> = {}): void {
+function configureStackWithGenericConsumer(more: Record<string, unknown> = {}, consumer: object = {}): void {
   stage.configure((config) => {
     const { clickhouse } = config["consumers"] as { clickhouse: { hosts: object } };
     const app = {
@@ -65,6 +65,7 @@ function configureStackWithGenericConsumer(more: Record<string, unknown> = {}): 
       runAs: "nobody",
       healthTimeoutSeconds: 20,
       ...Object.fromEntries(["restart", "stop", "health"].map((verb) => [verb, `${SERVICE} ${verb}`])),
+      ...consumer,
     };
     Object.assign(config, { consumers: { app } }, more);
   });
@@ -140,8 +141,8 @@ test("a rollback restores the connect string, and keeps lines that were added to
   expect(await readAndClearServiceCallLog()).toEqual(["restart", "restart"]);
 });
 
-test("if the old ensemble keeps serving, every host is stopped before the data moves", async () => {
-  configureStackWithGenericConsumer({ options: { fence: "consumersOnly" } });
+test("with stopDuringPause, every host is stopped before the data moves", async () => {
+  configureStackWithGenericConsumer({}, { stopDuringPause: true });
   expectSuccess(await stage.pulumi.up());
   await expectMembersRegistered(stage.new);
   expect(await readAndClearServiceCallLog()).toEqual(["stop restart", "stop restart"]);

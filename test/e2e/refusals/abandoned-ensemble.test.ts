@@ -166,34 +166,26 @@ describe("a target that clients have written to is not undone", () => {
   });
 });
 
-describe("a source that other clients share", () => {
-  const buildConsumersOnlyArgs = (change = {}) =>
-    buildClickHouseMigrationArgs({ strategy: "snapshot", fence: "consumersOnly", ...change });
-  const buildRollbackArgs = (change = {}) => buildConsumersOnlyArgs({ active: "source", ...change });
+describe("a source that was restarted by hand for other clients", () => {
+  const buildSnapshotArgs = (change = {}) =>
+    buildClickHouseMigrationArgs({ strategy: "snapshot", ...change });
+  const buildRollbackArgs = (change = {}) => buildSnapshotArgs({ active: "source", ...change });
   let written: string[];
 
   test("is not stopped for a rollback while those clients are connected, even with acceptForeignClients", async () => {
-    expect(await previewMigrationAsText(buildConsumersOnlyArgs({ onFailure: "rollBack" }))).toContain(
-      "onFailure: rollBack stops the source",
+    expect(await scene.up(buildSnapshotArgs())).toMatchObject({ failed: "" });
+    await Promise.all(
+      listSourceHosts().map(({ name }) =>
+        scene.reenableAndStartServer(name, `${SOURCE_SERVER_SCRIPT} start`),
+      ),
     );
-    expect(await scene.up(buildConsumersOnlyArgs())).toMatchObject({ failed: "" });
+    await waitForLabQuorum(listSourceHosts());
     await withZooKeeperSession(scene.lab.inventory.old, async (other) => {
       const { failed, output: said } = await scene.up(buildRollbackArgs({ acceptForeignClients: true }));
       expect(failed).toContain("[foreign-clients]");
       expect(said).toBe("");
       await other.children("/");
     });
-  });
-
-  test("serves those clients again if the rollback fails", async () => {
-    const before = await readTree(scene.lab.inventory.old);
-    const full = `mkdir ${ZK_DATA_DIR}/.pulumi-zookeeper-staging && mount -t tmpfs -o ro full ${ZK_DATA_DIR}/.pulumi-zookeeper-staging`;
-    await runOnHosts(scene.newEnsemble, full);
-    const { failed } = await scene.moveBack(buildRollbackArgs());
-    await runOnHosts(scene.newEnsemble, `umount ${ZK_DATA_DIR}/.pulumi-zookeeper-staging`);
-    expect(failed).not.toBe("");
-    await waitForLabQuorum(listSourceHosts());
-    expect(await readTree(scene.lab.inventory.old)).toEqual(before);
   });
 
   test("is neither overwritten nor deleted after their writes, even if it is stopped and its former leader missed them", async () => {
@@ -207,13 +199,10 @@ describe("a source that other clients share", () => {
     expect((await scene.up(buildRollbackArgs())).failed).toContain(
       "create /others in the source's logs since the fence",
     );
-    expect(() => buildConsumersOnlyArgs({ finalized: true, cleanUpSource: true })).toThrow(
-      "other clients would be deleted",
-    );
-    const disguised = buildClickHouseMigrationArgs({ finalized: true, cleanUpSource: true });
-    const refusal = /cleanUpSource: .*left running for other clients, and create \/others/;
-    expect(await previewMigrationAsText(disguised)).toMatch(refusal);
-    expect((await scene.up(disguised)).failed).toMatch(refusal);
+    const cleaning = buildSnapshotArgs({ finalized: true, cleanUpSource: true });
+    const refusal = /cleanUpSource: .*create \/others.*\[source-has-other-data\]/s;
+    expect(await previewMigrationAsText(cleaning)).toMatch(refusal);
+    expect((await scene.up(cleaning)).failed).toMatch(refusal);
 
     await runOnHosts(listSourceHosts(), `${SOURCE_SERVER_SCRIPT} start`);
     await waitForLabQuorum(listSourceHosts());

@@ -364,8 +364,8 @@ describe("the release", () => {
 });
 
 test("a misspelled argument is refused with a suggestion", () => {
-  const read = readArguments(migrationSchema, { ...scene.buildRawArgs(), fense: "stopSource" });
-  expect("problems" in read && read.problems.map(formatProblem).join()).toContain("Did you mean fence?");
+  const read = readArguments(migrationSchema, { ...scene.buildRawArgs(), stratgy: "live" });
+  expect("problems" in read && read.problems.map(formatProblem).join()).toContain("Did you mean strategy?");
 });
 
 test("the refusals have changed nothing on any host, except the journals of the two installations", async () => {

@@ -131,22 +131,13 @@ test.each<[string, string, Partial<Move>, string[]]>([
   ["the source stops", "readOnly", {}, []],
   ["the user wants the servers stopped", "stopped", {}, ["stop clickhouse ck1", "stop clickhouse ck2"]],
   [
-    "the source serves others",
-    "readOnly",
-    { route: { ...FORWARD.route, fromKeepsServing: true } },
-    ["block clickhouse ck1 from the source", "stop clickhouse ck2"],
-  ],
-  [
     "the servers might join an unverified ensemble",
     "readOnly",
     { past: { ...NEVER_MOVED, worked: { on: "source", perhapsOn: "target" } } },
-    ["block clickhouse ck1 from the target", "stop clickhouse ck2"],
+    ["stop clickhouse ck1", "stop clickhouse ck2"],
   ],
 ])("plans the fence for the case that %s", (_, pauseMode, how, expected) => {
-  const servers: ReplicaServerFacts[] = [
-    { name: "ck1", blockable: { uid: 101 } },
-    { name: "ck2", blockable: { whyNot: "no firewall" } },
-  ];
+  const servers: ReplicaServerFacts[] = [{ name: "ck1" }, { name: "ck2" }];
   const stages = planFence({
     ...fakeConsumerMove(buildClickHouseArgs({ pauseMode })),
     facts: { servers },

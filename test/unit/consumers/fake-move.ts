@@ -24,7 +24,7 @@ export function fakeConsumerMove<Args>(
   return {
     consumer,
     ...(to === "target" ? { from: SOURCE, to: TARGET } : { from: TARGET, to: SOURCE }),
-    route: { to, strategy: "snapshot", fromKeepsServing: false, toServesOthers: false, ...route },
+    route: { to, strategy: "snapshot", ...route } as Route,
   };
 }
 

@@ -137,11 +137,7 @@ describe("the order of the steps", () => {
       "healthy b",
     ]);
     expect(listPlannedStepIds({ rollout: "allAtOnce" }, {})).toEqual(AT_ONCE);
-    expect(listPlannedStepIds({}, { fromKeepsServing: true })).toEqual([
-      "stop a, stop b",
-      "stayed stopped a, stayed stopped b",
-      ...AT_ONCE,
-    ]);
+    expect(listPlannedStepIds({ stopDuringPause: true }, {})).toEqual(["stop a, stop b", ...AT_ONCE]);
   });
 
   test("with forwarding, edits and restarts each host in turn, as declared, with the active host last", () => {
@@ -201,14 +197,6 @@ describe("the steps", () => {
       await apply("generic.restart");
       expect(commands).toEqual(works ? ["reload it"] : ["reload it", "restart it"]);
     }
-  });
-
-  test("a host that works with the old ensemble again stops the repointing", async () => {
-    const { observe, apply } = createConsumerFixture(OLD, { route: { fromKeepsServing: true } });
-    expect(await observe("generic.checkStopped")).toMatchObject({ done: false });
-    await expect(apply("generic.checkStopped")).rejects.toMatchObject({
-      code: "service-started-while-fenced",
-    });
   });
 
   test("a forged journal cannot run the consumer's command on another host", async () => {

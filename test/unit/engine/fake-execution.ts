@@ -14,12 +14,7 @@ import type { StepDescriber, StoredPlan } from "../../../core/engine/stored-plan
 import { fromStoredPlan, toStoredPlan } from "../../../core/engine/stored-plan";
 
 /** The route of a migration that leaves the source serving. */
-export const ROUTE_WITHOUT_FENCE: Route = {
-  to: "target",
-  strategy: "snapshot",
-  fromKeepsServing: true,
-  toServesOthers: false,
-};
+export const ROUTE_WITHOUT_FENCE: Route = { to: "target", strategy: "tree", roots: ["/pegasus"] };
 
 export class MemoryStore implements JournalStore {
   readonly entries: Entry[] = [];

@@ -19,17 +19,6 @@ const drop: Ruleset = {
     { hook: "output", ports: [2181], verdict: "drop" },
   ],
 };
-const block: Ruleset = {
-  name: "zk",
-  dedicatedChain: "output",
-  rules: ["192.0.2.1", "::1", "2001:db8::1"].map((address) => ({
-    hook: "output",
-    uid: 101,
-    address,
-    ports: [2181],
-    verdict: "reject",
-  })),
-};
 
 describe("nftables", () => {
   const listNftStatements = (ruleset: Ruleset) => renderNft(ruleset).match(/^.*\btcp\b.*$/gm);
@@ -58,13 +47,6 @@ describe("nftables", () => {
     ]);
   });
 
-  test("matches the user, and the address in its family", () => {
-    expect(listNftStatements(block)?.slice(0, 2)).toEqual([
-      "meta skuid 101 ip daddr 192.0.2.1 tcp dport 2181 reject with tcp reset",
-      "meta skuid 101 ip6 daddr ::1 tcp dport 2181 reject with tcp reset",
-    ]);
-  });
-
   test("matches connections to a published port", () => {
     expect(
       listNftStatements({
@@ -88,24 +70,10 @@ describe("iptables", () => {
     ]);
   });
 
-  test("fills a dedicated chain before jumping to it, and never skips a remote IPv6 address", () => {
-    const rest = `--dport 2181 -m owner --uid-owner 101 ${RESET}`;
-    expect(renderIptables(block).split("\n")).toEqual([
-      "can_filter_ipv6 ip6tables -N zk",
-      "always iptables -N zk",
-      `always iptables -A zk -p tcp -d 192.0.2.1 ${rest}`,
-      `can_filter_ipv6 ip6tables -A zk -p tcp -d ::1 ${rest}`,
-      `always ip6tables -A zk -p tcp -d 2001:db8::1 ${rest}`,
-      "can_filter_ipv6 ip6tables -I OUTPUT -j zk",
-      "always iptables -I OUTPUT -j zk",
-    ]);
-  });
-
   test("the marker of a ruleset is its last IPv4 rule", () => {
-    expect([reject, drop, block].map(renderIptablesPresenceCheck)).toEqual([
+    expect([reject, drop].map(renderIptablesPresenceCheck)).toEqual([
       `always iptables -C INPUT -p tcp ! -d 127.0.0.7 --dport 2181 ${RESET} ${COMMENT}`,
       `always iptables -C OUTPUT -p tcp --dport 2181 -j DROP ${COMMENT}`,
-      "always iptables -C OUTPUT -j zk",
     ]);
   });
 
@@ -116,17 +84,7 @@ describe("iptables", () => {
     ]);
   });
 
-  test("removes a dedicated chain without knowing its rules", () => {
-    expect(renderIptablesRemoval({ ...block, rules: [] }).split("\n")).toEqual([
-      "always ip6tables -D OUTPUT -j zk",
-      "always ip6tables -X zk",
-      "always iptables -D OUTPUT -j zk",
-      "always iptables -X zk",
-    ]);
-  });
-
-  test("probes the tools and the match extension that the rules need", () => {
-    expect(renderIptablesProbe(reject)).toBe("always iptables -S INPUT\nhas_ipv6 ip6tables -S INPUT");
-    expect(renderIptablesProbe(block)).toBe("always iptables -S OUTPUT\nalways iptables -m owner -h");
+  test("probes the tools of both families", () => {
+    expect(renderIptablesProbe()).toBe("always iptables -S INPUT\nhas_ipv6 ip6tables -S INPUT");
   });
 });

@@ -3,7 +3,6 @@
  * can succeed.
  */
 import { readFileSync } from "node:fs";
-import { blockServer } from "../../../core/consumers/clickhouse/steps/block-server";
 import { consumerSchema } from "../../../core/consumers/drivers";
 import type { Operation } from "../../../core/engine/operation";
 import { listSteps, type Phase } from "../../../core/engine/step";
@@ -14,6 +13,7 @@ import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
 import { tryReload } from "../../../core/consumers/clickhouse/steps/try-reload";
 import { tryLogin } from "../../../core/zookeeper/steps/install/try-login";
+import { undoGuard } from "../../../core/zookeeper/steps/undo/undo-guard";
 
 const ROWS = readFileSync("docs/internals/pause-checks.md", "utf8")
   .split("\n")
@@ -55,11 +55,11 @@ const kafka = {
   stop: "stop",
 };
 const CASES = [
-  { consumers: [kafka], fence: "consumersOnly" },
+  { consumers: [kafka], strategy: "snapshot" },
   { consumers: [kafka], forwardClientPort: true },
-  { consumers: [generic], fence: "consumersOnly" },
+  { consumers: [{ ...generic, stopDuringPause: true }] },
   { consumers: [clickhouse] },
-  { consumers: [clickhouse], fence: "consumersOnly" },
+  { consumers: [{ ...clickhouse, pauseMode: "stopped" }], strategy: "snapshot" },
   { consumers: [clickhouse], strategy: "live", acceptForeignClients: true },
   { consumers: [{ ...pegasus, method: "copy" }], strategy: { kind: "tree", roots: ["/pegasus"] } },
   { consumers: [{ ...pegasus, method: "recover" }], strategy: { kind: "none" } },
@@ -77,8 +77,8 @@ const PLANS = CASES.flatMap((testCase) => {
 function listStepKindsInPause(): Set<string> {
   const stages = PLANS.flatMap((plan) => plan.stages);
   const behind = stages.filter(({ phase }) => PAUSE_PHASES.includes(phase));
-  // Add these steps by hand: they depend on the server version, so an offline plan omits them.
-  const others = [sessionIds, sessionIdsOnUndo, blockServer];
+  // Add these steps by hand: they depend on the server version or the firewall, so an offline plan omits them.
+  const others = [sessionIds, sessionIdsOnUndo, undoGuard];
   return new Set([...behind.flatMap(({ steps }) => steps), ...others].map(({ kind }) => kind));
 }
 

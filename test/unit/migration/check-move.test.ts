@@ -52,28 +52,20 @@ test.each([
   );
 });
 
-test.each([
-  ["source", "stopSource", /to the source, .* choose fence consumersOnly/],
-  ["source", "consumersOnly", undefined],
-  [
-    "target",
-    "stopSource",
-    /to the target, and no consumer that it belongs to; .* the target will be stopped/,
-  ],
-  ["target", "consumersOnly", /to the target, .* end it, or set acceptForeignClients: true/],
-] as const)("a client of the %s that is no consumer, with the fence %s", (left, fence, expected) => {
-  const foreign = {
-    foreign: [
-      { server: "zk-old1", own: toClientPortAddress("10.0.0.11"), peer: toClientPortAddress("10.0.0.60") },
-    ],
-    unnamed: new Map(),
-  };
-  const problems = checkForeignClients({ acceptForeignClients: false, fence }, foreign, left).map(
-    formatProblem,
-  );
-  expect(problems).toEqual(expected ? [expect.stringMatching(expected)] : []);
-  expect(checkForeignClients({ acceptForeignClients: true, fence }, foreign, left)).toEqual([]);
-});
+test.each(["source", "target"] as const)(
+  "a client of the %s that is no consumer is refused unless accepted",
+  (left) => {
+    const foreign = {
+      foreign: [
+        { server: "zk-old1", own: toClientPortAddress("10.0.0.11"), peer: toClientPortAddress("10.0.0.60") },
+      ],
+      unnamed: new Map(),
+    };
+    const problems = checkForeignClients({ acceptForeignClients: false }, foreign, left);
+    expect(problems).toMatchObject([{ code: "foreign-clients", found: expect.stringContaining(left) }]);
+    expect(checkForeignClients({ acceptForeignClients: true }, foreign, left)).toEqual([]);
+  },
+);
 
 describe("secure is compared with the port that a consumer is connected to", () => {
   const both = { clientPort: 2181, tls: { securePort: 2281, plainPort: 2181 } };

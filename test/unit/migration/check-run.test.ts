@@ -80,7 +80,7 @@ const changeStepParams = (run: Run, kind: string, params: JsonObject, more: Part
 
 test.each([
   { strategy: "auto", acceptForeignClients: true },
-  { strategy: "snapshot", fence: "consumersOnly" },
+  { strategy: "snapshot" },
   { strategy: { kind: "tree", roots: ["/pegasus"] }, consumers: [{ ...pg, method: "copy" }] },
   { strategy: { kind: "none" }, consumers: [pg] },
 ])("every run of $strategy is resumed and undone, and is undone after a change of the strategy", (change) => {
@@ -256,7 +256,7 @@ test("no journal has a command, and no step's params have a path or a port", () 
   const copied = [{ ...meta, method: "copy" }];
   const choices = [
     { strategy: "live", acceptForeignClients: true, consumers: all },
-    { strategy: "snapshot", fence: "consumersOnly", consumers: all },
+    { strategy: "snapshot", consumers: all },
     { strategy: { kind: "tree", roots: ["/pegasus"] }, consumers: copied },
     { strategy: { kind: "none" }, consumers: [meta] },
   ];

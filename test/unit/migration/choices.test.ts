@@ -17,6 +17,7 @@ const clickhouse = {
   name: "ck",
   hosts: { ck1: { connection } },
   restart: "systemctl restart clikhouse",
+  pauseMode: "stopped",
   writers: { pause: ["stop-jobs"], resume: ["start-jobs"] },
 };
 type Change = { readonly source?: object; readonly consumer?: object; readonly migration?: object };
@@ -25,7 +26,7 @@ const args = ({ source, consumer, migration }: Change = {}): MigrationArgs =>
     source: { ...EXISTING_ENSEMBLE, ...source },
     target: buildEnsembleInput(),
     consumers: [{ ...clickhouse, ...consumer }],
-    fence: "consumersOnly",
+    strategy: "snapshot",
     ...migration,
   });
 

@@ -3,11 +3,7 @@ import { CLICKHOUSE, fake, buildMigrationArgs, NEW, OLD, setServerState } from "
 import type { ActiveSide } from "../../../core/engine/operation";
 import { readSocketsScript } from "../../../core/host/sockets";
 import { toStepArguments } from "../../../core/migration/state/args";
-import {
-  checkForeignClients,
-  classifyClients,
-  classifyClientsAfterHalfOpenExpiry,
-} from "../../../core/migration/preflight/clients";
+import { checkForeignClients, classifyClients } from "../../../core/migration/preflight/clients";
 import { formatClient } from "../../../core/zookeeper/observation/clients";
 import { observeEnsemble } from "../../../core/zookeeper/observation/observe";
 import { createServerSockets, fakeSockets, formatFibTrie, type FakeProcess } from "../sockets";
@@ -31,15 +27,11 @@ function fakeHostProcesses(name: string, ...processes: FakeProcess[]): void {
   fakeSockets(fake.runtime.host(name), { processes });
 }
 
-async function classifyEnsembleClients(
-  options: object,
-  side: ActiveSide = "source",
-  classify = classifyClients,
-) {
+async function classifyEnsembleClients(options: object, side: ActiveSide = "source") {
   const args = buildMigrationArgs(options);
   const runtime = fake.runtime.withArguments(toStepArguments(args));
   const ensemble = runtime.ensemble(side);
-  const clients = await classify({ runtime, args }, ensemble, await observeEnsemble(ensemble));
+  const clients = await classifyClients({ runtime, args }, ensemble, await observeEnsemble(ensemble));
   return {
     ofConsumers: clients.ofConsumers.map(({ peer }) => peer.port),
     foreign: clients.foreign.map(formatClient),
@@ -74,39 +66,6 @@ test("a connection that closes before its host's processes are listed is not rep
     ofConsumers: [40001],
     foreign: [],
     refusals: [],
-  });
-});
-
-describe("after a consumer was blocked by its firewall", () => {
-  const countProcessScans = () =>
-    fake.runtime
-      .host("ck1")
-      .getCalls(readSocketsScript)
-      .filter(({ owners }) => owners === "all").length;
-  const listForeignClients = async () =>
-    (await classifyEnsembleClients({ consumers: [CLICKHOUSE] }, "source", classifyClientsAfterHalfOpenExpiry))
-      .foreign;
-  beforeEach(() => fakeHostProcesses("ck1"));
-  afterEach(() => jest.restoreAllMocks());
-
-  test("its half-open connection is awaited until the server closes it", async () => {
-    fakeServerConnections("zk-old1", "10.0.0.11:2181", () =>
-      countProcessScans() < 2 ? ["10.0.0.31:40001"] : [],
-    );
-    expect(await listForeignClients()).toEqual([]);
-  });
-
-  test("a connection that outlives the wait is foreign", async () => {
-    jest.spyOn(performance, "now").mockImplementation(() => countProcessScans() * 30_000);
-    fakeServerConnections("zk-old1", "10.0.0.11:2181", () => ["10.0.0.31:40001"]);
-    expect(await listForeignClients()).toEqual(["10.0.0.31"]);
-    expect(countProcessScans()).toBe(2);
-  });
-
-  test("a client on another host is reported without waiting", async () => {
-    fakeServerConnections("zk-old1", "10.0.0.11:2181", () => ["10.0.0.31:40001", "10.0.0.99:40002"]);
-    expect(await listForeignClients()).toContain("10.0.0.99");
-    expect(countProcessScans()).toBe(1);
   });
 });
 

@@ -26,6 +26,7 @@ import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
 import { buildFakeRun } from "../engine/fake-execution";
 import { EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
+const PARTIAL = { strategy: { kind: "tree", roots: ["/pegasus"] } };
 const CLEANING = { finalized: true, cleanUpSource: true };
 function prepareCleanUpStep(dataDir: string) {
   const source = toEnsemble("source", { ...EXISTING_ENSEMBLE, dataDir, clientPort: 1 });
@@ -43,9 +44,7 @@ test("finalizing undoes a standby, and disables the old servers unless the move 
   expect(decideNextActions(history, toGoal(args)).map(({ kind }) => kind)).toEqual(["undo", "finalize"]);
   const listStepKinds = (after = history) => listSteps(planFinalize(args, after)).map(({ kind }) => kind);
   expect(listStepKinds()).toContain("zk.disableSource");
-  expect(listStepKinds(buildHistoryAfterMove(buildMigrationArgs({ fence: "consumersOnly" })))).not.toContain(
-    "zk.disableSource",
-  );
+  expect(listStepKinds(buildHistoryAfterMove(buildMigrationArgs(PARTIAL)))).not.toContain("zk.disableSource");
   const onSource = planFinalize(args).stages.filter(({ steps }) =>
     steps.some(({ host }) => OLD.includes(host)),
   );
@@ -53,8 +52,8 @@ test("finalizing undoes a standby, and disables the old servers unless the move 
 });
 
 test("cleanUpSource is refused where the source serves others, also if the arguments no longer say so", async () => {
-  expect(() => buildMigrationArgs({ ...CLEANING, fence: "consumersOnly" })).toThrow("would be deleted");
-  const history = buildHistoryAfterMove(buildMigrationArgs({ fence: "consumersOnly" }));
+  expect(() => buildMigrationArgs({ ...CLEANING, ...PARTIAL })).toThrow("cleanUpSource");
+  const history = buildHistoryAfterMove(buildMigrationArgs(PARTIAL));
   const [problem] = await checkFinalize({
     runtime: fake.runtime,
     args: buildMigrationArgs(CLEANING),
@@ -135,12 +134,12 @@ test("cleanUpSource follows a dataDir that is a link", async () => {
 });
 
 test.each([
-  ["stopSource", true],
-  ["consumersOnly", false],
+  ["live", true],
+  [PARTIAL.strategy, false],
 ])(
-  "with the fence %s, finalizing warns of clients that connect only occasionally: %s",
-  async (fence, warns) => {
-    const args = buildMigrationArgs({ finalized: true, forwardClientPort: false, fence });
+  "with the strategy %j, finalizing warns of clients that connect only occasionally: %s",
+  async (strategy, warns) => {
+    const args = buildMigrationArgs({ finalized: true, forwardClientPort: false, strategy });
     const { summary } = await reviewFinalize({
       runtime: fake.runtime,
       args,

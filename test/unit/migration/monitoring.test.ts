@@ -34,7 +34,7 @@ async function createAndReadRoles(change: Record<string, unknown>, more: Record<
 test.each([
   [{ active: "source" }, ["old1 serving", "new1 idle"]],
   [{ active: "target" }, ["old1 stopped", "new1 serving"]],
-  [{ active: "target", fence: "consumersOnly" }, ["old1 serving", "new1 serving"]],
+  [{ active: "target", strategy: { kind: "tree", roots: ["/pegasus"] } }, ["old1 serving", "new1 serving"]],
   [{ active: "target", finalized: true }, ["new1 serving"]],
 ])("each host's monitoring role follows from the active side: %j", async (change, roles) => {
   expect(await createAndReadRoles(change)).toEqual(roles);

@@ -42,9 +42,7 @@ test("in a rolling restart, the abandoned ensemble must stay stopped until the l
   });
 });
 
-test("a shared ensemble keeps serving: the source with fence consumersOnly, and both sides of a tree move", () => {
-  expect(findFenceCheckStep("target", { fence: "consumersOnly" })).toBeUndefined();
-  expect(findFenceCheckStep("source", { fence: "consumersOnly" })).toBeDefined();
+test("both sides of a tree move keep serving", () => {
   const strategy = { kind: "tree", roots: ["/pegasus"] };
   expect(findFenceCheckStep("target", { strategy })).toBeUndefined();
   expect(findFenceCheckStep("source", { strategy })).toBeUndefined();

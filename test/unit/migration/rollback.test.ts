@@ -1,6 +1,5 @@
 /** What a rollback or an undo refuses, and what it leaves behind, on fake hosts. */
 import {
-  CLICKHOUSE,
   createDataDirectory,
   fake,
   buildMigrationArgs,
@@ -21,7 +20,7 @@ import { isDisabled, disableServer } from "../../../core/zookeeper/server/disabl
 import { createTestContext } from "../runtime";
 import { EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
-const SHARED = { strategy: "snapshot", fence: "consumersOnly" };
+const SNAPSHOT = { strategy: "snapshot" };
 
 /** Plans a rollback with the arguments `now`, after a migration that ran with the arguments `then`. */
 async function planRollbackWithArgs(now: object, then = now): Promise<Plan> {
@@ -42,34 +41,30 @@ test.each(["serving", "stopped"] as const)(
   "a %s source that has taken writes is not replaced",
   async (how) => {
     setServerState(OLD, how);
-    await planRollbackWithArgs(SHARED);
+    await planRollbackWithArgs(SNAPSHOT);
     fake.writtenSince = ["create /others"];
-    await expect(planRollbackWithArgs(SHARED)).rejects.toThrow(
+    await expect(planRollbackWithArgs(SNAPSHOT)).rejects.toThrow(
       "create /others in the source's logs since the fence",
     );
-    await planRollbackWithArgs({ ...SHARED, acceptDataLoss: true });
+    await planRollbackWithArgs({ ...SNAPSHOT, acceptDataLoss: true });
   },
 );
 
-test("accepting other clients of the target does not stop a source that others share", async () => {
+test("accepting other clients of the target does not stop a restarted source that has clients", async () => {
   setServerState(OLD, "serving", { client: true });
-  await expect(planRollbackWithArgs(SHARED)).rejects.toThrow("10.0.0.99");
-  await expect(planRollbackWithArgs({ ...SHARED, acceptForeignClients: true })).rejects.toThrow("10.0.0.99");
-  await planRollbackWithArgs({ ...SHARED, acceptForeignClients: true, acceptDataLoss: true });
+  await expect(planRollbackWithArgs(SNAPSHOT)).rejects.toThrow("10.0.0.99");
+  await expect(planRollbackWithArgs({ ...SNAPSHOT, acceptForeignClients: true })).rejects.toThrow(
+    "10.0.0.99",
+  );
+  await planRollbackWithArgs({ ...SNAPSHOT, acceptForeignClients: true, acceptDataLoss: true });
 });
 
-test("a rollback that fails early restarts the source only if the journal shows it as shared", async () => {
-  const describeUndoOfFirstStages = (of: Plan) =>
-    describeUndoOfSteps(of, listSteps({ stages: of.stages.slice(0, 3) }));
-  expect(describeUndoOfFirstStages(planMoveOffline(buildMigrationArgs(SHARED), "source"))).toMatch(
-    /zk-old1.* start/,
+test("a rollback that fails early does not start the source, even if somebody had restarted it", async () => {
+  setServerState(OLD, "serving");
+  const stops = listSteps(await planRollbackWithArgs(SNAPSHOT)).filter(
+    ({ kind, host }) => kind === "zk.stop" && OLD.includes(host),
   );
-  expect(describeUndoOfFirstStages(await planRollbackWithArgs({ strategy: "snapshot" }, SHARED))).toMatch(
-    /zk-old1.* start/,
-  );
-  expect(describeUndoOfFirstStages(await planRollbackWithArgs(SHARED, { strategy: "snapshot" }))).not.toMatch(
-    /zk-old1.* start/,
-  );
+  expect(stops.map(({ undo }) => undo)).toEqual([undefined, undefined, undefined]);
 });
 
 test("after a rollback or standby is undone, the old servers still cannot start", async () => {
@@ -100,17 +95,16 @@ test.each(["live", "snapshot"])(
   },
 );
 
-test("a target that does not answer does not count as unused", async () => {
-  const args = buildMigrationArgs({
-    strategy: "snapshot",
-    consumers: [CLICKHOUSE],
-    fence: "consumersOnly",
-  });
-  const verified = { znodes: 4, digest: "1", aclDigest: "1", zxid: "4", servers: NEW, trees: NEW, probe: "" };
-  const history = buildHistoryAfterMove(
-    args,
-    new Map([["verify tree", { ...verified, zxidAfterProof: "0x5" }]]),
-  );
+test.each(["live", "snapshot"])(
+  "a finished move by %s is never undone without copying the data back",
+  (strategy) => {
+    expect(buildHistoryAfterMove(buildMigrationArgs({ strategy })).undoableMove).toBeUndefined();
+  },
+);
+
+test("after a tree move without consumers, the target does not count as unused", async () => {
+  const args = buildMigrationArgs({ strategy: { kind: "tree", roots: ["/pegasus"] } });
+  const history = buildHistoryAfterMove(args);
   expect(await isTargetUnused({ runtime: fake.runtime, args, history })).toBe(false);
 });
 

@@ -30,14 +30,6 @@ const buildHistoryAfterMigration = (strategy: unknown, more = {}) =>
   ]);
 const buildTreeStrategy = (...roots: string[]) => ({ kind: "tree", roots });
 const NONE = { kind: "none" };
-const SHARED = { fence: "consumersOnly" };
-
-test("live needs a stopped source, and auto knows that", () => {
-  const fence = "consumersOnly";
-  expect(() => buildArgs("live", { fence })).toThrow("snapshot where the fence is consumersOnly");
-  expect(getMigrationRoute("auto", { fence }).strategy).toBe("snapshot");
-  expect(getMigrationRoute("auto").strategy).toBe("live");
-});
 
 test("only the target of an explicitly live move stays stopped until it has the data", () => {
   const written = [undefined, null, "auto", "live", "snapshot", "lve", { kind: "none" }];
@@ -73,7 +65,6 @@ test.each([
 test.each([
   ["live", {}],
   ["snapshot", {}],
-  ["snapshot", SHARED],
   [buildTreeStrategy("/a", "/b"), {}],
   [NONE, {}],
 ])("the plan keeps the route of %j %j", (strategy, more) => {
@@ -88,17 +79,18 @@ test("a repointing respects the recorded move, even if the arguments have change
   expect(
     chooseRepointRoute(buildArgs("snapshot"), buildHistoryAfterMigration("live"), "target").strategy,
   ).toBe("live");
-  expect(
-    chooseRepointRoute(buildArgs("auto"), buildHistoryAfterMigration("auto", SHARED), "target")
-      .fromKeepsServing,
-  ).toBe(true);
+  expect(chooseRepointRoute(buildArgs("auto"), buildHistoryAfterMigration(NONE), "target").strategy).toBe(
+    "none",
+  );
+  expect(chooseRepointRoute(buildArgs(NONE), buildHistoryAfterMigration("snapshot"), "target").strategy).toBe(
+    "snapshot",
+  );
 });
 
 test.each([
   ["auto", {}, true],
   ["live", {}, true],
   ["snapshot", {}, undefined],
-  ["auto", SHARED, undefined],
   [buildTreeStrategy("/a"), {}, undefined],
   [NONE, {}, undefined],
 ])("by default, whether %j with %j asks for forwarding is %s", (strategy, more, forwards) => {
@@ -114,7 +106,7 @@ test("a repointing forwards as the move's preview has chosen, and later as the m
     chooseRepointRoute(declined, readHistory([]), "target").forwards,
     chooseRepointRoute(args, afterMove(false), "target").forwards,
     chooseRepointRoute(declined, afterMove(true), "target").forwards,
-  ]).toEqual([true, undefined, undefined, true]);
+  ]).toEqual([true, false, false, true]);
 });
 
 test("a repointing with auto stays as it was reviewed, although the move went by snapshot", () => {
@@ -135,7 +127,7 @@ test.each([
   const [then, now, ...refused] = row;
   const history = buildHistoryAfterMigration(then);
   expect([
-    checkRouteAfterMove(chooseRepointRoute(buildArgs(now), history, "target"), history).length,
+    checkRouteAfterMove(buildArgs(now), history, "target").length,
     checkRollbackRoute(chooseRollbackRoute(buildArgs(now), getMigrationRoute(then)), getMigrationRoute(then))
       .length,
   ]).toEqual(refused);

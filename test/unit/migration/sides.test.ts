@@ -11,7 +11,6 @@ import {
   EXISTING_ENSEMBLE,
   buildServingFacts,
 } from "../zookeeper/samples";
-import { getRequestedRoute } from "../../../core/migration/state/route";
 import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
 import { listServerNames, listObserverNames } from "../../../core/zookeeper/server/ensemble";
 import { parseExistingEnsemble } from "../inputs";
@@ -36,7 +35,7 @@ function buildMigrationRun(from: typeof source): Run {
   const to = toEnsemble("target", buildEnsembleArgs());
   const plan = planMove(
     {
-      route: getRequestedRoute({ strategy: "snapshot", fence: "stopSource" }, "target"),
+      route: { to: "target", strategy: "snapshot" },
       from,
       to,
       consumerFence: [],

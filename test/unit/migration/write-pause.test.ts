@@ -8,7 +8,7 @@ import { formatWriteStatus, WRITES_NOT_PAUSED } from "../../../core/migration/se
 import { buildReport } from "../../../core/report/model";
 import { context, buildSampleRun } from "../report/sample";
 
-const LIVE: Route = { to: "target", strategy: "live", fromKeepsServing: false, toServesOthers: false };
+const LIVE: Route = { to: "target", strategy: "live", forwards: false };
 
 /** Builds a move with a 1.1 s cutover that pauses only the writers of the consumer named `paused`. */
 function buildMoveRun(route: Route): Run {

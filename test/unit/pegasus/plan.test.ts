@@ -56,7 +56,7 @@ function buildFacts(method: "copy" | "recover", leftHasNewest = true): PegasusFa
   return { ...offline, metas, record, leftHasNewest };
 }
 
-const TREE = { strategy: "tree", roots: ["/"], fromKeepsServing: true, toServesOthers: true } as const;
+const TREE = { strategy: "tree", roots: ["/"] } as const;
 const BACK = { ...TREE, to: "source" } as const;
 const NONE = { ...TREE, strategy: "none", roots: undefined } as const;
 

@@ -19,7 +19,7 @@ const METAS = NAMES.map((name) => ({ name, port: 34601, names: [`${name}:34601`]
 const TARGET = "127.0.7.100:22181";
 const CONFIG = `[meta_server]\ncluster_root = /pegasus/onebox\n[zookeeper]\nhosts_list = ${TARGET}\n`;
 const FORWARDED = { strategy: "live", forwards: true } as const;
-const TREE = { strategy: "tree", roots: ["/pegasus"], fromKeepsServing: true } as const;
+const TREE = { strategy: "tree", roots: ["/pegasus"] } as const;
 const ROLLING_STEPS = [
   "record pegasus",
   `edit pg-meta2:${CONFIG_PATH}`,

@@ -41,7 +41,6 @@ const CONSUMERS = {
 const STRATEGIES = {
   live: { strategy: "live" },
   snapshot: { strategy: "snapshot" },
-  "snapshot, consumersOnly": { strategy: "snapshot", fence: "consumersOnly" },
   tree: { strategy: { kind: "tree", roots: ["/clickhouse", "/pegasus"] } },
   none: { strategy: { kind: "none" } },
 };
@@ -50,10 +49,11 @@ const buildMigrationArgs = (change: object) =>
   parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), ...change });
 
 describe.each(Object.entries(STRATEGIES))("%s", (strategy, options) => {
-  // The strategy `none` copies nothing, so it only suits Pegasus by recovery, which rebuilds its own metadata.
-  const consumers = Object.entries(CONSUMERS).filter(
-    ([name]) => strategy !== "none" || name === "Pegasus by recovery",
-  );
+  // The strategy `none` copies nothing, so it only suits Pegasus by recovery, which rebuilds its own metadata. ClickHouse
+  // is refused unless the whole ensemble moves.
+  const consumers = Object.entries(CONSUMERS)
+    .filter(([name]) => strategy !== "none" || name === "Pegasus by recovery")
+    .filter(([name]) => strategy !== "tree" || !name.includes("ClickHouse"));
 
   describe.each(consumers)("with %s", (_, declared) => {
     test.each(["target", "source"] as const)("to the %s", (to) => {

@@ -1,7 +1,4 @@
-/**
- * Stops a server before the data moves. If `from` keeps serving other clients, nothing else would end the server's
- * writes.
- */
+/** Stops a server before the data moves. */
 import type { Observation } from "../../../engine/step";
 import { isListening } from "../../../host/sockets";
 import { defineStopStep } from "../../steps/service";
@@ -14,7 +11,7 @@ export const { definition: stopServer, plan: stopServerStep } = defineStopStep("
   observeStopped: observeServerStopped,
 });
 
-export async function observeServerStopped({ host, consumer }: Context): Promise<Observation<never>> {
+async function observeServerStopped({ host, consumer }: Context): Promise<Observation<never>> {
   const server = { host, port: getHttpPort(consumer) };
   const done = !(await isListening(server));
   return { done, found: done ? "not running" : `listens on port ${server.port}` };

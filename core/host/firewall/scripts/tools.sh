@@ -7,18 +7,15 @@ has_table() { has nft && nft list table inet "$1" >/dev/null 2>&1; }
 
 always() { :; }
 has_ipv6() { grep -qs . /proc/net/if_inet6; }
-can_filter_ipv6() { has ip6tables && has_ipv6; }
 
-# run_iptables CONDITION TOOL ACTION ARGUMENTS. -N, -I, -D and -X are idempotent. -w waits while others change rules.
+# run_iptables CONDITION TOOL ACTION ARGUMENTS. -I and -D are idempotent. -w waits while others change rules.
 run_iptables() {
   "$1" || return 0
   tool=$2 action=$3
   shift 3
   case $action in
-    -N) "$tool" -w -N "$@" 2>/dev/null || true ;;
     -I) "$tool" -w -C "$@" 2>/dev/null || "$tool" -w -I "$@" ;;
     -D) while has "$tool" && "$tool" -w -C "$@" 2>/dev/null; do "$tool" -w -D "$@" || return; done ;;
-    -X) ! "$tool" -w -n -L "$@" >/dev/null 2>&1 || { "$tool" -w -F "$@" && "$tool" -w -X "$@"; } ;;
     *) "$tool" -w "$action" "$@" >/dev/null ;;
   esac
 }

@@ -74,7 +74,7 @@ export function seedStep(move: MoveArgs, facts: MoveFacts): Step {
       limits: getServerLimits(move.to, move.acceptDataLoss),
       membership,
       isReplicating: isLiveMove(move),
-      isForwarded: move.route.forwards,
+      isForwarded: move.route.forwards || undefined,
       fromTraits: { version, juteMaxBuffer, extendedTypes },
     },
   });

@@ -3,11 +3,11 @@
  * after its files were copied would be lost.
  */
 import { z } from "zod";
-import { HostUnreachable, ifReachable, MigrationError } from "../../../engine/errors";
+import { HostUnreachable } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import type { StepContextFor } from "../definition/define-step";
 import { defineServerStep, isAboutToApply, nameParam, NOT_APPLIED_YET } from "../definition/define-step";
-import { listServerNames, listObserverNames, type Server, type Ensemble } from "../../server/ensemble";
+import { listObserverNames, type Server, type Ensemble } from "../../server/ensemble";
 import { hasBackup } from "../../server/data/backup";
 import { seed } from "../seed/seed";
 import { buildPortRule, openClientPort } from "../../server/port-rule";
@@ -22,8 +22,6 @@ const params = z.object({
     .optional(),
   /** Whether the move is committed, so that the server stays stopped whatever happens. */
   isFinal: z.boolean().optional(),
-  /** Whether the server also serves other clients, in which case an undo restarts it. */
-  servesOthers: z.boolean().optional(),
   /** Whether to disable the server because its ensemble is being abandoned. */
   disable: z.boolean().optional(),
   observers: z.array(nameParam),
@@ -65,9 +63,9 @@ export const stop = defineServerStep({
   kind: "zk.stop",
   role: "fence",
   params,
-  describe: ({ params: { note, disable, servesOthers, isFinal } }) => ({
+  describe: ({ params: { note, disable, isFinal } }) => ({
     action: note === undefined ? "stop" : `stop (${note})`,
-    undo: (disable && !isFinal) || servesOthers ? "start" : undefined,
+    undo: disable && !isFinal ? "start" : undefined,
   }),
   observe: observeStillStopped,
   async apply({ server, run, params: { disable, isFinal } }) {
@@ -80,24 +78,15 @@ export const stop = defineServerStep({
     if (isFinal) await openClientPort(server.host, buildPortRule(server));
   },
   async undo(context) {
-    const { server, run } = context;
-    const { disable } = context.params;
-    const { dataDir, dataLogDir } = server.ensemble;
+    const { server } = context;
     try {
-      if (!disable && (await hasBackup(server.host, { dataDir, dataLogDir, run })))
-        // @cause An undo did not start a server, because its original data directory is not restored yet.
-        // @remedy Fix the earlier failure on that host, and run the same command again.
-        throw new MigrationError(
-          "undo-start-before-restore",
-          `${server.name}: not started, because its own version-2 is not restored yet.`,
-        );
       const seededZxid = context.resultIfAny(seed)?.lastZxid;
       await restartMember(server, {
-        findPeers: () => findRestartablePeers(context),
-        expectedZxid: disable && seededZxid !== undefined ? BigInt(seededZxid) : undefined,
+        findPeers: () => getEnsemble(context),
+        expectedZxid: seededZxid === undefined ? undefined : BigInt(seededZxid),
       });
     } catch (error) {
-      throw disable && error instanceof HostUnreachable ? toManualStartError(server, error) : error;
+      throw error instanceof HostUnreachable ? toManualStartError(server, error) : error;
     }
     await waitForLeader(getEnsemble(context));
   },
@@ -120,21 +109,6 @@ async function observeStillStopped(context: Context): Promise<Observation<never>
   // Only warn if disabling failed, for example on a read-only disk, because that must not block a rollback.
   log("stopped, but could not be disabled: make sure that nobody starts it");
   return now;
-}
-
-/** Excludes the servers whose directories still hold the run's copy, because they must not be started as peers. */
-async function findRestartablePeers(context: Context): Promise<Ensemble> {
-  const ensemble = getEnsemble(context);
-  if (context.params.disable) return ensemble;
-  const backup = { dataDir: ensemble.dataDir, dataLogDir: ensemble.dataLogDir, run: context.run };
-  const holdsCopy = await Promise.all(
-    ensemble.servers.map(({ host }) => ifReachable(hasBackup(host, backup))),
-  );
-  return ensemble.selectServers(
-    listServerNames(ensemble).filter(
-      (name, index) => name === context.server.name || holdsCopy[index] === false,
-    ),
-  );
 }
 
 function getEnsemble({ server, params: { observers } }: Context) {

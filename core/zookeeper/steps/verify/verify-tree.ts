@@ -8,14 +8,12 @@
 import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { findHighestZxid } from "../../protocol/srvr";
 import {
   defineEnsembleStep,
   createAlwaysApplyObserver,
   type StepContextFor,
 } from "../definition/define-step";
 import type { Ensemble } from "../../server/ensemble";
-import { formatZxid } from "../../protocol/files/file-name";
 import { probeWrite } from "../../server/probe";
 import { seed } from "../seed/seed";
 import {
@@ -59,14 +57,6 @@ export const verifyTree = defineEnsembleStep({
     servers: namesParam,
     /** Servers whose whole tree was compared. */
     trees: namesParam,
-    /**
-     * The last zxid after this step, such as `0x200000008`. As long as the zxid stays the same, no client has used the
-     * ensemble.
-     */
-    zxidAfterProof: z
-      .string()
-      .regex(/^0x[0-9a-f]+$/)
-      .optional(),
     probe: z.string(),
   }),
   describe: (step) => ({
@@ -91,10 +81,8 @@ export const verifyTree = defineEnsembleStep({
       return { ...compared, probe: "no test write, since the servers replicate" };
     const started = ensemble.selectServers(servers);
     await probeWrite(started.servers);
-    const zxid = findHighestZxid(await started.status());
     return {
       ...compared,
-      zxidAfterProof: zxid === undefined ? undefined : formatZxid(zxid),
       probe: `a write on ${servers[0]} was seen on ${servers.length - 1} others`,
     };
   },

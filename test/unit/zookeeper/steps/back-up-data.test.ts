@@ -35,7 +35,7 @@ function setUpStoppedServers(files: readonly Files[], { hasBackup = false } = {}
     runtime.hosts.set(name, host);
   }
   const [from, to] = [runtime.ensemble("target"), runtime.ensemble("source")];
-  const move = { from, to, route: { strategy: "live", toServesOthers: false } } as MoveArgs;
+  const move = { from, to, route: { strategy: "live" } } as MoveArgs;
   const server = to.server("zk1");
   return { runtime, server, context: createTestContext(backUpDataStep(move, server, "2"), runtime) };
 }

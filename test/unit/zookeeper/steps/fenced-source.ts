@@ -21,7 +21,7 @@ const STAGED_ZXID = 2;
 export const MOVE = {
   from: ENSEMBLES.source,
   to: ENSEMBLES.target,
-  route: { to: "target", fromKeepsServing: false },
+  route: { to: "target" },
   acceptDataLoss: false,
 } as MoveArgs;
 

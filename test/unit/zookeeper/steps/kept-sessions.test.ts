@@ -226,7 +226,7 @@ describe("with forwarding", () => {
           consumer: move.args.consumers[0]!,
           past: { worked: { on: "target" }, isForwarded: true, findLastResult: findRecordedResult },
         },
-        { to: "source", strategy: "live", fromKeepsServing: false, toServesOthers: false, forwards: true },
+        { to: "source", strategy: "live", forwards: true },
       );
       const restart = listSteps({ stages }).find(({ kind }) => kind === "generic.restart");
       expect(restart?.params["oldSessions"]).toEqual(oldSessions);

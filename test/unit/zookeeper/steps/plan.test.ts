@@ -16,7 +16,7 @@ const pause: Stage = {
   steps: [fakeStep("pause", { host: "ops", description: "pause writers" })],
 };
 
-const FORWARD: Route = { to: "target", strategy: "snapshot", fromKeepsServing: false, toServesOthers: false };
+const FORWARD: Route = { to: "target", strategy: "snapshot" };
 
 function buildPlan(args: Partial<MoveArgs> = {}, facts: Partial<MoveFacts> = {}) {
   return planMove(
@@ -63,7 +63,12 @@ test("a snapshot migration seeds a closed target, freezes the source, copies the
 test("a live migration replicates to a closed target before the fence, and leaves only the last transactions for the pause", () => {
   expect(
     collapseSpaces(
-      describeSteps(buildPlan({ route: { ...FORWARD, strategy: "live" }, consumerAddresses: ["10.0.0.9"] })),
+      describeSteps(
+        buildPlan({
+          route: { ...FORWARD, strategy: "live", forwards: false },
+          consumerAddresses: ["10.0.0.9"],
+        }),
+      ),
     ),
   ).toMatchSnapshot();
 });
@@ -125,15 +130,7 @@ test("only a move by snapshot from a leader needs that server to still lead", ()
     listStepIds(plan).filter((id) => id.endsWith("leads"));
   expect(listChecks(buildPlan())).toEqual(["zk-old2 still leads"]);
   expect(listChecks(buildRollbackPlan())).toEqual([]);
-  expect(listChecks(buildPlan({ route: { ...FORWARD, strategy: "live" } }))).toEqual([]);
-});
-
-test("a source that keeps serving is watched instead of frozen", () => {
-  const kinds = buildPlan({ route: { ...FORWARD, fromKeepsServing: true } }).stages.flatMap(({ steps }) =>
-    steps.map(({ kind }) => kind),
-  );
-  expect(kinds).toContain("zk.awaitNoWrites");
-  expect(kinds).not.toContain("zk.freeze");
+  expect(listChecks(buildPlan({ route: { ...FORWARD, strategy: "live", forwards: false } }))).toEqual([]);
 });
 
 test("builds plans that are plain JSON, so that the journal can store them", () => {
