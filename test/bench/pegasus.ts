@@ -94,7 +94,8 @@ async function runAndMeasureMove(
 ): Promise<Move> {
   const args = scene.buildArgs(method, (_consumer, args) => {
     args["active"] = way === "forward" ? "target" : "source";
-    if (strategy) args["strategy"] = strategy;
+    // With forwarding, the method `copy` would work like `rolling`.
+    if (strategy) Object.assign(args, { strategy, forwardClientPort: false });
   });
   const began = performance.now();
   const { value, ...clientImpact } = await PegasusClients.measureClientImpact(scene.metas, async () => {

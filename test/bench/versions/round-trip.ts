@@ -5,7 +5,14 @@ import { moveData, rollBack } from "../../../core/migration/operations/move";
 import type { HostSpec } from "../../lab/layout";
 import { ZK_CLIENT_PORT } from "../../lab/layout";
 import { Scene } from "../../e2e/direct/scene";
-import { diffTrees, readTree, withAuthenticatedClient } from "../../e2e/harness/tree";
+import {
+  diffTrees,
+  isEphemeral,
+  readTree,
+  withAuthenticatedClient,
+  type Tree,
+  type Znode,
+} from "../../e2e/harness/tree";
 import { canTestContainerAndTtlZnodes, type VersionCase } from "./cases";
 
 export interface RoundTripResult {
@@ -49,8 +56,9 @@ export async function runRoundTrip(testCase: VersionCase): Promise<RoundTripResu
       doing = what;
       pauses.push(...formatWritePauseSeconds(await act()));
       doing = `${what}, comparing`;
+      const after = await readTree(getFirstServerAddress(to));
       const wrong = [
-        ...diffTrees(before, await readTree(getFirstServerAddress(to))),
+        ...diffTrees(before, strategy === "live" ? omitKeptEphemerals(before, after) : after),
         ...(await findServersWithStaleConfigZnode(from, to)),
       ];
       if (wrong.length > 0) throw new Error(`${wrong.length} differences: ${wrong.slice(0, 3).join("; ")}`);
@@ -74,6 +82,13 @@ export async function runRoundTrip(testCase: VersionCase): Promise<RoundTripResu
   } finally {
     await scene.close();
   }
+}
+
+/** A forwarded move keeps the session of a dead client, so its ephemeral znodes remain until that session expires. */
+function omitKeptEphemerals(before: Tree, after: Tree): Tree {
+  const isKept = ({ path, stat }: Znode) =>
+    isEphemeral(stat) && stat.ephemeralOwner === before.get(path)?.stat.ephemeralOwner;
+  return new Map([...after].filter(([, znode]) => !isKept(znode)));
 }
 
 const getFirstServerAddress = ([first]: readonly HostSpec[]) => `${first?.address}:${ZK_CLIENT_PORT}`;

@@ -221,7 +221,11 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
   "consumers.pegasus.writers.pause": WRITER_COMMANDS_CLAIM,
   "consumers.pegasus.writers.resume": WRITER_COMMANDS_CLAIM,
 
-  "consumers.generic.hosts": defineWrongHostLists(/zk-old3|\.52: found 1 connection/, { swapped: false }),
+  "consumers.generic.hosts": {
+    ...defineWrongHostLists(/zk-old3|\.52: found 1 connection/, { swapped: false }),
+    // With forwarding, a host that is left out keeps working like any undeclared client, and is not refused.
+    given: (all) => (all["forwardClientPort"] = false),
+  },
   "consumers.generic.secure": WITHOUT_TLS,
   "consumers.generic.files.path": defineWrongValues(
     { "another file": "/etc/hostname", "none that exists": "/nowhere" },

@@ -194,7 +194,7 @@ export class PegasusScene extends PegasusCluster {
       const consumer = (input["lab consumers"] as Arguments["consumers"])["pegasus"] ?? {};
       consumer["method"] = method;
       if (method === "recover") input["strategy"] = { kind: "none" };
-      if (method === "rolling") Object.assign(input, { strategy: "auto", forwardClientPort: true });
+      if (method === "rolling") input["strategy"] = "auto";
       input.consumers["pegasus"] = consumer;
       change(consumer, input);
     });

@@ -1,16 +1,16 @@
 /**
- * Tests live moves of ClickHouse 18.16, which cannot reload its configuration and stays read-only until it is
- * restarted. After any interruption, the move can be resumed or reversed without losing a row. Each test continues from
- * the state that the previous test left.
+ * Tests live moves of ClickHouse 18.16, which cannot reload its configuration and has to be restarted. After any
+ * interruption, the move can be resumed or reversed without losing a row. Each test continues from the state that the
+ * previous test left.
  */
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { METRIKA_XML, waitForWritableTables } from "../../lab/clickhouse";
 import type { Arguments } from "../../lab/arguments";
-import { queryServerMode } from "../../lab/old-zookeeper";
 import { simulateCrashAtPoint, withFailingFirewallTools } from "../direct/faults";
 import { afterStep } from "../direct/run-points";
 import { expectWriterRowsOnAllReplicas, insertClickHouseRow } from "../direct/rows";
 import { Scene } from "../direct/scene";
+import { queryOwnServerModes } from "../harness/own-server";
 
 let scene: Scene;
 beforeAll(async () => {
@@ -52,7 +52,9 @@ test("a run that dies before the restart is resumed, and destroy rolls back live
 });
 
 test("a rollback before the repointing makes the replicas writable on the source again", async () => {
-  expect((await scene.migrate(buildLiveMigrationArgs())).failed).toBe("");
+  // With forwarding, the replicas would stay writable throughout.
+  const unforwarded = buildLiveMigrationArgs((input) => (input["forwardClientPort"] = false));
+  expect((await scene.migrate(unforwarded)).failed).toBe("");
   expect(await scene.up(buildLiveMigrationArgs((input) => (input["active"] = "source")))).toMatchObject({
     failed: "",
   });
@@ -86,7 +88,7 @@ test("nothing is undone if a target server goes down after the operator crashed 
   if (failed !== "") expect(await scene.up(buildLiveMigrationArgs())).toMatchObject({ failed: "" });
   await insertNextRow();
   await expectAllInsertedRows();
-  expect(await Promise.all(scene.lab.oldEnsemble.map(queryServerMode))).not.toContain("leader");
+  expect(await queryOwnServerModes(scene.lab, scene.lab.oldEnsemble)).not.toContain("leader");
 });
 
 test("a rollback by snapshot that is killed after its test write is undone, and then copied and verified again", async () => {

@@ -170,8 +170,10 @@ test("a client on a source host is reported, whichever address it connects to", 
     const connect = `exec 3<>/dev/tcp/${address}/${ZK_CLIENT_PORT}; exec -a billing sleep 600`;
     await scene.runOnHost("zk-old1", 'setsid bash --norc -c "$1" >/dev/null 2>&1 &', connect);
   }
+  // Only a move without forwarding refuses the client, and counts its connections.
+  const unforwarded = buildArgsWithMinimalSource(SCRIPT_COMMANDS, { forwardClientPort: false });
   await pollUntil("both are connected", async () => {
-    const { refused } = await runPreview(buildArgsWithMinimalSource(SCRIPT_COMMANDS));
+    const { refused } = await runPreview(unforwarded);
     return refused.includes("billing of the user root on zk-old1: found 2 connections") ? undefined : refused;
   });
 });

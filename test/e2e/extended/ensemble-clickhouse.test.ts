@@ -61,7 +61,6 @@ test("after finalizing, ClickHouse is repointed before a running member is remov
 function configure(target: object = {}, stack: object = {}): void {
   stage.configure((config) => {
     Object.assign(config["target"] as object, { hosts: buildHostsArg(stage.lab, members) }, target);
-    Object.assign(config.options, { forwardClientPort: true });
     Object.assign(config, stack);
   });
 }

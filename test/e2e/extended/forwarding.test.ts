@@ -43,7 +43,7 @@ afterAll(() => {
 const listBrokers = () => filterByRole(scene.lab.specs, "app");
 
 function buildForwardingArgs(more: object = {}): Arguments {
-  return scene.buildRawArgs((args) => Object.assign(args, { forwardClientPort: true }, more));
+  return scene.buildRawArgs((args) => Object.assign(args, more));
 }
 
 function buildArgsWithKafka(more: object = {}): Arguments {

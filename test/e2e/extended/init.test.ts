@@ -6,9 +6,9 @@ import { PEGASUS_SERVICE } from "../../lab/pegasus-hosts";
 import { buildInitOptions, STACK_CONFIG } from "../../lab/stack-config";
 import { withZooKeeperSession } from "../direct/tree";
 import { expectSuccess } from "../harness/expect";
+import { waitForOwnServersQuorum } from "../harness/own-server";
 import { useStage } from "../harness/stage";
 import { formatEnableCommand } from "../../../core/zookeeper/server/disable";
-import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import { SOURCE_SERVER_SCRIPT } from "../direct/scene";
 
 const stage = useStage({ scenario: "full", systemd: true, znodes: 50 });
@@ -52,7 +52,7 @@ test("status finds a file that has drifted, and a source that has come back", as
   const enable = formatEnableCommand({ dataDir: ZK_DATA_DIR, dataLogDir: ZK_DATA_LOG_DIR, alone: false });
   for (const { name } of stage.old)
     await stage.lab.host(name).exec(["sh", "-c", `${enable} && ${SOURCE_SERVER_SCRIPT} start`]);
-  await waitForLabQuorum(stage.old);
+  await waitForOwnServersQuorum(stage.lab, stage.old);
   expect(await stage.runCli("status")).toMatchObject({
     code: 2,
     stdout: expect.stringContaining("[source-serves-again]"),

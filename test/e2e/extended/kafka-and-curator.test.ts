@@ -30,7 +30,8 @@ afterAll(() => {
 
 const buildRawArgs = () =>
   scene.buildRawArgs((args) => {
-    Object.assign(args, { strategy: "live", acceptForeignClients: true });
+    // The clients must find the other ensemble by themselves. forwarding.test.ts covers the same clients when forwarded.
+    Object.assign(args, { strategy: "live", forwardClientPort: false, acceptForeignClients: true });
     args.target["startsWithData"] = true;
   });
 

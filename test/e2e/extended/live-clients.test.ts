@@ -34,6 +34,8 @@ test("one session survives from before the migration until after destroy", async
   const { oldEnsemble } = lab;
   const args = scene.buildArgs((args) => {
     args["strategy"] = "live";
+    // With forwarding, the old addresses would accept connections throughout, and the client would need no others.
+    args["forwardClientPort"] = false;
     args["acceptForeignClients"] = true;
     args.target["startsWithData"] = true;
   });

@@ -40,7 +40,8 @@ test("one up moves both, one destroy brings both back, and no secret is left or 
   // Expects a single timeline. The set removes duplicates, because Pulumi prints each line again in its summary.
   expect(new Set(text.match(/fence [\d.]+ s, cutover.*/g)).size).toBe(1);
   expect(text).toMatch(/WRITES RESUMED: clickhouse, after [\d.]+ s/);
-  expect(text).toMatch(/WRITES RESUMED: pegasus, after [\d.]+ s/);
+  // Pegasus has no writers to pause, so its pause ends at the cutover.
+  expect(text).toMatch(/WRITES RESUMED: forwarded clients, after [\d.]+ s/);
   await pegasus.expectHealthyOnEnsemble("new", before);
   await expectNoWritesLost(load, "new");
   secrets.expectNoLeaks([

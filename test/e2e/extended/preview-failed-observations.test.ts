@@ -112,7 +112,7 @@ function buildRawArgs(): Arguments {
 
 /** Matches a summary line which reports a failed observation, and which may therefore replace other lines. */
 const REPORTS_GAP_PATTERN =
-  /could not|cannot|not tested|not ruled out|whoever else|by snapshot, with a longer pause/;
+  /could not|cannot|not tested|not ruled out|whoever else|are not forwarded|by snapshot, with a longer pause/;
 
 /** Splits a summary into lines, without the column padding and the estimated pause, which is measured in each preview. */
 function splitNormalizedLines(summary: string): string[] {
@@ -139,7 +139,7 @@ async function compareWithBaseline(baseline: readonly string[]): Promise<[Outcom
 test("no failed observation makes a preview pass with fewer findings", async () => {
   const baseline = await runPreview(buildRawArgs());
   expect(baseline.refused).toBe("");
-  for (const output of ["NOT a consumer", "skipACL=yes", "fancy", "Puppet"])
+  for (const output of ["is forwarded, and keeps its session", "skipACL=yes", "fancy", "Puppet"])
     expect(baseline.summary).toContain(output);
   expect(observations.size).toBeGreaterThan(30);
   const baselineLines = splitNormalizedLines(baseline.summary);

@@ -42,10 +42,7 @@ beforeAll(async () => {
 
 test("a preview says what will be done, and changes nothing on any host", async () => {
   const secret = "never-to-be-seen-1f6b";
-  stage.configure((config) => {
-    config.sshPassword = secret;
-    config.options["acceptForeignClients"] = true;
-  });
+  stage.configure((config) => (config.sshPassword = secret));
   const modes = await Promise.all(stage.old.map(queryServerMode));
   const leader = stage.old[modes.indexOf("leader")]?.name ?? "no leader";
   const unknownClient = await openNativeSession(stage.lab.inventory.old);
@@ -70,7 +67,7 @@ test("a preview says what will be done, and changes nothing on any host", async 
   expect(review.trim().split("\n").length).toBeLessThanOrEqual(25);
   expect(review).toMatch(new RegExp(`3\\.4\\.14 .*${leader} \\(leader\\).* → 3\\.7\\.1`));
   expect(review).toMatch(/under 2 000 znodes/);
-  expect(review).toContain(`${BRIDGE_ADDRESS}: NOT a consumer: will be cut off, as accepted`);
+  expect(review).toContain(`${BRIDGE_ADDRESS}: is forwarded, and keeps its session`);
   expect(review).toMatch(/Inherited .*maxClientCnxns=1000/);
   expect(review).toMatch(
     /Not inherited .*autopurge\.purgeInterval=0 \(becomes 24\).*snapCount=\d+, logging and JMX options/,
@@ -89,7 +86,8 @@ test("a preview says what will be done, and changes nothing on any host", async 
   }
 });
 
-test("an unknown client is reported and refused before anything changes", async () => {
+test("without forwarding, an unknown client is reported and refused before anything changes", async () => {
+  stage.configure((config) => (config.options["forwardClientPort"] = false));
   const unknownClient = await openNativeSession(stage.lab.inventory.old);
   const preview = await stage.pulumi.preview();
   await unknownClient.close();
@@ -150,8 +148,6 @@ test("a reviewed plan is refused if metrika.xml, the leader's data directory or 
 });
 
 test("a reviewed plan runs if nothing has changed, and a second up touches no host", async () => {
-  // After the elections of the previous test, ZooKeeper 3.4 may still count a connection that it accepted during one.
-  stage.configure((config) => (config.options["acceptForeignClients"] = true));
   expectSuccess(await stage.pulumi.preview(["--save-plan", planFile]));
   const plan = await stage.readPlan();
   expectSuccess(await stage.pulumi.up(["--plan", planFile]));

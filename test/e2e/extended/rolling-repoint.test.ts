@@ -43,7 +43,7 @@ const getConnectString = (side: ActiveSide) => scene.lab.inventory[side === "tar
 function buildClickHouseArgs(active: ActiveSide): MigrationArgs {
   return scene.buildArgs((input) => {
     input.consumers = input["lab consumers"] as Arguments["consumers"];
-    Object.assign(input, { active, forwardClientPort: true });
+    input["active"] = active;
   });
 }
 
@@ -141,7 +141,7 @@ describe("Kafka", () => {
     discoverMigrationArgs(
       scene.buildRawArgs((input) => {
         const kafka = { ...buildKafkaConsumer(scene), unit: "kafka" };
-        Object.assign(input, { active, forwardClientPort: true, consumers: { kafka } });
+        Object.assign(input, { active, consumers: { kafka } });
       }),
     );
   beforeAll(async () => {

@@ -229,10 +229,7 @@ describe("TLS", () => {
     ]);
     client = await Witness.startAuthenticatedClient(scene.lab, buildSecuredConnectString(scene.lab, "old"));
     await expectMigrationAndRollbackSucceed(
-      buildRawArgs(
-        { forwardClientPort: true, acceptForeignClients: false },
-        createKeyStoreOverride("both.p12"),
-      ),
+      buildRawArgs({ acceptForeignClients: false }, createKeyStoreOverride("both.p12")),
       async () => {
         await expectAuthenticatedSessionIntact(scene.lab, client!);
         expect(await getUnauthenticatedReadError(scene.lab.oldEnsemble[0]!)).toContain("NoAuth");

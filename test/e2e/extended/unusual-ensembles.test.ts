@@ -126,7 +126,11 @@ test("servers configured by zookeeper.properties migrate and roll back live, and
   );
   expect(await previewMigrationAsText(withoutLogs)).toContain(`${file}: found dataLogDir=${ZK_DATA_LOG_DIR}`);
 
-  const args = buildArgs("live", addPropertiesFileToSourceCommands);
+  const args = buildArgs("live", (input) => {
+    addPropertiesFileToSourceCommands(input);
+    // With forwarding, the old hosts' local clients would reach the target instead of the closed port.
+    input["forwardClientPort"] = false;
+  });
   const acceptedAddresses: string[] = [];
   const createLocalClientPortProbe = (name: string) => async () =>
     acceptedAddresses.push(

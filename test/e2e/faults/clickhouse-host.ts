@@ -51,7 +51,7 @@ export async function moveWithLostClickHouseHost(
   );
   await end(scene, name);
   expectSuccessOrActionableError(result, name);
-  // The repeated move must start ClickHouse itself, because ClickHouse fails to boot while its ensemble is fenced.
+  // Without forwarding, ClickHouse fails to boot while its ensemble is fenced, so the repeated move must start it.
   const again = await withCommandTimeout(scene.up(args));
   expect(again).toMatchObject({ failed: "" });
   await expectClickHouseReplicates(scene.lab.clickhouse);

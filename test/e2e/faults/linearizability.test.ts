@@ -55,7 +55,6 @@ describe("on real servers", () => {
       Object.assign(input, {
         active,
         strategy: "live",
-        forwardClientPort: true,
         acceptForeignClients: true,
         maxPauseSeconds: 8,
       }),

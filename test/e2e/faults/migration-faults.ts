@@ -2,21 +2,19 @@
  * Network, disk, clock and leader faults during a migration. The migration must succeed or fail with a message that
  * says what to do, and repeating the command must then succeed with every znode.
  */
-import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
-import { ZK_CLIENT_PORT, ZK_DATA_DIR } from "../../lab/layout";
+import { ZK_DATA_DIR } from "../../lab/layout";
 import { getNamespaceName } from "../../lab/network";
 import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import { runAndCapture, runOrThrow } from "../../lab/shell";
-import { pollUntil } from "../../lab/wait";
 import { setOperatorClock } from "../../operator-clock";
 import { expectSuccessOrActionableError, runWithConcurrentFault, withCommandTimeout } from "../direct/faults";
 import { afterStep, LAST_WRITES, FROZEN } from "../direct/run-points";
 import { SOURCE_SERVER_SCRIPT, TARGET_SERVER_SCRIPT } from "../direct/scene";
+import { waitForOwnServersQuorum } from "../harness/own-server";
 import { installFakeClocks, shiftHostClockByDays } from "./host-clock";
 import { type FaultScenarios } from "./scene";
 
 const HOUR_MS = 3_600_000;
-const SRVR_COMMAND = `exec 3<>/dev/tcp/${RESERVED_ADDRESS}/${ZK_CLIENT_PORT} && echo srvr >&3 && cat <&3`;
 
 /** Formats a local date as `2026-12-09`, using the Swedish locale because it has that format. */
 const formatLocalDate = (date: Date) => date.toLocaleDateString("sv");
@@ -40,14 +38,7 @@ export const MIGRATION_FAULTS: FaultScenarios = {
       );
     const result = await scene.moveWithConcurrentFault("target", scene.points.beforeStart, async () => {
       await changeBlackholeRoutes("add");
-      // The servers are queried from their own hosts, because a live move keeps their client port closed until the
-      // cutover.
-      await pollUntil("two of the new servers lead and follow", async () => {
-        const answers = await Promise.all(
-          peers.map(({ name }) => scene.runOnHost(name, 'bash -c "$1"', SRVR_COMMAND)),
-        );
-        return answers.some((answer) => answer.includes("Mode: leader")) ? undefined : answers.join("\n");
-      });
+      await waitForOwnServersQuorum(scene.lab, peers);
       await changeBlackholeRoutes("del");
     });
     expect(result).toMatchObject({ failed: "" });

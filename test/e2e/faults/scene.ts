@@ -9,6 +9,7 @@ import { runWithFaultBetweenSteps, runWithConcurrentFault, withCommandTimeout } 
 import { afterStep, LAST_WRITES, type RunPoint } from "../direct/run-points";
 import { Scene, type StepListener, type SceneStrategy, type CapturedRun } from "../direct/scene";
 import { readTree, createZnodes, type Tree } from "../direct/tree";
+import { queryMembers } from "../harness/members";
 
 /** Fault scenarios, keyed by test title. */
 export type FaultScenarios = Readonly<Record<string, (scene: FaultScene) => Promise<void>>>;
@@ -106,6 +107,7 @@ export class FaultScene extends Scene {
     expect(await readTree(side === "target" ? target : old)).toEqual(this.expected);
     // A live migration forwards by default, so a silent fallback would leave the old addresses dead.
     if (side === "target" && !this.strategy) expect(await readTree(old)).toEqual(this.expected);
+    if (side === "source") await this.expectOldAddressesNotForwarded();
   }
 
   rollBackAcceptingLoss(): Promise<CapturedRun> {
@@ -139,6 +141,16 @@ export class FaultScene extends Scene {
   async waitUntilHostLocksAreFree(): Promise<void> {
     const wait = "flock --verbose --wait 60 /var/lib/pulumi-zookeeper/lock true";
     await Promise.all(this.lab.specs.map(({ name }) => this.runOnHost(name, wait)));
+  }
+
+  /** While the old addresses are forwarded, reading them shows the target's data and proves nothing about the source. */
+  private async expectOldAddressesNotForwarded(): Promise<void> {
+    const { oldEnsemble, inventory } = this.lab;
+    const members = await queryMembers(
+      this.lab,
+      oldEnsemble.map(({ name }) => name),
+    );
+    expect(members.filter(({ version }) => version === inventory.distribution.version)).toEqual([]);
   }
 
   protected override async move(

@@ -3,7 +3,6 @@
  * migration, `pulumi-zookeeper standby` replicates the target to the source, so that the rollback begins at the
  * fence.
  */
-import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
 import type { LabHost } from "../../lab/host";
 import { ZK_CLIENT_PORT } from "../../lab/layout";
 import { StandbyProcess } from "../../lab/standby";
@@ -11,6 +10,7 @@ import type { Load } from "../../lab/load/process";
 import { pollUntil } from "../../lab/wait";
 import { withFailingFirewallTools } from "../direct/faults";
 import { expectSuccess } from "../harness/expect";
+import { queryOwnServerModes } from "../harness/own-server";
 import { useStage } from "../harness/stage";
 
 const stage = useStage({ targetVersion: "3.9.4", metrics: true });
@@ -88,9 +88,9 @@ async function rebootHostAndWaitForStandby(name: string): Promise<void> {
 
 async function findStandbyProblem(host: LabHost): Promise<string | undefined> {
   const { code } = await host.exec(["sh", "-c", CHECK_PORT_CLOSED_COMMAND]);
-  const { stdout } = await host.exec(["bash", "-c", SRVR_COMMAND]);
-  return code === 0 && stdout.includes("Mode: ") ? undefined : `nft ended with ${code}, srvr says ${stdout}`;
+  const [mode] = await queryOwnServerModes(stage.lab, [host.spec]);
+  const serves = mode === "leader" || mode === "follower";
+  return code === 0 && serves ? undefined : `nft ended with ${code}, srvr says ${mode}`;
 }
 
 const CHECK_PORT_CLOSED_COMMAND = `nft list table inet pulumi_zookeeper_${ZK_CLIENT_PORT}`;
-const SRVR_COMMAND = `exec 3<>/dev/tcp/${RESERVED_ADDRESS}/${ZK_CLIENT_PORT} && echo srvr >&3 && cat <&3`;

@@ -1,0 +1,28 @@
+/**
+ * Queries the server that runs on a host. The host's own address cannot be used for that during or after a live move,
+ * because it is closed to clients or forwarded to the other ensemble.
+ */
+import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
+import type { Lab } from "../../lab/lab";
+import { ZK_CLIENT_PORT, type HostSpec } from "../../lab/layout";
+import { pollUntil } from "../../lab/wait";
+
+const SRVR_COMMAND = `exec 3<>/dev/tcp/${RESERVED_ADDRESS}/${ZK_CLIENT_PORT} && echo srvr >&3 && timeout 2 cat <&3`;
+
+/** Returns the mode of each host's server, or the reason why it has none. */
+export function queryOwnServerModes(lab: Lab, hosts: readonly HostSpec[]): Promise<string[]> {
+  return Promise.all(
+    hosts.map(async ({ name }) => {
+      const { stdout, stderr } = await lab.host(name).exec(["bash", "-c", SRVR_COMMAND]);
+      return /Mode: (\w+)/.exec(stdout)?.[1] ?? `${stdout}${stderr}`.trim();
+    }),
+  );
+}
+
+/** Waits until one of the hosts' servers leads, and the others follow. */
+export function waitForOwnServersQuorum(lab: Lab, hosts: readonly HostSpec[]): Promise<void> {
+  return pollUntil(`a quorum of ${hosts.map(({ name }) => name).join(", ")}`, async () => {
+    const modes = await queryOwnServerModes(lab, hosts);
+    return modes.filter((mode) => mode !== "follower").join() === "leader" ? undefined : modes.join(", ");
+  });
+}
