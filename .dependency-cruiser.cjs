@@ -19,7 +19,15 @@ const CORE_LAYERS = [
 ];
 
 /** The layers within core/migration/. */
-const MIGRATION_LAYERS = [["operations"], ["review"], ["session"], ["plan"], ["preflight"], ["state"]];
+const MIGRATION_LAYERS = [
+  ["operations"],
+  ["review"],
+  ["session"],
+  ["prepare"],
+  ["plan"],
+  ["preflight"],
+  ["state"],
+];
 
 /** The layers within core/zookeeper/. */
 const ZOOKEEPER_LAYERS = [
@@ -139,7 +147,7 @@ module.exports = {
       comment:
         "the same facts must give the same plan, so planning code uses no network, clock or local state",
       severity: "error",
-      from: { path: "^core/(.*/plan|migration/plan/(shared-stages|live|snapshot|tree))\\.ts$" },
+      from: { path: "^core/(.*/plan|migration/plan/.*)\\.ts$" },
       to: {
         path: [
           "^core/host/(?!contract\\.ts$)",
@@ -148,6 +156,12 @@ module.exports = {
           "/(probe|query|wait)\\.ts$",
         ],
       },
+    },
+    {
+      name: "migrations-are-checked-before-planning",
+      severity: "error",
+      from: { pathNot: "^(test/|core/migration/prepare/migration\\.ts$)" },
+      to: { path: "^core/migration/plan/migration\\.ts$" },
     },
     {
       name: "only-the-top-knows-pulumi",

@@ -1,7 +1,7 @@
 /**
  * The checks that come before an action is planned. `up` and the preview both call these functions.
  *
- * Add a check here, to a planner (`prepare/migration.ts`, `prepare/rollback.ts`) or as a step of the plan, and never to
+ * Add a check here, to `preflight/migration-checks.ts` or as a step of the plan, and never to
  * `move.ts`: the preview would then pass where `up` fails.
  */
 import { Refusal } from "../../engine/errors";

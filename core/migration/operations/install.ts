@@ -58,13 +58,8 @@ import { findHighestZxid, formatServerAnswers } from "../../zookeeper/protocol/s
 import { requireServing } from "./verification";
 import { collectEnsembleSecrets } from "../session/secrets";
 import { runPreviewChecks } from "../session/preview-checks";
-import {
-  buildFileDiffs,
-  collectChangeWarnings,
-  describeRound,
-  listLostMemberWarnings,
-  type EnsembleReview,
-} from "../review/ensemble-review";
+import { buildFileDiffs, describeRound, type EnsembleReview } from "../review/ensemble-review";
+import { collectChangeWarnings, listLostMemberWarnings } from "../preflight/ensemble-warnings";
 
 /**
  * Installs what is missing, updates what differs, adds and removes members, and starts stopped servers unless they must

@@ -34,7 +34,6 @@ import { chooseMoveMethod, decideNextActions } from "../state/next";
 import { isTargetUnused } from "../state/unused";
 import { toGoal } from "../session/goal";
 import type { MigrationArgs, RepointArgs } from "../state/args";
-import { planFinalize } from "../prepare/finalize";
 import type { MoveRecoveryOptions } from "./move-recovery";
 import {
   withMoveRecovery,
@@ -42,12 +41,6 @@ import {
   createRolledBackError,
   undoToleratingDestinationFailures,
 } from "./move-recovery";
-import {
-  runMigrationChecks,
-  chooseMigrationRoute,
-  observeMigrationFacts,
-  planMigration,
-} from "../prepare/migration";
 import { summarizeFacts } from "../review/review";
 import { planRollback } from "../prepare/rollback";
 import { getRequestedRoute, hasStoppedSource, mayFallBack } from "../state/route";
@@ -62,6 +55,8 @@ import {
 import { planDeferred } from "../prepare/deferred";
 import { planMaintenance } from "../prepare/maintenance";
 import { checkResume } from "../session/check-run";
+import { planFinalize } from "../plan/finalize";
+import { prepareMigration } from "../prepare/migration";
 
 export interface MoveResult {
   readonly active: ActiveSide;
@@ -284,11 +279,9 @@ async function repointConsumersStartedWhileFenced(
 }
 
 async function planMoveToTarget(context: MigrationContext): Promise<Plan> {
-  const { args } = context;
-  const facts = await observeMigrationFacts(context);
-  const { route, problems } = await chooseMigrationRoute(context, facts);
-  if (problems.length > 0) throw new Refusal([...runMigrationChecks(args, facts, route), ...problems]);
-  return { ...planMigration(args, facts, route), found: summarizeFacts(args, facts, route) };
+  const { plan, problems, route, ...facts } = await prepareMigration(context, "move");
+  if (!plan) throw new Refusal(problems);
+  return { ...plan, found: summarizeFacts(context.args, facts, route) };
 }
 
 export function buildRecoveryOptions(args: MigrationArgs, to: ActiveSide): MoveRecoveryOptions {

@@ -33,13 +33,7 @@ import { checkResume, checkUndo } from "../session/check-run";
 import { isTargetUnused } from "../state/unused";
 import { toGoal } from "../session/goal";
 import type { MigrationArgs } from "../state/args";
-import { planFinalize, reviewFinalize } from "../prepare/finalize";
-import {
-  runMigrationChecks,
-  chooseMigrationRoute,
-  observeMigrationFacts,
-  planMigration,
-} from "../prepare/migration";
+import { reviewFinalize } from "../prepare/finalize";
 import { reviewMigration } from "../review/review";
 import type { ReviewedChoices } from "../review/reviewed-choices";
 import { planRollback } from "../prepare/rollback";
@@ -50,6 +44,8 @@ import { planMaintenance } from "../prepare/maintenance";
 import { concealSecrets } from "../../report/conceal";
 import { collectMigrationSecrets } from "../session/secrets";
 import { formatStandbyRow, observeStandby } from "./standby-status";
+import { planFinalize } from "../plan/finalize";
+import { inspectMigration, prepareMigration } from "../prepare/migration";
 
 export type Preview =
   /** `chosen` is set for a move that has yet to begin. */
@@ -178,30 +174,22 @@ async function appendStandbyRows(context: PreviewContext, preview: Preview): Pro
 async function previewMoveToTarget(context: PreviewContext, progress: Caller): Promise<Preview> {
   const { runtime, args } = context;
   await tryHostPrerequisites(runtime);
-  const facts = await observeMigrationFacts(context, { isPreview: true });
-  const {
-    route,
-    instead,
-    forwarding,
-    problems: forwardingProblems,
-  } = await chooseMigrationRoute(context, facts);
-  const { consumers } = facts;
+  const prepared = await prepareMigration(context, "preview");
+  const { route, forwarding, consumers, plan } = prepared;
   const install = await reviewEnsemble(args.target);
   const writePlanPageWithProblems = async (problems: readonly Problem[]) => {
     await writePlanPage({ args, route, install, problems, consumers }, progress);
     return { problems };
   };
-  const planningProblems = [...runMigrationChecks(args, facts, route), ...forwardingProblems];
-  if (planningProblems.length > 0) return writePlanPageWithProblems(planningProblems);
-  const plan = planMigration(args, facts, route);
+  if (!plan) return writePlanPageWithProblems(prepared.problems);
   const isInstallPending = async () => install.plan?.stages.length !== 0;
   const { problems, leftToUp } = await runCheckSteps(context, plan, { isInstallPending });
-  const { review, brief } = await reviewMigration({ runtime, args, route, instead }, facts, plan).catch(
-    (error: unknown) => {
-      throw error instanceof Refusal ? new Refusal([...error.problems, ...problems]) : error;
-    },
-  );
+  const planned = { ...prepared, plan };
+  const inspection = await inspectMigration(planned).catch((error: unknown) => {
+    throw error instanceof Refusal ? new Refusal([...error.problems, ...problems]) : error;
+  });
   if (problems.length > 0) return writePlanPageWithProblems(problems);
+  const { review, brief } = reviewMigration(planned, inspection);
   const chosen = {
     reviewed: isAutoStrategy(args) ? route.strategy : undefined,
     reviewedForwarding: forwarding,

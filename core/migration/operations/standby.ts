@@ -26,8 +26,6 @@ import { restartFollower } from "../../zookeeper/steps/rehearsal/restart-followe
 import { seed } from "../../zookeeper/steps/seed/seed";
 import { attachArgumentFingerprint } from "../plan/choices";
 import { planDeferred } from "../prepare/deferred";
-import { chooseMigrationRoute, observeMigrationFacts, planMigration } from "../prepare/migration";
-import { isRehearsed } from "../plan/rehearsal";
 import { planRollback } from "../prepare/rollback";
 import { selectStandbyStages } from "../plan/standby";
 import { dropCachedDiscovery, saveMigrationDiscovery } from "../session/discover";
@@ -44,6 +42,7 @@ import { checkMigration } from "./checks";
 import { buildRecoveryOptions, runPlanIfDue } from "./move";
 import { undoToleratingDestinationFailures, withMoveRecovery } from "./move-recovery";
 import { previewMigration } from "./preview";
+import { prepareMigration } from "../prepare/migration";
 
 const LOG_INTERVAL_MS = 60_000;
 /** The time between two attempts. It is well below the two minutes for which a 3.4 replica keeps its sessions. */
@@ -218,11 +217,8 @@ async function planLiveMigration(asked: MigrationContext, progress: Progress): P
   const args = { ...asked.args, reviewed: "live" };
   const preview = await previewMigration(args, { ...progress, urns: [] });
   if ("problems" in preview) throw new Refusal(preview.problems);
-  const context = { runtime, args, history };
-  const facts = await observeMigrationFacts(context);
-  const { route } = await chooseMigrationRoute(context, facts);
-  // The consumers' steps are left to `pulumi up`, so that changing a consumer does not invalidate the standby.
-  const plan = planMigration(args, { ...facts, consumers: [], isRehearsed: isRehearsed(context) }, route);
+  const { plan, problems } = await prepareMigration({ runtime, args, history }, "standby");
+  if (!plan) throw new Refusal(problems);
   const announced = ["Warning", ...(restartFollower.isIn(plan) ? ["Rehearsal"] : [])];
   for (const [label, text] of "summary" in preview ? preview.summary : [])
     if (announced.includes(label)) progress.log(`${label.toLowerCase()}: ${text}`);

@@ -9,7 +9,7 @@ import { checkFencedStep } from "../../zookeeper/steps/fence/check-fenced";
 import { awaitWritersDisconnectedStep } from "../../zookeeper/steps/fence/await-writers-disconnected";
 import type { MigrationArgs } from "../state/args";
 import { buildConsumerMove, isForwardedDuringMove } from "../state/consumers";
-import type { DataMove } from "../prepare/strategy";
+import type { DataMove } from "./data-move";
 
 /** Adds the consumers' fence stages and excluded paths to a move. */
 export function addConsumerFence(

@@ -10,24 +10,26 @@ import { listOfflineConsumers } from "../state/consumers";
 import type { MigrationArgs } from "../state/args";
 import { getMoveEnsembles } from "../state/sides";
 import { getRequestedRoute, chooseRollbackRoute } from "../state/route";
-import { STRATEGIES } from "../prepare/strategies";
 import { planRepointStages, addConsumerFence } from "./consumer-stages";
 import { planPreflightChecks, insertVerifyStages } from "./verify";
 import { planRehearsal } from "./rehearsal";
 import { selectStandbyStages } from "./standby";
+import { movesWholeEnsemble } from "../../engine/route";
+import { planPartialMove } from "./partial";
+import { planWholeEnsembleOffline } from "./whole-ensemble";
 
 /**
  * Plans the rollback that `pulumi destroy` prints before it begins.
  * @param consumers their expected state at the time of the rollback
- * @param forward the migration's route, if known
+ * @param migrationRoute absent if it is not known
  */
 export function planRollbackOffline(
   args: MigrationArgs,
   consumers: readonly ConsumerState[],
-  forward?: Route,
+  migrationRoute?: Route,
 ): Plan {
-  const route = chooseRollbackRoute(args, forward);
-  const move = planRoute(args, route, { consumers, mayForward: forward?.forwards || undefined });
+  const route = chooseRollbackRoute(args, migrationRoute);
+  const move = planRoute(args, route, { consumers, mayForward: migrationRoute?.forwards || undefined });
   const release = consumers.flatMap((state) => planRepointStages(args, state, route));
   return { ...move, stages: [...move.stages, ...release] };
 }
@@ -52,7 +54,7 @@ function planRoute(
     { args, route, from: ensembles.from, to: ensembles.to.withTraits({ mayForward }) },
     consumers,
   );
-  const plan = STRATEGIES[route.strategy].offline(move);
+  const plan = movesWholeEnsemble(route) ? planWholeEnsembleOffline(move) : planPartialMove(move);
   const checks =
     to === "target" ? [...planPreflightChecks(args, consumers, route), ...planRehearsal(move)] : [];
   return { ...plan, stages: [...checks, ...plan.stages] };

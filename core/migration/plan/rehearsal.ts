@@ -4,7 +4,7 @@ import { buildStages, type Stage } from "../../engine/step";
 import { checkFileAccessStep } from "../../zookeeper/steps/rehearsal/check-file-access";
 import { hasRehearsed, restartFollowerSteps } from "../../zookeeper/steps/rehearsal/restart-follower";
 import type { MigrationContext } from "../state/context";
-import type { DataMove } from "../prepare/strategy";
+import type { DataMove } from "./data-move";
 
 /** @param skipsRestart see {@link isRehearsed} */
 export function planRehearsal(

@@ -1,9 +1,79 @@
-/** Selects the plan for a move that copies the whole ensemble. A live rollback may have fallen back to a snapshot. */
+/** Plans a move that copies the whole ensemble. A live rollback may have fallen back to a snapshot. */
 import type { Plan } from "../../engine/step";
-import { isLiveMove, type MoveArgs, type MoveFacts } from "../../zookeeper/steps/definition/move";
+import { isLiveMove, type MoveArgs, type MoveFacts, getTarget } from "../../zookeeper/steps/definition/move";
 import { planLiveMove } from "./live";
 import { planSnapshotMove } from "./snapshot";
+import type { ConsumerArgs } from "../../consumers/driver";
+import { chooseMigrationDonor, type Donor } from "../../zookeeper/observation/donor";
+import { listServerNames, type Ensemble } from "../../zookeeper/server/ensemble";
+import type { ClosableSides } from "../preflight/closable";
+import type { MigrationFacts } from "../preflight/facts";
+import type { DataMove } from "./data-move";
+import { computeSnapshotLeaseSeconds } from "./pause-limit";
 
 export function planMove(move: MoveArgs, facts: MoveFacts): Plan {
   return isLiveMove(move) ? planLiveMove(move, facts) : planSnapshotMove(move, facts);
+}
+
+export function planWholeEnsembleMigration(
+  move: DataMove,
+  { ensemble, clients }: MigrationFacts,
+  closable: ClosableSides | undefined,
+): Plan {
+  const { chosen } = chooseMigrationDonor(ensemble);
+  if (!chosen) throw new Error("a source without a leader should have been refused");
+  return planHealthyMove(
+    { ...move, clients },
+    {
+      ...chosen,
+      leaseSeconds: computeSnapshotLeaseSeconds(move.args, ensemble),
+      toIsClosable: closable?.target,
+      fromIsClosable: closable?.source,
+    },
+  );
+}
+
+export function planWholeEnsembleOffline(move: DataMove): Plan {
+  return planHealthyMove(move, {
+    donor: getFirstServerName(move.from),
+    donorDescription: "or whichever leads then",
+    donorLeads: true,
+    leaseSeconds: computeSnapshotLeaseSeconds(move.args),
+  });
+}
+
+export function toMoveArgs(move: DataMove): MoveArgs {
+  const { route, from, to, args, consumerFence, clients } = move;
+  // In a rollback, the clients that the old hosts have been forwarding return to the source with their sessions.
+  const hasForwardedClients = route.forwards || (route.to === "source" && to.mayForward);
+  return {
+    route,
+    from,
+    to,
+    consumerFence: [...consumerFence.check, ...consumerFence.stop],
+    forwardedConsumers: move.forwardedConsumers,
+    hasForwardedClients: hasForwardedClients || undefined,
+    acceptDataLoss: args.acceptDataLoss,
+    consumerAddresses:
+      args.acceptForeignClients || hasForwardedClients ? (clients?.addresses ?? []) : undefined,
+    writerAddresses: args.consumers.flatMap(({ writers }: ConsumerArgs) => writers?.addresses ?? []),
+  };
+}
+
+/** Plans a move between two ensembles whose hosts can all be reached. */
+function planHealthyMove(
+  move: DataMove,
+  facts: Donor & Pick<MoveFacts, "leaseSeconds" | "toIsClosable" | "fromIsClosable">,
+): Plan {
+  return planMove(toMoveArgs(move), {
+    ...facts,
+    compactionHost: getFirstServerName(getTarget(move)),
+    reachableFrom: listServerNames(move.from),
+    reachableTo: listServerNames(move.to),
+  });
+}
+
+function getFirstServerName({ servers: [first] }: Ensemble): string {
+  if (!first) throw new Error("an ensemble without servers");
+  return first.name;
 }

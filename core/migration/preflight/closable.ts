@@ -10,10 +10,15 @@ import type { EnsembleArgs } from "../../zookeeper/config/args";
 import { checkReservedAddress } from "./check-reserved-address";
 
 /** Whether each side can be closed: the target for the migration, and the source for its rollback. */
+export interface ClosableSides {
+  readonly source: boolean;
+  readonly target: boolean;
+}
+
 export async function findClosableSides(
   { source, target }: { readonly source: Ensemble; readonly target: Ensemble },
   targetArgs: EnsembleArgs,
-): Promise<{ readonly source: boolean; readonly target: boolean }> {
+): Promise<ClosableSides> {
   const [sourceHosts, targetHosts, unreached] = await Promise.all([
     canCloseHosts(source),
     canCloseHosts(target),

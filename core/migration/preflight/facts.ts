@@ -1,38 +1,39 @@
 /** The facts that are observed on the hosts before a move. */
 import type { ConsumerState } from "../../consumers/driver";
-import type { Problem } from "../../engine/errors";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
-import type { TriedPorts } from "../../zookeeper/steps/install/try-ports";
 import type { SettingsComparison } from "./compare-settings";
 import type { StoppedTarget } from "../../zookeeper/steps/tree/start-target";
 import type { ClassifiedClients } from "./clients";
 import type { Run } from "../../engine/journal";
+import type { Route } from "../../engine/route";
+import type { DonorChoice } from "../../zookeeper/observation/donor";
+import type { MemberData } from "../../zookeeper/server/member-data";
+import type { MigrationContext } from "../state/context";
 
 /** Everything that a migration is planned from and that its preview shows. */
 export interface MigrationFacts {
   readonly source: Ensemble;
   readonly target: Ensemble;
+  /** What the source's servers show. */
   readonly ensemble: EnsembleFacts;
+  readonly targetEnsemble: EnsembleFacts;
   /** Set if a move that copies over the wire has to start the target first. */
   readonly stoppedTarget?: StoppedTarget;
-  /** Mismatches between the arguments and the real ensembles, such as undeclared members or a target that is in use. */
-  readonly ensembleProblems: readonly Problem[];
   readonly consumers: readonly ConsumerState[];
   readonly clients: ClassifiedClients;
   /** The source's settings, compared with the target's. */
   readonly settings: SettingsComparison;
-  readonly ports: TriedPorts;
-  /** Whether each side can be closed to clients. Absent unless the whole ensemble is moved. */
-  readonly closable?: { readonly source: boolean; readonly target: boolean };
   /** Consumers that a rollback left fenced, and whose health is therefore not checked. */
   readonly fenced: ReadonlySet<string>;
   /** Set if a standby has seeded the target, or is doing so. The move then neither reads nor copies a snapshot. */
   readonly standby?: Run;
-  /** Whether the rollback was rehearsed in advance. @default false */
-  readonly isRehearsed?: boolean;
-  /** Problems about the user's own commands. */
-  readonly commands: readonly Problem[];
+}
+
+/** What the checks and warnings of a migration are given. */
+export interface ObservedMigration extends MigrationContext, MigrationFacts {
+  readonly route: Route;
+  readonly isPreview: boolean;
 }
 
 /** Both sides as they were found before a rollback. */
@@ -41,16 +42,29 @@ export interface Ensembles {
   readonly target: EnsembleFacts;
 }
 
-/**
- * Caches a query for each observation, because a preview needs the answer twice: to choose the strategy, and to review
- * it.
- */
-export function memoizePerObservation<Where, Found>(
-  observe: (where: Where, facts: MigrationFacts) => Promise<Found>,
+/** What the checks of a whole-ensemble rollback are given. Either ensemble may be damaged. */
+export interface ObservedRollback extends MigrationContext {
+  readonly ensembles: Ensembles;
+  /** The destination, with the version and limits of its servers. */
+  readonly source: Ensemble;
+  /** The names of the source's reachable hosts. */
+  readonly reachable: readonly string[];
+  /** The data files on those hosts. */
+  readonly members: readonly MemberData[];
+  readonly donor: DonorChoice;
+  /** The target's clients. */
+  readonly clients: ClassifiedClients;
+  /** Whether the rollback continues a standby, which has already checked and replaced the source's data. */
+  readonly usesStandby: boolean;
+}
+
+/** Runs a query once for each observation, however many checks, warnings and candidate routes need its answer. */
+export function memoizePerObservation<Facts extends MigrationFacts, Found>(
+  observe: (facts: Facts) => Promise<Found>,
 ): typeof observe {
-  const known = new WeakMap<MigrationFacts["ensemble"], Promise<Found>>();
-  return (where, facts) => {
-    const found = known.get(facts.ensemble) ?? observe(where, facts);
+  const known = new WeakMap<EnsembleFacts, Promise<Found>>();
+  return (facts) => {
+    const found = known.get(facts.ensemble) ?? observe(facts);
     known.set(facts.ensemble, found);
     return found;
   };

@@ -4,8 +4,6 @@ import { isSecure } from "../../consumers/secure";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Route } from "../../engine/route";
 import { isLoopback, readOwnAddresses } from "../../host/addresses";
-import { getConfiguredSettings } from "../../zookeeper/config/config-files";
-import { checkConnectionLimit, checkTopologyAllowsForwarding, checkPortsForwarded } from "./check-forwarding";
 import {
   formatForwardedClient,
   observeForwardedClients,
@@ -18,48 +16,19 @@ import type { History } from "../state/history";
 import { getConsumerDriver } from "../../consumers/drivers";
 import { buildConsumerMove, isForwardedDuringMove, listClientHosts } from "../state/consumers";
 import { findMigrationRoute } from "../state/route";
-import { testPortForwarding } from "../../zookeeper/steps/forwarding/try-forwarding";
-import { findReplicationBlocker } from "./check-live";
-import { checkReservedAddress } from "./check-reserved-address";
-import { checkForwardedIdentities } from "./compare-security";
-import type { MigrationFacts } from "./facts";
-import { readInteger } from "../../zookeeper/config/setting-values";
+import type { ObservedMigration } from "./facts";
 
-/**
- * Returns the reasons why the old hosts cannot forward.
- * @param options.tries whether to forward a spare port as a trial, if nothing else rules forwarding out
- */
-export async function checkMigrationForwarding(
-  { args }: Pick<MigrationContext, "args">,
-  { source, target, ensemble, clients }: Pick<MigrationFacts, "source" | "target" | "ensemble" | "clients">,
-  { tries }: { readonly tries: boolean },
-): Promise<Problem[]> {
-  const move = { from: source, to: target };
+export async function checkSessionsIdentifiable({ args, source }: ObservedMigration): Promise<Problem[]> {
   const silent = needsConsToFindSessions(args) ? await formatSessionLossWarnings(source) : [];
-  const problems = [
-    ...checkTopologyAllowsForwarding(ensemble, target, clients.named),
-    ...checkPortsForwarded(move, clients.named),
-    ...checkConnectionLimit(clients.named, readInteger(getConfiguredSettings(args.target), "maxClientCnxns")),
-    ...(silent.length > 0 ? [CONS_REQUIRED_PROBLEM] : []),
-    ...(await checkForwardedIdentities({ ...move, facts: ensemble, target: args.target })),
-    // The checks of a live move cover the reserved address of a source that can replicate.
-    ...(findReplicationBlocker(source) ? await checkReservedAddress(source, args.target) : []),
-  ];
-  return problems.length > 0 || !tries ? problems : testPortForwarding(move);
+  return silent.length > 0 ? [CONS_REQUIRED_PROBLEM] : [];
 }
 
-/** Returns the reasons why the new hosts cannot forward to the old servers in a rollback. */
-export async function checkRollbackForwarding({
-  runtime,
-  args,
-}: Pick<MigrationContext, "runtime" | "args">): Promise<Problem[]> {
-  const move = { from: runtime.ensemble("target"), to: runtime.ensemble("source") };
-  // The old servers are stopped by then, so their certificates cannot be found. With `true`, the user vouches for them.
-  const overTls =
-    args.forwardClientPort === true ? [] : args.consumers.filter((consumer) => isSecure(consumer, move.to));
-  return overTls.length > 0
-    ? overTls.map(({ name }) => unknownCertificatesProblem(name))
-    : testPortForwarding(move);
+/** In a rollback, the old servers are stopped, so their certificates cannot be found. With `true`, the user vouches for them. */
+export function checkSourceCertificatesKnown({ runtime, args }: MigrationContext): Problem[] {
+  if (args.forwardClientPort === true) return [];
+  return args.consumers
+    .filter((consumer) => isSecure(consumer, runtime.ensemble("source")))
+    .map(({ name }) => unknownCertificatesProblem(name));
 }
 
 const unknownCertificatesProblem = defineProblem("rollback-forwarding-tls", (consumer: string) => ({

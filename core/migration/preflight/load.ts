@@ -25,7 +25,7 @@ const LARGE_TREE_ZNODES = 100_000;
 const ZNODES_PER_SECOND = 100_000;
 
 /** Measures the source's write rate, snapshot size and link speed. Returns undefined for a small, idle source, or with a standby. */
-const measureLoad = memoizePerObservation(async (_: undefined, facts): Promise<Load | undefined> => {
+const measureLoad = memoizePerObservation(async (facts: MigrationFacts): Promise<Load | undefined> => {
   const { source, target, ensemble } = facts;
   const seen = ensemble.servers.find(({ server }) => server.name === ensemble.leader?.name)?.seen;
   const [first] = target.servers;
@@ -38,13 +38,13 @@ const measureLoad = memoizePerObservation(async (_: undefined, facts): Promise<L
 });
 
 export async function checkReplicationCanKeepUp(facts: MigrationFacts): Promise<Problem[]> {
-  const load = await measureLoad(undefined, facts);
+  const load = await measureLoad(facts);
   return load?.writes ? checkRelayCanCatchUp(load.leader, load.writes, load.link) : [];
 }
 
 /** Formats the estimate, such as `about 90 s, at 40 MB/s; the source takes 1200 writes a second`. */
 export async function estimatePreparationTime(facts: MigrationFacts): Promise<string | undefined> {
-  const load = await measureLoad(undefined, facts);
+  const load = await measureLoad(facts);
   if (!load) return undefined;
   const { bytes, link, writes } = load;
   // The snapshot is read once, and written to every target server.

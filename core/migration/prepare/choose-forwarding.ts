@@ -12,14 +12,11 @@
 import type { Problem } from "../../engine/errors";
 import type { Route } from "../../engine/route";
 import { checkForeignClients } from "../preflight/clients";
-import type { MigrationFacts } from "../preflight/facts";
-import { checkMigrationForwarding, checkRollbackForwarding } from "../preflight/forwarding";
 import type { ForwardingChoice } from "../state/args";
 import type { MigrationContext } from "../state/context";
 import { chooseRollbackRoute, withoutForwarding } from "../state/route";
-import { checkForwardedAcls } from "./live-strategy";
-
-type Context = Pick<MigrationContext, "runtime" | "args">;
+import type { ObservedMigration } from "../preflight/facts";
+import { checkMigrationForwarding, checkRollbackForwarding } from "../preflight/migration-checks";
 
 export interface ForwardingDecision {
   readonly route: Route;
@@ -31,29 +28,22 @@ export interface ForwardingDecision {
 
 /** Tries the forwarding in both directions, unless the preview has already decided against it. */
 export async function chooseMigrationForwarding(
-  context: Context,
-  facts: MigrationFacts,
+  move: ObservedMigration,
   wanted: Route,
 ): Promise<ForwardingDecision> {
-  const { args } = context;
+  const { args, standby, clients } = move;
   if (!wanted.forwards) return { route: wanted, problems: [] };
   const isRequired = args.forwardClientPort === true;
   const reviewed = args.reviewedForwarding;
   if (reviewed && !reviewed.forwards && !isRequired) return applyChoice(wanted, reviewed);
   // A standby's choice stands, because it may rest on the ACLs in a snapshot, which is not read again.
-  if (facts.standby && !facts.standby.plan.route?.forwards)
+  if (standby && !standby.plan.route?.forwards)
     return applyChoice(wanted, { forwards: false, warnings: [STANDBY_WITHOUT_FORWARDING_WARNING] });
 
-  const aclProblems = await checkForwardedAcls(context, facts);
-  const problems = [
-    ...aclProblems,
-    ...(await checkMigrationForwarding(context, facts, { tries: !reviewed?.forwards })),
-  ];
+  const problems = await checkMigrationForwarding(move, { tries: !reviewed?.forwards });
   if (reviewed?.forwards) return { ...applyChoice(wanted, reviewed), problems };
   if (problems.length === 0) {
-    const ofRollback = chooseRollbackRoute(args, wanted).forwards
-      ? await checkRollbackForwarding(context)
-      : [];
+    const ofRollback = chooseRollbackRoute(args, wanted).forwards ? await checkRollbackForwarding(move) : [];
     const warnings = formatWarnings("in a rollback, the new hosts cannot forward", ofRollback);
     return applyChoice(wanted, { forwards: true, warnings });
   }
@@ -61,10 +51,13 @@ export async function chooseMigrationForwarding(
   const warnings = formatWarnings("the old addresses are not forwarded", problems);
   const decision = applyChoice(wanted, { forwards: false, warnings });
   // Other clients refuse a move without forwarding, and the best remedy is to make the forwarding possible.
-  return checkForeignClients(args, facts.clients).length > 0 ? { ...decision, problems } : decision;
+  return checkForeignClients(args, clients).length > 0 ? { ...decision, problems } : decision;
 }
 
-export async function chooseRollbackForwarding(context: Context, wanted: Route): Promise<ForwardingDecision> {
+export async function chooseRollbackForwarding(
+  context: MigrationContext,
+  wanted: Route,
+): Promise<ForwardingDecision> {
   if (!wanted.forwards) return { route: wanted, problems: [] };
   if (context.args.reviewedForwarding) return applyChoice(wanted, context.args.reviewedForwarding);
   const problems = await checkRollbackForwarding(context);

@@ -1,24 +1,13 @@
-/**
- * Plans finalizing, which gives up the rollback: verifies that the target is active and healthy, keeps the old servers
- * disabled, removes their data if requested, and marks the target's hosts.
- */
+/** Checks whether a migration may be finalized, and observes what finalizing would delete or cut off. */
 import { ifReachable, type Problem } from "../../engine/errors";
 import { describeSteps } from "../../engine/plan-text";
-import { BEST_EFFORT, type Plan, type Stage } from "../../engine/step";
-import { awaitQuorumStep } from "../../zookeeper/steps/service/await-quorum";
-import { toEnsemble } from "../../zookeeper/server/build-ensemble";
 import { formatStrayWrites, readWritesSinceAbandoned } from "../preflight/abandoned-writes";
 import type { MigrationContext } from "../state/context";
-import type { History } from "../state/history";
-import type { MigrationArgs } from "../state/args";
-import { findMigrationRoute, getRequestedRoute, hasStoppedSource } from "../state/route";
-import { cleanSourceStep, listSourceData } from "../../zookeeper/steps/finalize/clean-source";
-import { disableSourceStep } from "../../zookeeper/steps/finalize/disable-source";
-import { markFinalizedStep } from "../../zookeeper/steps/finalize/mark-finalized";
+import { hasStoppedSource } from "../state/route";
+import { listSourceData } from "../../zookeeper/steps/finalize/clean-source";
 import type { Row } from "../../report/model";
-import { removeForwardingStep } from "../../zookeeper/steps/forwarding/steps";
 import { checkNoForwardedClients, listForwardedClients } from "../preflight/forwarding";
-import { movesWholeEnsemble } from "../../engine/route";
+import { planFinalize } from "../plan/finalize";
 
 const OCCASIONAL_CLIENTS_WARNING =
   "clients that connect only occasionally, such as HBase clients and scheduled jobs, may not have been seen. " +
@@ -86,38 +75,4 @@ async function checkSourceCleanUpSafe(context: MigrationContext): Promise<Proble
       fix: "Remove cleanUpSource and run pulumi up. Keep the old data until its servers are stopped for good and nobody needs these writes.",
     },
   ];
-}
-
-/** @param history absent for an offline plan */
-export function planFinalize(args: MigrationArgs, history?: History): Plan {
-  const isStopped =
-    movesWholeEnsemble(getRequestedRoute(args, "target")) && (!history || hasStoppedSource(history));
-  const route = history ? findMigrationRoute(history) : getRequestedRoute(args, "target");
-  const target = toEnsemble("target", args.target);
-  const source = toEnsemble("source", args.source);
-  const first = target.servers[0];
-  const stages: Stage[] = [
-    { phase: "clean up", steps: first ? [awaitQuorumStep(target, first, 60_000)] : [] },
-    // The next two stages are best effort, so that a retired old host cannot block finalizing. The fence has already
-    // disabled the source.
-    {
-      phase: "clean up",
-      steps: route?.forwards ? source.servers.map(removeForwardingStep) : [],
-      quorum: BEST_EFFORT,
-    },
-    { phase: "clean up", steps: isStopped ? source.servers.map(disableSourceStep) : [], quorum: BEST_EFFORT },
-    {
-      phase: "clean up",
-      steps: args.cleanUpSource ? source.servers.map(cleanSourceStep) : [],
-    },
-    {
-      phase: "clean up",
-      steps: target.servers.map(markFinalizedStep),
-    },
-  ];
-  return {
-    title: "finalize",
-    operation: { kind: "finalize" },
-    stages: stages.filter(({ steps }) => steps.length > 0),
-  };
 }

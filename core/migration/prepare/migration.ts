@@ -1,114 +1,119 @@
-/** Plans the move to the target: observes both sides and the consumers, collects every problem, and plans. */
+/** Prepares the move to the target: observes both sides and the consumers, chooses the route, checks it, and plans. */
 import type { ConsumerState } from "../../consumers/driver";
-import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
 import { movesWholeEnsemble, type Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { findClosableSides } from "../preflight/closable";
-import { findCrossReferences } from "../preflight/cross-references";
-import { checkServiceCommands } from "../preflight/check-service";
 import { compareSettings } from "../preflight/compare-settings";
 import { observeSettings } from "../../zookeeper/observation/observe-settings";
-import {
-  checkForeignClients,
-  checkSecureSetting,
-  checkWriterAddresses,
-  classifyClients,
-} from "../preflight/clients";
-import {
-  checkConsumer,
-  listTargetPortsByConsumerHost,
-  buildConsumerMove,
-  observeConsumers,
-} from "../state/consumers";
-import { checkBeforeMove } from "../preflight/check-ensembles";
+import { classifyClients } from "../preflight/clients";
+import { checkConsumer, buildConsumerMove, observeConsumers } from "../state/consumers";
 import { findStoppedTarget } from "../preflight/target-data";
-import { checkUserCommands } from "../preflight/check-commands";
-import { checkTargetVersion } from "../preflight/check-move";
-import { testPortConnectivity } from "../../zookeeper/steps/install/try-ports";
 import type { MigrationContext } from "../state/context";
 import { findFencedConsumers } from "../state/context";
-import type { MigrationArgs } from "../state/args";
 import { applyObservedTraits } from "../state/sides";
-import { STRATEGIES } from "./strategies";
-import { checkLiveSupport } from "./live-strategy";
-import type { MigrationFacts } from "../preflight/facts";
-import { addConsumerFence } from "../plan/consumer-stages";
-import { planPreflightChecks } from "../plan/verify";
+import type { MigrationFacts, ObservedMigration } from "../preflight/facts";
 import type { RouteChoice } from "../state/route";
 import { getRequestedRoute, chooseRoute } from "../state/route";
-import { checkForwardingRoute } from "../preflight/forwarding";
 import { chooseMigrationForwarding, type ForwardingDecision } from "./choose-forwarding";
-import { checkClientPorts, compareSecurity } from "../preflight/compare-security";
-import { isRehearsed, planRehearsal } from "../plan/rehearsal";
-import { omitSeeding } from "../plan/standby";
+import { isRehearsed } from "../plan/rehearsal";
+import { planMigration } from "../plan/migration";
+import {
+  checkChosenRoute,
+  checkLiveSupport,
+  checkRequestedRoute,
+  runSlowChecks,
+} from "../preflight/migration-checks";
+import { collectDataWarnings, collectMigrationWarnings, type PlannedMigration } from "../preflight/warnings";
+import { describeData, type DataReview } from "./describe-data";
 
 /** How long to wait for consumers after an undo. A consumer that lost its session needs some seconds to reconnect. */
 const RECONNECT_TIMEOUT_MS = 60_000;
 
-/** Observes the hosts before a migration. The target need not be installed yet. */
-export async function observeMigrationFacts(
+/** `plan` is absent if there are problems. */
+type PreparedMigration = ObservedMigration & RouteChoice & ForwardingDecision & { readonly plan?: Plan };
+
+/** What a preview finds out beyond the plan. */
+export interface Inspection {
+  readonly data: DataReview;
+  readonly warnings: readonly string[];
+  /** Warnings about the content of znodes, which may vary between previews. */
+  readonly dataWarnings: readonly string[];
+}
+
+/** This is the only way to get a migration's plan, so that no caller can plan without checking. */
+export async function prepareMigration(
   context: MigrationContext,
-  { isPreview = false } = {},
-): Promise<MigrationFacts> {
-  const { runtime, args } = context;
+  purpose: "preview" | "move" | "standby",
+): Promise<PreparedMigration> {
+  const { args } = context;
+  const route = getRequestedRoute(args, "target");
+  const facts = await observeMigrationFacts(context, route);
+  const requested = { ...context, ...facts, route, isPreview: purpose === "preview" };
+  const ofRequested = await checkRequestedRoute(requested);
+  const chosen = { ...requested, ...(await chooseMigrationRoute(requested)) };
+  const problems = [...ofRequested, ...(await checkChosenRoute(chosen)), ...chosen.problems];
+  if (problems.length > 0) return { ...chosen, problems };
+
+  const planningFacts = {
+    ...facts,
+    // The consumers' steps are left to `pulumi up`, so that changing a consumer does not invalidate the standby.
+    consumers: purpose === "standby" ? [] : facts.consumers,
+    closable: movesWholeEnsemble(route) ? await findClosableSides(facts, args.target) : undefined,
+    isRehearsed: (purpose === "standby" || facts.standby !== undefined) && isRehearsed(context),
+  };
+  return { ...chosen, plan: planMigration(args, planningFacts, chosen.route) };
+}
+
+/** @throws Refusal if one of the slow checks fails, for example because the target could not load the data */
+export async function inspectMigration(migration: PlannedMigration): Promise<Inspection> {
+  const problems = await runSlowChecks(migration);
+  if (problems.length > 0) throw new Refusal(problems);
+  return {
+    data: await describeData(migration),
+    warnings: await collectMigrationWarnings(migration),
+    dataWarnings: await collectDataWarnings(migration),
+  };
+}
+
+/** The target need not be installed yet. */
+async function observeMigrationFacts(context: MigrationContext, route: Route): Promise<MigrationFacts> {
+  const { runtime, args, history } = context;
   const fenced = findFencedConsumers(context);
-  const consumers = await observeConsumersWhenHealthy(context, fenced);
+  const consumers = await observeConsumersWhenHealthy(context, route, fenced);
   // Observe the ensembles after the consumers, so that other clients have also had time to reconnect to the source.
   const source = runtime.ensemble("source");
   const target = runtime.ensemble("target");
-  const [ensemble, onTarget] = await Promise.all([observeEnsemble(source), observeEnsemble(target)]);
-  const [clients, settings, crossReferences, commands, ofService] = await Promise.all([
+  const [ensemble, targetEnsemble] = await Promise.all([observeEnsemble(source), observeEnsemble(target)]);
+  const [clients, settings] = await Promise.all([
     classifyClients(context, source, ensemble),
     observeSettings(source, ensemble),
-    findCrossReferences(runtime, ensemble, target),
-    checkUserCommands(runtime, args),
-    movesWholeEnsemble(getRequestedRoute(args, "target")) ? checkServiceCommands(source, ensemble) : [],
   ]);
-  const requested = getRequestedRoute(args, "target");
-  const stoppedTarget = movesWholeEnsemble(requested) ? undefined : await findStoppedTarget(context);
-  const claims = await checkBeforeMove(context, { source: ensemble, target: onTarget }, stoppedTarget);
-  const security = { from: source, to: target, facts: ensemble, target: args.target };
-  const ofSecurity = [
-    ...checkClientPorts(source, ensemble),
-    ...(movesWholeEnsemble(requested) ? await compareSecurity(security) : []),
-  ];
-  const closable = movesWholeEnsemble(requested)
-    ? await findClosableSides({ source, target }, args.target)
-    : undefined;
-  // Probe the ports last, so that no other check mistakes the probe's listeners for servers.
-  const ports = await testPortConnectivity(target, args.target, {
-    clients: listTargetPortsByConsumerHost(context),
-    listens: isPreview,
-  });
   return {
-    ports,
-    closable,
     source: applyObservedTraits(source, ensemble),
     target,
     ensemble,
-    stoppedTarget,
-    ensembleProblems: [...crossReferences, ...claims, ...ofSecurity],
+    targetEnsemble,
+    stoppedTarget: movesWholeEnsemble(route) ? undefined : await findStoppedTarget(context),
     consumers,
     fenced,
     clients,
     settings: compareSettings(settings, args.target),
-    commands: [...ofService, ...commands],
-    standby: context.history.standby,
-    isRehearsed: context.history.standby && isRehearsed(context),
+    standby: history.standby,
   };
 }
 
 /** Observes every consumer. If a move was just undone, waits for the consumers to reconnect to the restarted source. */
 async function observeConsumersWhenHealthy(
   context: MigrationContext,
+  route: Route,
   fenced: ReadonlySet<string>,
 ): Promise<ConsumerState[]> {
   const { args, history } = context;
   const listProblems = (state: ConsumerState, healthMatters: boolean) =>
-    checkConsumer(buildConsumerMove(args, state, getRequestedRoute(args, "target")), healthMatters);
+    checkConsumer(buildConsumerMove(args, state, route), healthMatters);
   const isHealthy = (state: ConsumerState) =>
     fenced.has(state.consumer.name) || listProblems(state, true).length === listProblems(state, false).length;
   let consumers: ConsumerState[] = [];
@@ -128,52 +133,11 @@ async function observeConsumersWhenHealthy(
 }
 
 /** Resolves `auto` in the strategy and then in the forwarding, which only a live move can have. */
-export async function chooseMigrationRoute(
-  context: MigrationContext,
-  facts: MigrationFacts,
-): Promise<RouteChoice & ForwardingDecision> {
-  const args = facts.standby ? { ...context.args, reviewed: "live" } : context.args;
-  const { route, instead } = await chooseRoute(args, () => checkLiveSupport(context, facts));
-  const decision = await chooseMigrationForwarding(context, facts, route);
+async function chooseMigrationRoute(requested: ObservedMigration): Promise<RouteChoice & ForwardingDecision> {
+  const args = requested.standby ? { ...requested.args, reviewed: "live" } : requested.args;
+  const { route, instead } = await chooseRoute(args, () => checkLiveSupport(requested));
+  const decision = await chooseMigrationForwarding(requested, route);
   // The repointings must learn that a move by snapshot does not forward, although the arguments ask for it.
-  const isDropped = getRequestedRoute(context.args, "target").forwards && !route.forwards;
+  const isDropped = requested.route.forwards && !route.forwards;
   return { ...decision, instead, ...(isDropped && { forwarding: { forwards: false, warnings: [] } }) };
-}
-
-/** Returns every problem that prevents the migration. */
-export function runMigrationChecks(args: MigrationArgs, facts: MigrationFacts, route: Route): Problem[] {
-  const { ensemble, clients, consumers } = facts;
-  return [
-    ...STRATEGIES[route.strategy].check(args, facts),
-    ...facts.ensembleProblems,
-    ...checkForwardingRoute(args, route),
-    ...checkTargetVersion(args, ensemble),
-    ...facts.ports.problems,
-    ...(movesWholeEnsemble(route) ? facts.settings.problems : []),
-    ...(!movesWholeEnsemble(route) || route.forwards ? [] : checkForeignClients(args, clients)),
-    ...checkSecureSetting(args.source, clients),
-    ...consumers.flatMap((state) =>
-      checkConsumer(buildConsumerMove(args, state, route), !facts.fenced.has(state.consumer.name)),
-    ),
-    ...checkWriterAddresses(args, clients),
-    ...facts.commands,
-  ];
-}
-
-/**
- * With a standby, plans only the rest of the move.
- * @throws Refusal with every problem
- */
-export function planMigration(args: MigrationArgs, facts: MigrationFacts, route: Route): Plan {
-  const { source, target, consumers, fenced } = facts;
-  const problems = runMigrationChecks(args, facts, route);
-  if (problems.length > 0) throw new Refusal(problems);
-  const sides = { route, from: source, to: target };
-  const plan = STRATEGIES[route.strategy].plan(addConsumerFence({ args, ...sides }, consumers), facts);
-  const working = consumers.filter((state) => !fenced.has(state.consumer.name));
-  const checks = [
-    ...planPreflightChecks(args, working, route),
-    ...planRehearsal({ args, ...sides }, facts.isRehearsed),
-  ];
-  return { ...plan, stages: [...checks, ...(facts.standby ? omitSeeding(plan) : plan).stages] };
 }

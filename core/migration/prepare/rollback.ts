@@ -4,17 +4,16 @@ import { Refusal } from "../../engine/errors";
 import type { Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
-import { checkConsumer, buildConsumerMove, observeConsumers } from "../state/consumers";
-import { checkBeforeRollback } from "../preflight/check-ensembles";
-import { checkUserCommands } from "../preflight/check-commands";
+import { observeConsumers } from "../state/consumers";
 import type { MigrationContext } from "../state/context";
 import { toSnapshotRoute, checkRollbackRoute, findMigrationRoute, chooseRollbackRoute } from "../state/route";
 import type { ForwardingChoice } from "../state/args";
 import { chooseRollbackForwarding } from "./choose-forwarding";
-import { STRATEGIES } from "./strategies";
 import { addConsumerFence } from "../plan/consumer-stages";
 import { movesWholeEnsemble } from "../../engine/route";
 import { omitSeeding } from "../plan/standby";
+import { checkChosenRollback } from "../preflight/migration-checks";
+import { observePartialRollback, observeWholeEnsembleRollback } from "./observe-rollback";
 
 /**
  * With a standby, a live plan has only the rest of the rollback. For any other plan, the standby must be undone first.
@@ -26,9 +25,9 @@ export async function planRollback(
   allowsLive = true,
 ): Promise<{ plan: Plan; route: Route; consumers: ConsumerState[]; forwarding?: ForwardingChoice }> {
   const { runtime, args, history } = context;
-  const forward = findMigrationRoute(history);
-  const wanted = chooseRollbackRoute(args, forward);
-  const contradictions = checkRollbackRoute(wanted, forward);
+  const migrationRoute = findMigrationRoute(history);
+  const wanted = chooseRollbackRoute(args, migrationRoute);
+  const contradictions = checkRollbackRoute(wanted, migrationRoute);
   if (contradictions.length > 0) throw new Refusal(contradictions);
   const [from, to] = [runtime.ensemble("target"), runtime.ensemble("source")];
   const [target, source, consumers] = await Promise.all([
@@ -36,18 +35,15 @@ export async function planRollback(
     observeEnsemble(to),
     observeConsumers(context, "source"),
   ]);
-  const rollback = await STRATEGIES[wanted.strategy].observeRollback(context, { source, target });
+  const rollback = movesWholeEnsemble(wanted)
+    ? await observeWholeEnsembleRollback(context, { source, target })
+    : await observePartialRollback(context, { source, target }, wanted);
   const { route, forwarding = wanted.forwards ? { forwards: false, warnings: [] } : undefined } =
     await chooseRollbackForwarding(
       context,
       allowsLive && rollback.canReplicate ? wanted : toSnapshotRoute(wanted),
     );
-  const problems = [
-    ...rollback.problems,
-    ...(movesWholeEnsemble(route) ? await checkBeforeRollback(context, { source, target }) : []),
-    ...consumers.flatMap((state) => checkConsumer(buildConsumerMove(args, state, route), false)),
-    ...(await checkUserCommands(runtime, args)),
-  ];
+  const problems = [...rollback.problems, ...(await checkChosenRollback({ ...context, route, consumers }))];
   if (problems.length > 0) throw new Refusal(problems);
   const move = { args, route, from, to: rollback.source };
   const plan = rollback.plan(addConsumerFence(move, consumers));

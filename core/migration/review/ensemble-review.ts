@@ -6,13 +6,12 @@ import type { Problem } from "../../engine/errors";
 import type { Plan } from "../../engine/step";
 import type { Row } from "../../report/model";
 import { assignServerIds, getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
-import { formatDisableCommand } from "../../zookeeper/server/disable";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
 import { isServing, listChangedFiles, listRollingRestarts } from "../../zookeeper/steps/install/plan";
 import { selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
 import type { Round } from "../../zookeeper/steps/install/rounds";
 import { formatSkippedChecks } from "../session/preview-checks";
-import { collectEnsembleWarnings } from "./summary";
+import { collectEnsembleWarnings } from "../preflight/ensemble-warnings";
 
 /** Unified diffs by `host:path`, with secrets masked. */
 type Diffs = Readonly<Record<string, readonly string[]>>;
@@ -110,31 +109,6 @@ export function describeRound(
     ...(round.stopsLate ? removals : []),
   ];
   return rows.filter(([, text]) => text !== "");
-}
-
-export function collectChangeWarnings(roster: Roster, servers: readonly ServerState[]): string[] {
-  const { length } = roster.wanted;
-  const restarts = listRollingRestarts(selectMembers(roster.args, roster.wanted), servers);
-  return [
-    length % 2 === 0 ? `${length} voters survive no more failures than ${length - 1}: use an odd number` : [],
-    length < 3 && restarts.length > 0
-      ? "with fewer than 3 members, clients cannot write while a server restarts"
-      : [],
-    listLostMemberWarnings(roster),
-  ].flat();
-}
-
-/** Tells the operator what to do about each removed member that could not be disabled. */
-export function listLostMemberWarnings({ args, lost, wanted }: Roster): string[] {
-  const ids = assignServerIds(args);
-  return lost.map((name) => {
-    const heir = wanted.find((other) => ids.get(other) === ids.get(name));
-    const danger = heir ? `, and must not run again, because ${heir} has its id` : "";
-    return (
-      `${getHostAddress(args.hosts, name)} cannot be reached, so its server is not disabled${danger}. ` +
-      `If the host comes back, stop the server and run there: ${formatDisableCommand(args.dataLogDir)}`
-    );
-  });
 }
 
 /** Lists the changed and added lines, merging identical changes on several hosts. */

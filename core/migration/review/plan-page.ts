@@ -25,10 +25,11 @@ import { getMigrationId } from "../state/args";
 import type { ReviewBrief, Review } from "./review";
 import { listAcceptedRisks, formatMigrationFacts, formatOnCallRows, describeRollback } from "./report-facts";
 import { writePage } from "./report-files";
-import { findPauseStepRange, buildSummary, collectEnsembleWarnings } from "./summary";
+import { findPauseStepRange, buildSummary } from "./summary";
 import type { EnsembleReview } from "./ensemble-review";
 import type { Route } from "../../engine/route";
 import { collectMigrationSecrets } from "../session/secrets";
+import { collectEnsembleWarnings } from "../preflight/ensemble-warnings";
 
 export interface PlanToShow {
   readonly args: MigrationArgs;
@@ -107,7 +108,7 @@ function buildPlanReview({
     ],
     ...describeRollback(
       args,
-      { ...args, forward: route },
+      { ...args, migrationRoute: route },
       consumers.length > 0 ? consumers.map(predictStateAfterMove) : listOfflineConsumers(args),
     ),
     onCall: formatOnCallRows(args),

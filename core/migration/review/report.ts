@@ -85,8 +85,8 @@ async function writeReport(
 function buildLatestMoveReport(args: MigrationArgs, runs: readonly Run[], error: string | undefined): Report {
   const moveRuns = findLatestMoveRuns(runs);
   const history = readHistory(runs);
-  const forward = findMigrationRoute(history);
-  const route = findMoveRun(moveRuns).plan.route ?? forward ?? getRequestedRoute(args, "target");
+  const migrationRoute = findMigrationRoute(history);
+  const route = findMoveRun(moveRuns).plan.route ?? migrationRoute ?? getRequestedRoute(args, "target");
   const report = buildReport(moveRuns, runs.slice(0, runs.length - moveRuns.length), {
     migration: getMigrationId(args),
     facts: [...formatMigrationFacts(args, route), ["versions", formatProviderAndNodeVersions()]],
@@ -94,7 +94,7 @@ function buildLatestMoveReport(args: MigrationArgs, runs: readonly Run[], error:
     onCall: formatOnCallRows(args),
     consumers: args.consumers.map(({ name }) => name),
     error,
-    ...describeRollback(args, { ...history, forward }, listOfflineConsumers(args, history)),
+    ...describeRollback(args, { ...history, migrationRoute }, listOfflineConsumers(args, history)),
     written: new Date().toISOString(),
   });
   return concealSecrets(report, collectMigrationSecrets(args));

@@ -12,17 +12,14 @@ import type { Plan, Stage, Step } from "../../engine/step";
 import { listSteps } from "../../engine/step";
 import { WRITE_PAUSE_LABEL, type Row, type Report } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
-import type { EnsembleArgs } from "../../zookeeper/config/args";
-import { keepSessions, formatDeadSessionsWarning } from "../../zookeeper/steps/cutover/keep-sessions";
-import { formatReleaseWarning } from "../../zookeeper/config/releases";
 import { describeConsumer, buildConsumerMove } from "../state/consumers";
 import { describePauseLimit } from "../plan/pause-limit";
 import { planRepointStages } from "../plan/consumer-stages";
 import type { MigrationArgs } from "../state/args";
 import type { ReviewBrief, Review } from "./review";
-import { mayFallBack } from "../state/route";
 import type { Route } from "../../engine/route";
 import { formatSkippedChecks } from "../session/preview-checks";
+import { collectPlanWarnings } from "../preflight/warnings";
 
 export interface SummaryInput {
   readonly args: MigrationArgs;
@@ -46,9 +43,6 @@ export interface Chapter {
   readonly isAfterPause?: boolean;
 }
 
-const FALLBACK_WARNING =
-  "if live replication fails, the rollback falls back to a snapshot: a longer pause, and all sessions end";
-
 export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[]): Row[] {
   const { args, route, plan, consumers, review, brief } = reviewed;
   const { active } = args;
@@ -56,11 +50,8 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
   const pauseLimit = describePauseLimit(args, plan);
   const warnings = [
     ...(review?.warnings ?? []),
-    ...pauseLimit.warnings,
-    ...(args.reviewedForwarding?.warnings ?? []),
+    ...collectPlanWarnings(args, route, plan),
     ...(brief?.dataWarnings ?? []),
-    ...(mayFallBack(args, route) ? [FALLBACK_WARNING] : []),
-    ...(keepSessions.findParams(plan)?.lingers ? [formatDeadSessionsWarning("the cutover")] : []),
   ];
   const facts: Row[] = [
     review ? ["Move", review.moves] : [route.to === "source" ? "Roll back" : "Plan", plan.title],
@@ -73,7 +64,7 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
     ["Access", route.forwards && route.to === "target" ? FORWARDED_ACCESS : ""],
     ["Rehearsal", brief?.rehearsal ?? ""],
     ["Preparation", brief?.preparation ?? ""],
-    [WRITE_PAUSE_LABEL, formatPause(chapters, [...(brief ? [brief.pause] : []), ...pauseLimit.limit])],
+    [WRITE_PAUSE_LABEL, formatPause(chapters, [...(brief ? [brief.pause] : []), ...pauseLimit])],
     ...consumers.flatMap((state): Row[] =>
       describeConsumer(buildConsumerMove(args, state, route)).impact.map((line) => [
         state.consumer.name,
@@ -269,16 +260,3 @@ function formatReverseCommand(active: ActiveSide): string {
   const other = active === "target" ? "source" : "target";
   return `pulumi config set active ${other} && pulumi up`;
 }
-
-export function collectEnsembleWarnings({ version, service, acceptEmptyMajority }: EnsembleArgs): string[] {
-  return [
-    formatReleaseWarning(version) ?? [],
-    service === "systemd" ? [] : NO_SYSTEMD_WARNING,
-    acceptEmptyMajority ? EMPTY_MAJORITY_ACCEPTED : [],
-  ].flat();
-}
-
-const EMPTY_MAJORITY_ACCEPTED =
-  "acceptEmptyMajority is set: servers are started even if acknowledged writes are lost. Remove it after the repair";
-
-const NO_SYSTEMD_WARNING = "without systemd, nothing starts the new servers after a reboot";

@@ -43,10 +43,10 @@ export function applyObservedTraits(ensemble: Ensemble, facts: EnsembleFacts): E
 export function applyRecordedTraits(
   source: Ensemble,
   facts: EnsembleFacts,
-  forward: Run | undefined,
+  migration: Run | undefined,
 ): Ensemble {
   const isRunning = facts.servers.some(({ seen }) => seen?.config.state === "known");
-  const { traits, observers } = readEarlierMove(forward) ?? {};
+  const { traits, observers } = readEarlierMove(migration) ?? {};
   // Fall back to the recorded version even if servers run, because a server without a quorum does not report its
   // version.
   return source.withTraits({

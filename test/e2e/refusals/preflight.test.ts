@@ -7,7 +7,6 @@ import { readArguments } from "../../../core/arguments/read";
 import { migrationSchema } from "../../../core/migration/state/schema";
 import { reviewEnsemble } from "../../../core/migration/operations/install";
 import { readHistory } from "../../../core/migration/state/history";
-import { runMigrationChecks, observeMigrationFacts } from "../../../core/migration/prepare/migration";
 import { withMigrationRuntime } from "../../../core/migration/session/open";
 import { queryClickHouse } from "../../lab/clickhouse";
 import { BRIDGE_ADDRESS } from "../../lab/layout";
@@ -17,7 +16,7 @@ import { withDownloadServer } from "../direct/download";
 import { Scene, captureRun } from "../direct/scene";
 import { ensureEnsemble } from "../../../core/migration/operations/install";
 import { withZooKeeperSession } from "../direct/tree";
-import { getRequestedRoute } from "../../../core/migration/state/route";
+import { prepareMigration } from "../../../core/migration/prepare/migration";
 
 const METRIKA = "/etc/clickhouse-server/metrika.xml";
 let scene: Scene;
@@ -55,12 +54,8 @@ async function getTargetPreviewProblems(change: (target: Ensemble) => void): Pro
 async function getMigrationPreviewProblems(change: (args: Arguments) => void): Promise<string> {
   const { output: said, failed } = await captureRun(async (log) => {
     const args = scene.buildArgs(change);
-    const problems = await withMigrationRuntime(args, async (runtime) =>
-      runMigrationChecks(
-        args,
-        await observeMigrationFacts({ runtime, args, history: readHistory([]) }),
-        getRequestedRoute(args, "target"),
-      ),
+    const { problems } = await withMigrationRuntime(args, (runtime) =>
+      prepareMigration({ runtime, args, history: readHistory([]) }, "move"),
     );
     problems.forEach((problem) => log(formatProblem(problem)));
   });

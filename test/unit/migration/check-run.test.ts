@@ -19,11 +19,11 @@ import type { MigrationArgs } from "../../../core/migration/state/args";
 import { addConsumerFence } from "../../../core/migration/plan/consumer-stages";
 import { planOperationOffline } from "../../../core/migration/plan/offline";
 import { getMoveEnsembles } from "../../../core/migration/state/sides";
-import { STRATEGIES } from "../../../core/migration/prepare/strategies";
 import { rereadFromJournal, buildFakeRun } from "../engine/fake-execution";
 import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs } from "../zookeeper/samples";
 import { getRequestedRoute } from "../../../core/migration/state/route";
 import { parseMigration } from "../inputs";
+import { planWholeEnsembleOffline } from "../../../core/migration/plan/whole-ensemble";
 
 const writers = { pause: ["stop-jobs"], resume: ["start-jobs"] };
 const ck = {
@@ -121,7 +121,7 @@ test("a run with steps and values that depend on observed facts is resumed and u
     to: to.withTraits({ version: "3.4.5", juteMaxBuffer: 7 }),
     clients,
   };
-  const plan = STRATEGIES[move.route.strategy].offline(addConsumerFence(move, []));
+  const plan = planWholeEnsembleOffline(addConsumerFence(move, []));
   expect(listSteps(plan).map(({ kind }) => kind)).toContain("zk.sessionIds");
   expect(listResumeAndUndoRefusals(buildFakeRun({ plan, begunSteps: listSteps(plan) }), args)).toEqual([
     "",

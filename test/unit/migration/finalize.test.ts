@@ -18,13 +18,14 @@ import { readHistory } from "../../../core/migration/state/history";
 import { decideNextActions } from "../../../core/migration/state/next";
 import { toGoal } from "../../../core/migration/session/goal";
 import { cleanSourceStep, listSourceDataScript } from "../../../core/zookeeper/steps/finalize/clean-source";
-import { checkFinalize, planFinalize, reviewFinalize } from "../../../core/migration/prepare/finalize";
+import { checkFinalize, reviewFinalize } from "../../../core/migration/prepare/finalize";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
 import { isDisabled, disableServer } from "../../../core/zookeeper/server/disable";
 import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
 import { buildFakeRun } from "../engine/fake-execution";
 import { EXISTING_ENSEMBLE } from "../zookeeper/samples";
+import { planFinalize } from "../../../core/migration/plan/finalize";
 
 const PARTIAL = { strategy: { kind: "tree", roots: ["/pegasus"] } };
 const CLEANING = { finalized: true, cleanUpSource: true };

@@ -13,13 +13,13 @@ import { readFileSync } from "node:fs";
 import { CommandFailed } from "../../../core/engine/errors";
 import { listSteps, type Plan } from "../../../core/engine/step";
 import { toStepArguments } from "../../../core/migration/state/args";
-import { planFinalize } from "../../../core/migration/prepare/finalize";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { previewMigration } from "../../../core/migration/operations/preview";
 import { runPreviewChecks } from "../../../core/migration/session/preview-checks";
 import { fakeSockets } from "../sockets";
 import { createFakeServerSocket } from "../zookeeper/fake-client-port";
 import { buildHostArgs } from "../zookeeper/samples";
+import { planFinalize } from "../../../core/migration/plan/finalize";
 
 const APP = {
   kind: "generic",

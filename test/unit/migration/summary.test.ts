@@ -5,11 +5,7 @@ import { formatFacts } from "../../../core/report/plan-text";
 import { listOfflineConsumers } from "../../../core/migration/state/consumers";
 import { planRepointStages, addConsumerFence } from "../../../core/migration/plan/consumer-stages";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import {
-  formatPreviewRows,
-  buildSummary,
-  collectEnsembleWarnings,
-} from "../../../core/migration/review/summary";
+import { formatPreviewRows, buildSummary } from "../../../core/migration/review/summary";
 import {
   buildEnsembleArgs,
   buildEnsembleInput,
@@ -18,8 +14,9 @@ import {
 } from "../zookeeper/samples";
 import { getRequestedRoute } from "../../../core/migration/state/route";
 import { getMoveEnsembles } from "../../../core/migration/state/sides";
-import { STRATEGIES } from "../../../core/migration/prepare/strategies";
 import { parseMigration } from "../inputs";
+import { planWholeEnsembleOffline } from "../../../core/migration/plan/whole-ensemble";
+import { collectEnsembleWarnings } from "../../../core/migration/preflight/ensemble-warnings";
 
 const consumers = {
   clickhouse: {
@@ -175,7 +172,7 @@ test.each([
     const route = getRequestedRoute(args, "source");
     const { from, to } = getMoveEnsembles(args, "source");
     const move = addConsumerFence({ args, route, from, to: to.withTraits({ version }) }, []);
-    const plan = STRATEGIES.live.offline(move);
+    const plan = planWholeEnsembleOffline(move);
     const summary = buildSummary({ args, route, plan, consumers: [] }, []);
     expect(summary.filter(([name, text]) => name === "Warning" && text.includes("ten minutes"))).toHaveLength(
       count,

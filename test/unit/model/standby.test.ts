@@ -184,3 +184,14 @@ test("a rollback discards its standby and uses a snapshot if a host is down", as
   expect(await capture(runPulumiUp, cluster, command)).toMatch(/copy the data of[^]*succeeded$/);
   expect([...cluster.violations]).toEqual([]);
 });
+
+test("a standby runs the checks itself, even after its preview has passed", async () => {
+  const cluster = await prepareCluster(MIGRATION);
+  const configure = (args: MigrationArgs) => ({
+    ...args,
+    target: { ...args.target, zooCfg: { ...args.target.zooCfg, enforceQuota: "true" } },
+  });
+  const output = await capture(runStandbyUntilReady, cluster, { ...MIGRATION, active: "target", configure });
+  expect(output).toContain("[live-quotas-differ]");
+  expect(output).not.toMatch(SEEDED);
+});

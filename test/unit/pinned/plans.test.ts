@@ -6,10 +6,10 @@
  * These are the plans that follow from the arguments alone, between two healthy ensembles.
  */
 import type { Plan } from "../../../core/engine/step";
-import { planFinalize } from "../../../core/migration/prepare/finalize";
 import { planMoveOffline, planOperationOffline } from "../../../core/migration/plan/offline";
 import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
+import { planFinalize } from "../../../core/migration/plan/finalize";
 
 const writers = { pause: ["pause-writers"], resume: ["resume-writers"] };
 const clickhouse = {

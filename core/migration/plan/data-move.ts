@@ -1,0 +1,19 @@
+/** What the planners of all strategies are given, in either direction. */
+import type { Route } from "../../engine/route";
+import type { Stage } from "../../engine/step";
+import type { EnsemblePair } from "../../zookeeper/server/ensemble";
+import type { MigrationFacts } from "../preflight/facts";
+import type { MigrationArgs } from "../state/args";
+
+export interface DataMove extends EnsemblePair {
+  readonly route: Route;
+  /** The stages that stop the consumers' writes before the data moves. */
+  readonly consumerFence: { readonly check: readonly Stage[]; readonly stop: readonly Stage[] };
+  /** The names of the consumers that keep working through the forwarded addresses. */
+  readonly forwardedConsumers: readonly string[];
+  /** Znodes of the consumers that are never copied. */
+  readonly excluded: readonly string[];
+  /** See {@link MigrationFacts.clients}. Missing for an offline plan. */
+  readonly clients?: MigrationFacts["clients"];
+  readonly args: MigrationArgs;
+}

@@ -1,0 +1,49 @@
+/**
+ * Plans finalizing, which gives up the rollback: verifies that the target is active and healthy, keeps the old servers
+ * disabled, removes their data if requested, and marks the target's hosts.
+ */
+import { movesWholeEnsemble } from "../../engine/route";
+import { BEST_EFFORT, type Plan, type Stage } from "../../engine/step";
+import { toEnsemble } from "../../zookeeper/server/build-ensemble";
+import { cleanSourceStep } from "../../zookeeper/steps/finalize/clean-source";
+import { disableSourceStep } from "../../zookeeper/steps/finalize/disable-source";
+import { markFinalizedStep } from "../../zookeeper/steps/finalize/mark-finalized";
+import { removeForwardingStep } from "../../zookeeper/steps/forwarding/steps";
+import { awaitQuorumStep } from "../../zookeeper/steps/service/await-quorum";
+import type { MigrationArgs } from "../state/args";
+import type { History } from "../state/history";
+import { findMigrationRoute, getRequestedRoute, hasStoppedSource } from "../state/route";
+
+/** @param history absent for an offline plan */
+export function planFinalize(args: MigrationArgs, history?: History): Plan {
+  const isStopped =
+    movesWholeEnsemble(getRequestedRoute(args, "target")) && (!history || hasStoppedSource(history));
+  const route = history ? findMigrationRoute(history) : getRequestedRoute(args, "target");
+  const target = toEnsemble("target", args.target);
+  const source = toEnsemble("source", args.source);
+  const first = target.servers[0];
+  const stages: Stage[] = [
+    { phase: "clean up", steps: first ? [awaitQuorumStep(target, first, 60_000)] : [] },
+    // The next two stages are best effort, so that a retired old host cannot block finalizing. The fence has already
+    // disabled the source.
+    {
+      phase: "clean up",
+      steps: route?.forwards ? source.servers.map(removeForwardingStep) : [],
+      quorum: BEST_EFFORT,
+    },
+    { phase: "clean up", steps: isStopped ? source.servers.map(disableSourceStep) : [], quorum: BEST_EFFORT },
+    {
+      phase: "clean up",
+      steps: args.cleanUpSource ? source.servers.map(cleanSourceStep) : [],
+    },
+    {
+      phase: "clean up",
+      steps: target.servers.map(markFinalizedStep),
+    },
+  ];
+  return {
+    title: "finalize",
+    operation: { kind: "finalize" },
+    stages: stages.filter(({ steps }) => steps.length > 0),
+  };
+}

@@ -1,0 +1,35 @@
+/** Plans the move to the target from facts that have passed the checks. Only `prepareMigration` may call this. */
+import { movesWholeEnsemble, type Route } from "../../engine/route";
+import type { Plan } from "../../engine/step";
+import type { ClosableSides } from "../preflight/closable";
+import type { MigrationFacts } from "../preflight/facts";
+import type { MigrationArgs } from "../state/args";
+import { addConsumerFence } from "./consumer-stages";
+import { planPartialMigration } from "./partial";
+import { planRehearsal } from "./rehearsal";
+import { omitSeeding } from "./standby";
+import { planPreflightChecks } from "./verify";
+import { planWholeEnsembleMigration } from "./whole-ensemble";
+
+interface PlanningFacts extends MigrationFacts {
+  /** Absent unless the whole ensemble is moved. */
+  readonly closable?: ClosableSides;
+  /** Whether the rollback was rehearsed in advance. */
+  readonly isRehearsed: boolean;
+}
+
+/** With a standby, plans only the rest of the move. */
+export function planMigration(args: MigrationArgs, facts: PlanningFacts, route: Route): Plan {
+  const { source, target, consumers, fenced } = facts;
+  const sides = { route, from: source, to: target };
+  const move = addConsumerFence({ args, ...sides }, consumers);
+  const plan = movesWholeEnsemble(route)
+    ? planWholeEnsembleMigration(move, facts, facts.closable)
+    : planPartialMigration(move, facts);
+  const working = consumers.filter((state) => !fenced.has(state.consumer.name));
+  const checks = [
+    ...planPreflightChecks(args, working, route),
+    ...planRehearsal({ args, ...sides }, facts.isRehearsed),
+  ];
+  return { ...plan, stages: [...checks, ...(facts.standby ? omitSeeding(plan) : plan).stages] };
+}

@@ -1,0 +1,45 @@
+/** The warnings about installing or changing a managed ensemble. Pure. */
+import { assignServerIds, getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
+import { formatReleaseWarning } from "../../zookeeper/config/releases";
+import { formatDisableCommand } from "../../zookeeper/server/disable";
+import type { ServerState } from "../../zookeeper/steps/install/observe";
+import { listRollingRestarts } from "../../zookeeper/steps/install/plan";
+import { selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
+
+export function collectEnsembleWarnings({ version, service, acceptEmptyMajority }: EnsembleArgs): string[] {
+  return [
+    formatReleaseWarning(version) ?? [],
+    service === "systemd" ? [] : NO_SYSTEMD_WARNING,
+    acceptEmptyMajority ? EMPTY_MAJORITY_ACCEPTED : [],
+  ].flat();
+}
+
+const EMPTY_MAJORITY_ACCEPTED =
+  "acceptEmptyMajority is set: servers are started even if acknowledged writes are lost. Remove it after the repair";
+
+const NO_SYSTEMD_WARNING = "without systemd, nothing starts the new servers after a reboot";
+
+export function collectChangeWarnings(roster: Roster, servers: readonly ServerState[]): string[] {
+  const { length } = roster.wanted;
+  const restarts = listRollingRestarts(selectMembers(roster.args, roster.wanted), servers);
+  return [
+    length % 2 === 0 ? `${length} voters survive no more failures than ${length - 1}: use an odd number` : [],
+    length < 3 && restarts.length > 0
+      ? "with fewer than 3 members, clients cannot write while a server restarts"
+      : [],
+    listLostMemberWarnings(roster),
+  ].flat();
+}
+
+/** Tells the operator what to do about each removed member that could not be disabled. */
+export function listLostMemberWarnings({ args, lost, wanted }: Roster): string[] {
+  const ids = assignServerIds(args);
+  return lost.map((name) => {
+    const heir = wanted.find((other) => ids.get(other) === ids.get(name));
+    const danger = heir ? `, and must not run again, because ${heir} has its id` : "";
+    return (
+      `${getHostAddress(args.hosts, name)} cannot be reached, so its server is not disabled${danger}. ` +
+      `If the host comes back, stop the server and run there: ${formatDisableCommand(args.dataLogDir)}`
+    );
+  });
+}

@@ -1,0 +1,277 @@
+/**
+ * The checks that can refuse a move, by route. The arrays list them, and the functions below say when each array runs.
+ *
+ * Checks run one at a time, in the listed order. Some open temporary listeners or add trial firewall rules, which a
+ * concurrent check would mistake for the state of the host.
+ */
+import type { ConsumerState } from "../../consumers/driver";
+import type { Problem } from "../../engine/errors";
+import { movesWholeEnsemble, type Route } from "../../engine/route";
+import { getConfiguredSettings } from "../../zookeeper/config/config-files";
+import { readInteger } from "../../zookeeper/config/setting-values";
+import {
+  checkDataDirArguments,
+  checkLeaderHasSnapshot,
+  checkQuorumServes,
+  chooseMigrationDonor,
+} from "../../zookeeper/observation/donor";
+import type { EnsembleFacts } from "../../zookeeper/observation/observe";
+import type { TreeSummary } from "../../zookeeper/protocol/files/tree-summary";
+import { formatServers, type Ensemble } from "../../zookeeper/server/ensemble";
+import { checkFirewalls } from "../../zookeeper/server/port-rule";
+import { testPortForwarding } from "../../zookeeper/steps/forwarding/try-forwarding";
+import { checkNoIpAcls, checkTreeLoadable, getServerLimits } from "../../zookeeper/steps/seed/server-limits";
+import { buildConsumerMove, checkConsumer } from "../state/consumers";
+import type { MigrationContext } from "../state/context";
+import { checkOverwrittenWrites } from "./abandoned-writes";
+import { checkAddresses } from "./check-addresses";
+import { checkUserCommands } from "./check-commands";
+import { checkConnectionLimit, checkPortsForwarded, checkTopologyAllowsForwarding } from "./check-forwarding";
+import {
+  checkAclSchemesSupported,
+  checkContainersCanBlockClients,
+  checkQuotaEnforcementMatches,
+  checkTargetNotStandalone,
+  findReplicationBlocker,
+} from "./check-live";
+import { checkMembers } from "./check-members";
+import { checkQuorumReachable, checkSessionIdsFitExtendedTypes, checkTargetVersion } from "./check-move";
+import { checkReservedAddress } from "./check-reserved-address";
+import {
+  addRecoveryAdvice,
+  checkDataLoss,
+  checkSourceCanRestart,
+  checkSourceClients,
+} from "./check-rollback";
+import { checkServiceCommands } from "./check-service";
+import { checkConfigsKnown, checkServerProcessesVisible } from "./check-visible";
+import { checkForeignClients, checkSecureSetting, checkWriterAddresses } from "./clients";
+import { checkClientPorts, checkForwardedIdentities, compareSecurity } from "./compare-security";
+import { findCrossReferences } from "./cross-references";
+import { checkDataDirectories, checkServerIdsExist } from "./data-directories";
+import {
+  memoizePerObservation,
+  type Ensembles,
+  type ObservedMigration,
+  type ObservedRollback,
+} from "./facts";
+import { checkForwardingRoute, checkSessionsIdentifiable, checkSourceCertificatesKnown } from "./forwarding";
+import { checkReplicationCanKeepUp } from "./load";
+import { checkLostMembers } from "./lost-members";
+import { checkAclsReadable, checkTargetHeap, scanLeaderSnapshot } from "./source-data";
+import { checkStrayServers } from "./stray-servers";
+import { checkTargetReplaceable } from "./target-data";
+import { probeTargetPorts } from "./target-ports";
+import { tryQuorumPort } from "./try-quorum-port";
+
+type Check<Input = ObservedMigration> = (input: Input) => readonly Problem[] | Promise<readonly Problem[]>;
+
+/** These checks, and those of `WHOLE_ENSEMBLE`, `TREE` and `PORTS`, see the requested route, before `auto` is resolved. */
+const EVERY_MOVE: readonly Check[] = [
+  ({ runtime, ensemble, target }) => findCrossReferences(runtime, ensemble, target),
+  ({ ensemble }) => checkConfigsKnown(ensemble),
+  ({ source, ensemble }) => checkServerProcessesVisible(source, ensemble),
+  ({ source, ensemble }) => checkMembers(source, ensemble),
+  ({ source, ensemble }) => checkLostMembers(source, ensemble),
+  ({ target, targetEnsemble }) => checkAllMembersStoppable(target, targetEnsemble),
+  ({ source, ensemble }) => checkAddresses(source, ensemble),
+  ({ target, targetEnsemble }) => checkAddresses(target, targetEnsemble),
+  (move) => (replacesTargetData(move) ? checkTargetReplaceable(move, move.targetEnsemble) : []),
+  ({ source, ensemble }) => checkClientPorts(source, ensemble),
+  ({ args, ensemble }) => checkTargetVersion(args, ensemble),
+  ({ args, clients }) => checkSecureSetting(args.source, clients),
+  ({ args, clients }) => checkWriterAddresses(args, clients),
+  ({ runtime, args }) => checkUserCommands(runtime, args),
+];
+
+const WHOLE_ENSEMBLE: readonly Check[] = [
+  ({ ensemble }) => chooseMigrationDonor(ensemble).problems,
+  ({ source, ensemble }) => checkDataDirArguments(ensemble, source),
+  ({ ensemble }) => checkLeaderHasSnapshot(ensemble),
+  ({ args, ensemble }) => checkSessionIdsFitExtendedTypes(args, ensemble),
+  ({ source, ensemble }) => checkDataDirectories(source, ensemble),
+  ({ source, ensemble }) => checkServerIdsExist(source, ensemble),
+  ({ args, source, target, ensemble }) =>
+    compareSecurity({ from: source, to: target, facts: ensemble, target: args.target }),
+  ({ settings }) => settings.problems,
+  ({ source, ensemble }) => checkServiceCommands(source, ensemble),
+];
+
+const TREE: readonly Check[] = [({ ensemble }) => checkQuorumServes(ensemble)];
+
+const PORTS: readonly Check[] = [async (move) => (await probeTargetPorts(move)).problems];
+
+/** The checks of every move whose result depends on what `auto` has chosen. */
+const CHOSEN_ROUTE: readonly Check[] = [
+  ({ args, route }) => checkForwardingRoute(args, route),
+  ({ args, route, clients }) =>
+    movesWholeEnsemble(route) && !route.forwards ? checkForeignClients(args, clients) : [],
+  ({ args, route, consumers, fenced }) =>
+    consumers.flatMap((state) =>
+      checkConsumer(buildConsumerMove(args, state, route), !fenced.has(state.consumer.name)),
+    ),
+];
+
+const LIVE: readonly Check[] = [
+  ({ ensemble, clients }) => checkContainersCanBlockClients(ensemble, clients.named),
+  ({ args }) => checkTargetNotStandalone(args.target),
+  ({ args, ensemble }) => checkQuotaEnforcementMatches(ensemble, args.target),
+];
+
+const FORWARDING: readonly Check[] = [
+  withSnapshot(({ source }, tree) => checkNoIpAcls(formatServers(source), tree)),
+  ({ ensemble, target, clients }) => checkTopologyAllowsForwarding(ensemble, target, clients.named),
+  ({ source, target, clients }) => checkPortsForwarded({ from: source, to: target }, clients.named),
+  ({ args, clients }) =>
+    checkConnectionLimit(clients.named, readInteger(getConfiguredSettings(args.target), "maxClientCnxns")),
+  checkSessionsIdentifiable,
+  ({ args, source, target, ensemble }) =>
+    checkForwardedIdentities({ from: source, to: target, facts: ensemble, target: args.target }),
+  // `SLOW_LIVE` covers the reserved address of a source that can replicate.
+  ({ args, source }) => (findReplicationBlocker(source) ? checkReservedAddress(source, args.target) : []),
+];
+
+const SLOW_LIVE: readonly Check[] = [
+  withSnapshot(({ args, source }, tree) =>
+    checkAclSchemesSupported(formatServers(source), tree, args.target),
+  ),
+  checkReplicationCanKeepUp,
+  // Check both sides, because the rollback needs the firewall too.
+  ({ source, target }) => checkFirewalls([...source.servers, ...target.servers]),
+  ({ source, ensemble }) => (findReplicationBlocker(source) ? [] : tryQuorumPort(source, ensemble)),
+  ({ args, source }) =>
+    checkReservedAddress(findReplicationBlocker(source) ? source.selectServers([]) : source, args.target),
+];
+
+const SLOW_WHOLE_ENSEMBLE: readonly Check[] = [
+  withSnapshot(({ args, target }, tree) =>
+    checkTreeLoadable(formatServers(target), getServerLimits(target, args.acceptDataLoss), tree),
+  ),
+  checkTargetHeap,
+];
+
+const SLOW_TREE: readonly Check[] = [checkAclsReadable];
+
+type ChosenRollback = MigrationContext & {
+  readonly route: Route;
+  readonly consumers: readonly ConsumerState[];
+};
+
+const ROLLBACK: readonly Check<ChosenRollback>[] = [
+  ({ args, route, consumers }) =>
+    consumers.flatMap((state) => checkConsumer(buildConsumerMove(args, state, route), false)),
+  ({ runtime, args }) => checkUserCommands(runtime, args),
+];
+
+/** A rollback must work on damaged ensembles, so nothing here requires them to be healthy. */
+const WHOLE_ENSEMBLE_ROLLBACK: readonly Check<ObservedRollback>[] = [
+  checkDataLoss,
+  checkSourceCanRestart,
+  ({ source, reachable }) => checkQuorumReachable(source, reachable),
+  ({ history, source, reachable }) => checkStrayServers(history, source, reachable),
+  (rollback) => (rollback.usesStandby ? [] : checkSourceClients(rollback)),
+  (rollback) => (rollback.usesStandby ? [] : checkOverwrittenWrites(rollback, "source")),
+  ({ args, clients }) => checkForeignClients(args, clients, "target"),
+  ({ runtime, ensembles }) => checkAllMembersStoppable(runtime.ensemble("source"), ensembles.source),
+  ({ runtime, ensembles }) => checkAllMembersStoppable(runtime.ensemble("target"), ensembles.target),
+  ({ source, ensembles }) => checkServerIdsExist(source, ensembles.source),
+];
+
+const PARTIAL_ROLLBACK: readonly Check<Ensembles & { readonly route: Route }>[] = [
+  ({ source }) => checkQuorumServes(source),
+  ({ target, route }) => (route.strategy === "tree" ? checkQuorumServes(target).map(addRecoveryAdvice) : []),
+];
+
+const ROLLBACK_FORWARDING: readonly Check<MigrationContext>[] = [checkSourceCertificatesKnown];
+
+/** Returns the problems that refuse a migration whatever `auto` chooses. */
+export function checkRequestedRoute(move: ObservedMigration): Promise<Problem[]> {
+  const ofStrategy = { live: WHOLE_ENSEMBLE, snapshot: WHOLE_ENSEMBLE, tree: TREE, none: [] };
+  return runChecks([...EVERY_MOVE, ...ofStrategy[move.route.strategy], ...PORTS], move);
+}
+
+/** Returns the problems that rule out a live move but not a snapshot move. `auto` is live if there are none. */
+export async function checkLiveSupport(move: ObservedMigration): Promise<Problem[]> {
+  const problems = await runChecks(LIVE, move);
+  return problems.length > 0 ? problems : runSlowLiveChecks(move);
+}
+
+/**
+ * Returns the reasons why the old hosts cannot forward. `auto` forwards if there are none.
+ * @param options.tries whether to forward a spare port as a trial, if nothing else rules forwarding out
+ */
+export async function checkMigrationForwarding(
+  move: ObservedMigration,
+  { tries }: { readonly tries: boolean },
+): Promise<Problem[]> {
+  const problems = await runChecks(FORWARDING, move);
+  return problems.length > 0 || !tries
+    ? problems
+    : testPortForwarding({ from: move.source, to: move.target });
+}
+
+export function checkChosenRoute(move: ObservedMigration): Promise<Problem[]> {
+  return runChecks([...(move.route.strategy === "live" ? LIVE : []), ...CHOSEN_ROUTE], move);
+}
+
+/**
+ * Runs the checks that read the source's data or measure the hosts. They belong to the preview, which also precedes every
+ * `pulumi up` and standby, and the move does not repeat them.
+ */
+export function runSlowChecks(move: ObservedMigration): Promise<Problem[]> {
+  const ofStrategy = {
+    live: [runSlowLiveChecks, ...SLOW_WHOLE_ENSEMBLE],
+    snapshot: SLOW_WHOLE_ENSEMBLE,
+    tree: SLOW_TREE,
+    none: [],
+  };
+  return runChecks(ofStrategy[move.route.strategy], move);
+}
+
+export function checkWholeEnsembleRollback(rollback: ObservedRollback): Promise<Problem[]> {
+  return runChecks(WHOLE_ENSEMBLE_ROLLBACK, rollback);
+}
+
+export function checkPartialRollback(ensembles: Ensembles, route: Route): Promise<Problem[]> {
+  return runChecks(PARTIAL_ROLLBACK, { ...ensembles, route });
+}
+
+/** Returns the reasons why the new hosts cannot forward to the old servers in a rollback. */
+export async function checkRollbackForwarding(context: MigrationContext): Promise<Problem[]> {
+  const { runtime } = context;
+  const problems = await runChecks(ROLLBACK_FORWARDING, context);
+  if (problems.length > 0) return problems;
+  return testPortForwarding({ from: runtime.ensemble("target"), to: runtime.ensemble("source") });
+}
+
+export function checkChosenRollback(rollback: ChosenRollback): Promise<Problem[]> {
+  return runChecks(ROLLBACK, rollback);
+}
+
+const runSlowLiveChecks = memoizePerObservation((move: ObservedMigration) => runChecks(SLOW_LIVE, move));
+
+async function runChecks<Input>(checks: readonly Check<Input>[], input: Input): Promise<Problem[]> {
+  const problems: (readonly Problem[])[] = [];
+  for (const check of checks) problems.push(await check(input));
+  return problems.flat();
+}
+
+/** Builds a check of the leader's newest snapshot. It reports nothing if there is no snapshot to read. */
+function withSnapshot(check: (move: ObservedMigration, tree: TreeSummary) => readonly Problem[]): Check {
+  return async (move) => {
+    const tree = (await scanLeaderSnapshot(move))?.tree;
+    return tree ? check(move, tree) : [];
+  };
+}
+
+/** A standby has already replaced the target's data, and the relay refuses any write there that is not its own. */
+function replacesTargetData({ standby, route, stoppedTarget, target }: ObservedMigration): boolean {
+  return !standby && (movesWholeEnsemble(route) || stoppedTarget?.outdated.length === target.servers.length);
+}
+
+async function checkAllMembersStoppable(ensemble: Ensemble, facts: EnsembleFacts): Promise<Problem[]> {
+  return [
+    ...(await checkServerProcessesVisible(ensemble, facts)),
+    ...(await checkMembers(ensemble, facts, { onlyUndeclared: true })),
+  ];
+}

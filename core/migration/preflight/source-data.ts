@@ -1,0 +1,93 @@
+/** Reads the source's data, which is the slow part of a preview. Each read happens once for each observation. */
+import type { Problem } from "../../engine/errors";
+import { countZnodes, type ObservedServer } from "../../zookeeper/observation/observe";
+import { BrokenFileError } from "../../zookeeper/protocol/files/broken-file";
+import { parseFileName, parseFileZxid } from "../../zookeeper/protocol/files/file-name";
+import { summarizeSnapshot } from "../../zookeeper/protocol/files/rewrite-snapshot";
+import type { TreeSummary } from "../../zookeeper/protocol/files/tree-summary";
+import { decompressSnapshot } from "../../zookeeper/protocol/files/unpack";
+import { parseMntr } from "../../zookeeper/protocol/four-letter-words";
+import { getDataFilePath } from "../../zookeeper/server/data/data-directory";
+import { createDigestCredentialsReader } from "../../zookeeper/steps/tree/tree-args";
+import { createNamespace, maskedAclError, surveyTree } from "../../zookeeper/tree";
+import { checkHeapFitsTree } from "./check-move";
+import { memoizePerObservation, type MigrationFacts, type ObservedMigration } from "./facts";
+import { createAddressSearch } from "./stored-addresses";
+
+/** Scans the newest snapshot on the leader's disk, which may be days old. With a standby, no snapshot is read. */
+export const scanLeaderSnapshot = memoizePerObservation(readNewestSnapshot);
+
+/** Walks the subtrees that a `tree` move copies. */
+export const surveyRoots = memoizePerObservation(
+  async ({ runtime, source, consumers, route }: ObservedMigration) => {
+    const namespace = createNamespace({
+      name: "source",
+      servers: source.servers,
+      digest: createDigestCredentialsReader(runtime),
+    });
+    const roots = route.roots ?? [];
+    const excluded = new Set(consumers.flatMap(({ facts }) => facts?.excludedPaths ?? []));
+    return {
+      namespace,
+      roots,
+      ...(await surveyTree(namespace, roots, { excluded: (path) => excluded.has(path) })),
+    };
+  },
+);
+
+export async function checkAclsReadable(migration: ObservedMigration): Promise<Problem[]> {
+  const { namespace, masked } = await surveyRoots(migration);
+  return masked.flatMap((path) => maskedAclError(namespace, path).problems);
+}
+
+export async function checkTargetHeap(migration: ObservedMigration): Promise<Problem[]> {
+  const tree = (await scanLeaderSnapshot(migration))?.tree;
+  return checkHeapFitsTree(migration.args.target, {
+    znodes: estimateZnodes(migration, tree),
+    bytes: Math.max(tree?.dataBytes ?? 0, await queryDataSize(migration)),
+  });
+}
+
+/** Includes the leader's current count, because its newest snapshot may be days old. */
+export function estimateZnodes({ ensemble }: MigrationFacts, tree: TreeSummary | undefined): number {
+  return Math.max(countZnodes(ensemble), tree?.znodes ?? 0);
+}
+
+/**
+ * Returns the data size that the leader reports, or 0 if `mntr` is unavailable, in which case the snapshot's size is
+ * used.
+ */
+async function queryDataSize({ source, ensemble: { leader } }: MigrationFacts): Promise<number> {
+  const answer = leader && (await source.server(leader.name).sendFourLetterWord("mntr"));
+  return (
+    (answer?.kind === "answered" ? parseMntr(answer.text).numbers.get("zk_approximate_data_size") : 0) ?? 0
+  );
+}
+
+/** Summarises the snapshot, and searches it for the old servers' addresses in the same pass. */
+async function readNewestSnapshot(facts: ObservedMigration) {
+  const { runtime, ensemble, source } = facts;
+  const leader = ensemble.servers.find(({ server }) => server.name === ensemble.leader?.name);
+  if (facts.standby || !leader?.seen) return undefined;
+  const host = runtime.host(leader.server.name);
+  const search = await createAddressSearch(host, facts);
+  const withoutSnapshot = { host, search, snapshotZxid: 0n, tree: undefined };
+  const newest = findNewestSnapshot(leader.seen);
+  if (!newest) return withoutSnapshot;
+  const stream = await host.readStream(getDataFilePath(source.dataDir, newest));
+  try {
+    const plain = decompressSnapshot(newest, stream as AsyncIterable<Buffer>);
+    const { summary } = await summarizeSnapshot(newest, plain, search);
+    return { host, search, snapshotZxid: parseFileZxid(newest), tree: summary };
+  } catch (error) {
+    // Do without a summary if the snapshot is truncated or still being written. Seeding will use an older snapshot.
+    if (error instanceof BrokenFileError) return withoutSnapshot;
+    throw error;
+  }
+}
+
+function findNewestSnapshot(seen: ObservedServer): string | undefined {
+  return seen.snapshots
+    .flatMap(({ name }) => parseFileName(name) ?? [])
+    .sort((a, b) => (a.zxid < b.zxid ? 1 : -1))[0]?.name;
+}

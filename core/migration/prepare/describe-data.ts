@@ -1,0 +1,153 @@
+/** Measures what a migration copies and how long writes pause, for the preview. */
+import { getConsumerDriver } from "../../consumers/drivers";
+import { formatMs } from "../../host/deadline";
+import type { TreeSummary } from "../../zookeeper/protocol/files/tree-summary";
+import { formatSessionLossWarnings } from "../../zookeeper/steps/cutover/keep-sessions";
+import { getServerLimits, listUnsupportedZnodeKinds } from "../../zookeeper/steps/seed/server-limits";
+import { formatBytesUpperBound, formatCountUpperBound, roundUpToBound } from "../plan/bounds";
+import type { MigrationFacts, ObservedMigration } from "../preflight/facts";
+import { estimatePreparationTime } from "../preflight/load";
+import { estimateZnodes, scanLeaderSnapshot, surveyRoots } from "../preflight/source-data";
+import { buildConsumerMove, isForwardedDuringMove } from "../state/consumers";
+
+/** The preview's description of the data. */
+export interface DataReview {
+  /** A short form, such as `under 5 000 znodes, under 200 kB`. */
+  readonly size: string;
+  readonly data: string;
+  readonly cannotMove: readonly string[];
+  readonly pause: string;
+  /** The expected pause, which is measured and so varies between previews. The summary shows it instead of `pause`. */
+  readonly measuredPause?: string;
+  /** A breakdown of the pause, shown on the plan page but not in the summary. */
+  readonly pauseParts?: string;
+  /**
+   * The estimated time until writes pause, which is measured and so varies between previews. Absent if it is only
+   * seconds.
+   */
+  readonly preparation?: string;
+}
+
+export async function describeData(facts: ObservedMigration): Promise<DataReview> {
+  switch (facts.route.strategy) {
+    case "live":
+      return describeLiveMove(facts);
+    case "snapshot": {
+      const review = await describeWholeTree(facts);
+      return { ...review, cannotMove: ["sessions and ephemerals", ...review.cannotMove] };
+    }
+    case "tree":
+      return describeSubtrees(facts);
+    case "none":
+      return {
+        size: "nothing",
+        data: "nothing: the consumer rebuilds its own",
+        cannotMove: [],
+        pause: "from the stop of the meta servers until every partition is healthy",
+        pauseParts: "the wait for the leases, and then about as long again",
+      };
+  }
+}
+
+async function describeLiveMove(facts: ObservedMigration): Promise<DataReview> {
+  const { args, route } = facts;
+  const review = await describeWholeTree(facts);
+  const ending =
+    args.acceptForeignClients && !route.forwards ? await formatSessionLossWarnings(facts.source) : [];
+  const restarted = facts.consumers
+    .filter((state) => !isForwardedDuringMove(buildConsumerMove(args, state, route)))
+    .map(({ consumer }) => consumer.name);
+  const endsSessions =
+    restarted.length > 0 || args.consumers.some((consumer) => getConsumerDriver(consumer).listSessions);
+  const ofConsumers = endsSessions ? ["sessions and ephemerals of the consumers"] : [];
+  const ofRestarted = restarted.length > 0 ? `; for ${restarted.join(", ")} until repointed` : "";
+  const estimate = await estimateCutoverPause(facts);
+  return {
+    ...review,
+    cannotMove: [...ofConsumers, ...review.cannotMove, ...ending],
+    size: `${review.size}; replicated live, before writes pause`,
+    pause: `at most ${args.maxPauseSeconds} s, whatever the data${ofRestarted}`,
+    measuredPause: estimate && `${estimate}${ofRestarted}`,
+    pauseParts: undefined,
+  };
+}
+
+async function describeWholeTree(facts: ObservedMigration): Promise<DataReview> {
+  const tree = (await scanLeaderSnapshot(facts))?.tree;
+  const limits = getServerLimits(facts.target, facts.args.acceptDataLoss);
+  const znodes = estimateZnodes(facts, tree);
+  const bytes = tree ? `, under ${formatBytesUpperBound(tree.dataBytes)} in the newest snapshot` : "";
+  return {
+    size: `under ${formatCountUpperBound(znodes)} znodes${bytes}`,
+    data: facts.standby ? `under ${formatCountUpperBound(znodes)} znodes` : formatDataSize(znodes, tree),
+    cannotMove: tree && listUnsupportedZnodeKinds(limits).has("ttl") ? formatTtlLossNotice(tree) : [],
+    ...formatPauseEstimate(znodes),
+    preparation: await estimatePreparationTime(facts),
+  };
+}
+
+async function describeSubtrees(facts: ObservedMigration): Promise<DataReview> {
+  const { roots, ...survey } = await surveyRoots(facts);
+  const copy = Math.ceil(8 + roundUpToBound(survey.znodes) / 20_000);
+  const size = `under ${formatCountUpperBound(survey.znodes)} znodes, under ${formatBytesUpperBound(survey.bytes)}`;
+  return {
+    size: `${roots.join(", ")}: ${size}`,
+    data: `below ${roots.join(", ")}: ${size}; ephemerals stay behind`,
+    cannotMove: [],
+    pause: `about ${copy} s without meta servers`,
+    pauseParts: "stop 1 s, copy the rest and compare it, start 5 s",
+  };
+}
+
+function formatDataSize(znodes: number, tree: TreeSummary | undefined): string {
+  const inSnapshot = tree
+    ? `in the newest snapshot under ${formatBytesUpperBound(tree.dataBytes)}, largest under ${formatBytesUpperBound(tree.largest.bytes)} ${tree.largest.path}`
+    : "so far only in the transaction logs";
+  return `under ${formatCountUpperBound(znodes)} znodes; ${inSnapshot}`;
+}
+
+/**
+ * Notes for the preview that TTL znodes become persistent. The user has accepted that, or the move would have been
+ * refused.
+ */
+function formatTtlLossNotice({ ttls }: TreeSummary): string[] {
+  if (ttls.count === 0) return [];
+  return [`the expiry of TTL znodes, for example ${ttls.paths[0]}: they become persistent, as accepted`];
+}
+
+/**
+ * Estimates the pause, rounded up from measurements on a two-core machine with 10 000, 100 000 and 300 000 znodes: a
+ * constant for stopping, electing and reconnecting, plus the time to load the tree. Copying the log's tail is not
+ * included, because its size is not known in advance.
+ */
+function formatPauseEstimate(znodes: number): Pick<DataReview, "pause" | "pauseParts"> {
+  const start = Math.ceil(4 + roundUpToBound(znodes) / 150_000);
+  const total = 2 + 1 + start + 6;
+  return {
+    pause: `about ${total} s`,
+    pauseParts: `stop 2 s, bring the log's tail 1 s, start ${start} s, repoint 6 s (from the bound on znodes)`,
+  };
+}
+
+/** The round trips of a live cutover: freeze and drain, replay, pin, journal, end sessions, open, and kill. */
+const CUTOVER_ROUND_TRIPS = 7;
+
+/** The time that the hosts spend on their part of these round trips, rounded up from `npm run bench -- live`. */
+const CUTOVER_WORK_MS = 200;
+
+/** Estimates the pause of a live cutover from the measured distance to the source's leader, such as `about 300 ms`. */
+async function estimateCutoverPause({
+  source,
+  ensemble: { leader },
+}: MigrationFacts): Promise<string | undefined> {
+  if (!leader) return undefined;
+  const roundTrips: number[] = [];
+  while (roundTrips.length < 3) {
+    const began = performance.now();
+    await source.server(leader.name).status();
+    // `srvr` takes two round trips: one to connect, and one to ask.
+    roundTrips.push((performance.now() - began) / 2);
+  }
+  const pauseMs = CUTOVER_WORK_MS + CUTOVER_ROUND_TRIPS * Math.min(...roundTrips);
+  return `about ${formatMs(Math.ceil(pauseMs / 100) * 100)}`;
+}

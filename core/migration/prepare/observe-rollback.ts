@@ -1,0 +1,129 @@
+/** Observes and checks whatever is left of both ensembles before a rollback. */
+import type { Problem } from "../../engine/errors";
+import { listSteps, type Plan } from "../../engine/step";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
+import { hasProcess, type EnsembleFacts } from "../../zookeeper/observation/observe";
+import { toMemberData } from "../../zookeeper/server/member-data";
+import { seed } from "../../zookeeper/steps/seed/seed";
+import { chooseMigrationDonor, chooseRollbackDonor } from "../../zookeeper/observation/donor";
+import { planRestartOnOwnFiles } from "../plan/snapshot";
+import { cutover } from "../../zookeeper/steps/cutover/cutover";
+import { freeze } from "../../zookeeper/steps/fence/freeze";
+import { canCloseHosts } from "../preflight/closable";
+import { computeSnapshotLeaseSeconds } from "../plan/pause-limit";
+import { planMove, toMoveArgs } from "../plan/whole-ensemble";
+import type { MigrationContext } from "../state/context";
+import { findLastCopiedZxid } from "../preflight/abandoned-writes";
+import { classifyClients } from "../preflight/clients";
+import { applyObservedTraits, applyRecordedTraits, findNonServingServerNames } from "../state/sides";
+import type { Ensembles } from "../preflight/facts";
+import { findReplicationBlocker } from "../preflight/check-live";
+import type { Route } from "../../engine/route";
+import type { DataMove } from "../plan/data-move";
+import { planPartialMove } from "../plan/partial";
+import { checkPartialRollback, checkWholeEnsembleRollback } from "../preflight/migration-checks";
+
+interface Rollback {
+  readonly problems: readonly Problem[];
+  /** The rollback's destination, with the version and limits of its servers. */
+  readonly source: Ensemble;
+  /** Whether the source can replicate the target live. @default false */
+  readonly canReplicate?: boolean;
+  plan(move: DataMove): Plan;
+}
+
+export async function observePartialRollback(
+  { runtime }: MigrationContext,
+  ensembles: Ensembles,
+  route: Route,
+): Promise<Rollback> {
+  return {
+    problems: await checkPartialRollback(ensembles, route),
+    source: applyObservedTraits(runtime.ensemble("source"), ensembles.source),
+    plan: (move) => planPartialMove(move, findNonServingServerNames(ensembles.source, ensembles.target)),
+  };
+}
+
+/**
+ * If none of the target's files are readable, the source can restart on its own files: those of the fence, or the copy
+ * that an unfinished rollback has left. All later writes are then lost, so the operator must accept the loss.
+ */
+export async function observeWholeEnsembleRollback(
+  context: MigrationContext,
+  ensembles: Ensembles,
+): Promise<Rollback> {
+  const { runtime, args, history } = context;
+  const target = runtime.ensemble("target");
+  const migration = history.findLastMoveTo("target");
+  const source = applyRecordedTraits(
+    applyObservedTraits(runtime.ensemble("source"), ensembles.source),
+    ensembles.source,
+    migration,
+  );
+  const { acceptDataLoss } = args;
+  // A standby has already checked and replaced the source's data, and needs no snapshot of the target.
+  const leader = chooseMigrationDonor(ensembles.target);
+  const usesStandby =
+    history.standby !== undefined &&
+    leader.chosen !== undefined &&
+    ensembles.source.servers.every(({ seen }) => seen);
+  const choice = usesStandby
+    ? leader
+    : await chooseRollbackDonor(target, { ...ensembles.target, acceptDataLoss });
+  const hosts = {
+    reachableFrom: listReachable(ensembles.target),
+    reachableTo: listReachable(ensembles.source),
+    runningTo: ensembles.source.servers.filter(hasProcess).map(({ server }) => server.name),
+  };
+  const clients = await classifyClients(context, target, ensembles.target);
+  const members = ensembles.source.servers.flatMap(({ server, seen }) =>
+    seen ? [toMemberData(server.name, seen)] : [],
+  );
+  // A live migration has required a source that can be closed. Its servers are stopped now, and cannot be asked again.
+  const wasClosable =
+    migration && (cutover.isIn(migration.plan) || freeze.findParams(migration.plan)?.fromIsClosable);
+  // An unreachable server that was never disabled may come back and join, with its client port open.
+  const hasStrayServer = listSteps({ stages: history.deferred }).some(
+    ({ host }) => !hosts.reachableTo.includes(host),
+  );
+  const toIsClosable =
+    wasClosable === true && !hasStrayServer && (await canCloseHosts(source.selectServers(hosts.reachableTo)));
+  const fenceZxid = findLastCopiedZxid(history, "source")?.zxid;
+  return {
+    problems: await checkWholeEnsembleRollback({
+      ...context,
+      ensembles,
+      source,
+      reachable: hosts.reachableTo,
+      members,
+      donor: choice,
+      clients,
+      usesStandby,
+    }),
+    source,
+    // Live replication needs a leader, and the relay needs every host, because any server may become the leader.
+    canReplicate:
+      choice.chosen?.donorLeads === true &&
+      findReplicationBlocker(source) === undefined &&
+      hosts.reachableFrom.length === target.servers.length &&
+      hosts.reachableTo.length === source.servers.length,
+    plan(move) {
+      const { chosen } = choice;
+      const wanted = toMoveArgs({ ...move, clients });
+      if (!chosen) return planRestartOnOwnFiles(wanted, hosts, members);
+      return planMove(wanted, {
+        ...chosen,
+        ...hosts,
+        toIsClosable,
+        leaseSeconds: computeSnapshotLeaseSeconds(args, ensembles.target),
+        compactionHost: chosen.donor,
+        toUnchangedSince: acceptDataLoss ? undefined : fenceZxid,
+        membership: seed.findResult(migration)?.membershipBefore,
+      });
+    },
+  };
+}
+
+function listReachable(facts: EnsembleFacts) {
+  return facts.servers.filter((member) => member.seen !== undefined).map((member) => member.server.name);
+}
