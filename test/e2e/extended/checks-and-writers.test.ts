@@ -10,10 +10,10 @@ import { repointLifecycle } from "../../../core/resources/repoint";
 import type { Report } from "../../../core/report/model";
 import { setProgressSink } from "../../../core/migration/session/progress";
 import { waitForWritableTables } from "../../lab/clickhouse";
-import { queryServerMode } from "../../lab/old-zookeeper";
 import type { Arguments } from "../../lab/arguments";
 import { Scene, captureRun } from "../direct/scene";
 import { readTree, createZnodes } from "../direct/tree";
+import { queryOwnServerModes } from "../harness/own-server";
 
 const LOG = "/var/tmp/commands.log";
 const METRIKA = "/etc/clickhouse-server/metrika.xml";
@@ -99,7 +99,7 @@ function readReports(): Report[] {
 }
 
 const isSourceServing = async () =>
-  (await Promise.all(scene.lab.oldEnsemble.map(queryServerMode))).includes("standalone");
+  (await queryOwnServerModes(scene.lab, scene.lab.oldEnsemble)).includes("standalone");
 
 test("checks run before the fence and after each repointing, and writers pause in order and resume in reverse", async () => {
   const args = buildArgsWithWritersAndCheck();

@@ -19,6 +19,7 @@ import { simulateCrashAtPoint, withFailingFirewallTools } from "../direct/faults
 import { afterStep } from "../direct/run-points";
 import { SOURCE_SERVER_SCRIPT, Scene, captureRun, type StepListener } from "../direct/scene";
 import { readTree, withZooKeeperSession, createZnodes } from "../direct/tree";
+import { waitForOwnServersQuorum } from "../harness/own-server";
 
 const METRIKA = "/etc/clickhouse-server/metrika.xml";
 
@@ -263,7 +264,7 @@ describe("an abandoned source stays down", () => {
       listSourceHosts(),
       `rm -r ${ZK_DATA_LOG_DIR}/version-2/log.7ffffffffffffff[ef]; ${SOURCE_SERVER_SCRIPT} start`,
     );
-    await waitForLabQuorum(listSourceHosts());
+    await waitForOwnServersQuorum(scene.lab, listSourceHosts());
     const refusal = await previewMigrationAsText(buildClickHouseMigrationArgs());
     expect(refusal).toMatch(/found the old ensemble serving again.*No client has written there yet/);
 
@@ -284,6 +285,7 @@ describe("an abandoned source stays down", () => {
 
   test("and a write that reaches it during standby is reported and not deleted", async () => {
     await runStandbyAndCrash();
+    // The reboot in the previous test has ended the forwarding, so the old addresses lead to the source itself.
     await runOnHosts(listSourceHosts(), "nft flush ruleset; ip xfrm policy flush");
     await createZnodes(scene.lab.inventory.old, "/stray", 3);
     expect(await previewMigrationAsText(buildClickHouseMigrationArgs())).toMatch(

@@ -183,17 +183,16 @@ describe("the source and its clients", () => {
     expect(extractErrorCodes(output)).toContain("ensembles-know-each-other");
   });
 
-  test("a client that is not a consumer is refused unless acceptForeignClients is set", async () => {
+  test("a client that is not a consumer is refused unless it is forwarded or acceptForeignClients is set", async () => {
+    const getProblems = (options: object) =>
+      getMigrationPreviewProblems((args) => createClickHouseConsumerAdder()(Object.assign(args, options)));
     await withZooKeeperSession(scene.lab.inventory.old, async () => {
-      const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
+      expect(await getProblems({})).toBe("");
+      const output = await getProblems({ forwardClientPort: false });
       expect(output).toContain(`${BRIDGE_ADDRESS}: found 1 connection`);
       expect(extractErrorCodes(output)).toEqual(["foreign-clients"]);
       expect(output).toContain("acceptForeignClients: true");
-      const accepted = await getMigrationPreviewProblems((args) => {
-        createClickHouseConsumerAdder()(args);
-        args["acceptForeignClients"] = true;
-      });
-      expect(accepted).toBe("");
+      expect(await getProblems({ forwardClientPort: false, acceptForeignClients: true })).toBe("");
     });
   });
 });
@@ -202,7 +201,11 @@ test("a consumer that is declared by host name is recognized by the address from
   const byName = createClickHouseConsumerAdder((consumer) => {
     for (const [name, host] of Object.entries((consumer as unknown as Ensemble).hosts)) host.address = name;
   });
-  expect(await getMigrationPreviewProblems(byName)).toBe("");
+  // With forwarding, a consumer that was mistaken for another client would not be refused either.
+  const output = await getMigrationPreviewProblems((args) =>
+    byName(Object.assign(args, { forwardClientPort: false })),
+  );
+  expect(output).toBe("");
 });
 
 describe("ClickHouse", () => {
