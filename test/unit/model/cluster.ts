@@ -5,7 +5,7 @@
 import type { ActiveSide } from "../../../core/engine/operation";
 import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
 import type { FenceState } from "../../../core/zookeeper/server/fence/fence";
-import { buildEnsembleArgs, EXISTING_ENSEMBLE } from "../zookeeper/samples";
+import { buildEnsembleArgs, buildHostArgs, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import type { Tree, Txn } from "./data-files";
 import { Disk, type Entry } from "./disk";
 
@@ -20,8 +20,10 @@ export interface StartupConfig {
 }
 
 export const SIDES = ["source", "target"] as const;
-export const QUORUM = 2;
+const QUORUM = 2;
 export const QUORUM_PORT = 2888;
+/** Counting these as voters would raise the source's quorum to three, and let them form it with a single voter. */
+export const OBSERVER_HOSTS = buildHostArgs(["zk-old4", "zk-old5"], "10.0.0.14");
 
 const { dataDir, dataLogDir, clientPort, logDir } = buildEnsembleArgs();
 
@@ -49,6 +51,8 @@ export interface Machine {
 
 export interface ServerMachine extends Machine {
   readonly side: ActiveSide;
+  /** Whether the server replicates and serves clients without a vote. */
+  readonly isObserver?: true;
   process?: ServerProcess;
   /** Set if the server was started from its own zoo.cfg. Otherwise it is one of three fixed members. */
   launch?: StartupConfig;
@@ -159,13 +163,15 @@ export interface Cluster {
   readonly watchers: Set<() => void>;
 }
 
-/** Creates three source servers, three target servers and one consumer host, all without files or processes. */
-export function createEmptyCluster(): Cluster {
+/** Creates the hosts of both ensembles and of one consumer, all without files or processes. */
+export function createEmptyCluster({ hasObservers = false } = {}): Cluster {
   const createMachine = (name: string, address: string) => ({ name, address, disk: new Disk(), journal: "" });
   const servers = [1, 2, 3].flatMap((id): ServerMachine[] => [
     { ...createMachine(`zk-old${id}`, `10.0.0.1${id}`), side: "source" },
     { ...createMachine(`zk-new${id}`, `10.0.0.2${id}`), side: "target" },
   ]);
+  for (const [name, { connection }] of hasObservers ? Object.entries(OBSERVER_HOSTS) : [])
+    servers.push({ ...createMachine(name, connection.host), side: "source", isObserver: true });
   return {
     servers: SIDES.flatMap((side) => servers.filter((server) => server.side === side)),
     consumer: { ...createMachine("app1", "10.0.0.31"), areWritersPaused: false },
@@ -197,6 +203,15 @@ export function getMachines({ servers, consumer, replicas }: Cluster): Machine[]
 
 export function getMembers({ servers }: Cluster, side: ActiveSide): ServerMachine[] {
   return servers.filter((server) => server.side === side);
+}
+
+export function isVoter({ isObserver }: ServerMachine): boolean {
+  return !isObserver;
+}
+
+/** Whether these servers of one ensemble include a majority of its voters. */
+export function isQuorum(servers: readonly ServerMachine[]): boolean {
+  return servers.filter(isVoter).length >= QUORUM;
 }
 
 export function getLeader(cluster: Cluster, side: ActiveSide): ServerMachine | undefined {

@@ -8,9 +8,9 @@ import {
   getMembers,
   isDisabled,
   isPinned,
+  isQuorum,
   isServing,
   LAYOUTS,
-  QUORUM,
   SIDES,
 } from "./cluster";
 import { settleReplicas } from "./replicas";
@@ -24,7 +24,7 @@ export function settleCluster(cluster: Cluster): void {
   const { violations, acknowledged } = cluster;
   // A frozen server may thaw at any moment, so only pinned servers keep an ensemble from accepting writes.
   const hasUnpinnedQuorum = (side: ActiveSide) =>
-    getMembers(cluster, side).filter((server) => server.process && !isPinned(server)).length >= QUORUM;
+    isQuorum(getMembers(cluster, side).filter((server) => server.process && !isPinned(server)));
   const mayAcceptWrites = (server: ServerMachine) =>
     hasUnpinnedQuorum(server.side) && acceptsClientWrites(thaw(server));
   const openServers = cluster.servers.filter(
@@ -35,7 +35,7 @@ export function settleCluster(cluster: Cluster): void {
   for (const server of openServers)
     if (countWrites(server) !== acknowledged) violations.add(`the ${server.side} is open, and lacks a write`);
   const hasEveryWrite = (side: ActiveSide) =>
-    getMembers(cluster, side).filter((server) => countWrites(server) === acknowledged).length >= QUORUM;
+    isQuorum(getMembers(cluster, side).filter((server) => countWrites(server) === acknowledged));
   if (openServers.length === 0 && !SIDES.some(hasEveryWrite))
     violations.add("no quorum has every acknowledged write");
   for (const { name, disk } of cluster.servers)

@@ -12,7 +12,7 @@ import { observeStatus, type MigrationStatus } from "../../../core/migration/ope
 import { parseMigration } from "../inputs";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { CONSUMER_CONFIG } from "./clients";
-import { getMachines, type Cluster } from "./cluster";
+import { getMachines, OBSERVER_HOSTS, type Cluster } from "./cluster";
 import { ModelHost, type TrialPorts } from "./model-host";
 import { NotModelled } from "./not-modelled";
 import { buildReplicaConsumer, type ReplicaProgram } from "./replicas";
@@ -23,6 +23,8 @@ export interface Setup {
   readonly strategy: "live" | "snapshot";
   /** Whether a generic consumer with writers is declared. */
   readonly hasConsumer: boolean;
+  /** Whether the source has two observers besides its three voters. @default false */
+  readonly hasObservers?: boolean;
   /** The program of a replicated consumer without writers, which is declared instead. @default none */
   readonly replicas?: ReplicaProgram;
   /** The value of the `forwardClientPort` argument. */
@@ -189,12 +191,15 @@ function buildCommandArgs({ active, configure = (args) => args, ...setup }: Comm
   return configure({ ...getMigrationArgs(setup), active });
 }
 
-function getMigrationArgs({ strategy, hasConsumer, replicas, forwards }: Setup): MigrationArgs {
-  const key = [strategy, hasConsumer, replicas, forwards].join();
+function getMigrationArgs({ strategy, hasConsumer, hasObservers, replicas, forwards }: Setup): MigrationArgs {
+  const key = [strategy, hasConsumer, hasObservers, replicas, forwards].join();
   const args =
     argumentsBySetup.get(key) ??
     parseMigration({
-      source: EXISTING_ENSEMBLE,
+      source: {
+        ...EXISTING_ENSEMBLE,
+        hosts: { ...EXISTING_ENSEMBLE.hosts, ...(hasObservers && OBSERVER_HOSTS) },
+      },
       target: buildEnsembleInput(),
       strategy,
       consumers: replicas ? [buildReplicaConsumer(replicas)] : hasConsumer ? [CONSUMER] : [],

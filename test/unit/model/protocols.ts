@@ -7,7 +7,7 @@ import { OpCode } from "../../../core/zookeeper/protocol/client/records";
 import { encodePacket, PacketType, toUnframedBytes } from "../../../core/zookeeper/protocol/quorum-packet";
 import { CLIENT_TIMEOUT_MS, closeSession, openSession } from "./clients";
 import type { Cluster, ServerMachine } from "./cluster";
-import { getMembers, isServing, LAYOUTS } from "./cluster";
+import { getMembers, isServing, isVoter, LAYOUTS } from "./cluster";
 import { countNodes, COUNTER_PATH, encodeInt, encodeSetCounterTxn, encodeTree } from "./data-files";
 import type { Request, Tree } from "./data-files";
 import { NotModelled } from "./not-modelled";
@@ -118,7 +118,8 @@ export function createFakeSocket(onData: (chunk: Buffer) => void): Duplex {
 function answerWord(cluster: Cluster, server: ServerMachine, word: string): string {
   const { process, side, name } = server;
   if (!process || !isServing(server)) return NOT_SERVING;
-  const mode = cluster.leaders[side] === name ? "leader" : "follower";
+  const learnerMode = isVoter(server) ? "follower" : "observer";
+  const mode = cluster.leaders[side] === name ? "leader" : learnerMode;
   const { connection, session } = cluster.consumer.process ?? {};
   const clients = connection?.server === name ? [connection] : [];
   switch (word) {
@@ -131,7 +132,7 @@ function answerWord(cluster: Cluster, server: ServerMachine, word: string): stri
         `Node count: ${countNodes(process.tree)}\n`,
       ].join("\n");
     case "mntr": {
-      const followers = getMembers(cluster, side).filter(isServing).length - 1;
+      const followers = getMembers(cluster, side).filter(isVoter).filter(isServing).length - 1;
       return `zk_server_state\t${mode}\n${mode === "leader" ? `zk_synced_followers\t${followers}\n` : ""}`;
     }
     case "cons":

@@ -51,6 +51,13 @@ const SETUPS: Readonly<Record<string, Omit<Scenario, "title" | "to">>> = {
     forwards: false,
     surroundings: "configured",
   },
+  "live, with observers and a consumer": {
+    strategy: "live",
+    hasConsumer: true,
+    hasObservers: true,
+    forwards: true,
+    surroundings: "eager",
+  },
 };
 
 export const SCENARIOS: readonly Scenario[] = Object.entries(SETUPS).flatMap(([title, setup]) => [
@@ -102,13 +109,14 @@ function simulateClientsAndSupervisors(cluster: Cluster, { surroundings, to }: S
 }
 
 /** Creates a cluster in which the source serves the data, and the target is installed and running but empty. */
-function createCluster({ hasConsumer, replicas }: Setup): Cluster {
-  const cluster = createEmptyCluster();
+function createCluster({ hasConsumer, hasObservers, replicas }: Setup): Cluster {
+  const cluster = createEmptyCluster({ hasObservers });
   for (const server of cluster.servers) {
     const { disk, side, name } = server;
     const { dataDir, dataLogDir, clientPort } = LAYOUTS[side];
     const members = getMembers(cluster, side).map(
-      ({ address }, index) => `server.${index + 1}=${address}:${QUORUM_PORT}:3888`,
+      ({ address, isObserver }, index) =>
+        `server.${index + 1}=${address}:${QUORUM_PORT}:3888${isObserver ? ":observer" : ""}`,
     );
     const settings = [
       `dataDir=${dataDir}`,

@@ -6,7 +6,17 @@ import type { ActiveSide } from "../../../core/engine/operation";
 import { parseFileName } from "../../../core/zookeeper/protocol/files/file-name";
 import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
 import type { Cluster, ServerMachine, ServerProcess } from "./cluster";
-import { getLeader, getMembers, isDisabled, isServing, LAYOUTS, QUORUM, SERVER_LOG, SIDES } from "./cluster";
+import {
+  getLeader,
+  getMembers,
+  isDisabled,
+  isQuorum,
+  isServing,
+  isVoter,
+  LAYOUTS,
+  SERVER_LOG,
+  SIDES,
+} from "./cluster";
 import type { Request, Tree, Txn } from "./data-files";
 import {
   appendToLog,
@@ -69,9 +79,9 @@ export function electLeaders(cluster: Cluster): void {
     let leader = getLeader(cluster, side);
     // A freeze is shorter than syncLimit, so frozen servers cause no election. They do not vote in one either.
     const active = running.filter(({ process }) => !process?.isFrozen);
-    if (running.length < QUORUM || leader?.process?.epoch === undefined) {
+    if (!isQuorum(running) || leader?.process?.epoch === undefined) {
       for (const server of running) server.process = { ...server.process!, epoch: undefined };
-      leader = active.length < QUORUM ? undefined : electLeader(active);
+      leader = isQuorum(active) ? electLeader(active.filter(isVoter)) : undefined;
       cluster.leaders[side] = leader?.name;
     }
     const leading = leader && isServing(leader) ? leader.process! : undefined;
@@ -114,7 +124,7 @@ export function commitTxn(
 ): Txn | undefined {
   const leader = getLeader(cluster, side);
   const members = getMembers(cluster, side).filter(isServing);
-  if (!leader || !isServing(leader) || members.filter(({ isDiskStalled }) => !isDiskStalled).length < QUORUM)
+  if (!leader || !isServing(leader) || !isQuorum(members.filter(({ isDiskStalled }) => !isDiskStalled)))
     return undefined;
   const txn = createTxn(request, getReportedZxid(leader.process!) + 1n);
   for (const member of members) applyAndLogTxn(member, txn, isAcknowledged);
