@@ -17,13 +17,14 @@ export interface Execution<Runtime> {
 }
 
 export function createHandlerContext<Runtime>(
-  execution: Pick<Execution<Runtime>, "runtime" | "journal" | "progress">,
+  execution: Pick<Execution<Runtime>, "plan" | "runtime" | "journal" | "progress">,
   step: Step,
   results: ReadonlyMap<string, JsonObject>,
 ): HandlerContext<Runtime> {
   return {
     step,
     runtime: execution.runtime,
+    sourceTraits: execution.plan.sourceTraits,
     run: execution.journal.run,
     applied: false,
     result(stepId) {

@@ -120,12 +120,25 @@ export interface StageQuorum {
 /** The quorum of a stage that the rest of the run does not depend on: any of its steps may be deferred. */
 export const BEST_EFFORT: StageQuorum = { hosts: [], needs: 0 };
 
+/** What only the source's running servers can report. The target has no such traits, because its arguments define it. */
+export interface SourceTraits {
+  /** Absent if no server has reported it. */
+  readonly version?: string;
+  /** In bytes. */
+  readonly juteMaxBuffer: number;
+  readonly extendedTypes: boolean;
+  /** The names of the servers that have no vote. */
+  readonly observers: readonly string[];
+}
+
 export interface Plan {
   /** One line: `move 3.4.14 zk-old1..3 to 3.7.1 zk-new1..3`. */
   readonly title: string;
   readonly operation: Operation;
   /** Present only for a move. */
   readonly route?: Route;
+  /** Applied to the source that every step sees. A move observes them, and later runs inherit them from that move. */
+  readonly sourceTraits?: SourceTraits;
   /** Fingerprint of the user's arguments. A run is resumed only with the same arguments. */
   readonly choices?: string;
   /**
@@ -157,6 +170,8 @@ export interface Observation<Result = JsonObject> {
 export interface HandlerContext<Runtime> {
   readonly step: Step;
   readonly runtime: Runtime;
+  /** Taken from the step's plan. */
+  readonly sourceTraits?: SourceTraits;
   /** The run's id, which is part of the names of temporary files and backups. */
   readonly run: string;
   /** True in the `observe` call that directly follows `apply` in the same process. */

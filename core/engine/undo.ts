@@ -39,7 +39,7 @@ export async function undoRun<Runtime>(
       const startedAt = performance.now();
       try {
         await undoing;
-        await getHandler(execution, step).undo?.(createHandlerContext(execution, step, run.found));
+        await getHandler(execution, step).undo?.(createUndoContext(run, execution, step));
         await execution.journal.write([{ event: "undone", step: step.id }]);
         emitStepEvent(execution.progress, {
           step,
@@ -72,7 +72,7 @@ export async function runUndoGuards<Runtime>(
     const startedAt = performance.now();
     await journal.write([{ event: "undoing", step: step.id }]);
     try {
-      await getHandler(execution, step).undo?.(createHandlerContext(execution, step, run.found));
+      await getHandler(execution, step).undo?.(createUndoContext(run, execution, step));
       emitStepEvent(progress, { step, state: "undone", plan: run.plan, seconds: getSecondsSince(startedAt) });
       passed.push({ event: "undone", step: step.id });
     } catch (error) {
@@ -85,6 +85,14 @@ export async function runUndoGuards<Runtime>(
     }
   }
   await journal.write(passed);
+}
+
+function createUndoContext<Runtime>(
+  { plan, found }: Run,
+  execution: Omit<Execution<Runtime>, "plan">,
+  step: Step,
+) {
+  return createHandlerContext({ ...execution, plan }, step, found);
 }
 
 interface UndoFailure {
@@ -118,7 +126,7 @@ async function canSkipUndo<Runtime>(
   { step, error }: UndoFailure,
 ): Promise<boolean> {
   try {
-    const context = createHandlerContext(execution, step, run.found);
+    const context = createUndoContext(run, execution, step);
     return (await getHandler(execution, step).canSkipUndo?.(context, error)) ?? false;
   } catch (reason) {
     if (!(reason instanceof MigrationError)) throw reason;

@@ -122,6 +122,20 @@ const CUTOVER_MUTANTS: readonly Mutant[] = [
 export const MUTANTS: readonly Mutant[] = [
   ...CUTOVER_MUTANTS,
   {
+    name: "steps do not get the traits of their plan, and count observers as voters",
+    file: "core/zookeeper/steps/definition/define-step.ts",
+    text: "applySourceTraits(context.runtime, context.sourceTraits)",
+    instead: "applySourceTraits(context.runtime, undefined)",
+    caughtBy: "test/unit/model/observers.test.ts",
+  },
+  {
+    name: "deferred work does not inherit the traits of its move",
+    file: "core/migration/session/session.ts",
+    text: "findRecordedTraits(runs)",
+    instead: "findRecordedTraits([])",
+    caughtBy: "test/unit/model/observers.test.ts",
+  },
+  {
     name: "the drained transactions are not replayed",
     file: "core/zookeeper/steps/cutover/cutover.ts",
     text: "relay.replayTail(transactions)",

@@ -22,12 +22,10 @@ test("copies the empty tree, also when the step is repeated", async () => {
     });
     runtime.hosts.set(name, scene.zk1 as FakeHost);
     mkdirSync(`${to.dataDir}/version-2`);
-    const fromTraits = { juteMaxBuffer: from.juteMaxBuffer, extendedTypes: false };
     const params = {
       donor: name,
       servers: [name],
       limits: getServerLimits(to, false),
-      fromTraits,
       isReplicating: true,
     };
     const context = createTestContext(seed.step({ from, to }, { params }), runtime);

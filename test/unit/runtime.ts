@@ -14,21 +14,20 @@ export class FakeRuntime implements RuntimeContext {
   readonly migration = "migration-1";
   readonly ending = new AbortController().signal;
   readonly hosts: Map<string, FakeHost>;
+  declare readonly hostNames: string[];
 
   constructor(names: readonly string[]) {
     this.hosts = new Map(names.map((name) => [name, fakeIdleHost(new FakeHost(name))]));
     for (const host of this.hosts.values()) host.network = this.hosts;
+    // Every member is an own property, as in the real runtime, which is copied with a spread.
+    Object.defineProperty(this, "hostNames", { enumerable: true, get: () => [...this.hosts.keys()] });
   }
 
-  get hostNames(): string[] {
-    return [...this.hosts.keys()];
-  }
-
-  host(name: string): FakeHost {
+  host = (name: string): FakeHost => {
     const host = this.hosts.get(name);
     if (!host) throw new UnknownHost(name, [...this.hosts.keys()]);
     return host;
-  }
+  };
 
   /** The arguments that steps see. Set them with {@link withArguments}. */
   private args: Arguments = NO_ARGUMENTS;

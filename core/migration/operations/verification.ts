@@ -20,7 +20,7 @@ import {
   describeReconnected,
 } from "../../zookeeper/steps/cutover/check-reconnected";
 import { dataGuard, findFenceZxid } from "../../zookeeper/steps/undo/data-guard";
-import { readEarlierMove } from "../state/earlier-move";
+import { getRecordedEnsemble } from "../state/sides";
 import { tail } from "../../zookeeper/steps/tail/tail";
 import {
   describeUnexpectedMode,
@@ -56,13 +56,12 @@ export async function verifyMigration(
   const { runtime, args, history } = context;
   const side = findServingSide(history);
   const other = getOppositeSide(side);
-  const observers = side === "source" ? readEarlierMove(history.findLastMoveTo("target"))?.observers : [];
   const retired = history.finalized ? listHostNames(args.source.hosts) : [];
   const [fences, serving, inactive] = await Promise.all([
     history.runs.some(({ plan }) => arm.isIn(plan)) && !history.finalized
       ? describeFences(runtime.ensemble(side))
       : [],
-    verifyServing(runtime.ensemble(side).withTraits({ observers }), {
+    verifyServing(getRecordedEnsemble(runtime, history.runs, side), {
       clientHosts: runtime.hostNames
         .filter((name) => !retired.includes(name))
         .map((name) => runtime.host(name)),

@@ -14,6 +14,7 @@ import { replicate } from "../../zookeeper/steps/cutover/replicate";
 import { hasBackup } from "../../zookeeper/server/data/backup";
 import type { WriteBaseline } from "../../zookeeper/server/data/changes-after";
 import { readEarlierMove } from "../state/earlier-move";
+import { getRecordedEnsemble } from "../state/sides";
 import { seed } from "../../zookeeper/steps/seed/seed";
 import { tail } from "../../zookeeper/steps/tail/tail";
 import type { MigrationContext } from "../state/context";
@@ -60,8 +61,7 @@ export async function readWritesSinceAbandoned(
   { runtime, history }: MigrationContext,
   side: ActiveSide,
 ): Promise<Writes> {
-  const observers = side === "source" ? readEarlierMove(history.findLastMoveTo("target"))?.observers : [];
-  const ensemble = runtime.ensemble(side).withTraits({ observers });
+  const ensemble = getRecordedEnsemble(runtime, history.runs, side);
   const { dataDir, dataLogDir } = ensemble;
   const unfinished = history.pendingMove ?? history.standby;
   const own = findLastCopiedZxid(history, side);

@@ -10,7 +10,7 @@ import { cleanStaging } from "../../zookeeper/steps/seed/clean-staging";
 import { seed } from "../../zookeeper/steps/seed/seed";
 import { start, startStep } from "../../zookeeper/steps/service/start";
 import { stop } from "../../zookeeper/steps/service/stop";
-import { readEarlierMove } from "../state/earlier-move";
+import { getRecordedEnsemble } from "../state/sides";
 import { getRejoinStepId, rejoinStep } from "../../zookeeper/steps/undo/rejoin";
 import type { MigrationContext } from "../state/context";
 import { isCompletedSince, type History } from "../state/history";
@@ -36,11 +36,10 @@ export async function planDeferred(context: Sources): Promise<Plan | undefined> 
 
 /** All outstanding work, as the steps of consecutive stages. Contacts no host. */
 export function listDeferredSteps({ runtime, history }: Sources): (readonly Step[])[] {
-  const { active, finalized, standby, isSettledOn, findLastMoveTo: lastMoveTo } = history;
+  const { active, finalized, standby, isSettledOn } = history;
   // Defer nothing during a move or a standby, which control the hosts' state, or after finalizing.
   if (finalized || standby || !isSettledOn(active)) return [];
-  const observers = active === "source" ? readEarlierMove(lastMoveTo("target"))?.observers : [];
-  const ensemble = runtime.ensemble(active).withTraits({ observers });
+  const ensemble = getRecordedEnsemble(runtime, history.runs, active);
   const lost = listServerNames({ servers: runtime.ensemble("source").lost });
   return [
     ...history.deferred.map(({ steps }) => steps),

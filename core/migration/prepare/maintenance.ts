@@ -13,7 +13,6 @@ import {
 } from "../../zookeeper/steps/forwarding/steps";
 import { listServersWithExpiryMode } from "../../zookeeper/server/expiry";
 import { findReachable } from "../../host/reachable";
-import { readEarlierMove } from "../state/earlier-move";
 import type { MigrationContext } from "../state/context";
 import { isForwarding } from "../preflight/forwarding";
 import { resumeExpiry, resumeExpiryStep } from "../../zookeeper/steps/service/resume-expiry";
@@ -70,8 +69,9 @@ async function planForwardingRepair({ runtime, history }: MigrationContext): Pro
 async function planExpiryRestarts({ runtime, history }: MigrationContext): Promise<Step[]> {
   const { active, runs, findLastMoveTo: lastMoveTo } = history;
   const move = lastMoveTo(active);
-  const source = readEarlierMove(lastMoveTo("target"))?.traits ?? {};
-  if (move?.plan.route?.strategy !== "live" || !hasContainerSupport(source)) return [];
+  // If the journal has no traits, the servers are asked.
+  const source = lastMoveTo("target")?.plan.sourceTraits;
+  if (move?.plan.route?.strategy !== "live" || (source && !hasContainerSupport(source))) return [];
   const earlier = runs.slice(runs.indexOf(move)).findLast(({ plan }) => resumeExpiry.isIn(plan));
   const ensemble = runtime.ensemble(active);
   // Include the servers of an interrupted restart: one may be stopped, and so cannot show that its expiry is suspended.

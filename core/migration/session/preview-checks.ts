@@ -34,7 +34,7 @@ export interface CheckOptions {
 /** Changes nothing on the hosts. Once a run has paused writes, no check is run, so that resuming it is not delayed. */
 export async function runPreviewChecks(
   runtime: RuntimeContext,
-  plan: Pick<Plan, "stages">,
+  plan: Pick<Plan, "stages" | "sourceTraits">,
   { earlier, isInstallPending = async () => false }: CheckOptions = {},
 ): Promise<CheckResults> {
   const problems: Problem[] = [];
@@ -45,7 +45,9 @@ export async function runPreviewChecks(
       const canRun =
         runs === "always" ||
         (runs === "unlessHostsChange" && !followsChanges && !(await (pendingInstall ??= isInstallPending())));
-      return canRun ? { problems: await runCheck(runtime, step, stage) } : { skipped: name };
+      return canRun
+        ? { problems: await runCheck({ runtime, step, sourceTraits: plan.sourceTraits }, stage) }
+        : { skipped: name };
     };
     for (const outcome of await Promise.all(checks.map(runOrSkipCheck))) {
       if (outcome.problems) problems.push(...outcome.problems);
@@ -96,12 +98,16 @@ function isCheck({ role }: Step): boolean {
 }
 
 /** Observes, applies and observes again, as the engine does, but without a journal. */
-async function runCheck(runtime: RuntimeContext, step: Step, stage: Stage): Promise<readonly Problem[]> {
+async function runCheck(
+  { runtime, step, sourceTraits }: Pick<HandlerContext<RuntimeContext>, "runtime" | "step" | "sourceTraits">,
+  stage: Stage,
+): Promise<readonly Problem[]> {
   const handler = handlers[step.kind];
   if (!handler) throw new Error(`no handler for steps of kind "${step.kind}"`);
   const context: HandlerContext<RuntimeContext> = {
     step,
     runtime,
+    sourceTraits,
     run: "preview",
     applied: false,
     maxWaitMs: MAX_PREVIEW_WAIT_MS,

@@ -29,6 +29,7 @@ import { lockHosts } from "../../journal/lock";
 import { cacheJournal } from "../../journal/journal-cache";
 import { RemoteJournal } from "../../journal/remote-journal";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { findRecordedTraits } from "../state/sides";
 import { concealJournal, concealProgress } from "./conceal-secrets";
 import { crashHereIfRequested } from "./crash-point";
 import { getOperationHandlers } from "./handlers";
@@ -42,7 +43,7 @@ export interface Session {
   readonly progress: Progress;
   /** Reads all runs from the journal, oldest first. */
   runs(): Promise<Run[]>;
-  /** Executes a new plan. */
+  /** Executes a new plan. A plan without the source's traits, such as deferred work, inherits those of the latest move. */
   run(plan: Plan): Promise<Run>;
   /** Appends the rest of a move to a standby's run, and executes it. See {@link Journal.extend}. */
   continueStandby(standby: Run, rest: Plan): Promise<Run>;
@@ -225,11 +226,12 @@ function openSession({
     progress,
     runs: readRuns,
     lost,
-    async run(plan) {
+    async run(newPlan) {
       const run = `${getCurrentTime().toISOString().replace(/[-:.]/g, "")}-${randomBytes(3).toString("hex")}`;
-      const number = (await readRuns()).length;
+      const runs = await readRuns();
+      const plan = { ...newPlan, sourceTraits: newPlan.sourceTraits ?? findRecordedTraits(runs) };
       planned.add(computeFingerprint(toStoredPlan(plan)));
-      const journal = await Journal.begin(store, { run, owner, plan, number }, getCurrentTime);
+      const journal = await Journal.begin(store, { run, owner, plan, number: runs.length }, getCurrentTime);
       await execute({
         plan,
         journal,

@@ -2,12 +2,15 @@
 import { getKnownValue } from "../../engine/fact";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
+import { sourceTraitsSchema } from "../../engine/read-entry";
+import type { SourceTraits } from "../../engine/step";
+import { applySourceTraits } from "../../zookeeper/steps/definition/arguments";
+import type { Arguments } from "../../zookeeper/steps/definition/runtime";
 import type { Ensemble, EnsemblePair } from "../../zookeeper/server/ensemble";
 import { listObserverNames } from "../../zookeeper/server/ensemble";
 import { getOppositeSide } from "../../engine/advice";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
 import { isEnabled, readInteger } from "../../zookeeper/config/setting-values";
-import { readEarlierMove } from "./earlier-move";
 import { toStepArguments, type MigrationArgs } from "./args";
 import { mergeSettings } from "../../zookeeper/config/settings";
 
@@ -37,6 +40,28 @@ export function applyObservedTraits(ensemble: Ensemble, facts: EnsembleFacts): E
   });
 }
 
+/** Returns the traits that a move stores in its plan. Invalid traits fail here, rather than when the journal is read. */
+export function getSourceTraits({ from, to }: EnsemblePair): SourceTraits {
+  const source = from.side === "source" ? from : to;
+  const { version, juteMaxBuffer, extendedTypes } = source;
+  return sourceTraitsSchema.parse({
+    version,
+    juteMaxBuffer,
+    extendedTypes,
+    observers: listObserverNames(source),
+  });
+}
+
+/** Returns the traits of the latest move, even if that move is unfinished or was undone. */
+export function findRecordedTraits(runs: readonly Run[]): SourceTraits | undefined {
+  return runs.findLast(({ plan }) => plan.operation.kind === "move")?.plan.sourceTraits;
+}
+
+/** Returns an ensemble as the steps of the latest move saw it, for code that runs outside a step. */
+export function getRecordedEnsemble(runtime: Arguments, runs: readonly Run[], side: ActiveSide): Ensemble {
+  return applySourceTraits(runtime, findRecordedTraits(runs)).ensemble(side);
+}
+
 /**
  * A stopped server reports no version, flags or voting role, so this fills them in from the migration's recorded plan.
  */
@@ -46,12 +71,12 @@ export function applyRecordedTraits(
   migration: Run | undefined,
 ): Ensemble {
   const isRunning = facts.servers.some(({ seen }) => seen?.config.state === "known");
-  const { traits, observers } = readEarlierMove(migration) ?? {};
+  const traits = migration?.plan.sourceTraits;
   // Fall back to the recorded version even if servers run, because a server without a quorum does not report its
   // version.
   return source.withTraits({
     ...(isRunning ? {} : traits),
     version: source.version ?? traits?.version,
-    observers,
+    observers: traits?.observers,
   });
 }

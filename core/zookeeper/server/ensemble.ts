@@ -110,8 +110,8 @@ export interface ServerStatus {
 }
 
 /**
- * Properties that, for an ensemble that this package did not install, can only be read from running servers. A step
- * that needs such a property stores it in its params.
+ * Properties that, for an ensemble that this package did not install, can only be read from running servers. Steps
+ * get them from their plan (`Plan.sourceTraits`).
  */
 export interface EnsembleTraits {
   /** The installed or reported ZooKeeper version. Undefined if the servers were never observed running. */
@@ -299,7 +299,6 @@ export function listServerNames({
   return servers.map(({ name }) => name);
 }
 
-/** Lists the names of the known observers, for a step's params. */
 export function listObserverNames({ servers }: { readonly servers: readonly Member[] }): string[] {
   return listServerNames({ servers: servers.filter(({ observer }) => observer) });
 }

@@ -13,14 +13,13 @@ import { getMigrationId, type MigrationArgs } from "../../../core/migration/stat
 import { moveData } from "../../../core/migration/operations/move";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { previewMigration } from "../../../core/migration/operations/preview";
-import { getMoveEnsembles, applyRecordedTraits } from "../../../core/migration/state/sides";
+import { parseJournalEntry } from "../../../core/engine/read-entry";
 import {
   findMigrationsOnHosts,
   readJournalsScript,
 } from "../../../core/migration/preflight/found-migrations";
 import { withMigrationSession } from "../../../core/migration/session/open";
 import { seed } from "../../../core/zookeeper/steps/seed/seed";
-import { buildFakeRun } from "../engine/fake-execution";
 import { buildEnsembleInput } from "../zookeeper/samples";
 import { FakeHost } from "../fake-host";
 
@@ -195,18 +194,33 @@ test("a run that has ended on a quorum is copied, though a consumer was removed 
   expect(findHostsWithTextInJournal(args, '"begin"')).toEqual([...OLD, ...NEW]);
 });
 
-test("forged traits of a stopped source add no command or directory to the rollback's plan", () => {
-  const source = getMoveEnsembles(buildMigrationArgs(), "target").from;
-  const limits = { version: "3.4.14", juteMaxBuffer: 5, extendedTypes: false };
-  const args = {
-    ...seed.findParams(planMoveOffline(buildMigrationArgs(), "target")),
-    fromTraits: { ...limits, start: "touch /pwned", dataDir: "/etc" },
+describe("forged traits of the source", () => {
+  const traits = { version: "3.4.14", juteMaxBuffer: 5, extendedTypes: false, observers: ["zk-old3"] };
+  const readForgedPlan = (forged: object) => {
+    const plan = {
+      ...planMoveOffline(buildMigrationArgs(), "target"),
+      sourceTraits: { ...traits, ...forged },
+    };
+    const begin = {
+      event: "begin",
+      run: "forged",
+      seq: 0,
+      at: new Date(),
+      owner: "",
+      format: JOURNAL_FORMAT,
+    };
+    const entry = parseJournalEntry(JSON.stringify({ ...begin, plan: toStoredPlan(plan) }), "/journal");
+    return entry?.event === "begin" ? entry.plan : undefined;
   };
-  const steps = [{ id: "seed", host: "zk-new1", kind: "zk.seed", description: "", params: args }];
-  const forward = buildFakeRun({
-    plan: { title: "", operation: createMoveOperation("target"), stages: [{ phase: "prepare", steps }] },
+
+  test("add no command or directory", () => {
+    expect(readForgedPlan({ start: "touch /pwned", dataDir: "/etc" })?.sourceTraits).toEqual(traits);
   });
-  expect(applyRecordedTraits(source, { servers: [] }, forward)).toEqual(source.withTraits(limits));
+
+  test.each([{ version: "3.4.14; id" }, { juteMaxBuffer: "5 -javaagent:x" }, { observers: ["../x"] }])(
+    "invalidate the plan: %j",
+    (forged) => expect(readForgedPlan(forged)).toBeUndefined(),
+  );
 });
 
 test("the three old hosts are enough for the lock and the journal if five new ones are gone", async () => {

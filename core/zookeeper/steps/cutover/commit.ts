@@ -13,13 +13,7 @@ import { clientPauseSchema } from "../../../engine/timeline";
 import { formatMs } from "../../../host/deadline";
 import { formatZxid } from "../../protocol/files/file-name";
 import { isProcessUp } from "../../protocol/srvr";
-import {
-  hasContainerSupport,
-  listObserverNames,
-  type Ensemble,
-  type EnsemblePair,
-  type Server,
-} from "../../server/ensemble";
+import type { Ensemble, EnsemblePair, Server } from "../../server/ensemble";
 import { commitFence } from "../../server/fence/fence";
 import { buildForwardingSpec } from "../../server/forwarding-pairs";
 import { beginForwarding, stopForwarding } from "../../server/forwarding-rules";
@@ -52,8 +46,6 @@ const params = relayParams.extend({
   servers: namesParam,
   /** Whether a firewall rule keeps clients out of them. */
   isClosed: z.boolean(),
-  fromObservers: namesParam,
-  toObservers: namesParam,
   forwards: z.boolean(),
 });
 
@@ -68,12 +60,9 @@ export function commitStep(
     pointOfNoReturn: true,
     params: {
       donor: facts.donor,
-      supportsContainers: hasContainerSupport(move.to),
       isLive: isLiveMove(move),
       servers: facts.reachableTo,
       isClosed,
-      fromObservers: listObserverNames(move.from),
-      toObservers: listObserverNames(move.to),
       forwards: move.route.forwards === true,
     },
   });
@@ -104,24 +93,19 @@ export const commit = defineMoveStep({
   observe: createAlwaysApplyObserver("committed", "not committed yet"),
   async apply(context) {
     const { from, to, result, log } = context;
-    const { isLive, servers, fromObservers, toObservers } = context.params;
+    const { isLive, servers } = context.params;
     const { fences, frozenAt, pinnedAt, abortedMs } = isLive
       ? result(cutover)
       : { ...result(pin), abortedMs: [] };
-    const destination = to.withTraits({ observers: toObservers });
 
     const zxid = isLive ? await endSessions(context) : undefined;
 
-    await runUntilEnough(
-      destination.selectServers(servers).servers,
-      (server) => openServer(context, server),
-      {
-        isEnough: (opened) => opened.filter(({ observer }) => !observer).length >= destination.quorum,
-        graceMs: STRAGGLER_TIMEOUT_MS.paused,
-      },
-    );
+    await runUntilEnough(to.selectServers(servers).servers, (server) => openServer(context, server), {
+      isEnough: (opened) => opened.filter(({ observer }) => !observer).length >= to.quorum,
+      graceMs: STRAGGLER_TIMEOUT_MS.paused,
+    });
 
-    const fence = new EnsembleFence(from.withTraits({ observers: fromObservers }), fences);
+    const fence = new EnsembleFence(from, fences);
     await fence.run(fence.names, (server, attempt) => sendClientsOn(context, server, attempt));
     closePinWindow();
 

@@ -16,17 +16,10 @@ import { getEpoch, getZxidCounter } from "../../protocol/files/zxid-order";
 import { LogTail, mergeLogTails } from "../../relay/log-tail";
 import type { Checkpoint } from "../../relay/log-tailer";
 import type { Relay } from "../../relay/relay";
-import {
-  formatServers,
-  hasContainerSupport,
-  listObserverNames,
-  type Ensemble,
-  type Server,
-} from "../../server/ensemble";
+import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
 import type { FrozenFiles } from "../../server/fence/fence";
 import { createAlwaysApplyObserver, defineMoveStep } from "../definition/define-step";
 import type { MoveArgs, MoveFacts } from "../definition/move";
-import { namesParam } from "../definition/params";
 import { getArmedFence } from "../fence/arm";
 import { STRAGGLER_TIMEOUT_MS, type EnsembleFence } from "../fence/ensemble-fence";
 import { tail, tailResultSchema } from "../tail/tail";
@@ -42,11 +35,7 @@ const RECOVERY_MS = 3_000;
 
 export function cutoverStep(move: MoveArgs, { donor }: MoveFacts): Step {
   return cutover.step(move, {
-    params: {
-      donor,
-      supportsContainers: hasContainerSupport(move.to),
-      observers: listObserverNames(move.from),
-    },
+    params: { donor },
   });
 }
 
@@ -55,7 +44,7 @@ export const cutover = defineMoveStep({
   // Later steps and runs need the same facts as from the tail step of a move by snapshot.
   id: tail.id,
   role: "copy",
-  params: relayParams.extend({ observers: namesParam }),
+  params: relayParams,
   result: tailResultSchema.extend({
     ...pinResultSchema.shape,
     /** How long each aborted attempt paused writes, in milliseconds. */
@@ -71,7 +60,7 @@ export const cutover = defineMoveStep({
     const limitMs = runtime.maxPauseSeconds() * 1000;
     const relay = await ensureRelay(context);
     const abortedMs: number[] = [];
-    let fence = getArmedFence(from.withTraits({ observers: params.observers }), context);
+    let fence = getArmedFence(from, context);
     for (;;) {
       const prepared = await prepareAttempt(fence, relay, to);
       const [frozenAt, deadline] = [new Date(), new Deadline(limitMs)];

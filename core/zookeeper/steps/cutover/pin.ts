@@ -4,7 +4,6 @@
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
-import { listObserverNames } from "../../server/ensemble";
 import { armedFenceSchema } from "../../server/fence/fence";
 import { createAlwaysApplyObserver, defineMoveStep, nameParam } from "../definition/define-step";
 import type { MoveArgs, MoveFacts } from "../definition/move";
@@ -23,7 +22,7 @@ export const pinResultSchema = z.object({
 });
 
 export function pinStep(move: MoveArgs, { donor, donorLeads }: MoveFacts): Step {
-  const params = { observers: listObserverNames(move.from), acceptsLoss: move.acceptDataLoss && !donorLeads };
+  const params = { acceptsLoss: move.acceptDataLoss && !donorLeads };
   return pin.step(move, { host: donor, params });
 }
 
@@ -32,13 +31,13 @@ export const pin = defineMoveStep({
   id: "pin",
   role: "fence",
   /** With `acceptsLoss`, whatever is left of a broken ensemble is pinned, even if that is a minority. */
-  params: z.object({ observers: namesParam, acceptsLoss: z.boolean() }),
+  params: z.object({ acceptsLoss: z.boolean() }),
   result: pinResultSchema,
   describe: ({ from }) => ({ action: `pin the ${from.side}: disable its servers, so that they stay frozen` }),
   observe: createAlwaysApplyObserver("pinned", "not pinned yet"),
   async apply(context) {
     const { from, params, result } = context;
-    const fence = getArmedFence(from.withTraits({ observers: params.observers }), context);
+    const fence = getArmedFence(from, context);
     const pinnedAt = new Date().toISOString();
     const drained = result(tail).drained ?? [];
     const pinned = params.acceptsLoss ? await fence.pinAsManyAsPossible(drained) : await fence.pin(drained);

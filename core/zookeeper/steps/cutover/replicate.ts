@@ -7,7 +7,7 @@ import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { defineMoveStep } from "../definition/define-step";
-import { formatServers, hasContainerSupport, type Ensemble } from "../../server/ensemble";
+import { formatServers, type Ensemble } from "../../server/ensemble";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import type { RelayProgress } from "../../relay/relay";
 import { endRelay, ensureRelay, relayParams, getRunningRelay } from "./running-relay";
@@ -15,7 +15,7 @@ import { endRelay, ensureRelay, relayParams, getRunningRelay } from "./running-r
 export function replicateStep(move: MoveArgs, facts: MoveFacts): Step {
   return replicate.step(move, {
     host: facts.reachableTo[0],
-    params: buildReplicateParams(move, facts),
+    params: { donor: facts.donor },
     startsAgain: true,
   });
 }
@@ -28,12 +28,8 @@ export function checkReplicationStep(move: MoveArgs, facts: MoveFacts): Step {
   return replicate.step(move, {
     id: "check replication",
     host: facts.reachableTo[0],
-    params: { ...buildReplicateParams(move, facts), again: true },
+    params: { donor: facts.donor, again: true },
   });
-}
-
-function buildReplicateParams({ to }: MoveArgs, { donor }: MoveFacts) {
-  return { donor, supportsContainers: hasContainerSupport(to) };
 }
 
 /** The lag, in transactions, at which the relay counts as caught up. It does not delay the cutover noticeably. */

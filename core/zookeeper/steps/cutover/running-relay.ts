@@ -8,20 +8,18 @@ import { Refusal } from "../../../engine/errors";
 import type { RuntimeContext } from "../definition/runtime";
 import { nameParam, type StepContextFor } from "../definition/define-step";
 import { readMyid } from "../../server/disable";
-import type { Ensemble, EnsemblePair } from "../../server/ensemble";
 import { observeEnsemble } from "../../observation/observe";
 import { findQuorumAddress } from "../../relay/served-tree";
 import { seed } from "../seed/seed";
 import type { Peer } from "../../relay/peers";
 import { Relay } from "../../relay/relay";
+import { hasContainerSupport, type Ensemble, type EnsemblePair } from "../../server/ensemble";
 import { restartWithExpiryMode } from "../../server/expiry";
 
 /** The params that all steps of the relay share. */
 export const relayParams = z.object({
   /** The server of `from` whose files were copied. */
   donor: nameParam,
-  /** Whether the destination runs 3.5 or later. */
-  supportsContainers: z.boolean(),
 });
 
 const relays = new WeakMap<AbortSignal, Relay>();
@@ -46,13 +44,14 @@ export async function ensureRelay(context: StepContextFor<typeof relayParams, En
   if (running) return running;
   await endRelay(runtime);
   const { lastZxid, last } = result(seed);
+  const supportsContainers = hasContainerSupport(to);
   const relay = await Relay.start({
     from: from.servers,
     to: await findQuorumPeers(to),
     seed: BigInt(lastZxid),
     bookmark: last && { server: params.donor, log: last.log, bytes: last.offset },
-    supportsContainers: params.supportsContainers,
-    suspendExpiry: params.supportsContainers ? () => restartWithExpiryMode(to, "suspended", say) : undefined,
+    supportsContainers,
+    suspendExpiry: supportsContainers ? () => restartWithExpiryMode(to, "suspended", say) : undefined,
   });
   relays.set(runtime.ending, relay);
   relay.waitUntilEnded().catch(() => relays.get(runtime.ending) === relay && relays.delete(runtime.ending));

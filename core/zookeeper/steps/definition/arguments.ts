@@ -1,4 +1,5 @@
 /** Builds the {@link Arguments} of operations other than a migration, whose arguments come from `state/args.ts`. */
+import type { SourceTraits } from "../../../engine/step";
 import type { EnsembleArgs } from "../../config/args";
 import type { Ensemble } from "../../server/ensemble";
 import { toEnsemble } from "../../server/build-ensemble";
@@ -31,14 +32,30 @@ export function buildInstallArguments(args: EnsembleArgs): Arguments {
 
 /** Returns the same arguments with their ensembles connected to the given hosts. */
 export function bindArgumentsToHosts(args: Arguments, hosts: () => HostsByName): Arguments {
+  return mapEnsembles(args, (ensemble) => ensemble.withHosts(hosts()));
+}
+
+/** Returns the same arguments or runtime with a source that has the given traits. */
+export function applySourceTraits<Args extends Arguments>(
+  args: Args,
+  traits: SourceTraits | undefined,
+): Args {
+  if (!traits) return args;
+  return mapEnsembles(args, (ensemble) =>
+    ensemble.side === "source" ? ensemble.withTraits(traits) : ensemble,
+  );
+}
+
+/** Maps on demand, because `expectForwarding` replaces the ensembles. */
+function mapEnsembles<Args extends Arguments>(args: Args, map: (ensemble: Ensemble) => Ensemble): Args {
   const cache = new WeakMap<Ensemble, Ensemble>();
   return {
     ...args,
     ensemble(side) {
-      const unbound = args.ensemble(side);
-      const bound = cache.get(unbound) ?? unbound.withHosts(hosts());
-      cache.set(unbound, bound);
-      return bound;
+      const original = args.ensemble(side);
+      const mapped = cache.get(original) ?? map(original);
+      cache.set(original, mapped);
+      return mapped;
     },
   };
 }

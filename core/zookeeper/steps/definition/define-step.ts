@@ -21,6 +21,7 @@ import type {
 } from "../../../engine/step";
 import { listSteps, LOCAL_HOST } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
+import { applySourceTraits } from "./arguments";
 import type { Arguments, RuntimeContext } from "./runtime";
 import type { Ensemble, Server, EnsemblePair } from "../../server/ensemble";
 
@@ -33,7 +34,7 @@ type StorableValue<T> = T extends Json | undefined
     : Storable<T>;
 
 /** The context that a step runs in. The step's scope adds its subject, such as `server`. */
-export interface StepContext<Params> extends Omit<HandlerContext<RuntimeContext>, "result"> {
+export interface StepContext<Params> extends Omit<HandlerContext<RuntimeContext>, "result" | "sourceTraits"> {
   readonly params: Params;
   /** The host that the step acts on. */
   readonly host: Host;
@@ -61,7 +62,6 @@ interface ResultSource<Result> {
 export const nameParam = z.string().regex(/^[A-Za-z0-9][\w.-]*$/);
 /** A zxid or session id in decimal, since JSON has no bigint. */
 export const zxidParam = z.string().regex(/^-?\d+$/);
-export const versionParam = z.string().regex(/^\d+\.\d+\.\d+[\w.+-]*$/);
 export const sideParam = z.enum(["source", "target"]);
 
 /** The texts that describe a step in a plan. */
@@ -183,9 +183,10 @@ export function createStepDefiner<Names extends z.ZodRawShape, Subject extends o
     };
     // `Object.assign` is used instead of a spread, so that `host` stays a getter.
     const buildContext = (context: HandlerContext<RuntimeContext>) => {
-      const found = resolveStoredStep(context.step, context.runtime);
+      const runtime = applySourceTraits(context.runtime, context.sourceTraits);
+      const found = resolveStoredStep(context.step, runtime);
       const checkHost = () => scope.checkHost?.(found, context.step.host);
-      return Object.assign(buildCommonContext(context, checkHost), found);
+      return Object.assign(buildCommonContext({ ...context, runtime }, checkHost), found);
     };
     const parseResult = ({ result }: { readonly result: JsonObject }) =>
       definition.result

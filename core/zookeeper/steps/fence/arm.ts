@@ -5,7 +5,7 @@
 import { z } from "zod";
 import { HostUnreachable, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { listObserverNames, type Ensemble, type Server } from "../../server/ensemble";
+import type { Ensemble, Server } from "../../server/ensemble";
 import {
   armedFenceSchema,
   armFence,
@@ -16,21 +16,17 @@ import {
 import { hasServingQuorum, waitForLeader } from "../../server/quorum";
 import { restartMember, toManualStartError } from "../../server/start-order";
 import { createAlwaysApplyObserver, defineServerStep, type StepContext } from "../definition/define-step";
-import { namesParam } from "../definition/params";
 import { seed } from "../seed/seed";
 import { EnsembleFence } from "./ensemble-fence";
 
 export function armStep(server: Server): Step {
-  return arm.step(
-    { server },
-    { id: getArmStepId(server), params: { observers: listObserverNames(server.ensemble) } },
-  );
+  return arm.step({ server }, { id: getArmStepId(server), params: {} });
 }
 
 export const arm = defineServerStep({
   kind: "zk.arm",
   role: "prepare",
-  params: z.object({ observers: namesParam }),
+  params: z.object({}),
   /** `fence` is absent if the server could not be armed. The freeze decides whether enough servers are armed. */
   result: z.object({ fence: armedFenceSchema.optional() }),
   describe: () => ({ action: "start the watchdogs that limit the pause", undo: "thaw or start" }),
@@ -44,8 +40,8 @@ export const arm = defineServerStep({
       return {};
     }
   },
-  async undo({ server, params, step, resultIfAny }): Promise<void> {
-    const ensemble = server.ensemble.withTraits({ observers: params.observers });
+  async undo({ server, step, resultIfAny }): Promise<void> {
+    const { ensemble } = server;
     const seeded = resultIfAny(seed)?.lastZxid;
     const wasRunning = resultIfAny(arm, step.id)?.fence?.isRunning === true;
     try {
@@ -59,11 +55,10 @@ export const arm = defineServerStep({
     await waitForLeader(ensemble);
   },
   // The undo may skip a server, whose host may be gone for good, if the other servers form a quorum.
-  canSkipUndo: ({ server, params: { observers } }) =>
-    hasServingQuorum(server.ensemble.withTraits({ observers })),
+  canSkipUndo: ({ server }) => hasServingQuorum(server.ensemble),
 });
 
-/** Returns the fence that the arm steps of this run have prepared. @param from with its observers marked */
+/** Returns the fence that the arm steps of this run have prepared. */
 export function getArmedFence(
   from: Ensemble,
   { resultIfAny }: Pick<StepContext<unknown>, "resultIfAny">,

@@ -17,14 +17,13 @@ import {
   type NamedSrvrAnswer,
 } from "../../protocol/srvr";
 import { defineServerStep, type StepContextFor } from "../definition/define-step";
-import { listObserverNames, type Server } from "../../server/ensemble";
+import type { Server } from "../../server/ensemble";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import { namesParam } from "../definition/params";
 
 const params = z.object({
   /** Names of the reachable servers of `from`. */
   servers: namesParam,
-  observers: namesParam,
 });
 
 type Context = StepContextFor<typeof params, { readonly server: Server }>;
@@ -35,7 +34,7 @@ export function checkLeaderStep({ from }: MoveArgs, { donor, reachableFrom: serv
     { server },
     {
       id: `${donor} still leads`,
-      params: { servers, observers: listObserverNames(from) },
+      params: { servers },
       lasting: true,
     },
   );
@@ -75,11 +74,11 @@ export const checkLeader = defineServerStep({
 /** The result is `done` once no election is under way, and `held` if this server leads or no server can. */
 async function observeLeadership({
   server,
-  params: { servers, observers },
+  params: { servers },
 }: Context): Promise<Observation & { readonly held: boolean }> {
-  const whole = server.ensemble.withTraits({ observers });
-  const answers = await whole.selectServers(servers).voters.status();
-  const isQuorum = (statuses: readonly NamedSrvrAnswer[]) => statuses.length >= whole.quorum;
+  const { ensemble } = server;
+  const answers = await ensemble.selectServers(servers).voters.status();
+  const isQuorum = (statuses: readonly NamedSrvrAnswer[]) => statuses.length >= ensemble.quorum;
   const isLeader = ({ answer }: NamedSrvrAnswer) => answer?.kind === "serving" && isLeaderMode(answer.mode);
   const serving = answers.filter(hasLeader);
   const hasLeaderChanged = serving.some((status) => isLeader(status) !== (status.name === server.name));

@@ -47,7 +47,6 @@ export interface FreezeOptions<Drained> {
 export class EnsembleFence {
   private readonly needsEveryMember: boolean;
 
-  /** @param ensemble with its observers marked */
   constructor(
     readonly ensemble: Ensemble,
     readonly fences: ArmedFences,

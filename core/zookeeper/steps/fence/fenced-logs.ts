@@ -8,17 +8,14 @@ import { z } from "zod";
 import { runUntilEnough } from "../../../engine/enough";
 import { defineProblem, Refusal } from "../../../engine/errors";
 import type { StepContextFor } from "../definition/define-step";
-import { listServerNames, listObserverNames, type EnsemblePair } from "../../server/ensemble";
+import { listServerNames, type EnsemblePair } from "../../server/ensemble";
 import { formatZxid } from "../../protocol/files/file-name";
 import { readLastLoggedZxid } from "../../server/last-logged";
 import type { MoveArgs, MoveFacts } from "../definition/move";
-import { namesParam } from "../definition/params";
 import { getArmedFence } from "./arm";
 import { freeze } from "./freeze";
 
 export const fencedLogsParams = z.object({
-  /** Members of the fenced ensemble that have no vote. @default none */
-  fromObservers: namesParam.optional(),
   /**
    * Set if the donor is not the leader, and was chosen for having the most advanced usable files. With `lossAccepted`,
    * the user has accepted losing the writes that the donor lacks.
@@ -35,14 +32,10 @@ type Context = Pick<
 const STRAGGLER_TIMEOUT_MS = 500;
 
 export function toFencedLogsParams(
-  { from, acceptDataLoss }: MoveArgs,
+  { acceptDataLoss }: MoveArgs,
   { donorLeads }: MoveFacts,
 ): z.output<typeof fencedLogsParams> {
-  const observers = listObserverNames(from);
-  return {
-    ...(observers.length > 0 && { fromObservers: observers }),
-    ...(!donorLeads && { chosenByFiles: acceptDataLoss ? "lossAccepted" : "complete" }),
-  };
+  return donorLeads ? {} : { chosenByFiles: acceptDataLoss ? "lossAccepted" : "complete" };
 }
 
 /**
@@ -56,10 +49,9 @@ export async function withFencedLogsCheck<Copied extends { readonly lastZxid: bi
   context: Context,
   copy: () => Promise<Copied>,
 ): Promise<Copied & { readonly drained: readonly string[] }> {
-  const { params } = context;
+  const { from, params } = context;
   const { frozen } = context.result(freeze);
   if (params.chosenByFiles === "lossAccepted") return { ...(await copy()), drained: frozen };
-  const from = context.from.withTraits({ observers: params.fromObservers });
   const fence = getArmedFence(from, context);
   const isEnough = (others: readonly string[]) => fence.isEnough([params.donor, ...others]);
   const [copied, { results }] = await Promise.all([

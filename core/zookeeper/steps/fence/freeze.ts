@@ -5,7 +5,6 @@
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { findHighestZxid } from "../../protocol/srvr";
-import { listObserverNames } from "../../server/ensemble";
 import {
   createAlwaysApplyObserver,
   defineMoveStep,
@@ -22,7 +21,7 @@ export function freezeStep(move: MoveArgs, facts: MoveFacts): Step {
   const { donor, leaseSeconds, fromIsClosable = false } = facts;
   return freeze.step(move, {
     host: donor,
-    params: { donor, observers: listObserverNames(move.from), leaseSeconds, fromIsClosable },
+    params: { donor, leaseSeconds, fromIsClosable },
   });
 }
 
@@ -32,7 +31,6 @@ export const freeze = defineMoveStep({
   role: "fence",
   params: z.object({
     donor: nameParam,
-    observers: namesParam,
     leaseSeconds: z.number().positive(),
     /** Recorded for the rollback, which cannot ask the stopped servers. See {@link MoveFacts.fromIsClosable}. */
     fromIsClosable: z.boolean(),
@@ -49,8 +47,8 @@ export const freeze = defineMoveStep({
   }),
   observe: createAlwaysApplyObserver("frozen", "not frozen yet"),
   async apply(context) {
-    const { donor, observers, leaseSeconds } = context.params;
-    const fence = getArmedFence(context.from.withTraits({ observers }), context);
+    const { donor, leaseSeconds } = context.params;
+    const fence = getArmedFence(context.from, context);
     const zxid = findHighestZxid(await context.from.selectServers(fence.names).status({ quick: true }));
     const frozenAt = new Date();
     const leaseMs = leaseSeconds * 1000;

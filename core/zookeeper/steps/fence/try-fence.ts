@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { defineProblem, ifReachable, MigrationError, Refusal, type Problem } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { listObserverNames, type Server } from "../../server/ensemble";
+import type { Server } from "../../server/ensemble";
 import { releaseFence, type ArmedFence } from "../../server/fence/fence";
 import { createAlwaysApplyObserver, defineEnsembleStep } from "../definition/define-step";
 import type { MoveArgs, MoveFacts } from "../definition/move";
@@ -13,7 +13,6 @@ import { EnsembleFence } from "./ensemble-fence";
 export function tryFenceStep({ from, acceptDataLoss }: MoveArgs, facts: MoveFacts): Step {
   const params = {
     servers: facts.reachableFrom,
-    observers: listObserverNames(from),
     acceptsLoss: acceptDataLoss && !facts.donorLeads,
   };
   return tryFence.step({ ensemble: from }, { host: facts.donor, params });
@@ -25,7 +24,7 @@ export const tryFence = defineEnsembleStep({
   role: "check",
   // A preview holds no lock, and would replace the watchdogs of a cutover that another operator is running.
   preview: { name: "whether watchdogs can be started", runs: "never" },
-  params: z.object({ servers: namesParam, observers: namesParam, acceptsLoss: z.boolean() }),
+  params: z.object({ servers: namesParam, acceptsLoss: z.boolean() }),
   describe: ({ params }) => ({
     action: `check that watchdogs can be started on ${params.servers.join(", ")}`,
   }),
@@ -46,7 +45,7 @@ export const tryFence = defineEnsembleStep({
         }),
       ),
     );
-    const fence = new EnsembleFence(ensemble.withTraits({ observers: params.observers }), fences);
+    const fence = new EnsembleFence(ensemble, fences);
     const isEnough = params.acceptsLoss || fence.isEnough(Object.keys(fences));
     // A rollback may be urgent, so it tolerates a minority of broken hosts.
     if (problems.length > 0 && (ensemble.side === "source" || !isEnough)) throw new Refusal(problems);

@@ -17,13 +17,7 @@ import { CannotMergeError } from "../../protocol/files/log-changes";
 import { rewriteSnapshot } from "../../protocol/files/rewrite-snapshot";
 import { ensureEmptyTreeIsLogged } from "../../server/empty-tree";
 import type { EnsemblePair } from "../../server/ensemble";
-import {
-  defineMoveStep,
-  nameParam,
-  versionParam,
-  zxidParam,
-  type StepContextFor,
-} from "../definition/define-step";
+import { defineMoveStep, nameParam, zxidParam, type StepContextFor } from "../definition/define-step";
 import {
   getTarget,
   isLiveMove,
@@ -39,15 +33,7 @@ import { mergeAndDistribute, type Seeded } from "./merge-files";
 import { compactOffline, getCompactedPath } from "./offline-start";
 import { getServerLimits } from "./server-limits";
 
-const params = distributionParams.extend({
-  donor: nameParam,
-  /** The version and limits of `from`, recorded for a later rollback (`earlier-move.ts`). */
-  fromTraits: z.object({
-    version: versionParam.optional(),
-    juteMaxBuffer: z.number(),
-    extendedTypes: z.boolean(),
-  }),
-});
+const params = distributionParams.extend({ donor: nameParam });
 
 const result = distributedSchema.extend({
   /** The donor's last transaction that the snapshot holds. */
@@ -65,7 +51,6 @@ const MIN_OFFLINE_JUTE_MAX_BUFFER_BYTES = 64 << 20;
 
 export function seedStep(move: MoveArgs, facts: MoveFacts): Step {
   const { donor, compactionHost, reachableTo: servers, membership } = facts;
-  const { version, juteMaxBuffer, extendedTypes } = move.from;
   return seed.step(move, {
     host: compactionHost,
     params: {
@@ -75,7 +60,6 @@ export function seedStep(move: MoveArgs, facts: MoveFacts): Step {
       membership,
       isReplicating: isLiveMove(move),
       isForwarded: move.route.forwards || undefined,
-      fromTraits: { version, juteMaxBuffer, extendedTypes },
     },
   });
 }
@@ -116,7 +100,7 @@ export const seed = defineMoveStep({
 /** Stages the donor's files on a host of the target, and has the target's release compact them. */
 async function stageAndCompact(context: Context, isEmptyTree: boolean): Promise<Compacted> {
   const { from, log } = context;
-  const { servers, limits, fromTraits } = context.params;
+  const { servers, limits } = context.params;
   const { managed, version } = getTarget(context);
   if (!managed) throw new Error("a target that this package did not install");
   const donor = from.server(context.params.donor);
@@ -130,11 +114,7 @@ async function stageAndCompact(context: Context, isEmptyTree: boolean): Promise<
 
   log(`loading the files with ZooKeeper ${version}, offline`);
   const { lastZxid, trustEmpty } = set;
-  const juteMaxBuffer = Math.max(
-    fromTraits.juteMaxBuffer,
-    limits.juteMaxBuffer,
-    MIN_OFFLINE_JUTE_MAX_BUFFER_BYTES,
-  );
+  const juteMaxBuffer = Math.max(from.juteMaxBuffer, limits.juteMaxBuffer, MIN_OFFLINE_JUTE_MAX_BUFFER_BYTES);
   const name = await compactOffline(host, {
     ...managed,
     juteMaxBuffer,

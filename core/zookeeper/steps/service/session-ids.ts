@@ -12,31 +12,24 @@
 import { z } from "zod";
 import { hasReleaseTrait } from "../../config/releases";
 import { MigrationError } from "../../../engine/errors";
+import { versionSchema } from "../../../engine/read-entry";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import {
   defineEnsembleStep,
   nameParam,
   createAlwaysApplyObserver,
-  versionParam,
   type StepContextFor,
 } from "../definition/define-step";
 import { isLeaderMode, hasLeader, isProcessUp, formatAnswer, formatServerAnswers } from "../../protocol/srvr";
-import {
-  listServerNames,
-  listObserverNames,
-  type Ensemble,
-  type Server,
-  type ServerStatus,
-} from "../../server/ensemble";
+import { listServerNames, type Ensemble, type Server, type ServerStatus } from "../../server/ensemble";
 import { isEnabledOnlyWhilePortClosed } from "../../server/disable";
 import { probeSessionId } from "../../server/probe";
 import { hasServingQuorum } from "../../server/quorum";
 
 const params = z.object({
   servers: z.array(nameParam),
-  observers: z.array(nameParam),
-  version: versionParam,
+  version: versionSchema,
   /**
    * Whether the move is live. The ids cannot be probed then, because the relay would treat the probe's session as a
    * foreign write, so the followers are restarted unconditionally. This happens before the write pause.
@@ -65,7 +58,7 @@ function planIfSessionIdsCanCollide(
 ): Step[] {
   const { servers, version } = ensemble;
   if (servers.length < 2 || version === undefined || hasReleaseTrait(version, "uniqueSessionIds")) return [];
-  const found = { servers: listServerNames(ensemble), observers: listObserverNames(ensemble), version };
+  const found = { servers: listServerNames(ensemble), version };
   return [kind.step({ ensemble }, { params: { ...found, isReplicating } })];
 }
 
@@ -104,7 +97,7 @@ export const sessionIdsOnUndo = defineEnsembleStep({
   observe: async () => ({ done: true, found: "nothing to do" }),
   apply: async () => undefined,
   undo: restartFollowers,
-  canSkipUndo: ({ ensemble, params: { observers } }) => hasServingQuorum(ensemble.withTraits({ observers })),
+  canSkipUndo: ({ ensemble }) => hasServingQuorum(ensemble),
 });
 
 const JOIN_TIMEOUT_MS = 120_000;

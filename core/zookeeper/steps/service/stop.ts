@@ -6,8 +6,8 @@ import { z } from "zod";
 import { HostUnreachable } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import type { StepContextFor } from "../definition/define-step";
-import { defineServerStep, isAboutToApply, nameParam, NOT_APPLIED_YET } from "../definition/define-step";
-import { listObserverNames, type Server, type Ensemble } from "../../server/ensemble";
+import { defineServerStep, isAboutToApply, NOT_APPLIED_YET } from "../definition/define-step";
+import type { Server, Ensemble } from "../../server/ensemble";
 import { hasBackup } from "../../server/data/backup";
 import { seed } from "../seed/seed";
 import { buildPortRule, openClientPort } from "../../server/port-rule";
@@ -24,10 +24,9 @@ const params = z.object({
   isFinal: z.boolean().optional(),
   /** Whether to disable the server because its ensemble is being abandoned. */
   disable: z.boolean().optional(),
-  observers: z.array(nameParam),
 });
 
-type StopStepOptions = Omit<z.output<typeof params>, "observers">;
+type StopStepOptions = z.output<typeof params>;
 type Context = StepContextFor<typeof params, { readonly server: Server }>;
 
 /**
@@ -40,7 +39,7 @@ export function stopStep(ensemble: Ensemble, { name }: Pick<Server, "name">, opt
     { server },
     {
       id: getStopStepId(server),
-      params: { ...options, observers: listObserverNames(server.ensemble) },
+      params: options,
       ...(options.disable ? { lasting: true } : { holdsUntil: `start ${name}` }),
     },
   );
@@ -51,7 +50,7 @@ export function stopStep(ensemble: Ensemble, { name }: Pick<Server, "name">, opt
  * it, and runs its stop command, so that its supervisor does not keep trying to start it.
  */
 export function retireStep(server: Server, note?: "no answer"): Step {
-  const options = { note, disable: true, isFinal: true, observers: listObserverNames(server.ensemble) };
+  const options = { note, disable: true, isFinal: true };
   return stop.step({ server }, { id: getStopStepId(server), params: options });
 }
 
@@ -82,16 +81,16 @@ export const stop = defineServerStep({
     try {
       const seededZxid = context.resultIfAny(seed)?.lastZxid;
       await restartMember(server, {
-        findPeers: () => getEnsemble(context),
+        findPeers: () => server.ensemble,
         expectedZxid: seededZxid === undefined ? undefined : BigInt(seededZxid),
       });
     } catch (error) {
       throw error instanceof HostUnreachable ? toManualStartError(server, error) : error;
     }
-    await waitForLeader(getEnsemble(context));
+    await waitForLeader(server.ensemble);
   },
   // The undo may skip a server, whose host may be gone for good, if the other servers form a quorum.
-  canSkipUndo: (context) => hasServingQuorum(getEnsemble(context)),
+  canSkipUndo: ({ server }) => hasServingQuorum(server.ensemble),
 });
 
 async function observeStillStopped(context: Context): Promise<Observation<never>> {
@@ -109,8 +108,4 @@ async function observeStillStopped(context: Context): Promise<Observation<never>
   // Only warn if disabling failed, for example on a read-only disk, because that must not block a rollback.
   log("stopped, but could not be disabled: make sure that nobody starts it");
   return now;
-}
-
-function getEnsemble({ server, params: { observers } }: Context) {
-  return server.ensemble.withTraits({ observers });
 }

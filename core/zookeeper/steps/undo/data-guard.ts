@@ -13,7 +13,7 @@ import type { Run } from "../../../engine/journal";
 import type { Step } from "../../../engine/step";
 import { CannotUndo } from "../../../engine/undo";
 import { defineMoveStep, createAlwaysApplyObserver, zxidParam } from "../definition/define-step";
-import { formatServers, listObserverNames, type Server } from "../../server/ensemble";
+import { formatServers, type Server } from "../../server/ensemble";
 import { formatZxid } from "../../protocol/files/file-name";
 import { getZxidCounter } from "../../protocol/files/zxid-order";
 import { freeze } from "../fence/freeze";
@@ -30,7 +30,7 @@ import { seed } from "../seed/seed";
 export function dataGuardStep(move: MoveArgs, { donor, reachableFrom }: MoveFacts): Step {
   return dataGuard.step(move, {
     host: donor,
-    params: { servers: reachableFrom, observers: listObserverNames(move.from) },
+    params: { servers: reachableFrom },
     guardsUndo: true,
   });
 }
@@ -39,7 +39,7 @@ export const dataGuard = defineMoveStep({
   kind: "zk.dataGuard",
   id: "data guard",
   role: "check",
-  params: z.object({ servers: namesParam, observers: namesParam }),
+  params: z.object({ servers: namesParam }),
   /** The last committed zxid before the fence. Absent if the ensemble had no leader. */
   result: z.object({ zxid: zxidParam.optional() }),
   describe: ({ params }) => ({
@@ -55,7 +55,7 @@ export const dataGuard = defineMoveStep({
   async undo({ from, to, params, has, resultIfAny }): Promise<void> {
     const required = selectRequiredZxid([resultIfAny(dataGuard), resultIfAny(freeze)], resultIfAny(seed));
     if (required === undefined) return;
-    const { servers, quorum } = from.withTraits({ observers: params.observers }).voters;
+    const { servers, quorum } = from.voters;
     const gaps = await Promise.all(servers.map((server) => describeMissingTxns(server, required)));
     const lacking = gaps.filter((gap) => gap !== undefined);
     // If fewer than a quorum lack the data, every quorum includes a server that has it, and the highest zxid wins the

@@ -11,7 +11,7 @@ import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { defineServerStep, createAlwaysApplyObserver } from "../definition/define-step";
 import { unmarkPortClosed } from "../../server/disable";
-import { listServerNames, listObserverNames, type Ensemble, type Server } from "../../server/ensemble";
+import { listServerNames, type Ensemble, type Server } from "../../server/ensemble";
 import { openClientPort, buildPortRule } from "../../server/port-rule";
 import { formatServerAnswers, hasLeader } from "../../protocol/srvr";
 import { backUpVersionDirs } from "../../server/data/backup";
@@ -28,7 +28,6 @@ const ELECTION_TIMEOUT_MS = 60_000;
 export function rejoinStep(server: Server, leftOut: readonly Server[]): Step {
   const params = {
     leftOut: listServerNames({ servers: leftOut }),
-    observers: listObserverNames(server.ensemble),
   };
   return rejoin.step({ server }, { id: getRejoinStepId(server), params });
 }
@@ -40,14 +39,14 @@ export function getRejoinStepId({ name }: Pick<Server, "name">): string {
 export const rejoin = defineServerStep({
   kind: "zk.rejoin",
   role: "restart",
-  params: z.object({ leftOut: namesParam, observers: namesParam }),
+  params: z.object({ leftOut: namesParam }),
   describe: () => ({
     action: "back up its outdated version-2, and start it empty so that it syncs with the leader",
   }),
   observe: createAlwaysApplyObserver("it has joined", "not joined yet"),
   async apply({ server, params, run }) {
     const { host, directories: folders, endpoint } = server;
-    const ensemble = server.ensemble.withTraits({ observers: params.observers });
+    const { ensemble } = server;
     const holders = listServerNames(ensemble.voters).filter((name) => !params.leftOut.includes(name));
     // The quorum is checked before the stop, which must not break it, and again afterwards, because this server may
     // have been the leader.

@@ -11,7 +11,7 @@ import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { CannotUndo } from "../../../engine/undo";
 import { defineEnsembleStep, type StepContextFor } from "../definition/define-step";
-import { listObserverNames, type Ensemble, type Server, formatServers } from "../../server/ensemble";
+import { type Ensemble, type Server, formatServers } from "../../server/ensemble";
 import { waitForLeader } from "../../server/quorum";
 import { restartMember } from "../../server/start-order";
 import type { MoveArgs, MoveFacts } from "../definition/move";
@@ -23,7 +23,6 @@ import { ABSENT, unknownFact } from "../../../engine/fact";
 const params = z.object({
   /** Names of the destination servers that the move starts. */
   servers: namesParam,
-  observers: namesParam,
 });
 
 type Context = StepContextFor<typeof params, { readonly ensemble: Ensemble }>;
@@ -33,10 +32,7 @@ type Context = StepContextFor<typeof params, { readonly ensemble: Ensemble }>;
  * servers.
  */
 export function undoGuardStep({ to }: MoveArgs, { reachableTo: servers }: MoveFacts): Step {
-  return undoGuard.step(
-    { ensemble: to },
-    { host: servers[0], params: { servers, observers: listObserverNames(to) }, guardsUndo: true },
-  );
+  return undoGuard.step({ ensemble: to }, { host: servers[0], params: { servers }, guardsUndo: true });
 }
 
 export const undoGuard = defineEnsembleStep({
@@ -55,7 +51,7 @@ export const undoGuard = defineEnsembleStep({
     const zxid = context.resultIfAny(tail)?.zxid;
     const writes = zxid === undefined ? ABSENT : await stopAndReadWrites(context, zxid);
     if (writes.state === "absent") return;
-    const where = formatServers(getEnsembleViews(context).started);
+    const where = formatServers(selectStartedServers(context));
     if (writes.state === "unknown") {
       throw new DecisionRequiredError(
         "writes-unknown",
@@ -71,9 +67,8 @@ export const undoGuard = defineEnsembleStep({
   },
 });
 
-function getEnsembleViews({ ensemble, params: { servers, observers } }: Context) {
-  const whole = ensemble.withTraits({ observers });
-  return { whole, started: whole.selectServers(servers) };
+function selectStartedServers({ ensemble, params }: Context) {
+  return ensemble.selectServers(params.servers);
 }
 
 /**
@@ -82,7 +77,7 @@ function getEnsembleViews({ ensemble, params: { servers, observers } }: Context)
  * @returns the messages of the failures
  */
 async function restartDestination(context: Context): Promise<string[]> {
-  const { whole, started } = getEnsembleViews(context);
+  const started = selectStartedServers(context);
   const failures: string[] = [];
   const recordFailure = (error: unknown) => {
     if (!(error instanceof MigrationError)) throw error;
@@ -91,12 +86,12 @@ async function restartDestination(context: Context): Promise<string[]> {
   await Promise.all(
     started.servers.map((server) => restartMember(server, { findPeers: () => started }).catch(recordFailure)),
   );
-  await waitForLeader(whole).catch(recordFailure);
+  await waitForLeader(context.ensemble).catch(recordFailure);
   return failures;
 }
 
 async function stopAndReadWrites(context: Context, zxid: string): Promise<Writes> {
-  const { whole, started } = getEnsembleViews(context);
+  const started = selectStartedServers(context);
   const tryToStop = async (server: Server) => {
     try {
       await server.stop({ disable: true });
@@ -106,7 +101,7 @@ async function stopAndReadWrites(context: Context, zxid: string): Promise<Writes
       throw error;
     }
   };
-  const { quorum } = whole;
+  const { quorum } = context.ensemble;
   const possiblyRunning = (await Promise.all(started.servers.map(tryToStop))).filter(
     (isStopped) => !isStopped,
   );

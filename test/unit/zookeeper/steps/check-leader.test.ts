@@ -11,7 +11,7 @@ const NAMES = ["zk1", "zk2", "zk3"];
 const source = fakeEnsemble("source", NAMES);
 const step = checkLeader.step(
   { server: source.server("zk2") },
-  { id: "zk2 still leads", params: { servers: NAMES, observers: [] } },
+  { id: "zk2 still leads", params: { servers: NAMES } },
 );
 
 function buildContextWithServerStates(...states: readonly FakeServerState[]) {

@@ -1,4 +1,5 @@
 /** The tail step on fake hosts: when the donor's log counts as complete, and what a repeated step leaves behind. */
+import { getSourceTraits } from "../../../../core/migration/state/sides";
 import type { MoveArgs, MoveFacts } from "../../../../core/zookeeper/steps/definition/move";
 import { tail, tailStep } from "../../../../core/zookeeper/steps/tail/tail";
 import { encodeLog, readRecordedFile } from "../protocol/recorded";
@@ -14,7 +15,9 @@ function applyTailStep(
 ) {
   const path = "/data/version-2/snapshot.2";
   runtime.host("new1").files.set(path, readRecordedFile("3.5.9", "snapshot.0"));
-  return tail.handler.apply(toContext(tailStep({ ...MOVE, ...move }, { ...FACTS, ...facts })));
+  const planned = { ...MOVE, ...move };
+  const context = toContext(tailStep(planned, { ...FACTS, ...facts }));
+  return tail.handler.apply({ ...context, sourceTraits: getSourceTraits(planned) });
 }
 
 const fenceSourceWithLastZxids = (donor: number, second: number, third: number) =>

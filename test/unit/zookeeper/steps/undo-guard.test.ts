@@ -21,10 +21,7 @@ function undoGuardStepWithFaultyServers({ unstoppable = [] as string[], corrupt 
     });
     runtime.hosts.set(name, host);
   }
-  const step = undoGuard.step(
-    { ensemble: runtime.ensemble("target") },
-    { params: { servers: NAMES, observers: [] } },
-  );
+  const step = undoGuard.step({ ensemble: runtime.ensemble("target") }, { params: { servers: NAMES } });
   const afterTail = { has: (id: string) => id === "tail", result: () => ({ lastZxid: "2", zxid: "2" }) };
   return undoGuard.handler.undo!({ ...createTestContext(step, runtime), ...afterTail });
 }
