@@ -9,6 +9,7 @@
 const TOP_LAYERS = [["cli"], ["stacks"], ["components"], ["providers"], ["core"]];
 
 const CORE_LAYERS = [
+  ["configuration"],
   ["resources"],
   ["migration"],
   ["consumers"],
@@ -53,7 +54,7 @@ const STEP_LAYERS = [
 ];
 
 /** Forbids each directory under `root` to import from a higher layer or from a sibling in its own layer. */
-function buildLayerRules(root, layers, exceptions = {}) {
+function buildLayerRules(root, layers) {
   return layers.flatMap((line, index) =>
     line.flatMap((directory) => {
       const forbidden = layers
@@ -65,7 +66,7 @@ function buildLayerRules(root, layers, exceptions = {}) {
         name: `only-downwards-from-${root}${directory}`.replaceAll("/", "-"),
         severity: "error",
         from: { path: `^${root}${directory}/` },
-        to: { path: forbidden.map((other) => `^${root}${other}/`), pathNot: exceptions[directory] ?? [] },
+        to: { path: forbidden.map((other) => `^${root}${other}/`) },
       };
     }),
   );
@@ -79,11 +80,7 @@ module.exports = {
       from: {},
       to: { circular: true },
     },
-    // The provider looks up the operator's logins. It also reads the stack's configuration, because `destroy` and
-    // `refresh` do not run the program.
-    ...buildLayerRules("", TOP_LAYERS, {
-      providers: ["^stacks/(current-settings|portable-connections)\\.ts$"],
-    }),
+    ...buildLayerRules("", TOP_LAYERS),
     ...buildLayerRules("core/", CORE_LAYERS),
     ...buildLayerRules("core/migration/", MIGRATION_LAYERS),
     ...buildLayerRules("core/zookeeper/", ZOOKEEPER_LAYERS),

@@ -1,6 +1,6 @@
 /** Reads a stack's state or configuration through the Pulumi CLI. */
 import { MigrationError } from "../core/engine/errors";
-import { runPulumi } from "../stacks/run-pulumi";
+import { runPulumi } from "../core/configuration/run-pulumi";
 
 /**
  * @param stack the stack's name; defaults to the selected stack

@@ -9,7 +9,7 @@ import { discoverEnsemble, discoverMigration } from "../core/migration/session/d
 import { parseResourceArgs } from "../core/resources/lifecycle";
 import { discoverFinalized } from "../core/migration/session/finalized";
 import { ensembleSchema, type EnsembleArgs } from "../core/zookeeper/config/args";
-import { applyCurrentSettings, readConfiguredActiveSide } from "../stacks/current-settings";
+import { applyCurrentSettings, readConfiguredActiveSide } from "../core/configuration/current-settings";
 import { queryPulumi } from "./query-pulumi";
 
 interface Resource {

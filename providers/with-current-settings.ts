@@ -9,8 +9,8 @@ import {
   type Lifecycle,
   type Properties,
 } from "../core/resources/lifecycle";
-import type { ResourceKind } from "../stacks/current-settings";
-import { createLoginCompleter } from "../stacks/portable-connections";
+import type { ResourceKind } from "../core/configuration/current-settings";
+import { createLoginCompleter } from "../core/configuration/portable-connections";
 
 /** @param addLogins share it between the resources, so that OpenSSH is not asked again during a write pause */
 export function withCurrentSettings(
@@ -21,7 +21,7 @@ export function withCurrentSettings(
   // `read` and `delete` get only stored properties, because `refresh` and `destroy` do not run the program.
   const applySettings = async (stored: Properties) => {
     // A preview and `up` do not need the stack's configuration reader, so it is loaded only here.
-    const { applyCurrentSettings } = await import("../stacks/current-settings");
+    const { applyCurrentSettings } = await import("../core/configuration/current-settings");
     try {
       return applyCurrentSettings(kind, stored);
     } catch (error) {

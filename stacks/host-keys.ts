@@ -7,8 +7,8 @@ import { connectionSchema } from "../core/arguments/hosts";
 import type { Connection } from "../core/host/contract";
 import { formatFingerprint, parseHostKey } from "../core/host/ssh/host-key";
 import { fetchPresentedHostKey } from "../core/host/ssh/fetch-host-key";
-import { readConfiguration } from "./configuration";
-import type { CompletedConnection } from "./logins";
+import { readConfiguration } from "../core/configuration/configuration";
+import type { CompletedConnection } from "../core/configuration/logins";
 
 const HEADER = `# Compare each fingerprint with what the host's own console prints:
 #   ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub

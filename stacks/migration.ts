@@ -6,8 +6,8 @@ import { loginSchema } from "../core/arguments/hosts";
 import { COMPONENT_TYPE } from "../core/migration/session/component-type";
 import { markSecrets } from "../providers/secrets";
 import { ZooKeeperEnsemble } from "../providers/zookeeper-ensemble";
-import { hasOnlyEnsemble, toPortableArguments } from "./configuration";
-import type { PlainObject } from "./connections";
+import { hasOnlyEnsemble, toPortableArguments } from "../core/configuration/configuration";
+import type { PlainObject } from "../core/configuration/connections";
 import { loadValidConfiguration } from "./stack-configuration";
 
 /** @throws RunError with all mistakes in the configuration */

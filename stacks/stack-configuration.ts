@@ -2,8 +2,8 @@
 import * as pulumi from "@pulumi/pulumi";
 import type { Problem } from "../core/engine/errors";
 import { formatProblems, MigrationError } from "../core/engine/errors";
-import type { StackConfiguration } from "./configuration";
-import { readConfiguration } from "./configuration";
+import type { StackConfiguration } from "../core/configuration/configuration";
+import { readConfiguration } from "../core/configuration/configuration";
 import { checkMisplacedKeys } from "./misplaced-keys";
 
 /**

@@ -7,8 +7,8 @@ import { ensembleSchema } from "../../core/zookeeper/config/args";
 import { parseHeapKiB } from "../../core/zookeeper/steps/install/check-preflight";
 import { mergeEqualCommands } from "../../core/zookeeper/discovery/complete";
 import { formatSupervisor } from "../../core/zookeeper/discovery/supervisor";
-import { setDefaultAtPath } from "../../stacks/configuration";
-import type { PlainObject } from "../../stacks/connections";
+import { setDefaultAtPath } from "../../core/configuration/configuration";
+import type { PlainObject } from "../../core/configuration/connections";
 import { findForwardingObstacle, proposeStrategyWithoutForwarding } from "./choose-strategy";
 import { groupConsumers, nameConsumerGroups } from "./group-consumers";
 import { MachineRegistry, withHosts, type Machine } from "./machines";
@@ -17,7 +17,7 @@ import { ensureProject } from "./project";
 import { findRelease, verifyLocalArchive } from "./release";
 import { findSource, type Source } from "./source";
 import { openStackFile, writeStackFile } from "./stack-file";
-import { runPulumi } from "../../stacks/run-pulumi";
+import { runPulumi } from "../../core/configuration/run-pulumi";
 
 /** The command-line options, which are documented in `cli/pulumi-zookeeper.ts`. */
 export interface InitOptions {

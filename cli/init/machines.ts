@@ -6,9 +6,9 @@ import { defineProblem, Refusal, getErrorText } from "../../core/engine/errors";
 import { withRuntime } from "../../core/migration/session/runtime";
 import type { Connection, Host, Hosts } from "../../core/host/contract";
 import { isLoopback, readOwnAddresses } from "../../core/host/addresses";
-import { ConnectionResolver, type PlainObject } from "../../stacks/connections";
+import { ConnectionResolver, type PlainObject } from "../../core/configuration/connections";
 import { fetchHostKey, formatKeyFingerprint } from "../../stacks/host-keys";
-import { createSshConfigLookup } from "../../stacks/openssh";
+import { createSshConfigLookup } from "../../core/configuration/openssh";
 import type { OperatorPrompt } from "./operator";
 
 export interface Machine {

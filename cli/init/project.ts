@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { parse, stringify } from "yaml";
 import { isMap } from "../../core/arguments/schema-lookup";
 import { defineProblem, getErrorText, Refusal } from "../../core/engine/errors";
-import type { PlainObject } from "../../stacks/connections";
+import type { PlainObject } from "../../core/configuration/connections";
 
 export interface Project {
   /** The prefix of the keys in a stack's configuration. */

@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Document, isMap, isScalar, visit } from "yaml";
 import { defineProblem, Refusal } from "../../core/engine/errors";
-import type { PlainObject } from "../../stacks/connections";
+import type { PlainObject } from "../../core/configuration/connections";
 import { readYamlMap, type Project } from "./project";
 
 export interface StackFile {

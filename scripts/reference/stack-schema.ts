@@ -1,5 +1,5 @@
 /** `docs/stack.schema.json`: the JSON Schema with which an editor completes and validates `Pulumi.*.yaml`. */
-import { stackSchema } from "../../stacks/configuration";
+import { stackSchema } from "../../core/configuration/configuration";
 import type { Field, Model, Shape } from "./model";
 import { formatFieldDescription } from "./format-field";
 

@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createSshConfigLookup } from "../../stacks/openssh";
+import { createSshConfigLookup } from "../../core/configuration/openssh";
 import { generateKeyPair, readPublicKey } from "./sshd";
 
 const directory = mkdtempSync(join(tmpdir(), "openssh-"));

@@ -16,7 +16,7 @@ export interface Ensemble {
 }
 
 /**
- * Builds the stack's configuration, adds the SSH login to every host and flattens `options`, as stacks/configuration.ts
+ * Builds the stack's configuration, adds the SSH login to every host and flattens `options`, as core/configuration/configuration.ts
  * does.
  */
 export function buildLabArguments(inventory: Inventory, options: StackOptions = {}): Arguments {

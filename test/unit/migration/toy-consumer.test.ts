@@ -5,7 +5,7 @@ import { listOfflineConsumers } from "../../../core/migration/state/consumers";
 import { planRepointStages } from "../../../core/migration/plan/consumer-stages";
 import { planRollbackOffline, planMoveOffline } from "../../../core/migration/plan/offline";
 import { handlers } from "../../../core/migration/session/handlers";
-import { readConfiguration } from "../../../stacks/configuration";
+import { readConfiguration } from "../../../core/configuration/configuration";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { play } from "./toy-consumer";
 import { getRequestedRoute } from "../../../core/migration/state/route";

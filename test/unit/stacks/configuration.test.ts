@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
 import { formatProblem } from "../../../core/engine/errors";
-import { readConfiguration } from "../../../stacks/configuration";
-import type { SshEntry } from "../../../stacks/openssh";
+import { readConfiguration } from "../../../core/configuration/configuration";
+import type { SshEntry } from "../../../core/configuration/openssh";
 import { generateKeyPair } from "../../contract/sshd";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 

@@ -6,11 +6,11 @@ import { stringify } from "yaml";
 import type { Lifecycle } from "../../../core/resources/lifecycle";
 import { resolveLocalPath, toPortablePath } from "../../../core/host/local-path";
 import { withCurrentSettings } from "../../../providers/with-current-settings";
-import { applyCurrentSettings } from "../../../stacks/current-settings";
-import { runPulumi } from "../../../stacks/run-pulumi";
+import { applyCurrentSettings } from "../../../core/configuration/current-settings";
+import { runPulumi } from "../../../core/configuration/run-pulumi";
 
-jest.mock("../../../stacks/run-pulumi");
-jest.mock("../../../stacks/openssh", () => ({ createSshConfigLookup: () => () => undefined }));
+jest.mock("../../../core/configuration/run-pulumi");
+jest.mock("../../../core/configuration/openssh", () => ({ createSshConfigLookup: () => () => undefined }));
 
 const selfUrn = "urn:pulumi:production::zk::zookeeper:index:ZooKeeperMigration::zookeeper";
 const buildSingleHostArgs = (name: string, host: string, login: object = {}) => ({

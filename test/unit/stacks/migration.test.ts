@@ -3,7 +3,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { createResourcesFromConfig } from "../../../stacks/migration";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
-jest.mock("../../../stacks/openssh", () => ({ createSshConfigLookup: () => () => undefined }));
+jest.mock("../../../core/configuration/openssh", () => ({ createSshConfigLookup: () => () => undefined }));
 
 test("the logins that all hosts share reach every resource only as secrets", async () => {
   const inputs: unknown[] = [];

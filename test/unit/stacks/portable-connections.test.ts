@@ -2,11 +2,11 @@
 import { MigrationError } from "../../../core/engine/errors";
 import { toPartialFailure, type Lifecycle, type Properties } from "../../../core/resources/lifecycle";
 import { withCurrentSettings } from "../../../providers/with-current-settings";
-import { readConfiguration, toPortableArguments } from "../../../stacks/configuration";
-import { createSshConfigLookup, type SshEntry } from "../../../stacks/openssh";
-import { createLoginCompleter } from "../../../stacks/portable-connections";
+import { readConfiguration, toPortableArguments } from "../../../core/configuration/configuration";
+import { createSshConfigLookup, type SshEntry } from "../../../core/configuration/openssh";
+import { createLoginCompleter } from "../../../core/configuration/portable-connections";
 
-jest.mock("../../../stacks/openssh");
+jest.mock("../../../core/configuration/openssh");
 
 const HOST_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIxk3uZ3H3J0eYk5oIhsfq0V2m7q5nE7Y1m4CFCvXcYa";
 const ALICE = { user: "alice", jumps: ["alice@bastion"], agent: "/run/alice/agent" };

@@ -5,8 +5,8 @@
  * who has the same stack file. The program therefore passes only what identifies a host and what the stack file says.
  * The provider looks up the user, key, agent and jump hosts on the machine where it runs.
  */
-import { isMap } from "../core/arguments/schema-lookup";
-import { MigrationError } from "../core/engine/errors";
+import { isMap } from "../arguments/schema-lookup";
+import { MigrationError } from "../engine/errors";
 import { ConnectionResolver, type PlainObject } from "./connections";
 import type { CompletedConnection } from "./logins";
 import { createSshConfigLookup, type SshConfigLookup } from "./openssh";

@@ -7,11 +7,11 @@
  */
 import { existsSync, readFileSync } from "node:fs";
 import { parse } from "yaml";
-import { isMap } from "../core/arguments/schema-lookup";
-import type { ActiveSide } from "../core/engine/operation";
-import { getSelfUrn, type Properties } from "../core/resources/lifecycle";
-import { dropMissingKeyFiles, replaceOperatorSettings } from "../core/resources/operator-settings";
-import { resolveLocalPath } from "../core/host/local-path";
+import { isMap } from "../arguments/schema-lookup";
+import type { ActiveSide } from "../engine/operation";
+import { getSelfUrn, type Properties } from "../resources/lifecycle";
+import { dropMissingKeyFiles, replaceOperatorSettings } from "../resources/operator-settings";
+import { resolveLocalPath } from "../host/local-path";
 import { readConfiguration, stackSchema } from "./configuration";
 import { createLoginCompleter } from "./portable-connections";
 import { runPulumi } from "./run-pulumi";

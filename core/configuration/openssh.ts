@@ -8,8 +8,8 @@ import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
-import { MigrationError } from "../core/engine/errors";
-import { resolveLocalPath } from "../core/host/local-path";
+import { MigrationError } from "../engine/errors";
+import { resolveLocalPath } from "../host/local-path";
 
 export interface SshEntry {
   /** The address to connect to: HostName, or the host as it was written. */

@@ -2,10 +2,10 @@
  * Checks the connections of a stack without connecting. If several hosts have the same mistake, it is reported once,
  * with the place where it was made.
  */
-import { connectionSchema } from "../core/arguments/hosts";
-import { isMap } from "../core/arguments/schema-lookup";
-import type { Problem } from "../core/engine/errors";
-import { checkConnection } from "../core/host/ssh/login";
+import { connectionSchema } from "../arguments/hosts";
+import { isMap } from "../arguments/schema-lookup";
+import type { Problem } from "../engine/errors";
+import { checkConnection } from "../host/ssh/login";
 import type { PlainObject } from "./connections";
 
 export interface CompletedConnection {

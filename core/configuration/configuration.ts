@@ -6,14 +6,14 @@
  * the wrong argument would report it again.
  */
 import { z } from "zod";
-import { secretText } from "../core/arguments/fields";
-import { hostSchema, loginSchema } from "../core/arguments/hosts";
-import { isMap, getChildSchema } from "../core/arguments/schema-lookup";
-import { readArguments } from "../core/arguments/read";
-import type { Problem } from "../core/engine/errors";
-import { consumerSecrets } from "../core/consumers/drivers";
-import { migrationSchema } from "../core/migration/state/schema";
-import { componentSchema } from "../core/resources/monitoring-args";
+import { secretText } from "../arguments/fields";
+import { hostSchema, loginSchema } from "../arguments/hosts";
+import { isMap, getChildSchema } from "../arguments/schema-lookup";
+import { readArguments } from "../arguments/read";
+import type { Problem } from "../engine/errors";
+import { consumerSecrets } from "../consumers/drivers";
+import { migrationSchema } from "../migration/state/schema";
+import { componentSchema } from "../resources/monitoring-args";
 import type { PlainObject } from "./connections";
 import { ConnectionResolver } from "./connections";
 import type { CompletedConnection } from "./logins";

@@ -6,9 +6,9 @@
  */
 import { existsSync } from "node:fs";
 import { userInfo } from "node:os";
-import { isMap } from "../core/arguments/schema-lookup";
-import { defineProblem, type Problem } from "../core/engine/errors";
-import { resolveLocalPath, toPortablePath } from "../core/host/local-path";
+import { isMap } from "../arguments/schema-lookup";
+import { defineProblem, type Problem } from "../engine/errors";
+import { resolveLocalPath, toPortablePath } from "../host/local-path";
 import type { SshConfigLookup, SshEntry } from "./openssh";
 
 export type PlainObject = Readonly<Record<string, unknown>>;
