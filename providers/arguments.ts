@@ -772,15 +772,6 @@ export interface Migration {
    */
   readonly strategy?: "auto" | "live" | "snapshot" | MigrationStrategyTree | MigrationStrategyNone;
   /**
-   * The applications that use ZooKeeper, by name.
-   */
-  readonly consumers?: Readonly<Record<string, ClickHouse | Pegasus | Kafka | GenericConsumer>> | readonly (ClickHouse | Pegasus | Kafka | GenericConsumer)[];
-  /**
-   * Whether the rollback is closed.
-   * @default false
-   */
-  readonly finalized?: boolean;
-  /**
    * Whether finalized removes the old ensemble's data.
    * @default false
    */
@@ -811,14 +802,23 @@ export interface Migration {
    */
   readonly maxPauseSeconds?: number;
   /**
-   * Your own checks, as a list of commands for each consumer.
-   */
-  readonly verify?: Readonly<Record<string, (string | Command)[]>>;
-  /**
    * What to do if repointing a consumer fails: stop, or roll back to the source.
    * @default "stop"
    */
   readonly onFailure?: "stop" | "rollBack";
+  /**
+   * The applications that use ZooKeeper, by name.
+   */
+  readonly consumers?: Readonly<Record<string, ClickHouse | Pegasus | Kafka | GenericConsumer>> | readonly (ClickHouse | Pegasus | Kafka | GenericConsumer)[];
+  /**
+   * Whether the rollback is closed.
+   * @default false
+   */
+  readonly finalized?: boolean;
+  /**
+   * Your own checks, as a list of commands for each consumer.
+   */
+  readonly verify?: Readonly<Record<string, (string | Command)[]>>;
   /**
    * Who is named in alerts and reports. Example: `[{ name: Li Wei, contact: +86 10 5555 0100 }]`.
    */

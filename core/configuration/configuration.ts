@@ -8,11 +8,11 @@
 import { z } from "zod";
 import { secretText } from "../arguments/fields";
 import { hostSchema, loginSchema } from "../arguments/hosts";
+import { moveOptionsSchema } from "../arguments/move-options";
 import { isMap, getChildSchema } from "../arguments/schema-lookup";
 import { readArguments } from "../arguments/read";
 import type { Problem } from "../engine/errors";
 import { consumerSecrets } from "../consumers/drivers";
-import { migrationSchema } from "../migration/state/schema";
 import { componentSchema } from "../resources/monitoring-args";
 import type { PlainObject } from "./connections";
 import { ConnectionResolver } from "./connections";
@@ -21,17 +21,6 @@ import { checkLogins } from "./logins";
 import type { SshConfigLookup } from "./openssh";
 import { createSshConfigLookup } from "./openssh";
 import { toPortableConnection } from "./portable-connections";
-
-const {
-  strategy,
-  onFailure,
-  maxPauseSeconds,
-  forwardClientPort,
-  acceptForeignClients,
-  acceptDataLoss,
-  cleanUpSource,
-  rehearseRollback,
-} = migrationSchema.shape;
 
 /** Accepts any value for now. The value is validated with the other arguments once the connections are complete. */
 const checkedLaterSchema = z.unknown().optional();
@@ -49,19 +38,7 @@ export const stackSchema = z.strictObject({
   monitoring: checkedLaterSchema,
   reports: checkedLaterSchema,
   onCall: checkedLaterSchema,
-  options: z
-    .strictObject({
-      strategy,
-      onFailure,
-      maxPauseSeconds,
-      forwardClientPort,
-      acceptForeignClients,
-      acceptDataLoss,
-      cleanUpSource,
-      rehearseRollback,
-    })
-    .prefault({})
-    .describe("the settings of the move itself"),
+  options: moveOptionsSchema.prefault({}).describe("the settings of the move itself"),
   sshPrivateKey: secretText.optional().describe("the text of the private key for all hosts"),
   sshPrivateKeyPassword: secretText.optional().describe("the passphrase of that key"),
   sshPassword: secretText.optional().describe("the password for all hosts"),

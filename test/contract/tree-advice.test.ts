@@ -80,7 +80,10 @@ async function runMove({ meanwhile, digests }: MoveOptions = {}): Promise<string
     source: createEnsemble("source", "old", old),
     target: createEnsemble("target", "new", next),
   };
-  runtime.withArguments({ ensemble: (side) => ensembles[side], treeRoots: () => [root] });
+  runtime.withArguments({
+    ensemble: (side) => ensembles[side],
+    options: { ...runtime.options, strategy: { kind: "tree", roots: [root] } },
+  });
   for (const host of runtime.hosts.values()) host.dial = (port) => createLoopbackDialler().dial(port);
   const fence = defineEnsembleStep({
     role: "fence",

@@ -38,14 +38,14 @@ export class FakeRuntime implements RuntimeContext {
    */
   withArguments(args: Partial<Arguments>): this {
     this.args = { ...this.args, ...args };
+    this.options = this.args.options;
     return this;
   }
 
   ensemble: Arguments["ensemble"] = (side) => this.args.ensemble(side).withHosts(this);
   expectForwarding: Arguments["expectForwarding"] = () => this.args.expectForwarding();
   installed: Arguments["installed"] = () => this.args.installed();
-  maxPauseSeconds: Arguments["maxPauseSeconds"] = () => this.args.maxPauseSeconds();
-  treeRoots: Arguments["treeRoots"] = () => this.args.treeRoots();
+  options = this.args.options;
   consumer: Arguments["consumer"] = (name) => this.args.consumer(name);
   consumerHosts: Arguments["consumerHosts"] = () => this.args.consumerHosts();
   verifyCommands: Arguments["verifyCommands"] = (name) => this.args.verifyCommands(name);

@@ -57,7 +57,7 @@ export const cutover = defineMoveStep({
   observe: createAlwaysApplyObserver("nothing is missing", "no cutover yet"),
   async apply(context) {
     const { runtime, from, to, params, log } = context;
-    const limitMs = runtime.maxPauseSeconds() * 1000;
+    const limitMs = runtime.options.maxPauseSeconds * 1000;
     const relay = await ensureRelay(context);
     const abortedMs: number[] = [];
     let fence = getArmedFence(from, context);

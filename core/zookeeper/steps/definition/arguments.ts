@@ -1,4 +1,5 @@
 /** Builds the {@link Arguments} of operations other than a migration, whose arguments come from `state/args.ts`. */
+import { moveOptionsSchema } from "../../../arguments/move-options";
 import type { SourceTraits } from "../../../engine/step";
 import type { EnsembleArgs } from "../../config/args";
 import type { Ensemble } from "../../server/ensemble";
@@ -10,8 +11,7 @@ export const NO_ARGUMENTS: Arguments = {
   ensemble: throwMissingArgument,
   expectForwarding: () => undefined,
   installed: throwMissingArgument,
-  maxPauseSeconds: throwMissingArgument,
-  treeRoots: throwMissingArgument,
+  options: moveOptionsSchema.parse({}),
   consumer: throwMissingArgument,
   consumerHosts: () => [],
   verifyCommands: throwMissingArgument,

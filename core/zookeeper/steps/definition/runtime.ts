@@ -1,4 +1,5 @@
 /** The current arguments, as steps see them. Steps use these accessors to resolve the names in their params. */
+import type { MoveOptions } from "../../../arguments/move-options";
 import type { ActiveSide } from "../../../engine/operation";
 import type { Connections, UserCommand } from "../../../host/contract";
 import type { EnsembleArgs } from "../../config/args";
@@ -12,10 +13,8 @@ export interface Arguments {
   expectForwarding(): void;
   /** The arguments of the target. */
   installed(): EnsembleArgs;
-  /** The time limit of one attempt at a live cutover. */
-  maxPauseSeconds(): number;
-  /** The znodes that the strategy `tree` copies. @throws MigrationError if the arguments have another strategy */
-  treeRoots(): readonly string[];
+  /** The options of the migration, or their defaults in an operation that has none. */
+  readonly options: MoveOptions;
   /**
    * Returns all arguments of a consumer, whose full type only its driver knows.
    * @throws MigrationError if no consumer has that name

@@ -1,5 +1,7 @@
 /** Describes which subtrees the tree strategy copies, and between which ensembles. */
 import { z } from "zod";
+import type { MoveOptions } from "../../../arguments/move-options";
+import { MigrationError } from "../../../engine/errors";
 import type { RuntimeContext } from "../definition/runtime";
 import type { StepContextFor } from "../definition/define-step";
 import { nameParam, sideParam, createStepDefiner } from "../definition/define-step";
@@ -38,9 +40,17 @@ export const defineTreeStep = createStepDefiner({
   find: ({ to, fromServers, toServers }, args) => ({
     from: args.ensemble(to === "target" ? "source" : "target").selectServers(fromServers),
     to: args.ensemble(to).selectServers(toServers),
-    roots: args.treeRoots(),
+    roots: requireTreeRoots(args.options),
   }),
 });
+
+function requireTreeRoots({ strategy }: MoveOptions): readonly string[] {
+  if (typeof strategy !== "string" && strategy.kind === "tree") return strategy.roots;
+  throw new MigrationError(
+    "strategy-not-tree",
+    "strategy: found no roots, but the run copies a part of the tree. Set the strategy back, and run the same command.",
+  );
+}
 
 /**
  * The paths that the copy skips, taken from the consumers' files. They are safe to read back from the journal, because

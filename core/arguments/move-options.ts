@@ -1,0 +1,86 @@
+/**
+ * The settings of the move itself. A resource takes them as arguments, a stack lists them under `options`, and a step reads
+ * them from `runtime.options`.
+ */
+import { z } from "zod";
+import { formatAlternatives } from "./describe";
+import { secretText } from "./fields";
+
+const treeRoot = z.string().regex(/^(\/[^/\0\n]+)+$/, "a path such as /pegasus/onebox, not / itself");
+
+const treeSchema = z.strictObject({
+  kind: z.literal("tree").describe("a part of the tree is copied"),
+  roots: z.array(treeRoot).min(1).describe("the znodes that are copied with all below them"),
+  digests: z
+    .array(secretText.regex(/^[^:\n]+:[^\n]+$/, "user:password"))
+    .meta({ secret: true })
+    .optional()
+    .describe(
+      "the user:password of each digest login that the ACLs of these znodes need, for both ensembles",
+    ),
+});
+
+const strategySchema = z
+  .union([
+    z.literal("auto"),
+    z.literal("live"),
+    z.literal("snapshot"),
+    treeSchema,
+    z.strictObject({ kind: z.literal("none").describe("nothing is copied") }),
+  ])
+  .default("auto")
+  .describe(
+    formatAlternatives([
+      "auto (live where that is possible)",
+      "live (everything, with a brief pause)",
+      "snapshot (everything)",
+      "{ kind: tree, roots: [/path] } (a part of it)",
+      "{ kind: none } (the consumer rebuilds its own)",
+    ]),
+  )
+  .meta({
+    supersedes: {
+      key: "fence",
+      fix:
+        "Remove it: live and snapshot always stop the source, and tree and none never do. Instead of consumersOnly, migrate the " +
+        "whole ensemble with forwarding, which keeps its other clients working. If 0.4.0 has begun this migration, first " +
+        "finalize it or roll it back with that release.",
+    },
+  });
+
+export const moveOptionsSchema = z.strictObject({
+  strategy: strategySchema,
+  cleanUpSource: z.boolean().default(false).describe("whether finalized removes the old ensemble's data"),
+  acceptDataLoss: z.boolean().default(false).describe("whether a rollback may proceed even if it loses data"),
+  acceptForeignClients: z
+    .boolean()
+    .default(false)
+    .describe("whether clients that are not declared as consumers may be disconnected"),
+  forwardClientPort: z
+    .union([z.literal("auto"), z.boolean()])
+    .default("auto")
+    .describe(
+      "whether the old hosts forward their client port to the new servers, from the cutover until finalized: true, false, or auto (where that is possible)",
+    ),
+  rehearseRollback: z
+    .boolean()
+    .default(true)
+    .describe(
+      "whether a migration first restarts one source follower, to test the commands that a rollback needs",
+    ),
+  /** Session deadlines keep running while the servers are frozen, so keep this under a third of the shortest timeout. */
+  maxPauseSeconds: z
+    .number()
+    .min(1)
+    .max(3600)
+    .default(3)
+    .describe(
+      "how long a live cutover may pause writes before it is aborted; a move by snapshot gets at least the time to load the data",
+    ),
+  onFailure: z
+    .enum(["stop", "rollBack"])
+    .default("stop")
+    .describe("what to do if repointing a consumer fails: stop, or roll back to the source"),
+});
+
+export type MoveOptions = Readonly<z.output<typeof moveOptionsSchema>>;
