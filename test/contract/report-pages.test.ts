@@ -11,7 +11,7 @@ import type { Browser, Page } from "playwright-core";
 import { buildReport } from "../../core/report/model";
 import { renderPlanPage } from "../../core/report/page/plan-page";
 import { renderReportPage } from "../../core/report/page/report-page";
-import { context, forward, refusal, repointed, review, undone } from "../unit/report/sample";
+import { context, migrated, refusal, repointed, review, undone } from "../unit/report/sample";
 import { openBrowser } from "../lab/browser";
 
 // A browser starts slowly on a busy machine.
@@ -21,7 +21,7 @@ const SHOTS = join(__dirname, "../../reports/screenshots");
 const THEMES = ["light", "dark"] as const;
 const WIDTHS = { desktop: { width: 1280, height: 900 }, phone: { width: 375, height: 740 } } as const;
 
-const done = buildReport([forward, repointed], [undone], {
+const done = buildReport([migrated, repointed], [undone], {
   ...context,
   accepted: ["acceptForeignClients: clients that are not consumers are cut off"],
 });

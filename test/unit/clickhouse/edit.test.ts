@@ -9,10 +9,10 @@ import type { Step } from "../../../core/engine/step";
 import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { fakeConsumerRuntime } from "../consumers/fake-move";
 import { createTestContext } from "../runtime";
-import { ROLLBACK, buildEnsembleXml, FORWARD, fakeClickHouse, buildConfigXml } from "./fake-server";
+import { ROLLBACK, buildEnsembleXml, MIGRATION, fakeClickHouse, buildConfigXml } from "./fake-server";
 
 const PATH = "/etc/clickhouse-server/metrika.xml";
-const EDIT = editConfigStep(FORWARD, { name: "ck1" });
+const EDIT = editConfigStep(MIGRATION, { name: "ck1" });
 const RESTORE = editConfigStep(ROLLBACK, { name: "ck1" });
 
 const buildConfigWithServer = (server: string) =>
@@ -20,7 +20,7 @@ const buildConfigWithServer = (server: string) =>
 const [OLD, NEW] = [buildConfigWithServer("10.0.0.11"), buildConfigWithServer("10.0.0.21")];
 
 function createEditFixture(files: Record<string, string>) {
-  const runtime = fakeConsumerRuntime(FORWARD, ["ck1"]);
+  const runtime = fakeConsumerRuntime(MIGRATION, ["ck1"]);
   const host = runtime.host("ck1");
   const server = fakeClickHouse(host, { loaded: "", resolves: { "zk-old1": ["10.0.0.11"] } }, files);
   return {
@@ -108,7 +108,7 @@ describe("several ensembles", () => {
     server.running = false;
     await expect(run(EDIT)).rejects.toThrow("Start ClickHouse, or set configPath and element.");
     server.running = true;
-    await run(tryEditStep(FORWARD, { name: "ck1" }, "first"));
+    await run(tryEditStep(MIGRATION, { name: "ck1" }, "first"));
     server.running = false;
     await run(EDIT);
     expect(read(FILE)).toBe(buildConfigWithAuxiliaries("10.0.0.21", "10.0.0.21", "10.9.9.9"));
@@ -120,5 +120,5 @@ test.each([
   ["25.8.2.1", true],
   [undefined, true],
 ])("on version %s, the edit is the point of no return: %s", (version, expected) => {
-  expect(editConfigStep(FORWARD, { name: "ck1", version }).pointOfNoReturn).toBe(expected);
+  expect(editConfigStep(MIGRATION, { name: "ck1", version }).pointOfNoReturn).toBe(expected);
 });

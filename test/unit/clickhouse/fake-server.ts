@@ -25,7 +25,7 @@ export function buildClickHouseArgs(options: Record<string, unknown> = {}): Clic
   });
 }
 
-export const FORWARD = fakeConsumerMove(buildClickHouseArgs());
+export const MIGRATION = fakeConsumerMove(buildClickHouseArgs());
 export const ROLLBACK = fakeConsumerMove(buildClickHouseArgs(), { to: "source" });
 
 const CONFIG_XML = "/etc/clickhouse-server/config.xml";

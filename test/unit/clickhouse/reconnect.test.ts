@@ -13,7 +13,7 @@ import { createTestContext } from "../runtime";
 import {
   buildClickHouseArgs,
   buildEnsembleXml,
-  FORWARD,
+  MIGRATION,
   fakeClickHouse,
   RESTART,
   type FakeServer,
@@ -22,7 +22,7 @@ import {
 const ON_TARGET = { loaded: buildEnsembleXml("zookeeper", "10.0.0.21"), sessions: { default: "10.0.0.21" } };
 const ON_SOURCE = { loaded: buildEnsembleXml("zookeeper", "10.0.0.11"), sessions: { default: "10.0.0.11" } };
 
-function createReconnectFixture(given: Partial<FakeServer>, direction = FORWARD) {
+function createReconnectFixture(given: Partial<FakeServer>, direction = MIGRATION) {
   const runtime = fakeConsumerRuntime(direction, ["ck1"]);
   const host = runtime.host("ck1");
   const server = fakeClickHouse(host, given);
@@ -48,7 +48,7 @@ test.each([
   ["20.10.3.30", "reload the configuration"],
   [undefined, `reload the configuration, or before 20.10 restart (${RESTART})`],
 ])("version %s: %s", (version, brief) => {
-  expect(reconnectStep(FORWARD, { name: "ck1", version })).toMatchObject({
+  expect(reconnectStep(MIGRATION, { name: "ck1", version })).toMatchObject({
     brief,
     startsAgain: true,
   });
@@ -67,7 +67,7 @@ test("a loaded configuration does not count as reconnected until the sessions ar
 
 test("18.16 is verified by its own sockets, with names resolved on its host", async () => {
   const direction = {
-    ...FORWARD,
+    ...MIGRATION,
     from: fakeSingleServerEnsemble("source", "old.example"),
     to: fakeSingleServerEnsemble("target", "new.example"),
   };

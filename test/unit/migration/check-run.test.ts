@@ -45,7 +45,7 @@ const pg = {
 const buildArgs = (change: object = {}): MigrationArgs =>
   parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), consumers: [ck, pg], ...change });
 
-const FORWARD = createMoveOperation("target");
+const MIGRATION = createMoveOperation("target");
 const OPERATIONS = (["target", "source"] as const).flatMap((to): Operation[] => [
   createMoveOperation(to),
   { kind: "repoint", consumer: "ck", to },
@@ -53,7 +53,7 @@ const OPERATIONS = (["target", "source"] as const).flatMap((to): Operation[] => 
 ]);
 
 /** Builds a run in which every step has begun and none has finished. */
-function buildRunWithAllStepsBegun(args: MigrationArgs, operation: Operation = FORWARD): Run {
+function buildRunWithAllStepsBegun(args: MigrationArgs, operation: Operation = MIGRATION): Run {
   const plan = attachArgumentFingerprint(
     { ...planOperationOffline(args, operation), title: "", operation },
     args,
@@ -178,7 +178,7 @@ test.each<[kind: string, params: JsonObject, host: string]>([
   ["constructor", {}, "zk-new1"],
 ])("a move with a forged step %s is refused: %j on %s", (kind, params, host) => {
   const steps = [{ id: "x", host, kind, params, description: "", undo: "" }];
-  const plan = { title: "", operation: FORWARD, stages: [{ phase: "prepare" as const, steps }] };
+  const plan = { title: "", operation: MIGRATION, stages: [{ phase: "prepare" as const, steps }] };
   expect(listResumeAndUndoRefusals(buildFakeRun({ plan, begunSteps: steps }), buildArgs())).not.toContain("");
   expect(
     isTrustedEntry(
@@ -204,7 +204,7 @@ test("a repointing cannot have a step that fences a server of an ensemble", () =
       plan: { title: "", operation, stages: [{ phase: "fence", steps: stop }] },
       begunSteps: stop,
     });
-  expect(listResumeAndUndoRefusals(buildRunWithStopSteps(FORWARD), buildArgs())).toEqual(["", ""]);
+  expect(listResumeAndUndoRefusals(buildRunWithStopSteps(MIGRATION), buildArgs())).toEqual(["", ""]);
   expect(listResumeAndUndoRefusals(buildRunWithStopSteps(REPOINT_CK), buildArgs())).toEqual(
     Array(2).fill(expect.stringContaining("[journal-not-trusted]")),
   );

@@ -25,7 +25,7 @@ const EVERYWHERE = [...OLD, ...NEW];
 const FOLDER = "/var/lib/pulumi-zookeeper";
 const args = parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput() });
 
-const FORWARD = createMoveOperation("target");
+const MIGRATION = createMoveOperation("target");
 const BACK = createMoveOperation("source");
 const buildRepointOperation = (to: ActiveSide): Operation => ({ kind: "repoint", consumer: "ck", to });
 
@@ -72,7 +72,7 @@ const getConflictRefusalMessage = (runtime: FakeRuntime, own: readonly Entry[] =
     (error: Error) => error.message,
   );
 
-const MIGRATED_JOURNAL = buildJournal([FORWARD, "done"]);
+const MIGRATED_JOURNAL = buildJournal([MIGRATION, "done"]);
 
 test("another migration's data on the target is refused, with its journal's location and the fix", async () => {
   expect(
@@ -87,7 +87,7 @@ test("another migration's data on the target is refused, with its journal's loca
 });
 
 test("the refusal also applies to a migration that has already been rolled back once", async () => {
-  const own = buildJournal([FORWARD, "done"], [BACK, "done"]);
+  const own = buildJournal([MIGRATION, "done"], [BACK, "done"]);
   expect(
     await getConflictRefusalMessage(createRuntimeWithJournal("migration-2", MIGRATED_JOURNAL), own),
   ).toContain("[another-migration]");
@@ -95,14 +95,14 @@ test("the refusal also applies to a migration that has already been rolled back 
 
 test("another unfinished migration is refused in either direction, and an undone rollback is not its last move", async () => {
   expect(
-    await getConflictRefusalMessage(createRuntimeWithJournal("migration-2", buildJournal([FORWARD]))),
+    await getConflictRefusalMessage(createRuntimeWithJournal("migration-2", buildJournal([MIGRATION]))),
   ).toContain("half done: move to the target");
   expect(
     await getConflictRefusalMessage(
-      createRuntimeWithJournal("migration-2", buildJournal([FORWARD, "done"], [BACK])),
+      createRuntimeWithJournal("migration-2", buildJournal([MIGRATION, "done"], [BACK])),
     ),
   ).toContain("half done: move to the source");
-  const stayed = buildJournal([FORWARD, "done"], [BACK, "undone"]);
+  const stayed = buildJournal([MIGRATION, "done"], [BACK, "undone"]);
   expect(await getConflictRefusalMessage(createRuntimeWithJournal("migration-2", stayed))).toContain(
     "on its target: move to the target",
   );
@@ -121,11 +121,11 @@ test.each<[string, string, readonly Entry[], readonly string[]]>([
   [
     "one that was finalized",
     "migration-2",
-    buildJournal([FORWARD, "done"], [{ kind: "finalize" }, "done"]),
+    buildJournal([MIGRATION, "done"], [{ kind: "finalize" }, "done"]),
     EVERYWHERE,
   ],
-  ["one that rolled back", "migration-2", buildJournal([FORWARD, "done"], [BACK, "done"]), EVERYWHERE],
-  ["one that was undone", "migration-2", buildJournal([FORWARD, "undone"]), EVERYWHERE],
+  ["one that rolled back", "migration-2", buildJournal([MIGRATION, "done"], [BACK, "done"]), EVERYWHERE],
+  ["one that was undone", "migration-2", buildJournal([MIGRATION, "undone"]), EVERYWHERE],
   ["one that brought the data to what is the source now", "migration-2", MIGRATED_JOURNAL, OLD],
 ])("no conflict is reported for %s", async (_what, migration, entries, hosts) => {
   expect(await getConflictRefusalMessage(createRuntimeWithJournal(migration, entries, hosts))).toBe("");
@@ -141,7 +141,7 @@ test("a migration that has moved data, even partly, is never blocked from rollin
   expect(
     await getConflictRefusalMessage(
       createRuntimeWithJournal("migration-2", MIGRATED_JOURNAL),
-      buildJournal([FORWARD]),
+      buildJournal([MIGRATION]),
     ),
   ).toBe("");
 });
@@ -154,7 +154,7 @@ describe("an ensemble whose data rolled back", () => {
   const joined = [fakeStep("joined", { kind: "zk.awaitQuorum", params: { servers } })];
   const started = [fakeStep("start zk-old1", { host: "zk-old1", kind: "zk.start" }), ...joined];
   const migrated: readonly RunSpec[] = [
-    [FORWARD, "done"],
+    [MIGRATION, "done"],
     [buildRepointOperation("target"), "done"],
   ];
   const listRemainingConsumersAfterRuns = async (
@@ -178,11 +178,11 @@ describe("an ensemble whose data rolled back", () => {
     expect(
       await listRemainingConsumersAfterRuns(undefined, ...back, [buildRepointOperation("source")]),
     ).toEqual(["ck"]);
-    expect(await listRemainingConsumersAfterRuns(undefined, ...back, [FORWARD])).toEqual(["ck"]);
+    expect(await listRemainingConsumersAfterRuns(undefined, ...back, [MIGRATION])).toEqual(["ck"]);
     expect(
       await listRemainingConsumersAfterRuns(undefined, ...back, [buildRepointOperation("source"), "done"]),
     ).toEqual([]);
-    expect(await listRemainingConsumersAfterRuns(undefined, ...back, [FORWARD, "done"])).toEqual([]);
+    expect(await listRemainingConsumersAfterRuns(undefined, ...back, [MIGRATION, "done"])).toEqual([]);
   });
 
   test("is not in use if it is the rollback's destination, or if both ensembles keep serving", async () => {

@@ -5,7 +5,7 @@ import { collectSecrets, concealSecrets } from "../../../core/report/conceal";
 import { groupRunsByReport } from "../../../core/report/run-groups";
 import { buildReport } from "../../../core/report/model";
 import { renderReportPage } from "../../../core/report/page/report-page";
-import { context, forward, repointed, buildSampleRun, review, undone } from "./sample";
+import { context, migrated, repointed, buildSampleRun, review, undone } from "./sample";
 import { hostsSchema } from "../../../core/arguments/hosts";
 
 const buildEmptyRun = (operation: Operation, at: string) =>
@@ -17,12 +17,12 @@ test("a move with its repointings is one report; so is a destroy", () => {
     consumer,
     to,
   });
-  const [forward, back] = [createMoveOperation("target"), createMoveOperation("source")];
+  const [migration, back] = [createMoveOperation("target"), createMoveOperation("source")];
   const expected = [
-    [forward, buildRepointOperation("a", "target"), buildRepointOperation("b", "target")],
+    [migration, buildRepointOperation("a", "target"), buildRepointOperation("b", "target")],
     [back, buildRepointOperation("a", "source")],
     [back],
-    [forward],
+    [migration],
     [{ kind: "finalize" } as const],
   ];
   const groups = groupRunsByReport(
@@ -32,7 +32,7 @@ test("a move with its repointings is one report; so is a destroy", () => {
 });
 
 test("the write pause runs from the first fence to the last step of the last run", () => {
-  const report = buildReport([forward, repointed], [], context);
+  const report = buildReport([migrated, repointed], [], context);
   expect(report.writePause).toEqual({
     from: "2026-11-28T01:10:26.600Z",
     to: "2026-11-28T01:10:41.700Z",
@@ -42,17 +42,17 @@ test("the write pause runs from the first fence to the last step of the last run
 });
 
 test("undoing a finished move later reports the pause of the undo, not the time since the fence", () => {
-  const place = { run: forward.id, seq: forward.entries.length };
+  const place = { run: migrated.id, seq: migrated.entries.length };
   const entries = [
-    ...forward.entries,
+    ...migrated.entries,
     { ...place, at: "2026-11-28T03:00:00.000Z", event: "undoing", step: "stop" } as const,
     { ...place, at: "2026-11-28T03:00:09.000Z", event: "end", outcome: "undone" } as const,
   ];
-  expect(buildReport([{ ...forward, entries, outcome: "undone" }], [], context).writePause?.seconds).toBe(9);
+  expect(buildReport([{ ...migrated, entries, outcome: "undone" }], [], context).writePause?.seconds).toBe(9);
 });
 
 test("verifications, diffs and every step's own duration come from the journal", () => {
-  const report = buildReport([forward, repointed], [undone], context);
+  const report = buildReport([migrated, repointed], [undone], context);
   expect(report.outcome).toBe("done");
   expect(report.verifications.map(({ shows, compared }) => [shows, compared])).toEqual([
     ["ClickHouse's own work goes through", {}],
@@ -68,7 +68,7 @@ test("verifications, diffs and every step's own duration come from the journal",
 });
 
 test("the page writes what was compared in words, and a zxid as ZooKeeper's logs do", () => {
-  const page = renderReportPage(buildReport([forward, repointed], [undone], context));
+  const page = renderReportPage(buildReport([migrated, repointed], [undone], context));
   expect(page).toContain("<dt>exit code</dt>");
   expect(page).toContain(">0x100000bba<");
 });
@@ -107,9 +107,9 @@ describe("step numbers", () => {
   const planned = review.chapters.flatMap(({ rows }) => rows);
 
   const numberedPlan = planned.map(({ description }, index) => `${index + 1} ${description}`);
-  const [firstStage, ...laterStages] = forward.plan.stages as [Stage, ...Stage[]];
+  const [firstStage, ...laterStages] = migrated.plan.stages as [Stage, ...Stage[]];
   const otherStep = { ...firstStage.steps[0]!, id: "other", host: "other" };
-  const replaceStages = (...stages: Stage[]) => ({ ...forward, plan: { ...forward.plan, stages } });
+  const replaceStages = (...stages: Stage[]) => ({ ...migrated, plan: { ...migrated.plan, stages } });
 
   test("are those of the plan, where the same step on several hosts counts once, and only if done on all", () => {
     const move = replaceStages({ ...firstStage, steps: [...firstStage.steps, otherStep] }, ...laterStages);
@@ -135,7 +135,7 @@ describe("step numbers", () => {
         plan: { ...copy.plan, operation: { kind: "repoint", consumer, to: "target" } as const },
       };
     };
-    const runs = [forward, repointed, copyRepointing("first"), copyRepointing("clickhouse")];
+    const runs = [migrated, repointed, copyRepointing("first"), copyRepointing("clickhouse")];
     const report = buildReport(runs, [], { ...context, consumers: ["first", "clickhouse"] });
     const moveRows = review.chapters[0]!.rows.length;
     expect(report.runs.map(({ steps }) => steps[0]?.number)).toEqual([

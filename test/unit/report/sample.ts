@@ -64,7 +64,7 @@ export function buildSampleRun(
   return reconstructRuns(entries, ({ id }) => listSteps(whole).find((step) => step.id === id))[0]!;
 }
 
-export const forward = buildSampleRun(
+export const migrated = buildSampleRun(
   {
     title: "move zk-old1, zk-old2, zk-old3 to zk-new1, zk-new2, zk-new3",
     operation: createMoveOperation("target"),
@@ -200,7 +200,7 @@ export const repointed = buildSampleRun(
 
 /** A move whose compaction failed, with everything undone. */
 export const undone = buildSampleRun(
-  { title: forward.plan.title, operation: createMoveOperation("target") },
+  { title: migrated.plan.title, operation: createMoveOperation("target") },
   [
     {
       phase: "prepare",
@@ -247,19 +247,19 @@ export const context: ReportContext = {
 export const review: PlanReview = {
   ...context,
   refused: [],
-  title: forward.plan.title,
+  title: migrated.plan.title,
   summary: [
-    ["Move", forward.plan.title],
+    ["Move", migrated.plan.title],
     ["WRITES PAUSE", "about 14 s, from step 3 to step 13"],
     ["Rollback", "pulumi config set active source && pulumi up; or pulumi destroy"],
   ],
   installation: [],
-  chapters: [forward, repointed].map((run) => ({ title: run.plan.title, rows: toPlanRows(run.plan) })),
+  chapters: [migrated, repointed].map((run) => ({ title: run.plan.title, rows: toPlanRows(run.plan) })),
   pause: { from: 3, to: 13 },
   warnings: [
     "3.7.1 is past its end of life, and has known vulnerabilities (CVE-2024-23944): 3.8.4 or later is better",
   ],
-  diffs: buildReport([forward, repointed], [], context).diffs,
+  diffs: buildReport([migrated, repointed], [], context).diffs,
 };
 export const refusal: Problem = {
   code: "foreign-clients",

@@ -16,12 +16,12 @@ const pause: Stage = {
   steps: [fakeStep("pause", { host: "ops", description: "pause writers" })],
 };
 
-const FORWARD: Route = { to: "target", strategy: "snapshot" };
+const MIGRATION: Route = { to: "target", strategy: "snapshot" };
 
 function buildPlan(args: Partial<MoveArgs> = {}, facts: Partial<MoveFacts> = {}) {
   return planMove(
     {
-      route: FORWARD,
+      route: MIGRATION,
       from: source,
       to: target,
       consumerFence: [pause],
@@ -43,7 +43,7 @@ function buildPlan(args: Partial<MoveArgs> = {}, facts: Partial<MoveFacts> = {})
 
 const buildRollbackPlan = () =>
   buildPlan(
-    { route: { ...FORWARD, to: "source" }, from: target, to: source },
+    { route: { ...MIGRATION, to: "source" }, from: target, to: source },
     {
       donor: "zk-new1",
       donorDescription: "last zxid 0x200000007",
@@ -65,7 +65,7 @@ test("a live migration replicates to a closed target before the fence, and leave
     collapseSpaces(
       describeSteps(
         buildPlan({
-          route: { ...FORWARD, strategy: "live", forwards: false },
+          route: { ...MIGRATION, strategy: "live", forwards: false },
           consumerAddresses: ["10.0.0.9"],
         }),
       ),
@@ -83,7 +83,7 @@ test.each([
   ["3.4.6", source.servers, ["zk.awaitQuorum", "zk.verifyTree"]],
 ])("a rollback to %s checks session ids only if they can collide (%#)", (version, servers, kinds) => {
   const { stages } = buildPlan(
-    { route: { ...FORWARD, to: "source" }, from: target, to: source.withTraits({ version }) },
+    { route: { ...MIGRATION, to: "source" }, from: target, to: source.withTraits({ version }) },
     { donor: "zk-new1", reachableFrom: listServerNames(target), reachableTo: listServerNames({ servers }) },
   );
   const afterStart = stages.filter(({ phase }) => phase === "start").slice(1);
@@ -130,7 +130,7 @@ test("only a move by snapshot from a leader needs that server to still lead", ()
     listStepIds(plan).filter((id) => id.endsWith("leads"));
   expect(listChecks(buildPlan())).toEqual(["zk-old2 still leads"]);
   expect(listChecks(buildRollbackPlan())).toEqual([]);
-  expect(listChecks(buildPlan({ route: { ...FORWARD, strategy: "live", forwards: false } }))).toEqual([]);
+  expect(listChecks(buildPlan({ route: { ...MIGRATION, strategy: "live", forwards: false } }))).toEqual([]);
 });
 
 test("builds plans that are plain JSON, so that the journal can store them", () => {
