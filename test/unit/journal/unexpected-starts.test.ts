@@ -8,11 +8,15 @@ import {
   settleUnexpectedStarts,
 } from "../../../core/journal/unexpected-starts";
 import { FakeRuntime } from "../runtime";
+import { ensureMetaIsDown } from "../../../core/consumers/pegasus/steps/ensure-meta-is-down";
+import { launchRestart } from "../../../core/consumers/pegasus/restart-command";
+import { fakeMeta, fakeRunningMeta } from "../pegasus/fake-meta";
+import { createPegasusStepContext } from "../pegasus/step-context";
 
-const SERVER = { host: "ck1", consumer: "ck", since: "move-1" };
+const SERVER = { host: "pg-meta1", consumer: "pegasus", since: "move-1" };
 
 test("keeps each ensemble that the server used until its writes there are settled", async () => {
-  const runtime = new FakeRuntime(["ck1"]);
+  const runtime = new FakeRuntime(["pg-meta1"]);
   expect(await readUnexpectedStarts(runtime, SERVER)).toBeUndefined();
   await recordUnexpectedStart(runtime, SERVER, "left");
   await recordUnexpectedStart(runtime, SERVER, "joined");
@@ -30,7 +34,26 @@ test("keeps each ensemble that the server used until its writes there are settle
 });
 
 test("ignores a record from an earlier move", async () => {
-  const runtime = new FakeRuntime(["ck1"]);
+  const runtime = new FakeRuntime(["pg-meta1"]);
   await recordUnexpectedStart(runtime, SERVER, "left");
   expect(await readUnexpectedStarts(runtime, { ...SERVER, since: "move-2" })).toBeUndefined();
+});
+
+test("still reports the ensemble if the connection was lost while the server was being stopped", async () => {
+  const runtime = new FakeRuntime(["pg-meta1"]);
+  const host = runtime.host("pg-meta1");
+  fakeRunningMeta(host, "10.0.0.1:2181", () => "");
+  host.on(launchRestart, () => {
+    fakeMeta(host, { isRunning: false });
+    throw new Error("the connection is gone");
+  });
+  const metas = [{ name: host.name, port: 34601, names: [] }];
+  const context = createPegasusStepContext(runtime, ensureMetaIsDown.kind, {
+    params: { metas, comesBack: true, since: SERVER.since },
+  });
+  await expect(ensureMetaIsDown.handler.apply(context)).rejects.toThrow("the connection is gone");
+  expect(await ensureMetaIsDown.handler.observe(context)).toMatchObject({
+    done: true,
+    result: { ranOn: ["10.0.0.1:2181"] },
+  });
 });
