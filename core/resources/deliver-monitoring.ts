@@ -21,11 +21,10 @@ import { isManaged, getMigrationId } from "../migration/state/args";
 import type { MonitoringArguments } from "./monitoring-args";
 import { readMigrationEntries, withMigrationSession, withMigrationRuntime } from "../migration/session/open";
 import { findOtherOwner, formatPreviousOwnerMessage } from "../migration/session/owner";
-import { getRequestedRoute } from "../migration/state/route";
+import { requestsWholeEnsemble } from "../migration/state/route";
 import type { Caller } from "../migration/session/progress";
 import { withRuntime } from "../migration/session/runtime";
 import { discoverMigration } from "../migration/session/discover";
-import { movesWholeEnsemble } from "../engine/route";
 
 export function getMonitoringId({ migration }: MonitoringArguments): string {
   return `${getMigrationId(migration)}-monitoring`;
@@ -145,7 +144,7 @@ function getMonitoringRoles(
 ): Record<ActiveSide, Role> {
   if (active === "source") return { source: "serving", target: "idle" };
   return {
-    source: movesWholeEnsemble(getRequestedRoute(migration, active)) ? "stopped" : "serving",
+    source: requestsWholeEnsemble(migration) ? "stopped" : "serving",
     target: "serving",
   };
 }

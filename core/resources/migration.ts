@@ -21,7 +21,7 @@ import type { Caller } from "../migration/session/progress";
 import { createCaller } from "../migration/session/progress";
 import { addProgressLog } from "../migration/review/progress-log";
 import { withReport } from "../migration/review/report";
-import { withReviewedChoices, writeReviewedChoices } from "../migration/review/reviewed-choices";
+import { readReviewedChoices, writeReviewedChoices } from "../migration/review/reviewed-choices";
 import { formatPreviewRows, formatUpToDateRows } from "../migration/review/summary";
 import { concealSecrets } from "../report/conceal";
 import { toPortablePath } from "../host/local-path";
@@ -64,7 +64,10 @@ export const migrationLifecycle: Lifecycle = withSchemaCheck({
       const caller = createCaller(getSelfUrn(news), getSelfUrn(olds));
       const shown = isPreviewCheck(news)
         ? await previewMigration(args, caller)
-        : await previewMigration(await withReviewedChoices(args), caller, { runsCheckSteps: false });
+        : await previewMigration(args, caller, {
+            reviewed: await readReviewedChoices(args),
+            runsCheckSteps: false,
+          });
       if ("plan" in shown && shown.chosen) await writeReviewedChoices(args, shown.chosen);
       if ("isSettled" in shown) {
         const { takesOver, found } = shown;
@@ -173,7 +176,7 @@ async function runMove(written: WrittenMigration, inputs: Properties, by: Caller
     const args = await discoverMigration(written);
     const { value: moved, report } = await withReport(
       { args, progress: caller },
-      async () => moveData(await withReviewedChoices(args), args.active, caller),
+      async () => moveData(args, args.active, { ...caller, reviewed: await readReviewedChoices(args) }),
       // Skip the report while fenced consumers wait to be repointed, because the repointing writes it.
       ({ timeline }) => timeline.length > 0 && args.consumers.length > 0,
     );

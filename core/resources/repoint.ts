@@ -8,7 +8,7 @@ import { repointSchema } from "../migration/state/schema";
 import { repointOrRollBack } from "../migration/operations/move";
 import { createCaller } from "../migration/session/progress";
 import { addProgressLog } from "../migration/review/progress-log";
-import { withReviewedChoices } from "../migration/review/reviewed-choices";
+import { readReviewedChoices } from "../migration/review/reviewed-choices";
 import { withReport } from "../migration/review/report";
 import { formatFacts } from "../report/plan-text";
 import { reviewRepoint, readRepointStatus, toRepointRequest } from "../migration/operations/repoint";
@@ -48,8 +48,8 @@ export const repointLifecycle: Lifecycle = withSchemaCheck({
       if (read.args.migration.finalized) return await checkInputsAfterFinalize(read.args, olds, news);
       if (isSame && !(await hasDrifted(read.args))) return acceptInputs(news, { plan: olds["plan"] });
       const args = await discoverRepointArgs(read.args);
-      const migration = await withReviewedChoices(args.migration);
-      const { summary, steps, diffs } = await reviewRepoint({ ...args, migration });
+      const reviewed = await readReviewedChoices(args.migration);
+      const { summary, steps, diffs } = await reviewRepoint(args, reviewed);
       if (isPreviewCheck(news) && summary.length > 0)
         createCaller(getSelfUrn(news)).log(formatFacts(summary));
       return acceptInputs(news, { plan: fingerprintPlanParts({ steps, ...diffs }) });

@@ -32,7 +32,7 @@ export async function readConsumerDrift(
   // A consumer that was never repointed has no expected configuration.
   if (!history.findLastRepointing(consumer.name)) return NO_DRIFT;
   const edits = findLastEdits(
-    planRepointStages(migration, { consumer }, chooseRepointRoute(migration, history, to)),
+    planRepointStages(migration, { consumer }, chooseRepointRoute(migration, history, { to })),
   );
   const observations = await Promise.all(
     edits.map(async (step): Promise<{ changed?: string; unseen?: string }> => {

@@ -10,7 +10,6 @@ import { CannotUndo, UndoFailed } from "../../engine/undo";
 import { showProgress } from "../../engine/progress";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide, Move } from "../../engine/operation";
-import { movesWholeEnsemble } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import type { PhaseSpan } from "../../engine/timeline";
 import { formatTimeline, buildTimeline } from "../../engine/timeline";
@@ -43,7 +42,13 @@ import {
 } from "./move-recovery";
 import { summarizeFacts } from "../review/review";
 import { planRollback } from "../prepare/rollback";
-import { getRequestedRoute, hasStoppedSource, mayFallBack } from "../state/route";
+import {
+  type ReviewedChoices,
+  findMigrationRoute,
+  requestsWholeEnsemble,
+  hasStoppedSource,
+  mayFallBack,
+} from "../state/route";
 import { requireOutcomeVerified } from "./verification";
 import { isReplicationRefusal } from "./fallback";
 import {
@@ -66,14 +71,23 @@ export interface MoveResult {
   readonly history: History;
 }
 
+interface MoveOptions {
+  /** The choices of the move's preview. @default the move chooses by itself */
+  readonly reviewed?: ReviewedChoices;
+}
+
 /** Brings the data to `to`. The consumers stay fenced until their own resources repoint and release them. */
-export async function moveData(args: MigrationArgs, to: ActiveSide, caller: Caller): Promise<MoveResult> {
+export async function moveData(
+  args: MigrationArgs,
+  to: ActiveSide,
+  { reviewed, ...caller }: Caller & MoveOptions,
+): Promise<MoveResult> {
   return withMigrationSession(args, caller, async (session) => {
     const history = readHistory(await session.runs());
     await checkMigration({ runtime: session.runtime, args, history });
     await session.own("migration");
     if (history.active === "target") await saveDiscoveryAfterReplacement(session.runtime, args);
-    const moved = await activateSide(session, { ...args, active: to });
+    const moved = await activateSide(session, { ...args, active: to }, { reviewed });
     // Maintenance is postponed while fenced consumers are waiting to be repointed.
     if (moved.timeline.length === 0 || args.consumers.length === 0) await runMaintenance(session, args);
     await requireOutcomeVerified(session, args);
@@ -163,20 +177,20 @@ export async function runPlanIfDue(
 async function activateSide(
   session: Session,
   args: MigrationArgs,
-  goal: Pick<Goal, "destroys"> = {},
+  { reviewed, ...goal }: MoveOptions & Pick<Goal, "destroys">,
 ): Promise<MoveResult> {
   const actions = decideNextActions(readHistory(await session.runs()), { ...toGoal(args), ...goal });
   if (actions.length > 0) await runPlanIfDue(session, args, planDeferred);
   let last: Run | undefined;
   try {
-    for (const action of actions) last = await runAction(session, args, action);
+    for (const action of actions) last = await runAction(session, args, { ...action, reviewed });
   } catch (error) {
     dropCachedDiscovery(session.runtime.migration);
     if (!(error instanceof CannotUndo)) throw error;
     // The undo was refused, and the journal now shows the move as past its point of no return. Decide again: the new
     // actions finish that move and then copy the data back.
     session.progress.log(error.message);
-    return activateSide(session, args, goal);
+    return activateSide(session, args, { ...goal, reviewed });
   }
   const timeline = last && last.plan.operation.kind === "move" ? buildTimeline(last) : [];
   if (timeline.length > 0) showProgress(session.progress, formatTimeline(timeline));
@@ -185,7 +199,11 @@ async function activateSide(
 }
 
 /** @returns the run that was executed, or undefined after an undo */
-async function runAction(session: Session, args: MigrationArgs, action: Action): Promise<Run | undefined> {
+async function runAction(
+  session: Session,
+  args: MigrationArgs,
+  action: Action & MoveOptions,
+): Promise<Run | undefined> {
   switch (action.kind) {
     case "resume":
       // Check outside `withMoveRecovery`, which would treat the refusal as a failed step.
@@ -198,7 +216,7 @@ async function runAction(session: Session, args: MigrationArgs, action: Action):
       await undoPendingMove(session, args, action.run);
       return undefined;
     case "move":
-      return runMove(session, args, action.to);
+      return runMove(session, args, action);
     case "finalize":
       return runFinalize(session, args);
   }
@@ -207,10 +225,14 @@ async function runAction(session: Session, args: MigrationArgs, action: Action):
 async function runFinalize(session: Session, args: MigrationArgs): Promise<Run> {
   const history = readHistory(await session.runs());
   await checkBeforeFinalize({ runtime: session.runtime, args, history });
-  return session.run(planFinalize(args, history));
+  return session.run(planFinalize(args, findMigrationRoute(history)));
 }
 
-async function runMove(session: Session, args: MigrationArgs, to: ActiveSide): Promise<Run | undefined> {
+async function runMove(
+  session: Session,
+  args: MigrationArgs,
+  { to, reviewed }: MoveOptions & { readonly to: ActiveSide },
+): Promise<Run | undefined> {
   const { runtime, progress } = session;
   const history = readHistory(await session.runs());
   const how = await chooseMoveMethod(history, to, () => isTargetUnused({ runtime, args, history }));
@@ -228,26 +250,29 @@ async function runMove(session: Session, args: MigrationArgs, to: ActiveSide): P
       return standby ? session.continueStandby(standby, plan) : session.run(plan);
     });
   if (to === "target") {
-    const planned = await planMoveToTarget(context);
+    const planned = await planMoveToTarget(context, reviewed);
     await saveMigrationDiscovery(runtime, args);
     return runPlan(planned);
   }
-  const { plan, route } = await planRollback(context);
+  const { plan, route } = await planRollback(context, { reviewed });
   if (standby && route.strategy !== "live") {
     await undoPendingMove(session, args, standby);
-    return runMove(session, args, to);
+    return runMove(session, args, { to, reviewed });
   }
   try {
     return await runPlan(plan);
   } catch (error) {
-    if (!isReplicationRefusal(error) || !(standby || mayFallBack(args, route))) throw error;
+    if (!isReplicationRefusal(error) || !(standby || mayFallBack(args, route, reviewed))) throw error;
     progress.log(getErrorText((error as Error).cause));
     if (standby) {
       progress.log("the standby is out of date: copying the data again");
-      return runMove(session, args, to);
+      return runMove(session, args, { to, reviewed });
     }
     progress.log("live replication is not possible: rolling back by snapshot instead");
-    const again = await planRollback({ runtime, args, history: readHistory(await session.runs()) }, false);
+    const again = await planRollback(
+      { runtime, args, history: readHistory(await session.runs()) },
+      { allowsLive: false },
+    );
     return runPlan(again.plan);
   }
 }
@@ -264,7 +289,7 @@ async function repointConsumersStartedWhileFenced(
 ): Promise<MigrationContext> {
   const { args, history } = context;
   // Nothing to finish after a whole-ensemble move: the abandoned side does not serve, so no consumer can write there.
-  if (movesWholeEnsemble(getRequestedRoute(args, to))) return context;
+  if (requestsWholeEnsemble(args)) return context;
   const migration = { ...args, active: history.active };
   let repointed = false;
   for (const consumer of args.consumers) {
@@ -278,8 +303,8 @@ async function repointConsumersStartedWhileFenced(
   return repointed ? { ...context, history: readHistory(await session.runs()) } : context;
 }
 
-async function planMoveToTarget(context: MigrationContext): Promise<Plan> {
-  const { plan, problems, route, ...facts } = await prepareMigration(context, "move");
+async function planMoveToTarget(context: MigrationContext, reviewed?: ReviewedChoices): Promise<Plan> {
+  const { plan, problems, route, ...facts } = await prepareMigration(context, "move", reviewed);
   if (!plan) throw new Refusal(problems);
   return { ...plan, found: summarizeFacts(context.args, facts, route) };
 }

@@ -35,9 +35,8 @@ import { toGoal } from "../session/goal";
 import type { MigrationArgs } from "../state/args";
 import { reviewFinalize } from "../prepare/finalize";
 import { reviewMigration } from "../review/review";
-import type { ReviewedChoices } from "../review/reviewed-choices";
 import { planRollback } from "../prepare/rollback";
-import { isAutoStrategy } from "../state/route";
+import { type ReviewedChoices, findMigrationRoute, isAutoStrategy } from "../state/route";
 import { observeServers, formatStatusRows } from "./status";
 import { planDeferred } from "../prepare/deferred";
 import { planMaintenance } from "../prepare/maintenance";
@@ -57,6 +56,8 @@ export type Preview =
 interface PreviewOptions {
   /** False if `up` follows at once, which runs the plan's check steps itself. @default true */
   readonly runsCheckSteps?: boolean;
+  /** The choices that an earlier preview has made. @default none */
+  readonly reviewed?: ReviewedChoices;
 }
 
 type PreviewContext = MigrationContext & PreviewOptions;
@@ -104,7 +105,10 @@ async function previewActions(
     case "undo":
       return previewUndo(first.run, args, formatNextAction(then, args));
     case "finalize": {
-      const { problems, leftToUp } = await runCheckSteps(context, planFinalize(args, history));
+      const { problems, leftToUp } = await runCheckSteps(
+        context,
+        planFinalize(args, findMigrationRoute(history)),
+      );
       if (problems.length > 0) return { problems };
       const { summary, steps } = await reviewFinalize(context);
       return buildStepsPreview(summary, steps, formatSkippedChecks(leftToUp));
@@ -174,7 +178,7 @@ async function appendStandbyRows(context: PreviewContext, preview: Preview): Pro
 async function previewMoveToTarget(context: PreviewContext, progress: Caller): Promise<Preview> {
   const { runtime, args } = context;
   await tryHostPrerequisites(runtime);
-  const prepared = await prepareMigration(context, "preview");
+  const prepared = await prepareMigration(context, "preview", context.reviewed);
   const { route, forwarding, consumers, plan } = prepared;
   const install = await reviewEnsemble(args.target);
   const writePlanPageWithProblems = async (problems: readonly Problem[]) => {
@@ -190,15 +194,12 @@ async function previewMoveToTarget(context: PreviewContext, progress: Caller): P
   });
   if (problems.length > 0) return writePlanPageWithProblems(problems);
   const { review, brief } = reviewMigration(planned, inspection);
-  const chosen = {
-    reviewed: isAutoStrategy(args) ? route.strategy : undefined,
-    reviewedForwarding: forwarding,
-  };
+  const chosen = { strategy: isAutoStrategy(args) ? route.strategy : undefined, forwarding };
   return {
     plan: review,
     chosen,
     ...(await writePlanPage(
-      { args: { ...args, ...chosen }, route, install, plan, review, brief, consumers, leftToUp },
+      { args, chosen, route, install, plan, review, brief, consumers, leftToUp },
       progress,
     )),
   };
@@ -206,17 +207,18 @@ async function previewMoveToTarget(context: PreviewContext, progress: Caller): P
 
 async function previewRollback(context: PreviewContext, progress: Caller): Promise<Preview> {
   const { args } = context;
-  const { plan, route, consumers, forwarding } = await planRollback(context);
+  const { plan, route, consumers, forwarding } = await planRollback(context, { reviewed: context.reviewed });
   const { standby } = context.history;
   if (standby && route.strategy !== "live")
     return previewUndo(standby, args, formatNextAction({ kind: "move", to: "source" }, args));
-  const chosen = { reviewedForwarding: forwarding };
+  const chosen = { forwarding };
+  const migrationRoute = findMigrationRoute(context.history);
   const { problems, leftToUp } = await runCheckSteps(context, plan);
   if (problems.length > 0) return { problems };
   return {
     plan: { moves: plan.title, steps: describeSteps(plan) },
     chosen,
-    ...(await writePlanPage({ args: { ...args, ...chosen }, route, plan, consumers, leftToUp }, progress)),
+    ...(await writePlanPage({ args, chosen, route, migrationRoute, plan, consumers, leftToUp }, progress)),
   };
 }
 

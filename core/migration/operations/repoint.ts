@@ -34,6 +34,7 @@ import type { Drift } from "./consumer-drift";
 import { NO_DRIFT, readConsumerDrift } from "./consumer-drift";
 import type { RepointRequest } from "../prepare/repoint";
 import { planRepoint } from "../prepare/repoint";
+import type { ReviewedChoices } from "../state/route";
 
 export interface RepointResult {
   readonly timeline: readonly PhaseSpan[];
@@ -53,8 +54,8 @@ export interface RepointReview {
   readonly summary: readonly Row[];
 }
 
-export async function reviewRepoint(args: RepointArgs): Promise<RepointReview> {
-  const request = toRepointRequest(args);
+export async function reviewRepoint(args: RepointArgs, reviewed?: ReviewedChoices): Promise<RepointReview> {
+  const request = { ...toRepointRequest(args), reviewed };
   return withMigrationRuntime(request.migration, async (runtime) => {
     const { history, act: action, drift } = await readRepointState(runtime, request);
     const isRepair = drift.changed.length > 0;

@@ -210,14 +210,13 @@ async function beginStandby(session: Session, args: MigrationArgs, state: Standb
 }
 
 /** Runs the checks of a preview, so that the standby refuses now what `pulumi up` would refuse on the night. */
-async function planLiveMigration(asked: MigrationContext, progress: Progress): Promise<Plan> {
-  const { runtime, history } = asked;
-  if (getRequestedRoute(asked.args, "target").strategy !== "live")
-    throw new Refusal([notLiveProblem("target")]);
-  const args = { ...asked.args, reviewed: "live" };
-  const preview = await previewMigration(args, { ...progress, urns: [] });
+async function planLiveMigration(context: MigrationContext, progress: Progress): Promise<Plan> {
+  const { runtime, args } = context;
+  if (getRequestedRoute(args, "target").strategy !== "live") throw new Refusal([notLiveProblem("target")]);
+  const reviewed = { strategy: "live" };
+  const preview = await previewMigration(args, { ...progress, urns: [] }, { reviewed });
   if ("problems" in preview) throw new Refusal(preview.problems);
-  const { plan, problems } = await prepareMigration({ runtime, args, history }, "standby");
+  const { plan, problems } = await prepareMigration(context, "standby", reviewed);
   if (!plan) throw new Refusal(problems);
   const announced = ["Warning", ...(restartFollower.isIn(plan) ? ["Rehearsal"] : [])];
   for (const [label, text] of "summary" in preview ? preview.summary : [])

@@ -2,7 +2,7 @@
  * Plans finalizing, which gives up the rollback: verifies that the target is active and healthy, keeps the old servers
  * disabled, removes their data if requested, and marks the target's hosts.
  */
-import { movesWholeEnsemble } from "../../engine/route";
+import { type Route, movesWholeEnsemble } from "../../engine/route";
 import { BEST_EFFORT, type Plan, type Stage } from "../../engine/step";
 import { toEnsemble } from "../../zookeeper/server/build-ensemble";
 import { cleanSourceStep } from "../../zookeeper/steps/finalize/clean-source";
@@ -11,14 +11,10 @@ import { markFinalizedStep } from "../../zookeeper/steps/finalize/mark-finalized
 import { removeForwardingStep } from "../../zookeeper/steps/forwarding/steps";
 import { awaitQuorumStep } from "../../zookeeper/steps/service/await-quorum";
 import type { MigrationArgs } from "../state/args";
-import type { History } from "../state/history";
-import { findMigrationRoute, getRequestedRoute, hasStoppedSource } from "../state/route";
 
-/** @param history absent for an offline plan */
-export function planFinalize(args: MigrationArgs, history?: History): Plan {
-  const isStopped =
-    movesWholeEnsemble(getRequestedRoute(args, "target")) && (!history || hasStoppedSource(history));
-  const route = history ? findMigrationRoute(history) : getRequestedRoute(args, "target");
+/** @param route the recorded route of the migration */
+export function planFinalize(args: MigrationArgs, route: Route | undefined): Plan {
+  const isStopped = route !== undefined && movesWholeEnsemble(route);
   const target = toEnsemble("target", args.target);
   const source = toEnsemble("source", args.source);
   const first = target.servers[0];

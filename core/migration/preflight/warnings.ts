@@ -2,7 +2,7 @@
  * The warnings of a move's preview, by route. A warning in the arrays must not contain a value that keeps changing,
  * because `up` compares its plan with the reviewed one.
  */
-import { movesWholeEnsemble, type Route } from "../../engine/route";
+import { movesWholeEnsemble } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import { hasExpiringZnodes } from "../../zookeeper/protocol/files/tree-summary";
 import { listServersWithExpiryMode } from "../../zookeeper/server/expiry";
@@ -21,7 +21,7 @@ import {
   restartFollower,
 } from "../../zookeeper/steps/rehearsal/restart-follower";
 import { isManaged, type MigrationArgs } from "../state/args";
-import { mayFallBack, type RouteChoice } from "../state/route";
+import { type ReviewedChoices, mayFallBack, type RouteChoice } from "../state/route";
 import { findReplicationBlocker } from "./check-live";
 import { warnOfConfigManagement } from "./config-management";
 import type { ObservedMigration } from "./facts";
@@ -84,11 +84,15 @@ export async function collectDataWarnings(move: ObservedMigration): Promise<stri
 }
 
 /** Returns the warnings that follow from the route and plan of a migration or rollback. Pure. */
-export function collectPlanWarnings(args: MigrationArgs, route: Route, plan: Plan): string[] {
+export function collectPlanWarnings(
+  args: MigrationArgs,
+  { route, plan }: Pick<PlannedMigration, "route" | "plan">,
+  chosen?: ReviewedChoices,
+): string[] {
   return [
     ...warnOfLongFreeze(plan),
-    ...(args.reviewedForwarding?.warnings ?? []),
-    ...(mayFallBack(args, route) ? [FALLBACK_WARNING] : []),
+    ...(chosen?.forwarding?.warnings ?? []),
+    ...(mayFallBack(args, route, chosen) ? [FALLBACK_WARNING] : []),
     ...(keepSessions.findParams(plan)?.lingers ? [formatDeadSessionsWarning("the cutover")] : []),
   ];
 }

@@ -12,9 +12,8 @@
 import type { Problem } from "../../engine/errors";
 import type { Route } from "../../engine/route";
 import { checkForeignClients } from "../preflight/clients";
-import type { ForwardingChoice } from "../state/args";
 import type { MigrationContext } from "../state/context";
-import { chooseRollbackRoute, withoutForwarding } from "../state/route";
+import { type ForwardingChoice, chooseRollbackRoute, withoutForwarding } from "../state/route";
 import type { ObservedMigration } from "../preflight/facts";
 import { checkMigrationForwarding, checkRollbackForwarding } from "../preflight/migration-checks";
 
@@ -30,11 +29,11 @@ export interface ForwardingDecision {
 export async function chooseMigrationForwarding(
   move: ObservedMigration,
   wanted: Route,
+  reviewed: ForwardingChoice | undefined,
 ): Promise<ForwardingDecision> {
   const { args, standby, clients } = move;
   if (!wanted.forwards) return { route: wanted, problems: [] };
   const isRequired = args.forwardClientPort === true;
-  const reviewed = args.reviewedForwarding;
   if (reviewed && !reviewed.forwards && !isRequired) return applyChoice(wanted, reviewed);
   // A standby's choice stands, because it may rest on the ACLs in a snapshot, which is not read again.
   if (standby && !standby.plan.route?.forwards)
@@ -57,9 +56,10 @@ export async function chooseMigrationForwarding(
 export async function chooseRollbackForwarding(
   context: MigrationContext,
   wanted: Route,
+  reviewed: ForwardingChoice | undefined,
 ): Promise<ForwardingDecision> {
   if (!wanted.forwards) return { route: wanted, problems: [] };
-  if (context.args.reviewedForwarding) return applyChoice(wanted, context.args.reviewedForwarding);
+  if (reviewed) return applyChoice(wanted, reviewed);
   const problems = await checkRollbackForwarding(context);
   const warnings = formatWarnings("the new addresses are not forwarded", problems);
   return applyChoice(wanted, { forwards: problems.length === 0, warnings });

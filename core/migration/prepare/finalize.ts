@@ -3,7 +3,7 @@ import { ifReachable, type Problem } from "../../engine/errors";
 import { describeSteps } from "../../engine/plan-text";
 import { formatStrayWrites, readWritesSinceAbandoned } from "../preflight/abandoned-writes";
 import type { MigrationContext } from "../state/context";
-import { hasStoppedSource } from "../state/route";
+import { findMigrationRoute, hasStoppedSource } from "../state/route";
 import { listSourceData } from "../../zookeeper/steps/finalize/clean-source";
 import type { Row } from "../../report/model";
 import { checkNoForwardedClients, listForwardedClients } from "../preflight/forwarding";
@@ -27,7 +27,7 @@ export async function reviewFinalize(
       ...(hasStoppedSource(context.history) ? [["Warning", OCCASIONAL_CLIENTS_WARNING] as const] : []),
     ],
     steps: describeSteps(
-      planFinalize(context.args, context.history),
+      planFinalize(context.args, findMigrationRoute(context.history)),
       "-- from here on there is no rollback --",
     ),
   };

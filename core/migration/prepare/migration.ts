@@ -16,7 +16,7 @@ import { findFencedConsumers } from "../state/context";
 import { applyObservedTraits } from "../state/sides";
 import type { MigrationFacts, ObservedMigration } from "../preflight/facts";
 import type { RouteChoice } from "../state/route";
-import { getRequestedRoute, chooseRoute } from "../state/route";
+import { type ReviewedChoices, getRequestedRoute, chooseRoute } from "../state/route";
 import { chooseMigrationForwarding, type ForwardingDecision } from "./choose-forwarding";
 import { isRehearsed } from "../plan/rehearsal";
 import { planMigration } from "../plan/migration";
@@ -47,13 +47,14 @@ export interface Inspection {
 export async function prepareMigration(
   context: MigrationContext,
   purpose: "preview" | "move" | "standby",
+  reviewed: ReviewedChoices = {},
 ): Promise<PreparedMigration> {
   const { args } = context;
   const route = getRequestedRoute(args, "target");
   const facts = await observeMigrationFacts(context, route);
   const requested = { ...context, ...facts, route, isPreview: purpose === "preview" };
   const ofRequested = await checkRequestedRoute(requested);
-  const chosen = { ...requested, ...(await chooseMigrationRoute(requested)) };
+  const chosen = { ...requested, ...(await chooseMigrationRoute(requested, reviewed)) };
   const problems = [...ofRequested, ...(await checkChosenRoute(chosen)), ...chosen.problems];
   if (problems.length > 0) return { ...chosen, problems };
 
@@ -133,10 +134,15 @@ async function observeConsumersWhenHealthy(
 }
 
 /** Resolves `auto` in the strategy and then in the forwarding, which only a live move can have. */
-async function chooseMigrationRoute(requested: ObservedMigration): Promise<RouteChoice & ForwardingDecision> {
-  const args = requested.standby ? { ...requested.args, reviewed: "live" } : requested.args;
-  const { route, instead } = await chooseRoute(args, () => checkLiveSupport(requested));
-  const decision = await chooseMigrationForwarding(requested, route);
+async function chooseMigrationRoute(
+  requested: ObservedMigration,
+  reviewed: ReviewedChoices,
+): Promise<RouteChoice & ForwardingDecision> {
+  const strategy = requested.standby ? "live" : reviewed.strategy;
+  const { route, instead } = await chooseRoute(requested.args, { strategy }, () =>
+    checkLiveSupport(requested),
+  );
+  const decision = await chooseMigrationForwarding(requested, route, reviewed.forwarding);
   // The repointings must learn that a move by snapshot does not forward, although the arguments ask for it.
   const isDropped = requested.route.forwards && !route.forwards;
   return { ...decision, instead, ...(isDropped && { forwarding: { forwards: false, warnings: [] } }) };

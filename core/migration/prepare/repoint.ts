@@ -9,7 +9,7 @@ import { attachArgumentFingerprint } from "../plan/choices";
 import type { MigrationArgs } from "../state/args";
 import type { History } from "../state/history";
 import { planRepointStages } from "../plan/consumer-stages";
-import { checkRouteAfterMove, chooseRepointRoute } from "../state/route";
+import { type ReviewedChoices, checkRouteAfterMove, chooseRepointRoute } from "../state/route";
 import { insertVerifyStages } from "../plan/verify";
 import type { Consumer } from "../../consumers/drivers";
 import { checkConsumer, buildConsumerMove, observeConsumer } from "../state/consumers";
@@ -20,17 +20,19 @@ export interface RepointRequest {
   readonly to: ActiveSide;
   /** Asks only for the correction of these hosts, for a consumer that is already repointed. */
   readonly staleHosts?: readonly string[];
+  /** The choices of the move's preview, which apply until the move is recorded. */
+  readonly reviewed?: ReviewedChoices;
 }
 
 export async function planRepoint(
   runtime: RuntimeContext,
-  { consumer, migration, to, staleHosts }: RepointRequest,
+  { consumer, migration, to, staleHosts, reviewed }: RepointRequest,
   history: History,
 ): Promise<{ plan: Plan; observed: ConsumerState }> {
   const operation: Repointing = { kind: "repoint", consumer: consumer.name, to };
   const context = { runtime, args: migration, history };
   const observed = { ...(await observeConsumer(context, consumer, operation)), staleHosts };
-  const route = chooseRepointRoute(migration, history, to);
+  const route = chooseRepointRoute(migration, history, { to, reviewed });
   const problems = [
     ...checkConsumer(buildConsumerMove(migration, observed, route), false),
     ...(history.awaitsRepointing(consumer.name) ? checkRouteAfterMove(migration, history, to) : []),

@@ -6,8 +6,14 @@ import type { Plan } from "../../engine/step";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { observeConsumers } from "../state/consumers";
 import type { MigrationContext } from "../state/context";
-import { toSnapshotRoute, checkRollbackRoute, findMigrationRoute, chooseRollbackRoute } from "../state/route";
-import type { ForwardingChoice } from "../state/args";
+import {
+  type ForwardingChoice,
+  type ReviewedChoices,
+  toSnapshotRoute,
+  checkRollbackRoute,
+  findMigrationRoute,
+  chooseRollbackRoute,
+} from "../state/route";
 import { chooseRollbackForwarding } from "./choose-forwarding";
 import { addConsumerFence } from "../plan/consumer-stages";
 import { movesWholeEnsemble } from "../../engine/route";
@@ -17,12 +23,15 @@ import { observePartialRollback, observeWholeEnsembleRollback } from "./observe-
 
 /**
  * With a standby, a live plan has only the rest of the rollback. For any other plan, the standby must be undone first.
- * @param allowsLive false after a live rollback has failed
+ * @param options.allowsLive false after a live rollback has failed
  * @throws Refusal with every problem
  */
 export async function planRollback(
   context: MigrationContext,
-  allowsLive = true,
+  {
+    reviewed,
+    allowsLive = true,
+  }: { readonly reviewed?: ReviewedChoices; readonly allowsLive?: boolean } = {},
 ): Promise<{ plan: Plan; route: Route; consumers: ConsumerState[]; forwarding?: ForwardingChoice }> {
   const { runtime, args, history } = context;
   const migrationRoute = findMigrationRoute(history);
@@ -42,6 +51,7 @@ export async function planRollback(
     await chooseRollbackForwarding(
       context,
       allowsLive && rollback.canReplicate ? wanted : toSnapshotRoute(wanted),
+      reviewed?.forwarding,
     );
   const problems = [...rollback.problems, ...(await checkChosenRollback({ ...context, route, consumers }))];
   if (problems.length > 0) throw new Refusal(problems);

@@ -30,10 +30,14 @@ import type { EnsembleReview } from "./ensemble-review";
 import type { Route } from "../../engine/route";
 import { collectMigrationSecrets } from "../session/secrets";
 import { collectEnsembleWarnings } from "../preflight/ensemble-warnings";
+import type { ReviewedChoices } from "../state/route";
 
 export interface PlanToShow {
   readonly args: MigrationArgs;
   readonly route: Route;
+  /** For a rollback, the route of the migration that it reverses. */
+  readonly migrationRoute?: Route;
+  readonly chosen?: ReviewedChoices;
   /** Absent when the plan is refused. */
   readonly plan?: Plan;
   /** The installation's review. Present only for a move to the target. */
@@ -69,6 +73,8 @@ function buildPlanReview({
   install,
   args,
   route,
+  migrationRoute,
+  chosen,
   plan,
   review,
   brief,
@@ -90,9 +96,11 @@ function buildPlanReview({
   return {
     migration: getMigrationId(args),
     title: plan?.title ?? `move to the ${args.active}`,
-    summary: plan ? buildSummary({ args, route, plan, review, brief, consumers, leftToUp }, chapters) : [],
+    summary: plan
+      ? buildSummary({ args, route, chosen, plan, review, brief, consumers, leftToUp }, chapters)
+      : [],
     facts: [
-      ...formatMigrationFacts(args, route),
+      ...formatMigrationFacts(args, route, migrationRoute),
       ...formatReviewDetails(review),
       ...moves.flatMap(formatConsumerFindings),
     ],

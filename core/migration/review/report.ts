@@ -89,7 +89,10 @@ function buildLatestMoveReport(args: MigrationArgs, runs: readonly Run[], error:
   const route = findMoveRun(moveRuns).plan.route ?? migrationRoute ?? getRequestedRoute(args, "target");
   const report = buildReport(moveRuns, runs.slice(0, runs.length - moveRuns.length), {
     migration: getMigrationId(args),
-    facts: [...formatMigrationFacts(args, route), ["versions", formatProviderAndNodeVersions()]],
+    facts: [
+      ...formatMigrationFacts(args, route, migrationRoute),
+      ["versions", formatProviderAndNodeVersions()],
+    ],
     accepted: listAcceptedRisks(args, route),
     onCall: formatOnCallRows(args),
     consumers: args.consumers.map(({ name }) => name),

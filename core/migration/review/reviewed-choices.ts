@@ -9,24 +9,23 @@ import { z } from "zod";
 import { MigrationError } from "../../engine/errors";
 import { getMigrationId, type MigrationArgs } from "../state/args";
 import { resolveReportsDirectory } from "./report-files";
+import type { ReviewedChoices } from "../state/route";
 
-export type ReviewedChoices = Pick<MigrationArgs, "reviewed" | "reviewedForwarding">;
-
-const fileSchema = z.object({
+const fileSchema = z.strictObject({
   active: z.string(),
-  reviewed: z.string().optional(),
-  reviewedForwarding: z.object({ forwards: z.boolean(), warnings: z.array(z.string()) }).optional(),
+  strategy: z.string().optional(),
+  forwarding: z.object({ forwards: z.boolean(), warnings: z.array(z.string()) }).optional(),
 });
 
-/** Adds the choices of the last preview to the arguments, if that preview was of a move to the same side. */
-export async function withReviewedChoices(args: MigrationArgs): Promise<MigrationArgs> {
+/** Returns the choices of the last preview, if that preview was of a move to the same side. */
+export async function readReviewedChoices(args: MigrationArgs): Promise<ReviewedChoices> {
   try {
     const { active, ...choices } = fileSchema.parse(JSON.parse(await readFile(getChoicesPath(args), "utf8")));
-    return active === args.active ? { ...args, ...choices } : args;
+    return active === args.active ? choices : {};
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     // A rollback may be urgent, so it is not refused for this.
-    if (code === "ENOENT" || code === "ENOTDIR" || args.active === "source") return args;
+    if (code === "ENOENT" || code === "ENOTDIR" || args.active === "source") return {};
     throw createUnusableFileError(args, code ? (error as Error).message : "other content");
   }
 }
@@ -35,8 +34,7 @@ export async function withReviewedChoices(args: MigrationArgs): Promise<Migratio
 export async function writeReviewedChoices(args: MigrationArgs, choices: ReviewedChoices): Promise<void> {
   const path = getChoicesPath(args);
   // A failed deletion is harmless, because the next preview chooses again.
-  if (!choices.reviewed && !choices.reviewedForwarding)
-    return rm(path, { force: true }).catch(() => undefined);
+  if (!choices.strategy && !choices.forwarding) return rm(path, { force: true }).catch(() => undefined);
   try {
     await mkdir(resolveReportsDirectory(args.reports), { recursive: true });
     await writeFile(path, JSON.stringify({ active: args.active, ...choices }), { mode: 0o600 });

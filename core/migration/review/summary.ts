@@ -20,10 +20,12 @@ import type { ReviewBrief, Review } from "./review";
 import type { Route } from "../../engine/route";
 import { formatSkippedChecks } from "../session/preview-checks";
 import { collectPlanWarnings } from "../preflight/warnings";
+import type { ReviewedChoices } from "../state/route";
 
 export interface SummaryInput {
   readonly args: MigrationArgs;
   readonly route: Route;
+  readonly chosen?: ReviewedChoices;
   readonly plan: Plan;
   readonly consumers: readonly ConsumerState[];
   /** What was observed on the hosts. Present only for a move to the target. */
@@ -50,7 +52,7 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
   const pauseLimit = describePauseLimit(args, plan);
   const warnings = [
     ...(review?.warnings ?? []),
-    ...collectPlanWarnings(args, route, plan),
+    ...collectPlanWarnings(args, { route, plan }, reviewed.chosen),
     ...(brief?.dataWarnings ?? []),
   ];
   const facts: Row[] = [

@@ -5,7 +5,7 @@
  */
 import { readEnsembleDrift, ensureEnsemble } from "../../../core/migration/operations/install";
 import type { MigrationArgs } from "../../../core/migration/state/args";
-import { repointOrRollBack } from "../../../core/migration/operations/move";
+import { moveData, repointOrRollBack } from "../../../core/migration/operations/move";
 import { previewMigration } from "../../../core/migration/operations/preview";
 import { runStandby } from "../../../core/migration/operations/standby";
 import { formatProblem } from "../../../core/engine/errors";
@@ -103,7 +103,9 @@ async function crashWithTargetOpen(args: MigrationArgs): Promise<void> {
 describe("a target that clients have written to is not undone", () => {
   test("strategy auto does not fall back to a snapshot after a live move was reviewed", async () => {
     const result = await withFailingFirewallTools(scene.lab.host("zk-new2"), () =>
-      scene.migrate({ ...buildClickHouseMigrationArgs(), reviewed: "live" }),
+      captureRun((log) =>
+        moveData(buildClickHouseMigrationArgs(), "target", { log, reviewed: { strategy: "live" } }),
+      ),
     );
     expect(result.failed).toMatch(/zk-new2.*use strategy snapshot.*the source serves again, untouched/s);
     expect(result.output).not.toContain("freeze the");

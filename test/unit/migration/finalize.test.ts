@@ -26,6 +26,7 @@ import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
 import { buildFakeRun } from "../engine/fake-execution";
 import { EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { planFinalize } from "../../../core/migration/plan/finalize";
+import { findMigrationRoute } from "../../../core/migration/state/route";
 
 const PARTIAL = { strategy: { kind: "tree", roots: ["/pegasus"] } };
 const CLEANING = { finalized: true, cleanUpSource: true };
@@ -43,11 +44,12 @@ test("finalizing undoes a standby, and disables the old servers unless the move 
   };
   const history = readHistory([...buildHistoryAfterMove(args).runs, buildFakeRun({ id: "run-2", plan })]);
   expect(decideNextActions(history, toGoal(args)).map(({ kind }) => kind)).toEqual(["undo", "finalize"]);
-  const listStepKinds = (after = history) => listSteps(planFinalize(args, after)).map(({ kind }) => kind);
+  const listStepKinds = (after = history) =>
+    listSteps(planFinalize(args, findMigrationRoute(after))).map(({ kind }) => kind);
   expect(listStepKinds()).toContain("zk.disableSource");
   expect(listStepKinds(buildHistoryAfterMove(buildMigrationArgs(PARTIAL)))).not.toContain("zk.disableSource");
-  const onSource = planFinalize(args).stages.filter(({ steps }) =>
-    steps.some(({ host }) => OLD.includes(host)),
+  const onSource = planFinalize(args, { to: "target", strategy: "live", forwards: false }).stages.filter(
+    ({ steps }) => steps.some(({ host }) => OLD.includes(host)),
   );
   expect(onSource.map(({ quorum }) => quorum?.needs)).toEqual([0]);
 });
@@ -192,6 +194,10 @@ test("a standalone server still cannot start after cleanUpSource", async () => {
 });
 
 test("every step kind of the plan is allowed in a finalize operation", () => {
-  const plan = planFinalize(buildMigrationArgs({ cleanUpSource: true }));
+  const plan = planFinalize(buildMigrationArgs({ cleanUpSource: true }), {
+    to: "target",
+    strategy: "live",
+    forwards: false,
+  });
   expect(listSteps(plan).filter(({ kind }) => !isStepKindAllowed(plan.operation, kind))).toEqual([]);
 });

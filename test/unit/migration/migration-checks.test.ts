@@ -1,5 +1,5 @@
 /** Tests when the checks of a migration run, and how often. The hosts are fakes. */
-import { buildMigrationArgs, fake, NEW, runPreview } from "./fake-migration";
+import { setServerState, OLD, buildMigrationArgs, fake, NEW, runPreview } from "./fake-migration";
 import { Readable } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { listenOnPortsScript } from "../../../core/host/listen";
@@ -9,6 +9,11 @@ import { readHistory } from "../../../core/migration/state/history";
 import { listStoredFilesScript } from "../../../core/zookeeper/observation/observe";
 import { readRecordedFile } from "../zookeeper/protocol/recorded";
 import { buildEnsembleInput } from "../zookeeper/samples";
+import { listAffectedServicesScript } from "../../../core/migration/preflight/check-service";
+import { listSteps } from "../../../core/engine/step";
+import { planMoveOffline } from "../../../core/migration/plan/offline";
+import { stop } from "../../../core/zookeeper/steps/service/stop";
+import { restartFollower } from "../../../core/zookeeper/steps/rehearsal/restart-follower";
 
 function prepare(purpose: Parameters<typeof prepareMigration>[1], change: object = {}) {
   const args = buildMigrationArgs(change);
@@ -89,5 +94,31 @@ describe("the leader's snapshot", () => {
   ])("is scanned %d times before a move with %j", async (count, change) => {
     expect((await prepare("move", change)).problems).toEqual([]);
     expect(scans).toBe(count);
+  });
+});
+
+describe.each([
+  ["live", true],
+  ["snapshot", true],
+  [{ kind: "tree", roots: ["/pegasus"] }, false],
+  [{ kind: "none" }, false],
+])("with strategy %j", (strategy, stopsSource) => {
+  const listProblemCodes = async (change: object = {}) =>
+    (await prepare("move", { strategy, ...change })).problems.map(({ code }) => code);
+
+  test("a stop command that hits a neighbour is refused exactly if the plan may run it", async () => {
+    for (const name of OLD) fake.runtime.host(name).on(listAffectedServicesScript, () => ["kafka.service"]);
+    const mayStop = listSteps(planMoveOffline(buildMigrationArgs({ strategy }), "target")).some(
+      ({ kind, params }) => [stop.kind, restartFollower.kind].includes(kind) && params["side"] === "source",
+    );
+    expect(mayStop).toBe(stopsSource);
+    expect((await listProblemCodes()).includes("stop-affects-other-service")).toBe(stopsSource);
+  });
+
+  test("an undeclared client that is not forwarded is refused before any step, unless the source keeps serving", async () => {
+    setServerState(OLD, "serving", { client: true });
+    expect((await listProblemCodes({ forwardClientPort: false })).includes("foreign-clients")).toBe(
+      stopsSource,
+    );
   });
 });

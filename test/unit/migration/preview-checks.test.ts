@@ -20,6 +20,7 @@ import { fakeSockets } from "../sockets";
 import { createFakeServerSocket } from "../zookeeper/fake-client-port";
 import { buildHostArgs } from "../zookeeper/samples";
 import { planFinalize } from "../../../core/migration/plan/finalize";
+import { findMigrationRoute } from "../../../core/migration/state/route";
 
 const APP = {
   kind: "generic",
@@ -94,7 +95,8 @@ test("the target's quorum is checked unless the ensemble is still to be installe
 
 test("finalizing needs a target that serves", async () => {
   const args = buildMigrationArgs();
-  const runChecks = () => runPreviewChecks(fake.runtime, planFinalize(args, buildHistoryAfterMove(args)));
+  const runChecks = () =>
+    runPreviewChecks(fake.runtime, planFinalize(args, findMigrationRoute(buildHistoryAfterMove(args))));
   expect((await withFastClock(runChecks)).problems).toMatchObject([{ code: "check-step-failed" }]);
   setServerState(NEW, "serving");
   expect(await runChecks()).toEqual({ problems: [], leftToUp: [] });

@@ -19,6 +19,8 @@ import {
   chooseRepointRoute,
 } from "../../../core/migration/state/route";
 import { parseMigration } from "../inputs";
+import type { Route } from "../../../core/engine/route";
+import { formatMigrationFacts } from "../../../core/migration/review/report-facts";
 
 const buildArgs = (strategy: unknown, more = {}) =>
   parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), strategy, ...more });
@@ -57,7 +59,9 @@ test.each([
     expected: "",
     fix: "",
   }));
-  expect((await chooseRoute({ ...buildArgs("auto"), reviewed }, async () => problems)).route).toMatchObject({
+  expect(
+    (await chooseRoute(buildArgs("auto"), { strategy: reviewed }, async () => problems)).route,
+  ).toMatchObject({
     strategy,
   });
 });
@@ -77,14 +81,14 @@ test.each([
 
 test("a repointing respects the recorded move, even if the arguments have changed", () => {
   expect(
-    chooseRepointRoute(buildArgs("snapshot"), buildHistoryAfterMigration("live"), "target").strategy,
+    chooseRepointRoute(buildArgs("snapshot"), buildHistoryAfterMigration("live"), { to: "target" }).strategy,
   ).toBe("live");
-  expect(chooseRepointRoute(buildArgs("auto"), buildHistoryAfterMigration(NONE), "target").strategy).toBe(
-    "none",
-  );
-  expect(chooseRepointRoute(buildArgs(NONE), buildHistoryAfterMigration("snapshot"), "target").strategy).toBe(
-    "snapshot",
-  );
+  expect(
+    chooseRepointRoute(buildArgs("auto"), buildHistoryAfterMigration(NONE), { to: "target" }).strategy,
+  ).toBe("none");
+  expect(
+    chooseRepointRoute(buildArgs(NONE), buildHistoryAfterMigration("snapshot"), { to: "target" }).strategy,
+  ).toBe("snapshot");
 });
 
 test.each([
@@ -99,21 +103,21 @@ test.each([
 
 test("a repointing forwards as the move's preview has chosen, and later as the move did", () => {
   const args = buildArgs("auto", { forwardClientPort: "auto" });
-  const declined = { ...args, reviewedForwarding: { forwards: false, warnings: [] } };
+  const declined = { forwarding: { forwards: false, warnings: [] } };
   const afterMove = (forwardClientPort: boolean) => buildHistoryAfterMigration("auto", { forwardClientPort });
   expect([
-    chooseRepointRoute(args, readHistory([]), "target").forwards,
-    chooseRepointRoute(declined, readHistory([]), "target").forwards,
-    chooseRepointRoute(args, afterMove(false), "target").forwards,
-    chooseRepointRoute(declined, afterMove(true), "target").forwards,
+    chooseRepointRoute(args, readHistory([]), { to: "target" }).forwards,
+    chooseRepointRoute(args, readHistory([]), { to: "target", reviewed: declined }).forwards,
+    chooseRepointRoute(args, afterMove(false), { to: "target" }).forwards,
+    chooseRepointRoute(args, afterMove(true), { to: "target", reviewed: declined }).forwards,
   ]).toEqual([true, false, false, true]);
 });
 
 test("a repointing with auto stays as it was reviewed, although the move went by snapshot", () => {
-  const reviewed = chooseRepointRoute(buildArgs("auto"), readHistory([]), "target");
-  expect(chooseRepointRoute(buildArgs("auto"), buildHistoryAfterMigration("snapshot"), "target")).toEqual(
-    reviewed,
-  );
+  const reviewed = chooseRepointRoute(buildArgs("auto"), readHistory([]), { to: "target" });
+  expect(
+    chooseRepointRoute(buildArgs("auto"), buildHistoryAfterMigration("snapshot"), { to: "target" }),
+  ).toEqual(reviewed);
 });
 
 test.each([
@@ -170,3 +174,22 @@ describe("auto after a failure", () => {
     expect(mayFallBack(buildArgs("auto"), getMigrationRoute("live"))).toBe(false);
   });
 });
+
+test.each([
+  ["live", true],
+  ["snapshot", true],
+  [buildTreeStrategy("/a"), false],
+  [NONE, false],
+])(
+  "whether the pages of a migration by %j and of its rollback show the source as stopped: %s",
+  (strategy, isStopped) => {
+    const showsStopped = (route: Route, migrationRoute?: Route) =>
+      new Map(formatMigrationFacts(buildArgs("auto"), route, migrationRoute))
+        .get("old ensemble")
+        ?.includes("stopped");
+    const route = getMigrationRoute(strategy);
+    expect(showsStopped(route)).toBe(isStopped);
+    expect(showsStopped(route, getMigrationRoute("live"))).toBe(isStopped);
+    expect(showsStopped({ to: "source", strategy: "none" }, route)).toBe(isStopped);
+  },
+);

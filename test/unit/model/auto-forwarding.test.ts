@@ -1,5 +1,5 @@
 /** Tests what `forwardClientPort` chooses on hosts that can and cannot forward, in both directions. */
-import { runPulumiUp } from "./operator";
+import { type Command, runPulumiUp } from "./operator";
 import { prepareCluster, SCENARIOS } from "./scenarios";
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/state/args";
@@ -20,11 +20,16 @@ async function createCluster(sideWithoutNat?: ActiveSide): Promise<Cluster> {
 }
 
 /** @returns the failure, and whether any host of the abandoned side forwarded at some moment */
-async function move(cluster: Cluster, active: ActiveSide, change: Partial<MigrationArgs> = {}) {
+async function move(
+  cluster: Cluster,
+  active: ActiveSide,
+  { reviewed, ...change }: Partial<MigrationArgs> & Pick<Command, "reviewed"> = {},
+) {
   let hasForwarded = false;
   const failure = await runPulumiUp(cluster, {
     ...SCENARIO,
     active,
+    reviewed,
     configure: (args) => ({ ...args, forwardClientPort: "auto", ...change }),
     atCrashPoint() {
       hasForwarded ||= cluster.servers.some(({ side, forwarding }) => side !== active && forwarding?.hasRule);
@@ -71,15 +76,15 @@ test("auto does not forward in a move by snapshot", async () => {
 });
 
 test("auto keeps the preview's decision not to forward", async () => {
-  const reviewedForwarding = { forwards: false, warnings: [] };
-  expect(await move(await createCluster(), "target", { reviewedForwarding })).toEqual({
+  const reviewed = { forwarding: { forwards: false, warnings: [] } };
+  expect(await move(await createCluster(), "target", { reviewed })).toEqual({
     hasForwarded: false,
   });
 });
 
 test.each([
   ["was required", { forwardClientPort: true }],
-  ["was reviewed", { reviewedForwarding: { forwards: true, warnings: [] } }],
+  ["was reviewed", { reviewed: { forwarding: { forwards: true, warnings: [] } } }],
 ])("a migration is refused if forwarding %s and is impossible", async (_, change) => {
   const { failure } = await move(await createCluster("source"), "target", change);
   expect(failure).toMatch(/zk-old2: .*\[forwarding-not-possible]/);

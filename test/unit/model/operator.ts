@@ -18,6 +18,7 @@ import { NotModelled } from "./not-modelled";
 import { buildReplicaConsumer, type ReplicaProgram } from "./replicas";
 import { runStandby } from "../../../core/migration/operations/standby";
 import { expireAllLeases } from "./scripts/fence";
+import type { ReviewedChoices } from "../../../core/migration/state/route";
 
 export interface Setup {
   readonly strategy: "live" | "snapshot";
@@ -33,6 +34,8 @@ export interface Setup {
 
 export interface Command extends Setup {
   readonly active: ActiveSide;
+  /** The choices of the preview. @default none */
+  readonly reviewed?: ReviewedChoices;
   /** Changes the arguments of this command. */
   readonly configure?: (args: MigrationArgs) => MigrationArgs;
   /** Called before and after each write to the journal. It may change the cluster, and begin or end outages. */
@@ -97,7 +100,7 @@ export async function runPulumiUp(cluster: Cluster, command: Command): Promise<s
   const caller = { log: command.log ?? (() => undefined) };
   try {
     await runInVirtualTime(cluster, command.atCrashPoint, async () => {
-      await moveData(migration, command.active, caller);
+      await moveData(migration, command.active, { ...caller, reviewed: command.reviewed });
       for (const consumer of migration.consumers) await repointOrRollBack({ consumer, migration }, caller);
     });
     return undefined;

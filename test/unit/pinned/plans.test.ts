@@ -74,7 +74,14 @@ describe.each(Object.entries(STRATEGIES))("%s", (strategy, options) => {
 
 test.each([false, true])("finalize, with cleanUpSource %s", (cleanUpSource) => {
   expect(
-    formatPlanOutline("finalize", planFinalize(buildMigrationArgs({ finalized: true, cleanUpSource }))),
+    formatPlanOutline(
+      "finalize",
+      planFinalize(buildMigrationArgs({ finalized: true, cleanUpSource }), {
+        to: "target",
+        strategy: "live",
+        forwards: false,
+      }),
+    ),
   ).toMatchSnapshot();
 });
 

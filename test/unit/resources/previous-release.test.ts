@@ -4,8 +4,15 @@ import { RemoteJournal } from "../../../core/journal/remote-journal";
 import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { moveData, rollBack } from "../../../core/migration/operations/move";
 import { previewMigration } from "../../../core/migration/operations/preview";
-import { findMigrationsOnHosts, readJournalsScript } from "../../../core/migration/preflight/found-migrations";
-import { readMigrationHistory, withMigrationRuntime, withMigrationSession } from "../../../core/migration/session/open";
+import {
+  findMigrationsOnHosts,
+  readJournalsScript,
+} from "../../../core/migration/preflight/found-migrations";
+import {
+  readMigrationHistory,
+  withMigrationRuntime,
+  withMigrationSession,
+} from "../../../core/migration/session/open";
 import { getMigrationId } from "../../../core/migration/state/args";
 import { hasStoppedSource } from "../../../core/migration/state/route";
 import { migrationLifecycle } from "../../../core/resources/migration";
@@ -15,7 +22,12 @@ import { readConfiguration } from "../../../stacks/configuration";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
 describe.each(["stopSource", "consumersOnly"])("fence: %s", (fence) => {
-  const finalized = { source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), consumers: [CLICKHOUSE], finalized: true };
+  const finalized = {
+    source: EXISTING_ENSEMBLE,
+    target: buildEnsembleInput(),
+    consumers: [CLICKHOUSE],
+    finalized: true,
+  };
 
   test("is refused in a stack's configuration", () => {
     expect(readConfiguration({ options: JSON.stringify({ fence }) }).problems).toContainEqual(
@@ -49,7 +61,12 @@ describe.each(["stopSource", "consumersOnly"])("fence: %s", (fence) => {
 });
 
 describe("a journal in format 3", () => {
-  const STOP = { id: "stop zk-new1", host: "zk-new1", kind: "zk.stop", params: { side: "target", servesOthers: false, observers: [] } };
+  const STOP = {
+    id: "stop zk-new1",
+    host: "zk-new1",
+    kind: "zk.stop",
+    params: { side: "target", servesOthers: false, observers: [] },
+  };
   const AWAIT = { id: "await quorum", host: "zk-new1", kind: "zk.awaitQuorum", params: {} };
   const MARK = { id: "mark zk-new1", host: "zk-new1", kind: "zk.markFinalized", params: { side: "target" } };
 
@@ -58,12 +75,18 @@ describe("a journal in format 3", () => {
     const stages = steps.map((step) => ({ phase: "prepare", steps: [step] }));
     return [
       { event: "begin", format: 3, owner: "ana", number, plan: { title: "", ...plan, stages } },
-      ...steps.flatMap(({ id }) => [{ event: "intent", step: id }, { event: "done", step: id, found: "" }]),
+      ...steps.flatMap(({ id }) => [
+        { event: "intent", step: id },
+        { event: "done", step: id, found: "" },
+      ]),
       { event: "end", outcome: "done" },
-    ].map((entry, seq) => JSON.stringify({ run: `run-${number}`, seq, at: "2026-01-01T00:00:00Z", ...entry }));
+    ].map((entry, seq) =>
+      JSON.stringify({ run: `run-${number}`, seq, at: "2026-01-01T00:00:00Z", ...entry }),
+    );
   }
 
-  const getJournalPath = (id = getMigrationId(buildMigrationArgs())) => `${getMigrationDirectory(id)}/journal.jsonl`;
+  const getJournalPath = (id = getMigrationId(buildMigrationArgs())) =>
+    `${getMigrationDirectory(id)}/journal.jsonl`;
   function writeJournal(lines: readonly string[], path = getJournalPath()): void {
     for (const name of NEW) fake.runtime.host(name).files.set(path, Buffer.from(lines.join("\n")));
   }
@@ -74,7 +97,10 @@ describe("a journal in format 3", () => {
       ...formatRun(1, { operation: { kind: "repoint", consumer: "ck", to: "target" } }, []),
     ];
     writeJournal(lines, getJournalPath("ensemble-1"));
-    const journal = new RemoteJournal("ensemble-1", NEW.map((name) => fake.runtime.host(name)));
+    const journal = new RemoteJournal(
+      "ensemble-1",
+      NEW.map((name) => fake.runtime.host(name)),
+    );
     expect(await journal.read()).toHaveLength(lines.length);
     expect((await journal.readWithMissingLines()).entries).toHaveLength(lines.length);
   });
@@ -87,7 +113,11 @@ describe("a journal in format 3", () => {
     { strategy: "tree", roots: ["/pegasus"], fromKeepsServing: true, toServesOthers: true },
     { strategy: "none", fromKeepsServing: true, toServesOthers: true },
   ])("with the route %j", (route) => {
-    const move = formatRun(0, { operation: { kind: "move", to: "target" }, route: { to: "target", ...route } }, [STOP]);
+    const move = formatRun(
+      0,
+      { operation: { kind: "move", to: "target" }, route: { to: "target", ...route } },
+      [STOP],
+    );
     const finalize = formatRun(1, { operation: { kind: "finalize" } }, [AWAIT, MARK]);
 
     test.each([
@@ -116,8 +146,12 @@ describe("a journal in format 3", () => {
     });
 
     test("still shows another stack where the data is", async () => {
-      fake.runtime.host("zk-new1").on(readJournalsScript, () => [{ folder: "earlier", text: move.join("\n") }]);
-      expect(await findMigrationsOnHosts(fake.runtime, ["zk-new1"])).toMatchObject([{ history: { active: "target" } }]);
+      fake.runtime
+        .host("zk-new1")
+        .on(readJournalsScript, () => [{ folder: "earlier", text: move.join("\n") }]);
+      expect(await findMigrationsOnHosts(fake.runtime, ["zk-new1"])).toMatchObject([
+        { history: { active: "target" } },
+      ]);
     });
   });
 });
