@@ -33,8 +33,8 @@ program
   .option("--accept-host-keys", "accept the keys that are not in known_hosts, without asking")
   .option("--set <key=value...>", "the answer to a question, such as source.stop=COMMAND")
   .action(async (options: InitOptions) => {
-    const { initStack: init } = await import("./init/init");
-    await init(options);
+    const { initStack } = await import("./init/init");
+    await initStack(options);
   });
 program
   .command("status")
@@ -84,8 +84,8 @@ program
     ]),
   )
   .action(async (options: { stack?: string; to?: "target" | "source" }) => {
-    const { runStandbyCommand: standByForStack } = await import("./standby");
-    await standByForStack(options);
+    const { runStandbyCommand } = await import("./standby");
+    await runStandbyCommand(options);
   });
 program
   .command("host-keys")

@@ -3,7 +3,7 @@
  */
 import * as pulumi from "@pulumi/pulumi";
 import { monitoringSchema } from "../core/resources/monitoring-args";
-import type { Migration, Monitoring, ZooKeeperMonitoring as Watched } from "./arguments";
+import type { Migration, Monitoring, ZooKeeperMonitoring as MonitoringInput } from "./arguments";
 import type { Arguments, DeepInput } from "./inputs";
 import { buildResourceProperties } from "./inputs";
 import { getModuleName, OwnResource } from "./own-resource";
@@ -40,7 +40,7 @@ export class ZooKeeperMonitoring extends OwnResource {
     super(
       thinProvider("monitoring"),
       name,
-      buildResourceProperties(monitoringSchema, inputs as Arguments<Watched>, resource),
+      buildResourceProperties(monitoringSchema, inputs as Arguments<MonitoringInput>, resource),
       pulumi.mergeOptions({ dependsOn: [migration] }, options),
       getModuleName(resource.type),
       resource.type,

@@ -114,11 +114,11 @@ async function publishMonitoringFiles(
 }
 
 async function writeLocalFiles(
-  { files: folder }: MonitoringArguments,
+  { files: directory }: MonitoringArguments,
   files: readonly MonitoringFile[],
 ): Promise<void> {
   for (const { path, content } of files) {
-    const target = join(resolve(folder), path);
+    const target = join(resolve(directory), path);
     await mkdir(dirname(target), { recursive: true });
     await writeFile(target, content);
   }

@@ -258,7 +258,7 @@ async function previewDriftRepair(olds: Properties, news: Properties): Promise<b
   const args = await resolveEnsembleArgs(news);
   const review = await reviewEnsemble(args, getChangeOptions(olds, news)).catch(rethrowWithoutStack);
   const { plan, problems } = review;
-  const { log: log } = createCaller(getSelfUrn(news));
+  const { log } = createCaller(getSelfUrn(news));
   if (plan) log(formatFacts(formatInstallRows(args, plan, review)));
   else if (news["activeSide"] !== "source") throw stripStackTrace(new Refusal(problems));
   else

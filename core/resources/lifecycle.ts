@@ -142,7 +142,7 @@ function hasUnknownValue(value: unknown): boolean {
 
 /** Logs the drift found on the hosts, because not every version of the Pulumi CLI shows changed outputs. */
 export function logDrift(props: Properties, drift: readonly string[]): void {
-  const { log: log } = createCaller(getSelfUrn(props));
+  const { log } = createCaller(getSelfUrn(props));
   for (const line of drift) log(line);
 }
 

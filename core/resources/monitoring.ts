@@ -40,9 +40,9 @@ export const monitoringLifecycle: Lifecycle = withSchemaCheck({
   },
 
   async create(inputs) {
-    const { getMonitoringId: monitoringId } = await importDelivery();
+    const { getMonitoringId } = await importDelivery();
     return {
-      id: monitoringId(parseResourceArgs(monitoringSchema, inputs)),
+      id: getMonitoringId(parseResourceArgs(monitoringSchema, inputs)),
       outs: await applyMonitoring(inputs, createCaller(getSelfUrn(inputs))),
     };
   },
@@ -57,8 +57,11 @@ export const monitoringLifecycle: Lifecycle = withSchemaCheck({
 
   async delete(_id, props) {
     try {
-      const { resetMonitoringToSource: removeMonitoring } = await importDelivery();
-      await removeMonitoring(parseResourceArgs(monitoringSchema, props), createCaller(getSelfUrn(props)));
+      const { resetMonitoringToSource } = await importDelivery();
+      await resetMonitoringToSource(
+        parseResourceArgs(monitoringSchema, props),
+        createCaller(getSelfUrn(props)),
+      );
     } catch (error) {
       throw stripStackTrace(error);
     }

@@ -3,18 +3,18 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { runMain } from "../setup.mjs";
 import { buildGoPrograms, readCliDependencies, requireGo } from "./go.mjs";
-import { getBuiltPulumiDir, getCacheDir, CHECKOUT, PULUMI_VERSION as version } from "./paths.mjs";
+import { getBuiltPulumiDir, getCacheDir, CHECKOUT, PULUMI_VERSION } from "./paths.mjs";
 import { createDirectoryAtomically } from "./steps.mjs";
 
 await runMain(async () => {
   const name = "sdk-generator";
-  const built = join(getCacheDir(), `${name}-${version}-1`);
+  const built = join(getCacheDir(), `${name}-${PULUMI_VERSION}-1`);
   if (!existsSync(built))
     await createDirectoryAtomically(built, (directory) =>
       buildGoPrograms(requireGo(), directory, {
         name,
-        version,
-        packages: { "github.com/pulumi/pulumi/pkg/v3/codegen/schema": version },
+        version: PULUMI_VERSION,
+        packages: { "github.com/pulumi/pulumi/pkg/v3/codegen/schema": PULUMI_VERSION },
         libraries: readCliDependencies(getBuiltPulumiDir(), { withPulumi: true }),
         main: join(CHECKOUT, "scripts/setup", name, "main.go"),
       }),

@@ -102,8 +102,8 @@ async function runAndMeasureMove(
     let stopped = "";
     let reportedOutageMs = 0;
     for (let tried = 1; tried <= MAX_ATTEMPTS; tried++) {
-      const { output: said, failed } = await scene.scene.up(args);
-      reportedOutageMs = parseOutageMs(said) ?? 0;
+      const { output, failed } = await scene.scene.up(args);
+      reportedOutageMs = parseOutageMs(output) ?? 0;
       if (failed === "") break;
       stopped ||= failed;
     }

@@ -17,20 +17,16 @@ export interface RelayInput {
 }
 
 async function main(): Promise<void> {
-  const {
-    connection,
-    from,
-    to,
-    seed,
-    supportsContainers: knowsContainers,
-  } = JSON.parse(await text(process.stdin)) as RelayInput;
+  const { connection, from, to, seed, supportsContainers } = JSON.parse(
+    await text(process.stdin),
+  ) as RelayInput;
   const host = await openHost("here", { connection });
   const toPeers = (servers: Servers) => servers.map((place) => createPeer(host, place));
   const relay = await Relay.start({
     from: toPeers(from).map(({ server }) => server),
     to: toPeers(to),
     seed: BigInt(seed),
-    supportsContainers: knowsContainers,
+    supportsContainers,
   });
   setInterval(() => console.log(String(relay.progress().position)), 50);
   await relay.waitUntilEnded();

@@ -47,14 +47,14 @@ const listClientPorts = ({ servers }: Ensemble) => servers.map(({ clientPort }) 
 
 /** Starts `to` with the data of `from`, and returns what a relay between them needs. */
 async function seedDestination(from: Ensemble, to: Ensemble): Promise<RelayOptions> {
-  const knowsContainers = gte(to.version, "3.5.0");
-  const zxid = await seedEnsemble(from, to, knowsContainers);
+  const supportsContainers = gte(to.version, "3.5.0");
+  const zxid = await seedEnsemble(from, to, supportsContainers);
   await to.start();
   return {
     from: from.servers.map(({ server }) => server),
     to: to.servers,
     seed: zxid,
-    supportsContainers: knowsContainers,
+    supportsContainers,
   };
 }
 
@@ -64,10 +64,7 @@ async function startRelay(options: RelayOptions): Promise<Relay> {
   return relay;
 }
 
-function startRelayProcess(
-  old: Ensemble,
-  { to, seed, supportsContainers: knowsContainers }: RelayOptions,
-): ChildProcess {
+function startRelayProcess(old: Ensemble, { to, seed, supportsContainers }: RelayOptions): ChildProcess {
   const child = spawn(process.execPath, ["--import", "tsx", `${__dirname}/live-relay-process.ts`], {
     stdio: ["pipe", "pipe", "inherit"],
   });
@@ -83,7 +80,7 @@ function startRelayProcess(
     from: toPeerAddresses(old.servers),
     to: toPeerAddresses(to),
     seed: String(seed),
-    supportsContainers: knowsContainers,
+    supportsContainers,
   };
   child.stdin?.end(JSON.stringify(input));
   return child;

@@ -82,14 +82,14 @@ async function startReplication(fromVersion: string, toVersion: string) {
   ensembles.push(from, to);
   await from.start();
   const seeded = await connectAndCreateEphemeral(from, "/seeded");
-  const knowsContainers = gte(toVersion, "3.5.0");
-  const zxid = await seedEnsemble(from, to, knowsContainers);
+  const supportsContainers = gte(toVersion, "3.5.0");
+  const zxid = await seedEnsemble(from, to, supportsContainers);
   await to.start();
   const options = {
     from: from.servers.map(({ server }) => server),
     to: to.servers,
     seed: zxid,
-    supportsContainers: knowsContainers,
+    supportsContainers,
   };
   const relay = await startRelay(options);
   const relayed = await connectAndCreateEphemeral(from, "/relayed");

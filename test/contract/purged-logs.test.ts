@@ -26,13 +26,13 @@ test("refuses the tail if the staged log is purged, and copies every write after
   const origin = await startZooKeeper("3.7.1", { jvm });
   servers.push(origin);
   const dataDir = `${origin.directory}/data`;
-  const folders = { dataDir, dataLogDir: dataDir };
+  const directories = { dataDir, dataLogDir: dataDir };
   const [staging, brought] = [scene.path("staging"), scene.path("brought")];
   const stageFiles = () =>
-    copyFileSet({ from: host, directories: folders, on: host, folder: staging }, { where: "new", limits });
+    copyFileSet({ from: host, directories, on: host, folder: staging }, { where: "new", limits });
   const copyTail = ({ set, last }: CopiedSet) =>
     copyLogTail(
-      { from: host, directories: folders, last, atLeast: undefined },
+      { from: host, directories, last, atLeast: undefined },
       { hosts: [host], dataLogDir: brought, limits },
       { after: set.lastZxid, sessions: [], unknown: new Set(), now: Date.now() },
     );

@@ -59,8 +59,8 @@ async function openPage(name: string, theme: "light" | "dark", size: { width: nu
   await page.goto(url);
   return {
     page,
-    troubles: consoleErrors,
-    asked: requests.filter((requested) => requested !== url && !requested.startsWith("data:")),
+    consoleErrors,
+    requests: requests.filter((requested) => requested !== url && !requested.startsWith("data:")),
   };
 }
 
@@ -112,7 +112,7 @@ describe.each(Object.keys(PAGES))("%s", (name) => {
       Object.keys(WIDTHS).map((width) => [theme, width as keyof typeof WIDTHS] as const),
     ),
   )("renders without errors, overflow or low contrast: %s, %s", async (theme, width) => {
-    const { page, troubles: consoleErrors, asked: requests } = await openPage(name, theme, WIDTHS[width]);
+    const { page, consoleErrors, requests } = await openPage(name, theme, WIDTHS[width]);
     const shot = join(SHOTS, `${name}-${theme}-${width}.png`);
     await page.screenshot({ path: shot, fullPage: true });
 
@@ -137,7 +137,7 @@ test("the themes differ on screen, and both print on white", async () => {
 });
 
 test("the content security policy blocks an injected image and reports it on the console", async () => {
-  const { page, troubles: consoleErrors } = await openPage("report-done", "light", WIDTHS.desktop);
+  const { page, consoleErrors } = await openPage("report-done", "light", WIDTHS.desktop);
   const problem = page.waitForEvent("console", (message) =>
     message.text().includes("Content Security Policy"),
   );

@@ -120,8 +120,8 @@ export function selectSockets(
     ...listeners.map(({ port, pid }) => createSocketEntry([`0.0.0.0:${port}`, "0.0.0.0:0"], [pid])),
     ...connections.map((connection) => createSocketEntry(connection, [])),
     ...peers.map((peer) => createSocketEntry(["10.0.0.9:40000", peer], [])),
-    ...processes.flatMap(({ pid, sockets: held }) =>
-      held.map((connection) => createSocketEntry(connection, [pid])),
+    ...processes.flatMap((process) =>
+      process.sockets.map((connection) => createSocketEntry(connection, [process.pid])),
     ),
   ].filter(
     ({ isListening, own, peer }) =>

@@ -55,7 +55,7 @@ function checkServer(
   healthMatters: boolean,
 ): Problem[] {
   const { consumer } = move;
-  const { name, configuration, preflight, queryProblem: silence } = server;
+  const { name, configuration, preflight, queryProblem } = server;
   if (!configuration) {
     return [
       {
@@ -68,7 +68,7 @@ function checkServer(
     ];
   }
   const health = healthMatters ? checkHealth(server) : [];
-  if (healthMatters && silence) return health;
+  if (healthMatters && queryProblem) return health;
   const configured = { name, configuration };
   const uses =
     healthMatters && preflight
@@ -143,11 +143,17 @@ function checkQueryClusterExists(
   ];
 }
 
-function checkHealth({ name: where, replicas, queryProblem: silence }: ReplicaServerFacts): Problem[] {
+function checkHealth({ name: where, replicas, queryProblem }: ReplicaServerFacts): Problem[] {
   const expected = "every replicated table writable before the move begins";
   const problems: Omit<Problem, "where" | "expected">[] = replicas
     ? findReplicaProblems(replicas)
-    : [silence ?? { code: "clickhouse-not-answering", found: "no answer of ClickHouse", fix: "Start it." }];
+    : [
+        queryProblem ?? {
+          code: "clickhouse-not-answering",
+          found: "no answer of ClickHouse",
+          fix: "Start it.",
+        },
+      ];
   return problems.map(({ code, found, fix }) => ({ code, where, found, expected, fix }));
 }
 

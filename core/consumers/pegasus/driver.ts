@@ -138,9 +138,9 @@ export const pegasus = {
  */
 function findLastClusterRecord(
   { name }: PegasusArgs,
-  { findLastResult: lastDone }: ConsumerHistory,
+  { findLastResult }: ConsumerHistory,
 ): ClusterRecord | undefined {
-  const last = lastDone(getRecordStepId(name));
+  const last = findLastResult(getRecordStepId(name));
   return last && { ...recordCluster.parseResult(last), ...(last.stands ? {} : { older: true }) };
 }
 

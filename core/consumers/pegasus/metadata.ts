@@ -196,8 +196,8 @@ const PLACEHOLDER = "__drop_holder__";
 export function findResurrectedTables(
   tables: readonly Pick<TableSettings, "id" | "name" | "isDropped">[],
 ): string[] {
-  return tables.flatMap(({ id, name = "", isDropped: dropped }) =>
-    dropped && !isCanary({ name }) && !name.startsWith(PLACEHOLDER)
+  return tables.flatMap(({ id, name = "", ...table }) =>
+    table.isDropped && !isCanary({ name }) && !name.startsWith(PLACEHOLDER)
       ? [`the dropped table ${name} (${id}), which the recovery would restore`]
       : [],
   );

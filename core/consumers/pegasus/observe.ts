@@ -160,14 +160,14 @@ async function observeMeta(runtime: RuntimeContext, consumer: PegasusArgs, name:
       (hostName) => hostName,
     );
     const obstacles = [...fileProblems, ...toolProblems];
-    const comesBack = await hasPendingRestart({ runtime, host, args: { port } });
+    const isComingBack = await hasPendingRestart({ runtime, host, args: { port } });
     return {
       name,
       address,
       config,
       obstacles,
       port,
-      isComingBack: comesBack,
+      isComingBack,
       names: names.map((hostName) => `${hostName}:${port}`),
     };
   } catch (error) {

@@ -81,7 +81,7 @@ export const userCommand = defineCommandStep({
     return { exitCode: code, expected: `/${expect}/`, matched };
   },
   // Continue after a failed command, so that one lost host does not keep the writers on other hosts paused.
-  async undo({ runtime, consumer, params, log: say }) {
+  async undo({ runtime, consumer, params, log }) {
     if (params.list !== "pause" || params.index > 0) return;
     const failures: Error[] = [];
     for (const command of listCommands({ consumer }, "resume")) {
@@ -90,7 +90,7 @@ export const userCommand = defineCommandStep({
       } catch (error) {
         if (!(error instanceof MigrationError)) throw error;
         const isGone = command.on !== undefined && isRemovedHostError(error, command.on);
-        say(isGone ? `not run, ${command.on} was removed from the arguments: ${command.run}` : error.message);
+        log(isGone ? `not run, ${command.on} was removed from the arguments: ${command.run}` : error.message);
         if (!isGone) failures.push(error);
       }
     }

@@ -140,7 +140,7 @@ function login(connection: Connection, context: DialContext, socket: Duplex | un
 function createLoginRefusedError(connection: Connection, { name, where }: DialContext): HostUnreachable {
   const user = connection.user ?? "root";
   const tried = listAuthMethods(connection)
-    .map(({ description: said }) => said)
+    .map(({ description }) => description)
     .join(", ");
   return new HostUnreachable(name, {
     code: "ssh-login-refused",

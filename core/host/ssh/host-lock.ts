@@ -58,7 +58,7 @@ export class SshHostLock implements HostLock {
 
   private async waitForLock(): Promise<void> {
     const { name } = this.host.connection;
-    const { log: log, lockTimeoutSeconds = LOCK_TIMEOUT_SECONDS } = this.options;
+    const { log, lockTimeoutSeconds = LOCK_TIMEOUT_SECONDS } = this.options;
     const first = await this.tryLock(Math.min(QUICK_LOCK_TIMEOUT_SECONDS, lockTimeoutSeconds));
     if (first === undefined) return;
     log?.(`${name}  waiting for a command of an earlier run that is still running: ${first}`);

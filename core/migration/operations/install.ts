@@ -230,8 +230,8 @@ async function reviewChange(
   const repointings = follows
     ? await reviewFollowingMembers({ roster, members: roster.wanted, consumers })
     : [];
-  const repointRows = repointings.flatMap(({ plan: own }): Row[] =>
-    own.stages.length > 0 ? [["Repoint", describeSteps(own).join("\n")]] : [],
+  const repointRows = repointings.flatMap(({ plan: repointPlan }): Row[] =>
+    repointPlan.stages.length > 0 ? [["Repoint", describeSteps(repointPlan).join("\n")]] : [],
   );
   const actions = rounds.map((round) => describeRound(roster, change, round));
   const firstStop = rounds.findIndex((round) => listMembersToFollow(roster, servers, round));

@@ -69,7 +69,7 @@ export async function previewMigration(
   options: PreviewOptions = {},
 ): Promise<Preview> {
   return withMigrationRuntime(args, async (runtime) => {
-    const { history, acts: actions, owner } = await readPendingActions(runtime, args, caller);
+    const { history, actions, owner } = await readPendingActions(runtime, args, caller);
     const context = { runtime, args, history, ...options };
     await checkMigration(context);
     const problems = args.active === "target" ? await checkSourceStopped(context) : [];
@@ -281,7 +281,7 @@ function formatNextAction(then: Action | undefined, { active }: MigrationArgs): 
 /** Whether `up` has nothing to do for this migration. */
 export async function isMigrationUpToDate(args: MigrationArgs, caller: Caller): Promise<boolean> {
   return withMigrationRuntime(args, async (runtime) => {
-    const { history, acts: actions, owner } = await readPendingActions(runtime, args, caller);
+    const { history, actions, owner } = await readPendingActions(runtime, args, caller);
     if (!isSettled(actions) || owner !== undefined) return false;
     const context = { runtime, args, history };
     const due = await Promise.all([
@@ -303,7 +303,7 @@ async function readPendingActions(runtime: RuntimeContext, args: MigrationArgs, 
   const history = toHistory(entries, args);
   return {
     history,
-    acts: decideNextActions(history, toGoal(args)),
+    actions: decideNextActions(history, toGoal(args)),
     owner: findOtherOwner(entries, "migration", caller),
   };
 }

@@ -57,7 +57,7 @@ export interface RepointReview {
 export async function reviewRepoint(args: RepointArgs, reviewed?: ReviewedChoices): Promise<RepointReview> {
   const request = { ...toRepointRequest(args), reviewed };
   return withMigrationRuntime(request.migration, async (runtime) => {
-    const { history, act: action, drift } = await readRepointState(runtime, request);
+    const { history, action, drift } = await readRepointState(runtime, request);
     const isRepair = drift.changed.length > 0;
     const staleHosts = isRepair ? drift.hosts : undefined;
     const { plan, observed } = await planRepoint(runtime, { ...request, staleHosts }, history);
@@ -86,7 +86,7 @@ export interface RepointStatus {
 export async function readRepointStatus(args: RepointArgs): Promise<RepointStatus> {
   const request = toRepointRequest(args);
   return withMigrationRuntime(request.migration, async (runtime) => {
-    const { history, act: action, drift } = await readRepointState(runtime, request);
+    const { history, action, drift } = await readRepointState(runtime, request);
     const isSettled = history.isSettledOn(request.to) && action.kind === "nothing";
     return { awaits: !isSettled || drift.changed.length > 0, drift };
   });
@@ -98,7 +98,7 @@ async function readRepointState(runtime: RuntimeContext, request: RepointRequest
   const isSettled = history.isSettledOn(request.to) && action.kind === "nothing";
   return {
     history,
-    act: action,
+    action,
     drift: isSettled ? await readConsumerDrift(runtime, request, history) : NO_DRIFT,
   };
 }

@@ -19,7 +19,7 @@ export function planPartialMigration(move: DataMove, { ensemble, stoppedTarget }
  * @param silent servers that are not serving although a quorum is. The move skips them.
  */
 export function planPartialMove(
-  { route, from, to, excluded, consumerFence: fence }: DataMove,
+  { route, from, to, excluded, consumerFence }: DataMove,
   silent?: ReadonlySet<string>,
 ): Plan {
   const { roots = [] } = route;
@@ -31,7 +31,7 @@ export function planPartialMove(
       silent,
       roots,
       excluded,
-      fence,
+      fence: consumerFence,
     }),
     route,
   };

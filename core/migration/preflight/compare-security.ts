@@ -159,22 +159,19 @@ const TRUST_STORE = "ssl.trustStore.location";
  * The clients' trust stores are not visible, so assume that clients trust what the old servers trust, plus the old
  * servers' issuers.
  */
-function compareTlsTrust(
-  olds: readonly Credentials[],
-  { server, tls: { ssl: gets } }: Credentials,
-): Problem[] {
+function compareTlsTrust(olds: readonly Credentials[], { server, tls: { ssl } }: Credentials): Problem[] {
   const had = olds.flatMap(({ tls }) => tls.ssl ?? []);
-  if (!gets || had.length === 0) return [];
+  if (!ssl || had.length === 0) return [];
   const isAccepted = had.some(
     ({ own, trusted }) =>
-      gets.chain.some(({ issuer }) => issuer === own.issuer) || isTrusted(gets.chain, trusted ?? []),
+      ssl.chain.some(({ issuer }) => issuer === own.issuer) || isTrusted(ssl.chain, trusted ?? []),
   );
   const lost = had
     .flatMap(({ trusted = [] }) => trusted)
-    .find((authority) => !isTrusted([authority], gets.trusted ?? []));
+    .find((authority) => !isTrusted([authority], ssl.trusted ?? []));
   const faults = [
     !isAccepted &&
-      `a certificate of ${formatDistinguishedName(gets.own.issuer)}, whom the old servers do not know`,
+      `a certificate of ${formatDistinguishedName(ssl.own.issuer)}, whom the old servers do not know`,
     lost && `a trust store without ${formatDistinguishedName(lost.subject)}`,
   ];
   return faults.flatMap((found): Problem[] =>

@@ -75,8 +75,8 @@ export function checkServerIdsExist({ lost, dataDir }: Ensemble, { servers }: En
 async function checkDataOutlivesServer(host: Host, seen: ObservedServer): Promise<Problem[]> {
   const [pid, config] = [getKnownValue(seen.process)?.pid, getKnownValue(seen.config)];
   if (pid === undefined || !config) return [];
-  const { directories: folders, entries, hiddenDirectories: hiddenFolders = [] } = config;
-  const { dataDir, dataLogDir } = folders;
+  const { directories, entries, hiddenDirectories = [] } = config;
+  const { dataDir, dataLogDir } = directories;
   const { realPaths, unit } = await host.query(readUnitScript, { pid, dataDir, dataLogDir });
   const supervisor = getKnownValue(seen.supervisor)?.kind;
   const keepsContainer = supervisor === "docker" || supervisor === "podman";
@@ -85,8 +85,8 @@ async function checkDataOutlivesServer(host: Host, seen: ObservedServer): Promis
     const configured = entries.get(key);
     if (configured === undefined || (isShared && key === "dataLogDir")) return [];
     const setting = isShared && entries.has("dataLogDir") ? "dataDir and dataLogDir" : key;
-    const paths = [folders[key], ...realPaths[key]];
-    const reason = hiddenFolders.includes(key)
+    const paths = [directories[key], ...realPaths[key]];
+    const reason = hiddenDirectories.includes(key)
       ? "exists only in the server's own mount namespace (a container's layer, or a private tmpfs or mount)"
       : paths.map((path) => explainRemoval(path, unit, keepsContainer)).find(Boolean);
     return reason ? [transientDirectoryProblem({ host: host.name, pid, setting, configured }, reason)] : [];

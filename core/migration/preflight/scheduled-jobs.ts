@@ -42,12 +42,12 @@ async function describeJobs(server: Server): Promise<string | undefined> {
 }
 
 /** The crontabs, timers and tmpfiles.d files that mention the server's directories, directly or in a script that they run. */
-async function findJobsTouchingData({ host, directories: folders }: Server): Promise<string[]> {
+async function findJobsTouchingData({ host, directories }: Server): Promise<string[]> {
   const { realPaths, commands, tmpfilesRules } = await host.query(listScheduledJobsScript, {
-    dataDir: folders.data,
-    dataLogDir: folders.log,
+    dataDir: directories.data,
+    dataLogDir: directories.log,
   });
-  const versionDirs = [folders.data, folders.log, ...realPaths].map(getVersionDir);
+  const versionDirs = [directories.data, directories.log, ...realPaths].map(getVersionDir);
   const selectFilesTouchingData = (
     lines: readonly JobLine[],
     touches: (line: string, dataPath: string) => boolean,

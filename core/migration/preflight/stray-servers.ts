@@ -17,11 +17,11 @@ import type { History } from "../state/history";
  * @param reachable the names of the servers that the move can stop and refill
  */
 export async function checkStrayServers(
-  { runs, findLastMoveTo: lastMoveTo, active }: History,
+  { runs, findLastMoveTo, active }: History,
   ensemble: Ensemble,
   reachable: readonly string[],
 ): Promise<Problem[]> {
-  const move = lastMoveTo(active);
+  const move = findLastMoveTo(active);
   const leftRunning = runs
     .slice(move ? runs.indexOf(move) + 1 : 0)
     .filter(({ plan, outcome }) => plan.operation.kind === "move" && outcome === undefined)

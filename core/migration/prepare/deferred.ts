@@ -53,11 +53,8 @@ export function listDeferredSteps({ runtime, history }: Sources): (readonly Step
  * Returns the steps that thaw or restart the active side's servers, on hosts that an undo could not
  * reach.
  */
-function listDeferredUndo(
-  ensemble: Ensemble,
-  { runs, active, findLastMoveTo: lastMoveTo }: History,
-): Step[][] {
-  const move = lastMoveTo(active);
+function listDeferredUndo(ensemble: Ensemble, { runs, active, findLastMoveTo }: History): Step[][] {
+  const move = findLastMoveTo(active);
   const laterRuns = runs.slice(move ? runs.indexOf(move) + 1 : 0);
   const steps = laterRuns.flatMap((run) =>
     listSteps(run.plan)
@@ -82,11 +79,8 @@ function listStagingToRemove({ runtime, history: { runs } }: Sources): Step[] {
 }
 
 /** Returns the steps with which the source servers that missed a rollback rejoin their ensemble, one at a time. */
-function listRejoinSteps(
-  ensemble: Ensemble,
-  { runs, active, findLastMoveTo: lastMoveTo }: History,
-): Step[][] {
-  const move = lastMoveTo(active);
+function listRejoinSteps(ensemble: Ensemble, { runs, active, findLastMoveTo }: History): Step[][] {
+  const move = findLastMoveTo(active);
   if (!move || !start.isIn(move.plan)) return [];
   const started = listSteps(move.plan).flatMap(({ kind, host }) => (kind === start.kind ? host : []));
   const leftOut = ensemble.servers.filter(

@@ -67,10 +67,10 @@ async function planForwardingRepair({ runtime, history }: MigrationContext): Pro
  * (`server/expiry.ts`).
  */
 async function planExpiryRestarts({ runtime, history }: MigrationContext): Promise<Step[]> {
-  const { active, runs, findLastMoveTo: lastMoveTo } = history;
-  const move = lastMoveTo(active);
+  const { active, runs, findLastMoveTo } = history;
+  const move = findLastMoveTo(active);
   // If the journal has no traits, the servers are asked.
-  const source = lastMoveTo("target")?.plan.sourceTraits;
+  const source = findLastMoveTo("target")?.plan.sourceTraits;
   if (move?.plan.route?.strategy !== "live" || (source && !hasContainerSupport(source))) return [];
   const earlier = runs.slice(runs.indexOf(move)).findLast(({ plan }) => resumeExpiry.isIn(plan));
   const ensemble = runtime.ensemble(active);

@@ -113,10 +113,10 @@ const FORWARDED_ACCESS =
 export function findPauseStepRange(chapters: readonly Chapter[]): PlanReview["pause"] {
   const rows = chapters.flatMap((chapter) => chapter.rows);
   const from = rows.findIndex(({ phase }) => phase === "fence");
-  const last = chapters.flatMap(({ rows: own, isAfterPause }) => {
+  const last = chapters.flatMap(({ rows: chapterRows, isAfterPause }) => {
     if (isAfterPause) return [];
-    const release = own.findLast(({ phase }) => phase === "release");
-    return release ?? own.findLast(({ phase }) => phase !== "clean up") ?? [];
+    const release = chapterRows.findLast(({ phase }) => phase === "release");
+    return release ?? chapterRows.findLast(({ phase }) => phase !== "clean up") ?? [];
   });
   const to = Math.max(...last.map((row) => rows.indexOf(row)));
   const numbers = numberRows(rows);
@@ -139,9 +139,11 @@ function formatNotInherited(settings: readonly string[]): string {
   return shown.length > 0 ? `${shown.join(", ")}. To keep one, set it in target.zooCfg or target.jvm` : "";
 }
 
-function formatClients({ consumerHosts: known, otherClients: others }: ReviewBrief): string {
-  const shown = others.slice(0, 2).concat(others.length > 2 ? [`${others.length - 2} more on the page`] : []);
-  const consumers = known.length > 0 ? [`${known.join(", ")}: consumers`] : [];
+function formatClients({ consumerHosts, otherClients }: ReviewBrief): string {
+  const shown = otherClients
+    .slice(0, 2)
+    .concat(otherClients.length > 2 ? [`${otherClients.length - 2} more on the page`] : []);
+  const consumers = consumerHosts.length > 0 ? [`${consumerHosts.join(", ")}: consumers`] : [];
   return [...consumers, ...(shown.length > 0 ? shown : ["no others"])].join("; ");
 }
 

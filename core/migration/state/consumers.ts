@@ -118,13 +118,13 @@ function buildConsumerContext(
 }
 
 function getConsumerHistory(history: History, { name }: Consumer): ConsumerHistory {
-  const { getPlacement: workedOf, fencedBy, isForwarded, findLastResult: lastDone } = history;
+  const { getPlacement, fencedBy, isForwarded, findLastResult } = history;
   return {
-    worked: workedOf(name),
+    worked: getPlacement(name),
     fencedBy: fencedBy(name),
     isForwarded: isForwarded(name),
     precedingMove: history.awaitsRepointing(name) ? history.findLastMoveTo(history.active)?.plan : undefined,
-    findLastResult: lastDone,
+    findLastResult,
   };
 }
 

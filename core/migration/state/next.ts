@@ -71,11 +71,11 @@ export type MoveMethod =
  * @param isUnused queries the hosts, and is called only if the journal cannot answer the question
  */
 export async function chooseMoveMethod(
-  { undoableMove: undoable }: History,
+  { undoableMove }: History,
   to: ActiveSide,
   isUnused: () => Promise<boolean>,
 ): Promise<MoveMethod> {
-  if (to === "source" && undoable && (await isUnused())) return { kind: "undo", run: undoable };
+  if (to === "source" && undoableMove && (await isUnused())) return { kind: "undo", run: undoableMove };
   return { kind: "plan" };
 }
 

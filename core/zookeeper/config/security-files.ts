@@ -29,8 +29,8 @@ export const fileSchema = z
       .optional()
       .describe("the short names of the hosts that get it (all by default)"),
   })
-  .superRefine(({ localPath: local, text, base64 }, context) => {
-    const count = [local, text, base64].filter((content) => content !== undefined).length;
+  .superRefine(({ localPath, text, base64 }, context) => {
+    const count = [localPath, text, base64].filter((content) => content !== undefined).length;
     if (count === 1) return;
     context.addIssue(
       createCustomIssue([], {
@@ -60,12 +60,12 @@ export interface SecurityFile {
 export function listFilesForHost(files: Files, host: string): SecurityFile[] {
   return Object.entries(files)
     .filter(([, { hosts }]) => hosts?.includes(host) ?? true)
-    .map(([key, { path, localPath: local, text, base64 = "" }]) => ({
+    .map(([key, { path, localPath, text, base64 = "" }]) => ({
       name: `files.${key}`,
       path,
       read() {
-        if (local !== undefined)
-          return readLocalFile(`files.${key}.localPath`, local.replaceAll("{host}", host));
+        if (localPath !== undefined)
+          return readLocalFile(`files.${key}.localPath`, localPath.replaceAll("{host}", host));
         return text === undefined ? Buffer.from(base64, "base64") : Buffer.from(text);
       },
     }));

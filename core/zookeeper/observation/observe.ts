@@ -134,16 +134,16 @@ function parseStoredFiles(lines: readonly string[], prefix: string): StoredFile[
 }
 
 async function inspectServer(server: Server): Promise<ObservedServer> {
-  const { host, endpoint, directories: folders } = server;
+  const { host, endpoint, directories } = server;
   const process = selectServerProcess(await findServerProcesses(endpoint), endpoint.port);
   const running = getKnownValue(process);
   const [files, config, supervisor] = await Promise.all([
-    host.query(listStoredFilesScript, { dataDir: folders.data, dataLogDir: folders.log }),
+    host.query(listStoredFilesScript, { dataDir: directories.data, dataLogDir: directories.log }),
     process.state === "unknown" ? process : readRunningConfig(host, running),
     running ? findSupervisor(host, running.pid) : ABSENT,
   ]);
   const [myid, answer] = await Promise.all([
-    readMyid(host, getKnownValue(config)?.directories.dataDir ?? folders.data),
+    readMyid(host, getKnownValue(config)?.directories.dataDir ?? directories.data),
     server.status(),
   ]);
   return { process, config, supervisor, myid: myid && normalizeServerId(myid), answer, ...files };

@@ -178,8 +178,8 @@ export class LogReader {
   }
 
   private listDataFiles(): Promise<DataFiles> {
-    const { host, directories: folders } = this.server;
-    return listServerFiles(host, { dataDir: folders.data, dataLogDir: folders.log });
+    const { host, directories } = this.server;
+    return listServerFiles(host, { dataDir: directories.data, dataLogDir: directories.log });
   }
 
   private get logDirectory(): string {

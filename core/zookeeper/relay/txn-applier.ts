@@ -220,8 +220,10 @@ export class TxnApplier {
   async endSessions(isKept: (session: bigint) => boolean): Promise<EndedSessions> {
     await this.waitUntilCommitted();
     const time = BigInt(new Date().getTime());
-    const { open, endingAtCutover: doomed } = this.sessions;
-    const closing = [...open.keys()].filter((id) => !isKept(id) || doomed.has(id) || id === RELAY_SESSION_ID);
+    const { open, endingAtCutover } = this.sessions;
+    const closing = [...open.keys()].filter(
+      (id) => !isKept(id) || endingAtCutover.has(id) || id === RELAY_SESSION_ID,
+    );
     const sessions = closing.filter((id) => id !== RELAY_SESSION_ID);
     // The old ensemble never logged these transactions, so they carry the mark of the current position. With a later
     // zxid, a resumed cutover would search the old ensemble's log for a transaction that does not exist.

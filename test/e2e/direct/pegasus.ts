@@ -57,16 +57,16 @@ export class PegasusCluster {
   /** Waits until every partition is healthy, and returns the state of the cluster. */
   async readStateOnceHealthy(): Promise<PegasusClusterState> {
     await waitForHealthyPegasus(this.metas);
-    const { view: seen } = await queryClusterView(this.metas);
-    if (!seen) throw new Error("no meta leads");
+    const { view } = await queryClusterView(this.metas);
+    if (!view) throw new Error("no meta leads");
     return {
-      tables: seen.apps.map(
+      tables: view.apps.map(
         (app) =>
           `${app.app_id} ${app.app_name} ${app.status} ${app.partition_count}/${app.max_replica_count} ${JSON.stringify(app.envs)}`,
       ),
-      nodes: seen.nodes.map((node) => `${node.name} ${node.alive ? "ALIVE" : "UNALIVE"}`),
-      level: seen.level,
-      root: seen.zookeeperRoot,
+      nodes: view.nodes.map((node) => `${node.name} ${node.alive ? "ALIVE" : "UNALIVE"}`),
+      level: view.level,
+      root: view.zookeeperRoot,
       replicaServers: await Promise.all(
         this.replicaServers.map(({ name }) => this.readServerPidAndStartTime(name)),
       ),
@@ -144,8 +144,8 @@ export class PegasusCluster {
 
   /** Returns the host names of the primary and the backup meta server. */
   async findMetaRoles(): Promise<{ primary: string; backup: string }> {
-    const { view: seen } = await queryClusterView(this.metas);
-    const [leads = ""] = (seen?.primaryMetaServer ?? "").split(":");
+    const { view } = await queryClusterView(this.metas);
+    const [leads = ""] = (view?.primaryMetaServer ?? "").split(":");
     // Maps an address to its host name, because Pegasus before 2.6 reports the primary by address.
     const primary = this.metas.find(({ address }) => address === leads)?.name ?? leads;
     const backup = this.metas.find(({ name }) => name !== primary)?.name ?? "";

@@ -193,8 +193,8 @@ export class Scene {
   /** Re-enables and starts a server that a move has disabled, as an administrator might do by hand. */
   reenableAndStartServer(name: string, start: string): Promise<string> {
     const alone = filterByRole(this.lab.specs, this.lab.host(name).spec.role).length === 1;
-    const folders = { dataDir: ZK_DATA_DIR, dataLogDir: ZK_DATA_LOG_DIR, alone };
-    return this.runOnHost(name, `${formatEnableCommand(folders)} && ${start}`);
+    const directories = { dataDir: ZK_DATA_DIR, dataLogDir: ZK_DATA_LOG_DIR, alone };
+    return this.runOnHost(name, `${formatEnableCommand(directories)} && ${start}`);
   }
 
   async enableTargetStartAtBoot(): Promise<void> {

@@ -149,11 +149,11 @@ test("a check that fails before the fence stops the migration, and the report sa
     (input) => (input["verify"] = { clickhouse: [{ run: "echo 0 rows; exit 3", on: "ck2" }] }),
   );
 
-  const { failed, output: said } = await migrateByCreatingResources(args);
+  const { failed, output } = await migrateByCreatingResources(args);
 
   expect(failed).toContain("ck2: echo 0 rows; exit 3 ended with exit code 3: 0 rows");
   expect(failed).toContain("[move-undone]");
-  expect(said).not.toMatch(/pause writers|stop \(|freeze the/);
+  expect(output).not.toMatch(/pause writers|stop \(|freeze the/);
   expect(await readCommandLog()).toBe("");
   expect(await isSourceServing()).toBe(true);
   expect(readReports()).toMatchObject([{ outcome: "undone", error: expect.stringContaining("0 rows") }]);
@@ -186,11 +186,11 @@ test("if a pause command fails, the writers are resumed and the source is untouc
     writers.pause = [buildLoggingCommand("pause-offline"), { run: "echo no such job; exit 1", on: "ck1" }];
   });
 
-  const { failed, output: said } = await migrateByCreatingResources(args);
+  const { failed, output } = await migrateByCreatingResources(args);
 
   expect(failed).toContain("no such job");
   expect(failed).toContain("[move-undone]");
-  expect(said).not.toContain("freeze the");
+  expect(output).not.toContain("freeze the");
   expect((await readCommandLog()).split("\n").join(" ")).toBe(
     "checked pause-offline resume-real-time resume-offline",
   );
@@ -217,8 +217,8 @@ test("after a failed restart or check, ClickHouse 18.16 stays fenced, both optio
   expect(await isSourceServing()).toBe(false);
 
   // Retries with `args`, which has the correct restart command, so that only the check fails.
-  const { failed, output: said } = await retryRepoint();
-  expect(said + failed).not.toContain("no such unit");
+  const { failed, output } = await retryRepoint();
+  expect(output + failed).not.toContain("no such unit");
   expect(failed).toMatch(/clickhouse stays fenced.*pulumi up again.*pulumi destroy/s);
   expect(await readCommandLog()).toBe("checked\npause-offline\npause-real-time");
   expect(readReports()).toMatchObject([

@@ -82,8 +82,8 @@ test("nothing is undone if a target server goes down after the operator crashed 
   const died = await scene.up(buildLiveMigrationArgs(), simulateCrashAtPoint(afterStep("ck.edit")));
   expect(died.failed).toContain("dies here");
   await scene.lab.host("zk-new2").kill();
-  const { output: said, failed } = await scene.up(buildLiveMigrationArgs());
-  expect(said).not.toMatch(/starting over|undoing/);
+  const { output, failed } = await scene.up(buildLiveMigrationArgs());
+  expect(output).not.toMatch(/starting over|undoing/);
   await scene.lab.host("zk-new2").start();
   if (failed !== "") expect(await scene.up(buildLiveMigrationArgs())).toMatchObject({ failed: "" });
   await insertNextRow();

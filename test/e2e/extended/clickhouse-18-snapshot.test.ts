@@ -6,8 +6,8 @@
  * The moves are by snapshot, so ClickHouse stays fenced until it is repointed. For live moves, see
  * clickhouse-18-live.test.ts.
  */
-import { migrationLifecycle as zkDataMigration } from "../../../core/resources/migration";
-import { repointLifecycle as zkRepoint } from "../../../core/resources/repoint";
+import { migrationLifecycle } from "../../../core/resources/migration";
+import { repointLifecycle } from "../../../core/resources/repoint";
 import { ensureEnsemble } from "../../../core/migration/operations/install";
 import { repointOrRollBack } from "../../../core/migration/operations/move";
 import type { MigrationArgs } from "../../../core/migration/state/args";
@@ -74,8 +74,8 @@ describe("before a move", () => {
       input["active"] = "source";
       input.consumers["clickhouse"]!["restart"] = "false";
     });
-    const { output: said, failed } = await scene.up(stay);
-    expect([said, failed]).toEqual(["", ""]);
+    const { output, failed } = await scene.up(stay);
+    expect([output, failed]).toEqual(["", ""]);
     expect(await readMetrikaXml("ck1")).toBe(before);
     expect(await readPauseAndResumeLog()).toEqual([""]);
   });
@@ -119,11 +119,11 @@ describe("the first move", () => {
       });
     });
 
-    const { output: said, failed } = await scene.up(stopped);
+    const { output, failed } = await scene.up(stopped);
     expect(failed).toBe("");
-    expect(said).toContain("stop ClickHouse");
-    expect(said.indexOf("stop ClickHouse")).toBeLessThan(said.indexOf("freeze the"));
-    expect(said).toContain("the same by distributed DDL on cluster lab_cluster");
+    expect(output).toContain("stop ClickHouse");
+    expect(output.indexOf("stop ClickHouse")).toBeLessThan(output.indexOf("freeze the"));
+    expect(output).toContain("the same by distributed DDL on cluster lab_cluster");
     await expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "names", 1);
     expect(await readMetrikaXml("ck1")).toContain("<host>zk-new1</host>");
 
@@ -136,9 +136,9 @@ describe("the first move", () => {
   test("if a target host loses power after the fence, the source serves again automatically and the next run succeeds", async () => {
     const before = await readTree(scene.lab.inventory.old, "/seed");
     const victim = scene.lab.host("zk-new2");
-    const { output: said, failed } = await migrateWithPowerCut(victim);
+    const { output, failed } = await migrateWithPowerCut(victim);
 
-    expect(said).toContain("undoing what was done");
+    expect(output).toContain("undoing what was done");
     expect(failed).toMatch(/zk-new2/);
     expect(failed).toContain(
       "No consumer was repointed: the source serves again, untouched, and its consumers were resumed. " +
@@ -172,8 +172,8 @@ describe("after a move", () => {
     const given = JSON.stringify({ consumer: migration.consumers["clickhouse"], migration });
     const properties = JSON.parse(given) as Record<string, unknown>;
     const readDriftAndDiff = async () => {
-      const { props } = await zkRepoint.read("clickhouse", properties);
-      return [props["drift"], await zkRepoint.diff("clickhouse", props, properties)];
+      const { props } = await repointLifecycle.read("clickhouse", properties);
+      return [props["drift"], await repointLifecycle.diff("clickhouse", props, properties)];
     };
     expect(await readDriftAndDiff()).toEqual([[], { changes: false }]);
 
@@ -182,9 +182,9 @@ describe("after a move", () => {
     const changed = `ck1:${METRIKA_XML} was changed since it was repointed: it names 10.9.9.9:2181, `;
     expect(await readDriftAndDiff()).toEqual([[expect.stringContaining(changed)], { changes: true }]);
 
-    const { output: said, failed } = await repointClickHouse(buildArgsWithWriters());
+    const { output, failed } = await repointClickHouse(buildArgsWithWriters());
     expect(failed).toBe("");
-    expect(said).toContain(changed);
+    expect(output).toContain(changed);
     expect(await readMetrikaXml("ck1")).toBe(moved);
     expect(await readDriftAndDiff()).toEqual([[], { changes: false }]);
     expect(await readPauseAndResumeLog()).toEqual([""]);
@@ -202,9 +202,9 @@ describe("after a move", () => {
     expect(await readPauseAndResumeLog()).toEqual(["pause"]);
 
     const victim = scene.lab.host("zk-new2");
-    const { output: said, failed } = await migrateWithPowerCut(victim);
-    expect(said).toMatch(/^ck1 +stop ClickHouse/m);
-    expect(said).toMatch(/^ck2 +stop ClickHouse/m);
+    const { output, failed } = await migrateWithPowerCut(victim);
+    expect(output).toMatch(/^ck1 +stop ClickHouse/m);
+    expect(output).toMatch(/^ck2 +stop ClickHouse/m);
     expect(failed).toContain("clickhouse fenced by a rollback that did not end");
     expect(await Promise.all(scene.lab.oldEnsemble.map(queryServerMode))).toContain("leader");
     expect(await readPauseAndResumeLog()).toEqual(["pause", "pause"]);
@@ -277,7 +277,7 @@ describe("after a finished migration", () => {
         /migration-\w+ on .*zk-new1.*: found another migration of these hosts, whose data is on its target: move zk-old1, zk-old2, zk-old3 to zk-new1/,
       );
       expect((await scene.up(buildArgsWithWriters(changed))).failed).toEqual(refusal);
-      const { failures } = await zkDataMigration.check({}, scene.buildRawArgs(changed));
+      const { failures } = await migrationLifecycle.check({}, scene.buildRawArgs(changed));
       expect(failures).toEqual([expect.objectContaining({ reason: refusal })]);
     }
     expect(Object.keys(await readTree(scene.lab.inventory.new, "/since"))).toEqual(

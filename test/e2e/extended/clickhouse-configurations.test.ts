@@ -52,12 +52,12 @@ function buildClickHouseMigrationArgs(consumer: object = {}, migration: object =
 
 /** Returns the reasons for the refusal, or the preview's summary. */
 async function previewMigrationAsText(migration = buildClickHouseMigrationArgs()): Promise<string> {
-  const { output: said, failed } = await captureRun(async (log) => {
+  const { output, failed } = await captureRun(async (log) => {
     const shown = await previewMigration(migration, { log: () => undefined });
     if ("problems" in shown) shown.problems.forEach((problem) => log(`REFUSED ${formatProblem(problem)}`));
     if ("summary" in shown) shown.summary.forEach((fact) => log(fact.join("  ")));
   });
-  return `${said}${failed}`;
+  return `${output}${failed}`;
 }
 
 const writeHostFile = ({ name }: HostSpec, path: string, text: string) =>
@@ -78,9 +78,9 @@ async function restartClickHouse(host: HostSpec): Promise<void> {
 }
 
 async function expectUpSucceeds(migration: MigrationArgs): Promise<string> {
-  const { output: said, failed } = await scene.up(migration);
+  const { output, failed } = await scene.up(migration);
   expect(failed).toBe("");
-  return said;
+  return output;
 }
 
 /** Runs `act` under inserts and SELECTs that are never paused or retried, and expects that none of them fails. */
@@ -136,7 +136,7 @@ describe("the loaded configuration is queried from the server", () => {
       Promise.all(names.map((name) => queryClickHouse(ck1, `INSERT INTO lab.${name}_t VALUES (${id})`)));
     const before = await readServerPids();
 
-    const said = await expectUpSucceeds(buildClickHouseMigrationArgs({ element: "zookeeper" }));
+    const output = await expectUpSucceeds(buildClickHouseMigrationArgs({ element: "zookeeper" }));
     const target = scene.newEnsemble.map(({ address }) => address);
     const hosts = (await queryZooKeeperConnections(ck2)).split("\n").map((row) => row.split("\t")[1]);
     expect(hosts.filter((host) => target.includes(host ?? ""))).toHaveLength(names.length);
@@ -154,7 +154,7 @@ describe("the loaded configuration is queried from the server", () => {
       "zk-old1",
       "cat /var/lib/pulumi-zookeeper/migration-*/journal.jsonl",
     );
-    expect(said + journal).not.toContain("s3cret");
+    expect(output + journal).not.toContain("s3cret");
   });
 
   test("a replica on another ensemble is refused, and so are nodes that no file has", async () => {
@@ -176,11 +176,11 @@ describe("the loaded configuration is queried from the server", () => {
     await writeHostFile(ck2, ZOOKEEPER_XML, formatConfigXml(included));
     await queryClickHouse(ck2, "SYSTEM RELOAD CONFIG");
 
-    const said = await previewMigrationAsText();
-    expect(said).toContain(
+    const output = await previewMigrationAsText();
+    expect(output).toContain(
       `REFUSED ck1: found that it uses ${old}:2182, which is not a server of the source`,
     );
-    expect(said).toMatch(new RegExp(`REFUSED ck2:${ZOOKEEPER_XML}: found .*incl`));
+    expect(output).toMatch(new RegExp(`REFUSED ck2:${ZOOKEEPER_XML}: found .*incl`));
   });
 
   test("an unhealthy cluster and a user who cannot see the tables are refused with advice", async () => {
@@ -194,11 +194,11 @@ describe("the loaded configuration is queried from the server", () => {
       const active = await queryClickHouse(ck1, "SELECT max(active_replicas) FROM system.replicas");
       return active === "1" ? undefined : `${active} are active`;
     });
-    const said = await previewMigrationAsText();
-    expect(said).toMatch(
+    const output = await previewMigrationAsText();
+    expect(output).toMatch(
       /ck1: found lab\.\w+ has 1 of 2 replicas active, like 2 more tables.*SYSTEM DROP REPLICA/,
     );
-    expect(said).toMatch(/ck2: found nothing that listens on port 8123.*Start ClickHouse/);
+    expect(output).toMatch(/ck2: found nothing that listens on port 8123.*Start ClickHouse/);
   });
 
   test("the preview derives the impact on writers from the settings and the query log", async () => {
@@ -244,9 +244,9 @@ describe("the prerequisites of the cutover are checked before the fence", () => 
       `${CONFIG_D}/drop.xml`,
       formatConfigXml("<max_table_size_to_drop>never</max_table_size_to_drop>"),
     );
-    const { output: said, failed } = await scene.up(buildClickHouseMigrationArgs());
+    const { output, failed } = await scene.up(buildClickHouseMigrationArgs());
     expect(failed).toMatch(/ck2: found that SYSTEM RELOAD CONFIG fails: .*never/);
-    expect(said).not.toMatch(FENCED);
+    expect(output).not.toMatch(FENCED);
   });
 
   test("a user who may not reload is refused, but can roll back", async () => {
@@ -254,9 +254,9 @@ describe("the prerequisites of the cutover are checked before the fence", () => 
     await queryClickHouse(ck1, "CREATE USER mover");
     for (const grant of grants) await queryClickHouse(ck1, `GRANT ${grant} TO mover`);
     const mover = { query: { user: "mover" } };
-    const { output: said, failed } = await scene.up(buildClickHouseMigrationArgs(mover));
+    const { output, failed } = await scene.up(buildClickHouseMigrationArgs(mover));
     expect(failed).toContain("GRANT SYSTEM RELOAD CONFIG ON *.* TO mover");
-    expect(said).not.toMatch(FENCED);
+    expect(output).not.toMatch(FENCED);
 
     await queryClickHouse(ck1, "GRANT SYSTEM RELOAD CONFIG ON *.* TO mover");
     await expectUpSucceeds(buildClickHouseMigrationArgs(mover));

@@ -46,7 +46,7 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
   test.each(CLICKHOUSE_HOST_FAULTS)("%s %s on the way to the %s", async (name, fault, to, point) => {
     const written = ++row;
     await insertTestRow(written);
-    await moveWithLostClickHouseHost(scene, buildArgsForActiveSide(to), { name, fault, place: point });
+    await moveWithLostClickHouseHost(scene, buildArgsForActiveSide(to), { name, fault, point });
     await expectRowCountOnAllReplicas(written);
   });
 

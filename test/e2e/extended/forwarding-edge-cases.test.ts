@@ -108,9 +108,9 @@ test("an ip: ACL that is newer than the last snapshot is refused before the paus
   });
   const args = await discoverMigrationArgs(buildForwardingArgs());
   await scene.installTarget(args.target);
-  const { failed, output: said } = await scene.up(args);
+  const { failed, output } = await scene.up(args);
   expect(failed).toMatch(/ip: ACL, for example \/by-address.*\[forwarding-ip-acl\]/);
-  expect(said).not.toContain("freeze the");
+  expect(output).not.toContain("freeze the");
   await client.delete("/by-address");
   await client.close();
 });

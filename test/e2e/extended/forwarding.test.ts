@@ -54,9 +54,9 @@ async function previewAndUp(wanted: Arguments): Promise<{ args: MigrationArgs; o
   expect((await runPreview(wanted)).refused).toBe("");
   const args = await discoverMigrationArgs(wanted);
   await scene.installTarget(args.target);
-  const { failed, output: said } = await scene.up(args);
+  const { failed, output } = await scene.up(args);
   expect(failed).toBe("");
-  return { args, output: said };
+  return { args, output };
 }
 
 test("the refusal of unknown clients suggests forwarding first, and the forwarding trial leaves no rules", async () => {
@@ -119,12 +119,12 @@ async function expectUpRepointsKafka(active: "target" | "source"): Promise<void>
   const controller = await withZooKeeperSession(scene.lab.inventory.old, async (session) =>
     /"brokerid":(\d)/.exec(String((await session.get("/kafka/controller")).data)),
   );
-  const { output: said } = await previewAndUp(buildArgsWithKafka({ active }));
-  expect(said.match(/app\d(?= +restart \()/g)).toEqual([
+  const { output } = await previewAndUp(buildArgsWithKafka({ active }));
+  expect(output.match(/app\d(?= +restart \()/g)).toEqual([
     `app${3 - Number(controller?.[1])}`,
     `app${controller?.[1]}`,
   ]);
-  expect(said).not.toContain("systemctl stop kafka");
+  expect(output).not.toContain("systemctl stop kafka");
   const servers = scene.lab.inventory[active === "target" ? "new" : "old"];
   for (const { name } of listBrokers()) {
     expect(String(scene.lab.host(name).readFile(KAFKA_CONFIG))).toContain(

@@ -63,13 +63,13 @@ test.each(["target", "source"] as const)(
     if (active === "target") expect((await runPreview(wanted)).refused).toBe("");
     const args = await discoverMigrationArgs(wanted);
     if (active === "target") await scene.installTarget(args.target);
-    const { failed, output: said } = await runWithFaultBetweenSteps(
+    const { failed, output } = await runWithFaultBetweenSteps(
       (onStep) => scene.up(args, onStep),
       afterStep("zk.replicate"),
       () => restartBroker(scene, "app2"),
     );
     expect(failed).toBe("");
-    expect(said.match(/its Kafka broker registered during the move/g)).toHaveLength(1);
+    expect(output.match(/its Kafka broker registered during the move/g)).toHaveLength(1);
     await expectEmptyContainerZnodeDeleted(active === "target" ? "new" : "old");
     await expectBrokersResyncAfterRestart();
   },

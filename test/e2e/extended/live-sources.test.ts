@@ -72,13 +72,13 @@ test("container and TTL znodes that are created during replication are not delet
     );
     await client.close();
   };
-  const { failed, output: said } = await runWithFaultBetweenSteps(
+  const { failed, output } = await runWithFaultBetweenSteps(
     (onStep) => scene.migrate(args, onStep),
     afterStep("zk.replicate"),
     createExpiringZnodes,
   );
   expect(failed).toBe("");
-  expect(said.match(/restart, so that it (keeps|deletes)/g)).toHaveLength(6);
+  expect(output.match(/restart, so that it (keeps|deletes)/g)).toHaveLength(6);
 
   const client = await connectToServer(scene.newEnsemble[0]!);
   await client.delete("/late/child");

@@ -95,11 +95,11 @@ test("a cluster that already cannot create tables is refused before any meta is 
     pegasus.metas.map(({ name }) => pegasus.readServerPidAndStartTime(name)),
   );
 
-  const { failed, output: said } = await runUp(buildArgsWithCanaryAndCheck("copy"));
+  const { failed, output } = await runUp(buildArgsWithCanaryAndCheck("copy"));
 
   expect(failed).toMatch(/create pulumi_zookeeper_canary_\w+ -p 1 -r 3: .*ERR_STATE_FREEZED/);
   expect(failed).toContain("[move-undone]");
-  expect(said).not.toMatch(/set_meta_level blind|stop \(/);
+  expect(output).not.toMatch(/set_meta_level blind|stop \(/);
   expect(await Promise.all(pegasus.metas.map(({ name }) => pegasus.readServerPidAndStartTime(name)))).toEqual(
     processes,
   );

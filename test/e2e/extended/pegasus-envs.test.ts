@@ -36,7 +36,7 @@ test("a migration by recovery keeps added, changed and deleted envs, including a
   await runShellCommandOnOrdersTable("del_app_envs business.info");
   let before: string[] = [];
 
-  const { output: said, failed } = await runWithFaultBetweenSteps(
+  const { output, failed } = await runWithFaultBetweenSteps(
     (onStep) => pegasus.scene.up(buildArgs("recover", "target"), onStep),
     afterStep("pg.record"),
     async () => {
@@ -50,9 +50,9 @@ test("a migration by recovery keeps added, changed and deleted envs, including a
     `{"replica.write_throttling":"5000*delay*10","${ALLOWED}":"alice,mallory"}`,
   );
   expect(await listLiveTables()).toEqual(before);
-  expect(said.match(/canary: create a table/g)).toHaveLength(2);
+  expect(output.match(/canary: create a table/g)).toHaveLength(2);
   const journal = await pegasus.scene.runOnHost("zk-old1", "cat /var/lib/pulumi-zookeeper/*/journal.jsonl");
-  expect(journal + said).not.toContain("alice");
+  expect(journal + output).not.toContain("alice");
 });
 
 test("a rollback by recovery is refused for what it would lose, and once accepted resumes after a kill", async () => {
@@ -81,10 +81,10 @@ test("a rollback ignores the envs of a recovery that was killed before it restor
   );
   expect(killed.failed).toContain("dies here");
 
-  const { output: said, failed } = await pegasus.scene.up(buildArgs("recover", "source"));
+  const { output, failed } = await pegasus.scene.up(buildArgs("recover", "source"));
 
   expect(failed).toBe("");
-  expect(said).toContain("recover -f");
+  expect(output).toContain("recover -f");
   expect(await listLiveTables()).toEqual(before);
 });
 

@@ -155,9 +155,9 @@ test("if recover fails with ERR_TRY_AGAIN, nothing was written and the rollback 
   );
   expect(failed).toContain("[consumer-stays-fenced]");
   await pegasus.startOrStopServer("pg-rep3", "start");
-  const { output: said, failed: backFailed } = await pegasus.scene.up({ ...args, active: "source" });
+  const { output, failed: backFailed } = await pegasus.scene.up({ ...args, active: "source" });
   expect(backFailed).toBe("");
-  expect(said).not.toContain("recover -f");
+  expect(output).not.toContain("recover -f");
   before = { ...before, replicaServers: (await pegasus.readStateOnceHealthy()).replicaServers };
   // The root on the target was empty, so meta servers may only have been started there in recovery mode.
   expect(await listRecoveryFlagsOfMetaStarts(pegasus.getConnectString("new"))).toEqual(["true"]);
@@ -219,12 +219,12 @@ test.each(["up with active: source", "destroy"])(
       expect(failed).toContain("the meta server ended by itself after it was started");
       expect(failed).toContain("ERR_TIMEOUT means an ensemble that it cannot reach");
       expect(failed).toContain("[consumer-stays-fenced]");
-      const { output: said, failed: backFailed } =
+      const { output, failed: backFailed } =
         command === "destroy"
           ? await pegasus.scene.destroy(args)
           : await pegasus.scene.up({ ...args, active: "source" });
       expect(backFailed).toBe("");
-      expect(said).not.toContain("recover -f");
+      expect(output).not.toContain("recover -f");
     } finally {
       await startOrStopTargetServers("start");
     }
@@ -302,10 +302,10 @@ test("if a partition is lost permanently, skipLostPartitions resumes the recover
   const { failed } = await recoverWithLostReplicas(pegasus.replicaServers.map(({ name }) => name));
 
   expect(failed).toContain("skipLostPartitions: true (-l)");
-  const said = await expectAdvisedUpAndRollbackSucceed(
+  const output = await expectAdvisedUpAndRollbackSucceed(
     buildArgsWithWrapperScripts("recover", (consumer) => (consumer["skipLostPartitions"] = true)),
   );
-  expect(said.match(/partition \S+ (has no replica|had only).*/g)).toEqual([
+  expect(output.match(/partition \S+ (has no replica|had only).*/g)).toEqual([
     "partition 1.0 has no replica left, now empty",
   ]);
 });
@@ -315,10 +315,10 @@ test("acceptLost repeats a recovery that has already run", async () => {
     /ERR_SERVICE_ALREADY_RUNNING.*set acceptLost: true/s,
   );
 
-  const said = await expectAdvisedUpAndRollbackSucceed(
+  const output = await expectAdvisedUpAndRollbackSucceed(
     buildArgsWithWrapperScripts("recover", (consumer) => (consumer["acceptLost"] = true)),
   );
-  expect(said).toContain("recover -f");
+  expect(output).toContain("recover -f");
 });
 
 test("active: source restores the cluster after a recovery that has already run", async () => {
@@ -360,11 +360,11 @@ async function recoverWithLostReplicas(names: readonly string[]): Promise<Captur
  * @returns the output of the migration
  */
 async function expectAdvisedUpAndRollbackSucceed(advised: MigrationArgs): Promise<string> {
-  const { output: said, failed } = await pegasus.scene.up(advised);
+  const { output, failed } = await pegasus.scene.up(advised);
   expect(failed).toBe("");
   await pegasus.expectHealthyOnEnsemble("new", before);
   await expectRollbackSucceeds(advised);
-  return said;
+  return output;
 }
 
 /**

@@ -125,9 +125,9 @@ function setMetaHostsList(meta: string, list: string): Promise<string> {
 }
 
 async function expectUpSucceeds(args: MigrationArgs): Promise<string> {
-  const { output: said, failed } = await pegasus.scene.up(args);
+  const { output, failed } = await pegasus.scene.up(args);
   expect(failed).toBe("");
-  return said;
+  return output;
 }
 
 async function expectNoClientFailuresDuringMove(move: () => Promise<string>): Promise<void> {
@@ -136,8 +136,8 @@ async function expectNoClientFailuresDuringMove(move: () => Promise<string>): Pr
 }
 
 async function expectOutageWithoutLostWrites(move: () => Promise<string>): Promise<void> {
-  const { lost, stoppedMs, value: said } = await PegasusClients.measureClientImpact(pegasus.metas, move);
+  const { lost, stoppedMs, value: output } = await PegasusClients.measureClientImpact(pegasus.metas, move);
   expect(lost).toEqual([]);
   expect(stoppedMs).toBeGreaterThan(0);
-  expect(parseOutageMs(said)).toBeGreaterThan(0);
+  expect(parseOutageMs(output)).toBeGreaterThan(0);
 }

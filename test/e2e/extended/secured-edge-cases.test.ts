@@ -180,11 +180,11 @@ describe("Kerberos", () => {
       ),
     );
     await scene.installTarget(args.target);
-    const { failed, output: said } = await scene.up(args);
+    const { failed, output } = await scene.up(args);
     expect(failed).toMatch(
       /zk-new2: found that a client cannot log in: .*Checksum failed.*\[login-trial-failed\]/,
     );
-    expect(said).not.toContain("WRITES PAUSED");
+    expect(output).not.toContain("WRITES PAUSED");
   });
 
   test("with the right keytab, the ensemble also migrates by snapshot", async () => {

@@ -9,7 +9,7 @@ import { ensurePackageGroup } from "../../lab/assets";
 import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
 import { runOrThrow } from "../../lab/shell";
 import { discoverMigrationArgs, runPreview } from "../direct/discovered";
-import { Scene, SOURCE_SERVER_SCRIPT as ZK } from "../direct/scene";
+import { Scene, SOURCE_SERVER_SCRIPT } from "../direct/scene";
 
 const HOST = "zk-old1";
 const NEIGHBOUR = "/usr/local/bin/neighbour infinity";
@@ -33,7 +33,7 @@ beforeEach(async () => {
 async function layOut(script: string): Promise<void> {
   await scene.runOnHost(
     HOST,
-    `${ZK} stop; while pgrep -x java; do sleep 0.1; done; chown -R app: /opt/zookeeper /var/log/zookeeper
+    `${SOURCE_SERVER_SCRIPT} stop; while pgrep -x java; do sleep 0.1; done; chown -R app: /opt/zookeeper /var/log/zookeeper
     unit() { name=$1; shift; printf '%s\\n' "$@" >/etc/systemd/system/$name.service; systemctl daemon-reload; }
     set -e; exec >/var/log/layout.log </dev/null
     ${script}`,
@@ -78,7 +78,7 @@ const writeSupervisordConfig = (
 
 test("supervisord is found behind a wrapper, and neither its unit nor another program is ever stopped", async () => {
   await layOut(`dir=/srv; mkdir /opt/tools; mv /usr/bin/supervisord /usr/bin/supervisorctl /opt/tools
-    ${writeSupervisordConfig(`bash -c "${ZK} start-foreground; exit"`, "'[supervisorctl]' serverurl=unix://$dir/socket")}
+    ${writeSupervisordConfig(`bash -c "${SOURCE_SERVER_SCRIPT} start-foreground; exit"`, "'[supervisorctl]' serverurl=unix://$dir/socket")}
     unit tools '[Service]' 'ExecStart=/usr/bin/python3 /opt/tools/supervisord -n -c /srv/own.conf'; systemctl start tools`);
   const control = "/opt/tools/supervisorctl -c /srv/own.conf";
 
@@ -96,7 +96,7 @@ test("supervisord is found behind a wrapper, and neither its unit nor another pr
 
 test("a user's supervisord without a section for supervisorctl is controlled as that user, through its socket", async () => {
   await layOut(
-    `dir=/home/app; ${writeSupervisordConfig(`${ZK} start-foreground`)}; su - app -c 'supervisord -c own.conf'`,
+    `dir=/home/app; ${writeSupervisordConfig(`${SOURCE_SERVER_SCRIPT} start-foreground`)}; su - app -c 'supervisord -c own.conf'`,
   );
   await expectWorkingCommands(
     /^runuser -u app -- supervisorctl -s unix:\/\/\/home\/app\/socket stop data:zk$/,
@@ -105,7 +105,7 @@ test("a user's supervisord without a section for supervisorctl is controlled as 
 
 test("runit is found, although its own unit runs another service too", async () => {
   await layOut(`add() { mkdir -p /srv/sv/$1; printf '#!/bin/sh\\nexec chpst -u app %s\\n' "$2" | install /dev/stdin /srv/sv/$1/run; }
-    add zk '${ZK} start-foreground'; add other '${NEIGHBOUR}'
+    add zk '${SOURCE_SERVER_SCRIPT} start-foreground'; add other '${NEIGHBOUR}'
     unit services '[Service]' 'ExecStart=/usr/bin/runsvdir /srv/sv'; systemctl start services`);
   await expectWorkingCommands(/^sv stop \/srv\/sv\/zk$/);
 });
@@ -114,7 +114,7 @@ const WRITE_INIT_SCRIPT = `install /dev/stdin /etc/init.d/zookeeper-server <<'EN
 #!/bin/sh
 export ZOOPIDFILE=/var/run/zookeeper/zookeeper_server.pid
 install -d -o app /var/run/zookeeper
-case $1 in status) kill -0 "$(cat $ZOOPIDFILE)" ;; *) exec runuser -u app -- ${ZK} "$1" ;; esac
+case $1 in status) kill -0 "$(cat $ZOOPIDFILE)" ;; *) exec runuser -u app -- ${SOURCE_SERVER_SCRIPT} "$1" ;; esac
 END
 setsid ${NEIGHBOUR} 2>&1 &`;
 
@@ -133,8 +133,11 @@ test("a unit without a main pid starts its server again, although it has stayed 
 test("a login shell's Java and directory are repeated in the proposed commands, and a command without them is refused", async () => {
   await layOut(`ln -s "$(dirname "$(dirname "$(readlink -f /usr/bin/java)")")" /opt/jdk; rm /usr/bin/java
     echo 'PATH=$PATH:/opt/jdk/bin' >>/home/app/.profile
-    su - app -c 'cd /opt; ZOO_LOG_FILE=mine.log ${ZK} start; setsid ${NEIGHBOUR} &' 2>&1`);
-  const plain = { start: `runuser -u app -- ${ZK} start`, stop: `runuser -u app -- ${ZK} stop` };
+    su - app -c 'cd /opt; ZOO_LOG_FILE=mine.log ${SOURCE_SERVER_SCRIPT} start; setsid ${NEIGHBOUR} &' 2>&1`);
+  const plain = {
+    start: `runuser -u app -- ${SOURCE_SERVER_SCRIPT} start`,
+    stop: `runuser -u app -- ${SOURCE_SERVER_SCRIPT} stop`,
+  };
   expect(await findRefusal(plain)).toContain("which finds no Java outside a login shell");
 
   const [, start, stop] = /start: "(.*)", stop: "(.*)"/.exec(await findRefusal()) ?? [];
@@ -146,7 +149,7 @@ test("a login shell's Java and directory are repeated in the proposed commands, 
 
 test("a unit that also runs another service is refused, whichever command would end its main process", async () => {
   await layOut(
-    `unit both '[Service]' User=app 'ExecStart=/bin/sh -c "(${NEIGHBOUR} &); exec ${ZK} start-foreground"'; systemctl start both`,
+    `unit both '[Service]' User=app 'ExecStart=/bin/sh -c "(${NEIGHBOUR} &); exec ${SOURCE_SERVER_SCRIPT} start-foreground"'; systemctl start both`,
   );
   expect(await findRefusal()).toMatch(
     /the unit both\.service, which also runs neighbour.*\[source-commands-unknown\]/,
@@ -157,7 +160,7 @@ test("a unit that also runs another service is refused, whichever command would 
 });
 
 test("a unit that another service requires is refused, until that service only wants it", async () => {
-  await layOut(`unit zk '[Service]' User=app Restart=always 'ExecStart=${ZK} start-foreground'
+  await layOut(`unit zk '[Service]' User=app Restart=always 'ExecStart=${SOURCE_SERVER_SCRIPT} start-foreground'
     unit broker '[Unit]' Requires=zk.service '[Service]' 'ExecStart=${NEIGHBOUR}'; systemctl start broker`);
   expect(await findRefusal()).toMatch(
     /broker\.service, which depends on zk\.service.*\[stop-affects-other-service\]/,

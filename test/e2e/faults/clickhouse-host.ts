@@ -41,7 +41,7 @@ export const CLICKHOUSE_HOST_FAULTS: [string, Fault, ActiveSide, RunPoint][] = [
 export async function moveWithLostClickHouseHost(
   scene: Scene,
   args: MigrationArgs,
-  { name, fault, place: point }: { readonly name: string; readonly fault: Fault; readonly place: RunPoint },
+  { name, fault, point }: { readonly name: string; readonly fault: Fault; readonly point: RunPoint },
 ): Promise<string> {
   const { begin, end } = FAULTS[fault];
   const result = await runWithConcurrentFault(

@@ -23,7 +23,7 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
       args["active"] = to;
     });
     await insertClickHouseRow(scene.lab.clickhouse, "faults", ++rows);
-    expect(await moveWithLostClickHouseHost(scene, args, { name, fault, place: point })).toMatch(
+    expect(await moveWithLostClickHouseHost(scene, args, { name, fault, point })).toMatch(
       /replicate from \S+ until caught up/,
     );
     await expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "faults", rows);

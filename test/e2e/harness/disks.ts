@@ -71,7 +71,8 @@ export async function fingerprintSettledDisks(
  */
 export async function findFilesOnHosts(lab: Lab, expression: string): Promise<string[]> {
   // Files that disappear during the search are ignored, but an invalid expression still fails.
-  const buildFindCommand = (folders: string) => `find ${folders} -ignore_readdir_race -xdev ${expression}`;
+  const buildFindCommand = (directories: string) =>
+    `find ${directories} -ignore_readdir_race -xdev ${expression}`;
   const found = await Promise.all(
     lab.specs.map(async ({ name }) => {
       const disk = join(getHostDir(name), "upper");

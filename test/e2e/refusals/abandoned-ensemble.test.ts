@@ -43,12 +43,12 @@ function buildClickHouseMigrationArgs(change: Readonly<Record<string, unknown>> 
 
 /** Returns the reasons for the refusal, or "accepted" followed by the summary. */
 async function previewMigrationAsText(wanted: MigrationArgs): Promise<string> {
-  const { output: said, failed } = await captureRun(async (log) => {
+  const { output, failed } = await captureRun(async (log) => {
     const shown = await previewMigration(wanted, { log });
     if ("problems" in shown) throw new Error(shown.problems.map(formatProblem).join("\n"));
     log("summary" in shown ? shown.summary.flat().join("\n") : "nothing to do");
   });
-  return failed === "" ? `accepted\n${said}` : failed;
+  return failed === "" ? `accepted\n${output}` : failed;
 }
 
 async function expectZnodesExist(paths: readonly string[], side: "old" | "new"): Promise<void> {
@@ -129,8 +129,8 @@ describe("a target that clients have written to is not undone", () => {
   test("an abandoned target is not started by a refresh or an update", async () => {
     const target = scene.buildTargetArgs((ensemble) => delete ensemble["startsWithData"]);
     expect(await readEnsembleDrift(target)).toEqual([]);
-    const { output: said } = await captureRun((log) => ensureEnsemble(target, { log }));
-    expect(said).toContain("left stopped: zk-new1, zk-new2, zk-new3; a move has left them");
+    const { output } = await captureRun((log) => ensureEnsemble(target, { log }));
+    expect(output).toContain("left stopped: zk-new1, zk-new2, zk-new3; a move has left them");
     await expectServersDown(scene.newEnsemble);
   });
 
@@ -184,9 +184,9 @@ describe("a source that was restarted by hand for other clients", () => {
     );
     await waitForLabQuorum(listSourceHosts());
     await withZooKeeperSession(scene.lab.inventory.old, async (other) => {
-      const { failed, output: said } = await scene.up(buildRollbackArgs({ acceptForeignClients: true }));
+      const { failed, output } = await scene.up(buildRollbackArgs({ acceptForeignClients: true }));
       expect(failed).toContain("[foreign-clients]");
-      expect(said).toBe("");
+      expect(output).toBe("");
       await other.children("/");
     });
   });

@@ -6,7 +6,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { migrationLifecycle as zkDataMigration } from "../../../core/resources/migration";
+import { migrationLifecycle } from "../../../core/resources/migration";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { isMigrationUpToDate, previewMigration } from "../../../core/migration/operations/preview";
 import { formatStatus, WRITES_NOT_PAUSED } from "../../../core/migration/session/status";
@@ -140,7 +140,7 @@ test("if destroy is refused until an argument is changed, up with active: source
   // Converts the properties to JSON and back, because Pulumi's engine passes them as plain JSON.
   const deleteMigrationResource = (change: object) => {
     const stored = JSON.stringify(scene.buildRawArgs((input) => Object.assign(input, { reports }, change)));
-    return captureRun(() => zkDataMigration.delete("", JSON.parse(stored) as Record<string, unknown>));
+    return captureRun(() => migrationLifecycle.delete("", JSON.parse(stored) as Record<string, unknown>));
   };
   await withZooKeeperSession(scene.lab.inventory.new, async (client) => {
     await client.create("/foreign", "");
@@ -227,10 +227,10 @@ test("if a target server is started during an undo, the same command restores it
     return undo?.(context);
   });
 
-  const { output: said } = await scene.up(back).finally(() => meddling.mockRestore());
+  const { output } = await scene.up(back).finally(() => meddling.mockRestore());
 
-  expect(said).toMatch(/zk-new1.*a server that runs.*stop it, and run the same command again/s);
-  expect(said).not.toContain("zk-new1  restore version-2");
+  expect(output).toMatch(/zk-new1.*a server that runs.*stop it, and run the same command again/s);
+  expect(output).not.toContain("zk-new1  restore version-2");
   await scene.runOnHost("zk-new1", buildTargetServiceCommand("stop"));
   await waitForSrvrReply("zk-new1", "ECONNREFUSED");
   expect((await expectAdvisedUpSucceeds(back)).output).toContain("zk-new1  restore version-2");

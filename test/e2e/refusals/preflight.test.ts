@@ -43,23 +43,23 @@ async function checksumHostFiles(): Promise<string> {
 
 /** Returns the problems that the preview of the target ensemble reports. */
 async function getTargetPreviewProblems(change: (target: Ensemble) => void): Promise<string> {
-  const { output: said, failed } = await captureRun(async (log) => {
+  const { output, failed } = await captureRun(async (log) => {
     const { problems } = await reviewEnsemble(scene.buildTargetArgs(change));
     problems.forEach((problem) => log(formatProblem(problem)));
   });
-  return `${said}${failed}`;
+  return `${output}${failed}`;
 }
 
 /** Returns the problems that the preview of the migration reports. */
 async function getMigrationPreviewProblems(change: (args: Arguments) => void): Promise<string> {
-  const { output: said, failed } = await captureRun(async (log) => {
+  const { output, failed } = await captureRun(async (log) => {
     const args = scene.buildArgs(change);
     const { problems } = await withMigrationRuntime(args, (runtime) =>
       prepareMigration({ runtime, args, history: readHistory([]) }, "move"),
     );
     problems.forEach((problem) => log(formatProblem(problem)));
   });
-  return `${said}${failed}`;
+  return `${output}${failed}`;
 }
 
 function createClickHouseConsumerAdder(

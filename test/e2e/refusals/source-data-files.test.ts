@@ -110,10 +110,10 @@ test("a truncated snapshot is reported and replaced by an older snapshot and its
   await scene.runOnHost(leader, `rm -f ${between.join(" ")}; truncate -s -100 ${newest}`);
   expect(logs.filter((log) => parseFileZxid(log) > parseFileZxid(oldest)).length).toBeGreaterThan(1);
 
-  const { output: said, failed } = await scene.migrate();
+  const { output, failed } = await scene.migrate();
 
   expect(failed).toBe("");
-  expect(said).toMatch(new RegExp(`skipped ${newest.split("/").pop()}`));
+  expect(output).toMatch(new RegExp(`skipped ${newest.split("/").pop()}`));
   expect(await readTree(getTargetConnectString())).toEqual(before);
 });
 
@@ -124,13 +124,13 @@ test("a truncated log in the middle is refused before the fence, with the file a
   expect(middle).not.toBe(logs[logs.length - 1]);
   await scene.runOnHost(leader, `rm ${snapshots.slice(1).join(" ")}; truncate -s 2000 ${middle}`);
 
-  const { output: said, failed } = await scene.migrate();
+  const { output, failed } = await scene.migrate();
 
   expect(failed).toContain(`${leader}:/opt/zookeeper/data/`);
   expect(failed).toMatch(/as the next transaction after 0x[0-9a-f]+ in log\.[0-9a-f]+.*torn or empty/);
   expect(failed).toContain("Take the files of another server");
   expect(failed).toContain("the source serves again, untouched");
-  expect(said).not.toContain("freeze the");
+  expect(output).not.toContain("freeze the");
   await expectSourceServes(before);
 });
 
@@ -199,7 +199,7 @@ test("a source without a leader is refused, with the state of each server", asyn
     return modes.includes("leader") ? "leader" : undefined;
   });
 
-  const { output: said, failed } = await scene.migrate();
+  const { output, failed } = await scene.migrate();
 
   expect(failed).toContain(
     "zk-old1, zk-old2, zk-old3: found no single leader: " +
@@ -208,7 +208,7 @@ test("a source without a leader is refused, with the state of each server", asyn
         .join(", "),
   );
   expect(failed).toContain("Fix that ensemble first");
-  expect(said).toBe("");
+  expect(output).toBe("");
 });
 
 describe("a znode above the default jute.maxbuffer", () => {

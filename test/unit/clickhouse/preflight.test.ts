@@ -5,7 +5,7 @@ import { formatProblem } from "../../../core/engine/errors";
 import { fakeConsumerMove, NEVER_MOVED } from "../consumers/fake-move";
 import { FakeRuntime } from "../runtime";
 import {
-  buildClickHouseArgs as clickhouseArgs,
+  buildClickHouseArgs,
   buildEnsembleXml,
   fakeClickHouse,
   buildConfigXml,
@@ -36,7 +36,7 @@ async function runPreview({ files = { [FILE]: buildConfigXml(MAIN_XML) }, args, 
     files,
   );
   prepare?.(runtime);
-  const consumer = clickhouseArgs({ hosts: { ck1: { connection: { host: "10.0.0.31" } } }, ...args });
+  const consumer = buildClickHouseArgs({ hosts: { ck1: { connection: { host: "10.0.0.31" } } }, ...args });
   const facts = await observeClickHouse({
     ...fakeConsumerMove(consumer),
     runtime,
@@ -225,7 +225,7 @@ test.each([
       { [FILE]: buildConfigXml(loaded) },
     );
   }
-  const move = fakeConsumerMove(clickhouseArgs());
+  const move = fakeConsumerMove(buildClickHouseArgs());
   const facts = await observeClickHouse({ ...move, runtime, past: NEVER_MOVED, operation: "move" });
   expect(checkClickHouse({ ...move, facts }, true).map(formatProblem)).toEqual(expected);
 });
@@ -239,7 +239,9 @@ test.each(["18.16.1", "25.8.2.1"])(
       { loaded: MAIN_XML, version },
       { [FILE]: buildConfigXml(MAIN_XML) },
     );
-    const move = fakeConsumerMove(clickhouseArgs({ hosts: { ck1: { connection: { host: "10.0.0.31" } } } }));
+    const move = fakeConsumerMove(
+      buildClickHouseArgs({ hosts: { ck1: { connection: { host: "10.0.0.31" } } } }),
+    );
     const facts = await observeClickHouse({ ...move, runtime, past: NEVER_MOVED, operation: "repoint" });
     expect(checkClickHouse({ ...move, facts }, false)).toEqual([]);
     expect(server.asked.filter((sql) => sql.includes("system.replicas"))).toEqual([]);

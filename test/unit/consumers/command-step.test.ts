@@ -21,7 +21,7 @@ const consumer = { kind: "toy", name: "toy", writers: { pause: PAUSE, resume: RE
 async function undoFirstPause(fails: Readonly<Record<string, Error>>) {
   const [step] = commandSteps({ consumer }, "pause");
   const ran: string[] = [];
-  const said: string[] = [];
+  const output: string[] = [];
   const runFakeUserCommand = async ({ run, on }: UserCommand) => {
     const failure = fails[on ?? ""];
     if (failure) throw failure;
@@ -34,12 +34,12 @@ async function undoFirstPause(fails: Readonly<Record<string, Error>>) {
       command: runFakeUserCommand,
     },
   );
-  const context = { ...createTestContext(step!, runtime), log: (line: string) => said.push(line) };
+  const context = { ...createTestContext(step!, runtime), log: (line: string) => output.push(line) };
   const failed = await userCommand.handler.undo!(context).then(
     () => undefined,
     (error: Error) => error,
   );
-  return { ran, output: said, failed };
+  return { ran, output, failed };
 }
 
 test("the undo runs every resume command even if one fails, and reports the failure", async () => {

@@ -53,7 +53,7 @@ function createConsumerFixture(
       (step) => step.kind === kind,
     )!;
   return {
-    ...{ move, runtime, host, peers, commands, effects, stepOf: findStep },
+    ...{ move, runtime, host, peers, commands, effects, findStep },
     read: () => host.files.get(PATH)?.toString(),
     observe: (kind: string) => consumerHandlers[kind]!.observe(createTestContext(findStep(kind), runtime)),
     apply: (kind: string, to = move) =>
@@ -200,7 +200,7 @@ describe("the steps", () => {
   });
 
   test("a forged journal cannot run the consumer's command on another host", async () => {
-    const { stepOf: findStep, runtime } = createConsumerFixture(OLD, { args: { stopDuringPause: true } });
+    const { findStep, runtime } = createConsumerFixture(OLD, { args: { stopDuringPause: true } });
     const forged = { ...findStep("generic.stop"), host: "zk-old1" };
     await expect(consumerHandlers[forged.kind]!.apply(createTestContext(forged, runtime))).rejects.toThrow(
       "expected one of app1",

@@ -141,15 +141,15 @@ export async function beginExecution(
   runtime: FakeRuntime,
   store: MemoryStore,
 ): Promise<Execution<FakeRuntime> & { output: string[] }> {
-  const said: string[] = [];
+  const output: string[] = [];
   const journal = await Journal.begin(store, { run: "run-1", owner: "ana", plan }, fixedClock);
   return {
     plan,
     runtime,
     handlers: fakeHandlers,
     journal,
-    output: said,
-    progress: { log: (line) => said.push(line) },
+    output,
+    progress: { log: (line) => output.push(line) },
   };
 }
 
@@ -159,7 +159,7 @@ export function prepareResumedExecution(
   store: MemoryStore,
 ): Execution<FakeRuntime> & { output: string[]; earlier: Run } {
   const earlier = store.runs[0]!;
-  const said: string[] = [];
+  const output: string[] = [];
   const journal = Journal.resume(store, earlier, fixedClock);
   return {
     plan: earlier.plan,
@@ -167,7 +167,7 @@ export function prepareResumedExecution(
     handlers: fakeHandlers,
     journal,
     earlier,
-    output: said,
-    progress: { log: (line) => said.push(line) },
+    output,
+    progress: { log: (line) => output.push(line) },
   };
 }

@@ -98,16 +98,14 @@ describe("an undo that fails because its host is permanently gone", () => {
     };
     const undoWithSkipCheck = (canSkipUndo: typeof set.canSkipUndo) =>
       undoRun(earlier, { ...execution, handlers: { set: { ...set, undo, canSkipUndo } } });
-    return { runtime, store, undoWith: undoWithSkipCheck, output: execution.output };
+    return { runtime, store, undoWithSkipCheck, output: execution.output };
   };
 
   test("is skipped if the handler allows it, after all other steps are undone, and the run ends", async () => {
-    const {
-      runtime,
-      store,
-      undoWith: undoWithSkipCheck,
-      output: said,
-    } = await prepareFailingUndo("b2", new MigrationError("fake-failure", "zk1: no route"));
+    const { runtime, store, undoWithSkipCheck, output } = await prepareFailingUndo(
+      "b2",
+      new MigrationError("fake-failure", "zk1: no route"),
+    );
     const left: string[][] = [];
     await undoWithSkipCheck(async ({ step: { id } }, failure) => {
       left.push([id, failure.message, ...runtime.values.keys()]);
@@ -115,11 +113,13 @@ describe("an undo that fails because its host is permanently gone", () => {
     });
     expect(left).toEqual([["b2", "zk1: no route [fake-failure]", "b2", "kept"]]);
     expect(store.runs[0]).toMatchObject({ outcome: "undone" });
-    expect(said.at(-1)).toBe("zk1  could not unset b2; continuing without it: zk1: no route [fake-failure]");
+    expect(output.at(-1)).toBe(
+      "zk1  could not unset b2; continuing without it: zk1: no route [fake-failure]",
+    );
   });
 
   test("fails the undo if the handler does not allow skipping, and names both options", async () => {
-    const { store, undoWith: undoWithSkipCheck } = await prepareFailingUndo(
+    const { store, undoWithSkipCheck } = await prepareFailingUndo(
       "b2",
       new HostUnreachable("zk1", { code: "ssh-unreachable", reason: "no route", fix: "Start it." }),
     );
@@ -131,7 +131,7 @@ describe("an undo that fails because its host is permanently gone", () => {
   });
 
   test("fails with the original reason if the check for skipping fails too", async () => {
-    const { store, undoWith: undoWithSkipCheck } = await prepareFailingUndo(
+    const { store, undoWithSkipCheck } = await prepareFailingUndo(
       "b2",
       new MigrationError("fake-failure", "zk1: no route"),
     );
@@ -149,12 +149,12 @@ describe("an undo that fails because its host is permanently gone", () => {
 
   test("fails on an undeclared host, unless the handler allows skipping", async () => {
     const gone = await prepareFailingUndo("b2", new UnknownHost("zk1", ["zk2"]));
-    await expect(gone.undoWith(undefined)).rejects.toThrow("zk1: found no host of that name");
+    await expect(gone.undoWithSkipCheck(undefined)).rejects.toThrow("zk1: found no host of that name");
     const taken = await prepareFailingUndo("b2", new UnknownHost("zk1", ["zk2"]));
-    await taken.undoWith(async ({ step: { host } }, failure) => isRemovedHostError(failure, host));
+    await taken.undoWithSkipCheck(async ({ step: { host } }, failure) => isRemovedHostError(failure, host));
     expect(taken.store.runs[0]).toMatchObject({ outcome: "undone" });
     const other = await prepareFailingUndo("b2", new UnknownHost("zk7", ["zk1"]));
-    const ofAnother = other.undoWith(async ({ step: { host } }, failure) =>
+    const ofAnother = other.undoWithSkipCheck(async ({ step: { host } }, failure) =>
       isRemovedHostError(failure, host),
     );
     await expect(ofAnother).rejects.toThrow("zk7: found no host of that name");

@@ -77,11 +77,15 @@ export function arbitraryMangledBytes(corpus: readonly Buffer[]): fc.Arbitrary<B
   return fc
     .tuple(fc.constantFrom(...corpus), fc.array(hit, { minLength: 1, maxLength: 4 }))
     .map(([bytes, hits]) =>
-      hits.reduce((now, { at, bytes: put, how }) => {
+      hits.reduce((now, { at, bytes: replacement, how }) => {
         const from = Math.floor(at * now.length);
         if (how === "end here") return now.subarray(0, from);
-        const rest = how === "insert" ? from : from + put.length;
-        return Buffer.concat([now.subarray(0, from), ...(how === "remove" ? [] : [put]), now.subarray(rest)]);
+        const rest = how === "insert" ? from : from + replacement.length;
+        return Buffer.concat([
+          now.subarray(0, from),
+          ...(how === "remove" ? [] : [replacement]),
+          now.subarray(rest),
+        ]);
       }, bytes),
     );
 }

@@ -325,11 +325,13 @@ describe("after the user has changed", () => {
     const without = buildArgs({ consumers: [pg] });
     expect(listResumeAndUndoRefusals(run, without)[1]).toContain('{"consumer":"ck","list":"pause"');
     const resumed = { ...run, begunSteps: run.begunSteps.filter(({ kind }) => kind !== "user.command") };
-    const { run: left, skipped } = checkUndo(
+    const { run: remaining, skipped } = checkUndo(
       rereadFromJournal(resumed, createStepDescriber(without)),
       without,
     );
     expect(skipped.map(({ id }) => id)).toEqual(["stop ck ck1", "stop ck ck2"]);
-    expect(left.begunSteps.filter(({ kind, undo }) => kind === "ck.stop" && undo !== undefined)).toEqual([]);
+    expect(remaining.begunSteps.filter(({ kind, undo }) => kind === "ck.stop" && undo !== undefined)).toEqual(
+      [],
+    );
   });
 });

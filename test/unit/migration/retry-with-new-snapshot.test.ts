@@ -45,12 +45,12 @@ function setServingSide(side: unknown): void {
 const failWithTreeMismatch = () => Promise.reject(expiredSessionError(7n));
 
 function failWithMissingLog() {
-  const folders = { dataDir: "/data", dataLogDir: "/logs" };
+  const directories = { dataDir: "/data", dataLogDir: "/logs" };
   const limits = { juteMaxBuffer: 1 << 20, extendedTypes: false, containers: true, acceptDataLoss: false };
   return copyLogTail(
     {
       from: new FakeDiskHost("origin"),
-      directories: folders,
+      directories,
       last: { log: "log.1", offset: 16 },
       atLeast: undefined,
     },

@@ -62,14 +62,12 @@ jest.mock("../../../core/migration/session/crash-point", () => ({
 // Give each command its own serial queue, as a separate process would have, so that a stuck command cannot block the
 // next command.
 jest.mock("../../../core/engine/serial-queue", () => {
-  const { createSerialQueue: inOrder } = jest.requireActual<typeof InOrder>(
-    "../../../core/engine/serial-queue",
-  );
+  const { createSerialQueue } = jest.requireActual<typeof InOrder>("../../../core/engine/serial-queue");
   return {
     createSerialQueue() {
-      const queues = new WeakMap<object, ReturnType<typeof inOrder>>();
+      const queues = new WeakMap<object, ReturnType<typeof createSerialQueue>>();
       return (work: () => Promise<unknown>) => {
-        if (!queues.has(hosts)) queues.set(hosts, inOrder());
+        if (!queues.has(hosts)) queues.set(hosts, createSerialQueue());
         return queues.get(hosts)!(work);
       };
     },

@@ -27,7 +27,7 @@ export function buildSampleRun(
   plan: Pick<Plan, "title" | "operation" | "found" | "route">,
   planned: readonly SampleStep[],
   begun: string,
-  ends: "done" | "failed" | "undone" = "done",
+  outcome: "done" | "failed" | "undone" = "done",
 ): Run {
   const stages = planned.map(({ phase, takes: _takes, found: _found, result: _result, ...step }, index) => ({
     phase,
@@ -47,11 +47,11 @@ export function buildSampleRun(
   planned.forEach(({ takes, found = "as wanted", result }, index) => {
     appendEntry({ event: "intent", step: `step ${index}` });
     now += takes * 1000;
-    const fails = ends !== "done" && index === planned.length - 1;
+    const fails = outcome !== "done" && index === planned.length - 1;
     if (fails) appendEntry({ event: "failed", step: `step ${index}`, reason: found });
     else appendEntry({ event: "done", step: `step ${index}`, found, result });
   });
-  if (ends === "undone") {
+  if (outcome === "undone") {
     for (const step of listSteps(whole)
       .reverse()
       .filter(({ undo }) => undo !== undefined)) {
@@ -60,7 +60,7 @@ export function buildSampleRun(
       appendEntry({ event: "undone", step: step.id });
     }
   }
-  if (ends !== "failed") appendEntry({ event: "end", outcome: ends });
+  if (outcome !== "failed") appendEntry({ event: "end", outcome });
   return reconstructRuns(entries, ({ id }) => listSteps(whole).find((step) => step.id === id))[0]!;
 }
 

@@ -1,5 +1,5 @@
 /** Once a migration is finalized, none of its resources contacts the old hosts, whatever has changed. */
-import { CLICKHOUSE, fake, buildMigrationArgs as parsed, NEW, OLD } from "../migration/fake-migration";
+import { CLICKHOUSE, fake, buildMigrationArgs, NEW, OLD } from "../migration/fake-migration";
 import { FINALIZED_MARKER_FILE } from "../../../core/journal/state-directory";
 import { getMigrationId } from "../../../core/migration/state/args";
 import { migrationSchema } from "../../../core/migration/state/schema";
@@ -16,7 +16,7 @@ const STATE = { ...FINALIZED, plan: { steps: "abc" }, timeline: [] };
 const listFailureCodes = ({ failures }: CheckResult) =>
   failures.map(({ reason }) => /\[([\w-]+)\]$/.exec(reason)?.[1]);
 
-function writeFinalizedMarkers(names: readonly string[], id = getMigrationId(parsed())): void {
+function writeFinalizedMarkers(names: readonly string[], id = getMigrationId(buildMigrationArgs())): void {
   for (const name of names)
     fake.runtime.host(name).files.set(FINALIZED_MARKER_FILE, Buffer.from(JSON.stringify({ migration: id })));
 }
@@ -60,7 +60,7 @@ test.each([
   const { inputs, failures } = await migrationLifecycle.check({}, news);
   expect(failures).toEqual([]);
   expect(await migrationLifecycle.create(inputs)).toMatchObject({
-    id: getMigrationId(parsed()),
+    id: getMigrationId(buildMigrationArgs()),
     outs: { activeSide: "target" },
   });
   expect(NEW.filter((name) => fake.runtime.host(name).files.has(FINALIZED_MARKER_FILE))).toEqual(NEW);
@@ -69,7 +69,7 @@ test.each([
 test("status finds the journal without the source", async () => {
   writeFinalizedMarkers(NEW);
   const args = await discoverFinalized(migrationSchema.parse(WITHOUT_SOURCE));
-  expect([getMigrationId(args), args.source.hosts]).toEqual([getMigrationId(parsed()), {}]);
+  expect([getMigrationId(args), args.source.hosts]).toEqual([getMigrationId(buildMigrationArgs()), {}]);
 });
 
 test.each<[string, Properties, Properties, string]>([

@@ -57,7 +57,7 @@ export const clearRoot = definePegasusStep({
     return { done, found: `${done ? "nothing" : `${znodes} znodes`} below ${roots.join(", ")}` };
   },
   async apply(context) {
-    const { consumer, host, runtime, run, log: say } = context;
+    const { consumer, host, runtime, run, log } = context;
     const { namespace, roots } = await resolveRootsToClear(context);
     const observation = await waitFor(
       async () => {
@@ -76,7 +76,7 @@ export const clearRoot = definePegasusStep({
     const { path, bytes, sha256 } = await saveDump(runtime, { host, name }, dumpTree(namespace, roots));
     const removed = await removeTree(namespace, roots);
     await createRecoveryMarker(context);
-    say(`${removed} znodes backed up in ${path} and removed`);
+    log(`${removed} znodes backed up in ${path} and removed`);
     return { dump: path, sha256, bytes, removed };
   },
 });

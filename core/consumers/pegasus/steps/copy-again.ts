@@ -55,23 +55,23 @@ export const copyAgain = definePegasusStep({
       from,
       to,
       runtime,
-      log: say,
+      log,
       params: { root, queue },
     } = context;
     const { elsewhere, joined } = findRestartedMetas(context);
     // Repeat the check from `observe`, because a run that has started over calls `apply` directly.
     if (elsewhere.length === 0) return {};
     if (joined.length === 0) {
-      say(`${elsewhere.join(", ")} was started since the copy: copying what it may have written`);
+      log(`${elsewhere.join(", ")} was started since the copy: copying what it may have written`);
       const copied = await copyAndVerify(
         buildTreeCopySpec(runtime, { from, to, roots: [root], excluded: [queue] }),
-        say,
+        log,
       );
       await markRestartsResolved(context);
       return copied;
     }
     if (consumer.acceptLost) {
-      say(`left behind, as accepted: what ${elsewhere.join(", ")} may have written elsewhere`);
+      log(`left behind, as accepted: what ${elsewhere.join(", ")} may have written elsewhere`);
       await markRestartsResolved(context);
       return { leftBehind: elsewhere };
     }

@@ -57,14 +57,14 @@ export const recoverMetadata = definePegasusStep({
   }),
   observe: createAlwaysApplyObserver("recovered", "not asked by this process"),
   async apply(context) {
-    const { consumer, params, log: say } = context;
+    const { consumer, params, log } = context;
     const nodes = requireRecord(params).nodes.map((node) => node.address);
     const verdict = await recoverWithRetries(context);
     if (verdict.kind === "complete") return { nodes };
     if (verdict.kind === "complete-with-losses") {
       const hints = verdict.hints.filter((hint) => !isAboutCanary(hint, requireRecord(params)));
       if (hints.length === 0) return { nodes };
-      for (const hint of hints) say(formatHint(hint));
+      for (const hint of hints) log(formatHint(hint));
       if (formatRecoverFlags(consumer) === "" && !consumer.acceptLost) throw recoveredWithLossesError(hints);
       return { nodes, hints: hints.map(formatHint) };
     }

@@ -42,7 +42,7 @@ export const restoreTableSettings = definePegasusStep({
     return { done: !isMarked, found: isMarked ? "the settings of the replicas' records" : "restored" };
   },
   async apply(context) {
-    const { consumer, runtime, log: say } = context;
+    const { consumer, runtime, log } = context;
     // Refuse to write while a meta leads, because that meta would not notice the changes and would overwrite them.
     if ((await queryShell(runtime, getShellLocation(context), CLUSTER_INFO)).ok)
       throw new MigrationError(
@@ -67,7 +67,7 @@ export const restoreTableSettings = definePegasusStep({
             "pegasus-envs-not-restorable",
             `found ${found}; ${MISSING_ENVS_ADVICE}`,
           );
-        say(`${found}: they keep those with which their replicas were created`);
+        log(`${found}: they keep those with which their replicas were created`);
       }
       await Promise.all(
         changed.map(({ path, app, version }) =>

@@ -36,7 +36,7 @@ export const saveTableSettings = definePegasusStep({
   describe: () => ({ action: "save each table's envs from the abandoned ensemble" }),
   observe: createAlwaysApplyObserver("saved", "not saved by this process"),
   async apply(context) {
-    const { consumer, from, host, runtime, log: say } = context;
+    const { consumer, from, host, runtime, log } = context;
     const root = getMetadataRoot(context);
     const config = await readEditedFile(
       { host, path: consumer.configPath, migration: runtime.migration },
@@ -57,7 +57,7 @@ export const saveTableSettings = definePegasusStep({
           "To continue without it, set acceptLost: true and run pulumi up. Or run pulumi up with the other side active.",
       );
     }
-    if (read.length === 0) say(formatEnvsFallbackMessage(saved));
+    if (read.length === 0) log(formatEnvsFallbackMessage(saved));
     const tables = new Map([...selectUsableSettings(saved), ...read].map((table) => [table.id, table]));
     await saveSettings(runtime, getSettingsLocation(context), {
       isCurrent: true,

@@ -46,7 +46,7 @@ export const unlockBackups = definePegasusStep({
   async apply(context) {
     const {
       from,
-      log: say,
+      log,
       params: { queue },
     } = context;
     let reason = "their path is not known";
@@ -61,7 +61,7 @@ export const unlockBackups = definePegasusStep({
       }
     }
     // This step is only an optimization, so a failure is logged and the move continues.
-    say(`the lock nodes stay until their sessions end, so a primary that comes back leads later: ${reason}`);
+    log(`the lock nodes stay until their sessions end, so a primary that comes back leads later: ${reason}`);
     return { removed: 0 };
   },
 });

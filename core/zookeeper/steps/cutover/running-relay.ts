@@ -39,7 +39,7 @@ export function getRunningRelay({ ending }: Pick<RuntimeContext, "ending">): Rel
  * @throws Refusal if the relay cannot join the destination, or if the two ensembles have diverged
  */
 export async function ensureRelay(context: StepContextFor<typeof relayParams, EnsemblePair>): Promise<Relay> {
-  const { runtime, params, result, from, to, log: say } = context;
+  const { runtime, params, result, from, to, log } = context;
   const running = getRunningRelay(runtime);
   if (running) return running;
   await endRelay(runtime);
@@ -51,7 +51,7 @@ export async function ensureRelay(context: StepContextFor<typeof relayParams, En
     seed: BigInt(lastZxid),
     bookmark: last && { server: params.donor, log: last.log, bytes: last.offset },
     supportsContainers,
-    suspendExpiry: supportsContainers ? () => restartWithExpiryMode(to, "suspended", say) : undefined,
+    suspendExpiry: supportsContainers ? () => restartWithExpiryMode(to, "suspended", log) : undefined,
   });
   relays.set(runtime.ending, relay);
   relay.waitUntilEnded().catch(() => relays.get(runtime.ending) === relay && relays.delete(runtime.ending));

@@ -174,12 +174,8 @@ export function createStepDefiner<Names extends z.ZodRawShape, Subject extends o
       return { ...subject, params: definition.params.parse(stored) as Params };
     };
     const buildStepTexts = (step: Subject & { readonly params: Params }, hostName: string): StepTexts => {
-      const { action, undo: undoes, brief, verifies, ...own } = definition.describe({ ...step, hostName });
-      return {
-        role: own.role ?? role,
-        description: action,
-        ...omitUndefined({ undo: undoes, brief, verifies: verifies }),
-      };
+      const { action, ...texts } = definition.describe({ ...step, hostName });
+      return { role, description: action, ...omitUndefined(texts) };
     };
     // `Object.assign` is used instead of a spread, so that `host` stays a getter.
     const buildContext = (context: HandlerContext<RuntimeContext>) => {

@@ -62,8 +62,8 @@ export function locateStagingDirectory(context: EnsemblePair & { readonly step: 
   host: Host;
   folder: string;
 } {
-  const { host, directories: folders } = getTarget(context).server(context.step.host);
-  return { host, folder: `${folders.data}/.pulumi-zookeeper-staging` };
+  const { host, directories } = getTarget(context).server(context.step.host);
+  return { host, folder: `${directories.data}/.pulumi-zookeeper-staging` };
 }
 
 /** @throws UnknownHost if a name is not a server of the ensemble */

@@ -58,8 +58,8 @@ export const checkFenced = defineEnsembleStep({
 });
 
 /** Returns the instructions for stopping an abandoned ensemble that is serving again. */
-export function formatStopInstructions({ servers, getCommands: commandsOn, dataLogDir }: Ensemble): string {
-  const stop = [...new Set(servers.map(({ name }) => commandsOn(name).stop))].join(" or ");
+export function formatStopInstructions({ servers, getCommands, dataLogDir }: Ensemble): string {
+  const stop = [...new Set(servers.map(({ name }) => getCommands(name).stop))].join(" or ");
   return `Stop it again, on each of its hosts: ${formatDisableCommand(dataLogDir)}; ${stop}; then run the same command again.`;
 }
 

@@ -17,15 +17,15 @@ export const cleanSource = defineServerStep({
   kind: "zk.cleanSource",
   role: "cleanup",
   params: z.object({}),
-  describe: ({ server: { directories: folders } }) => ({
-    action: `remove the old ensemble's data: version-2 and our ${BACKUP_PREFIX}… in ${[...new Set([folders.data, folders.log])].join(" and ")}`,
+  describe: ({ server: { directories } }) => ({
+    action: `remove the old ensemble's data: version-2 and our ${BACKUP_PREFIX}… in ${[...new Set([directories.data, directories.log])].join(" and ")}`,
   }),
   async observe({ server }) {
     const paths = await listSourceData(server);
     return { done: paths.length === 0, found: paths.join(", ") || "no data" };
   },
   async apply({ server }) {
-    const { host, directories: folders } = server;
+    const { host, directories } = server;
     const { done, found } = await server.observeStopped(STOP_PROBE_TIMEOUT_MS.preview);
     if (!done) {
       throw new MigrationError(
@@ -33,13 +33,13 @@ export const cleanSource = defineServerStep({
         `${host.name}: somebody has started the server again (${found}). Nothing was removed there. Run pulumi up again: it checks for new writes first.`,
       );
     }
-    await host.exec(removeSourceDataScript, { dataDir: folders.data, dataLogDir: folders.log });
+    await host.exec(removeSourceDataScript, { dataDir: directories.data, dataLogDir: directories.log });
   },
 });
 
 /** Lists, in sorted order, the directories whose content {@link cleanSource} would delete on a server's host. */
-export async function listSourceData({ host, directories: folders }: Server): Promise<string[]> {
-  return host.query(listSourceDataScript, { dataDir: folders.data, dataLogDir: folders.log });
+export async function listSourceData({ host, directories }: Server): Promise<string[]> {
+  return host.query(listSourceDataScript, { dataDir: directories.data, dataLogDir: directories.log });
 }
 
 export const listSourceDataScript = defineScript<DataDirectories>(

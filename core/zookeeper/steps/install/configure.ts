@@ -37,8 +37,8 @@ export function configureStep(
   }: { readonly differing: readonly ConfigFile[]; readonly keepsPrevious: boolean },
 ): Step {
   const files = differing.map(getConfigFileName);
-  const which = { files, javaMajor, members: listHostNames(installed.hosts), keepsPrevious };
-  return configure.step({ installed }, { id: `configure ${name}`, host: name, params: which });
+  const selection = { files, javaMajor, members: listHostNames(installed.hosts), keepsPrevious };
+  return configure.step({ installed }, { id: `configure ${name}`, host: name, params: selection });
 }
 
 export const configure = defineInstallStep({
@@ -46,8 +46,8 @@ export const configure = defineInstallStep({
   role: "prepare",
   params,
   describe: ({ params: { files } }) => ({ action: `write ${files.join(", ")}` }),
-  async observe({ host, installed, applied, params: which }) {
-    for (const file of selectConfigFiles(installed, host.name, which)) {
+  async observe({ host, installed, applied, params: selection }) {
+    for (const file of selectConfigFiles(installed, host.name, selection)) {
       if (file.path === UNIT_PATH && !applied)
         return { done: false, found: "systemd may not have read the unit" };
       const found = await host.readFile(file.path);
@@ -58,13 +58,13 @@ export const configure = defineInstallStep({
     }
     return { done: true, found: "the files are as they should be" };
   },
-  async apply({ host, installed, params: which }) {
+  async apply({ host, installed, params: selection }) {
     const { runAs, dataDir, dataLogDir, logDir } = installed;
-    const files = selectConfigFiles(installed, host.name, which);
+    const files = selectConfigFiles(installed, host.name, selection);
     await host.exec(createDirectoriesScript, { user: runAs, args: [dataDir, dataLogDir, logDir] });
     const parents = files.flatMap(({ path, secret }) => (secret ? posix.dirname(path) : []));
     if (parents.length > 0) await makeDirectories(host, parents);
-    if (which.keepsPrevious) await Promise.all(files.map((file) => savePreviousFile(host, file)));
+    if (selection.keepsPrevious) await Promise.all(files.map((file) => savePreviousFile(host, file)));
     await Promise.all(
       files.map((file) =>
         host.writeFile(file.path, Buffer.from(file.content, getFileEncoding(file)), {

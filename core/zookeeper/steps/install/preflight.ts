@@ -152,12 +152,12 @@ async function findPidsSharingDataDirs(
     (process) => !isManagedServer(args, process, versions),
   );
   const pids = others.map(async (process) => {
-    const folders = getKnownValue(await readRunningConfig(host, process))?.directories;
-    if (!folders) return [];
+    const directories = getKnownValue(await readRunningConfig(host, process))?.directories;
+    if (!directories) return [];
     const sharesData = await host.query(checkSharedDataScript, {
       dataDir: args.dataDir,
       dataLogDir: args.dataLogDir,
-      args: [folders.dataDir, folders.dataLogDir],
+      args: [directories.dataDir, directories.dataLogDir],
     });
     return sharesData ? [process.pid] : [];
   });

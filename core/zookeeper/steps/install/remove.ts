@@ -45,7 +45,7 @@ interface Removal {
 }
 
 function listRemovals(installed: EnsembleArgs, name: string): Removal {
-  const folders = DIRECTORY_ARGUMENTS.map((argument) => ({
+  const directories = DIRECTORY_ARGUMENTS.map((argument) => ({
     path: installed[argument],
     names: REMOVABLE_NAME_REGEXES[argument],
   }));
@@ -55,7 +55,7 @@ function listRemovals(installed: EnsembleArgs, name: string): Removal {
       ...listFilesForHost(installed.files, name).map(({ path }) => path),
       ...(installed.service === "systemd" ? [UNIT_PATH] : []),
     ],
-    directories: installed.removeData ? folders : [],
+    directories: installed.removeData ? directories : [],
   };
 }
 
@@ -69,8 +69,8 @@ export const remove = defineInstallStep({
   params: z.object({}),
   describe({ installed, hostName }) {
     const removed = listRemovals(installed, hostName);
-    const folders = [...new Set(removed.directories.map(({ path }) => path))];
-    const data = folders.length > 0 ? `, and ZooKeeper's files in ${folders.join(", ")}` : "";
+    const directories = [...new Set(removed.directories.map(({ path }) => path))];
+    const data = directories.length > 0 ? `, and ZooKeeper's files in ${directories.join(", ")}` : "";
     return { action: `remove ${removed.paths.join(", ")}${data}` };
   },
   async observe({ host, installed }) {
@@ -79,16 +79,16 @@ export const remove = defineInstallStep({
     return { done: remaining === "", found: remaining === "" ? "nothing is left" : `${remaining} left` };
   },
   async apply({ host, installed }) {
-    const { paths, directories: folders } = await listOwnedRemovals(host, installed);
+    const { paths, directories } = await listOwnedRemovals(host, installed);
     const unit = paths.includes(UNIT_PATH);
     if (unit) await host.exec(disableUnitScript, { unitPath: UNIT_PATH });
     await host.exec(
       removePathsScript,
-      { args: await expandRemovalPaths(host, { paths, directories: folders }) },
+      { args: await expandRemovalPaths(host, { paths, directories }) },
       { timeoutMs: 120_000 },
     );
     // The directories may be nested, so the longest path is removed first.
-    const emptied = folders.map(({ path }) => path).sort((a, b) => b.length - a.length);
+    const emptied = directories.map(({ path }) => path).sort((a, b) => b.length - a.length);
     if (emptied.length > 0) await host.exec(removeEmptyDirectoriesScript, { args: emptied });
     if (unit) await host.run(["systemctl", "daemon-reload"]);
   },
@@ -99,7 +99,7 @@ export const remove = defineInstallStep({
  * others, because a failed update may have left such a path in the arguments.
  */
 async function listOwnedRemovals(host: Host, installed: EnsembleArgs): Promise<Removal> {
-  const { paths, directories: folders } = listRemovals(installed, host.name);
+  const { paths, directories } = listRemovals(installed, host.name);
   const [foreign, { versions, inactiveVersions, isManaged }] = await Promise.all([
     findForeignFiles(host, installed),
     inspectInstallation(host, installed),
@@ -111,12 +111,12 @@ async function listOwnedRemovals(host: Host, installed: EnsembleArgs): Promise<R
       ...owned.flatMap((path) => [path, getPreviousPath(path)]),
       ...releases.map((version) => getReleaseDirectory({ ...installed, version })),
     ],
-    directories: folders,
+    directories,
   };
 }
 
-async function expandRemovalPaths(host: Host, { paths, directories: folders }: Removal): Promise<string[]> {
-  const pairs = folders.flatMap(({ path, names }) => names.flatMap((name) => [path, name]));
+async function expandRemovalPaths(host: Host, { paths, directories }: Removal): Promise<string[]> {
+  const pairs = directories.flatMap(({ path, names }) => names.flatMap((name) => [path, name]));
   const found = pairs.length > 0 ? await host.query(findMatchingScript, { args: pairs }) : [];
   return [...new Set([...paths, ...found])];
 }

@@ -60,12 +60,12 @@ export const tryLogin = defineInstallStep({
     action: "try a client's login against a temporary server with the same settings",
   }),
   observe: createAlwaysApplyObserver("it works", "not tried yet"),
-  async apply({ host, installed, log: say }) {
+  async apply({ host, installed, log }) {
     const port = await findFreePort(host, SPARE_PORT);
     const credentials = await readCredentials(toPlannedServerConfig(host, installed));
     const client = await buildTrialClient(credentials);
     if (credentials.tls.ssl && !client.usesTls)
-      say("TLS is not tried: the server does not take its own certificate from a client");
+      log("TLS is not tried: the server does not take its own certificate from a client");
     const server = buildTrialServerConfig(
       credentials,
       client.usesTls ? "secureClientPort" : "clientPort",

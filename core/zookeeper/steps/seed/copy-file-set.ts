@@ -93,16 +93,16 @@ const MAX_COPY_ATTEMPTS = 3;
  */
 async function copyAndValidate({
   from,
-  directories: folders,
+  directories,
   on,
   folder,
-  log: say = () => undefined,
+  log = () => undefined,
 }: Staging): Promise<InspectedFiles> {
   for (let attemptsLeft = MAX_COPY_ATTEMPTS; ; attemptsLeft--) {
     await removeStagedFiles(on, folder);
     await on.exec(createStagingScript, { folder });
-    const listing = await inspectDataFiles(from, folders, async (kind, file, bytes) => {
-      await on.writeStream(getStagedPath(folder, kind, file.name), reportThroughput(bytes, file, say), {
+    const listing = await inspectDataFiles(from, directories, async (kind, file, bytes) => {
+      await on.writeStream(getStagedPath(folder, kind, file.name), reportThroughput(bytes, file, log), {
         mode: "0600",
       });
     });

@@ -117,10 +117,10 @@ export async function observeDistributed({
   dataDir,
   dataLogDir,
 }: Ensemble): Promise<Observation<never>> {
-  const folders = [...new Set([dataDir, dataLogDir])];
+  const directories = [...new Set([dataDir, dataLogDir])];
   const counts = await Promise.all(
     servers.map(async ({ name, host }) => {
-      const count = await host.query(countDataFilesScript, { args: folders }, { accept: "any" });
+      const count = await host.query(countDataFilesScript, { args: directories }, { accept: "any" });
       return { name, count };
     }),
   );

@@ -19,7 +19,7 @@ export const resumeExpiry = defineEnsembleStep({
   describe: ({ params }) => ({
     action: `restart ${params.servers.join(", ")} one at a time, the leader last, so that they delete containers and TTL znodes`,
   }),
-  async observe({ ensemble, params, applied, log: say }) {
+  async observe({ ensemble, params, applied, log }) {
     const { servers } = ensemble.selectServers(params.servers);
     const expiries = await Promise.all(servers.map(readZnodeExpiryMode));
     const due = servers.filter((_, index) => expiries[index] !== "normal");
@@ -32,7 +32,7 @@ export const resumeExpiry = defineEnsembleStep({
       !(await canRestartOneAndKeepQuorum(ensemble))
     ) {
       const postponed = `the restart of ${formatServers({ servers: due })} is postponed, because it would cost the quorum`;
-      say(
+      log(
         `${postponed}. Until then, containers and TTL znodes may not be deleted. Bring the other servers back, and run pulumi up.`,
       );
       return { done: true, found: postponed };
@@ -42,10 +42,10 @@ export const resumeExpiry = defineEnsembleStep({
       found: due.length === 0 ? "restarted" : `${formatServers({ servers: due })} not restarted`,
     };
   },
-  async apply({ ensemble, params, log: say }) {
+  async apply({ ensemble, params, log }) {
     // First start any server that a killed run has left stopped.
     const { servers } = ensemble.selectServers(params.servers);
     await Promise.all(servers.map((server) => restartMember(server, { findPeers: () => ensemble })));
-    await restartWithExpiryMode(ensemble, "normal", say);
+    await restartWithExpiryMode(ensemble, "normal", log);
   },
 });

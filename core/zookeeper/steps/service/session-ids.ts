@@ -69,8 +69,8 @@ export const sessionIds = defineEnsembleStep({
   id: "session ids",
   role: "prepare",
   params,
-  describe: ({ params: { isReplicating: follows } }) => ({
-    action: follows
+  describe: ({ params: { isReplicating } }) => ({
+    action: isReplicating
       ? "restart the followers one by one, so that their session ids differ"
       : RESTART_DESCRIPTION,
   }),
@@ -149,11 +149,7 @@ const SYNC_TIMEOUT_MS = 10_000;
  * Lists the serving servers, after waiting for running servers to sync. A stopped server gets new ids when it comes
  * back.
  */
-async function findServingServers({
-  ensemble,
-  params: { servers },
-  log: say,
-}: Context): Promise<ServerStatus[]> {
+async function findServingServers({ ensemble, params: { servers }, log }: Context): Promise<ServerStatus[]> {
   const observeSynced = async () => {
     const answers = await ensemble.selectServers(servers).status();
     return {
@@ -165,7 +161,7 @@ async function findServingServers({
   const { answers } = await waitFor(observeSynced, { timeoutMs: SYNC_TIMEOUT_MS });
   const others = answers.filter((status) => !hasLeader(status));
   if (others.length > 0)
-    say(`${formatServerAnswers(others)}: session ids not checked there. Start or restart ZooKeeper there.`);
+    log(`${formatServerAnswers(others)}: session ids not checked there. Start or restart ZooKeeper there.`);
   return answers.filter(hasLeader);
 }
 

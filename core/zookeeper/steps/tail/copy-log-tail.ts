@@ -71,12 +71,12 @@ export async function copyLogTail(
 }
 
 async function* streamTail(
-  { from, directories: folders, last, atLeast }: TailSource,
+  { from, directories, last, atLeast }: TailSource,
   writer: TailWriter,
   after: bigint,
 ): AsyncGenerator<Buffer, LogChain, void> {
-  const where = `${from.name}:${folders.dataLogDir}`;
-  const { logs: present, snapshots } = await listServerFiles(from, folders);
+  const where = `${from.name}:${directories.dataLogDir}`;
+  const { logs: present, snapshots } = await listServerFiles(from, directories);
   const names = last
     ? present.map((log) => log.name).filter((name) => parseFileZxid(name) >= parseFileZxid(last.log))
     : selectLogsToReplay(present, after);
@@ -91,7 +91,7 @@ async function* streamTail(
     const found = findZxidGap(previous, next, { snapshotZxids });
     if (found !== undefined) throw new Refusal([tailIncompleteProblem(where, previous, found)]);
   };
-  const stream = streamLogs(from, { dataLogDir: folders.dataLogDir, names, start }, (payload, file) => {
+  const stream = streamLogs(from, { dataLogDir: directories.dataLogDir, names, start }, (payload, file) => {
     if (unconfirmedLog !== undefined) {
       const found = file === unconfirmedLog ? readTxnZxid(payload) : undefined;
       if (found !== after) throw buildTruncatedLogRefusal(`${where}/${unconfirmedLog}`, after, found);

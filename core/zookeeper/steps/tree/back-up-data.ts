@@ -27,11 +27,11 @@ export const backUpData = defineTreeStep({
     return { done, found: done ? "backed up" : `${znodes} znodes` };
   },
   async apply(context) {
-    const { runtime, host, run, log: say } = context;
+    const { runtime, host, run, log } = context;
     const { to, roots, excluded } = resolveStepTreeCopySpec(context);
     const dump = dumpTree(to, roots, { excluded });
     const kept = await saveDump(runtime, { host, name: getDumpName(run) }, dump);
-    say(`the old znodes are in ${kept.path}`);
+    log(`the old znodes are in ${kept.path}`);
     return { ...kept };
   },
 });

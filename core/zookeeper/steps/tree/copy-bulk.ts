@@ -25,14 +25,14 @@ export const copyBulk = defineTreeStep({
   }),
   observe: createAlwaysApplyObserver("copied", "not copied by this process"),
   async apply(context) {
-    const { log: say } = context;
+    const { log } = context;
     const { from, to, roots, excluded } = resolveStepTreeCopySpec(context);
     try {
       const { seconds, ...counts } = await copyTree({
         source: from,
         target: to,
         roots,
-        options: { excluded, progress: (now) => say(formatTreeProgress(now)) },
+        options: { excluded, progress: (now) => log(formatTreeProgress(now)) },
       });
       return { ...counts, seconds };
     } catch (error) {
@@ -42,7 +42,7 @@ export const copyBulk = defineTreeStep({
       if (masked !== undefined) throw maskedAclError(from, masked);
       // Do not fail when a concurrent write interferes. The second copy, after the clients are stopped, copies the rest
       // or reports why it cannot.
-      say(`the bulk copy stopped early: ${error.message}`);
+      log(`the bulk copy stopped early: ${error.message}`);
       return { stopped: error.message };
     }
   },

@@ -53,6 +53,6 @@ async function observeDataBackedUp(context: Context) {
   return { done: found === "empty" || found.startsWith("files in "), found };
 }
 
-function toBackup({ server: { directories: folders }, run }: Context): Backup {
-  return { dataDir: folders.data, dataLogDir: folders.log, run };
+function toBackup({ server: { directories }, run }: Context): Backup {
+  return { dataDir: directories.data, dataLogDir: directories.log, run };
 }

@@ -45,7 +45,7 @@ export const rejoin = defineServerStep({
   }),
   observe: createAlwaysApplyObserver("it has joined", "not joined yet"),
   async apply({ server, params, run }) {
-    const { host, directories: folders, endpoint } = server;
+    const { host, directories, endpoint } = server;
     const { ensemble } = server;
     const holders = listServerNames(ensemble.voters).filter((name) => !params.leftOut.includes(name));
     // The quorum is checked before the stop, which must not break it, and again afterwards, because this server may
@@ -53,7 +53,7 @@ export const rejoin = defineServerStep({
     await awaitServing(ensemble.selectServers(holders), ensemble.quorum, ELECTION_TIMEOUT_MS);
     await server.stop({ disable: true });
     await awaitServing(ensemble.selectServers(holders), ensemble.quorum, ELECTION_TIMEOUT_MS);
-    await backUpVersionDirs(host, { dataDir: folders.data, dataLogDir: folders.log, run });
+    await backUpVersionDirs(host, { dataDir: directories.data, dataLogDir: directories.log, run });
     await Promise.all([openClientPort(host, buildPortRule(server)), unmarkPortClosed(endpoint)]);
     await server.start();
     await awaitServing(ensemble.selectServers([server.name]), 1, JOIN_TIMEOUT_MS);

@@ -33,7 +33,7 @@ export const computeExpectedTreeDefinition = defineServerStep({
   result: expectedTreeSchema,
   describe: () => ({ action: "compute from the files what each server must hold" }),
   observe: createAlwaysApplyObserver("computed", "not computed yet"),
-  async apply({ server: { host, directories: folders }, result }) {
+  async apply({ server: { host, directories }, result }) {
     const { name, lastZxid: zxid, znodes, digest, aclDigest } = result(seed);
     const { log, zxid: end } = result(tail);
     if (log === undefined) return { znodes, digest, aclDigest, zxid };
@@ -42,9 +42,9 @@ export const computeExpectedTreeDefinition = defineServerStep({
       open: async () => (await host.readStream(path)) as AsyncIterable<Buffer>,
     });
     const { lastZxid, ...sums } = await computeExpectedTree(
-      toFileSource(getDataFilePath(folders.data, name)),
+      toFileSource(getDataFilePath(directories.data, name)),
       { znodes, digest, aclDigest },
-      toFileSource(getDataFilePath(folders.log, log)),
+      toFileSource(getDataFilePath(directories.log, log)),
     );
     if (lastZxid?.toString() !== end) {
       throw new Error(`${host.name}: the log ends at ${lastZxid}, not at ${end} as it was written`);

@@ -36,13 +36,10 @@ const params = z.object({
 
 type Context = StepContextFor<typeof params, { readonly ensemble: Ensemble }>;
 
-export function verifyTreeStep(
-  move: MoveArgs,
-  { compactionHost: compactOn, reachableTo: servers }: MoveFacts,
-): Step {
+export function verifyTreeStep(move: MoveArgs, { compactionHost, reachableTo: servers }: MoveFacts): Step {
   return verifyTree.step(
     { ensemble: move.to },
-    { host: compactOn, params: { servers, isReplicating: isLiveMove(move) } },
+    { host: compactionHost, params: { servers, isReplicating: isLiveMove(move) } },
   );
 }
 
@@ -101,7 +98,7 @@ async function hasClientWrites(context: Context, { zxid }: ExpectedTree): Promis
 
 /** @returns the names of the servers whose whole tree was compared */
 async function compareTrees(context: Context, expected: TreeExpectation): Promise<readonly string[]> {
-  const { ensemble, result, log: say } = context;
+  const { ensemble, result, log } = context;
   const started = ensemble.selectServers(context.params.servers);
   const { name: distributed } = result(seed);
   const compared = await Promise.all(
@@ -116,12 +113,12 @@ async function compareTrees(context: Context, expected: TreeExpectation): Promis
   const comparedServers = compared.flatMap(({ name, tree }) => (tree ? [name] : []));
   if (comparedServers.length > 0) return comparedServers;
   if (expected.hasChanged) {
-    say("clients have written already: the checksums of the files and the zxid are all that was compared");
+    log("clients have written already: the checksums of the files and the zxid are all that was compared");
     return [];
   }
   const served = await compareServedTree(started, expected);
   if (served.problems.length > 0) throw new Refusal(served.problems);
   if (served.isRead) return [served.leader];
-  say(`${served.leader} cannot be joined: its zxid and its count of znodes are all that was compared`);
+  log(`${served.leader} cannot be joined: its zxid and its count of znodes are all that was compared`);
   return [];
 }

@@ -126,8 +126,8 @@ modelScript(stopOfflineScript, () => undefined);
 modelScript(listStagedSnapshotsScript, ({ disk }, { folder: directory }) =>
   disk.list(`${directory}/data/version-2`),
 );
-modelScript(countDataFilesScript, ({ disk }, { args: folders }) => {
-  const names = folders.flatMap((directory) => Object.keys(readFileSizes(disk, directory)));
+modelScript(countDataFilesScript, ({ disk }, { args: directories }) => {
+  const names = directories.flatMap((directory) => Object.keys(readFileSizes(disk, directory)));
   return names.filter((name) => name.includes(".") && name !== NO_LOG).length;
 });
 

@@ -48,14 +48,19 @@ function createDataDirectory(name: string): string {
 }
 
 function buildStepContext(kind: string, change: Partial<EnsembleArgs>, args: JsonObject = {}) {
-  const folders = {
+  const directories = {
     installDir: root,
     dataDir: resolveTempPath("data"),
     dataLogDir: resolveTempPath("log"),
     logDir: resolveTempPath("log"),
   };
   const hosts = { zk1: { connection: { host: "10.0.0.21" } } };
-  const installed = { ...buildEnsembleArgs({ hosts }), runAs: userInfo().username, ...folders, ...change };
+  const installed = {
+    ...buildEnsembleArgs({ hosts }),
+    runAs: userInfo().username,
+    ...directories,
+    ...change,
+  };
   const runtime = new FakeRuntime(["zk1"]).withArguments({ installed: () => installed });
   const host = createShellHost("zk1", `PATH=${resolveTempPath("bin")}:$PATH`);
   // The only program that is run without a script is `systemctl daemon-reload`.

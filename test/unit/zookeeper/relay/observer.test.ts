@@ -36,10 +36,9 @@ function joinFakeLeader(after: bigint, ...packets: readonly Buffer[]): FakeConne
 }
 
 const diff = encodePacket({ type: PacketType.diff, zxid: EPOCH + 9n });
-const encodeInform = (zxid: bigint) =>
-  encodePacket({ type: PacketType.inform, zxid: zxid, data: encodeTxn(zxid) });
+const encodeInform = (zxid: bigint) => encodePacket({ type: PacketType.inform, zxid, data: encodeTxn(zxid) });
 const encodeProposal = (zxid: bigint) =>
-  encodePacket({ type: PacketType.proposal, zxid: zxid, data: encodeTxn(zxid) });
+  encodePacket({ type: PacketType.proposal, zxid, data: encodeTxn(zxid) });
 const encodeCommit = (zxid: bigint) => encodePacket({ type: PacketType.commit, zxid });
 
 async function collectZxids({ observer, leader }: FakeConnection): Promise<number[]> {

@@ -159,12 +159,12 @@ const TABLE: Row[] = [
 
 describe("the request that leads to a transaction", () => {
   it.each(TABLE)("$title", ({ txn: [type, body], request, newer = request }) => {
-    for (const [knowsContainers, [requestType, requestBody]] of [
+    for (const [supportsContainers, [requestType, requestBody]] of [
       [false, request],
       [true, newer],
     ] as const) {
       for (const digest of [false, true]) {
-        const txn = normalizeTxn(knowsContainers, encodeTxnPayload(type, body, digest));
+        const txn = normalizeTxn(supportsContainers, encodeTxnPayload(type, body, digest));
         expect([getTxnTypeName(txn.type), encodeRequestBody(txn)]).toEqual([
           getTxnTypeName(requestType),
           encodeWithJuteWriter(requestBody),
@@ -187,8 +187,8 @@ describe("the request that leads to a transaction", () => {
         ),
     ],
   ])("no request is sent for %s", (_, type, body) => {
-    for (const knowsContainers of [false, true]) {
-      expect(isFailedTxn(normalizeTxn(knowsContainers, encodeTxnPayload(type, body, true)))).toBe(true);
+    for (const supportsContainers of [false, true]) {
+      expect(isFailedTxn(normalizeTxn(supportsContainers, encodeTxnPayload(type, body, true)))).toBe(true);
     }
   });
 });

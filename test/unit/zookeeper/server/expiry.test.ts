@@ -15,7 +15,7 @@ import { fakeDataDirectory } from "../../data-files";
 import { createTestContext, fakeEnsemble, FakeRuntime } from "../../runtime";
 import { createShellHost } from "../../shell";
 import { createFakeServerSocket, type FakeServerState } from "../fake-client-port";
-import { buildEnsembleArgs as managedArgs } from "../samples";
+import { buildEnsembleArgs } from "../samples";
 import { resumeExpiry, resumeExpiryStep } from "../../../../core/zookeeper/steps/service/resume-expiry";
 
 const FLAG = "-Dznode.container.checkIntervalMs=2147483647";
@@ -86,9 +86,9 @@ describe("the start script, in a real shell with a fake systemctl", () => {
 test("the unit is known for an installed ensemble, and for a discovered one with commands of its own", () => {
   const supervisors = { zk1: { kind: "systemd", unit: "zk.service", restarts: true } } as const;
   expect(fakeEnsemble("source", ["zk1"], { supervisors }).getCommands("zk1").systemdUnit).toBe("zk.service");
-  expect(toEnsemble("target", managedArgs({ service: "systemd" })).getCommands("zk-new1").systemdUnit).toBe(
-    "zookeeper.service",
-  );
+  expect(
+    toEnsemble("target", buildEnsembleArgs({ service: "systemd" })).getCommands("zk-new1").systemdUnit,
+  ).toBe("zookeeper.service");
 });
 
 /** Sets up fake servers zk1, zk2, … that keep their role across a restart. The running servers start with `expiry`. */
@@ -124,14 +124,11 @@ test.each<[string, Expiry, boolean, true | undefined]>([
   ["replicates a tree with containers", "suspended", true, true],
   ["replicates a tree without containers", "normal", true, undefined],
   ["does not replicate", "normal", false, true],
-])("a server that %s is started with %s expiry", async (_, expected, follows, hasExpiring) => {
+])("a server that %s is started with %s expiry", async (_, expected, isReplicating, hasExpiring) => {
   const { runtime, ensemble, expiries } = setUpFakeServers(["stopped"], "normal");
   const sums = { znodes: 5, digest: "1", aclDigest: "1" };
   const distributed = { ...sums, name: "snapshot.1", lastZxid: "1", hasExpiring };
-  const context = createTestContext(
-    startStep(ensemble, { name: "zk1" }, { isReplicating: follows }),
-    runtime,
-  );
+  const context = createTestContext(startStep(ensemble, { name: "zk1" }, { isReplicating }), runtime);
   await start.handler.apply({ ...context, has: (id) => id === "seed", result: () => distributed });
   expect(expiries.get("zk1")).toBe(expected);
 });
@@ -165,11 +162,11 @@ test("a replicating ensemble is restarted even without a server to spare, since 
 
 test("restarts that would cost the quorum are postponed with a warning, and stay due", async () => {
   const { runtime, ensemble } = setUpFakeServers(["leader", "follower", "stopped"], "suspended");
-  const say = jest.fn();
-  const context = { ...createTestContext(resumeExpiryStep(ensemble, ["zk1", "zk2"]), runtime), log: say };
+  const log = jest.fn();
+  const context = { ...createTestContext(resumeExpiryStep(ensemble, ["zk1", "zk2"]), runtime), log };
   await resumeExpiry.handler.apply(context);
   expect(await resumeExpiry.handler.observe({ ...context, applied: true })).toMatchObject({ done: true });
-  expect(say.mock.calls).toEqual([
+  expect(log.mock.calls).toEqual([
     [expect.stringMatching(/restart of zk1, zk2 is postponed.*run pulumi up/)],
   ]);
   expect(await resumeExpiry.handler.observe(context)).toMatchObject({ done: false });

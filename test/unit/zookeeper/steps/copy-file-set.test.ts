@@ -15,7 +15,7 @@ import {
 import { FakeDiskHost } from "./fake-disk-host";
 import { stopOfflineScript } from "../../../../core/zookeeper/steps/seed/offline-start";
 
-const folders = { dataDir: "/logs", dataLogDir: "/logs" };
+const directories = { dataDir: "/logs", dataLogDir: "/logs" };
 const limits = { juteMaxBuffer: 1 << 20, extendedTypes: true, containers: true, acceptDataLoss: false };
 
 async function stageFiles(version: Version, names: readonly string[]) {
@@ -24,7 +24,7 @@ async function stageFiles(version: Version, names: readonly string[]) {
   on.on(stopOfflineScript, () => undefined)
     .on(createStagingScript, () => undefined)
     .on(truncateFilesScript, () => undefined);
-  const staging = { from: new FakeDiskHost("zk-old1", files), directories: folders, on, folder: "/staging" };
+  const staging = { from: new FakeDiskHost("zk-old1", files), directories, on, folder: "/staging" };
   const { settings } = await copyFileSet(staging, { where: "zk-new1", limits });
   const ends = on.getCalls(truncateFilesScript)[0]?.args ?? [];
   return { settings, files: on.files, getStagedSize: (path: string) => Number(ends[ends.indexOf(path) + 1]) };

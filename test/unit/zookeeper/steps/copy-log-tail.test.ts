@@ -32,11 +32,11 @@ async function copyTail(
 ) {
   const { sessions = [], ...source } = change;
   const targets = [new FakeDiskHost("zk-new1"), new FakeDiskHost("zk-new2")];
-  const folders = { dataDir: "/data", dataLogDir: "/logs" };
+  const directories = { dataDir: "/data", dataLogDir: "/logs" };
   const tail = await copyLogTail(
     {
       from: new FakeDiskHost("zk-old2", files),
-      directories: folders,
+      directories,
       last: await findLastStagedTxnPosition(),
       atLeast: undefined,
       ...source,

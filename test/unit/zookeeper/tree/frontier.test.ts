@@ -44,7 +44,7 @@ async function walkUniformTree(fan: number, depth: number, batch: number, worker
   };
   frontier.addDirectory({ path: "", size: fan, depth: 0 });
   await frontier.walk(visitor);
-  return { visited: seen.size - 1, most: maxWaiting };
+  return { visited: seen.size - 1, maxWaiting };
 }
 
 test.each([
@@ -63,7 +63,7 @@ test.each([
 );
 
 test("the frontier holds a few directories at a time, not a level of the tree", async () => {
-  const { visited, most: maxWaiting } = await walkUniformTree(20, 4, 50, 4);
+  const { visited, maxWaiting } = await walkUniformTree(20, 4, 50, 4);
   expect(visited).toBe(168_420);
   expect(maxWaiting).toBeLessThan(1_000);
 });
