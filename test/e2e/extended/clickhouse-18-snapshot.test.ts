@@ -51,7 +51,6 @@ function buildArgsWithWriters(change: (input: Arguments) => void = () => undefin
 const readPauseAndResumeLog = async () =>
   (await scene.runOnHost("ck1", "cat /var/tmp/writers 2>/dev/null || true")).split("\n");
 const readMetrikaXml = (host: string) => scene.runOnHost(host, 'cat "$1"', METRIKA_XML);
-const listAddresses = (servers: readonly { address: string }[]) => servers.map(({ address }) => address);
 
 /** Runs a migration in which `victim` loses power once the source is frozen. */
 const migrateWithPowerCut = (victim: LabHost) =>

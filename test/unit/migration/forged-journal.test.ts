@@ -19,7 +19,6 @@ import {
   readJournalsScript,
 } from "../../../core/migration/preflight/found-migrations";
 import { withMigrationSession } from "../../../core/migration/session/open";
-import { seed } from "../../../core/zookeeper/steps/seed/seed";
 import { buildEnsembleInput } from "../zookeeper/samples";
 import { FakeHost } from "../fake-host";
 

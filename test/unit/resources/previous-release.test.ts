@@ -18,7 +18,7 @@ import { hasStoppedSource } from "../../../core/migration/state/route";
 import { migrationLifecycle } from "../../../core/resources/migration";
 import { monitoringLifecycle } from "../../../core/resources/monitoring";
 import { repointLifecycle } from "../../../core/resources/repoint";
-import { readConfiguration } from "../../../stacks/configuration";
+import { readConfiguration } from "../../../core/configuration/configuration";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
 describe.each(["stopSource", "consumersOnly"])("fence: %s", (fence) => {

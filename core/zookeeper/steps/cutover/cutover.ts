@@ -56,7 +56,7 @@ export const cutover = defineMoveStep({
   }),
   observe: createAlwaysApplyObserver("nothing is missing", "no cutover yet"),
   async apply(context) {
-    const { runtime, from, to, params, log } = context;
+    const { runtime, from, to, log } = context;
     const limitMs = runtime.options.maxPauseSeconds * 1000;
     const relay = await ensureRelay(context);
     const abortedMs: number[] = [];

@@ -52,7 +52,7 @@ export const dataGuard = defineMoveStep({
       zxid: findHighestZxid(await from.selectServers(params.servers).status({ quick: true }))?.toString(),
     };
   },
-  async undo({ from, to, params, has, resultIfAny }): Promise<void> {
+  async undo({ from, to, has, resultIfAny }): Promise<void> {
     const required = selectRequiredZxid([resultIfAny(dataGuard), resultIfAny(freeze)], resultIfAny(seed));
     if (required === undefined) return;
     const { servers, quorum } = from.voters;
