@@ -33,10 +33,8 @@ export function findRunningMembersWithoutData({ first, later }: StartOrder): Mem
 }
 
 export interface RestartOptions {
-  /**
-   * Returns the members that may be started first, including the server itself. Called only if the server has no data.
-   */
-  readonly findPeers: () => Promise<Ensemble> | Ensemble;
+  /** The members that may be started first if the server has no data, including the server itself. */
+  readonly peers: Ensemble;
   /** A transaction that the ensemble is known to have reached, see {@link hasData}. */
   readonly expectedZxid?: bigint;
 }
@@ -47,13 +45,10 @@ export interface RestartOptions {
  *
  * @throws Refusal `empty-majority`, after the members with data have been started
  */
-export async function restartMember(
-  server: Server,
-  { findPeers, expectedZxid }: RestartOptions,
-): Promise<void> {
+export async function restartMember(server: Server, { peers, expectedZxid }: RestartOptions): Promise<void> {
   const member = await observeMemberData(server);
   if (member.isRunning || hasData(member, expectedZxid)) return startUnlessAlreadyStarting(server);
-  await queueOrderedStart(async () => startInOrder(server.name, await findPeers(), expectedZxid));
+  await queueOrderedStart(() => startInOrder(server.name, peers, expectedZxid));
 }
 
 /** Adds the command with which an operator starts a disabled server, once its unreachable host is back. */

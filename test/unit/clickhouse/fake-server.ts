@@ -7,7 +7,6 @@ import { findService } from "../../../core/consumers/clickhouse/recognize";
 import { readInstalledVersion } from "../../../core/consumers/clickhouse/version";
 import { DialFailed } from "../../../core/host/contract";
 import { findSupervisorScript } from "../../../core/zookeeper/discovery/supervisor";
-import { fakeEmptyFirewall } from "../firewall";
 import { fakeConsumerMove } from "../consumers/fake-move";
 import { fakeNameResolution, fakeSockets } from "../sockets";
 import type { FakeHost } from "../fake-host";
@@ -89,7 +88,6 @@ export function fakeClickHouse(
           ),
         )
       : Promise.reject(new DialFailed(host.name, "refused", { reason: "nobody listens", fix: "Start it." }));
-  fakeEmptyFirewall(host);
   fakeSockets(host, () => ({
     peers: server.foreignPeers,
     processes: [

@@ -79,6 +79,14 @@ test.each([
   }
 });
 
+test.each(["live", "snapshot", buildTreeStrategy("/a")])(
+  "a consumer may rebuild its data after a move by %j",
+  (strategy) => {
+    const history = buildHistoryAfterMigration(strategy);
+    expect(chooseRepointRoute(buildArgs(NONE), history, { to: "target" }).strategy).toBe("none");
+  },
+);
+
 test("a repointing respects the recorded move, even if the arguments have changed", () => {
   expect(
     chooseRepointRoute(buildArgs("snapshot"), buildHistoryAfterMigration("live"), { to: "target" }).strategy,
@@ -87,7 +95,9 @@ test("a repointing respects the recorded move, even if the arguments have change
     chooseRepointRoute(buildArgs("auto"), buildHistoryAfterMigration(NONE), { to: "target" }).strategy,
   ).toBe("none");
   expect(
-    chooseRepointRoute(buildArgs(NONE), buildHistoryAfterMigration("snapshot"), { to: "target" }).strategy,
+    chooseRepointRoute(buildArgs(buildTreeStrategy("/a")), buildHistoryAfterMigration("snapshot"), {
+      to: "target",
+    }).strategy,
   ).toBe("snapshot");
 });
 

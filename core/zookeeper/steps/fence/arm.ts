@@ -48,7 +48,7 @@ export const arm = defineServerStep({
       await releaseFence(server.endpoint);
       if (!wasRunning) return;
       const expectedZxid = seeded === undefined ? undefined : BigInt(seeded);
-      await restartMember(server, { findPeers: () => ensemble, expectedZxid });
+      await restartMember(server, { peers: ensemble, expectedZxid });
     } catch (error) {
       throw error instanceof HostUnreachable ? toManualStartError(server, error) : error;
     }

@@ -131,7 +131,7 @@ export const restartFollower = defineEnsembleStep({
     const follower = resultIfAny(selectFollower)?.follower;
     // A disabled server was fenced later in the run. Only the undo of that fence knows whether it is safe to start it.
     if (follower === undefined || (await ensemble.server(follower).isDisabled())) return;
-    await restartMember(ensemble.server(follower), { findPeers: () => ensemble });
+    await restartMember(ensemble.server(follower), { peers: ensemble });
   },
   // After a completed restart, the follower is down for a reason that has nothing to do with this step.
   canSkipUndo: async ({ ensemble, has, step }, failure) =>
@@ -190,7 +190,7 @@ async function restartAndCheck(server: Server): Promise<void> {
 async function startAndAwaitJoin(server: Server): Promise<void> {
   const { ensemble } = server;
   try {
-    await restartMember(server, { findPeers: () => ensemble });
+    await restartMember(server, { peers: ensemble });
     const expected = (await ensemble.status()).filter(
       (status) => hasLeader(status) || status.name === server.name,
     );

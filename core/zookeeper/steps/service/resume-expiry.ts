@@ -45,7 +45,7 @@ export const resumeExpiry = defineEnsembleStep({
   async apply({ ensemble, params, log }) {
     // First start any server that a killed run has left stopped.
     const { servers } = ensemble.selectServers(params.servers);
-    await Promise.all(servers.map((server) => restartMember(server, { findPeers: () => ensemble })));
+    await Promise.all(servers.map((server) => restartMember(server, { peers: ensemble })));
     await restartWithExpiryMode(ensemble, "normal", log);
   },
 });

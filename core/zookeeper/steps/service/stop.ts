@@ -81,7 +81,7 @@ export const stop = defineServerStep({
     try {
       const seededZxid = context.resultIfAny(seed)?.lastZxid;
       await restartMember(server, {
-        findPeers: () => server.ensemble,
+        peers: server.ensemble,
         expectedZxid: seededZxid === undefined ? undefined : BigInt(seededZxid),
       });
     } catch (error) {

@@ -84,7 +84,7 @@ async function restartDestination(context: Context): Promise<string[]> {
     failures.push(error.text);
   };
   await Promise.all(
-    started.servers.map((server) => restartMember(server, { findPeers: () => started }).catch(recordFailure)),
+    started.servers.map((server) => restartMember(server, { peers: started }).catch(recordFailure)),
   );
   await waitForLeader(context.ensemble).catch(recordFailure);
   return failures;
