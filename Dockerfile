@@ -1,10 +1,12 @@
 # A Debian 12 machine for the demo and the tests; see "In a container" in CONTRIBUTING.md. It is not needed to use the
 # package. The lab creates namespaces and mounts, so the container must run with --privileged.
 
-# The system without the checkout. The dev container uses this stage, and mounts the checkout.
-FROM node:22-bookworm AS tools
+ARG NODE_VERSION=22
 
-# The packages that scripts/setup/debian.mjs would otherwise install in every new container.
+# The system without the checkout. The dev container uses this stage, and mounts the checkout.
+FROM node:${NODE_VERSION}-bookworm AS tools
+
+# The packages that scripts/setup/machine.mjs would otherwise install in every new container.
 RUN apt-get update \
   && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
     build-essential \

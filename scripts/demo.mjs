@@ -4,11 +4,12 @@
  *
  * In a fresh clone, you need no other command. Later runs reuse the cached downloads and builds.
  */
-import { spawn, spawnSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { CHECKOUT, addPulumiToEnv } from "./setup/paths.mjs";
 import { runMain, setUp } from "./setup.mjs";
 import { SetupError } from "./setup/steps.mjs";
+import { runNodeWithLabAccess } from "./setup/user-namespace.mjs";
 
 await runMain(async () => {
   const [program, purpose, args] =
@@ -22,6 +23,5 @@ await runMain(async () => {
   const build = spawnSync(process.execPath, [join(CHECKOUT, "scripts/build.mjs")], { stdio: "inherit", env });
   if (build.status !== 0) throw new SetupError("the build failed; see above.");
   const demo = ["--import", "tsx", join(CHECKOUT, "test/lab", program), ...args];
-  const child = spawn(process.execPath, demo, { cwd: CHECKOUT, stdio: "inherit", env });
-  process.exitCode = await new Promise((resolve) => child.on("close", (code) => resolve(code ?? 1)));
+  process.exitCode = await runNodeWithLabAccess(demo, env);
 });

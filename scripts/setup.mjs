@@ -1,70 +1,65 @@
 /**
- * Sets up a fresh clone with nothing installed: `node scripts/setup.mjs [--for unit|pulumi|demo|tests]`.
+ * Sets up a fresh clone with nothing installed: `node scripts/setup.mjs [--for unit|pulumi|round-trip|demo|tests]`.
  *
- * This is plain Node without dependencies, because it installs node_modules first. `unit` is enough to compile and run
- * the unit tests. `pulumi` adds the Pulumi CLI. `demo` adds the servers of the lab. `tests` (the default) adds what
- * only the tests use, such as a browser and Prometheus. Setup is idempotent and prints one line per step. The slowest
- * step, building the Pulumi CLI, runs in parallel with the others.
+ * This is plain Node without dependencies, because it installs node_modules first.
+ * - `unit` is enough to compile and run the unit tests, and needs only Node.
+ * - `pulumi` is `unit` and the Pulumi CLI.
+ * - `round-trip` is `unit` and a lab of ZooKeeper servers, for `npm test`. It never installs a system package.
+ * - `demo` is all of these, ClickHouse and the native ZooKeeper client.
+ * - `tests` (the default) adds what only the tests use, such as a browser and Prometheus.
+ *
+ * Setup is idempotent and prints one line per step. The slowest step, building the Pulumi CLI, runs in parallel with the
+ * others.
  */
 import { pathToFileURL } from "node:url";
 import { ensureClickHouse } from "./setup/clickhouse.mjs";
-import { ensureLabPackages, ensureMachinePackages, requireDebianRoot } from "./setup/debian.mjs";
+import { ensureLabPackages } from "./setup/debian.mjs";
+import { ensureMachine } from "./setup/machine.mjs";
 import { ensureNativeClient, ensureNodeModules } from "./setup/node-modules.mjs";
 import { ensurePulumi } from "./setup/pulumi.mjs";
 import { withSetupLock, SetupError, runSetupStep } from "./setup/steps.mjs";
 import { ensureZooKeeperReleases } from "./setup/zookeeper.mjs";
 
-const PURPOSES = ["unit", "pulumi", "demo", "tests"];
+export { findLabObstacle } from "./setup/machine.mjs";
 
-/** Sets up what `purpose` needs. Each entry of PURPOSES includes the entries before it. */
+const PURPOSES = ["unit", "pulumi", "round-trip", "demo", "tests"];
+
+/** Sets up what `purpose`, one of PURPOSES, needs. */
 export async function setUp(purpose) {
-  const forTests = purpose === "tests";
-  const needsLab = forTests || purpose === "demo";
-  if (needsLab) await setUpMachine({ forTests });
+  if (purpose === "unit") return ensureNodeModulesLocked();
+  if (purpose === "round-trip") return setUpLabOnly(purpose);
+  const needsLab = purpose !== "pulumi";
+  if (needsLab) await setUpMachine(purpose);
   const installed = ensureNodeModulesLocked();
-  if (purpose === "unit") return installed;
   const cli = installed.then(() => withSetupLock("pulumi", () => runSetupStep("pulumi", ensurePulumi)));
-  await waitForAll(needsLab ? [cli, setUpLabDependencies(installed, { forTests })] : [cli]);
+  await waitForAll(needsLab ? [cli, setUpLabDependencies(installed, purpose)] : [cli]);
 }
 
 /** Sets up everything except the Pulumi CLI, so that a lab can boot before the CLI is built. */
-export async function setUpLabOnly() {
-  await setUpMachine({ forTests: true });
-  await setUpLabDependencies(ensureNodeModulesLocked(), { forTests: true });
+export async function setUpLabOnly(purpose = "tests") {
+  await setUpMachine(purpose);
+  await setUpLabDependencies(ensureNodeModulesLocked(), purpose);
 }
 
-/**
- * Installs the missing system packages. This precedes every other step, because `npm ci` needs the compiler.
- * @param {{ forTests: boolean }} options whether to include what only the tests use
- */
-export async function setUpMachine(options) {
-  requireDebianRoot();
-  await runSetupStep("machine", () => ensureMachinePackages(options));
-}
-
-/** Returns why this machine cannot host a lab and what the user can do, or undefined if it can. */
-export async function findLabObstacle() {
-  try {
-    requireDebianRoot();
-    return undefined;
-  } catch (error) {
-    if (error instanceof SetupError) return error.message;
-    throw error;
-  }
+/** Precedes every other step, so that a machine that cannot host a lab is refused before any download. */
+export function setUpMachine(purpose) {
+  return runSetupStep("machine", () => ensureMachine(purpose));
 }
 
 const ensureNodeModulesLocked = () =>
   withSetupLock("node_modules", () => runSetupStep("node_modules", ensureNodeModules));
 
 /** @param {Promise<void>} installed resolves when node_modules is there. The servers are fetched in the meantime. */
-async function setUpLabDependencies(installed, options) {
+async function setUpLabDependencies(installed, purpose) {
+  const hasConsumers = purpose !== "round-trip";
   const servers = withSetupLock("lab", async () => {
-    await runSetupStep("lab packages", () => ensureLabPackages(options));
+    await runSetupStep("lab packages", () => ensureLabPackages({ forTests: purpose === "tests" }));
     await runSetupStep("zookeeper", ensureZooKeeperReleases);
-    await runSetupStep("clickhouse", ensureClickHouse);
+    if (hasConsumers) await runSetupStep("clickhouse", ensureClickHouse);
   });
-  await waitForAll([installed, servers]);
-  await withSetupLock("node_modules", () => runSetupStep("zookeeper npm", ensureNativeClient));
+  const buildClient = () =>
+    withSetupLock("native-client", () => runSetupStep("zookeeper npm", ensureNativeClient));
+  await waitForAll([servers, hasConsumers ? installed.then(buildClient) : installed]);
 }
 
 /** Lets all tasks settle before reporting the first failure, so that no task is interrupted halfway. */

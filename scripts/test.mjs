@@ -15,16 +15,20 @@ import { E2E_GROUPS, getInMemoryDisksEnv, selectE2eFiles } from "./journeys.mjs"
 import { findLabObstacle, runMain, setUp, setUpLabOnly, setUpMachine } from "./setup.mjs";
 import { CHECKOUT, addPulumiToEnv } from "./setup/paths.mjs";
 import { SetupError } from "./setup/steps.mjs";
+import { isRoot, runNodeWithLabAccess } from "./setup/user-namespace.mjs";
 import { listTierParts, listE2eParts, selectShard } from "./tiers/parts.mjs";
 import { runParts } from "./tiers/schedule.mjs";
 
 const WITHOUT_LAB = {
   unit: { prepare: () => setUp("unit"), options: ["--maxWorkers=100%"] },
-  contract: { prepare: setUpLabOnly, options: ["--maxWorkers=2", "--verbose"] },
+  contract: { prepare: setUpContractTests, options: ["--maxWorkers=2", "--verbose"] },
 };
 const E2E_PROJECT = "journeys";
 /** The largest tier comes first, because `.ci/run --release` also passes `--ci`. */
 const TIER_OPTIONS = ["nightly", "release", "ci", "check"];
+const CONTRACT_NEEDS_ROOT =
+  "The contract tests need real root, to run sshd and sudo on this machine. Run the same command as root, or run npm test.";
+const JEST = "node_modules/jest/bin/jest.js";
 const KEEP_LOGS = "--keep-logs";
 /** CI kills a job after 90 minutes. Stopping earlier leaves time to report which parts did not run. */
 const CI_MINUTES = 85;
@@ -45,21 +49,42 @@ async function runTier(args) {
   const tier = TIER_OPTIONS.find((name) => values[name]) ?? "test";
   const tierParts = listTierParts(tier);
   const parts = values.shard === undefined ? tierParts : selectShard(tierParts, values.shard);
-  const obstacle = tier === "check" ? undefined : await findLabObstacle();
+  const obstacle = await prepareTier(tier);
   // Only `npm test` may pass without real servers.
   if (obstacle && tier !== "test") {
     console.log(`${obstacle}\n0 passed, ${parts.length} failed`);
     process.exitCode = 1;
     return;
   }
-  // The parts write to logs, where nobody would see which packages are about to be installed.
-  if (tier !== "check" && tier !== "test") await setUpMachine({ forTests: true });
   const options = {
     keepLogs: values["keep-logs"] === true,
     minutes: tier === "ci" ? CI_MINUTES : undefined,
     labObstacle: obstacle,
   };
   if (!(await runParts(parts, options))) process.exitCode = 1;
+}
+
+/**
+ * Does the setup that the user should see, because the parts write only to logs.
+ * @returns why this machine cannot run the tier's labs, or undefined if it can
+ */
+async function prepareTier(tier) {
+  if (tier === "check") return undefined;
+  if (tier !== "test") return isRoot() ? setUpMachine("tests").catch(toSetupMessage) : CONTRACT_NEEDS_ROOT;
+  const obstacle = findLabObstacle();
+  // A failed download must not prevent the unit tests. The part that needs it tries again, and fails.
+  await setUp(obstacle ? "unit" : "round-trip").catch((error) => console.log(toSetupMessage(error)));
+  return obstacle;
+}
+
+function toSetupMessage(error) {
+  if (error instanceof SetupError) return error.message;
+  throw error;
+}
+
+function setUpContractTests() {
+  if (!isRoot()) throw new SetupError(CONTRACT_NEEDS_ROOT);
+  return setUpLabOnly();
 }
 
 function parseTierOptions(args) {
@@ -83,7 +108,7 @@ async function runE2eTests(args) {
   const [words, options] = splitWhile(args, (arg) => !arg.startsWith("-"));
   const names = words.length > 0 ? words : ["journeys"];
   if (names.every((name) => E2E_GROUPS.includes(name)) && options.every((option) => option === KEEP_LOGS)) {
-    await setUpMachine({ forTests: true });
+    await setUpMachine("tests");
     buildPackage();
     if (!(await runParts(listE2eParts(names), { keepLogs: options.length > 0 }))) process.exitCode = 1;
     return;
@@ -93,10 +118,13 @@ async function runE2eTests(args) {
     await setUp("tests");
     buildPackage();
   } else {
-    await setUpLabOnly();
+    await setUpLabOnly(e2eFiles.every(({ name }) => name === "round-trip") ? "round-trip" : "tests");
   }
   // Run each file in its own process, so that leaked handles are attributed to the right file.
-  for (const { file } of e2eFiles) runJest("--runInBand", "--verbose", "--runTestsByPath", file, ...options);
+  for (const { file } of e2eFiles) {
+    const jest = [JEST, "--runInBand", "--verbose", "--runTestsByPath", file, ...options];
+    if ((await runNodeWithLabAccess(jest, buildTestEnv())) !== 0) process.exitCode = 1;
+  }
 }
 
 /** Splits a list into the leading items that match and the remainder. */
@@ -111,10 +139,14 @@ function buildPackage() {
 }
 
 function runJest(...args) {
-  if (runNode("node_modules/jest/bin/jest.js", ...args) !== 0) process.exitCode = 1;
+  if (runNode(JEST, ...args) !== 0) process.exitCode = 1;
+}
+
+function buildTestEnv() {
+  return { ...addPulumiToEnv(), ...getInMemoryDisksEnv() };
 }
 
 function runNode(program, ...args) {
-  const options = { cwd: CHECKOUT, stdio: "inherit", env: { ...addPulumiToEnv(), ...getInMemoryDisksEnv() } };
+  const options = { cwd: CHECKOUT, stdio: "inherit", env: buildTestEnv() };
   return spawnSync(process.execPath, [join(CHECKOUT, program), ...args], options).status ?? 1;
 }

@@ -3,38 +3,15 @@
  * directory.
  *
  * The packages are not installed, because that would start services and add users on the machine that runs the lab. The
- * lab copies the directories onto its hosts' own disks. Only the tools that the lab itself runs (`ip`, `unshare`,
- * `ssh-keygen`, Java, Maven, pip, a C compiler, `openssl`) are installed here, and only if they are missing.
+ * lab copies the directories onto its hosts' own disks. Downloading needs no root, because apt keeps its package lists in
+ * the cache.
  */
 import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execFileSync } from "node:child_process";
 import * as paths from "./paths.mjs";
-import { createDirectoryAtomically, logSetupLine, runLogged, SetupError, withSetupLock } from "./steps.mjs";
+import { createDirectoryAtomically, runLogged, SetupError, withSetupLock } from "./steps.mjs";
 
-/** The packages to install on this machine, each with the programs whose absence shows that it is needed. */
-const MACHINE_PACKAGES = {
-  iproute2: ["ip"],
-  "util-linux": ["unshare"],
-  "openssh-client": ["ssh-keygen"],
-  "default-jre-headless": ["java"],
-  maven: ["mvn"],
-  // Python lists the classes that ZooKeeper starts with, and runs the example in a virtual environment.
-  "python3-venv": ["python3"],
-  // pip, unzip and cc build ClickHouse from its Python package. `npm ci` compiles the native ZooKeeper client.
-  "python3-pip": ["pip3"],
-  unzip: ["unzip"],
-  "build-essential": ["cc", "c++", "make"],
-};
-const TEST_MACHINE_PACKAGES = {
-  // A contract test compiles QuorumLogin.java and compares it with the packaged class.
-  "default-jdk-headless": ["javac"],
-  // Makes the certificates of tests, and of the lab with TLS.
-  openssl: ["openssl"],
-  // The hosts see this machine's programs. Some boot with its systemd, and some download a release with its curl.
-  systemd: ["systemctl"],
-  curl: ["curl"],
-};
 /**
  * The layers of the hosts' disks. Each group is unpacked into its own directory, so that a host gets only what its role
  * needs.
@@ -65,39 +42,10 @@ const MERGED_INTO_USR = ["bin", "sbin", "lib", "lib64"];
 
 let listsAreFresh = false;
 
-export function requireDebianRoot() {
-  const container = "use the container that CONTRIBUTING.md describes";
-  if (process.platform !== "linux")
-    throw new SetupError(`The lab needs Linux, this is ${process.platform}. Use Debian 12, or ${container}.`);
-  if (!paths.findExecutable("apt-get")) {
-    throw new SetupError(
-      `The lab's servers come from Debian's packages and there is no apt-get here. Use Debian 12, or ${container}.`,
-    );
-  }
-  if (process.getuid?.() !== 0) {
-    throw new SetupError(
-      `The lab needs root, for network namespaces and overlay mounts. Run it again with sudo, or ${container}.`,
-    );
-  }
-}
-
-/**
- * Installs the packages whose programs are missing, after printing their names.
- * @param {{ forTests: boolean }} options whether to include what only the tests use
- */
-export async function ensureMachinePackages({ forTests }) {
-  const wanted = Object.entries({ ...MACHINE_PACKAGES, ...(forTests && TEST_MACHINE_PACKAGES) });
-  const missing = wanted
-    .filter(([, programs]) => !programs.every(paths.findExecutable))
-    .map(([name]) => name);
-  if (missing.length === 0)
-    return `reused: ${wanted.flatMap(([, programs]) => programs).join(", ")} of this machine`;
-  logSetupLine("machine", `will install these system packages and their dependencies: ${missing.join(", ")}`);
-  // Take the lab's setup lock, because both use apt, which cannot run twice at once.
-  await withSetupLock("lab", () =>
-    runAptGet(["install", "-y", "--no-install-recommends", ...missing], "installing system packages"),
-  );
-  return `installed ${missing.join(", ")}`;
+/** Installs packages on this machine, which needs root. */
+export async function installSystemPackages(packages) {
+  await spawnAptGet(["update"], "apt-get update");
+  await spawnAptGet(["install", "-y", "--no-install-recommends", ...packages], "installing system packages");
 }
 
 /** @param {{ forTests: boolean }} options whether to include what only the tests use */
@@ -141,7 +89,9 @@ export async function unpackOldNftables(directory) {
   // `indextargets` reports only lists that have been downloaded, and a fresh machine has none.
   await updatePackageLists();
   const query = ["indextargets", "--format", "$(REPO_URI)", "Label: Debian", "Created-By: Packages"];
-  const [mirror] = execFileSync("apt-get", query, { encoding: "utf8" }).split("\n");
+  const [mirror] = execFileSync("apt-get", [...query, ...getPrivateListOptions()], {
+    encoding: "utf8",
+  }).split("\n");
   const keyring = "/usr/share/keyrings/debian-archive-keyring.gpg";
   writeFileSync(join(archives, "sources.list"), `deb [signed-by=${keyring}] ${mirror} bullseye main\n`);
   const options = Object.entries({
@@ -163,8 +113,8 @@ export async function ensureShellcheck() {
   if (installed) return installed;
   const directory = join(paths.getCacheDir(), "shellcheck-1");
   if (!existsSync(directory)) {
-    if (process.getuid?.() !== 0 || !paths.findExecutable("apt-get"))
-      throw new SetupError("There is no shellcheck on PATH. Install it, or run this as root on Debian.");
+    if (!paths.findExecutable("apt-get"))
+      throw new SetupError("There is no shellcheck on PATH. Install it, or run this on Debian.");
     await createDirectoryAtomically(directory, (temporary) => downloadAndUnpack(temporary, ["shellcheck"]));
   }
   return join(directory, "usr/bin/shellcheck");
@@ -216,20 +166,38 @@ function unpackDebs(archives, directory) {
 
 async function runAptGet(args, title, cwd) {
   await updatePackageLists();
-  await spawnAptGet(args, title, cwd);
+  await spawnAptGet([...getPrivateListOptions(), ...args], title, cwd);
 }
 
 async function updatePackageLists() {
-  if (!listsAreFresh) await spawnAptGet(["update"], "apt-get update");
+  if (listsAreFresh) return;
+  for (const name of ["lists", "archives"])
+    mkdirSync(join(paths.getAptDir(), name, "partial"), { recursive: true });
+  await spawnAptGet([...getPrivateListOptions(), "update"], "apt-get update");
   listsAreFresh = true;
+}
+
+/** Keeps apt out of the system's directories. Only root may take dpkg's lock, so a setup lock takes its place. */
+function getPrivateListOptions() {
+  return [
+    `Dir::State::Lists=${join(paths.getAptDir(), "lists")}`,
+    `Dir::Cache=${paths.getAptDir()}`,
+    // Container images turn this cache off, and every call then parses the lists again.
+    "Dir::Cache::pkgcache=pkgcache.bin",
+    "Debug::NoLocking=true",
+    "Acquire::Languages=none",
+    "Acquire::IndexTargets::deb::DEP-11::DefaultEnabled=false",
+  ].flatMap((setting) => ["-o", setting]);
 }
 
 function spawnAptGet(args, title, cwd) {
   const settings = ["APT::Sandbox::User=root", "Dpkg::Use-Pty=0", "Acquire::http::Timeout=20"];
-  return runLogged("apt-get", [...settings.flatMap((setting) => ["-o", setting]), ...args], {
-    title,
-    cwd,
-    env: { ...process.env, DEBIAN_FRONTEND: "noninteractive" },
-    remedy: "It needs a Debian mirror that answers: see /etc/apt/sources.list.",
-  });
+  return withSetupLock("apt", () =>
+    runLogged("apt-get", [...settings.flatMap((setting) => ["-o", setting]), ...args], {
+      title,
+      cwd,
+      env: { ...process.env, DEBIAN_FRONTEND: "noninteractive" },
+      remedy: "It needs a Debian mirror that answers: see /etc/apt/sources.list.",
+    }),
+  );
 }

@@ -1,6 +1,7 @@
 /**
- * Installs node_modules as in package-lock.json, with the native `zookeeper` client built for this Node. A copy is kept
- * outside the checkout, so that the next fresh clone has them within seconds.
+ * Installs node_modules as in package-lock.json. No install script runs, so this needs no compiler; the native
+ * `zookeeper` client is built in a separate step. A copy is kept outside the checkout, so that the next fresh clone has
+ * both within seconds.
  *
  * npm writes node_modules/.package-lock.json as its last action. Comparing that file with the lock file detects both an
  * interrupted install and a changed lock file, without a separate stamp that could go stale.
@@ -10,7 +11,7 @@ import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { getCacheDir, CHECKOUT } from "./paths.mjs";
-import { createDirectoryAtomically, runLogged, SetupError } from "./steps.mjs";
+import { createDirectoryAtomically, runLogged, SetupError, withSetupLock } from "./steps.mjs";
 
 const MODULES = join(CHECKOUT, "node_modules");
 const LOCK_FILE = join(CHECKOUT, "package-lock.json");
@@ -23,14 +24,12 @@ export async function ensureNodeModules() {
     await copyDirectory(cached, MODULES);
     return "copied from an earlier clone, as package-lock.json has it";
   }
-  await runLogged("npm", ["ci", "--no-audit", "--no-fund"], {
+  await runLogged("npm", ["ci", "--ignore-scripts", "--no-audit", "--no-fund"], {
     title: "npm ci",
     cwd: CHECKOUT,
-    env: buildNpmEnvironment(),
-    remedy: "It needs the npm registry and, for the zookeeper client, a C compiler, make and python3.",
+    remedy: "It needs the npm registry.",
   });
-  removeCachedModules();
-  await copyDirectory(MODULES, cached);
+  await replaceCachedModules();
   return "installed by npm ci";
 }
 
@@ -46,9 +45,10 @@ function getCachedModulesDir() {
 
 const CACHED_MODULES_PREFIX = "node_modules-";
 
-function removeCachedModules() {
+async function replaceCachedModules() {
   for (const name of readdirSync(getCacheDir()).filter((entry) => entry.startsWith(CACHED_MODULES_PREFIX)))
     rmSync(join(getCacheDir(), name), { recursive: true });
+  await copyDirectory(MODULES, getCachedModulesDir());
 }
 
 /** Uses `cp`, which is ten times as fast as Node's copy and preserves the relative links in `.bin`. */
@@ -60,7 +60,9 @@ function copyDirectory(from, to) {
 
 export async function ensureNativeClient() {
   if (canLoadNativeClient()) return "reused: zookeeper, the native client, loads";
-  await runLogged("npm", ["rebuild", "zookeeper"], {
+  // Since npm 12, only the packages in `allowScripts` of package.json are built. ssh2 has optional native ciphers, which
+  // most users' installations build too.
+  await runLogged("npm", ["rebuild", "zookeeper", "ssh2"], {
     title: "npm rebuild zookeeper",
     cwd: CHECKOUT,
     env: buildNpmEnvironment(),
@@ -68,6 +70,7 @@ export async function ensureNativeClient() {
   });
   if (!canLoadNativeClient())
     throw new SetupError("zookeeper, the native client, was built but does not load in this Node.");
+  await withSetupLock("node_modules", replaceCachedModules);
   return "built zookeeper, the native client, for this Node";
 }
 

@@ -76,7 +76,12 @@ export function getClickHouseDir(version) {
   const identity = createHash("sha256").update(`${file?.ino} ${file?.size} ${file?.mtimeMs}`);
   return join(getCacheDir(), `clickhouse-official-${identity.digest("hex").slice(0, 12)}`);
 }
+/** The package lists with which setup downloads Debian's packages. */
+export const getAptDir = () => join(getCacheDir(), "apt");
 export const getLogDir = () => join(getCacheDir(), "logs");
+
+/** The PATH of the lab's hosts, which see this machine's programs. */
+export const HOST_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /** The CLI, and the program that it needs for TypeScript. */
 export const PULUMI_PROGRAMS = ["pulumi", "pulumi-language-nodejs"];

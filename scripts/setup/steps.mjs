@@ -56,6 +56,11 @@ export async function createDirectoryAtomically(target, fill) {
  * @param {{ title: string, cwd?: string, env?: NodeJS.ProcessEnv, timeoutMs?: number, remedy?: string }} options
  */
 export async function runLogged(command, args, options) {
+  if (process.env.PULUMI_ZOOKEEPER_LAB_ROOTLESS) {
+    throw new SetupError(
+      `${options.title}: a lab without root has no network to download from. Run this first, outside the lab: node ${process.argv.slice(1).join(" ")}`,
+    );
+  }
   mkdirSync(getLogDir(), { recursive: true });
   const log = join(getLogDir(), `${options.title.replace(/[^a-z0-9]+/gi, "-")}.log`);
   const sink = createWriteStream(log);

@@ -25,6 +25,7 @@ import { fileURLToPath } from "node:url";
 import { unpackZooKeeperScripts } from "./debian.mjs";
 import * as paths from "./paths.mjs";
 import { withSetupLock, createDirectoryAtomically, runLogged, SetupError } from "./steps.mjs";
+import { getMapRootOptions } from "./user-namespace.mjs";
 import { fetchZooKeeperJars, usesLogback } from "./zookeeper-jars.mjs";
 
 const SCRIPTS = ["zkServer.sh", "zkCli.sh", "zkCleanup.sh"];
@@ -101,13 +102,17 @@ async function assembleRelease(release, version, work) {
 async function writeClassDataArchive(release, home, scratch, archive) {
   const script = join(OWN_FILES_DIR, "archive-classes.sh");
   const namespaces = "--net --mount-proc --pid --fork --kill-child".split(" ");
-  await runLogged("unshare", [...namespaces, script, release, home, scratch, archive], {
-    title: `starting ${basename(home)} once`,
-    // The PATH of the lab's hosts, so that the script finds the same Java as they do.
-    env: { PATH: "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin" },
-    timeoutMs: 180_000,
-    remedy: "It needs what the lab needs: root, namespaces and overlay mounts, and Java 13 or newer.",
-  });
+  await runLogged(
+    "unshare",
+    [...getMapRootOptions(), ...namespaces, script, release, home, scratch, archive],
+    {
+      title: `starting ${basename(home)} once`,
+      // The script must find the same Java as the hosts.
+      env: { PATH: paths.HOST_PATH },
+      timeoutMs: 180_000,
+      remedy: "It needs what the lab needs: namespaces and overlay mounts, and Java 13 or newer.",
+    },
+  );
 }
 
 /** Makes the same bytes on every machine, as far as tar and gzip allow it, because the tests also use the checksum. */

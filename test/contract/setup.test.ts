@@ -2,20 +2,26 @@
  * What setup asks of apt on a fresh machine. The machine is a PATH with nothing but fakes of `apt-get` and Pulumi, and
  * a cache in which only the servers are present, as empty directories.
  */
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import type { Assets } from "../lab/assets";
 import { getCheckoutDir } from "../lab/layout";
 import { runAndCapture, runOrThrow } from "../lab/shell";
 
-/** Records its arguments in $CALLS. Like the real program, it knows no mirror until the lists have been updated. */
+/**
+ * Records its arguments in $CALLS, and installs programs that do nothing. Like the real program, it knows no mirror until
+ * the lists have been updated.
+ */
 const FAKE_APT_GET = `#!/bin/sh
 echo "apt-get $*" >>"$CALLS"
 case " $* " in
   *" update "*) : >"$CALLS.updated" ;;
   " indextargets "*) [ ! -e "$CALLS.updated" ] || echo http://mirror.example.com/debian/ ;;
-  *" install -y --no-install-recommends "*) exit "\${INSTALL_STATUS:-0}" ;;
+  *" install -y --no-install-recommends "*)
+    [ -z "$INSTALL_STATUS" ] || exit "$INSTALL_STATUS"
+    for name in ip unshare ssh-keygen java mvn python3 pip3 unzip cc c++ make; do /bin/ln -sf /bin/true "$PATH/$name"; done
+    case $* in *jdk*) for name in javac openssl systemctl curl; do /bin/ln -sf /bin/true "$PATH/$name"; done ;; esac ;;
 esac`;
 
 let machine: string;
@@ -44,15 +50,33 @@ test("the demo fetches no browser, Prometheus or JDK, and the tests fetch them a
 });
 
 test.each([
-  ["demo.mjs", false],
-  ["test.mjs", true],
-])("%s names the system packages on the terminal before it installs them", async (script, needsJdk) => {
-  const { code, stdout } = await runAndCapture(["env", "INSTALL_STATUS=100", ...buildCommand(script)]);
+  ["demo.mjs", [], false],
+  ["test.mjs", ["--ci"], true],
+])("%s names the system packages on the terminal before it installs them", async (script, args, needsJdk) => {
+  const { code, stdout } = await runAndCapture([
+    "env",
+    "INSTALL_STATUS=100",
+    ...buildCommand(script, ...args),
+  ]);
   const packages = listInstalledPackages();
   expect([code, packages.includes("default-jdk-headless")]).toEqual([1, needsJdk]);
-  expect(stdout.trim()).toBe(
+  expect(stdout.trim().split("\n")[0]).toBe(
     `machine        will install these system packages and their dependencies: ${packages.join(", ")}`,
   );
+});
+
+test("the unit tests need no program besides Node", async () => {
+  rmSync(join(machine, "apt-get"));
+  expect(await runAndCapture(buildCommand("setup.mjs", "--for", "unit"))).toMatchObject({ code: 0 });
+});
+
+test("npm test installs no system package even as root, and ends with what it did not run", async () => {
+  // With this fake, every part passes.
+  writeFileSync(join(machine, "npm"), "#!/bin/sh", { mode: 0o755 });
+  const { code, stdout } = await runAndCapture(buildCommand("test.mjs"));
+  expect(stdout).toMatch(/NOT RUN: round-trip.*apt-get install .*maven/);
+  expect(stdout).not.toContain("build-essential");
+  expect([code, existsSync(join(machine, "calls"))]).toEqual([0, false]);
 });
 
 test("the Dockerfile has every package that setup would install", async () => {

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { MigrationError } from "../../core/engine/errors";
 import type { ClickHouseVersion } from "./clickhouse-config";
 import { getCheckoutDir } from "./layout";
-import { runAndCapture, runOrThrow } from "./shell";
+import { runAndCapture } from "./shell";
 
 export interface Assets {
   /** Parent directory of the unpacked Debian packages, such as `base`. */
@@ -62,8 +62,7 @@ export async function ensureAssets(versions: Versions, log: (line: string) => vo
   const missing = [source, target].filter(({ release }) => !existsSync(release));
   if (missing.length > 0) {
     log(`ZooKeeper ${missing.map(({ version }) => version).join(" and ")} is being assembled`);
-    const script = join(getCheckoutDir(), "scripts/setup/zookeeper.mjs");
-    await runOrThrow([process.execPath, script, source.version, target.version]);
+    await runSetupScript("setup/zookeeper.mjs", source.version, target.version);
   }
   return findAssets(versions);
 }
@@ -81,12 +80,7 @@ export async function ensureClickHouse(
   for (const version of versions) {
     if (existsSync(assets.clickhouse[version])) continue;
     log(`ClickHouse ${version} is being downloaded`);
-    const { code, stderr } = await runAndCapture([
-      process.execPath,
-      join(getCheckoutDir(), "scripts/setup/clickhouse.mjs"),
-      version,
-    ]);
-    if (code !== 0) throw new MigrationError("lab-clickhouse-missing", stderr.trim());
+    await runSetupScript("setup/clickhouse.mjs", version);
   }
 }
 
@@ -95,17 +89,23 @@ export type PackageGroup = "kerberos" | "supervisors" | "zookeeperd" | "docker";
 
 /** Returns the directory of an unpacked group of Debian packages, which is downloaded on first use. */
 export async function ensurePackageGroup(group: PackageGroup): Promise<string> {
-  const output = await runOrThrow([
-    process.execPath,
-    join(getCheckoutDir(), "scripts/lab-packages.mjs"),
-    group,
-  ]);
+  const output = await runSetupScript("lab-packages.mjs", group);
   return output.trim().split("\n").at(-1) ?? "";
 }
 
 /** SHA-512 of a target's tarball, in hexadecimal. */
 export function readReleaseSha512(target: Release): string {
   return readFileSync(`${target.release}.sha512`, "utf8").split(" ")[0] ?? "";
+}
+
+async function runSetupScript(script: string, ...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await runAndCapture([
+    process.execPath,
+    join(getCheckoutDir(), "scripts", script),
+    ...args,
+  ]);
+  if (code !== 0) throw new MigrationError("lab-setup-failed", stderr.trim());
+  return stdout;
 }
 
 function querySetupPaths({ sourceVersion, targetVersion }: Versions): Assets {

@@ -6,15 +6,23 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync } from "nod
 import { join } from "node:path";
 import { MigrationError } from "../../core/engine/errors";
 import { LAB_NUMBER } from "./layout";
+import { IS_ROOTLESS } from "./user-namespace";
 import { pollUntil } from "./wait";
 
 function findLabCgroup(): string | undefined {
+  if (IS_ROOTLESS) return undefined;
   const mount = /^\S+ (\S+) cgroup2 rw/m.exec(readFileSync("/proc/mounts", "utf8"))?.[1];
   return mount && join(mount, `pzk${LAB_NUMBER}`);
 }
 
-/** @throws MigrationError if this machine lacks systemd or a writable cgroup2 mount */
+/** @throws MigrationError without root, or if this machine lacks systemd or a writable cgroup2 mount */
 export function requireSystemd(): void {
+  if (IS_ROOTLESS) {
+    throw new MigrationError(
+      "lab-needs-root",
+      "Hosts with systemd need real root, to create their cgroups, and this lab runs in a user namespace. Run the same command as root.",
+    );
+  }
   if (findLabCgroup() !== undefined && existsSync("/lib/systemd/systemd")) return;
   throw new MigrationError(
     "lab-needs-systemd",

@@ -7,7 +7,7 @@ import { Command, InvalidArgumentError, Option } from "commander";
 import { MigrationError } from "../../core/engine/errors";
 import { queryClickHouse } from "./clickhouse";
 import { CLICKHOUSE_VERSIONS, ENSEMBLE_FILES } from "./clickhouse-config";
-import { removeLab, requireLinuxRoot } from "./machine-state";
+import { removeLab, requireLabAccess } from "./machine-state";
 import { attachLab, bootLab, type LabOptions } from "./lab";
 import { getInventoryFile, SCENARIOS, type HostSpec } from "./layout";
 import { queryServerMode } from "./old-zookeeper";
@@ -15,6 +15,7 @@ import { queryClusterView } from "./pegasus-hosts";
 import { buildInitOptions } from "./stack-config";
 import { SECURITY_KINDS } from "./security";
 import { SOURCE_LAYOUTS } from "./source-layouts";
+import { IS_ROOTLESS } from "./user-namespace";
 
 const program = new Command("lab")
   .description("Real servers on hosts of their own, on this machine: see CONTRIBUTING.md, Labs.")
@@ -56,17 +57,20 @@ program
       "how the old ensemble is installed and supervised (default: unit, or script with --no-systemd)",
     ).choices(Object.keys(SOURCE_LAYOUTS)),
   )
-  .option("--no-systemd", "boot the hosts with a script, as most tests do")
+  .option("--no-systemd", "boot the hosts with a script, as most tests do (the default without root)")
   .option("--old-hosts", "give all hosts tools like those of CentOS 7, with iptables as the only firewall")
   .option("--replace", "take down a running lab first")
   .action(async (options: LabOptions) => {
     const startedAt = Date.now();
     const log = (line: string) =>
       console.log(`  ${((Date.now() - startedAt) / 1000).toFixed(1).padStart(6)} s  ${line}`);
-    const { layout = options.systemd ? "unit" : "script" } = options;
+    const systemd = options.systemd && !IS_ROOTLESS;
+    const { layout = systemd ? "unit" : "script" } = options;
     if (layout !== "script" && !options.systemd) program.error(`The layout ${layout} needs systemd.`);
-    const { inventory } = await bootLab({ ...options, layout, log });
+    const { inventory } = await bootLab({ ...options, systemd, layout, log });
     log(`for init: ${buildInitOptions(inventory).join(" ")}`);
+    if (IS_ROOTLESS)
+      log("without root, the hosts run no systemd and are reachable only from: npm run lab -- shell");
     log(`ready; ${getInventoryFile()}`);
   });
 
@@ -74,7 +78,7 @@ program
   .command("down")
   .description("take the lab down and remove all of it")
   .action(async () => {
-    requireLinuxRoot();
+    requireLabAccess();
     await removeLab();
     console.log("The lab is down.");
   });
@@ -99,11 +103,19 @@ program
   .allowUnknownOption()
   .action(async (host: string, argv: string[]) => {
     const command = argv[0] === "--" ? argv.slice(1) : argv;
-    const [nsenter = "", ...args] = attachLab().host(host).buildNsenterCommand(command);
-    const child = spawn(nsenter, args, { stdio: "inherit" });
-    process.exitCode = await new Promise<number>((resolve) =>
-      child.on("close", (code) => resolve(code ?? 1)),
-    );
+    await runInteractively(attachLab().host(host).buildNsenterCommand(command));
+  });
+
+program
+  .command("shell")
+  .description(
+    "run a shell or a program on this machine, in the namespace from which a lab without root is reachable",
+  )
+  .argument("[command...]")
+  .passThroughOptions()
+  .action(async (argv: string[]) => {
+    attachLab();
+    await runInteractively(argv.length > 0 ? argv : [process.env.SHELL ?? "sh"]);
   });
 
 const addHostCommand = (
@@ -148,6 +160,12 @@ program.parseAsync().catch((error: unknown) => {
   console.error(error instanceof MigrationError ? `lab: ${error.message}` : error);
   process.exitCode = 1;
 });
+
+async function runInteractively([command = "", ...args]: readonly string[]): Promise<void> {
+  const child = spawn(command, args, { stdio: "inherit" });
+  child.on("error", (error) => program.error(`lab: ${command} does not start: ${error.message}`));
+  process.exitCode = await new Promise<number>((resolve) => child.on("close", (code) => resolve(code ?? 1)));
+}
 
 async function describeHostStatus(spec: HostSpec): Promise<string> {
   if (spec.role.endsWith("zookeeper")) return `on, ZooKeeper: ${await queryServerMode(spec)}`;

@@ -18,6 +18,7 @@ import { getCheckoutDir, getInventoryFile, LAB_NUMBER } from "./layout";
 import { Load, NEVER_PAUSED } from "./load/process";
 import { PulumiStack } from "./pulumi";
 import { STACK_NAME, buildStackConfig } from "./stack-config";
+import { IS_ROOTLESS } from "./user-namespace";
 
 const ZNODES = 10_000;
 /** Statements per second on each replica. */
@@ -127,6 +128,9 @@ function printExplorationHints(lab: Lab, stack: PulumiStack): void {
   const lines = [
     `cd ${getCheckoutDir()}`,
     ...number,
+    ...(IS_ROOTLESS
+      ? ["npm run lab -- shell    # enters the lab's network; paste the rest into that shell", ""]
+      : []),
     `export PATH=${stack.env["PATH"]?.split(":")[0] ?? ""}:$PATH`,
     ...Object.entries(stack.env)
       .filter(([name]) => name.startsWith("PULUMI_"))

@@ -7,7 +7,6 @@
 import {
   appendFileSync,
   chownSync,
-  copyFileSync,
   mkdirSync,
   readFileSync,
   rmSync,
@@ -17,6 +16,7 @@ import {
 import { dirname, join } from "node:path";
 import { BRIDGE_ADDRESS, getClassArchiveFlags, getHostDir, getKeysDir, type HostSpec } from "./layout";
 import { runOrThrow } from "./shell";
+import { HAS_SINGLE_ID } from "./user-namespace";
 
 /** The lab's user without root rights. It logs in by key, and may use sudo without a password. */
 export const PLAIN_USER = "sre";
@@ -75,7 +75,7 @@ export class Disk {
   write(path: string, content: string | Buffer, mode = 0o644, owner = 0): void {
     this.makeDirectory(dirname(path));
     writeFileSync(this.resolvePath(path), content, { mode });
-    chownSync(this.resolvePath(path), owner, owner);
+    this.setOwner(path, owner);
   }
 
   copy(path: string, from: string, mode = 0o644): void {
@@ -96,7 +96,7 @@ export class Disk {
   makeDirectory(path: string, mode = 0o755, owner?: number): void {
     mkdirSync(dirname(this.resolvePath(path)), { recursive: true, mode: 0o755 });
     mkdirSync(this.resolvePath(path), { recursive: true, mode });
-    if (owner !== undefined) chownSync(this.resolvePath(path), owner, owner);
+    if (owner !== undefined) this.setOwner(path, owner);
   }
 
   /**
@@ -109,10 +109,7 @@ export class Disk {
     for (const part of ["upper", "work", "root"]) mkdirSync(join(directory, part), { recursive: true });
     writeFileSync(join(directory, "shared"), "");
 
-    this.makeDirectory("/etc");
-    for (const file of ["passwd", "group", "shadow"])
-      copyFileSync(`/etc/${file}`, this.resolvePath(`/etc/${file}`));
-    for (const account of ACCOUNTS) this.account(account);
+    this.writeAccounts();
     this.write("/etc/hostname", `${this.host}\n`);
     this.write("/etc/hosts", renderHostsFile(allHosts));
     this.write("/etc/ssh/sshd_config", SSHD_CONFIG);
@@ -137,13 +134,23 @@ export class Disk {
     this.write(`/etc/lab/boot.d/${name}`, script, 0o755);
   }
 
-  private account({ user, id, home, shell }: Account): void {
-    const known = readFileSync(this.resolvePath("/etc/passwd"), "utf8").split("\n");
-    if (known.some((line) => line.startsWith(`${user}:`))) return;
-    appendFileSync(this.resolvePath("/etc/passwd"), `${user}:x:${id}:${id}::${home}:${shell}\n`);
-    appendFileSync(this.resolvePath("/etc/group"), `${user}:x:${id}:\n`);
+  private setOwner(path: string, owner: number): void {
+    if (!HAS_SINGLE_ID) chownSync(this.resolvePath(path), owner, owner);
+  }
+
+  /** Writes this machine's accounts and the lab's, all without a password. */
+  private writeAccounts(): void {
+    let passwd = readFileSync("/etc/passwd", "utf8");
+    let group = readFileSync("/etc/group", "utf8");
+    for (const { user, id, home, shell } of ACCOUNTS) {
+      if (passwd.includes(`\n${user}:`)) continue;
+      passwd += `${user}:x:${id}:${id}::${home}:${shell}\n`;
+      group += `${user}:x:${id}:\n`;
+    }
+    this.write("/etc/passwd", HAS_SINGLE_ID ? passwd.replace(/:\d+:\d+:/g, ":0:0:") : passwd);
+    this.write("/etc/group", HAS_SINGLE_ID ? group.replace(/:\d+:/g, ":0:") : group);
     // Use "*" as the password hash, because sshd treats "!" as a locked account and refuses key logins too.
-    appendFileSync(this.resolvePath("/etc/shadow"), `${user}:*:19000:0:99999:7:::\n`);
+    this.write("/etc/shadow", passwd.replace(/:.*/g, ":*:19000:0:99999:7:::"), 0o640);
   }
 
   private authorizeClientKey(home: string, user: string, owner: number): void {

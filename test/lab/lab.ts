@@ -17,7 +17,7 @@ import {
   removeLab,
   copyLayersToMemory,
   readLabRecord,
-  requireLinuxRoot,
+  requireLabAccess,
   reserveLab,
   writeLabRecord,
 } from "./machine-state";
@@ -79,7 +79,7 @@ export interface LabOptions extends Versions, ClickHouseOptions {
 
 /**
  * Boots a lab from nothing.
- * @throws MigrationError without Linux, root or setup, or when a lab runs already
+ * @throws MigrationError without the privileges or the setup that it needs, or when a lab runs already
  */
 export async function bootLab(options: LabOptions = {}): Promise<Lab> {
   const {
@@ -92,7 +92,7 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
     layout = "script",
   } = options;
   const systemd = options.systemd === true || layout !== "script";
-  requireLinuxRoot();
+  requireLabAccess();
   if (systemd) requireSystemd();
   const { version: layoutVersion, targetVersion, packages } = SOURCE_LAYOUTS[layout];
   const sourceVersion = options.sourceVersion ?? (options.security === "tls" ? "3.6.4" : layoutVersion);

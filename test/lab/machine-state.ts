@@ -23,6 +23,7 @@ import { readProcessStartTime } from "./processes";
 import { runOrThrow } from "./shell";
 import { pollUntil } from "./wait";
 import { removeCgroups } from "./cgroup";
+import { IS_ROOTLESS, listNamespaceKeepers, startNamespaceKeeper } from "./user-namespace";
 
 /**
  * The contents of lab.json, which also acts as the lab's lock. `ready` is false during the boot, and after a crash
@@ -37,19 +38,13 @@ export interface LabRecord {
 
 const getRecordFile = () => getLabStatePath("lab.json");
 
-export function requireLinuxRoot(): void {
-  if (process.platform !== "linux") {
-    throw new MigrationError(
-      "lab-needs-linux",
-      `The lab needs Linux, this is ${process.platform}. Use Debian 12, or the container that CONTRIBUTING.md describes.`,
-    );
-  }
-  if (process.getuid?.() !== 0) {
-    throw new MigrationError(
-      "lab-needs-root",
-      "The lab needs root, for network namespaces and overlay mounts. Run it again with sudo.",
-    );
-  }
+/** @throws MigrationError if this process is root neither on the machine nor in the lab's user namespace */
+export function requireLabAccess(): void {
+  if (process.getuid?.() === 0) return;
+  throw new MigrationError(
+    "lab-needs-namespace",
+    "Without root, the lab runs in a user namespace, which the npm scripts create. Use npm run test:journeys -- NAME, or npm run lab.",
+  );
 }
 
 /** @returns undefined if there is no record, or if a crash or a full disk has truncated it */
@@ -113,6 +108,7 @@ export async function reserveLab(record: LabRecord, replace: boolean): Promise<b
   } catch (cause) {
     throw new MigrationError("lab-booting", "Another process has just begun to boot a lab.", { cause });
   }
+  startNamespaceKeeper();
   return cleared;
 }
 
@@ -120,7 +116,7 @@ export async function reserveLab(record: LabRecord, replace: boolean): Promise<b
 export async function removeLab(): Promise<void> {
   removeInventory();
   removeStackConfig();
-  const pids = await listLabProcesses();
+  const pids = [...(await listLabProcesses()), ...listNamespaceKeepers()];
   for (const pid of pids) {
     try {
       process.kill(pid, "SIGKILL");
@@ -146,13 +142,14 @@ export async function removeLab(): Promise<void> {
 
 /**
  * Whether the hosts' disks are on a tmpfs. Disks are restored before many tests, which on a file system mounted with
- * `discard` can take longer than the test itself. A simulated power cut behaves the same either way.
+ * `discard` can take longer than the test itself. A simulated power cut behaves the same either way. Without root
+ * the disks stay where they are, because the overlays then need extended attributes that a tmpfs lacks before Linux 6.6.
  *
  * If the state directory is on an overlay, as in a container, there is no choice: the kernel does not accept an overlay
  * as the upper layer of another.
  */
 const areDisksInMemory = () =>
-  process.env.PULUMI_ZOOKEEPER_LAB_IN_MEMORY === "1" ||
+  (process.env.PULUMI_ZOOKEEPER_LAB_IN_MEMORY === "1" && !IS_ROOTLESS) ||
   statfsSync(getLabStateDir()).type === OVERLAYFS_SUPER_MAGIC;
 
 /** @see statfs(2) */

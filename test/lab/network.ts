@@ -36,7 +36,8 @@ export async function createNetwork(hosts: readonly HostSpec[]): Promise<void> {
           "link set eth0 up",
           `route add default via ${BRIDGE_ADDRESS}`,
         ],
-        ["ip", "-n", getNamespaceName(host.name)],
+        // `ip -n` would also remount /sys, which a user namespace may not do.
+        ["nsenter", `--net=/run/netns/${getNamespaceName(host.name)}`, "ip"],
       ),
     ),
   );

@@ -17,6 +17,7 @@ import {
 } from "./pegasus-hosts";
 import { getSecureTargetArgs } from "./security";
 import { SOURCE_LAYOUTS } from "./source-layouts";
+import { HAS_SINGLE_ID } from "./user-namespace";
 
 /** The name of the lab's Pulumi stack: `lab` for lab 0, and `labN` for lab N. */
 export const STACK_NAME = layout.LAB_NUMBER === 0 ? "lab" : `lab${layout.LAB_NUMBER}`;
@@ -97,6 +98,7 @@ export function buildStackConfig(inventory: Inventory, options: StackOptions = {
       version: inventory.distribution.version,
       distribution: { path: inventory.distribution.path, sha512: inventory.distribution.sha512 },
       jvm: { initialHeap: "256m", maxHeap: "768m", flags: layout.getLabJvmFlags("target") },
+      ...(HAS_SINGLE_ID && { runAs: "root" }),
       ...(inventory.security && getSecureTargetArgs(inventory.security)),
     },
     ...consumers,

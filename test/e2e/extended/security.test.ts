@@ -21,6 +21,7 @@ import { METRIKA_XML } from "../../lab/clickhouse";
 import type { Arguments, Ensemble } from "../../lab/arguments";
 import { getClientKeyFile, PLAIN_USER } from "../../lab/disk";
 import { getCheckoutDir, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
+import { requireSeparateAccounts } from "../../lab/user-namespace";
 import { Scene } from "../direct/scene";
 import { readTree } from "../direct/tree";
 import { findFilesOnHosts } from "../harness/disks";
@@ -35,6 +36,7 @@ const tarball = join(directory, `zookeeper ${HOSTILE_TEXT.replaceAll("/", "")}.t
 
 let scene: Scene;
 beforeAll(async () => {
+  requireSeparateAccounts();
   scene = await Scene.openWithoutTarget();
   await Promise.all(
     scene.lab.specs.map(async ({ name }) => {

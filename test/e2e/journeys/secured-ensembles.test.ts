@@ -12,6 +12,7 @@ import {
   getLabSecurity,
   buildSecuredConnectString,
 } from "../clients/secured";
+import { requireSeparateAccounts } from "../../lab/user-namespace";
 import { expectSuccess } from "../harness/expect";
 import {
   findSecretsInDirectory,
@@ -38,6 +39,8 @@ function readSecretFileAsBase64({ kind, folder }: Security, host: string): strin
  * DIGEST-MD5 on 3.9 is tested in secured-edge-cases.test.ts.
  */
 const LABS = [...SECURITY_KINDS.map((kind) => [kind, "3.7.1"] as const), ["tls", "3.9.4"] as const];
+
+beforeAll(requireSeparateAccounts);
 
 describe.each(LABS)("%s, to %s", (kind, targetVersion) => {
   const stage = useStage({ scenario: "apps", security: kind, targetVersion });

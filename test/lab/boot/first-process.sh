@@ -12,10 +12,25 @@
 set -eu
 name=$1 disk=$2 layers=$3 state=$4 init=$5
 
-echo "$name" >/proc/sys/kernel/hostname
+hostname "$name"
 checkout=$(cd "$(dirname "$0")/../../.." && pwd)
-mount -t overlay "lab-$name" -o "lowerdir=${layers}/,upperdir=$disk/upper,workdir=$disk/work" "$disk/root"
-cd "$disk/root"
+if [ -z "${PULUMI_ZOOKEEPER_LAB_ROOTLESS-}" ]; then
+  mount -t overlay "lab-$name" -o "lowerdir=${layers}/,upperdir=$disk/upper,workdir=$disk/work" "$disk/root"
+  cd "$disk/root"
+else
+  # A user namespace may not put an overlay over a directory that contains mounts, such as /. So the host's own files are
+  # its root, and each directory that scripts/setup/namespace-files/prepare.sh has put in /run/machine gets an overlay.
+  mount --bind "$disk/upper" "$disk/root"
+  cd "$disk/root"
+  mkdir -p dev mnt proc run srv sys tmp
+  for link in bin sbin lib lib64; do ln -sfn "usr/$link" "$link"; done
+  for bottom in /run/machine/*; do
+    top=${bottom##*/}
+    lower=$(IFS=:; for layer in $layers; do [ ! -d "$layer/$top" ] || printf %s: "$layer/$top"; done)
+    mkdir -p "$top" "$disk/work/$top"
+    mount -t overlay "lab-$name" -o "userxattr,lowerdir=$lower$bottom,upperdir=$disk/upper/$top,workdir=$disk/work/$top" "$top"
+  done
+fi
 mount -t proc proc proc
 if [ "$init" = systemd ]; then
   # systemd must not change the machine, so it gets a private /dev, sees only its own cgroup, and cannot write to /sys.
@@ -44,7 +59,9 @@ if ! [ -e ".$checkout/package.json" ]; then
   mount --bind "$checkout" ".$checkout"
 fi
 while read -r path folder; do
-  mount --bind -o ro "$folder" ".$path"
+  mount --bind "$folder" ".$path"
+  # A separate remount keeps flags such as nosuid, which a user namespace may not clear.
+  mount -o remount,bind,ro ".$path"
 done <"$disk/shared"
 
 pivot_root . .
