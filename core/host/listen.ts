@@ -18,6 +18,8 @@ export interface TemporaryListeners {
    * reached.
    */
   readonly ports?: readonly number[];
+  /** Whether the host was reached and has neither Perl nor Python. */
+  readonly lacksInterpreter: boolean;
   release(): Promise<void>;
 }
 
@@ -32,6 +34,7 @@ export async function openTemporaryListeners(
   const [word, ...bound] = held?.firstLine.trim().split(" ") ?? [];
   return {
     ports: word === "listening" ? bound.map(Number) : undefined,
+    lacksInterpreter: word === "cannot",
     release: async () => held?.release(),
   };
 }

@@ -4,6 +4,9 @@
 set -eu
 address=$1 port=$2 folder=$3
 
+# While this host forwards its client port, the other ensemble answers at every address but the reserved one.
+[[ ! -e /var/lib/pulumi-zookeeper/forward-$port/on ]] || address=127.80.90.75
+
 # Root runs this in a folder of the exporter's user, so the file is prepared where that user cannot swap it for a link.
 . ../host/safe-paths.sh
 scratch=.zookeeper-srvr.$$.$RANDOM fresh=metrics

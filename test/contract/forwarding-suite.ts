@@ -4,6 +4,7 @@
  */
 import { once } from "node:events";
 import { tryForwardingScript } from "../../core/host/firewall/forwarding";
+import { renderTextfileScript } from "../../core/monitoring/textfile";
 import { RESERVED_ADDRESS } from "../../core/zookeeper/protocol/srvr";
 import {
   beginForwarding,
@@ -98,6 +99,12 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
       `client sees ${OLD}`,
       "kept",
     ]);
+  });
+
+  test("the monitoring script asks the host's own server, and not the destination", () => {
+    const command = `bash -xs ${OLD} 2181 /run <<"SCRIPT"\n${renderTextfileScript()}SCRIPT`;
+    const { stderr: trace } = old.run(command);
+    expect(trace).toContain("answer='old sees 127.0.0.1'");
   });
 
   test("the host does not become a router", () => {

@@ -10,6 +10,9 @@ import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
 import { start } from "../../zookeeper/steps/service/start";
 import type { History } from "../state/history";
 
+/** Never forwarded, and the most likely port to be open between members. The server need not use it. */
+const USUAL_ELECTION_PORT = 3888;
+
 /**
  * A host that answers none of its peers cannot vote, and a replicating server does not start after a reboot. So a host
  * that is down for good does not prevent the move.
@@ -37,11 +40,14 @@ export async function checkStrayServers(
 
 /**
  * Whether any peer gets a response from the server's host. A refused connection counts, because the migration's
- * firewall rule refuses the client port of a replicating server.
+ * firewall rule refuses the client port of a replicating server. The client port alone is not enough: if it is forwarded
+ * to a host that is down, it stays silent although this host is up.
  */
 async function mayAnswerPeers({ address, endpoint }: Server, peers: readonly Server[]): Promise<boolean> {
   const attempts = await Promise.all(
-    peers.map(({ host }) => probePort({ host, port: endpoint.port, address })),
+    peers.flatMap(({ host }) =>
+      [endpoint.port, USUAL_ELECTION_PORT].map((port) => probePort({ host, port, address })),
+    ),
   );
   return attempts.some(({ kind }) => kind !== "unanswered" && kind !== "failed");
 }

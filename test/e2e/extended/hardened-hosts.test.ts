@@ -67,8 +67,14 @@ test("a migration and a rollback survive a strict umask, a watchdog, dropped lar
   await queryClickHouse(lab.clickhouse[0]!, "INSERT INTO lab.events VALUES (today(), 'odd', 1, '')");
 
   expect((await runPreview(buildRawArgs())).refused).toBe("");
-  const args = await discoverMigrationArgs(buildRawArgs());
-  await scene.installTarget(args.target);
+  const byDefault = await discoverMigrationArgs(buildRawArgs());
+  await scene.installTarget(byDefault.target);
+  // The ip: ACL is newer than the snapshot that the preview reads, so only the copy finds it, before the pause.
+  const refused = await scene.up(byDefault);
+  expect(refused.failed).toContain("[forwarding-ip-acl]");
+  expect(refused.output).not.toContain("freeze the");
+
+  const args = { ...byDefault, forwardClientPort: false };
   expect((await scene.up(args)).failed).toBe("");
   expect(JSON.stringify(await readTree(lab.inventory.new))).toContain("/by-ip");
   expect((await scene.destroy(args)).failed).toBe("");

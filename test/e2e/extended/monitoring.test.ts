@@ -124,6 +124,10 @@ test("alerts fire if the source is started again and a client connects to it", a
     old.map(({ name }) => scene.reenableAndStartServer(name, `${SOURCE_SERVER_SCRIPT} start`)),
   );
   await waitForSeriesCounts({ "zookeeper_srvr_up == 1": 3 });
+  // Clients reach the old servers only once the forwarding is gone too.
+  const stopForwarding =
+    "rm /var/lib/pulumi-zookeeper/forward-*/on && flock /run/pulumi-zookeeper/forward-*/lock nft flush ruleset";
+  await Promise.all(old.map(({ name }) => scene.runOnHost(name, stopForwarding)));
   const alerts = await withZooKeeperSession(scene.lab.inventory.old, async (session) => {
     await session.create("/left-behind", "");
     return prometheus.waitUntilFiring({ ZooKeeperStoppedServerRuns: 3, ZooKeeperClientOnUnusedEnsemble: 1 });

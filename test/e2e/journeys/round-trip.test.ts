@@ -38,7 +38,7 @@ afterAll(async () => {
 });
 
 test("up installs the target and migrates, and clients keep their sessions and writes", async () => {
-  await stack.up(buildLabArguments(lab.inventory, { rehearses: true }));
+  await stack.up({ ...buildLabArguments(lab.inventory, { rehearses: true }), reports: directory });
   await expectLedgerServedBy("new-zookeeper");
 });
 

@@ -36,6 +36,13 @@ describe("a problem that only rules out a live move", () => {
   });
 });
 
+test("auto does not forward to a host that could not answer the trial once its server is stopped", async () => {
+  fake.runtime.host("zk-new2").holds = "cannot";
+  const { route, forwarding } = await prepare("move", { forwardClientPort: "auto" });
+  expect(route.forwards).toBe(false);
+  expect(forwarding?.warnings).toEqual([expect.stringContaining("[forwarding-not-testable]")]);
+});
+
 test("a preview listens once on the target's ports, and runs no script meanwhile", async () => {
   const listeners: string[] = [];
   const overlapping: string[] = [];

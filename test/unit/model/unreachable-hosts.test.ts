@@ -250,6 +250,13 @@ describe("a server of the source was left replicating by a rollback that failed"
     await run.healAndFinish("source");
   });
 
+  test("the next rollback is also refused if that server's client port is forwarded to a dead host", async () => {
+    const title = "rollback (live, with forwarding and a consumer)";
+    const run = await runWithFault(title, "verify tree", createSshOutageFault("zk-old1"));
+    createPowerOffFault("zk-new1").begin(run.cluster, "target");
+    expect(await run.up("source")).toContain("[stray-server-may-lead]");
+  });
+
   test("the next rollback proceeds without that server if its host is down", async () => {
     const run = await runWithFault("rollback (live)", "verify tree", createPowerOffFault("zk-old1"));
     expect((await run.up("source")) ?? run.checkServing("source")).toEqual([]);

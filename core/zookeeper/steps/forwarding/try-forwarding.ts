@@ -22,6 +22,9 @@ export async function testPortForwarding(move: EnsemblePair): Promise<Problem[]>
     to.servers.map(({ host }) => openTemporaryListeners(host, listClientPorts(to))),
   );
   try {
+    // A running server would answer the trial now, but the move stops that server and then repeats the trial.
+    const unfit = to.servers.filter((_, index) => listening[index]?.lacksInterpreter);
+    if (unfit.length > 0) return unfit.map(({ name }) => cannotListenProblem(name));
     const testIfReachable = async (server: Server) =>
       (await ifReachable(testServerForwarding(move, server))) ?? [
         cannotForwardProblem(server.name, "it cannot be reached"),
@@ -65,7 +68,7 @@ async function testForwardedPort(
         expected: "for forwardClientPort, that it can forward connections there",
         fix:
           `Let its firewall forward them: ufw route allow proto tcp to ${forwarding.toAddress} port ${toPort}, a policy or direct rule of firewalld, iptables -I FORWARD -m conntrack --ctstate DNAT -j ACCEPT, or the same rule in Docker's chain DOCKER-USER. ` +
-          `The other host must take connections from ${name}, and needs perl or python for this trial. Port ${port} is needed only for it.`,
+          `The other host must take connections from ${name}. Port ${port} is needed only for this trial.`,
       },
     ];
   } finally {
@@ -78,6 +81,13 @@ const cannotForwardProblem = defineProblem("forwarding-not-possible", (where: st
   found: `that it cannot forward a port: ${reason}`,
   expected: "for forwardClientPort, nftables or iptables, iproute2, and a kernel with NAT",
   fix: "Install them. Or repoint every client as a consumer.",
+}));
+
+const cannotListenProblem = defineProblem("forwarding-not-testable", (where: string) => ({
+  where,
+  found: "neither perl nor python",
+  expected: "for forwardClientPort, one of them, to accept a trial connection while ZooKeeper is stopped",
+  fix: "Install one. Or set forwardClientPort: false, and repoint every client as a consumer.",
 }));
 
 /** Warns about hosts without systemd, where nothing restores the forwarding after a reboot. */
