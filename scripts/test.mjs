@@ -5,6 +5,7 @@
  *   `--shard N/TOTAL` runs one share of the tier, to spread it over several machines.
  * - `test.mjs unit|contract… [options of Jest]`: Unit tests use all cores. Contract tests run two files at a time: they
  *   often wait, but some have short deadlines.
+ * - `test.mjs model [options of Jest]`: only the unit tests in test/unit/model/, with a larger sample.
  * - `test.mjs journeys NAME… [options of Jest]`: these end-to-end files, on the lab `PULUMI_ZOOKEEPER_LAB`.
  * - `test.mjs journeys [GROUP…] [--keep-logs]`: these directories of test/e2e/, on several labs. By default, `journeys`.
  */
@@ -20,8 +21,9 @@ import { listTierParts, listE2eParts, selectShard } from "./tiers/parts.mjs";
 import { runParts } from "./tiers/schedule.mjs";
 
 const WITHOUT_LAB = {
-  unit: { prepare: () => setUp("unit"), options: ["--maxWorkers=100%"] },
-  contract: { prepare: setUpContractTests, options: ["--maxWorkers=2", "--verbose"] },
+  unit: (args) => runUnitTests(args, { modelCases: "0.08" }),
+  model: (args) => runUnitTests(args, { modelCases: "1", paths: ["test/unit/model/"] }),
+  contract: runContractTests,
 };
 const E2E_PROJECT = "journeys";
 /** The largest tier comes first, because `.ci/run --release` also passes `--ci`. */
@@ -37,10 +39,7 @@ await runMain(async () => {
   const args = process.argv.slice(2);
   const [projects, rest] = splitWhile(args, (arg) => arg in WITHOUT_LAB || arg === E2E_PROJECT);
   if (projects.length === 0) return runTier(args);
-  for (const name of projects.filter((project) => project in WITHOUT_LAB)) {
-    await WITHOUT_LAB[name].prepare();
-    runJest(...WITHOUT_LAB[name].options, ...rest, "--selectProjects", name);
-  }
+  for (const name of projects.filter((project) => project in WITHOUT_LAB)) await WITHOUT_LAB[name](rest);
   if (projects.includes(E2E_PROJECT)) await runE2eTests(rest);
 });
 
@@ -102,6 +101,26 @@ function parseTierOptions(args) {
       `${error.message}; expected one of ${expected.join(", ")}. For one end-to-end test: npm run test:journeys -- NAME`,
     );
   }
+}
+
+/** @param options.modelCases scales the model's sample, unless the environment does; see test/unit/model/sample.ts */
+async function runUnitTests(args, { modelCases, paths = [] }) {
+  await setUp("unit");
+  process.env.PULUMI_ZOOKEEPER_MODEL_CASES ??= modelCases;
+  // Suites are faster, but Jest cannot select a file inside one.
+  const maySelectFiles = args.some((arg) => !arg.startsWith("-") || arg.startsWith("--testPath"));
+  const config = maySelectFiles ? "jest.config.js" : "jest.suites.config.js";
+  runJest(`--config=${config}`, ...paths, ...withDefaultWorkers(args, "100%"), "--selectProjects", "unit");
+}
+
+async function runContractTests(args) {
+  await setUpContractTests();
+  runJest("--verbose", ...withDefaultWorkers(args, "2"), "--selectProjects", "contract");
+}
+
+function withDefaultWorkers(args, workers) {
+  const hasOwn = args.some((arg) => /^(--maxWorkers|--runInBand|-w|-i)\b/.test(arg));
+  return hasOwn ? args : [`--maxWorkers=${workers}`, ...args];
 }
 
 async function runE2eTests(args) {

@@ -24,13 +24,26 @@ import { createShellHost } from "../unit/shell";
 import { buildEnsembleArgs } from "../unit/zookeeper/samples";
 import { startZooKeeper } from "./zookeeper";
 
+const SCRIPTS = [
+  "check-shared-data.sh",
+  "find-all-servers.sh",
+  "find-listeners.sh",
+  "inspect-host.sh",
+  "inspect-installation.sh",
+  "inspect-java.sh",
+  "inspect-process.sh",
+  "list-directory.sh",
+  "read-unit.sh",
+  "resolve-directories.sh",
+];
+
 let root: string;
 beforeEach(() => (root = mkdtempSync(join(tmpdir(), "data-directories-"))));
 afterEach(() => rmSync(root, { recursive: true }));
 
 /** A runtime whose only host is this machine. */
 function createRuntime(): FakeRuntime {
-  const host = createShellHost("zk1");
+  const host = createShellHost("zk1", SCRIPTS);
   host.readFile = async (path) => (existsSync(path) ? readFileSync(path) : undefined);
   const runtime = new FakeRuntime([]);
   runtime.hosts.set("zk1", host);

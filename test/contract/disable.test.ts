@@ -8,7 +8,7 @@ import { disableServer, enableServer } from "../../core/zookeeper/server/disable
 import { createShellHost } from "../unit/shell";
 import { startZooKeeper, type Version } from "./zookeeper";
 
-const host = createShellHost("zk1");
+const host = createShellHost("zk1", ["disable-server.sh", "enable-server.sh"]);
 
 async function tryStartServerAfterSetup(
   version: Version,

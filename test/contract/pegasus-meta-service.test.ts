@@ -220,7 +220,7 @@ describe("the last meta of a copy", () => {
 
 test("a host that lacks a program is refused by the preview", async () => {
   expect(await checkRequiredTools(host)).toEqual([]);
-  const lacking = createShellHost("pg-meta1", 'command() { [ "$2" != setsid ]; }');
+  const lacking = createShellHost("pg-meta1", ["find-missing-tools.sh"], 'command() { [ "$2" != setsid ]; }');
   expect(await checkRequiredTools(lacking)).toMatchObject([{ where: "pg-meta1", found: "no setsid" }]);
 });
 

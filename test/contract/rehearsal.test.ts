@@ -9,8 +9,10 @@ import { findStoppedNeighbours, listNeighbours } from "../../core/zookeeper/step
 import { createShellHost } from "../unit/shell";
 import { SERVICE_UID } from "./service-user";
 
+const SCRIPTS = ["check-file-access.sh", "list-processes.sh", "read-sockets.sh"];
+
 const OTHER_UID = SERVICE_UID - 1;
-const host = createShellHost("zk1");
+const host = createShellHost("zk1", SCRIPTS);
 const children: ChildProcess[] = [];
 let root: string;
 

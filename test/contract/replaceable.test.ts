@@ -66,9 +66,12 @@ test("reports a full disk", async () => {
   try {
     writeFileSync(path, "<yandex/>");
     // Use a local shell, because the fixture's sshd does not see file systems that were mounted after it started.
-    expect(await listReplacementProblems(createShellHost("zk1"), path)).toEqual([
-      expect.stringMatching(/\d+ KiB free on its disk/),
-    ]);
+    expect(
+      await listReplacementProblems(
+        createShellHost("zk1", ["find-obstacles.sh", "find-unsafe-links.sh"]),
+        path,
+      ),
+    ).toEqual([expect.stringMatching(/\d+ KiB free on its disk/)]);
   } finally {
     execFileSync("umount", [disk]);
   }

@@ -43,6 +43,16 @@ import { setUpSshFixture } from "./ssh-fixture";
 import { fetchRelease, fetchStep } from "../../core/zookeeper/steps/install/fetch";
 import { getArchivePath } from "../../core/zookeeper/steps/install/release";
 
+const SCRIPTS = [
+  "check-mount-point.sh",
+  "copy-in-place.sh",
+  "create-directories.sh",
+  "find-listeners.sh",
+  "make-directories.sh",
+  "make-private-directory.sh",
+  "remove-source-data.sh",
+];
+
 const scene = setUpSshFixture();
 const SECRET = "root's own";
 
@@ -117,7 +127,7 @@ describe("writing a file", () => {
 test("a directory that is swapped for a link just before it is entered is noticed", async () => {
   makeServiceUserDirectory(join(home, "conf"));
   const swap = `cd() { [ "$2" != ./conf ] || { rmdir conf; ln -s ${etc} conf; }; command cd "$@"; }`;
-  const racing = makeDirectories(createShellHost("zk1", swap), [`${home}/conf/new`]);
+  const racing = makeDirectories(createShellHost("zk1", SCRIPTS, swap), [`${home}/conf/new`]);
   await expect(racing).rejects.toThrow("was replaced");
   expectRootsFilesUntouched();
 });
@@ -165,7 +175,7 @@ describe("a consumer's configuration file", () => {
     const path = join(home, "metrika.xml");
     writeFileSync(path, "a longer old content");
     // Run scripts in a local shell, because the fixture's sshd does not see mounts that are made after it has started.
-    const local = Object.assign(createShellHost("ck1"), { writeFile: host.writeFile.bind(host) });
+    const local = Object.assign(createShellHost("ck1", SCRIPTS), { writeFile: host.writeFile.bind(host) });
     execFileSync("mount", ["--bind", path, path]);
     try {
       await rewriteFile({ host: local, path, migration: relative(STATE_DIRECTORY, top) }, Buffer.from("new"));
@@ -244,7 +254,7 @@ describe("a data directory", () => {
 
     const source = fakeEnsemble("source", ["zk1"], { dataDir: home, dataLogDir: home });
     const runtime = new FakeRuntime([]).withArguments({ ensemble: () => source });
-    runtime.hosts.set("zk1", createShellHost("zk1"));
+    runtime.hosts.set("zk1", createShellHost("zk1", SCRIPTS));
     const cleaning = cleanSource.handler.apply(
       createTestContext(cleanSourceStep(source.server("zk1")), runtime),
     );
@@ -256,7 +266,7 @@ describe("a data directory", () => {
     const logDir = createServiceUserSymlink(join(home, "logs"), etc);
     const installed = buildEnsembleArgs({ runAs: "nobody", dataDir: home, dataLogDir: home, logDir });
     const runtime = new FakeRuntime([]).withArguments({ installed: () => installed });
-    runtime.hosts.set("zk-new1", createShellHost("zk-new1"));
+    runtime.hosts.set("zk-new1", createShellHost("zk-new1", SCRIPTS));
     const step = configure.step(
       { installed },
       { id: "configure", host: "zk-new1", params: { files: [], javaMajor: 17 } },

@@ -9,7 +9,7 @@ import { startScript } from "../../core/zookeeper/server/start-server";
 import { stopServer } from "../../core/zookeeper/server/stop-server";
 import { createShellHost } from "../unit/shell";
 
-const host = createShellHost("zk1");
+const host = createShellHost("zk1", ["start.sh", "stop.sh"]);
 /** A server that allocates a gigabyte, and prints its port once it listens. */
 const LARGE = `
 const held = Array.from({ length: 1024 }, () => Buffer.alloc(2 ** 20, 1));

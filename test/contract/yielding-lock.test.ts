@@ -25,7 +25,8 @@ async function askForLock(owner: string, yields: "yields" | "") {
   return { holder, exited, answer: String(answer).trim() };
 }
 
-const hasYieldingOwner = () => createShellHost("zk1").query(hasYieldingOwnerScript, { directory });
+const hasYieldingOwner = () =>
+  createShellHost("zk1", ["has-yielding-owner.sh"]).query(hasYieldingOwnerScript, { directory });
 
 test("an owner that yields gives the lock to another run without waiting for a heartbeat", async () => {
   const standby = await askForLock("standby", "yields");

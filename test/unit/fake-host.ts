@@ -146,7 +146,7 @@ export class FakeHost implements Host {
     this.files.set(path, Buffer.concat([this.files.get(path) ?? Buffer.alloc(0), Buffer.from(content)]));
   }
 
-  async spawn(): Promise<HeldProcess> {
+  async spawn(_script?: unknown, _params?: unknown): Promise<HeldProcess> {
     this.throwIfDown();
     return {
       firstLine: this.holds,

@@ -22,11 +22,9 @@ interface MigrationProperty {
 }
 
 /**
- * Parses and completes the arguments without discovering anything on a host. Unless a test sets `forwardClientPort`, it
- * is false.
+ * Parses and completes the arguments without discovering anything on a host.
  * @throws ZodError, Refusal
  */
-export const parseMigration = (written: object) =>
-  completeMigration(migrationSchema.parse({ forwardClientPort: false, ...written }));
+export const parseMigration = (written: object) => completeMigration(migrationSchema.parse(written));
 export const parseExistingEnsemble = (written: unknown) =>
   completeExistingArgs(existingEnsembleSchema.parse(written));

@@ -1,4 +1,4 @@
-/** Fakes of a host's sockets, processes and name resolution. `host/sockets.test.ts` runs the real scripts. */
+/** Fakes of a host's sockets, processes and name resolution. The contract tests run the real scripts. */
 import { resolveNamesScript } from "../../core/host/addresses";
 import {
   findListenersScript,

@@ -8,6 +8,8 @@ import { defineScript } from "../../../core/host/script";
 import { createShellHost } from "../shell";
 import { FakeHost } from "../fake-host";
 
+const SCRIPTS = ["echo.sh"];
+
 const directory = mkdtempSync(join(tmpdir(), "scripts-"));
 afterAll(() => rmSync(directory, { recursive: true }));
 
@@ -38,7 +40,7 @@ const echo = defineScript<Params>(directory, "echo.sh").returning((output) => ({
 }));
 
 test("passes named parameters and a list, and includes each file once", async () => {
-  const result = await createShellHost("zk1").query(echo, {
+  const result = await createShellHost("zk1", SCRIPTS).query(echo, {
     dataDir: "/data",
     kill: true,
     port: 2181,
@@ -48,14 +50,14 @@ test("passes named parameters and a list, and includes each file once", async ()
 });
 
 test("passes false and missing values as empty strings", async () => {
-  const { values } = await createShellHost("zk1").query(echo, { dataDir: "/data", kill: false });
+  const { values } = await createShellHost("zk1", SCRIPTS).query(echo, { dataDir: "/data", kill: false });
   expect(values).toEqual(["/data", "", "", "1"]);
 });
 
 test("keeps values and comments out of the text", async () => {
   const dataDir = `'"; $(exit 7) \`exit 7\``;
   expect(echo.render({ dataDir }).text).not.toMatch(/exit 7|Prints|Counts/);
-  expect((await createShellHost("zk1").query(echo, { dataDir })).values[0]).toBe(dataDir);
+  expect((await createShellHost("zk1", SCRIPTS).query(echo, { dataDir })).values[0]).toBe(dataDir);
 });
 
 test("rejects a parameter that the script does not declare", () => {

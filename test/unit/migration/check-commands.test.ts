@@ -39,7 +39,7 @@ async function listCommandProblems(commands: { start?: string; stop?: string; ve
   });
   const runtime = new FakeRuntime([]);
   for (const name of [...Object.keys(EXISTING_ENSEMBLE.hosts), "ck1"])
-    runtime.hosts.set(name, createShellHost(name, `PATH=${bin}:$PATH`));
+    runtime.hosts.set(name, createShellHost(name, ["check-commands.sh"], `PATH=${bin}:$PATH`));
   return (await checkUserCommands(runtime, args)).map(formatProblem);
 }
 

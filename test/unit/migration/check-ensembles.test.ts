@@ -177,7 +177,12 @@ describe("the configuration", () => {
 
 test.each<[string, Sockets, ProcessView, string]>([
   ["no process listens", {}, {}, "no process of zk-old2 listens"],
-  ["a proxy holds its port", { listener: 9, args: ["docker-proxy"] }, {}, "(docker-proxy), which is not"],
+  [
+    "a proxy holds its port",
+    { listener: 9, ports: [2181], args: ["docker-proxy"] },
+    {},
+    "(docker-proxy), which is not",
+  ],
   [
     "its data is only in its container",
     createServerSockets(),

@@ -23,7 +23,11 @@ async function findConfigManagementWarnings(text: string, processes = ""): Promi
   const runtime = new FakeRuntime([]);
   runtime.hosts.set(
     "ck1",
-    createShellHost("ck1", `xargs() { echo '${processes}'; }; cat() { :; }; ls() { :; }`),
+    createShellHost(
+      "ck1",
+      ["find-management-signs.sh"],
+      `xargs() { echo '${processes}'; }; cat() { :; }; ls() { :; }`,
+    ),
   );
   const files = [{ host: "ck1", path, content: Buffer.from(text) } as LoadedConfigFile];
   const facts = { ensemble: { servers: [] }, consumers: [{ consumer: { kind: "toy", name: "toy" }, files }] };

@@ -5,6 +5,8 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { PassThrough } from "node:stream";
+import { tryForwardingScript } from "../../../core/host/firewall/forwarding";
 import { listSteps, type Step } from "../../../core/engine/step";
 import { readHistory } from "../../../core/migration/state/history";
 import type { MigrationArgs } from "../../../core/migration/state/args";
@@ -37,7 +39,7 @@ import {
   buildHostArgs,
 } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
-import { createServerSockets, fakeServerProcess, fakeSockets, formatFibTrie } from "../sockets";
+import { createServerSockets, fakeIdleHost, fakeServerProcess, fakeSockets, formatFibTrie } from "../sockets";
 import { fakeDataDirectory } from "../data-files";
 import type { FakeHost } from "../fake-host";
 
@@ -72,18 +74,34 @@ jest.mock("../../../core/zookeeper/server/data/changes-after", () => ({
   listChangesAfter: async () => fake.writtenSince,
 }));
 
+/** The spare ports that a trial of the forwarding has opened. */
+const trialPorts = new Set<number>();
+
 beforeEach(() => {
+  trialPorts.clear();
   fake.folder = mkdtempSync(join(tmpdir(), "fake-migration-"));
   fake.runtime = new FakeRuntime([...OLD, ...NEW, "ck1"]).withArguments(
     toStepArguments(buildMigrationArgs()),
   );
   fake.writtenSince = [];
   for (const host of fake.runtime.hosts.values())
-    fakePreflightScripts(fakeDataDirectory(fakeEmptyFirewall(host)));
+    fakePreflightScripts(fakeForwardingTrial(fakeDataDirectory(fakeEmptyFirewall(host))));
   setServerState(OLD, "serving");
   setServerState(NEW, "stopped");
 });
 afterEach(() => rmSync(fake.folder, { recursive: true }));
+
+/** Lets the host pass the trial, without which the default would fall back to a move without forwarding. */
+function fakeForwardingTrial(host: FakeHost): FakeHost {
+  const spawn = host.spawn.bind(host);
+  host.spawn = async (script, params) => {
+    const held = await spawn();
+    if (script !== tryForwardingScript) return held;
+    trialPorts.add((params as { port: number }).port);
+    return { ...held, firstLine: "ready" };
+  };
+  return host;
+}
 
 /** Fakes the preflight scripts for a bare host: no Java, systemd, other migration, management agent or scheduled job. */
 function fakePreflightScripts(host: FakeHost): void {
@@ -125,7 +143,7 @@ export function setServerState(
     const state: FakeServerState = how === "stopped" ? "stopped" : index === 0 ? "leader" : "follower";
     const [{ dataDir }, tens] = OLD.includes(name) ? [EXISTING_ENSEMBLE, 1] : [buildEnsembleArgs(), 2];
     const members = [1, 2, 3].map((id) => `server.${id}=10.0.0.${tens}${id}:2888:3888`);
-    host.dial = async () => createFakeServerSocket(state);
+    host.dial = async (port) => (trialPorts.has(port) ? new PassThrough() : createFakeServerSocket(state));
     host.files.set(file, Buffer.from([`dataDir=${dataDir}`, ...members, cfg].join("\n")));
     host.files.set(`${dataDir}/myid`, Buffer.from(name.slice(-1)));
     host.files.set("/proc/net/fib_trie", formatFibTrie(`10.0.0.${tens}${name.slice(-1)}`));
@@ -158,9 +176,13 @@ export function createDataDirectory(): string {
   return dataDir;
 }
 
-/** Replaces the step's host with one that runs scripts in a real shell, and returns the step's handler and context. */
-export function prepareStepInShell(step: Step, state: FakeServerState = "stopped") {
-  const host = createShellHost(step.host);
+/** Replaces the step's host with one that runs `scripts` in a real shell, and returns the step's handler and context. */
+export function prepareStepInShell(
+  step: Step,
+  scripts: readonly string[],
+  state: FakeServerState = "stopped",
+) {
+  const host = fakeIdleHost(fakeEmptyFirewall(createShellHost(step.host, scripts)));
   host.dial = async () => createFakeServerSocket(state);
   fake.runtime.hosts.set(step.host, host);
   return { host, handler: handlers[step.kind]!, context: createTestContext(step, fake.runtime) };

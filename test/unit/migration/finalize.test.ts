@@ -1,15 +1,5 @@
-/** Tests what finalizing does to the old servers, with fake hosts and real directories. */
-import {
-  CLICKHOUSE,
-  createDataDirectory,
-  fake,
-  buildMigrationArgs,
-  buildHistoryAfterMove,
-  OLD,
-  prepareStepInShell,
-} from "./fake-migration";
-import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+/** Tests what finalizing does to the old servers, with fake hosts. */
+import { CLICKHOUSE, fake, buildMigrationArgs, buildHistoryAfterMove, OLD } from "./fake-migration";
 import { createMoveOperation } from "../../../core/engine/operation";
 import { listSteps } from "../../../core/engine/step";
 import { listForwardedClientsScript } from "../../../core/host/firewall/forwarding";
@@ -17,24 +7,14 @@ import { isStepKindAllowed } from "../../../core/migration/session/handlers";
 import { readHistory } from "../../../core/migration/state/history";
 import { decideNextActions } from "../../../core/migration/state/next";
 import { toGoal } from "../../../core/migration/session/goal";
-import { cleanSourceStep, listSourceDataScript } from "../../../core/zookeeper/steps/finalize/clean-source";
 import { checkFinalize, reviewFinalize } from "../../../core/migration/prepare/finalize";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
-import { isDisabled, disableServer } from "../../../core/zookeeper/server/disable";
-import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
 import { buildFakeRun } from "../engine/fake-execution";
-import { EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { planFinalize } from "../../../core/migration/plan/finalize";
 import { findMigrationRoute } from "../../../core/migration/state/route";
 
 const PARTIAL = { strategy: { kind: "tree", roots: ["/pegasus"] } };
 const CLEANING = { finalized: true, cleanUpSource: true };
-function prepareCleanUpStep(dataDir: string) {
-  const source = toEnsemble("source", { ...EXISTING_ENSEMBLE, dataDir, clientPort: 1 });
-  fake.runtime.withArguments({ ensemble: () => source });
-  return prepareStepInShell(cleanSourceStep(source.server("zk-old1")));
-}
 
 test("finalizing undoes a standby, and disables the old servers unless the move left them running", () => {
   const args = buildMigrationArgs({ finalized: true });
@@ -48,10 +28,10 @@ test("finalizing undoes a standby, and disables the old servers unless the move 
     listSteps(planFinalize(args, findMigrationRoute(after))).map(({ kind }) => kind);
   expect(listStepKinds()).toContain("zk.disableSource");
   expect(listStepKinds(buildHistoryAfterMove(buildMigrationArgs(PARTIAL)))).not.toContain("zk.disableSource");
-  const onSource = planFinalize(args, { to: "target", strategy: "live", forwards: false }).stages.filter(
-    ({ steps }) => steps.some(({ host }) => OLD.includes(host)),
+  const onSource = planFinalize(args, findMigrationRoute(history)).stages.filter(({ steps }) =>
+    steps.some(({ host }) => OLD.includes(host)),
   );
-  expect(onSource.map(({ quorum }) => quorum?.needs)).toEqual([0]);
+  expect(onSource.map(({ quorum }) => quorum?.needs)).toEqual([0, 0]);
 });
 
 test("cleanUpSource is refused where the source serves others, also if the arguments no longer say so", async () => {
@@ -79,7 +59,7 @@ describe("with forwardClientPort", () => {
   /** @param expires the time left on the client's entry in zk-old2's list of forwarded clients, which keeps entries for 7 days */
   function checkFinalizeWithForwardedClient(expires: string, repointedSecondsAgo?: number) {
     const consumer = { ...CLICKHOUSE, hosts: { ck1: { connection: { host: "192.0.2.7" } } } };
-    const args = buildMigrationArgs({ finalized: true, forwardClientPort: true, consumers: [consumer] });
+    const args = buildMigrationArgs({ finalized: true, consumers: [consumer] });
     const buildRepointing = (secondsAgo: number) =>
       buildFakeRun({
         plan: {
@@ -126,16 +106,6 @@ describe("with forwardClientPort", () => {
   });
 });
 
-test("cleanUpSource follows a dataDir that is a link", async () => {
-  const [dataDir, link] = [createDataDirectory(), join(fake.folder, "link")];
-  symlinkSync(dataDir, link);
-  writeFileSync(join(dataDir, "version-2", "snapshot.1"), "");
-  const { handler, context } = prepareCleanUpStep(link);
-  expect(await handler.observe(context)).toMatchObject({ done: false });
-  await handler.apply(context);
-  expect(readdirSync(dataDir)).toEqual(["myid"]);
-});
-
 test.each([
   ["live", true],
   [PARTIAL.strategy, false],
@@ -151,47 +121,6 @@ test.each([
     expect(summary.some(([, text]) => text.includes("connect only occasionally"))).toBe(warns);
   },
 );
-
-test("cleanUpSource deletes what the preview lists, and leaves the operator's own backups", async () => {
-  const dataDir = createDataDirectory();
-  const aside = "version-2.aside-20260102T030405678Z-a1b2c3";
-  const ours = ["version-2", aside, `${aside}.1`];
-  const theirDirs = ["version-2.bak", `${aside}.copy`];
-  const theirFiles = ["version-2.before-the-move.tar.gz", `${aside}.tar.gz`];
-  for (const name of [...ours, ...theirDirs]) mkdirSync(join(dataDir, name, "content"), { recursive: true });
-  for (const name of theirFiles) writeFileSync(join(dataDir, name), "");
-  const { handler, context } = prepareCleanUpStep(dataDir);
-  fake.runtime.host("zk-old2").on(listSourceDataScript, () => []);
-  fake.runtime.host("zk-old3").down = "retired";
-
-  const args = buildMigrationArgs(CLEANING);
-  const { summary } = await reviewFinalize({
-    runtime: fake.runtime,
-    args,
-    history: buildHistoryAfterMove(args),
-  });
-  expect(summary.filter(([label]) => label === "Deletes").map(([, text]) => text)).toEqual([
-    `zk-old1: ${ours.map((name) => join(dataDir, name)).join(", ")}`,
-    "zk-old2: nothing",
-    "zk-old3: unknown, because the host cannot be reached",
-  ]);
-
-  await handler.apply(context);
-  expect(readdirSync(dataDir).sort()).toEqual(["myid", ...theirDirs, ...theirFiles].sort());
-  expect(await handler.observe(context)).toMatchObject({ done: true });
-});
-
-test("a standalone server still cannot start after cleanUpSource", async () => {
-  const dataDir = createDataDirectory();
-  writeFileSync(join(dataDir, "version-2", "snapshot.1"), "");
-  const server = { dataDir, dataLogDir: dataDir, alone: true };
-  const { host, handler, context } = prepareCleanUpStep(dataDir);
-  await disableServer(host, server);
-  await handler.apply(context);
-  expect(await isDisabled(host, server)).toBe(true);
-  expect(readdirSync(join(dataDir, "version-2"))).toEqual([NO_LOG_DIR, NO_LOG]);
-  expect(await handler.observe(context)).toMatchObject({ done: true });
-});
 
 test("every step kind of the plan is allowed in a finalize operation", () => {
   const plan = planFinalize(buildMigrationArgs({ cleanUpSource: true }), {

@@ -38,12 +38,12 @@ describe("a problem that only rules out a live move", () => {
 
 test("auto does not forward to a host that could not answer the trial once its server is stopped", async () => {
   fake.runtime.host("zk-new2").holds = "cannot";
-  const { route, forwarding } = await prepare("move", { forwardClientPort: "auto" });
+  const { route, forwarding } = await prepare("move");
   expect(route.forwards).toBe(false);
   expect(forwarding?.warnings).toEqual([expect.stringContaining("[forwarding-not-testable]")]);
 });
 
-test("a preview listens once on the target's ports, and runs no script meanwhile", async () => {
+test("a preview without the trial of forwarding listens once on the target's ports, and runs no script meanwhile", async () => {
   const listeners: string[] = [];
   const overlapping: string[] = [];
   let listening = 0;
@@ -62,7 +62,7 @@ test("a preview listens once on the target's ports, and runs no script meanwhile
       return { ...(await spawn()), release: async () => void listening-- };
     };
   }
-  const prepared = await prepare("preview");
+  const prepared = await prepare("preview", { forwardClientPort: false });
   await inspectMigration({ ...prepared, plan: prepared.plan! });
   expect(listeners).toEqual(NEW);
   expect(overlapping).toEqual([]);

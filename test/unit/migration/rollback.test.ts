@@ -1,24 +1,10 @@
 /** What a rollback or an undo refuses, and what it leaves behind, on fake hosts. */
-import {
-  createDataDirectory,
-  fake,
-  buildMigrationArgs,
-  buildHistoryAfterMove,
-  NEW,
-  OLD,
-  prepareStepInShell,
-  setServerState,
-} from "./fake-migration";
+import { fake, buildMigrationArgs, buildHistoryAfterMove, NEW, OLD, setServerState } from "./fake-migration";
 import { describeUndo } from "../../../core/engine/plan-text";
 import { listSteps, type Plan } from "../../../core/engine/step";
 import { isTargetUnused } from "../../../core/migration/state/unused";
-import { toStepArguments } from "../../../core/migration/state/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { planRollback } from "../../../core/migration/prepare/rollback";
-import { handlers } from "../../../core/migration/session/handlers";
-import { isDisabled, disableServer } from "../../../core/zookeeper/server/disable";
-import { createTestContext } from "../runtime";
-import { EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
 const SNAPSHOT = { strategy: "snapshot" };
 
@@ -65,25 +51,6 @@ test("a rollback that fails early does not start the source, even if somebody ha
     ({ kind, host }) => kind === "zk.stop" && OLD.includes(host),
   );
   expect(stops.map(({ undo }) => undo)).toEqual([undefined, undefined, undefined]);
-});
-
-test("after a rollback or standby is undone, the old servers still cannot start", async () => {
-  const dataDir = createDataDirectory();
-  const args = buildMigrationArgs({ source: { ...EXISTING_ENSEMBLE, dataDir, clientPort: 1 } });
-  fake.runtime.withArguments(toStepArguments(args));
-  const steps = listSteps(planMoveOffline(args, "source")).filter(({ host }) => host === "zk-old1");
-  const server = { dataDir, dataLogDir: dataDir, alone: false };
-  const start = prepareStepInShell(
-    steps.find(({ kind }) => kind === "zk.start")!,
-    "follower",
-  );
-  await disableServer(start.host, server);
-  await start.handler.apply(start.context);
-  expect(await isDisabled(start.host, server)).toBe(false);
-  const toUndo = steps.filter(({ undo, kind }) => undo && kind !== "zk.closePort");
-  for (const step of toUndo.reverse())
-    await handlers[step.kind]!.undo?.(createTestContext(step, fake.runtime));
-  expect(await isDisabled(start.host, server)).toBe(true);
 });
 
 test.each(["live", "snapshot"])(

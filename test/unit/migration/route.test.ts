@@ -124,7 +124,12 @@ test("a repointing forwards as the move's preview has chosen, and later as the m
 });
 
 test("a repointing with auto stays as it was reviewed, although the move went by snapshot", () => {
-  const reviewed = chooseRepointRoute(buildArgs("auto"), readHistory([]), { to: "target" });
+  // A move that was reviewed with forwarding never falls back.
+  const choices = { forwarding: { forwards: false, warnings: [] } };
+  const reviewed = chooseRepointRoute(buildArgs("auto"), readHistory([]), {
+    to: "target",
+    reviewed: choices,
+  });
   expect(
     chooseRepointRoute(buildArgs("auto"), buildHistoryAfterMigration("snapshot"), { to: "target" }),
   ).toEqual(reviewed);

@@ -14,6 +14,7 @@ import {
 } from "../zookeeper/samples";
 import { getRequestedRoute } from "../../../core/migration/state/route";
 import { getMoveEnsembles } from "../../../core/migration/state/sides";
+import { isConsumerForwarded } from "../../../core/engine/timeline";
 import { parseMigration } from "../inputs";
 import { planWholeEnsembleOffline } from "../../../core/migration/plan/whole-ensemble";
 import { collectEnsembleWarnings } from "../../../core/migration/preflight/ensemble-warnings";
@@ -37,11 +38,12 @@ test("a preview of two consumers fits on a screen, and shows the steps of the wr
   const plan = planMoveOffline(args, "target");
   const unobserved = listOfflineConsumers(args);
   const chapters = [
-    plan,
+    { stages: plan.stages, isAfterPause: false },
     ...unobserved.map((state) => ({
       stages: planRepointStages(args, state, getRequestedRoute(args, "target")),
+      isAfterPause: isConsumerForwarded({ plan }, state.consumer.name),
     })),
-  ].map(({ stages }) => ({ title: "", rows: toPlanRows({ stages }) }));
+  ].map(({ stages, isAfterPause }) => ({ title: "", isAfterPause, rows: toPlanRows({ stages }) }));
   const text = formatFacts(
     formatPreviewRows(
       buildSummary({ args, route: getRequestedRoute(args, "target"), plan, consumers: unobserved }, chapters),
@@ -51,9 +53,13 @@ test("a preview of two consumers fits on a screen, and shows the steps of the wr
   expect(text).toMatchInlineSnapshot(`
     "PREVIEW       checks passed; no changes were made
     Plan          move zk-old1, zk-old2, zk-old3 to zk-new1, zk-new2, zk-new3
-    WRITES PAUSE  aborted after 3 s (3 attempts), from step 18 to step 34
-    clickhouse    SELECTs fail while the replicas restart, all at the same time
-    stats         SELECTs fail while the replicas restart, all at the same time
+    Forwarding    the old hosts forward their client port until finalized or a rollback. Until then they have firewall rules, routing rules, the sysctls forwarding and route_localnet, and a service that restores them
+    Access        the old hosts' INPUT rules no longer limit who may connect, the new servers see the old hosts' addresses instead of the clients', and monitors of the old addresses stay green
+    WRITES PAUSE  aborted after 3 s (3 attempts), from step 22 to step 27
+    clickhouse    reconnects through the old addresses, and is then restarted one replica at a time
+    clickhouse    a replica answers no query while it restarts
+    stats         reconnects through the old addresses, and is then restarted one replica at a time
+    stats         a replica answers no query while it restarts
     Edits         ck1, ck2 the ZooKeeper configuration; ck3 the ZooKeeper configuration
     Applied by    ck1, ck2 reload the configuration, or before 20.10 restart (ck restart); ck3 reload the configuration, or before 20.10 restart (ck restart)
     Checks        replicated tables writable; canary; /usr/local/bin/check-orders
@@ -124,7 +130,7 @@ test("the preview shows the start command of Pegasus's meta servers, whatever it
     method: "copy",
     ...commands,
   });
-  expect(summary.get("Applied by")).toBe("meta1, meta2 /bin/meta up a, b");
+  expect(summary.get("Applied by")).toBe("meta2, meta1 stop; /bin/meta up a, b");
 });
 
 test.each(["3.8.3", "3.9.1"])("the preview warns of CVE-2024-23944 in %s", (version) => {

@@ -6,8 +6,6 @@ import type { MigrationArgs } from "../../../core/migration/state/args";
 import { getMembers, type Cluster } from "./cluster";
 import { listViolationsAfterFinish } from "./invariants";
 
-jest.setTimeout(60_000);
-
 const SCENARIO = SCENARIOS.find(
   ({ forwards, hasConsumer, to }) => forwards && hasConsumer && to === "target",
 )!;
@@ -30,7 +28,7 @@ async function move(
     ...SCENARIO,
     active,
     reviewed,
-    configure: (args) => ({ ...args, forwardClientPort: "auto", ...change }),
+    configure: (args) => ({ ...args, ...change }),
     atCrashPoint() {
       hasForwarded ||= cluster.servers.some(({ side, forwarding }) => side !== active && forwarding?.hasRule);
     },

@@ -17,11 +17,9 @@ import { appendToLog, createTxn, encodeInt } from "./data-files";
 import { createPowerOffFault, endAllFaults } from "./faults";
 import { listViolationsAfterFinish, listViolationsAfterSuccess, settleCluster } from "./invariants";
 import { ModelHost } from "./model-host";
-import { TIME_LIMIT_MS } from "./sample";
 import { SERVER_CONFIG } from "./scripts/processes";
 import { getReportedZxid, startServer } from "./zookeeper";
 
-jest.setTimeout(TIME_LIMIT_MS);
 afterEach(() => jest.restoreAllMocks());
 
 const findScenario = (title: string) => SCENARIOS.find((scenario) => scenario.title === title)!;
@@ -130,7 +128,7 @@ test("rule 7: the source is not thawed once the commit may have reached the targ
 });
 
 test("rule 8: an aborted attempt ends no session on the target", async () => {
-  const { cluster, up } = await setUp(findScenario("migration (live, with a consumer)"));
+  const { cluster, up } = await setUp(findScenario("migration (live, with a consumer and no forwarding)"));
   const ended: number[] = [];
   const failure = await up((script, host) => {
     if (script !== pinScript) return;

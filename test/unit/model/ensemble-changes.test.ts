@@ -28,11 +28,9 @@ import { EMPTY_TREE } from "./data-files";
 import { Disk } from "./disk";
 import { createPowerOffFault, createSshOutageFault, endAllFaults } from "./faults";
 import { countWrites, settleCluster } from "./invariants";
-import { sampleCases, TIME_LIMIT_MS } from "./sample";
+import { sampleCases } from "./sample";
 import { FATAL_SETTING } from "./scripts/install";
 import { writeSnapshot } from "./zookeeper";
-
-jest.setTimeout(TIME_LIMIT_MS);
 
 /** The arguments of one `pulumi up`. Host N is `zkN` at 10.0.0.2N, and the highest of the first hosts leads. */
 interface State extends Partial<EnsembleInput> {
@@ -308,7 +306,7 @@ const CONSUMER = {
   health: "app health",
 };
 
-/** Picks one kill in 40, so that `npm run test:model` tries every one. */
+/** Picks one kill in 40, so that the nightly sample has every one. */
 function sampleKills<Kill>(kills: readonly Kill[]): readonly Kill[] {
   return sampleCases(kills, Math.ceil(kills.length / 40));
 }

@@ -17,7 +17,7 @@ import {
 } from "./faults";
 import { listViolationsAfterFinish, listViolationsAfterSuccess } from "./invariants";
 import { NotModelled } from "./not-modelled";
-import { sampleCases, TIME_LIMIT_MS } from "./sample";
+import { sampleCases } from "./sample";
 
 /**
  * The faults to inject. They cover the hosts with special roles: server 3 is the first leader of each ensemble, zk-old1
@@ -59,35 +59,31 @@ interface Case {
   readonly recovery: readonly Action[];
 }
 
-test.each(SCENARIOS)(
-  "$title survives hosts that fail at any point",
-  async (scenario) => {
-    const before = await prepareCluster(scenario);
-    let crashPoints = 0;
-    await runUpWithClients(copyCluster(before), scenario, {
-      active: scenario.to,
-      atCrashPoint: () => crashPoints++,
-    });
-    expect(crashPoints).toBeGreaterThan(25);
+test.each(SCENARIOS)("$title survives hosts that fail at any point", async (scenario) => {
+  const before = await prepareCluster(scenario);
+  let crashPoints = 0;
+  await runUpWithClients(copyCluster(before), scenario, {
+    active: scenario.to,
+    atCrashPoint: () => crashPoints++,
+  });
+  expect(crashPoints).toBeGreaterThan(25);
 
-    const faults = scenario.hasConsumer ? [...FAULTS, createSshOutageFault("app1")] : FAULTS;
-    const cases = RECOVERIES.flatMap((recovery) =>
-      faults.flatMap((fault) =>
-        Array.from({ length: crashPoints }, (_, point) => ({ point, fault, recovery })),
-      ),
-    );
-    const findings: string[] = [];
-    for (const failure of sampleCases(cases, 10)) {
-      const finding = await runFaultCase(before, scenario, failure).catch((error: unknown) => {
-        if (error instanceof NotModelled) throw error;
-        return `it threw: ${(error as Error).stack}`;
-      });
-      if (finding) findings.push(`${failure.fault.title} at point ${failure.point}: ${finding}`);
-    }
-    expect(findings).toEqual([]);
-  },
-  TIME_LIMIT_MS,
-);
+  const faults = scenario.hasConsumer ? [...FAULTS, createSshOutageFault("app1")] : FAULTS;
+  const cases = RECOVERIES.flatMap((recovery) =>
+    faults.flatMap((fault) =>
+      Array.from({ length: crashPoints }, (_, point) => ({ point, fault, recovery })),
+    ),
+  );
+  const findings: string[] = [];
+  for (const failure of sampleCases(cases, 8)) {
+    const finding = await runFaultCase(before, scenario, failure).catch((error: unknown) => {
+      if (error instanceof NotModelled) throw error;
+      return `it threw: ${(error as Error).stack}`;
+    });
+    if (finding) findings.push(`${failure.fault.title} at point ${failure.point}: ${finding}`);
+  }
+  expect(findings).toEqual([]);
+});
 
 /**
  * Injects `fault` at journal write number `point`, and then performs the recovery actions.

@@ -4,38 +4,47 @@
  * All of the product runs: the preflight, the planners, the engine, the journal, the relay and every step. Only the
  * hosts and their ZooKeeper servers are fakes.
  */
-import { prepareCluster, SCENARIOS, runUpWithClients } from "./scenarios";
+import { isForwardedMove, prepareCluster, SCENARIOS, runUpWithClients, type Scenario } from "./scenarios";
 import { EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { copyCluster, SIDES, type Cluster } from "./cluster";
 import { listViolationsAfterFinish } from "./invariants";
-import { sampleCases, TIME_LIMIT_MS } from "./sample";
+import { sampleCases, scaleSampleSize } from "./sample";
 
-test.each(SCENARIOS)(
-  "$title is resumed or reversed after a kill at any point",
-  async (scenario) => {
-    const before = await prepareCluster(scenario);
-    const cluster = copyCluster(before);
-    const killed: Cluster[] = [];
-    const atCrashPoint = () => killed.push(copyCluster(cluster));
-    const failure = await runUpWithClients(cluster, scenario, { active: scenario.to, atCrashPoint });
-    expect(
-      failure ?? listViolationsAfterFinish(cluster, { ...scenario, active: scenario.to }, before),
-    ).toEqual([]);
-    expect(killed.length).toBeGreaterThan(25);
+/** Forwarding is the default, so it gets most of the sample. */
+const getSampleSize = (scenario: Scenario) => (isForwardedMove(scenario) ? 28 : 10);
 
-    const cases = SIDES.flatMap((active) => killed.map((state, point) => ({ state, point, active })));
-    const findings = [];
-    for (const { state, point, active } of sampleCases(cases, scenario.hasConsumer ? 8 : 40)) {
-      const next = copyCluster(state);
-      const error = await runUpWithClients(next, scenario, { active });
-      const wrong = error ? [error] : listViolationsAfterFinish(next, { ...scenario, active }, before);
-      if (wrong.length > 0)
-        findings.push(`killed at point ${point}, then active: ${active}: ${wrong.join("; ")}`);
-    }
-    expect(findings).toEqual([]);
-  },
-  TIME_LIMIT_MS,
-);
+test("at least half of the sampled kills interrupt a move that forwards", () => {
+  const countKills = (scenarios: readonly Scenario[]) =>
+    scenarios.reduce((sum, scenario) => sum + scaleSampleSize(getSampleSize(scenario)), 0);
+  expect(countKills(SCENARIOS.filter(isForwardedMove))).toBeGreaterThanOrEqual(countKills(SCENARIOS) / 2);
+});
+
+test.each(SCENARIOS)("$title is resumed or reversed after a kill at any point", async (scenario) => {
+  const before = await prepareCluster(scenario);
+  const cluster = copyCluster(before);
+  const killed: Cluster[] = [];
+  const atCrashPoint = () => killed.push(copyCluster(cluster));
+  const failure = await runUpWithClients(cluster, scenario, { active: scenario.to, atCrashPoint });
+  expect(failure ?? listViolationsAfterFinish(cluster, { ...scenario, active: scenario.to }, before)).toEqual(
+    [],
+  );
+  expect(killed.length).toBeGreaterThan(25);
+  // The defaults fall back without failing, so check that the move is the one that the scenario describes.
+  const journal = cluster.servers[0]!.journal.slice(before.servers[0]!.journal.length);
+  expect(journal).toContain(`"strategy":"${scenario.strategy}"`);
+  expect(journal.includes('"forwards":true')).toBe(isForwardedMove(scenario));
+
+  const cases = SIDES.flatMap((active) => killed.map((state, point) => ({ state, point, active })));
+  const findings = [];
+  for (const { state, point, active } of sampleCases(cases, getSampleSize(scenario))) {
+    const next = copyCluster(state);
+    const error = await runUpWithClients(next, scenario, { active });
+    const wrong = error ? [error] : listViolationsAfterFinish(next, { ...scenario, active }, before);
+    if (wrong.length > 0)
+      findings.push(`killed at point ${point}, then active: ${active}: ${wrong.join("; ")}`);
+  }
+  expect(findings).toEqual([]);
+});
 
 describe.each(SCENARIOS.filter(({ to, hasConsumer }) => to === "source" && !hasConsumer))(
   "$title",

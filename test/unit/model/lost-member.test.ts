@@ -6,10 +6,8 @@ import { getMigrationId, type MigrationArgs } from "../../../core/migration/stat
 import { copyCluster, getMembers, type Cluster } from "./cluster";
 import { createPowerOffFault, createSshOutageFault, endAllFaults } from "./faults";
 import { listViolationsAfterSuccess } from "./invariants";
-import { sampleCases, TIME_LIMIT_MS } from "./sample";
+import { sampleCases } from "./sample";
 import { SERVER_CONFIG } from "./scripts/processes";
-
-jest.setTimeout(TIME_LIMIT_MS);
 
 const MIGRATIONS = SCENARIOS.filter(({ to }) => to === "target");
 const LIVE = MIGRATIONS.find(({ title }) => title === "migration (live)")!;

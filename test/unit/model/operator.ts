@@ -17,10 +17,12 @@ import { ModelHost, type TrialPorts } from "./model-host";
 import { NotModelled } from "./not-modelled";
 import { buildReplicaConsumer, type ReplicaProgram } from "./replicas";
 import { runStandby } from "../../../core/migration/operations/standby";
+import { TIME_LIMIT_MS } from "./sample";
 import { expireAllLeases } from "./scripts/fence";
 import type { ReviewedChoices } from "../../../core/migration/state/route";
 
 export interface Setup {
+  /** `live` leaves the argument at its default, which chooses a live move on these hosts. */
   readonly strategy: "live" | "snapshot";
   /** Whether a generic consumer with writers is declared. */
   readonly hasConsumer: boolean;
@@ -28,8 +30,10 @@ export interface Setup {
   readonly hasObservers?: boolean;
   /** The program of a replicated consumer without writers, which is declared instead. @default none */
   readonly replicas?: ReplicaProgram;
-  /** The value of the `forwardClientPort` argument. */
+  /** Whether the migration forwards. A live one does by default, so there `false` asks for the fallback. */
   readonly forwards: boolean;
+  /** Whether the migration rehearses the rollback, which adds the same steps to every scenario. @default false */
+  readonly rehearses?: boolean;
 }
 
 export interface Command extends Setup {
@@ -87,6 +91,7 @@ jest.mock("node:timers/promises", () => ({
     }),
 }));
 
+jest.setTimeout(TIME_LIMIT_MS);
 jest.useFakeTimers({ doNotFake: ["nextTick", "setImmediate", "queueMicrotask", "hrtime"] });
 
 /**
@@ -192,8 +197,9 @@ function buildCommandArgs({ active, configure = (args) => args, ...setup }: Comm
   return configure({ ...getMigrationArgs(setup), active });
 }
 
-function getMigrationArgs({ strategy, hasConsumer, hasObservers, replicas, forwards }: Setup): MigrationArgs {
-  const key = [strategy, hasConsumer, hasObservers, replicas, forwards].join();
+function getMigrationArgs(setup: Setup): MigrationArgs {
+  const { strategy, hasConsumer, hasObservers, replicas, forwards, rehearses } = setup;
+  const key = [strategy, hasConsumer, hasObservers, replicas, forwards, rehearses].join();
   const args =
     argumentsBySetup.get(key) ??
     parseMigration({
@@ -202,10 +208,10 @@ function getMigrationArgs({ strategy, hasConsumer, hasObservers, replicas, forwa
         hosts: { ...EXISTING_ENSEMBLE.hosts, ...(hasObservers && OBSERVER_HOSTS) },
       },
       target: buildEnsembleInput(),
-      strategy,
       consumers: replicas ? [buildReplicaConsumer(replicas)] : hasConsumer ? [CONSUMER] : [],
-      forwardClientPort: forwards,
-      rehearseRollback: false,
+      ...(strategy === "snapshot" && { strategy }),
+      ...(strategy === "live" && !forwards && { forwardClientPort: false }),
+      ...(!rehearses && { rehearseRollback: false }),
     });
   argumentsBySetup.set(key, args);
   return args;

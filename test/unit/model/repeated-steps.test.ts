@@ -8,7 +8,6 @@ import { handlers } from "../../../core/migration/session/handlers";
 import { cutover } from "../../../core/zookeeper/steps/cutover/cutover";
 import { copyCluster, type Cluster } from "./cluster";
 import { listViolationsAfterFinish } from "./invariants";
-import { TIME_LIMIT_MS } from "./sample";
 
 const ORIGINALS = Object.values(handlers).map((handler) => ({ handler, original: { ...handler } }));
 
@@ -37,38 +36,30 @@ function makeHandlersRunTwice(method: "apply" | "undo"): string[] {
 }
 
 describe.each(SCENARIOS)("$title", (scenario) => {
-  test(
-    "succeeds if every step is applied twice",
-    async () => {
-      const before = await prepareCluster(scenario);
-      const cluster = copyCluster(before);
-      const repeated = makeHandlersRunTwice("apply");
-      const failure = await runUpWithClients(cluster, scenario, { active: scenario.to });
-      expect(
-        failure ?? listViolationsAfterFinish(cluster, { ...scenario, active: scenario.to }, before),
-      ).toEqual([]);
-      expect(repeated).toEqual(expect.arrayContaining(["seed", "commit"]));
-    },
-    TIME_LIMIT_MS,
-  );
+  test("succeeds if every step is applied twice", async () => {
+    const before = await prepareCluster(scenario);
+    const cluster = copyCluster(before);
+    const repeated = makeHandlersRunTwice("apply");
+    const failure = await runUpWithClients(cluster, scenario, { active: scenario.to });
+    expect(
+      failure ?? listViolationsAfterFinish(cluster, { ...scenario, active: scenario.to }, before),
+    ).toEqual([]);
+    expect(repeated).toEqual(expect.arrayContaining(["seed", "commit"]));
+  });
 
-  test(
-    "is undone after the last write was copied, if every step is undone twice",
-    async () => {
-      const before = await prepareCluster(scenario);
-      const cluster = copyCluster(before);
-      let killed: Cluster | undefined;
-      const atCrashPoint = () => {
-        const sinceStart = cluster.servers[0]!.journal.slice(before.servers[0]!.journal.length);
-        if (!sinceStart.includes('"event":"done","step":"tail"')) killed = copyCluster(cluster);
-      };
-      await runUpWithClients(cluster, scenario, { active: scenario.to, atCrashPoint });
-      const repeated = makeHandlersRunTwice("undo");
-      const active = getOppositeSide(scenario.to);
-      const failure = await runUpWithClients(killed!, scenario, { active });
-      expect(failure ?? listViolationsAfterFinish(killed!, { ...scenario, active }, before)).toEqual([]);
-      expect(repeated).toContain("seed");
-    },
-    TIME_LIMIT_MS,
-  );
+  test("is undone after the last write was copied, if every step is undone twice", async () => {
+    const before = await prepareCluster(scenario);
+    const cluster = copyCluster(before);
+    let killed: Cluster | undefined;
+    const atCrashPoint = () => {
+      const sinceStart = cluster.servers[0]!.journal.slice(before.servers[0]!.journal.length);
+      if (!sinceStart.includes('"event":"done","step":"tail"')) killed = copyCluster(cluster);
+    };
+    await runUpWithClients(cluster, scenario, { active: scenario.to, atCrashPoint });
+    const repeated = makeHandlersRunTwice("undo");
+    const active = getOppositeSide(scenario.to);
+    const failure = await runUpWithClients(killed!, scenario, { active });
+    expect(failure ?? listViolationsAfterFinish(killed!, { ...scenario, active }, before)).toEqual([]);
+    expect(repeated).toContain("seed");
+  });
 });

@@ -6,11 +6,8 @@ import { writeAsConsumer } from "./clients";
 import { getClientAddresses, getMembers, LAYOUTS, type Cluster } from "./cluster";
 import { Disk } from "./disk";
 import { listViolationsAfterSuccess, settleCluster } from "./invariants";
-import { TIME_LIMIT_MS } from "./sample";
 import { SERVER_CONFIG } from "./scripts/processes";
 import { startServer } from "./zookeeper";
-
-jest.setTimeout(TIME_LIMIT_MS);
 
 const SCENARIO = SCENARIOS.find(
   ({ forwards, hasConsumer, to }) => forwards && hasConsumer && to === "source",

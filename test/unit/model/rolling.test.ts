@@ -8,7 +8,7 @@ import { writeAsConsumer } from "./clients";
 import { copyCluster, getClientAddresses, SIDES, type Cluster, type ReplicaMachine } from "./cluster";
 import { listViolationsAfterFinish, settleCluster } from "./invariants";
 import { readConfiguredServers, REPLICA_PROGRAMS } from "./replicas";
-import { sampleCases, TIME_LIMIT_MS } from "./sample";
+import { sampleCases } from "./sample";
 
 const META_LEVEL = "lively";
 
@@ -69,7 +69,7 @@ describe.each(SCENARIOS)("$title", (scenario) => {
       finished.replicas.some((replica) => findConnectedSide(finished, replica) === scenario.to);
     const atCrashPoint = () => (killed.length > 0 || isCutOver()) && killed.push(copyCluster(finished));
     expect(await runUpWithClients(finished, scenario, { active: scenario.to, atCrashPoint })).toBeUndefined();
-  }, TIME_LIMIT_MS);
+  });
 
   test("an uninterrupted run restarts each replica once, unless it can reload", () => {
     expect(listUnfinishedWork(finished, scenario, before)).toEqual([]);
@@ -87,20 +87,16 @@ describe.each(SCENARIOS)("$title", (scenario) => {
     expect(findings).toEqual([]);
   });
 
-  test(
-    "a later up finishes the move, or reverses it",
-    async () => {
-      const cases = SIDES.flatMap((active) => killed.map((state, point) => ({ state, point, active })));
-      const findings = [];
-      for (const { state, point, active } of sampleCases(cases, 4)) {
-        const next = copyCluster(state);
-        const error = await runUpWithClients(next, scenario, { active });
-        const wrong = error ? [error] : listUnfinishedWork(next, { ...scenario, to: active }, before);
-        if (wrong.length > 0)
-          findings.push(`killed at point ${point}, then active: ${active}: ${wrong.join("; ")}`);
-      }
-      expect(findings).toEqual([]);
-    },
-    TIME_LIMIT_MS,
-  );
+  test("a later up finishes the move, or reverses it", async () => {
+    const cases = SIDES.flatMap((active) => killed.map((state, point) => ({ state, point, active })));
+    const findings = [];
+    for (const { state, point, active } of sampleCases(cases, 4)) {
+      const next = copyCluster(state);
+      const error = await runUpWithClients(next, scenario, { active });
+      const wrong = error ? [error] : listUnfinishedWork(next, { ...scenario, to: active }, before);
+      if (wrong.length > 0)
+        findings.push(`killed at point ${point}, then active: ${active}: ${wrong.join("; ")}`);
+    }
+    expect(findings).toEqual([]);
+  });
 });

@@ -1,17 +1,16 @@
 /**
- * Chooses the cases that a model test runs. A case takes a few tenths of a second, and there are about 30 000. So the
- * unit tier runs a fixed sample, and `npm run test:model` a sample that is 40 times as large, which includes every kill.
- * `PULUMI_ZOOKEEPER_MODEL_CASES=all` runs every case, in about two hours.
+ * Chooses the cases that a model test runs. There are about 30 000, which take hours, so a test runs a fixed sample.
+ * `PULUMI_ZOOKEEPER_MODEL_CASES` multiplies its size: 40 includes every kill, and `all` every case. The default is 1, but
+ * `npm run test:unit` sets a fraction that leaves a few cases for each scenario.
  */
 
-/** The factor by which the default sample size is multiplied, or `all` to run every case. */
-const SIZE = process.env["PULUMI_ZOOKEEPER_MODEL_CASES"] ?? "1";
+const FACTOR = parseFactor(process.env["PULUMI_ZOOKEEPER_MODEL_CASES"] ?? "1");
 
 /**
  * The Jest timeout of a model test. It can be generous, for busy machines, because stuck commands are detected in
  * virtual time.
  */
-export const TIME_LIMIT_MS = SIZE === "1" ? 300_000 : 3_600_000;
+export const TIME_LIMIT_MS = FACTOR <= 1 ? 300_000 : 3_600_000;
 
 const GOLDEN_RATIO = (Math.sqrt(5) - 1) / 2;
 
@@ -20,7 +19,7 @@ const GOLDEN_RATIO = (Math.sqrt(5) - 1) / 2;
  * repeating variants.
  */
 export function sampleCases<Case>(cases: readonly Case[], size: number): readonly Case[] {
-  const wanted = SIZE === "all" ? Infinity : size * Number(SIZE);
+  const wanted = scaleSampleSize(size);
   if (wanted >= cases.length) return cases;
   const positions = Array.from(
     { length: wanted },
@@ -28,4 +27,15 @@ export function sampleCases<Case>(cases: readonly Case[], size: number): readonl
   );
   const chosen = new Set(positions.map(Math.floor));
   return cases.filter((_, index) => chosen.has(index));
+}
+
+export function scaleSampleSize(size: number): number {
+  return Math.ceil(size * FACTOR);
+}
+
+/** Rejects a value that would select no case, with which every sweep would pass. */
+function parseFactor(text: string): number {
+  const factor = text === "all" ? Infinity : Number(text);
+  if (factor > 0) return factor;
+  throw new Error(`found PULUMI_ZOOKEEPER_MODEL_CASES=${text}; expected a positive number, or all`);
 }

@@ -31,8 +31,8 @@ export interface Scenario extends Setup {
 }
 
 const SETUPS: Readonly<Record<string, Omit<Scenario, "title" | "to">>> = {
-  live: { strategy: "live", hasConsumer: false, forwards: false, surroundings: "eager" },
-  "live, with a consumer": {
+  live: { strategy: "live", hasConsumer: false, forwards: true, surroundings: "eager" },
+  "live, with a consumer and no forwarding": {
     strategy: "live",
     hasConsumer: true,
     forwards: false,
@@ -42,6 +42,7 @@ const SETUPS: Readonly<Record<string, Omit<Scenario, "title" | "to">>> = {
     strategy: "live",
     hasConsumer: true,
     forwards: true,
+    rehearses: true,
     surroundings: "eager",
   },
   snapshot: { strategy: "snapshot", hasConsumer: false, forwards: false, surroundings: "eager" },
@@ -64,6 +65,11 @@ export const SCENARIOS: readonly Scenario[] = Object.entries(SETUPS).flatMap(([t
   { ...setup, title: `migration (${title})`, to: "target" },
   { ...setup, title: `rollback (${title})`, to: "source" },
 ]);
+
+/** Whether the move under test forwards. A rollback does so only for consumers, since no other client knows the target. */
+export function isForwardedMove({ forwards, to, hasConsumer, replicas }: Scenario): boolean {
+  return forwards && (to === "target" || hasConsumer || replicas !== undefined);
+}
 
 /**
  * Builds the cluster that the scenario starts from. For a rollback, first migrates and lets clients write to the

@@ -4,10 +4,8 @@ import { startOfflineScript } from "../../../core/zookeeper/steps/seed/offline-s
 import { copyCluster } from "./cluster";
 import { listViolationsAfterFinish } from "./invariants";
 import { ModelHost } from "./model-host";
-import { TIME_LIMIT_MS } from "./sample";
 import { prepareCluster, runUpWithClients, SCENARIOS } from "./scenarios";
 
-jest.setTimeout(TIME_LIMIT_MS);
 afterEach(() => jest.restoreAllMocks());
 
 test.each([

@@ -8,10 +8,8 @@ import { CLIENT_TIMEOUT_MS, closeSession } from "./clients";
 import { getMembers, type Cluster } from "./cluster";
 import { commitTxn } from "./zookeeper";
 
-jest.setTimeout(60_000);
-
 const findForwardingScenario = (to: ActiveSide) =>
-  SCENARIOS.find((scenario) => scenario.forwards && scenario.to === to)!;
+  SCENARIOS.find((scenario) => scenario.forwards && scenario.hasConsumer && scenario.to === to)!;
 const getSessions = (cluster: Cluster, side: ActiveSide) =>
   getMembers(cluster, side)[0]!.process!.tree.sessions;
 

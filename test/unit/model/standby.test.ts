@@ -1,5 +1,5 @@
 /** Tests the rehearsal of the rollback, and `standby` in both directions, on the fake cluster. */
-import { prepareCluster, SCENARIOS, runUpWithClients } from "./scenarios";
+import { isForwardedMove, prepareCluster, SCENARIOS, runUpWithClients } from "./scenarios";
 import { runPulumiUp, runStandbyUntilReady, runStatus, type Command } from "./operator";
 import { getOppositeSide } from "../../../core/engine/advice";
 import type * as Preview from "../../../core/migration/operations/preview";
@@ -16,15 +16,13 @@ import {
 } from "./cluster";
 import { createPowerOffFault, endAllFaults } from "./faults";
 import { listViolationsAfterFinish, settleCluster } from "./invariants";
-import { sampleCases, TIME_LIMIT_MS } from "./sample";
+import { sampleCases } from "./sample";
 
 // The model has no scripts for the preview, which a standby runs before it prepares a migration.
 jest.mock("../../../core/migration/operations/preview", () => ({
   ...jest.requireActual<typeof Preview>("../../../core/migration/operations/preview"),
   previewMigration: async () => ({ plan: {}, summary: [] }),
 }));
-
-jest.setTimeout(TIME_LIMIT_MS);
 
 const LIVE_SCENARIOS = SCENARIOS.filter(({ strategy }) => strategy === "live");
 const MIGRATION = LIVE_SCENARIOS.find(({ to, hasConsumer }) => to === "target" && !hasConsumer)!;
@@ -134,7 +132,7 @@ describe.each(LIVE_SCENARIOS)("the standby of a $title", (scenario) => {
     const output = await capture(runPulumiUp, cluster, command);
     expect(output).toMatch(/continuing the standby[^]*succeeded$/);
     expect(output).not.toMatch(SEEDED);
-    expect(/try the forwarding/.test(output)).toBe(scenario.forwards);
+    expect(/try the forwarding/.test(output)).toBe(isForwardedMove(scenario));
     expect(listViolationsAfterFinish(cluster, command, before)).toEqual([]);
   });
 
@@ -171,7 +169,7 @@ test("a change of forwardClientPort discards a standby", async () => {
   const cluster = await prepareCluster(MIGRATION);
   const command = { ...MIGRATION, active: "target" } as const;
   expect(await runStandbyUntilReady(cluster, command)).toBeUndefined();
-  expect(await capture(runPulumiUp, cluster, { ...command, forwards: true })).toMatch(
+  expect(await capture(runPulumiUp, cluster, { ...command, forwards: false })).toMatch(
     /copy the data of[^]*succeeded$/,
   );
 });

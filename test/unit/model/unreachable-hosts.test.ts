@@ -13,9 +13,6 @@ import {
   type Fault,
 } from "./faults";
 import { listViolationsAfterFinish, listViolationsAfterSuccess } from "./invariants";
-import { TIME_LIMIT_MS } from "./sample";
-
-jest.setTimeout(TIME_LIMIT_MS);
 
 /** Runs the command of the scenario named `title`, and injects `fault` as soon as the step `stepId` is about to run. */
 async function runWithFault(title: string, stepId: string, fault: Fault) {

@@ -13,9 +13,6 @@ import {
   type ServerMachine,
 } from "./cluster";
 import { countWrites } from "./invariants";
-import { TIME_LIMIT_MS } from "./sample";
-
-jest.setTimeout(TIME_LIMIT_MS);
 
 const SNAPSHOT = SCENARIOS.find(
   ({ strategy, hasConsumer, to }) => strategy === "snapshot" && !hasConsumer && to === "target",

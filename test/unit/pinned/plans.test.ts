@@ -39,7 +39,8 @@ const CONSUMERS = {
 };
 
 const STRATEGIES = {
-  live: { strategy: "live" },
+  "the defaults": {},
+  live: { strategy: "live", forwardClientPort: false },
   snapshot: { strategy: "snapshot" },
   tree: { strategy: { kind: "tree", roots: ["/clickhouse", "/pegasus"] } },
   none: { strategy: { kind: "none" } },
@@ -80,6 +81,19 @@ test.each([false, true])("finalize, with cleanUpSource %s", (cleanUpSource) => {
         to: "target",
         strategy: "live",
         forwards: false,
+      }),
+    ),
+  ).toMatchSnapshot();
+});
+
+test("finalize, with the defaults", () => {
+  expect(
+    formatPlanOutline(
+      "finalize",
+      planFinalize(buildMigrationArgs({ finalized: true }), {
+        to: "target",
+        strategy: "live",
+        forwards: true,
       }),
     ),
   ).toMatchSnapshot();

@@ -1,17 +1,20 @@
 /** Tests reading a stack's configuration as Pulumi passes it. OpenSSH's host lookups are faked with a map. */
-import { mkdtempSync, rmSync } from "node:fs";
+import { generateKeyPairSync } from "node:crypto";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
 import { formatProblem } from "../../../core/engine/errors";
 import { readConfiguration } from "../../../core/configuration/configuration";
 import type { SshEntry } from "../../../core/configuration/openssh";
-import { generateKeyPair } from "../../contract/sshd";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
 const KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIxk3uZ3H3J0eYk5oIhsfq0V2m7q5nE7Y1m4CFCvXcYa";
 const directory = mkdtempSync(join(tmpdir(), "configuration-"));
 const privateKeyFile = join(directory, "prod");
-beforeAll(() => generateKeyPair(privateKeyFile));
+beforeAll(() => {
+  const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
+  writeFileSync(privateKeyFile, privateKey.export({ type: "sec1", format: "pem" }));
+});
 afterAll(() => rmSync(directory, { recursive: true }));
 
 /** The entry of a host that is not in ~/.ssh/config, but has its key in known_hosts. */

@@ -3,7 +3,7 @@
  * in a real shell, but its package managers and its Java are fakes.
  */
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import * as pulumi from "@pulumi/pulumi";
@@ -134,7 +134,8 @@ describe("the script", () => {
   }
 
   beforeEach(() => {
-    for (const tool of ["sh", "sed", "grep", "ln"]) symlinkSync(`/bin/${tool}`, join(directory, tool));
+    for (const tool of ["sh", "sed", "grep", "ln"])
+      symlinkSync([`/bin/${tool}`, `/usr/bin/${tool}`].find(existsSync)!, join(directory, tool));
     writeFakeProgram("id", "echo 0");
     writeFileSync(join(directory, "installed"), "");
   });

@@ -68,6 +68,7 @@ for (const script of [makeDirectoriesScript, createDirectoriesScript])
   );
 modelScript(readServerLogScript, ({ disk }) => String(disk.read(SERVER_LOG) ?? "").trimEnd());
 
+// @registryWide: these replace the models in server.ts, which migrations need.
 modelScript(startScript, ({ server, disk }, { startCommand }) => {
   const { version, config } = parseRelease(startCommand);
   if (String(disk.read(config)).includes(FATAL_SETTING))

@@ -1,19 +1,9 @@
 /** Tests the problems that the preflight reports for a host on which ZooKeeper cannot be installed. */
-import { execFileSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir, userInfo } from "node:os";
-import { join } from "node:path";
 import { formatProblem } from "../../../../core/engine/errors";
 import type { EnsembleInput } from "../../inputs";
 import { checkPreflight } from "../../../../core/zookeeper/steps/install/check-preflight";
 import type { HostFacts, ObservedHost } from "../../../../core/zookeeper/steps/install/preflight";
 import { readJavaVersion } from "../../../../core/zookeeper/steps/install/java";
-import { inspectHosts } from "../../../../core/zookeeper/steps/install/preflight";
-import { isDisabled, disableServer } from "../../../../core/zookeeper/server/disable";
-import { buildInstallArguments } from "../../../../core/zookeeper/steps/definition/arguments";
-import { type EnsembleArgs } from "../../../../core/zookeeper/config/args";
-import { createShellHost } from "../../shell";
-import { FakeRuntime } from "../../runtime";
 import { buildEnsembleArgs } from "../samples";
 
 const SUITABLE_HOST: ObservedHost = {
@@ -157,107 +147,12 @@ test("a new ensemble may not have leaderServes=no", () => {
   expect(found).toMatchObject([{ code: "leader-serves-unsupported" }]);
 });
 
-test("reports a version-2 with another owner, and flags that the host's Java rejects", async () => {
-  const dataDir = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-preflight-"));
-  mkdirSync(join(dataDir, "version-2"));
-  writeFileSync(join(dataDir, "version-2/snapshot.0"), "");
-  const runtime = new FakeRuntime(["zk1"]);
-  runtime.hosts.set("zk1", createShellHost("zk1"));
-  const inspectHostWithUserAndFlags = async (runAs: string, flags: string[]) => {
-    const wanted = buildEnsembleArgs({
-      hosts: { zk1: { connection: { host: "10.0.0.21" } } },
-      dataDir,
-      runAs,
-      jvm: { flags },
-    });
-    return (await observeHosts(runtime, wanted))[0]?.seen;
-  };
-  const owner = userInfo().username;
-  const [wrong, right] = await Promise.all([
-    inspectHostWithUserAndFlags("daemon", ["-XX:+UseG1GC -XX:+PrintGCDateStampsOfJava8", "-Dsome=thing"]),
-    inspectHostWithUserAndFlags(owner, ["-XX:+UseG1GC", "-javaagent:/nowhere.jar", "-Xmx900000g"]),
-  ]);
-  rmSync(dataDir, { recursive: true });
-  expect(wrong?.foreignFiles).toEqual(new Map([[join(dataDir, "version-2"), owner]]));
-  expect(wrong?.refusedFlags).toContain("PrintGCDateStampsOfJava8");
-  expect(right).toMatchObject({ foreignFiles: new Map(), refusedFlags: undefined });
-  expect(
-    listProblems({
-      ...SUITABLE_HOST,
-      foreignFiles: wrong!.foreignFiles,
-      refusedFlags: "Unrecognized VM option 'X'",
-    }),
-  ).toEqual([
-    expect.stringMatching(
-      /^zk1: found jvm\.flags with which Java 17\.0\.15 does not start: Unrecognized VM option 'X'; /,
-    ),
-    expect.stringMatching(
-      /version-2: found older data that belongs to \w+; expected zookeeper, .*`chown -R zookeeper: .*version-2`/,
-    ),
-  ]);
-});
-
-test("accepts the file that disables a server, although it belongs to root", async () => {
-  const dataDir = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-preflight-"));
-  mkdirSync(join(dataDir, "version-2"));
-  // Only root can change the directory's owner, so this test is weaker when run as another user.
-  const runAs = userInfo().uid === 0 ? "daemon" : userInfo().username;
-  execFileSync("chown", [runAs, join(dataDir, "version-2")]);
-  const host = createShellHost("zk1");
-  const runtime = new FakeRuntime(["zk1"]);
-  runtime.hosts.set("zk1", host);
-  const server = { dataDir, dataLogDir: dataDir, alone: true };
-  await disableServer(host, server);
-  const wanted = buildEnsembleArgs({ hosts: { zk1: { connection: { host: "10.0.0.21" } } }, dataDir, runAs });
-  const [kept, facts] = [await isDisabled(host, server), await observeHosts(runtime, wanted)];
-  rmSync(dataDir, { recursive: true });
-  expect([kept, facts[0]?.seen?.foreignFiles]).toEqual([true, new Map()]);
-});
-
 test("refuses a release that somebody else has installed, without advising to stop its server", () => {
   const listeners = new Map([[2181, { pid: 9, args: ["java"] }]]);
   expect(listProblems({ otherVersion: "3.6.4", listeners })).toEqual([
     "zk1: found ZooKeeper 3.6.4 installed, with this dataDir; expected none, because an ensemble that was installed in another way cannot be adopted. " +
       "Leave that server and its files as they are. Choose other directories or hosts, and migrate the data to them. [other-version-installed]",
   ]);
-});
-
-test.each([
-  ["the requested release is configured", ["3.6.4", "3.7.1"], "data", undefined],
-  ["another release is configured for the same data", ["3.6.4"], "data", "3.6.4"],
-  ["another release is configured for other data", ["3.6.4"], "data2", undefined],
-  ["no release is configured", [], "data", undefined],
-])("looks for a conflicting version in installDir when %s", async (_, versions, configured, other) => {
-  const installDir = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-preflight-"));
-  for (const version of versions) {
-    const conf = join(installDir, `apache-zookeeper-${version}-bin/conf`);
-    mkdirSync(conf, { recursive: true });
-    writeFileSync(join(conf, "zoo.cfg"), `tickTime=2000\ndataDir=${installDir}/${configured}\n`);
-  }
-  const runtime = new FakeRuntime(["zk1"]);
-  runtime.hosts.set("zk1", createShellHost("zk1"));
-  const hosts = { zk1: { connection: { host: "10.0.0.21" } } };
-  const [facts] = await observeHosts(
-    runtime,
-    buildEnsembleArgs({ hosts, installDir, dataDir: `${installDir}/data` }),
-  );
-  rmSync(installDir, { recursive: true });
-  expect(facts?.seen).toMatchObject({ unpacked: false });
-  expect(facts?.seen?.otherVersion).toBe(other);
-});
-
-test("finds the version of a JVM that prints other lines first", async () => {
-  const java = `java() {
-  echo "Picked up JAVA_TOOL_OPTIONS: -Dlog4j2.formatMsgNoLookups=true" >&2
-  echo 'openjdk version "17.0.15" 2025-04-15' >&2
-}`;
-  const runtime = new FakeRuntime(["zk1"]);
-  runtime.hosts.set("zk1", createShellHost("zk1", java));
-  const [facts] = await observeHosts(
-    runtime,
-    buildEnsembleArgs({ hosts: { zk1: { connection: { host: "10.0.0.21" } } } }),
-  );
-  expect(facts?.seen?.java?.major).toBe(17);
 });
 
 test.each([
@@ -269,7 +164,3 @@ test.each([
 ])("%s is Java %s", (line, major) => {
   expect(readJavaVersion(line)?.major).toBe(major);
 });
-
-function observeHosts(runtime: FakeRuntime, args: EnsembleArgs) {
-  return inspectHosts(runtime.withArguments(buildInstallArguments(args)), args);
-}

@@ -1,7 +1,4 @@
 /** Tests suspending the expiry of containers and TTL znodes at start, and the restarts that resume it. */
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { toEnsemble } from "../../../../core/zookeeper/server/build-ensemble";
 import {
   readExpiryScript,
@@ -13,75 +10,9 @@ import { awaitStopScript, stopScript } from "../../../../core/zookeeper/server/s
 import { start, startStep } from "../../../../core/zookeeper/steps/service/start";
 import { fakeDataDirectory } from "../../data-files";
 import { createTestContext, fakeEnsemble, FakeRuntime } from "../../runtime";
-import { createShellHost } from "../../shell";
 import { createFakeServerSocket, type FakeServerState } from "../fake-client-port";
 import { buildEnsembleArgs } from "../samples";
 import { resumeExpiry, resumeExpiryStep } from "../../../../core/zookeeper/steps/service/resume-expiry";
-
-const FLAG = "-Dznode.container.checkIntervalMs=2147483647";
-
-describe("the start script, in a real shell with a fake systemctl", () => {
-  const server = { dataDir: "/nonexistent", port: 1 };
-  let units: string;
-  beforeEach(() => (units = mkdtempSync(join(tmpdir(), "units-"))));
-  afterEach(() => rmSync(units, { recursive: true }));
-
-  /** @returns the calls of systemctl, and the drop-ins that it had loaded when the unit was started */
-  async function runStartScript(expiry: Expiry, { unitEnvironment = "", exitCode = 0 } = {}) {
-    const systemctl = `systemctl() {
-      echo "$1" >> ${units}/calls
-      case $1 in
-        daemon-reload) cat ${units}/zk.service.d/* > ${units}/loaded 2>/dev/null || true ;;
-        show) echo "Environment=${unitEnvironment}" ;;
-        start) cat ${units}/loaded 2>/dev/null; return ${exitCode} ;;
-      esac
-    }`;
-    const render: typeof startScript.render = (params) => {
-      const { text, args } = startScript.render(params);
-      return { text: text.replaceAll("/run/systemd/system", units), args };
-    };
-    const startedWith = await createShellHost("zk1", systemctl).exec(
-      { ...startScript, render },
-      {
-        ...server,
-        startCommand: "systemctl start zk.service",
-        systemdUnit: "zk.service",
-        suspendsExpiry: expiry === "suspended",
-      },
-    );
-    return { startedWith, calls: readFileSync(join(units, "calls"), "utf8") };
-  }
-
-  test("gives the flag to the server's unit alone, and only for that start", async () => {
-    const { startedWith, calls } = await runStartScript("suspended");
-    expect(startedWith).toBe(`[Service]\nEnvironment=_JAVA_OPTIONS=${FLAG}\n`);
-    expect(calls).not.toContain("set-environment");
-    expect(readFileSync(join(units, "loaded"), "utf8")).toBe("");
-  });
-
-  test("removes the drop-in and keeps the exit code if the start fails", async () => {
-    await expect(runStartScript("suspended", { exitCode: 5 })).rejects.toMatchObject({ exitCode: 5 });
-    expect(existsSync(join(units, "zk.service.d"))).toBe(false);
-  });
-
-  test("removes a drop-in that a killed shell has left before a normal start", async () => {
-    mkdirSync(join(units, "zk.service.d"));
-    for (const file of ["zk.service.d/pulumi-zookeeper-expiry.conf", "loaded"])
-      writeFileSync(join(units, file), FLAG);
-    expect((await runStartScript("normal")).startedWith).toBe("");
-  });
-
-  test("does not replace the unit's own _JAVA_OPTIONS", async () => {
-    expect((await runStartScript("suspended", { unitEnvironment: "_JAVA_OPTIONS=-Xmx8g" })).startedWith).toBe(
-      "",
-    );
-  });
-
-  test("passes the flag to a start command that is not a unit", async () => {
-    const params = { ...server, startCommand: "printenv _JAVA_OPTIONS", suspendsExpiry: true };
-    expect(await createShellHost("zk1").exec(startScript, params)).toContain(FLAG);
-  });
-});
 
 test("the unit is known for an installed ensemble, and for a discovered one with commands of its own", () => {
   const supervisors = { zk1: { kind: "systemd", unit: "zk.service", restarts: true } } as const;

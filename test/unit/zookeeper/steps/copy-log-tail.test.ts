@@ -1,12 +1,6 @@
 /** Tests which transactions are copied after the fence, and when the copy is refused. */
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { disableServer, isDisabled } from "../../../../core/zookeeper/server/disable";
-import { NO_LOG, NO_LOG_DIR } from "../../../../core/zookeeper/protocol/files/file-name";
 import { validateLog } from "../../../../core/zookeeper/protocol/files/log";
 import { copyLogTail, type TailSource } from "../../../../core/zookeeper/steps/tail/copy-log-tail";
-import { createShellHost } from "../../shell";
 import { streamInChunks, encodeLog, readRecordedFile } from "../protocol/recorded";
 import { FakeDiskHost, LOG_DIRECTORY } from "./fake-disk-host";
 
@@ -130,26 +124,4 @@ test("refuses znodes that the destination would delete at start, and leaves no f
   );
   await expectRefusal(copying, /zk-old1: found 1 container znode to load/);
   expect([...target.files.keys()]).toEqual([]);
-});
-
-test("keeps a server disabled and removes an earlier attempt's tail if the new tail cannot be read", async () => {
-  const dataDir = mkdtempSync(join(tmpdir(), "bring-tail-"));
-  try {
-    mkdirSync(join(dataDir, "version-2"));
-    writeFileSync(join(dataDir, "version-2/log.2"), encodeLog(2n));
-    const [host, server] = [createShellHost("zk1"), { dataDir, dataLogDir: dataDir, alone: true }];
-    await disableServer(host, server);
-    const from = new FakeDiskHost("zk-new1", { "log.1": encodeLog(1n, 2n, 3n) });
-    from.down = "connection lost";
-    const copying = copyLogTail(
-      { from, directories: { dataDir: "/data", dataLogDir: "/logs" }, last: undefined, atLeast: 3n },
-      { hosts: [host], dataLogDir: dataDir, limits },
-      { after: 1n, sessions: [], unknown: new Set(), now: 0 },
-    );
-    await expectRefusal(copying, /connection lost/);
-    expect(await isDisabled(host, server)).toBe(true);
-    expect(readdirSync(join(dataDir, "version-2"))).toEqual([NO_LOG_DIR, NO_LOG]);
-  } finally {
-    rmSync(dataDir, { recursive: true });
-  }
 });

@@ -48,7 +48,7 @@ function setUpMove(options: object, side: ActiveSide = "target", sourceVersion =
     to,
     consumerAddresses: ["10.0.0.31", "10.0.0.61"],
     writerAddresses: ["10.0.0.40"],
-    hasForwardedClients: args.forwardClientPort || undefined,
+    hasForwardedClients: args.forwardClientPort !== false || undefined,
     forwardedConsumers: args.forwardClientPort ? args.consumers.map(({ name }) => name) : [],
   };
   const results = new Map<string, JsonObject>();
@@ -85,7 +85,7 @@ function setUpMove(options: object, side: ActiveSide = "target", sourceVersion =
 }
 
 describe("without forwarding", () => {
-  const OPTIONS = { consumers: [CLICKHOUSE], acceptForeignClients: true };
+  const OPTIONS = { consumers: [CLICKHOUSE], acceptForeignClients: true, forwardClientPort: false };
 
   test("keeps the sessions of other clients, and ends those of consumers, of writers and without a client", async () => {
     const move = setUpMove(OPTIONS);
@@ -140,7 +140,11 @@ describe("without forwarding", () => {
   });
 
   test("does not take the only remaining client of a host for the consumer that was stopped there", async () => {
-    const move = setUpMove({ consumers: [{ ...APP, stopDuringPause: true }], acceptForeignClients: true });
+    const move = setUpMove({
+      consumers: [{ ...APP, stopDuringPause: true }],
+      acceptForeignClients: true,
+      forwardClientPort: false,
+    });
     move.setConsResponse("zk-old1", formatConsResponse({ 1: "10.0.0.61:40001" }));
     move.setProcesses("app1", { pid: 70, command: "app", sockets: [["10.0.0.61:40001", "10.0.0.11:2181"]] });
     await move.applyKeepSessionsStep();
@@ -158,7 +162,7 @@ describe("with forwarding", () => {
   const ON_OLD_HOST = { ...CLICKHOUSE, hosts: { "zk-old1": OLD_HOSTS["zk-old1"] } };
 
   test("a rollback keeps the forwarded clients of an old host on which ClickHouse runs", async () => {
-    const move = setUpMove({ consumers: [ON_OLD_HOST], forwardClientPort: true }, "source");
+    const move = setUpMove({ consumers: [ON_OLD_HOST] }, "source");
     // Session 2 is forwarded, and happens to have the same source port as ClickHouse's connection to another server.
     move.setConsResponse("zk-new1", formatConsResponse({ 2: "10.0.0.11:40001", 3: "10.0.0.11:40003" }));
     move.setConsResponse("zk-new2", formatConsResponse({ 1: "10.0.0.11:40001" }));
@@ -168,7 +172,7 @@ describe("with forwarding", () => {
   });
 
   test("asks ClickHouse for its sessions if cons is denied, and spares that of another ensemble", async () => {
-    const move = setUpMove({ consumers: [CLICKHOUSE], forwardClientPort: true });
+    const move = setUpMove({ consumers: [CLICKHOUSE] });
     for (const name of Object.keys(OLD_HOSTS)) move.setConsResponse(name, CONS_DENIED);
     fakeClickHouse(move.runtime.host("ck1"), { sessions: { default: "10.0.0.11", cold: "10.9.9.9" } });
     await move.applyKeepSessionsStep();
@@ -176,7 +180,7 @@ describe("with forwarding", () => {
   });
 
   test("ends the session of a consumer that dials its own host's server over loopback", async () => {
-    const move = setUpMove({ consumers: [ON_OLD_HOST], forwardClientPort: true });
+    const move = setUpMove({ consumers: [ON_OLD_HOST] });
     move.setConsResponse("zk-old1", formatConsResponse({ 1: "127.0.0.1:40001" }));
     move.setConsResponse("zk-old2", formatConsResponse({ 2: "127.0.0.1:40001" }));
     move.setProcesses("zk-old1", makeClickHouseProcess("127.0.0.1:40001", "127.0.0.1:2181"));
@@ -185,7 +189,7 @@ describe("with forwarding", () => {
   });
 
   test("ends the session of a consumer that is itself still forwarded", async () => {
-    const move = setUpMove({ consumers: [CLICKHOUSE], forwardClientPort: true }, "source");
+    const move = setUpMove({ consumers: [CLICKHOUSE] }, "source");
     move.setConsResponse("zk-new1", formatConsResponse({ 1: "10.0.0.11:40001", 2: "10.0.0.11:40002" }));
     move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40001", "10.0.0.11:2181"));
     await move.applyKeepSessionsStep();
@@ -193,7 +197,7 @@ describe("with forwarding", () => {
   });
 
   test("keeps every session of a consumer's host that is unreachable, and logs a warning", async () => {
-    const move = setUpMove({ consumers: [CLICKHOUSE], forwardClientPort: true }, "source");
+    const move = setUpMove({ consumers: [CLICKHOUSE] }, "source");
     move.setConsResponse("zk-new1", formatConsResponse({ 1: "10.0.0.31:40001" }));
     move.runtime.host("ck1").down = "no route";
     await move.applyKeepSessionsStep();
@@ -207,7 +211,7 @@ describe("with forwarding", () => {
   ])(
     "a generic consumer keeps its session on %s, and its restart closes %j",
     async (version, oldSessions) => {
-      const move = setUpMove({ consumers: [APP], forwardClientPort: true }, "source", version);
+      const move = setUpMove({ consumers: [APP] }, "source", version);
       move.setConsResponse("zk-new1", formatConsResponse({ 1: "10.0.0.61:40001", 2: "10.0.0.61:40002" }));
       move.setProcesses("app1", {
         pid: 70,

@@ -4,9 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { knownFact } from "../../../core/engine/fact";
 import { checkServiceCommands } from "../../../core/migration/preflight/check-service";
-import { fakeEnsemble } from "../runtime";
-import { createShellHost } from "../shell";
-import { buildRunningConfig, buildServingFacts } from "../zookeeper/samples";
+import { fakeEnsemble } from "../../unit/runtime";
+import { createShellHost } from "../../unit/shell";
+import { buildRunningConfig, buildServingFacts } from "../../unit/zookeeper/samples";
 
 let folder: string;
 beforeEach(() => (folder = mkdtempSync(join(tmpdir(), "check-service-"))));
@@ -14,7 +14,7 @@ afterEach(() => rmSync(folder, { recursive: true }));
 
 async function listStartCommandProblems(start: string): Promise<string[]> {
   writeFileSync(join(folder, "zoo.cfg"), "dataDir=/data\n");
-  const host = createShellHost("zk1");
+  const host = createShellHost("zk1", ["compare-config.sh", "list-affected-services.sh"]);
   const ensemble = fakeEnsemble("source", ["zk1"], { start }).withHosts({
     host: () => host,
     hostNames: ["zk1"],

@@ -1,5 +1,5 @@
 /** Which scheduled jobs the preview names. The script runs in a real shell, with a temporary directory as its root. */
-import { fake, buildMigrationArgs } from "./fake-migration";
+import { fake, buildMigrationArgs } from "../../unit/migration/fake-migration";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import {
@@ -7,15 +7,18 @@ import {
   warnOfScheduledJobs,
 } from "../../../core/migration/preflight/scheduled-jobs";
 import { previewMigration } from "../../../core/migration/operations/preview";
-import { fakeEnsemble } from "../runtime";
-import { createShellHost } from "../shell";
+import { fakeEnsemble } from "../../unit/runtime";
+import { createShellHost } from "../../unit/shell";
 
 async function findScheduledJobWarnings(files: Readonly<Record<string, string>>): Promise<string> {
   for (const [path, content] of Object.entries(files)) {
     mkdirSync(dirname(join(fake.folder, path)), { recursive: true });
     writeFileSync(join(fake.folder, path), `${content}\n`);
   }
-  fake.runtime.hosts.set("zk1", createShellHost("zk1", `cd() { command cd "${fake.folder}"; }`));
+  fake.runtime.hosts.set(
+    "zk1",
+    createShellHost("zk1", ["list-scheduled-jobs.sh"], `cd() { command cd "${fake.folder}"; }`),
+  );
   const source = fakeEnsemble("source", ["zk1"], { dataDir: "/srv/zk/data", dataLogDir: "/srv/zk/txn" });
   return (await warnOfScheduledJobs(source.withHosts(fake.runtime))).join("\n");
 }

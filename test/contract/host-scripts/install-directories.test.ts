@@ -15,17 +15,28 @@ import {
 } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { dirname, join } from "node:path";
-import { listSteps } from "../../../../core/engine/step";
-import { ensembleSchema } from "../../../../core/zookeeper/config/args";
-import { checkInstallDirectories } from "../../../../core/zookeeper/steps/install/check-directories";
-import { planRemoval } from "../../../../core/zookeeper/steps/install/plan-removal";
-import { inspectHostScript } from "../../../../core/zookeeper/steps/install/preflight";
-import { remove, removeStep } from "../../../../core/zookeeper/steps/install/remove";
-import { toEnsemble } from "../../../../core/zookeeper/server/build-ensemble";
-import { createShellHost } from "../../shell";
-import { createTestContext, FakeRuntime } from "../../runtime";
-import { buildEnsembleArgs, buildEnsembleInput } from "../samples";
-import { RENAMED_MYID } from "../../../../core/zookeeper/server/disable";
+import { listSteps } from "../../../core/engine/step";
+import { ensembleSchema } from "../../../core/zookeeper/config/args";
+import { checkInstallDirectories } from "../../../core/zookeeper/steps/install/check-directories";
+import { planRemoval } from "../../../core/zookeeper/steps/install/plan-removal";
+import { inspectHostScript } from "../../../core/zookeeper/steps/install/preflight";
+import { remove, removeStep } from "../../../core/zookeeper/steps/install/remove";
+import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
+import { createShellHost } from "../../unit/shell";
+import { createTestContext, FakeRuntime } from "../../unit/runtime";
+import { buildEnsembleArgs, buildEnsembleInput } from "../../unit/zookeeper/samples";
+import { RENAMED_MYID } from "../../../core/zookeeper/server/disable";
+
+const SCRIPTS = [
+  "find-matching.sh",
+  "find-remaining.sh",
+  "inspect-host.sh",
+  "inspect-installation.sh",
+  "list-directory.sh",
+  "remove-empty-directories.sh",
+  "remove-paths.sh",
+  "resolve-directories.sh",
+];
 
 const HOME = "opt/apache-zookeeper-3.7.1-bin";
 let top: string;
@@ -48,7 +59,7 @@ function buildArgsWithTempDirectories(change: Record<string, string> = {}) {
 
 async function findDirectoryProblems(change?: Record<string, string>): Promise<string[]> {
   const problems = await checkInstallDirectories(
-    createShellHost("zk1"),
+    createShellHost("zk1", SCRIPTS),
     buildArgsWithTempDirectories(change),
   );
   return problems.map((problem) => problem.found.replaceAll(`${top}/`, ""));
@@ -139,7 +150,7 @@ test("removeData removes the ensemble's own files, and a directory only if it is
   const args = { ...buildArgsWithTempDirectories(), removeData: true };
   const step = listSteps(planRemoval(args, toEnsemble("target", args), { servers: [] })).at(-1)!;
   const runtime = new FakeRuntime([]).withArguments({ installed: () => args });
-  runtime.hosts.set(step.host, createShellHost(step.host));
+  runtime.hosts.set(step.host, createShellHost(step.host, SCRIPTS));
   const context = createTestContext(step, runtime);
   expect(await remove.handler.observe(context)).toMatchObject({ done: false });
   await remove.handler.apply(context);
@@ -161,7 +172,7 @@ test("removeData leaves the operator's copies of ZooKeeper's files", async () =>
   const args = { ...buildArgsWithTempDirectories(), removeData: true };
   const step = removeStep(args, "zk-new1");
   const runtime = new FakeRuntime([]).withArguments({ installed: () => args });
-  runtime.hosts.set(step.host, createShellHost(step.host));
+  runtime.hosts.set(step.host, createShellHost(step.host, SCRIPTS));
   await remove.handler.apply(createTestContext(step, runtime));
   const left = readdirSync(top, { recursive: true, encoding: "utf8" });
   expect(left.sort()).toEqual([...copies, "data", "logs", "txn", "txn/version-2.bak"].sort());
@@ -179,15 +190,15 @@ describe("a log directory that another ZooKeeper uses", () => {
       logDir,
       fencePattern: "none",
     };
-    const { obstacles } = await createShellHost("zk1").query(inspectHostScript, params);
+    const { obstacles } = await createShellHost("zk1", SCRIPTS).query(inspectHostScript, params);
     return obstacles.includes(`sharedLogs ${logDir}`);
   }
 
   test("is recognised by the logs of another user", async () => {
     mkdirSync(join(top, "logs"));
-    expect(await hasSharedLogs("nobody")).toBe(false);
+    expect(await hasSharedLogs("daemon")).toBe(false);
     createFiles("logs/zookeeper.log");
-    expect([await hasSharedLogs("nobody"), await hasSharedLogs()]).toEqual([true, false]);
+    expect([await hasSharedLogs("daemon"), await hasSharedLogs()]).toEqual([true, false]);
   });
 
   test.each([

@@ -13,9 +13,11 @@ import {
   readSocketsScript,
   type TcpConnection,
 } from "../../../core/host/sockets";
-import { createShellHost } from "../shell";
+import { createShellHost } from "../../unit/shell";
 
-const host = createShellHost("zk1");
+const SCRIPTS = ["find-listeners.sh", "read-sockets.sh", "resolve-names.sh"];
+
+const host = createShellHost("zk1", SCRIPTS);
 
 const open: (Server | Socket)[] = [];
 afterEach(() => {
@@ -145,7 +147,7 @@ test.each([
   ["the listening process is not visible", "find() { :; }"],
 ])("throws instead of returning an empty result if %s", async (_, broken) => {
   const port = await listenOnFreePort("127.0.0.1");
-  const limited = createShellHost("zk1", broken);
+  const limited = createShellHost("zk1", SCRIPTS, broken);
   await expect(findListeners({ host: limited, port })).rejects.toThrow("exit code 1");
   if (broken.startsWith("awk")) await expect(listTcpConnections(limited)).rejects.toThrow("exit code 1");
 });

@@ -4,12 +4,12 @@
  */
 import { once } from "node:events";
 import { createServer, type AddressInfo } from "node:net";
-import { DialFailed } from "../../../../core/host/contract";
-import { probePort } from "../../../../core/zookeeper/protocol/try-port";
-import { createShellHost } from "../../shell";
+import { DialFailed } from "../../../core/host/contract";
+import { probePort } from "../../../core/zookeeper/protocol/try-port";
+import { createShellHost } from "../../unit/shell";
 
 function probeWithoutForwarding(port: number, before?: string) {
-  const host = createShellHost("zk1", before);
+  const host = createShellHost("zk1", ["dial-port.sh"], before);
   host.dial = () => Promise.reject(new DialFailed("zk1", "forbidden", { reason: "prohibited", fix: "" }));
   return probePort({ host, port, address: "127.0.0.1" });
 }

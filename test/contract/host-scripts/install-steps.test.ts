@@ -5,13 +5,24 @@ import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
-import type { JsonObject } from "../../../../core/engine/step";
-import { UNIT_PATH } from "../../../../core/zookeeper/config/config-files";
-import { ensembleHandlers } from "../../../../core/zookeeper/steps/install/kinds";
-import { type EnsembleArgs } from "../../../../core/zookeeper/config/args";
-import { createTestContext, FakeRuntime } from "../../runtime";
-import { createShellHost } from "../../shell";
-import { buildEnsembleArgs } from "../samples";
+import type { JsonObject } from "../../../core/engine/step";
+import { UNIT_PATH } from "../../../core/zookeeper/config/config-files";
+import { ensembleHandlers } from "../../../core/zookeeper/steps/install/kinds";
+import { type EnsembleArgs } from "../../../core/zookeeper/config/args";
+import { createTestContext, FakeRuntime } from "../../unit/runtime";
+import { createShellHost } from "../../unit/shell";
+import { buildEnsembleArgs } from "../../unit/zookeeper/samples";
+
+const SCRIPTS = [
+  "create-directories.sh",
+  "disable-unit.sh",
+  "find-matching.sh",
+  "find-remaining.sh",
+  "inspect-installation.sh",
+  "remove-empty-directories.sh",
+  "remove-paths.sh",
+  "unpack.sh",
+];
 
 const root = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-steps-"));
 const resolveTempPath = (name: string) => join(root, name);
@@ -62,7 +73,7 @@ function buildStepContext(kind: string, change: Partial<EnsembleArgs>, args: Jso
     ...change,
   };
   const runtime = new FakeRuntime(["zk1"]).withArguments({ installed: () => installed });
-  const host = createShellHost("zk1", `PATH=${resolveTempPath("bin")}:$PATH`);
+  const host = createShellHost("zk1", SCRIPTS, `PATH=${resolveTempPath("bin")}:$PATH`);
   // The only program that is run without a script is `systemctl daemon-reload`.
   host.run = async () => ({ code: 0, stdout: "", stderr: "" });
   runtime.hosts.set("zk1", host);

@@ -2,17 +2,26 @@
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { disableServer } from "../../../../core/zookeeper/server/disable";
+import { disableServer } from "../../../core/zookeeper/server/disable";
 import {
   backUpVersionDirs,
   hasBackup,
   observeBackup,
   restoreVersionDirs,
-} from "../../../../core/zookeeper/server/data/backup";
-import { createShellHost } from "../../shell";
-import { listServerFiles } from "../../../../core/zookeeper/server/data/data-directory";
+} from "../../../core/zookeeper/server/data/backup";
+import { createShellHost } from "../../unit/shell";
+import { listServerFiles } from "../../../core/zookeeper/server/data/data-directory";
 
-const host = createShellHost("zk1");
+const SCRIPTS = [
+  "back-up.sh",
+  "disable-server.sh",
+  "has-backup.sh",
+  "list-files.sh",
+  "observe-backup.sh",
+  "restore.sh",
+];
+
+const host = createShellHost("zk1", SCRIPTS);
 let root: string;
 beforeEach(() => (root = mkdtempSync(join(tmpdir(), "backup-"))));
 afterEach(() => rmSync(root, { recursive: true }));

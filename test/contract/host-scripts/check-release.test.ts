@@ -4,10 +4,10 @@ import { createHash } from "node:crypto";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { formatProblem } from "../../../../core/engine/errors";
-import { checkRelease } from "../../../../core/zookeeper/steps/install/check-release";
-import { createShellHost } from "../../shell";
-import { SHA512 } from "../samples";
+import { formatProblem } from "../../../core/engine/errors";
+import { checkRelease } from "../../../core/zookeeper/steps/install/check-release";
+import { createShellHost } from "../../unit/shell";
+import { SHA512 } from "../../unit/zookeeper/samples";
 
 const directory = mkdtempSync(join(tmpdir(), "release-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -19,7 +19,7 @@ const sum = createHash("sha512").update(readFileSync(path)).digest("hex");
 
 async function checkDistribution(from: { path: string } | { url: string }, sha512 = sum, version = "3.7.1") {
   const problems = await checkRelease({ distribution: { ...from, sha512 }, version }, [
-    createShellHost("zk1"),
+    createShellHost("zk1", ["download-head.sh"]),
   ]);
   return problems.map(formatProblem).join();
 }

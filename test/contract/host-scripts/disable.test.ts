@@ -26,10 +26,12 @@ import {
   enableWhilePortClosed,
   RENAMED_MYID,
 } from "../../../core/zookeeper/server/disable";
-import { createShellHost } from "../shell";
+import { createShellHost } from "../../unit/shell";
 import { readShellText } from "../../../core/host/script";
 
-const host = createShellHost("zk1");
+const SCRIPTS = ["disable-server.sh", "enable-server.sh", "is-disabled.sh"];
+
+const host = createShellHost("zk1", SCRIPTS);
 let directories: { dataDir: string; dataLogDir: string; alone: boolean };
 let myid: string;
 beforeEach(() => {
@@ -70,7 +72,7 @@ test.each([
   [
     "has a myid that cannot be renamed",
     false,
-    createShellHost("zk1", 'mv() { [ "$2" != myid ] && command mv "$@"; }'),
+    createShellHost("zk1", SCRIPTS, 'mv() { [ "$2" != myid ] && command mv "$@"; }'),
   ],
 ])("a server that %s gets an invalid log that explains how to enable it", async (_, alone, serverHost) => {
   const server = { ...directories, alone };
@@ -96,7 +98,7 @@ test("the manual command for the operator enables a server too", async () => {
 });
 
 test("does not fail on a read-only disk, and reports the server as not disabled", async () => {
-  const full = createShellHost("zk1", "mv() { return 1; }");
+  const full = createShellHost("zk1", SCRIPTS, "mv() { return 1; }");
   await disableServer(full, directories);
   expect(await isDisabled(full, directories)).toBe(false);
 });

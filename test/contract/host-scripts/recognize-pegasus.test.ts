@@ -7,7 +7,9 @@ import { chmodSync, copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { recognizeConsumer } from "../../../core/consumers/drivers";
-import { createShellHost } from "../shell";
+import { createShellHost } from "../../unit/shell";
+
+const SCRIPTS = ["find-meta-files.sh", "find-process-owner.sh", "find-supervisor.sh"];
 
 let directory: string;
 let child: ChildProcess | undefined;
@@ -23,7 +25,7 @@ async function recognizeMeta({ owner = "root", metas = "192.0.2.1:34601", mode =
   copyFileSync("/bin/sleep", join(directory, "sleep"));
   chmodSync(join(directory, "sleep"), mode);
   child = spawn(join(directory, "sleep"), ["30"], { cwd: directory });
-  const host = createShellHost("app1", `stat() { echo ${owner}; }`);
+  const host = createShellHost("app1", SCRIPTS, `stat() { echo ${owner}; }`);
   host.readFile = async (path) => readFileSync(path);
   const args = ["python3", "a.ini", "-app_list", "meta"];
   const program = { pid: child.pid!, name: "python3", user: owner, args, listens: [], connections: [] };

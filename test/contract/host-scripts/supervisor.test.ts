@@ -9,9 +9,9 @@ import {
   buildSupervisorCommands,
   findSupervisor,
   findSupervisorScript,
-} from "../../../../core/zookeeper/discovery/supervisor";
-import { FakeHost } from "../../fake-host";
-import { createShellHost } from "../../shell";
+} from "../../../core/zookeeper/discovery/supervisor";
+import { FakeHost } from "../../unit/fake-host";
+import { createShellHost } from "../../unit/shell";
 
 let directory: string;
 beforeEach(() => (directory = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-supervisor-"))));
@@ -49,7 +49,7 @@ describe("a systemd unit, with a fake /proc and a fake systemctl", () => {
       symlinkSync(join(directory, program), join(entry, "exe"));
     }
     const fakes = `systemctl() { printf '%s\\n' ${properties} Restart=no ControlGroup=${cgroup}; }; docker() { echo 20 false /db no; }`;
-    const host = createShellHost("zk1", fakes);
+    const host = createShellHost("zk1", ["find-supervisor.sh"], fakes);
     const runInShell = host.fallback;
     const redirectSystemPaths = (text: string) =>
       text

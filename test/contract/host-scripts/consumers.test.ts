@@ -21,9 +21,21 @@ import { readHostNames } from "../../../core/consumers/pegasus/observe";
 import { runShell } from "../../../core/consumers/pegasus/shell";
 import { hasExited } from "../../../core/consumers/steps/old-sessions";
 import { renderCommand } from "../../../core/host/script";
-import { createShellHost } from "../shell";
+import { createShellHost } from "../../unit/shell";
 
-const host = createShellHost("app1", "systemctl() { return 3; }");
+const SCRIPTS = [
+  "find-merged-config.sh",
+  "find-same-files.sh",
+  "find-service.sh",
+  "find-status-file.sh",
+  "has-exited.sh",
+  "list-files.sh",
+  "read-host-names.sh",
+  "read-installed-version.sh",
+  "run-shell.sh",
+];
+
+const host = createShellHost("app1", SCRIPTS, "systemctl() { return 3; }");
 let directory: string;
 beforeEach(() => (directory = mkdtempSync(join(tmpdir(), "consumer scripts-"))));
 afterEach(() => rmSync(directory, { recursive: true }));
@@ -41,7 +53,7 @@ test("tells a running process from one that has exited", async () => {
 
 describe("ClickHouse", () => {
   test("reads the version of the installed binary", async () => {
-    const installed = createShellHost("ck1", `PATH="${directory}:$PATH"`);
+    const installed = createShellHost("ck1", SCRIPTS, `PATH="${directory}:$PATH"`);
     writeTempFile(
       "clickhouse-server",
       "#!/bin/sh\necho 'ClickHouse server version 25.8.2.1 (official build).'",

@@ -3,10 +3,14 @@ import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { waitFor } from "../../../../core/engine/wait";
-import { startScript, startServer } from "../../../../core/zookeeper/server/start-server";
-import { fakeEnsemble } from "../../runtime";
-import { createShellHost } from "../../shell";
+import { waitFor } from "../../../core/engine/wait";
+import { startScript, startServer } from "../../../core/zookeeper/server/start-server";
+import { releaseScript } from "../../../core/zookeeper/server/fence/fence";
+import { awaitStopScript } from "../../../core/zookeeper/server/stop-server";
+import { fakeEnsemble } from "../../unit/runtime";
+import { createShellHost } from "../../unit/shell";
+
+const SCRIPTS = ["check-pid-file.sh", "enable-server.sh", "read-sockets.sh", "start.sh"];
 
 let directory: string;
 beforeEach(() => (directory = mkdtempSync(join(tmpdir(), "relay-output-"))));
@@ -18,7 +22,9 @@ function runStartCommandInShell(startCommand: string) {
 }
 
 test("a server's start command that fails is reported with what it printed", async () => {
-  const host = createShellHost("zk1");
+  const host = createShellHost("zk1", SCRIPTS)
+    .on(releaseScript, () => ({ hasExited: false }))
+    .on(awaitStopScript, () => ({ isStillRunning: false }));
   const start = "echo Starting; printf 'JAVA_HOME is not set' >&2; exit 4";
   const ensemble = fakeEnsemble("source", ["zk1"], { start, dataDir: directory, clientPort: 1 });
   const server = ensemble.withHosts({ host: () => host, hostNames: ["zk1"] }).server("zk1");

@@ -1,0 +1,2 @@
+export function assignEntryFiles(root?: string): Map<string, string>;
+export function loadSuite(suiteFile: string): void;
