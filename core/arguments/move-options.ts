@@ -44,7 +44,7 @@ const strategySchema = z
       fix:
         "Remove it: live and snapshot always stop the source, and tree and none never do. Instead of consumersOnly, migrate the " +
         "whole ensemble with forwarding, which keeps its other clients working. If 0.4.0 has begun this migration, first " +
-        "finalize it or roll it back with that release.",
+        "finalize it with that release. Rolling back is not enough: see stored-format-unsupported in docs/reference/errors.md.",
     },
   });
 

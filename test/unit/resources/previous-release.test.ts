@@ -35,6 +35,13 @@ describe.each(["stopSource", "consumersOnly"])("fence: %s", (fence) => {
     );
   });
 
+  test("is refused with a pointer to the remedy for a journal that was only rolled back", () => {
+    const { problems } = readConfiguration({ options: JSON.stringify({ fence }) });
+    expect(problems).toContainEqual(
+      expect.objectContaining({ fix: expect.stringContaining("stored-format-unsupported") }),
+    );
+  });
+
   describe.each([
     ["migration", migrationLifecycle, (migration: object) => ({ ...migration })],
     ["repointing", repointLifecycle, (migration: object) => ({ migration, consumer: CLICKHOUSE })],
