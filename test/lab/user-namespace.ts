@@ -1,6 +1,5 @@
 /** What differs for a lab without root, which runs in the user namespace of scripts/setup/user-namespace.mjs. */
 import { spawn } from "node:child_process";
-import { MigrationError } from "../../core/engine/errors";
 import { LAB_NUMBER } from "./layout";
 import { listAllPids, readTextOrEmpty } from "./processes";
 
@@ -25,13 +24,4 @@ export function startNamespaceKeeper(): void {
 export function listNamespaceKeepers(): number[] {
   if (!IS_ROOTLESS) return [];
   return listAllPids().filter((pid) => readTextOrEmpty(`/proc/${pid}/environ`) === `${KEEPER_ENVIRONMENT}\0`);
-}
-
-/** For tests of ownership and permissions. @throws MigrationError if all accounts on the hosts are root */
-export function requireSeparateAccounts(): void {
-  if (!HAS_SINGLE_ID) return;
-  throw new MigrationError(
-    "lab-needs-accounts",
-    "This test needs separate accounts on the hosts, but the lab's user namespace has a single id. Install the package uidmap and list your user in /etc/subuid and /etc/subgid, or run the test as root.",
-  );
 }

@@ -21,7 +21,7 @@ import { METRIKA_XML } from "../../lab/clickhouse";
 import type { Arguments, Ensemble } from "../../lab/arguments";
 import { getClientKeyFile, PLAIN_USER } from "../../lab/disk";
 import { getCheckoutDir, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
-import { requireSeparateAccounts } from "../../lab/user-namespace";
+import { requireSeparateAccounts } from "../harness/accounts";
 import { Scene } from "../direct/scene";
 import { readTree } from "../direct/tree";
 import { findFilesOnHosts } from "../harness/disks";

@@ -12,7 +12,7 @@ import {
   getLabSecurity,
   buildSecuredConnectString,
 } from "../clients/secured";
-import { requireSeparateAccounts } from "../../lab/user-namespace";
+import { requireSeparateAccounts } from "../harness/accounts";
 import { expectSuccess } from "../harness/expect";
 import {
   findSecretsInDirectory,
