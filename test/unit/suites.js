@@ -8,7 +8,6 @@
  *
  * This is JavaScript because Jest's configuration imports it.
  */
-/* global afterAll, describe, jest */
 const { existsSync, readdirSync, readFileSync } = require("node:fs");
 const { dirname, join, relative, resolve, sep } = require("node:path");
 
