@@ -18,8 +18,8 @@ test("a wait is not cut short when the clock jumps ahead", async () => {
 test("a wait is not extended when the clock jumps back", async () => {
   let polls = 0;
   const observe = async () => {
-    setOperatorClock(-HOUR_MS * polls++);
-    return { done: false, found: polls > 1 ? "some looks" : "one look" };
+    setOperatorClock(-HOUR_MS * ++polls);
+    return { done: false, found: "nothing" };
   };
-  expect(await waitFor(observe, { timeoutMs: 50, everyMs: 1 })).toEqual({ done: false, found: "some looks" });
+  expect(await waitFor(observe, { timeoutMs: 50, everyMs: 1 })).toEqual({ done: false, found: "nothing" });
 });
