@@ -4,12 +4,10 @@ import { existsSync, readFileSync } from "node:fs";
 import { runMain, setUp } from "./setup.mjs";
 import { ensureShellcheck } from "./setup/debian.mjs";
 import { CHECKOUT } from "./setup/paths.mjs";
-import { withSetupLock } from "./setup/steps.mjs";
 
 await runMain(async () => {
   await setUp("unit");
-  // Take the lab's setup lock, because both use apt, which cannot run twice at once.
-  const program = await withSetupLock("lab", ensureShellcheck);
+  const program = await ensureShellcheck();
 
   process.chdir(CHECKOUT);
   const listed = execFileSync("git", ["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);

@@ -27,6 +27,7 @@ export async function ensureNodeModules() {
   await runLogged("npm", ["ci", "--ignore-scripts", "--no-audit", "--no-fund"], {
     title: "npm ci",
     cwd: CHECKOUT,
+    env: buildNpmEnvironment(),
     remedy: "It needs the npm registry.",
   });
   await replaceCachedModules();
@@ -95,9 +96,16 @@ function canLoadNativeClient() {
   }
 }
 
-/** If Node's headers are next to Node itself, npm does not have to download them for compiling. */
 function buildNpmEnvironment() {
+  // npm would inherit the level of `npm run --silent`, and leave the log of a failure empty.
+  const env = { ...process.env, npm_config_loglevel: "notice" };
   const prefix = resolve(process.execPath, "../..");
-  const hasHeaders = existsSync(join(prefix, "include/node/node.h"));
-  return hasHeaders ? { ...process.env, npm_config_nodedir: prefix } : process.env;
+  if (!existsSync(join(prefix, "include/node/node.h"))) return env;
+  // Node's headers are next to Node itself, so npm need not download them. A Node with a shared libuv, such as that of
+  // conda-forge, has uv.h one directory further up.
+  return {
+    ...env,
+    npm_config_nodedir: prefix,
+    CXXFLAGS: `${env.CXXFLAGS ?? ""} -I${join(prefix, "include")}`,
+  };
 }
