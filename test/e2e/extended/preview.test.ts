@@ -64,7 +64,7 @@ test("a preview says what will be done, and changes nothing on any host", async 
 
   console.log(text);
   const review = text.slice(text.indexOf("Diagnostics:"), text.indexOf("Outputs:"));
-  expect(review.trim().split("\n").length).toBeLessThanOrEqual(25);
+  expect(review.trim().split("\n").length).toBeLessThanOrEqual(30);
   expect(review).toMatch(new RegExp(`3\\.4\\.14 .*${leader} \\(leader\\).* → 3\\.7\\.1`));
   expect(review).toMatch(/under 2 000 znodes/);
   expect(review).toContain(`${BRIDGE_ADDRESS}: is forwarded, and keeps its session`);

@@ -1,6 +1,7 @@
 /** Faults in which a ClickHouse host loses power or becomes unreachable for the operator, in each phase of a move. */
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/state/args";
+import type { Arguments } from "../../lab/arguments";
 import {
   cutOffFromOperator,
   expectSuccessOrActionableError,
@@ -9,8 +10,12 @@ import {
   withCommandTimeout,
 } from "../direct/faults";
 import { afterStep, FROZEN, type RunPoint } from "../direct/run-points";
-import { expectClickHouseReplicates } from "../direct/rows";
-import type { Scene } from "../direct/scene";
+import {
+  expectClickHouseReplicates,
+  expectWriterRowsOnAllReplicas,
+  insertClickHouseRow,
+} from "../direct/rows";
+import { Scene } from "../direct/scene";
 
 const FAULTS = {
   "loses its power": {
@@ -32,6 +37,29 @@ export const CLICKHOUSE_HOST_FAULTS: [string, Fault, ActiveSide, RunPoint][] = [
   ["ck2", "is cut off from the operator", "target", FROZEN],
   ["ck1", "is cut off from the operator", "source", afterStep("ck.edit")],
 ];
+
+/** Registers a live move for each fault. Each continues from the previous one, and both replicas must keep every row. */
+export function registerLiveClickHouseFaultTests(clickhouseVersion: "25.8" | "18.16"): void {
+  let scene: Scene;
+  beforeAll(async () => {
+    scene = await Scene.open("clickhouse", { clickhouseVersion });
+  });
+  afterAll(() => scene?.close());
+
+  let rows = 0;
+
+  test.each(CLICKHOUSE_HOST_FAULTS)("%s %s on the way to the %s", async (name, fault, to, point) => {
+    const args = scene.buildArgs((args) => {
+      args.consumers = args["lab consumers"] as Arguments["consumers"];
+      args["active"] = to;
+    });
+    await insertClickHouseRow(scene.lab.clickhouse, "faults", ++rows);
+    expect(await moveWithLostClickHouseHost(scene, args, { name, fault, point })).toMatch(
+      /replicate from \S+ until caught up/,
+    );
+    await expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "faults", rows);
+  });
+}
 
 /**
  * Runs a move during which a ClickHouse host is lost. The move must succeed or fail with a message that names the host,

@@ -12,6 +12,8 @@ import { getOppositeSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { observeStatus } from "../../../core/migration/operations/status";
 import type { MigrationArgs } from "../../../core/migration/state/args";
+import { bundlePrograms } from "../../lab/bundle";
+import { getCheckoutDir } from "../../lab/layout";
 import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import { pollUntil } from "../../lab/wait";
 import { Ledger } from "../cutover/ledger";
@@ -19,6 +21,7 @@ import type { ProtocolStep } from "../cutover/operator";
 import { Scene } from "../direct/scene";
 import { createZnodes, readChildren } from "../direct/tree";
 
+const PROGRAMS = join(getCheckoutDir(), ".lab/cutover-programs");
 const LIMIT_MS = 3_000;
 /** Followers give up on a leader that has lost power after syncLimit, which is 10 s in the lab, and then elect another. */
 const ELECTION_MS = 15_000;
@@ -31,6 +34,7 @@ let operator: ChildProcess | undefined;
 let ledger: Ledger | undefined;
 
 beforeAll(async () => {
+  await bundlePrograms([join(__dirname, "../cutover/operator.ts")], PROGRAMS, ["ssh2"]);
   scene = await Scene.open("zookeeper");
   await scene.enableTargetStartAtBoot();
 });
@@ -175,13 +179,7 @@ describe.each(Object.entries(FAULTS))("%s", (title, fault) => {
 function startOperator(args: MigrationArgs, step: ProtocolStep) {
   const argsFile = join(mkdtempSync(join(tmpdir(), "cutover-")), "args.json");
   writeFileSync(argsFile, JSON.stringify(args));
-  const child = spawn(process.execPath, [
-    "--import",
-    "tsx",
-    join(__dirname, "../cutover/operator.ts"),
-    argsFile,
-    step,
-  ]);
+  const child = spawn(process.execPath, [join(PROGRAMS, "operator.cjs"), argsFile, step]);
   operator = child;
   const run = { output: "", exited: once(child, "exit") };
   for (const stream of [child.stdout, child.stderr])
