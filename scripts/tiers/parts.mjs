@@ -5,7 +5,7 @@
  * @property {string} name
  * @property {string} command a shell command, run in the checkout
  * @property {number} minutes timeout, generous enough that only a hanging part reaches it
- * @property {"set-up" | "quick" | "alone" | "long"} runs see schedule.mjs
+ * @property {"set-up" | "quick" | "alone" | "long" | "beside"} runs see schedule.mjs
  * @property {boolean} [usesLab]
  * @property {boolean} [usesPulumi]
  * @property {boolean} [prepares] later parts need what it leaves on the machine, so every shard runs it
@@ -43,8 +43,8 @@ const TIERS = {
   check: () => QUICK_CHECKS,
   test: () => [UNIT, TYPES, ...toE2eParts(["round-trip"])],
   ci: () => [...CI_BASE, toModelPart(1), ...toE2eParts(CI_E2E)],
-  release: () => [...CI_BASE, toModelPart(5), ...toE2eParts(GATE_GROUPS), DEMO],
-  nightly: () => [...CI_BASE, toModelPart(40), ...NIGHTLY_SUITES, ...toE2eParts([]), DEMO],
+  release: () => [...CI_BASE, toModelPart(5), ...toE2eParts(GATE_GROUPS)],
+  nightly: () => [...CI_BASE, toModelPart(40), ...NIGHTLY_SUITES, ...toE2eParts([])],
 };
 
 const SET_UP = { name: "set-up", command: "nice npm run setup", minutes: 40, runs: "set-up", prepares: true };
@@ -88,7 +88,6 @@ const E2E_LONGEST_FIRST = [
   "cutover-faults",
   "secured-ensembles",
   "lost-hosts",
-  "pegasus-faults",
   "clickhouse-live-faults",
   "error-advice",
   "abandoned-ensemble",
@@ -126,6 +125,7 @@ const NIGHTLY_SUITES = [
   }).map(([name, options]) => toLabPart(name, `npm run chaos -- --lanes 1 ${options}`)),
   toLabPart("versions", "npm run versions -- --sample"),
   toLabPart("fresh-clone", FRESH_CLONE_COMMAND),
+  DEMO,
   { ...DEMO, name: "demo-keep", command: "npm run demo -- --keep && npm run lab -- down" },
   { name: "actionlint", command: "npm run actionlint", minutes: 15, runs: "long" },
 ];
@@ -139,12 +139,12 @@ function toLabPart(name, command) {
 }
 
 /**
- * The model tests get one worker, because the other cores run labs.
+ * The model tests get one worker, because they share the cores with the labs.
  * @param {number} scale multiplies the number of sampled cases
  */
 function toModelPart(scale) {
   const command = `PULUMI_ZOOKEEPER_MODEL_CASES=${scale} npm run test:model -- --maxWorkers=1`;
-  return { name: "model", command, minutes: 15 + 3 * scale, runs: "long" };
+  return { name: "model", command, minutes: 30 + 5 * scale, runs: "beside" };
 }
 
 function toE2eParts(names) {

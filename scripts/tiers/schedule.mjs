@@ -5,6 +5,7 @@
  * - `quick` parts come first, one for each core. If one fails, nothing else begins.
  * - `alone` parts follow, with no lab beside them: some of their tests have short deadlines.
  * - `long` parts run in the given order, as many at once as there can be labs. A failure does not stop the others.
+ * - `beside` parts need no lab, and run next to the `long` ones, which spend much of their time waiting.
  */
 import { availableParallelism } from "node:os";
 import { listUsableLabNumbers } from "../journeys.mjs";
@@ -42,7 +43,8 @@ export async function runParts(parts, { keepLogs, minutes, labObstacle }) {
       if (part) await runner.run(part, lab);
     }
   };
-  await Promise.all([...listUsableLabNumbers().map(runLabQueue), setUp]);
+  const beside = runSequentially(listPendingParts("beside"));
+  await Promise.all([...listUsableLabNumbers().map(runLabQueue), beside, setUp]);
   return report.end({ stoppedBecause: runner.stoppedBecause, omitted, labObstacle });
 }
 
