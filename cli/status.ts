@@ -63,7 +63,7 @@ function formatStackFileMismatch({
   ];
 }
 
-async function queryStatus(stack: string | undefined): Promise<StatusResult> {
+export async function queryStatus(stack: string | undefined): Promise<StatusResult> {
   try {
     const subject = await loadStackSubject(stack);
     if ("migration" in subject)

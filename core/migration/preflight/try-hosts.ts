@@ -7,14 +7,14 @@ import type { Host } from "../../host/contract";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { defineScript } from "../../host/script";
 
-const beginTrialScript = defineScript(__dirname, "scripts/begin-trial.sh").returning(({ stdout }) => {
+export const beginTrialScript = defineScript(__dirname, "scripts/begin-trial.sh").returning(({ stdout }) => {
   const [uid, user, folder = ""] = stdout.split("\n");
   return { isRoot: uid === "0", user: String(user), folder };
 });
 
-const checkToolsScript = defineScript(__dirname, "scripts/check-tools.sh");
+export const checkToolsScript = defineScript(__dirname, "scripts/check-tools.sh");
 
-const awaitBarrierScript = defineScript<{ directory: string; index: number; count: number }>(
+export const awaitBarrierScript = defineScript<{ directory: string; index: number; count: number }>(
   __dirname,
   "scripts/await-barrier.sh",
 ).returning((output) => output.has("met"));

@@ -45,10 +45,10 @@ const foundSchema = z.object({
  * Caches the values saved on the hosts, by migration id, so that repointing does not read them again during the write
  * pause.
  */
-const discoveryCache = new Map<string, z.output<typeof foundSchema>>();
+export const discoveryCache = new Map<string, z.output<typeof foundSchema>>();
 
 /** The key in {@link discoveryCache} of each migration, which differs from its id once a member was replaced. */
-const lookupIds = new Map<string, string>();
+export const lookupIds = new Map<string, string>();
 
 /** @throws Refusal for each argument that was neither set nor discovered */
 export async function discoverMigration(written: WrittenMigration): Promise<MigrationArgs> {

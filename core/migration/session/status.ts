@@ -28,7 +28,7 @@ interface KnownJournal extends RequestedState {
 }
 
 /** The cached journals, by migration id. */
-const journals = new Map<string, KnownJournal>();
+export const journals = new Map<string, KnownJournal>();
 
 /** Wraps a journal store so that its entries are cached for {@link formatStatus}. */
 export function trackJournal(

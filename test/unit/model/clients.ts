@@ -4,12 +4,24 @@ import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
 import { splitHostAndPort } from "../../../core/host/addresses";
 import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
 import type { Cluster, Machine, ServerMachine } from "./cluster";
-import { isPinned, isServer, isServing, LAYOUTS } from "./cluster";
+import { areConnected, isPinned, isServer, isServing, LAYOUTS } from "./cluster";
 import { encodeInt, encodeSetCounterTxn } from "./data-files";
 import { commitTxn } from "./zookeeper";
 
 export const CONSUMER_CONFIG = "/etc/app.properties";
 export const CLIENT_TIMEOUT_MS = 30_000;
+
+/** How a stack declares the consumer. `commands.ts` models its commands. */
+export const CONSUMER = {
+  kind: "generic",
+  name: "app",
+  hosts: { app1: { connection: { host: "10.0.0.31" } } },
+  files: [{ path: CONSUMER_CONFIG, key: "zookeeper.connect" }],
+  restart: "app restart",
+  stop: "app stop",
+  health: "app health",
+  writers: { pause: [{ run: "app pause", on: "app1" }], resume: [{ run: "app resume", on: "app1" }] },
+};
 
 export type Route =
   | { readonly server: ServerMachine; readonly seenAs: string }
@@ -21,7 +33,8 @@ export type Route =
  */
 export function routeToClientPort(cluster: Cluster, from: Machine, address: string, port: number): Route {
   const server = findMachineByAddress(cluster, from, address);
-  if (server?.outage === "powered off") return { failure: "unanswered" };
+  if (server && (server.outage === "powered off" || !areConnected(from, server)))
+    return { failure: "unanswered" };
   if (!server || !isServer(server) || port !== LAYOUTS[server.side].clientPort) return { failure: "refused" };
   if (address !== RESERVED_ADDRESS) {
     // Check forwarding before the port rule, because the kernel applies NAT before filtering. `forwarding.to` is unset
@@ -127,7 +140,7 @@ export function closeSession(cluster: Cluster, side: ActiveSide, session: bigint
  * Simulates a client write by incrementing the `/counter` znode. Does nothing if the ensemble lacks that znode, since a
  * real write would fail too.
  */
-function incrementCounter(cluster: Cluster, { side, process }: ServerMachine, session: bigint): void {
+export function incrementCounter(cluster: Cluster, { side, process }: ServerMachine, session: bigint): void {
   const { counter } = process!.tree;
   if (!counter) return;
   const request = { session, cxid: 1, type: OpCode.setData, body: encodeSetCounterTxn(counter.version + 1) };

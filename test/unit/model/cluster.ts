@@ -1,7 +1,8 @@
 /**
- * A fake of two ensembles of three servers and one consumer's host, as plain data. A copy of the cluster represents the
+ * A fake of two ensembles and one consumer's host, as plain data. A copy of the cluster represents the
  * state after the operator's process is killed. `zookeeper.ts` models the servers, and `clients.ts` their clients.
  */
+import { dirname } from "node:path";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
 import type { FenceState } from "../../../core/zookeeper/server/fence/fence";
@@ -12,8 +13,9 @@ import { Disk, type Entry } from "./disk";
 /** What a server read from its files when it started. */
 export interface StartupConfig {
   readonly id: number;
-  /** The ids in its `server.N` lines. */
+  /** The ids in its `server.N` lines, without observers. A server with only one runs standalone. */
   readonly voterIds: readonly number[];
+  readonly quorumPort: number;
   readonly version: string;
   /** The path of its zoo.cfg. */
   readonly config: string;
@@ -22,6 +24,8 @@ export interface StartupConfig {
 export const SIDES = ["source", "target"] as const;
 const QUORUM = 2;
 export const QUORUM_PORT = 2888;
+/** The zoo.cfg of a server that the product has not installed. */
+export const SERVER_CONFIG = "/etc/zoo.cfg";
 /** Counting these as voters would raise the source's quorum to three, and let them form it with a single voter. */
 export const OBSERVER_HOSTS = buildHostArgs(["zk-old4", "zk-old5"], "10.0.0.14");
 
@@ -44,9 +48,12 @@ export interface Machine {
   readonly name: string;
   readonly address: string;
   readonly disk: Disk;
-  journal: string;
   /** `cut off`: unreachable for the operator only. `powered off`: unreachable for everyone. */
   outage?: "cut off" | "powered off";
+  /** Partitioned machines reach only each other. The operator's SSH is not affected. */
+  isPartitioned?: boolean;
+  /** Whether files and journal entries cannot be written, and no server starts. */
+  isDiskFull?: boolean;
 }
 
 export interface ServerMachine extends Machine {
@@ -54,8 +61,12 @@ export interface ServerMachine extends Machine {
   /** Whether the server replicates and serves clients without a vote. */
   readonly isObserver?: true;
   process?: ServerProcess;
-  /** Set if the server was started from its own zoo.cfg. Otherwise it is one of three fixed members. */
+  /** Absent until the server's first start. */
   launch?: StartupConfig;
+  /** Whether the server exits whenever it is started. */
+  isBroken?: boolean;
+  /** Whether somebody has enabled the server by hand since the product last enabled or disabled it. */
+  isEnabledByHand?: boolean;
   /** Our firewall rule on the client port. */
   portRule?: "reject";
   /** See `core/zookeeper/server/fence/fence.ts`. It does not survive a reboot. */
@@ -76,6 +87,10 @@ export interface ServerProcess {
   readonly epoch?: bigint;
   /** Whether the process is stopped with SIGSTOP. It keeps its epoch, but neither logs nor answers. */
   readonly isFrozen?: boolean;
+  /** Whether the process accepts connections, but answers neither clients nor its peers. */
+  readonly isHung?: boolean;
+  /** Tells the process from earlier ones on its host. */
+  readonly identity?: symbol;
   /** The path of the log that the server appends to. */
   readonly openLog?: string;
   /** The transactions that a stalled disk has not logged yet. */
@@ -148,7 +163,7 @@ export interface Cluster {
   /** The hosts of a replicated consumer, if the scenario has one. */
   readonly replicas: ReplicaMachine[];
   readonly leaders: Partial<Record<ActiveSide, string>>;
-  /** Delays the election among servers with their own lists, as if those that start together took the same time. */
+  /** Delays elections, as if the servers that start together took the same time. */
   isElectionHeld?: boolean;
   /** The number of writes that were acknowledged to clients. */
   acknowledged: number;
@@ -156,6 +171,8 @@ export interface Cluster {
   nextId: number;
   /** Every invariant that was broken at some moment. */
   readonly violations: Set<string>;
+  /** Runs after each change of a host. @default records the invariants of a single operation in `violations` */
+  checkInvariants?: () => void;
   /**
    * Callbacks that run after each transaction and election. `copyCluster` drops them, because they belong to
    * connections of the operator's process.
@@ -164,16 +181,26 @@ export interface Cluster {
 }
 
 /** Creates the hosts of both ensembles and of one consumer, all without files or processes. */
-export function createEmptyCluster({ hasObservers = false } = {}): Cluster {
-  const createMachine = (name: string, address: string) => ({ name, address, disk: new Disk(), journal: "" });
-  const servers = [1, 2, 3].flatMap((id): ServerMachine[] => [
-    { ...createMachine(`zk-old${id}`, `10.0.0.1${id}`), side: "source" },
-    { ...createMachine(`zk-new${id}`, `10.0.0.2${id}`), side: "target" },
-  ]);
-  for (const [name, { connection }] of hasObservers ? Object.entries(OBSERVER_HOSTS) : [])
-    servers.push({ ...createMachine(name, connection.host), side: "source", isObserver: true });
+export function createEmptyCluster({
+  sourceVoters = 3,
+  hasObservers = false,
+  targetHosts = 3,
+} = {}): Cluster {
+  const createMachine = (name: string, address: string) => ({ name, address, disk: new Disk() });
+  const listIds = (length: number) => Array.from({ length }, (_, index) => index + 1);
+  const observers = hasObservers ? Object.keys(OBSERVER_HOSTS).length : 0;
   return {
-    servers: SIDES.flatMap((side) => servers.filter((server) => server.side === side)),
+    servers: [
+      ...listIds(sourceVoters + observers).map((id): ServerMachine => ({
+        ...createMachine(`zk-old${id}`, `10.0.0.1${id}`),
+        side: "source",
+        isObserver: id > sourceVoters || undefined,
+      })),
+      ...listIds(targetHosts).map((id): ServerMachine => ({
+        ...createMachine(`zk-new${id}`, `10.0.0.2${id}`),
+        side: "target",
+      })),
+    ],
     consumer: { ...createMachine("app1", "10.0.0.31"), areWritersPaused: false },
     replicas: [],
     leaders: {},
@@ -209,7 +236,7 @@ export function isVoter({ isObserver }: ServerMachine): boolean {
   return !isObserver;
 }
 
-/** Whether these servers of one ensemble include a majority of its voters. */
+/** Whether these servers of an ensemble with three voters include a majority of them. */
 export function isQuorum(servers: readonly ServerMachine[]): boolean {
   return servers.filter(isVoter).length >= QUORUM;
 }
@@ -221,6 +248,26 @@ export function getLeader(cluster: Cluster, side: ActiveSide): ServerMachine | u
 /** `address:port` of each server, as a client is configured with them. */
 export function getClientAddresses(cluster: Cluster, side: ActiveSide): string[] {
   return getMembers(cluster, side).map(({ address }) => `${address}:${LAYOUTS[side].clientPort}`);
+}
+
+/** Returns the host's copy of the migration's journal. */
+export function readJournal({ disk }: Machine): string {
+  return listJournals(disk)[0]?.text ?? "";
+}
+
+export function listJournals(disk: Disk): { folder: string; text: string }[] {
+  return disk
+    .listByAge(/\/migration-\w+\/journal\.jsonl$/)
+    .sort()
+    .map((path) => ({ folder: dirname(path), text: disk.stat(path)!.text! }));
+}
+
+export function isStandalone({ launch }: ServerMachine): boolean {
+  return launch?.voterIds.length === 1;
+}
+
+export function areConnected(first: Machine, second: Machine): boolean {
+  return !first.isPartitioned === !second.isPartitioned;
 }
 
 export function isServer(machine: Machine): machine is ServerMachine {

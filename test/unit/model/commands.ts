@@ -46,6 +46,7 @@ const PROGRAMS: Readonly<Record<string, (context: ScriptContext, ...args: string
     return String(disk.read(path));
   },
   "rm -f --": ({ disk }, ...paths) => paths.forEach((path) => disk.remove(path)),
+  "rm -rf --": ({ disk }, ...paths) => paths.forEach((path) => disk.remove(path)),
   "stat -c %s"({ disk, machine }, path) {
     if (!disk.exists(path)) throw createCommandFailedError(machine, `${path}: No such file or directory`);
     return String(disk.read(path)?.length);

@@ -12,12 +12,20 @@ import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
 import { measureLogScript } from "../../../core/zookeeper/relay/log-tail";
 import { freezeScript, pinScript } from "../../../core/zookeeper/server/fence/fence";
 import { writeAsUndeclaredClient } from "./clients";
-import { copyCluster, getClientAddresses, getLeader, getMembers, LAYOUTS, type Cluster } from "./cluster";
+import {
+  copyCluster,
+  getClientAddresses,
+  getLeader,
+  getMembers,
+  LAYOUTS,
+  readJournal,
+  SERVER_CONFIG,
+  type Cluster,
+} from "./cluster";
 import { appendToLog, createTxn, encodeInt } from "./data-files";
 import { createPowerOffFault, endAllFaults } from "./faults";
 import { listViolationsAfterFinish, listViolationsAfterSuccess, settleCluster } from "./invariants";
 import { ModelHost } from "./model-host";
-import { SERVER_CONFIG } from "./scripts/processes";
 import { getReportedZxid, startServer } from "./zookeeper";
 
 afterEach(() => jest.restoreAllMocks());
@@ -210,7 +218,7 @@ describe("after the operator's process has died", () => {
     const cluster = await prepareCluster(scenario);
     let killed = cluster;
     const atCrashPoint = () => {
-      if (!cluster.servers[0]!.journal.includes(entry)) killed = copyCluster(cluster);
+      if (!readJournal(cluster.servers[0]!).includes(entry)) killed = copyCluster(cluster);
     };
     await runPulumiUp(cluster, { ...scenario, active: scenario.to, atCrashPoint });
     return killed;
@@ -239,7 +247,7 @@ describe("after the operator's process has died", () => {
 test("rolling back a target that no client has used is a live rollback", async () => {
   const { cluster, up, listUnfinished } = await setUp();
   await up();
-  const earlier = cluster.servers[0]!.journal.length;
+  const earlier = readJournal(cluster.servers[0]!).length;
   expect((await up(undefined, "source")) ?? listUnfinished("source")).toEqual([]);
-  expect(cluster.servers[0]!.journal.slice(earlier)).toContain('"kind":"zk.cutover"');
+  expect(readJournal(cluster.servers[0]!).slice(earlier)).toContain('"kind":"zk.cutover"');
 });

@@ -1,8 +1,10 @@
 /** The file system of a fake host. Entries are immutable, so a copy of a disk is cheap. */
 
 export interface Entry {
-  /** Set for a regular file. A directory has neither this nor `linkTo`. */
+  /** Set for a regular file. A directory has no property. */
   readonly content?: Buffer;
+  /** Replaces `content` in a file that grows by `append`, because joining strings copies nothing. */
+  readonly text?: string;
   readonly linkTo?: string;
   /** Whether a client was told that a write in this log had succeeded. Such a file may be moved, but never deleted. */
   readonly hasAcknowledged?: boolean;
@@ -33,6 +35,7 @@ export class Disk {
 
   read(path: string): Buffer | undefined {
     const entry = this.entries.get(path);
+    if (entry?.text !== undefined) return Buffer.from(entry.text);
     return entry?.linkTo === undefined ? entry?.content : this.read(entry.linkTo);
   }
 
@@ -54,6 +57,10 @@ export class Disk {
   /** Replaces a file, and creates the directories above it. */
   write(path: string, content: Buffer | string): void {
     this.putEntry(path, { content: typeof content === "string" ? Buffer.from(content) : content });
+  }
+
+  append(path: string, text: string): void {
+    this.putEntry(path, { text: (this.entries.get(path)?.text ?? "") + text });
   }
 
   /**

@@ -2,7 +2,7 @@
  * Kills each kind of change to a managed ensemble before and after each write to its journal, and runs the same command
  * again. The fake servers count votes by their own lists of members, and a client writes at every point.
  */
-import { runInVirtualTime } from "./operator";
+import "./operator";
 import { MigrationError } from "../../../core/engine/errors";
 import { ensureEnsemble, reviewEnsemble } from "../../../core/migration/operations/install";
 import type { ChangeOptions } from "../../../core/migration/operations/observe-ensemble";
@@ -28,9 +28,9 @@ import { EMPTY_TREE } from "./data-files";
 import { Disk } from "./disk";
 import { createPowerOffFault, createSshOutageFault, endAllFaults } from "./faults";
 import { countWrites, settleCluster } from "./invariants";
+import { runInVirtualTime } from "./operator-process";
 import { sampleCases } from "./sample";
-import { FATAL_SETTING } from "./scripts/install";
-import { writeSnapshot } from "./zookeeper";
+import { FATAL_SETTING, writeSnapshot } from "./zookeeper";
 
 /** The arguments of one `pulumi up`. Host N is `zkN` at 10.0.0.2N, and the highest of the first hosts leads. */
 interface State extends Partial<EnsembleInput> {
@@ -161,7 +161,6 @@ test.each([
   "a new address under the name of a %s member takes over its id, also after a kill at any point",
   async (_, dead) => {
     const cluster = await install(THREE, dead);
-    // The fake hosts are opened by name.
     Object.assign(cluster.servers[0]!, { name: "zk1-replaced" });
     Object.assign(cluster.servers[3]!, { name: "zk1" });
     const { zk4, ...others } = buildInput({ members: [2, 3, 4] }).hosts;
@@ -338,7 +337,6 @@ async function install(state: State, dead: readonly number[] = []): Promise<Clus
     address: `10.0.0.2${number}`,
     side: "target" as const,
     disk: new Disk(),
-    journal: "",
   }));
   for (const number of state.members)
     writeSnapshot(servers[number - 1]!.disk, LAYOUTS.target.dataDir, {

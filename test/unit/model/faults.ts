@@ -1,7 +1,7 @@
 /** The ways in which hosts of the {@link Cluster} fail, and come back. */
 import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
 import type { ActiveSide } from "../../../core/engine/operation";
-import { startConsumer } from "./clients";
+import { CONSUMER_CONFIG, startConsumer } from "./clients";
 import { getLeader, getMachines, isServer, type Cluster, type Machine } from "./cluster";
 import { settleCluster } from "./invariants";
 import { createTxn, encodeSetCounterTxn } from "./data-files";
@@ -33,13 +33,7 @@ export function createPowerOffFault(...names: string[]): Fault {
   return {
     title: `${names.join(", ")} powered off`,
     begin(cluster) {
-      for (const machine of selectMachines(cluster, names)) {
-        machine.outage = "powered off";
-        machine.disk.remove("/run");
-        Object.assign(machine, { process: undefined, portRule: undefined, fence: undefined });
-        if (isServer(machine) && machine.forwarding)
-          machine.forwarding = { ...machine.forwarding, hasRule: false };
-      }
+      selectMachines(cluster, names).forEach(powerOff);
       settleCluster(cluster);
     },
   };
@@ -70,19 +64,34 @@ export const LEADER_DIES_WITH_PROPOSAL: Fault = {
   },
 };
 
-/** Ends every fault. A host that boots starts its services, unless they are disabled. */
+/** Ends every outage, and lets stalled disks continue. */
 export function endAllFaults(cluster: Cluster): void {
-  const booted = getMachines(cluster).filter(({ outage }) => outage === "powered off");
-  for (const machine of getMachines(cluster)) machine.outage = undefined;
   for (const server of cluster.servers) {
     server.isDiskStalled = false;
     flushLog(server);
-    if (!booted.includes(server)) continue;
-    if (server.forwarding?.hasKeeper) server.forwarding = { ...server.forwarding, hasRule: true };
-    startServer(server);
   }
-  if (booted.includes(cluster.consumer)) startConsumer(cluster);
+  for (const machine of getMachines(cluster)) {
+    boot(cluster, machine);
+    machine.outage = undefined;
+  }
   settleCluster(cluster);
+}
+
+export function powerOff(machine: Machine): void {
+  machine.outage = "powered off";
+  machine.disk.remove("/run");
+  Object.assign(machine, { process: undefined, portRule: undefined, fence: undefined });
+  if (isServer(machine) && machine.forwarding) machine.forwarding = { ...machine.forwarding, hasRule: false };
+}
+
+/** Switches a host on if it is off. It starts its services, unless they are disabled. */
+export function boot(cluster: Cluster, machine: Machine): void {
+  if (machine.outage !== "powered off") return;
+  machine.outage = undefined;
+  if (machine === cluster.consumer && machine.disk.exists(CONSUMER_CONFIG)) startConsumer(cluster);
+  if (!isServer(machine)) return;
+  if (machine.forwarding?.hasKeeper) machine.forwarding = { ...machine.forwarding, hasRule: true };
+  startServer(machine);
 }
 
 function selectMachines(cluster: Cluster, names: readonly string[]): Machine[] {

@@ -11,8 +11,10 @@ import {
   isQuorum,
   isServing,
   LAYOUTS,
+  SERVER_CONFIG,
   SIDES,
 } from "./cluster";
+import { canSplit } from "./member-lists";
 import { settleReplicas } from "./replicas";
 import { electLeaders, loadData } from "./zookeeper";
 
@@ -21,7 +23,16 @@ export function settleCluster(cluster: Cluster): void {
   electLeaders(cluster);
   reconnectConsumer(cluster);
   settleReplicas(cluster);
+  (cluster.checkInvariants ?? recordViolations)(cluster);
+}
+
+function recordViolations(cluster: Cluster): void {
   const { violations, acknowledged } = cluster;
+  const managed = cluster.servers.filter(
+    ({ process, launch }) => process && launch!.config !== SERVER_CONFIG,
+  );
+  if (managed.length > 0 && !cluster.leaders.target) violations.add("the quorum was lost");
+  if (canSplit(managed)) violations.add("a partition could give two leaders");
   // A frozen server may thaw at any moment, so only pinned servers keep an ensemble from accepting writes.
   const hasUnpinnedQuorum = (side: ActiveSide) =>
     isQuorum(getMembers(cluster, side).filter((server) => server.process && !isPinned(server)));

@@ -6,7 +6,7 @@
  */
 import { isForwardedMove, prepareCluster, SCENARIOS, runUpWithClients, type Scenario } from "./scenarios";
 import { EXISTING_ENSEMBLE } from "../zookeeper/samples";
-import { copyCluster, SIDES, type Cluster } from "./cluster";
+import { copyCluster, SIDES, readJournal, type Cluster } from "./cluster";
 import { listViolationsAfterFinish } from "./invariants";
 import { sampleCases, scaleSampleSize } from "./sample";
 
@@ -30,7 +30,7 @@ test.each(SCENARIOS)("$title is resumed or reversed after a kill at any point", 
   );
   expect(killed.length).toBeGreaterThan(25);
   // The defaults fall back without failing, so check that the move is the one that the scenario describes.
-  const journal = cluster.servers[0]!.journal.slice(before.servers[0]!.journal.length);
+  const journal = readJournal(cluster.servers[0]!).slice(readJournal(before.servers[0]!).length);
   expect(journal).toContain(`"strategy":"${scenario.strategy}"`);
   expect(journal.includes('"forwards":true')).toBe(isForwardedMove(scenario));
 
@@ -52,7 +52,7 @@ describe.each(SCENARIOS.filter(({ to, hasConsumer }) => to === "source" && !hasC
     test("the journal has no command, and only the places of a run have a path", async () => {
       const cluster = await prepareCluster(scenario);
       expect(await runUpWithClients(cluster, scenario, { active: "source" })).toBeUndefined();
-      const { journal } = cluster.servers[0]!;
+      const journal = readJournal(cluster.servers[0]!);
       expect(journal).not.toContain("zkServer.sh");
       expect(journal).toContain(EXISTING_ENSEMBLE.dataDir);
       expect(journal.replace(/"places":\{.*?\}/g, "").match(/.{0,40}\/.{0,40}/g)).toBeNull();

@@ -3,11 +3,10 @@ import { runPulumiUp, runStatus, type Command } from "./operator";
 import { prepareCluster, runUpWithClients, SCENARIOS, type Scenario } from "./scenarios";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { getMigrationId, type MigrationArgs } from "../../../core/migration/state/args";
-import { copyCluster, getMembers, type Cluster } from "./cluster";
+import { copyCluster, getMembers, readJournal, SERVER_CONFIG, type Cluster } from "./cluster";
 import { createPowerOffFault, createSshOutageFault, endAllFaults } from "./faults";
 import { listViolationsAfterSuccess } from "./invariants";
 import { sampleCases } from "./sample";
-import { SERVER_CONFIG } from "./scripts/processes";
 
 const MIGRATIONS = SCENARIOS.filter(({ to }) => to === "target");
 const LIVE = MIGRATIONS.find(({ title }) => title === "migration (live)")!;
@@ -56,7 +55,7 @@ test.each(MIGRATIONS)(
   async (scenario) => {
     const cluster = await prepareWithDeadHost(scenario);
     expect(await moveTo(cluster, scenario, "target")).toMatchObject({ failure: undefined, violations: [] });
-    expect(cluster.servers[1]!.journal).toContain(`"strategy":"${scenario.strategy}"`);
+    expect(readJournal(cluster.servers[1]!)).toContain(`"strategy":"${scenario.strategy}"`);
     expect(await runStatus(cluster, { ...scenario, active: "target", configure })).toMatchObject({
       findings: [],
     });

@@ -14,14 +14,23 @@ import type {
   WrittenFile,
 } from "../../../core/host/contract";
 import { crashHereIfRequested } from "../../../core/migration/session/crash-point";
+import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
 import { commitScript, freezeScript, pinScript } from "../../../core/zookeeper/server/fence/fence";
 import { formatFibTrie } from "../sockets";
 import { collectBytes } from "../zookeeper/protocol/recorded";
 import { findMachineByAddress, routeToClientPort } from "./clients";
-import { getLeader, isServer, QUORUM_PORT, type Cluster, type Machine, type ServerMachine } from "./cluster";
+import {
+  areConnected,
+  getLeader,
+  isServer,
+  isStandalone,
+  LAYOUTS,
+  type Cluster,
+  type Machine,
+  type ServerMachine,
+} from "./cluster";
 import { getProgramModel, getUserCommandModel, type CommandModel } from "./commands";
 import { settleCluster } from "./invariants";
-import { NotModelled } from "./not-modelled";
 import { acceptClient, acceptLearner, createFakeSocket } from "./protocols";
 import { acceptClickHouseClient, CLICKHOUSE_HTTP_PORT, isReplica } from "./replicas";
 import { getScriptModel, type HeldModel, type ScriptContext } from "./script-models";
@@ -30,6 +39,7 @@ import "./scripts/data";
 import "./scripts/fence";
 import "./scripts/firewall";
 import "./scripts/host";
+import "./scripts/install";
 import "./scripts/pegasus";
 import "./scripts/processes";
 import "./scripts/server";
@@ -41,14 +51,22 @@ const DIAL_TIMEOUT_MS = 10_000;
 /** A cutover writes nothing to the journal between these scripts, so each of them is a crash point too. */
 const CUTOVER_SCRIPTS: readonly unknown[] = [freezeScript, pinScript, commitScript];
 
-/**
- * The `address:port` pairs that a preflight connectivity check has temporarily opened. The value is the address that
- * the port is forwarded to, or undefined if the host itself listens.
- */
-export type TrialPorts = Map<string, string | undefined>;
+/** What the connections of one operator's process have in common. */
+export interface SharedHostState {
+  /**
+   * The `address:port` pairs that a preflight connectivity check has temporarily opened. The value is the address that
+   * the port is forwarded to, or undefined if the host itself listens.
+   */
+  readonly trialPorts: Map<string, string | undefined>;
+  /** Once the process is killed, no call reaches a host or returns. */
+  isKilled?: boolean;
+  /** The host that still receives the journal entry which the process was writing when it was killed. */
+  lastReached?: Machine;
+  /** The latest lines that were written to a journal. */
+  lastAppended?: string;
+}
 
 export class ModelHost implements Host {
-  readonly name: string;
   readonly address: string;
   /** Aborted when the SSH connection is lost, which closes all channels. */
   private connection = new AbortController();
@@ -57,9 +75,9 @@ export class ModelHost implements Host {
   constructor(
     private readonly cluster: Cluster,
     private readonly machine: Machine,
-    private readonly trialPorts: TrialPorts,
+    private readonly shared: SharedHostState,
+    readonly name: string,
   ) {
-    this.name = machine.name;
     this.address = machine.address;
   }
 
@@ -69,7 +87,7 @@ export class ModelHost implements Host {
       if (this.connection.signal.aborted) this.connection = new AbortController();
       return;
     }
-    this.connection.abort(this.createUnreachableError());
+    if (!this.connection.signal.aborted) this.connection.abort(this.createUnreachableError());
     for (const socket of this.sockets) socket.destroy();
   }
 
@@ -99,14 +117,14 @@ export class ModelHost implements Host {
   async spawn<Params>(script: Script<Params, unknown>, params: Params): Promise<HeldProcess> {
     await this.simulateRoundTrip();
     const { firstLine, ports = [], leadsTo } = getScriptModel(script)(this.context, params) as HeldModel;
-    for (const port of ports) this.trialPorts.set(`${this.address}:${port}`, leadsTo);
-    const release = async () => ports.forEach((port) => this.trialPorts.delete(`${this.address}:${port}`));
+    for (const port of ports) this.shared.trialPorts.set(`${this.address}:${port}`, leadsTo);
+    const release = async () =>
+      ports.forEach((port) => this.shared.trialPorts.delete(`${this.address}:${port}`));
     return { firstLine, lost: this.connection.signal, release };
   }
 
   async readFile(path: string): Promise<Buffer | undefined> {
     await this.simulateRoundTrip();
-    if (path.endsWith("/journal.jsonl")) return Buffer.from(this.machine.journal);
     if (path.endsWith("/fib_trie")) return formatFibTrie(this.address);
     return this.machine.disk.read(stripProcessRoot(path));
   }
@@ -123,6 +141,7 @@ export class ModelHost implements Host {
 
   async writeFile(path: string, content: string | Buffer): Promise<WrittenFile> {
     await this.simulateRoundTrip();
+    this.requireFreeSpace(path);
     const { disk } = this.machine;
     if (!disk.exists(path.slice(0, path.lastIndexOf("/"))))
       throw new CommandFailed(this.name, `write ${path}`, { code: 1, output: "No such file or directory" });
@@ -137,9 +156,10 @@ export class ModelHost implements Host {
   }
 
   async append(path: string, content: string): Promise<void> {
-    if (!path.endsWith("/journal.jsonl")) throw new NotModelled(`appending to ${path}.`, "model-host.ts");
-    await this.simulateRoundTrip();
-    this.machine.journal += content;
+    if (this.shared.lastReached !== this.machine || this.machine.outage) await this.simulateRoundTrip();
+    this.requireFreeSpace(path);
+    this.machine.disk.append(path, content);
+    this.shared.lastAppended = content;
   }
 
   async dial(port: number, address = this.address): Promise<Duplex> {
@@ -167,16 +187,29 @@ export class ModelHost implements Host {
   }
 
   private connectToFakePort(port: number, address: string): Duplex | "refused" | "unanswered" {
-    const { cluster, machine, trialPorts } = this;
+    const { cluster, machine } = this;
+    const { trialPorts } = this.shared;
     if (isReplica(machine) && port === CLICKHOUSE_HTTP_PORT) return acceptClickHouseClient(cluster, machine);
     const peer = findMachineByAddress(cluster, machine, address);
-    if (peer && isServer(peer) && port === QUORUM_PORT && getLeader(cluster, peer.side) === peer)
+    if (peer && !areConnected(machine, peer)) return "unanswered";
+    if (
+      peer &&
+      isServer(peer) &&
+      port === peer.launch?.quorumPort &&
+      getLeader(cluster, peer.side) === peer &&
+      !isStandalone(peer)
+    )
       return acceptLearner(cluster, peer);
     const trialPort = `${peer?.address}:${port}`;
     if (trialPorts.has(trialPort)) {
       const listener = findMachineByAddress(cluster, machine, trialPorts.get(trialPort) ?? address)!;
       if (listener.outage === "powered off") return "unanswered";
-      return isServer(listener) && listener.portRule ? "refused" : createFakeSocket(() => undefined);
+      const isClientPort =
+        isServer(listener) &&
+        (trialPorts.get(trialPort) !== undefined || port === LAYOUTS[listener.side].clientPort);
+      return isClientPort && listener.portRule && address !== RESERVED_ADDRESS
+        ? "refused"
+        : createFakeSocket(() => undefined);
     }
     const route = routeToClientPort(cluster, machine, address, port);
     return "server" in route ? acceptClient(cluster, route.server) : route.failure;
@@ -195,7 +228,13 @@ export class ModelHost implements Host {
     }
   }
 
+  private requireFreeSpace(path: string): void {
+    if (this.machine.isDiskFull)
+      throw new CommandFailed(this.name, `write ${path}`, { code: 1, output: "No space left on device" });
+  }
+
   private async simulateRoundTrip(): Promise<void> {
+    if (this.shared.isKilled) await new Promise(() => undefined);
     if (this.machine.outage) throw this.createUnreachableError();
   }
 

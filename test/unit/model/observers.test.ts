@@ -6,7 +6,7 @@ import { prepareCluster, SCENARIOS } from "./scenarios";
 import { reconstructRuns, type Entry } from "../../../core/engine/journal";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { restartFollower, selectFollower } from "../../../core/zookeeper/steps/rehearsal/restart-follower";
-import { copyCluster, getMembers, isServing, OBSERVER_HOSTS, type Cluster } from "./cluster";
+import { copyCluster, getMembers, isServing, OBSERVER_HOSTS, readJournal, type Cluster } from "./cluster";
 import { createPowerOffFault, endAllFaults } from "./faults";
 import { listViolationsAfterSuccess } from "./invariants";
 import { runPulumiUp } from "./operator";
@@ -16,7 +16,7 @@ const ROLLBACK = SCENARIOS.find(({ hasObservers, to }) => hasObservers && to ===
 const OBSERVERS = Object.keys(OBSERVER_HOSTS);
 
 function readFirstRun(cluster: Cluster) {
-  const lines = getMembers(cluster, "target")[0]!.journal.split("\n").filter(Boolean);
+  const lines = readJournal(getMembers(cluster, "target")[0]!).split("\n").filter(Boolean);
   return reconstructRuns(lines.map((line) => JSON.parse(line) as Entry))[0];
 }
 

@@ -1,9 +1,9 @@
 /**
- * Runs the real `pulumi up` and `status` on a {@link Cluster}, in virtual time. This file mocks SSH and the clock, so
+ * Runs the real `pulumi up` and `status` on a {@link Cluster}, in virtual time. This file installs the mocks, so
  * it must be imported before any module in core/.
  */
+import "./mocks";
 import { MigrationError } from "../../../core/engine/errors";
-import type * as InOrder from "../../../core/engine/serial-queue";
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { moveData, repointOrRollBack } from "../../../core/migration/operations/move";
@@ -11,14 +11,11 @@ import { isMigrationUpToDate } from "../../../core/migration/operations/preview"
 import { observeStatus, type MigrationStatus } from "../../../core/migration/operations/status";
 import { parseMigration } from "../inputs";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
-import { CONSUMER_CONFIG } from "./clients";
-import { getMachines, OBSERVER_HOSTS, type Cluster } from "./cluster";
-import { ModelHost, type TrialPorts } from "./model-host";
-import { NotModelled } from "./not-modelled";
+import { CONSUMER } from "./clients";
+import { OBSERVER_HOSTS, type Cluster } from "./cluster";
+import { runInVirtualTime, useClock } from "./operator-process";
 import { buildReplicaConsumer, type ReplicaProgram } from "./replicas";
 import { runStandby } from "../../../core/migration/operations/standby";
-import { TIME_LIMIT_MS } from "./sample";
-import { expireAllLeases } from "./scripts/fence";
 import type { ReviewedChoices } from "../../../core/migration/state/route";
 
 export interface Setup {
@@ -48,51 +45,7 @@ export interface Command extends Setup {
   readonly log?: (line: string) => void;
 }
 
-/** A command that has not ended after this much virtual time is stuck. */
-const COMMAND_TIMEOUT_MS = 3_600_000;
-
-let hosts: ReadonlyMap<string, ModelHost>;
-let atCrashPoint: Command["atCrashPoint"];
-let lastProgressAt = 0;
-
-jest.mock("../../../core/host/ssh", () => ({ openHost: async (name: string) => hosts.get(name) }));
-jest.mock("../../../core/migration/session/crash-point", () => ({
-  crashHereIfRequested() {
-    lastProgressAt = performance.now();
-    atCrashPoint?.();
-    for (const host of hosts.values()) host.updateConnectionForOutage();
-  },
-}));
-// Give each command its own serial queue, as a separate process would have, so that a stuck command cannot block the
-// next command.
-jest.mock("../../../core/engine/serial-queue", () => {
-  const { createSerialQueue } = jest.requireActual<typeof InOrder>("../../../core/engine/serial-queue");
-  return {
-    createSerialQueue() {
-      const queues = new WeakMap<object, ReturnType<typeof createSerialQueue>>();
-      return (work: () => Promise<unknown>) => {
-        if (!queues.has(hosts)) queues.set(hosts, createSerialQueue());
-        return queues.get(hosts)!(work);
-      };
-    },
-  };
-});
-// Lengthen sleeps while the command makes no progress, so that a timeout is reached in few polls. This is valid because
-// a real sleep may also last longer than requested.
-jest.mock("node:timers/promises", () => ({
-  ...jest.requireActual<object>("node:timers/promises"),
-  setTimeout: (ms: number, value: unknown, { signal }: { signal?: AbortSignal } = {}) =>
-    new Promise((resolve, reject) => {
-      const timer = setTimeout(resolve, Math.max(ms, (performance.now() - lastProgressAt) / 2), value);
-      signal?.addEventListener("abort", () => {
-        clearTimeout(timer);
-        reject(signal.reason);
-      });
-    }),
-}));
-
-jest.setTimeout(TIME_LIMIT_MS);
-jest.useFakeTimers({ doNotFake: ["nextTick", "setImmediate", "queueMicrotask", "hrtime"] });
+useClock(jest);
 
 /**
  * Moves the data and repoints the consumer, as the resources of one `pulumi up` do.
@@ -148,48 +101,6 @@ export async function hasPulumiChanges(cluster: Cluster, command: Command): Prom
     isMigrationUpToDate(migration, { log: () => undefined }),
   ));
 }
-
-export async function runInVirtualTime<Result>(
-  cluster: Cluster,
-  onCrashPoint: Command["atCrashPoint"],
-  work: () => Promise<Result>,
-): Promise<Result> {
-  const trialPorts: TrialPorts = new Map();
-  expireAllLeases(cluster);
-  hosts = new Map(
-    getMachines(cluster).map((machine) => [machine.name, new ModelHost(cluster, machine, trialPorts)]),
-  );
-  atCrashPoint = onCrashPoint;
-  // The virtual clock starts again for each command. By then, a restarted replica has caught up.
-  for (const replica of cluster.replicas) replica.readyAt = 0;
-  const deadline = (lastProgressAt = performance.now()) + COMMAND_TIMEOUT_MS;
-  let hasEnded = false;
-  const result = work().finally(() => (hasEnded = true));
-  result.catch(() => undefined);
-  for (;;) {
-    // The fakes use only promises and ticks, so after one turn of the event loop everything waits for a timer.
-    await new Promise((resolve) => setImmediate(resolve));
-    const [unknown] = NotModelled.unreported.splice(0);
-    if (unknown) throw unknown;
-    if (hasEnded) break;
-    if (jest.getTimerCount() === 0 || performance.now() > deadline) throw new Error("the command never ends");
-    jest.advanceTimersToNextTimer();
-  }
-  jest.clearAllTimers();
-  expireAllLeases(cluster);
-  return result;
-}
-
-const CONSUMER = {
-  kind: "generic",
-  name: "app",
-  hosts: { app1: { connection: { host: "10.0.0.31" } } },
-  files: [{ path: CONSUMER_CONFIG, key: "zookeeper.connect" }],
-  restart: "app restart",
-  stop: "app stop",
-  health: "app health",
-  writers: { pause: [{ run: "app pause", on: "app1" }], resume: [{ run: "app resume", on: "app1" }] },
-};
 
 const argumentsBySetup = new Map<string, MigrationArgs>();
 

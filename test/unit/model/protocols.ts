@@ -7,7 +7,7 @@ import { OpCode } from "../../../core/zookeeper/protocol/client/records";
 import { encodePacket, PacketType, toUnframedBytes } from "../../../core/zookeeper/protocol/quorum-packet";
 import { CLIENT_TIMEOUT_MS, closeSession, openSession } from "./clients";
 import type { Cluster, ServerMachine } from "./cluster";
-import { getMembers, isServing, isVoter, LAYOUTS } from "./cluster";
+import { getMembers, isServing, isStandalone, isVoter, LAYOUTS } from "./cluster";
 import { countNodes, COUNTER_PATH, encodeInt, encodeSetCounterTxn, encodeTree } from "./data-files";
 import type { Request, Tree } from "./data-files";
 import { NotModelled } from "./not-modelled";
@@ -23,7 +23,7 @@ export function acceptClient(cluster: Cluster, server: ServerMachine): Duplex {
   const framer = new Framer(1 << 20);
   let session: bigint | undefined;
   const socket = createFakeSocket((chunk) => {
-    if (server.process?.isFrozen) return;
+    if (server.process?.isFrozen || server.process?.isHung) return;
     if (chunk.length === 4 || !isServing(server)) {
       if (chunk.length === 4) socket.push(answerWord(cluster, server, String(chunk)));
       socket.push(null);
@@ -119,7 +119,8 @@ function answerWord(cluster: Cluster, server: ServerMachine, word: string): stri
   const { process, side, name } = server;
   if (!process || !isServing(server)) return NOT_SERVING;
   const learnerMode = isVoter(server) ? "follower" : "observer";
-  const mode = cluster.leaders[side] === name ? "leader" : learnerMode;
+  const leaderMode = isStandalone(server) ? "standalone" : "leader";
+  const mode = cluster.leaders[side] === name ? leaderMode : learnerMode;
   const { connection, session } = cluster.consumer.process ?? {};
   const clients = connection?.server === name ? [connection] : [];
   switch (word) {

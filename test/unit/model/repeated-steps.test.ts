@@ -6,7 +6,7 @@ import { prepareCluster, SCENARIOS, runUpWithClients } from "./scenarios";
 import { getOppositeSide } from "../../../core/engine/advice";
 import { handlers } from "../../../core/migration/session/handlers";
 import { cutover } from "../../../core/zookeeper/steps/cutover/cutover";
-import { copyCluster, type Cluster } from "./cluster";
+import { copyCluster, readJournal, type Cluster } from "./cluster";
 import { listViolationsAfterFinish } from "./invariants";
 
 const ORIGINALS = Object.values(handlers).map((handler) => ({ handler, original: { ...handler } }));
@@ -52,7 +52,7 @@ describe.each(SCENARIOS)("$title", (scenario) => {
     const cluster = copyCluster(before);
     let killed: Cluster | undefined;
     const atCrashPoint = () => {
-      const sinceStart = cluster.servers[0]!.journal.slice(before.servers[0]!.journal.length);
+      const sinceStart = readJournal(cluster.servers[0]!).slice(readJournal(before.servers[0]!).length);
       if (!sinceStart.includes('"event":"done","step":"tail"')) killed = copyCluster(cluster);
     };
     await runUpWithClients(cluster, scenario, { active: scenario.to, atCrashPoint });

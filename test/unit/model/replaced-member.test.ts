@@ -3,10 +3,9 @@ import { runPulumiUp, type Command } from "./operator";
 import { prepareCluster, SCENARIOS } from "./scenarios";
 import { formatEnsembleConnectString } from "../../../core/zookeeper/config/args";
 import { writeAsConsumer } from "./clients";
-import { getClientAddresses, getMembers, LAYOUTS, type Cluster } from "./cluster";
+import { getClientAddresses, getMembers, LAYOUTS, SERVER_CONFIG, type Cluster } from "./cluster";
 import { Disk } from "./disk";
 import { listViolationsAfterSuccess, settleCluster } from "./invariants";
-import { SERVER_CONFIG } from "./scripts/processes";
 import { startServer } from "./zookeeper";
 
 const SCENARIO = SCENARIOS.find(
@@ -18,7 +17,7 @@ const [OLD_ADDRESS, NEW_ADDRESS] = ["10.0.0.23", "10.0.0.24"];
 function replaceMember(cluster: Cluster, name: string): Cluster {
   const dead = cluster.servers.find(({ address }) => address === OLD_ADDRESS)!;
   const config = String(dead.disk.read(SERVER_CONFIG)).replace(OLD_ADDRESS, NEW_ADDRESS);
-  const heir = { name, address: NEW_ADDRESS, side: dead.side, disk: new Disk(), journal: "" };
+  const heir = { name, address: NEW_ADDRESS, side: dead.side, disk: new Disk() };
   heir.disk.write(`${LAYOUTS.target.dataDir}/myid`, "3");
   heir.disk.makeDirectory(`${LAYOUTS.target.dataLogDir}/version-2`);
   const replaced = {

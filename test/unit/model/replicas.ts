@@ -69,7 +69,6 @@ export function addReplicas(cluster: Cluster, program: ReplicaProgram): void {
       ...{
         ...host,
         disk,
-        journal: "",
         program,
         areWritersPaused: false,
         neverResumes: isClickHouse(program),

@@ -4,20 +4,10 @@ import { getOppositeSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { CONSUMER_CONFIG, startConsumer, writeAsUndeclaredClient, writeAsConsumer } from "./clients";
 import type { Cluster } from "./cluster";
-import {
-  createEmptyCluster,
-  getClientAddresses,
-  getMembers,
-  isDisabled,
-  LAYOUTS,
-  QUORUM_PORT,
-  SIDES,
-} from "./cluster";
-import { EMPTY_TREE } from "./data-files";
+import { createEmptyCluster, getClientAddresses, isDisabled, SIDES } from "./cluster";
 import { countWrites, settleCluster } from "./invariants";
 import { addReplicas } from "./replicas";
-import { SERVER_CONFIG } from "./scripts/processes";
-import { startServer, writeSnapshot } from "./zookeeper";
+import { startExistingEnsemble, startServer } from "./zookeeper";
 
 export interface Scenario extends Setup {
   readonly title: string;
@@ -117,26 +107,7 @@ function simulateClientsAndSupervisors(cluster: Cluster, { surroundings, to }: S
 /** Creates a cluster in which the source serves the data, and the target is installed and running but empty. */
 function createCluster({ hasConsumer, hasObservers, replicas }: Setup): Cluster {
   const cluster = createEmptyCluster({ hasObservers });
-  for (const server of cluster.servers) {
-    const { disk, side, name } = server;
-    const { dataDir, dataLogDir, clientPort } = LAYOUTS[side];
-    const members = getMembers(cluster, side).map(
-      ({ address, isObserver }, index) =>
-        `server.${index + 1}=${address}:${QUORUM_PORT}:3888${isObserver ? ":observer" : ""}`,
-    );
-    const settings = [
-      `dataDir=${dataDir}`,
-      `dataLogDir=${dataLogDir}`,
-      `clientPort=${clientPort}`,
-      ...members,
-    ];
-    disk.write(SERVER_CONFIG, settings.join("\n"));
-    disk.write(`${dataDir}/myid`, name.slice(-1));
-    disk.makeDirectory(`${dataLogDir}/version-2`);
-    if (side === "source")
-      writeSnapshot(disk, dataDir, { ...EMPTY_TREE, counter: { version: 0, mzxid: 0n } });
-    startServer(server);
-  }
+  for (const side of SIDES) startExistingEnsemble(cluster, side);
   settleCluster(cluster);
   cluster.consumer.disk.write(
     CONSUMER_CONFIG,

@@ -2,7 +2,6 @@
 import { isForwardedMove, prepareCluster, SCENARIOS, runUpWithClients } from "./scenarios";
 import { runPulumiUp, runStandbyUntilReady, runStatus, type Command } from "./operator";
 import { getOppositeSide } from "../../../core/engine/advice";
-import type * as Preview from "../../../core/migration/operations/preview";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { writeAsUndeclaredClient } from "./clients";
 import {
@@ -17,12 +16,6 @@ import {
 import { createPowerOffFault, endAllFaults } from "./faults";
 import { listViolationsAfterFinish, settleCluster } from "./invariants";
 import { sampleCases } from "./sample";
-
-// The model has no scripts for the preview, which a standby runs before it prepares a migration.
-jest.mock("../../../core/migration/operations/preview", () => ({
-  ...jest.requireActual<typeof Preview>("../../../core/migration/operations/preview"),
-  previewMigration: async () => ({ plan: {}, summary: [] }),
-}));
 
 const LIVE_SCENARIOS = SCENARIOS.filter(({ strategy }) => strategy === "live");
 const MIGRATION = LIVE_SCENARIOS.find(({ to, hasConsumer }) => to === "target" && !hasConsumer)!;

@@ -3,7 +3,7 @@ import { hasPulumiChanges, runPulumiUp, runStandbyUntilReady, runStatus, type Co
 import { prepareCluster, SCENARIOS, runUpWithClients } from "./scenarios";
 import { getOppositeSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
-import { copyCluster, getMembers, isPinned, LAYOUTS, type Cluster } from "./cluster";
+import { copyCluster, getMembers, isPinned, LAYOUTS, readJournal, type Cluster } from "./cluster";
 import {
   createSshOutageFault,
   endAllFaults,
@@ -19,10 +19,11 @@ async function runWithFault(title: string, stepId: string, fault: Fault) {
   const scenario = SCENARIOS.find((candidate) => candidate.title === title)!;
   const before = await prepareCluster(scenario);
   const cluster = copyCluster(before);
-  const earlier = before.servers[0]!.journal.length;
+  const earlier = readJournal(before.servers[0]!).length;
   let hasBegun = false;
   const atCrashPoint = () => {
-    if (hasBegun || !cluster.servers[0]!.journal.includes(`"intent","step":"${stepId}"`, earlier)) return;
+    if (hasBegun || !readJournal(cluster.servers[0]!).includes(`"intent","step":"${stepId}"`, earlier))
+      return;
     hasBegun = true;
     fault.begin(cluster, getOppositeSide(scenario.to));
   };
@@ -74,7 +75,7 @@ describe("hosts of the target are cut off when their client ports are to be open
       "commit",
       createSshOutageFault("zk-new1"),
     );
-    expect(run.cluster.servers[0]!.journal).toContain('"done","step":"detach sessions"');
+    expect(readJournal(run.cluster.servers[0]!)).toContain('"done","step":"detach sessions"');
     await run.healAndFinish("target");
   });
 
@@ -169,10 +170,11 @@ describe("if the whole target dies before the commit, the source continues with 
     shouldKill: (cluster: Cluster, journal: string) => boolean,
   ) {
     const { cluster, back } = await prepareRollback(title);
-    const earlier = cluster.servers[0]!.journal.length;
+    const earlier = readJournal(cluster.servers[0]!).length;
     let killed: Cluster | undefined;
     const atCrashPoint = () => {
-      if (shouldKill(cluster, cluster.servers[0]!.journal.slice(earlier))) killed ??= copyCluster(cluster);
+      if (shouldKill(cluster, readJournal(cluster.servers[0]!).slice(earlier)))
+        killed ??= copyCluster(cluster);
     };
     await runPulumiUp(cluster, { ...back, atCrashPoint });
     TARGET_DEATH.begin(killed!, "target");
@@ -217,10 +219,10 @@ describe("if the whole target dies before the commit, the source continues with 
 
 test("an uncommitted proposal of a leader that missed the pin does not refuse the next move", async () => {
   const { cluster, back } = await prepareRollback("rollback (live)");
-  const earlier = cluster.servers[0]!.journal.length;
+  const earlier = readJournal(cluster.servers[0]!).length;
   let hasDied = false;
   const atCrashPoint = () => {
-    if (hasDied || !cluster.servers[0]!.journal.includes('"intent","step":"tail"', earlier)) return;
+    if (hasDied || !readJournal(cluster.servers[0]!).includes('"intent","step":"tail"', earlier)) return;
     hasDied = true;
     LEADER_DIES_WITH_PROPOSAL.begin(cluster, "target");
   };
@@ -236,7 +238,7 @@ test("a migration that starts over does not take its own firewall rule for one t
     createPowerOffFault("zk-old1", "zk-new1", "zk-new2"),
   );
   await run.healAndFinish("target");
-  expect(run.cluster.servers[0]!.journal).toContain('"event":"restarted"');
+  expect(readJournal(run.cluster.servers[0]!)).toContain('"event":"restarted"');
 });
 
 describe("a server of the source was left replicating by a rollback that failed", () => {

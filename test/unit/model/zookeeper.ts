@@ -3,17 +3,21 @@
  * killed. Elections and syncing take no time.
  */
 import type { ActiveSide } from "../../../core/engine/operation";
+import { parseMembers, type Member } from "../../../core/zookeeper/config/members";
 import { parseFileName } from "../../../core/zookeeper/protocol/files/file-name";
 import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
 import type { Cluster, ServerMachine, ServerProcess } from "./cluster";
 import {
+  areConnected,
   getLeader,
   getMembers,
   isDisabled,
-  isQuorum,
   isServing,
+  isStandalone,
   isVoter,
   LAYOUTS,
+  QUORUM_PORT,
+  SERVER_CONFIG,
   SERVER_LOG,
   SIDES,
 } from "./cluster";
@@ -30,7 +34,10 @@ import {
   computeNodeCountAndDigest,
 } from "./data-files";
 import type { Disk } from "./disk";
-import { canJoin, canSplit, findElectorate, isMajorityFor } from "./member-lists";
+import { canJoin, findElectorate, isMajorityFor } from "./member-lists";
+
+/** A fake server exits at once if its zoo.cfg has this key. */
+export const FATAL_SETTING = "fatalSetting";
 
 interface DataDirectories {
   readonly dataDir: string;
@@ -55,11 +62,54 @@ export function writeSnapshot(disk: Disk, dataDir: string, tree: Tree): void {
   disk.write(`${dataDir}/version-2/snapshot.${tree.zxid.toString(16)}`, encodeSnapshot(tree));
 }
 
-/** Does nothing if the server is already running or would exit at once. Call {@link electLeaders} afterwards. */
+/** Configures and starts an ensemble without the product. Only a source has the data. */
+export function startExistingEnsemble(cluster: Cluster, side: ActiveSide): void {
+  for (const server of getMembers(cluster, side)) {
+    const { disk, name } = server;
+    const { dataDir, dataLogDir, clientPort } = LAYOUTS[side];
+    const members = getMembers(cluster, side).map(
+      ({ address, isObserver }, index) =>
+        `server.${index + 1}=${address}:${QUORUM_PORT}:3888${isObserver ? ":observer" : ""}`,
+    );
+    const settings = [
+      `dataDir=${dataDir}`,
+      `dataLogDir=${dataLogDir}`,
+      `clientPort=${clientPort}`,
+      ...members,
+    ];
+    disk.write(SERVER_CONFIG, settings.join("\n"));
+    disk.write(`${dataDir}/myid`, name.slice(-1));
+    disk.makeDirectory(`${dataLogDir}/version-2`);
+    if (side === "source")
+      writeSnapshot(disk, dataDir, { ...EMPTY_TREE, counter: { version: 0, mzxid: 0n } });
+    startServer(server);
+  }
+}
+
+/** Starts the server as a boot would, with the release that was configured last. See {@link startWithConfig}. */
 export function startServer(server: ServerMachine): void {
-  if (server.process || server.outage === "powered off" || isDisabled(server)) return;
-  const { disk, side } = server;
-  server.process = loadData(disk, LAYOUTS[side]);
+  startWithConfig(server, server.disk.listByAge(/-bin\/conf\/zoo\.cfg$/)[0] ?? SERVER_CONFIG);
+}
+
+/** Does nothing if the server is already running or would exit at once. Call {@link electLeaders} afterwards. */
+export function startWithConfig(server: ServerMachine, config: string): void {
+  const { disk, side, process, outage, isBroken, isDiskFull } = server;
+  if (process || outage === "powered off" || isBroken || isDiskFull || isDisabled(server)) return;
+  if (String(disk.read(config)).includes(FATAL_SETTING))
+    return disk.write(SERVER_LOG, "Invalid config, exiting abnormally\n");
+  const id = Number(String(disk.read(`${LAYOUTS[side].dataDir}/myid`)));
+  const members = readMembers(disk, config);
+  const self = members.find((member) => Number(member.id) === id);
+  if (!self) return;
+  server.launch = {
+    id,
+    config,
+    version: parseRelease(config)?.version ?? LAYOUTS[side].version,
+    voterIds: members.filter(({ isObserver }) => !isObserver).map((member) => Number(member.id)),
+    quorumPort: self.quorumPort,
+  };
+  server.process = { ...loadData(disk, LAYOUTS[side]), identity: Symbol() };
+  disk.makeDirectory(`${LAYOUTS[side].dataLogDir}/version-2`);
   const { tree } = server.process;
   if (listDataFiles(disk, LAYOUTS[side].dataDir, "snapshot").length === 0)
     writeSnapshot(disk, LAYOUTS[side].dataDir, tree);
@@ -68,47 +118,56 @@ export function startServer(server: ServerMachine): void {
   disk.write(SERVER_LOG, `${String(disk.read(SERVER_LOG) ?? "")}Snapshot loaded in 1 ms, ${loaded}\n`);
 }
 
+/** @returns undefined unless `text` contains the path of a release that the product has installed */
+export function parseRelease(text: string): { version: string; config: string } | undefined {
+  const [home, version] = /\S*\/apache-zookeeper-([\d.]+)-bin/.exec(text) ?? [];
+  return version === undefined ? undefined : { version, config: `${home}/conf/zoo.cfg` };
+}
+
+export function readMembers(disk: Disk, config: string): Member[] {
+  const lines = String(disk.read(config) ?? "").split("\n");
+  return parseMembers(new Map(lines.map((line) => line.split("=") as [string, string])));
+}
+
 /** Elects a leader where a quorum runs without one, and syncs the servers that have joined. */
 export function electLeaders(cluster: Cluster): void {
-  for (const side of SIDES) {
-    const running = getMembers(cluster, side).filter(({ process }) => process);
-    if (running.some(({ launch }) => launch)) {
-      if (!cluster.isElectionHeld) electByMemberLists(cluster, side, running);
-      continue;
-    }
-    let leader = getLeader(cluster, side);
-    // A freeze is shorter than syncLimit, so frozen servers cause no election. They do not vote in one either.
-    const active = running.filter(({ process }) => !process?.isFrozen);
-    if (!isQuorum(running) || leader?.process?.epoch === undefined) {
-      for (const server of running) server.process = { ...server.process!, epoch: undefined };
-      leader = isQuorum(active) ? electLeader(active.filter(isVoter)) : undefined;
-      cluster.leaders[side] = leader?.name;
-    }
-    const leading = leader && isServing(leader) ? leader.process! : undefined;
-    for (const server of leading ? active : [])
-      if (!isServing(server) || server.process!.tree.zxid < leading!.tree.zxid)
-        syncWithLeader(server, leading!);
-  }
+  for (const side of cluster.isElectionHeld ? [] : SIDES) settleEnsemble(cluster, side);
   for (const notify of cluster.watchers) notify();
 }
 
-function electByMemberLists(cluster: Cluster, side: ActiveSide, running: readonly ServerMachine[]): void {
+export function leaveQuorum(server: ServerMachine): void {
+  if (isInQuorum(server)) server.process = { ...server.process!, epoch: undefined };
+}
+
+function isInQuorum({ process }: ServerMachine): boolean {
+  return process?.epoch !== undefined;
+}
+
+function settleEnsemble(cluster: Cluster, side: ActiveSide): void {
+  const running = getMembers(cluster, side).filter(({ process }) => process);
+  // A freeze is shorter than syncLimit, so frozen servers cause no election. They do not vote in one either.
+  const active = running.filter(({ process }) => !process!.isFrozen && !process!.isHung);
   let leader = getLeader(cluster, side);
-  if (!leader || !isServing(leader) || !isMajorityFor(leader, running.filter(isServing))) {
-    for (const server of running) server.process = { ...server.process!, epoch: undefined };
-    const ranked = running.toSorted(
-      (a, b) => Number(getVoteRank(b) - getVoteRank(a)) || b.launch!.id - a.launch!.id,
-    );
-    const [winner, ...followers] = findElectorate(ranked);
-    leader = winner && electLeader([winner]);
-    cluster.leaders[side] = leader?.name;
-    for (const server of followers) syncWithLeader(server, leader!.process!);
-  }
   for (const server of running)
-    if (leader && !isServing(server) && canJoin(server, leader, running.filter(isServing)))
-      syncWithLeader(server, leader.process!);
-  if (!leader) cluster.violations.add("the quorum was lost");
-  if (canSplit(running)) cluster.violations.add("a partition could give two leaders");
+    if (server.process!.isHung || (leader && !areConnected(server, leader))) leaveQuorum(server);
+  if (!leader || !isInQuorum(leader) || !isMajorityFor(leader, running.filter(isInQuorum))) {
+    running.forEach(leaveQuorum);
+    leader =
+      holdElection(active.filter(({ isPartitioned }) => !isPartitioned)) ??
+      holdElection(active.filter(({ isPartitioned }) => isPartitioned));
+    cluster.leaders[side] = leader?.name;
+  }
+  if (!leader || !isServing(leader)) return;
+  const leading = leader.process!;
+  for (const server of active) {
+    // A server refuses a leader whose epoch is older than its own (`Learner.registerWithLeader`).
+    const needsSync = isInQuorum(server)
+      ? server.process!.tree.zxid < leading.tree.zxid
+      : areConnected(server, leader) &&
+        canJoin(server, leader, running.filter(isInQuorum)) &&
+        readEpoch(server) <= leading.epoch!;
+    if (needsSync) syncWithLeader(server, leading);
+  }
 }
 
 /**
@@ -124,7 +183,14 @@ export function commitTxn(
 ): Txn | undefined {
   const leader = getLeader(cluster, side);
   const members = getMembers(cluster, side).filter(isServing);
-  if (!leader || !isServing(leader) || !isQuorum(members.filter(({ isDiskStalled }) => !isDiskStalled)))
+  if (
+    !leader ||
+    !isServing(leader) ||
+    !isMajorityFor(
+      leader,
+      members.filter(({ isDiskStalled }) => !isDiskStalled),
+    )
+  )
     return undefined;
   const txn = createTxn(request, getReportedZxid(leader.process!) + 1n);
   for (const member of members) applyAndLogTxn(member, txn, isAcknowledged);
@@ -170,9 +236,15 @@ function applyAndLogTxn(server: ServerMachine, txn: Txn, isAcknowledged: boolean
  * Elects the server with the highest epoch, then the highest zxid, then the highest id
  * (`FastLeaderElection.totalOrderPredicate`).
  */
-function electLeader(running: readonly ServerMachine[]): ServerMachine {
-  const leader = running.reduce((best, server) => (getVoteRank(server) >= getVoteRank(best) ? server : best));
-  beginEpoch(leader, readEpoch(leader) + 1n);
+function holdElection(servers: readonly ServerMachine[]): ServerMachine | undefined {
+  const ranked = servers
+    .filter(isVoter)
+    .sort((a, b) => Number(getVoteRank(b) - getVoteRank(a)) || b.launch!.id - a.launch!.id);
+  const [leader, ...followers] = findElectorate(ranked);
+  if (!leader) return undefined;
+  if (isStandalone(leader)) leader.process = { ...leader.process!, epoch: leader.process!.tree.zxid >> 32n };
+  else beginEpoch(leader, readEpoch(leader) + 1n);
+  for (const server of followers) syncWithLeader(server, leader.process!);
   return leader;
 }
 
@@ -191,7 +263,13 @@ function syncWithLeader(server: ServerMachine, leader: ServerProcess): void {
   } else {
     const { tree } = leader;
     writeSnapshot(server.disk, LAYOUTS[server.side].dataDir, tree);
-    server.process = { tree, history: [], historyBase: tree.zxid, unlogged: [] };
+    server.process = {
+      identity: server.process!.identity,
+      tree,
+      history: [],
+      historyBase: tree.zxid,
+      unlogged: [],
+    };
   }
   beginEpoch(server, leader.epoch!);
 }

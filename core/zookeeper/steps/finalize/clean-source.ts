@@ -46,4 +46,7 @@ export const listSourceDataScript = defineScript<DataDirectories>(
   __dirname,
   "scripts/list-source-data.sh",
 ).returning((output) => [...new Set(output.all("data"))].sort());
-const removeSourceDataScript = defineScript<DataDirectories>(__dirname, "scripts/remove-source-data.sh");
+export const removeSourceDataScript = defineScript<DataDirectories>(
+  __dirname,
+  "scripts/remove-source-data.sh",
+);

@@ -20,14 +20,17 @@ const findMatchingScript = defineScript<{ args: readonly string[] }>(
   "scripts/find-matching.sh",
 ).returning(({ stdout }) => stdout.split("\0").filter((path) => path !== ""));
 
-const findRemainingScript = defineScript<{ args: readonly string[] }>(
+export const findRemainingScript = defineScript<{ args: readonly string[] }>(
   __dirname,
   "scripts/find-remaining.sh",
 ).returning((output) => output.all("remaining"));
 
 export const disableUnitScript = defineScript<{ unitPath: string }>(__dirname, "scripts/disable-unit.sh");
 
-const removePathsScript = defineScript<{ args: readonly string[] }>(__dirname, "scripts/remove-paths.sh");
+export const removePathsScript = defineScript<{ args: readonly string[] }>(
+  __dirname,
+  "scripts/remove-paths.sh",
+);
 
 const removeEmptyDirectoriesScript = defineScript<{ args: readonly string[] }>(
   __dirname,

@@ -1,6 +1,6 @@
 /** Models of the scripts for the data directory, the fence and seeding. */
 import { CommandFailed } from "../../../../core/engine/errors";
-import { NO_LOG, NO_LOG_DIR } from "../../../../core/zookeeper/protocol/files/file-name";
+import { BACKUP_PREFIX, NO_LOG, NO_LOG_DIR } from "../../../../core/zookeeper/protocol/files/file-name";
 import {
   backUpScript,
   hasBackupScript,
@@ -21,6 +21,10 @@ import {
   createStagingScript,
   truncateFilesScript,
 } from "../../../../core/zookeeper/steps/seed/copy-file-set";
+import {
+  listSourceDataScript,
+  removeSourceDataScript,
+} from "../../../../core/zookeeper/steps/finalize/clean-source";
 import { countDataFilesScript } from "../../../../core/zookeeper/steps/seed/distribute";
 import {
   awaitSnapshotScript,
@@ -44,12 +48,14 @@ modelScript(listFilesScript, ({ disk }, { dataDir, dataLogDir }) => ({
   logs: toDataFiles(readFileSizes(disk, dataLogDir)).logs,
 }));
 
-modelScript(disableServerScript, ({ disk }, { dataDir, dataLogDir }) => {
-  disk.move(`${dataDir}/myid`, `${dataDir}/${RENAMED_MYID}`);
+modelScript(disableServerScript, ({ server, disk }, { dataDir, dataLogDir, alone }) => {
+  server.isEnabledByHand = false;
+  if (!alone) disk.move(`${dataDir}/myid`, `${dataDir}/${RENAMED_MYID}`);
   for (const notice of [NO_LOG, `${NO_LOG_DIR}/README`])
     disk.write(`${dataLogDir}/version-2/${notice}`, "This ZooKeeper was stopped");
 });
-modelScript(enableServerScript, ({ disk }, { dataDir, dataLogDir, closedMark }) => {
+modelScript(enableServerScript, ({ server, disk }, { dataDir, dataLogDir, closedMark }) => {
+  server.isEnabledByHand = false;
   const [myid, renamed] = [`${dataDir}/myid`, `${dataDir}/${RENAMED_MYID}`];
   if (closedMark) disk.createSymlink(`${dataLogDir}/version-2/${NO_LOG}`, closedMark);
   else disk.remove(`${dataLogDir}/version-2/${NO_LOG}`);
@@ -135,6 +141,23 @@ modelScript(findLastMatchScript, ({ disk }, { file, pattern }) => {
   const lines = String(disk.read(file) ?? "").split("\n");
   return lines.findLast((line) => new RegExp(pattern).test(line)) ?? "";
 });
+
+modelScript(listSourceDataScript, ({ disk }, { dataDir, dataLogDir }) => [
+  ...new Set(
+    listSourceData(disk, [dataDir, dataLogDir]).map((path) => path.replace(/(\/version-2)\/.*/, "$1")),
+  ),
+]);
+modelScript(removeSourceDataScript, ({ disk }, { dataDir, dataLogDir }) => {
+  for (const path of listSourceData(disk, [dataDir, dataLogDir])) disk.remove(path);
+});
+
+function listSourceData(disk: Disk, directories: readonly string[]): string[] {
+  return directories.flatMap((directory) => {
+    const backups = disk.list(directory).filter((name) => name.startsWith(BACKUP_PREFIX));
+    const files = disk.list(`${directory}/version-2`).filter((name) => !FENCE_NAMES.includes(name));
+    return [...backups, ...files.map((name) => `version-2/${name}`)].map((name) => `${directory}/${name}`);
+  });
+}
 
 /** The size of each regular file in `version-2`, by its name. */
 function readFileSizes(disk: Disk, directory: string): Record<string, number> {

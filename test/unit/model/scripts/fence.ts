@@ -11,7 +11,7 @@ import {
   removeFenceScript,
 } from "../../../../core/zookeeper/server/fence/fence";
 import { toDataFiles } from "../../data-files";
-import { isPinned, LAYOUTS, type Cluster, type ServerMachine } from "../cluster";
+import { isPinned, isStandalone, LAYOUTS, type Cluster, type ServerMachine } from "../cluster";
 import { settleCluster } from "../invariants";
 import { getScriptModel, modelScript } from "../script-models";
 
@@ -93,7 +93,10 @@ function release(cluster: Cluster, server: ServerMachine): void {
 }
 
 function disable(cluster: Cluster, server: ServerMachine): void {
-  getScriptModel(disableServerScript)(toContext(cluster, server), { ...LAYOUTS[server.side], alone: false });
+  getScriptModel(disableServerScript)(toContext(cluster, server), {
+    ...LAYOUTS[server.side],
+    alone: isStandalone(server),
+  });
 }
 
 function toContext(cluster: Cluster, server: ServerMachine) {

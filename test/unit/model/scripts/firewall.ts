@@ -2,6 +2,7 @@
 import { CommandFailed } from "../../../../core/engine/errors";
 import {
   applyRulesScript,
+  canSurviveReloadScript,
   checkRulesScript,
   probeRulesScript,
   removeRulesScript,
@@ -26,6 +27,7 @@ modelScript(applyRulesScript, ({ server }) => {
 });
 modelScript(removeRulesScript, ({ server }) => void (server.portRule = undefined));
 modelScript(checkRulesScript, ({ server }) => server.portRule !== undefined);
+modelScript(canSurviveReloadScript, () => true);
 modelScript(probeRulesScript, () => undefined);
 modelScript(resetConnectionsScript, () => undefined);
 

@@ -7,6 +7,12 @@ import { checkMountPointScript } from "../../../../core/journal/in-place";
 import { copyOriginalScript, readModeAndOwnerScript } from "../../../../core/journal/originals";
 import { findObstaclesScript } from "../../../../core/journal/replaceable";
 import { hasYieldingOwnerScript, holdLockScript } from "../../../../core/journal/lock";
+import {
+  awaitBarrierScript,
+  beginTrialScript,
+  checkToolsScript,
+} from "../../../../core/migration/preflight/try-hosts";
+import { LAYOUTS } from "../cluster";
 import { modelHeldScript, modelScript } from "../script-models";
 
 modelScript(pingScript, () => true);
@@ -20,10 +26,18 @@ modelScript(findObstaclesScript, () => []);
 modelScript(checkMountPointScript, () => false);
 modelScript(readModeAndOwnerScript, () => ({ mode: "0644", owner: "1000:1000" }));
 
+modelScript(beginTrialScript, ({ disk }) => {
+  disk.makeDirectory("/tmp/trial");
+  return { isRoot: true, user: "root", folder: "/tmp/trial" };
+});
+modelScript(checkToolsScript, () => undefined);
+modelScript(awaitBarrierScript, () => true);
+
 // Commands run one after the other, so no standby is running while another command looks.
 modelScript(hasYieldingOwnerScript, () => false);
 modelHeldScript(holdLockScript, () => ({ firstLine: "locked" }));
-modelHeldScript(listenOnPortsScript, (_context, { args: ports }) => ({
-  firstLine: `listening ${ports.join(" ")}`,
-  ports,
-}));
+modelHeldScript(listenOnPortsScript, ({ server: { process, launch, side } }, { args }) => {
+  const taken = process && launch ? [LAYOUTS[side].clientPort, launch.quorumPort] : [];
+  const ports = args.filter((port) => !taken.includes(port));
+  return { firstLine: `listening ${ports.join(" ")}`, ports };
+});

@@ -1,12 +1,5 @@
-/**
- * Models of the scripts that install and change a managed ensemble, on hosts without systemd. Importing this file also
- * replaces the models that start and stop a server with ones that read the release's own files.
- */
-import { CommandFailed } from "../../../../core/engine/errors";
+/** Models of the scripts that install, change and remove a managed ensemble, on hosts without systemd. */
 import { makeDirectoriesScript } from "../../../../core/host/safe-paths";
-import { parseMembers } from "../../../../core/zookeeper/config/members";
-import { startScript } from "../../../../core/zookeeper/server/start-server";
-import { stopScript } from "../../../../core/zookeeper/server/stop-server";
 import {
   listDirectoryScript,
   resolveDirectoriesScript,
@@ -18,27 +11,24 @@ import { inspectInstallationScript } from "../../../../core/zookeeper/steps/inst
 import { inspectJavaScript } from "../../../../core/zookeeper/steps/install/java";
 import { readServerLogScript } from "../../../../core/zookeeper/steps/install/member-steps";
 import { inspectHostScript } from "../../../../core/zookeeper/steps/install/preflight";
+import { findRemainingScript, removePathsScript } from "../../../../core/zookeeper/steps/install/remove";
 import { unpackScript } from "../../../../core/zookeeper/steps/install/unpack";
 import { gzipSync } from "node:zlib";
-import { LAYOUTS, SERVER_LOG } from "../cluster";
-import type { Disk } from "../disk";
+import { SERVER_LOG } from "../cluster";
 import { modelScript } from "../script-models";
-import { startServer } from "../zookeeper";
-import "./server";
+import { parseRelease, readMembers } from "../zookeeper";
 
-/** A fake server exits at once if its zoo.cfg has this key. */
-export const FATAL_SETTING = "fatalSetting";
-
-modelScript(inspectHostScript, ({ disk }, { home }) => {
+modelScript(inspectHostScript, ({ machine, disk }, { home, dataDir }) => {
   const lines = [`clock=${Date.now()}`, "uid=0", "memory=16000000"];
   if (disk.exists(`${home}/bin/zkServer.sh`)) lines.push("unpacked=yes");
+  if (machine.isDiskFull) lines.push(`free=0 ${dataDir}`);
   return inspectHostScript.parse({ code: 0, stdout: lines.join("\n"), stderr: "" });
 });
 modelScript(inspectInstallationScript, ({ disk }, { installDir, stateDir }) => {
   const listVersions = (name: string) =>
     disk
       .listByAge(new RegExp(`^${installDir}/apache-zookeeper-[^/]+-bin/conf/${name}$`))
-      .map((path) => parseRelease(path).version);
+      .map((path) => parseRelease(path)!.version);
   const versions = listVersions("zoo.cfg");
   const config = `${installDir}/apache-zookeeper-${versions[0]}-bin/conf/zoo.cfg`;
   return {
@@ -68,37 +58,5 @@ for (const script of [makeDirectoriesScript, createDirectoriesScript])
   );
 modelScript(readServerLogScript, ({ disk }) => String(disk.read(SERVER_LOG) ?? "").trimEnd());
 
-// @registryWide: these replace the models in server.ts, which migrations need.
-modelScript(startScript, ({ server, disk }, { startCommand }) => {
-  const { version, config } = parseRelease(startCommand);
-  if (String(disk.read(config)).includes(FATAL_SETTING))
-    disk.write(SERVER_LOG, "Invalid config, exiting abnormally\n");
-  else if (!server.process && disk.exists(config)) {
-    const id = Number(String(disk.read(`${LAYOUTS.target.dataDir}/myid`)));
-    server.launch = {
-      id,
-      version,
-      config,
-      voterIds: readMembers(disk, config).map((member) => Number(member.id)),
-    };
-    if (server.launch.voterIds.includes(id)) startServer(server);
-  }
-  if (server.process) return "";
-  throw new CommandFailed(server.name, startScript.name, { code: 1, output: "FAILED TO START" });
-});
-// zkServer.sh finds the pid file through its own zoo.cfg.
-modelScript(stopScript, ({ server, disk }, { stopCommand }) => {
-  if (disk.exists(parseRelease(stopCommand).config)) server.process = undefined;
-  return server.process && "pid 7\nno zookeeper to stop";
-});
-
-/** @param text contains the path of a release */
-function parseRelease(text: string): { version: string; config: string } {
-  const [home, version] = /\S*\/apache-zookeeper-([\d.]+)-bin/.exec(text)!;
-  return { version: version!, config: `${home}/conf/zoo.cfg` };
-}
-
-function readMembers(disk: Disk, config: string) {
-  const lines = String(disk.read(config) ?? "").split("\n");
-  return parseMembers(new Map(lines.map((line) => line.split("=") as [string, string])));
-}
+modelScript(findRemainingScript, ({ disk }, { args }) => args.filter((path) => disk.exists(path)));
+modelScript(removePathsScript, ({ disk }, { args }) => args.forEach((path) => disk.remove(path)));

@@ -1,11 +1,12 @@
 /** Models of the scripts for sockets, processes and discovery. */
 import { DEFAULT_META_PORT } from "../../../../core/consumers/pegasus/config";
 import { findListenersScript, readSocketsScript } from "../../../../core/host/sockets";
+import { findAllServersScript } from "../../../../core/zookeeper/discovery/process";
 import { inspectProcessScript } from "../../../../core/zookeeper/discovery/running-config";
 import { findSupervisorScript } from "../../../../core/zookeeper/discovery/supervisor";
 import { listStoredFilesScript, type StoredFile } from "../../../../core/zookeeper/observation/observe";
 import { selectListeners, selectSockets, type Sockets } from "../../sockets";
-import { isServer, LAYOUTS, QUORUM_PORT } from "../cluster";
+import { isServer, LAYOUTS, QUORUM_PORT, SERVER_CONFIG } from "../cluster";
 import type { Disk } from "../disk";
 import { isReplica, type ReplicaProgram } from "../replicas";
 import { modelScript, type ScriptContext } from "../script-models";
@@ -18,10 +19,12 @@ const REPLICA_COMMANDS: Readonly<Record<ReplicaProgram, string>> = {
   Kafka: "kafka.Kafka",
   Pegasus: "pegasus_server",
 };
-export const SERVER_CONFIG = "/etc/zoo.cfg";
 
 modelScript(readSocketsScript, (context, params) => selectSockets(listSockets(context), params));
 modelScript(findListenersScript, (context, { args }) => selectListeners(listSockets(context), args));
+modelScript(findAllServersScript, (context) =>
+  selectListeners(listSockets(context), [LAYOUTS[context.server.side].clientPort]),
+);
 
 // A fake host runs nothing but its server.
 modelScript(listProcessesScript, ({ server }) =>
@@ -57,7 +60,7 @@ function listSockets({ cluster, machine }: ScriptContext): Sockets {
   const { clientPort } = LAYOUTS[machine.side];
   return {
     listener: machine.process && SERVER_PID,
-    ports: [clientPort, QUORUM_PORT],
+    ports: [clientPort, machine.launch?.quorumPort ?? QUORUM_PORT],
     args: ["java", "QuorumPeerMain", machine.launch?.config ?? SERVER_CONFIG],
     connections: [cluster.consumer, ...cluster.replicas].flatMap(({ process }) => {
       const { server, seenAs, localPort } = process?.connection ?? {};

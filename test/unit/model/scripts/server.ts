@@ -9,25 +9,36 @@ import { listScheduledJobsScript } from "../../../../core/migration/preflight/sc
 import { readExpiryScript } from "../../../../core/zookeeper/server/expiry";
 import { checkPidFileScript, startScript } from "../../../../core/zookeeper/server/start-server";
 import { awaitStopScript, stopScript } from "../../../../core/zookeeper/server/stop-server";
+import { listJournals, SERVER_CONFIG } from "../cluster";
+import type { Disk } from "../disk";
 import { modelScript } from "../script-models";
-import { startServer } from "../zookeeper";
+import { parseRelease, startWithConfig } from "../zookeeper";
 
-modelScript(startScript, ({ server }) => {
-  startServer(server);
+modelScript(startScript, ({ server }, { startCommand }) => {
+  startWithConfig(server, getConfigPath(server.disk, startCommand));
   if (server.process) return "";
   throw new CommandFailed(server.name, startScript.name, { code: 1, output: "FAILED TO START" });
 });
 modelScript(checkPidFileScript, ({ server }) => ({ isRunning: server.process !== undefined }));
 modelScript(readExpiryScript, ({ server }) => server.process && "normal");
 
-modelScript(stopScript, ({ server }) => void (server.process = undefined));
+// zkServer.sh finds the pid file through its own zoo.cfg.
+modelScript(stopScript, ({ server, disk }, { stopCommand, killFirst }) => {
+  if (killFirst || disk.exists(getConfigPath(disk, stopCommand))) server.process = undefined;
+  return server.process && "pid 7\nno zookeeper to stop";
+});
 // The stop command of a fake server ends at once.
 modelScript(awaitStopScript, () => ({ isStillRunning: false }));
 
-// The preflight finds no other migration, systemd unit, management agent or scheduled job, and every command can run.
-modelScript(readJournalsScript, () => []);
+modelScript(readJournalsScript, ({ disk }) => listJournals(disk));
+
+// The preflight finds no systemd unit, management agent or scheduled job, and every command can run.
 modelScript(readUnitScript, () => readUnitScript.parse({ code: 0, stdout: "", stderr: "" }));
 modelScript(findManagementSignsScript, () => []);
 modelScript(listAffectedServicesScript, () => []);
 modelScript(listScheduledJobsScript, () => ({ realPaths: [], commands: [], tmpfilesRules: [] }));
 modelScript(checkCommandsScript, () => []);
+
+function getConfigPath(disk: Disk, command: string): string {
+  return disk.exists(SERVER_CONFIG) ? SERVER_CONFIG : parseRelease(command)!.config;
+}

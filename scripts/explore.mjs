@@ -1,0 +1,12 @@
+/** `npm run explore`: runs random sequences of operations and faults on fake hosts. `--help` lists the options. */
+import { spawnSync } from "node:child_process";
+import { join } from "node:path";
+import { CHECKOUT } from "./setup/paths.mjs";
+import { runMain, setUp } from "./setup.mjs";
+
+await runMain(async () => {
+  await setUp("unit");
+  const program = join(CHECKOUT, "test/unit/model/explorer/bundle.ts");
+  const argv = ["--import", "tsx", program, ...process.argv.slice(2)];
+  process.exitCode = spawnSync(process.execPath, argv, { cwd: CHECKOUT, stdio: "inherit" }).status ?? 1;
+});

@@ -1,0 +1,145 @@
+/**
+ * A fake of Pulumi's engine. It calls the methods of the three resources in the same order and with the same inputs,
+ * and saves the state when the engine does.
+ *
+ * So a killed run leaves the same state as a killed CLI. If a resource's create did not return, the resource is not in
+ * the state, and destroy does not know about it.
+ */
+import { ensembleLifecycle } from "../../core/resources/ensemble";
+import { REVIEWING_PROPERTY, type Properties } from "../../core/resources/lifecycle";
+import { migrationLifecycle } from "../../core/resources/migration";
+import { repointLifecycle } from "../../core/resources/repoint";
+
+const LIFECYCLES = {
+  ZooKeeperEnsemble: ensembleLifecycle,
+  ZkDataMigration: migrationLifecycle,
+  ConsumerRepoint: repointLifecycle,
+};
+
+export interface Resource {
+  readonly name: string;
+  readonly type: keyof typeof LIFECYCLES;
+  readonly inputs: Properties;
+}
+
+interface RecordedResource extends Resource {
+  readonly id: string;
+  readonly outs: Properties;
+  /** Whether its last operation failed partway. The next `up` then updates it, whatever `diff` says. */
+  readonly hasInitErrors?: boolean;
+  /** Whether its replacement exists, so that it only awaits its deletion. */
+  readonly isReplaced?: boolean;
+}
+
+export interface StoredState {
+  /** Each resource follows the ones that it depends on. */
+  readonly resources: readonly RecordedResource[];
+  /** The resources whose create was called but has not returned. The engine does not know the result. */
+  readonly creating: readonly Resource[];
+}
+
+export const EMPTY_STATE: StoredState = { resources: [], creating: [] };
+
+interface EngineListener {
+  save(state: StoredState): void;
+  /** Called before a resource is changed, or in a preview instead of changing it. */
+  beginOperation?(name: string, operation: "create" | "update" | "delete"): void;
+}
+
+export interface UpOptions {
+  readonly isPreview?: boolean;
+  /** The name of the resource in `--replace`. */
+  readonly replace?: string;
+}
+
+export class FakeEngine {
+  constructor(
+    public state: StoredState,
+    private readonly listener: EngineListener,
+  ) {}
+
+  /** @param program each resource follows the ones that it depends on */
+  async up(program: readonly Resource[], options: UpOptions = {}): Promise<void> {
+    for (const resource of program) await this.register(resource, options);
+    for (const recorded of this.state.resources.toReversed()) {
+      if (!recorded.isReplaced && program.some(({ name }) => name === recorded.name)) continue;
+      this.listener.beginOperation?.(recorded.name, "delete");
+      if (options.isPreview) continue;
+      await LIFECYCLES[recorded.type].delete(recorded.id, recorded.outs);
+      this.record(recorded, []);
+    }
+  }
+
+  destroy(): Promise<void> {
+    return this.up([]);
+  }
+
+  async refresh(): Promise<void> {
+    for (const recorded of this.state.resources) {
+      const { props } = await LIFECYCLES[recorded.type].read(recorded.id, recorded.outs);
+      this.record(recorded, [{ ...recorded, outs: props }]);
+    }
+  }
+
+  private async register(wanted: Resource, { isPreview, replace }: UpOptions): Promise<void> {
+    const { name, type } = wanted;
+    const recorded = this.state.resources.find((other) => other.name === name && !other.isReplaced);
+    const old = name === replace ? undefined : recorded;
+    const news = isPreview ? { ...wanted.inputs, [REVIEWING_PROPERTY]: true } : wanted.inputs;
+    const { inputs, failures } = await LIFECYCLES[type].check(old?.inputs ?? {}, news);
+    if (failures.length > 0) throw new Error(failures.map(({ reason }) => reason).join("\n"));
+    if (old && !(await LIFECYCLES[type].diff(old.id, old.outs, inputs)).changes && !old.hasInitErrors) {
+      if (!isPreview) this.record(old, [{ ...old, inputs }]);
+      return;
+    }
+    this.listener.beginOperation?.(name, old ? "update" : "create");
+    if (isPreview) return;
+    await (old ? this.update(old, inputs) : this.create({ name, type, inputs }, recorded));
+  }
+
+  private async create(resource: Resource, replaced: RecordedResource | undefined): Promise<void> {
+    const creating = this.state.creating.filter(({ name }) => name !== resource.name);
+    this.save({ creating: [...creating, resource] });
+    const kept = replaced ? [{ ...replaced, isReplaced: true }] : [];
+    try {
+      const created = await LIFECYCLES[resource.type].create(resource.inputs);
+      this.record(replaced, [...kept, { ...resource, ...created }]);
+    } catch (error) {
+      const partial = readPartialState(error);
+      if (partial) this.record(replaced, [...kept, { ...resource, ...partial }]);
+      throw error;
+    } finally {
+      this.save({ creating });
+    }
+  }
+
+  private async update(old: RecordedResource, inputs: Properties): Promise<void> {
+    try {
+      const { outs } = await LIFECYCLES[old.type].update(old.id, old.outs, inputs);
+      this.record(old, [{ ...old, inputs, outs, hasInitErrors: false }]);
+    } catch (error) {
+      const partial = readPartialState(error);
+      if (partial) this.record(old, [{ ...old, inputs, ...partial }]);
+      throw error;
+    }
+  }
+
+  /** Puts `entries` in the place of `old`, or at the end. */
+  private record(old: RecordedResource | undefined, entries: readonly RecordedResource[]): void {
+    const { resources } = this.state;
+    this.save({
+      resources: resources.toSpliced(old ? resources.indexOf(old) : resources.length, 1, ...entries),
+    });
+  }
+
+  private save(change: Partial<StoredState>): void {
+    this.state = { ...this.state, ...change };
+    this.listener.save(this.state);
+  }
+}
+
+/** An error that carries an id and properties says that the resource exists, but is unfinished. */
+function readPartialState(error: unknown) {
+  const { id, properties } = error as { id?: string; properties?: Properties };
+  return id === undefined || !properties ? undefined : { id, outs: properties, hasInitErrors: true };
+}

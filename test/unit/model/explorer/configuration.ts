@@ -1,0 +1,81 @@
+/** The part of a stack's configuration that sequences edit. Whatever is absent has the product's default. Pure. */
+import type { ActiveSide } from "../../../../core/engine/operation";
+
+export interface Configuration {
+  readonly active: ActiveSide;
+  /** The name of each target member in `hosts`, by its machine. */
+  readonly members: Readonly<Record<string, string>>;
+  readonly hasSource: boolean;
+  readonly hasConsumer: boolean;
+  readonly heap?: string;
+  readonly version?: string;
+  readonly finalized?: true;
+  readonly cleanUpSource?: true;
+  readonly acceptDataLoss?: true;
+  readonly acceptForeignClients?: true;
+  /** Whether an `up` has succeeded with this configuration. */
+  readonly isApplied?: boolean;
+  /** The configuration before the last edit. */
+  readonly previous?: Configuration;
+}
+
+type Edit = (configuration: Configuration, value: string) => Configuration;
+
+/** Written as `KEY=VALUE`. An edit that does not apply changes nothing, so any command can be left out of a sequence. */
+export const EDITS: Readonly<Record<string, Edit>> = {
+  active: (old, side) => ({ ...old, active: side === "source" ? "source" : "target" }),
+  heap: (old, heap) => ({ ...old, heap }),
+  version: (old, version) => ({ ...old, version }),
+  consumer: (old, value) => ({ ...old, hasConsumer: value === "true" }),
+  source: (old, value) => ({ ...old, hasSource: value === "true" }),
+  finalized: setFlag("finalized"),
+  cleanUpSource: setFlag("cleanUpSource"),
+  acceptDataLoss: setFlag("acceptDataLoss"),
+  acceptForeignClients: setFlag("acceptForeignClients"),
+  add: (old, machine) => ({ ...old, members: { [machine]: `${machine}a`, ...old.members } }),
+  remove(old, machine) {
+    const { [machine]: _removed, ...members } = old.members;
+    return { ...old, members };
+  },
+  rename: (old, machine) => replaceMember(old, `${machine}:${machine}`, (name) => `${name}r`),
+  /** `OLD:NEW` machine. The new member has a new name. */
+  replace: (old, machines) => replaceMember(old, machines, (_name, machine) => `${machine}a`),
+  /** `OLD:NEW` machine. The new member takes over the name. */
+  readdress: (old, machines) => replaceMember(old, machines, (name) => name),
+  /** Goes back by this many edits, or with `applied` to the last successful `up`. */
+  revert(old, count) {
+    let earlier = old;
+    if (count === "applied") while (!earlier.isApplied && earlier.previous) earlier = earlier.previous;
+    for (let step = 0; step < Number(count); step++) earlier = earlier.previous ?? earlier;
+    return earlier;
+  },
+};
+
+export function createConfiguration(targetSize: number, hasConsumer: boolean): Configuration {
+  const machines = Array.from({ length: targetSize }, (_, index) => `zk-new${index + 1}`);
+  const members = Object.fromEntries(machines.map((machine) => [machine, machine]));
+  return { active: "source", members, hasSource: true, hasConsumer };
+}
+
+/** @param args a command's arguments, of which options such as `--refresh` are ignored */
+export function applyEdits(previous: Configuration, args: readonly string[]): Configuration {
+  let edited = previous;
+  for (const [key = "", value = ""] of args.map((arg) => arg.split("=")))
+    edited = EDITS[key]?.(edited, value) ?? edited;
+  return edited === previous ? previous : { ...edited, previous, isApplied: false };
+}
+
+function setFlag(key: keyof Configuration): Edit {
+  return (old, value) => ({ ...old, [key]: value === "true" || undefined });
+}
+
+function replaceMember(
+  old: Configuration,
+  machines: string,
+  chooseName: (name: string, machine: string) => string,
+): Configuration {
+  const [leaving = "", joining = ""] = machines.split(":");
+  const { [leaving]: name, ...others } = old.members;
+  if (name === undefined || joining in others) return old;
+  return { ...old, members: { ...others, [joining]: chooseName(name, joining) } };
+}

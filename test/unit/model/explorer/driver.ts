@@ -1,0 +1,82 @@
+/** What a sequence needs from the hosts and from Pulumi, and how its commands use that. Independent of the model. */
+import type { ActiveSide } from "../../../../core/engine/operation";
+import type { Level } from "../../../../core/zookeeper/observation/verify-serving";
+import { applyEdits, type Configuration } from "./configuration";
+import { isEvent, type Command, type Event } from "./sequence";
+
+/** Called at each crash point of a command. Returns the event that happens there, if any. */
+export type Interrupter = (point: string) => Event | undefined;
+
+export interface Outcome {
+  readonly end: "succeeded" | "failed" | "killed";
+  /** The error that the user sees, or an empty string. */
+  readonly error: string;
+  /** The resources that were created, updated or deleted, or in a preview would be. */
+  readonly changed: readonly string[];
+  /** What each resource has printed. */
+  readonly output: Readonly<Record<string, string>>;
+}
+
+export interface UpRequest {
+  readonly configuration: Configuration;
+  readonly refresh?: boolean;
+  readonly replace?: string;
+}
+
+export interface Driver {
+  preview(request: UpRequest): Promise<Outcome>;
+  up(request: UpRequest, interrupt?: Interrupter): Promise<Outcome>;
+  destroy(interrupt?: Interrupter): Promise<Outcome>;
+  /** Resolves once the standby is ready, and leaves it running. */
+  startStandby(interrupt?: Interrupter): Promise<Outcome>;
+  stopStandby(): Promise<void>;
+  status(): Promise<{ readonly level: Level; readonly text: string }>;
+  /** Returns the stack's output `activeSide`. */
+  readActiveSide(): Promise<ActiveSide | undefined>;
+  loseState(): Promise<void>;
+  inject(event: Event): Promise<void>;
+}
+
+export interface CommandResult {
+  /** The stack's configuration afterwards. */
+  readonly configuration: Configuration;
+  readonly preview?: Outcome;
+  /** Absent if nothing was run that may change a host. */
+  readonly outcome?: Outcome;
+}
+
+/** Runs a command other than `recover`. The operator takes back an edit that is only previewed, or whose preview fails. */
+export async function performCommand(
+  driver: Driver,
+  command: Command,
+  { configuration, interrupt }: { readonly configuration: Configuration; readonly interrupt?: Interrupter },
+): Promise<CommandResult> {
+  const { name, args } = command;
+  if (name === "up" || name === "preview") {
+    const request = {
+      configuration: applyEdits(configuration, args),
+      refresh: args.includes("--refresh"),
+      replace: args.find((arg) => arg.startsWith("--replace="))?.split("=")[1],
+    };
+    const preview = await driver.preview(request);
+    if (name === "preview" || preview.end !== "succeeded") return { configuration, preview };
+    const outcome = await driver.up(request, interrupt);
+    const isApplied = request.configuration.isApplied || outcome.end === "succeeded";
+    return { configuration: { ...request.configuration, isApplied }, preview, outcome };
+  }
+  if (name === "destroy") return { configuration, outcome: await driver.destroy(interrupt) };
+  if (name === "standby") {
+    const outcome = await driver.startStandby(interrupt);
+    if (!args.includes("--keep")) await driver.stopStandby();
+    return { configuration, outcome };
+  }
+  if (name === "stop-standby") await driver.stopStandby();
+  if (name === "lose-state") await driver.loseState();
+  if (isEvent(command)) await driver.inject(command);
+  return { configuration };
+}
+
+/** Lists the error codes in a message, each once, the innermost first. */
+export function listErrorCodes(message: string): string[] {
+  return [...new Set(message.match(/(?<=\[)[a-z]+(-[a-z0-9]+)+(?=\])/g))];
+}

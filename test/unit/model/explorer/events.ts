@@ -1,0 +1,102 @@
+/** What each event of a sequence does to the fake hosts. */
+import { disableServerScript, enableServerScript } from "../../../../core/zookeeper/server/disable";
+import { getLeader, getMachines, isDisabled, isServer, isStandalone, LAYOUTS } from "../cluster";
+import type { Cluster, Machine, ServerMachine } from "../cluster";
+import { boot, powerOff } from "../faults";
+import { settleCluster } from "../invariants";
+import type { OperatorProcess } from "../operator-process";
+import { getScriptModel } from "../script-models";
+import { leaveQuorum, startServer } from "../zookeeper";
+import type { Event } from "./sequence";
+
+type Effect<Subject = Machine> = (machine: Subject, cluster: Cluster) => unknown;
+
+const bootMachine: Effect = (machine, cluster) => boot(cluster, machine);
+const stopServer = onServer((server) => (server.process = undefined));
+
+/** The effects of an event follow each other, and each happens on all of its hosts at once. */
+const EFFECTS: Readonly<Record<Exclude<Event["name"], "kill">, readonly Effect[]>> = {
+  "power-off": [powerOff],
+  reboot: [powerOff, bootMachine],
+  hang: [onServer((server) => (server.process &&= { ...server.process, isHung: true }))],
+  break: [onServer((server) => (server.isBroken = true)), stopServer],
+  wipe: [stopServer, onServer(removeData), onServer(startServer)],
+  "fill-disk": [(machine) => (machine.isDiskFull = true), stopServer],
+  partition: [(machine) => (machine.isPartitioned = true)],
+  "cut-ssh": [(machine) => (machine.outage ??= "cut off")],
+  elect: [onServer((server, cluster) => leaveQuorum(getLeader(cluster, server.side) ?? server))],
+  // IPsec policies keep closed ports closed, and a keeper restores the forwarding.
+  "reload-firewall": [
+    onServer((server) => {
+      if (server.forwarding?.hasKeeper === false)
+        server.forwarding = { ...server.forwarding, hasRule: false };
+    }),
+  ],
+  enable: [
+    onServer(enableByHand),
+    // A pinned server is frozen and blocked, which only a reboot ends.
+    onServer((server) => server.isEnabledByHand && server.fence && powerOff(server)),
+    bootMachine,
+    onServer((server) => server.isEnabledByHand && startServer(server)),
+  ],
+  disable: [onServer(disableByHand), stopServer],
+  repair: [repair],
+};
+
+/** @param operator the process that the event interrupts, if any */
+export function applyEvent(cluster: Cluster, { name, args }: Event, operator?: OperatorProcess): void {
+  const machines = getMachines(cluster).filter((machine) => args.includes(machine.name));
+  if (name === "kill") return operator?.kill(machines[0]);
+  for (const effect of EFFECTS[name]) {
+    for (const machine of machines) effect(machine, cluster);
+    operator?.updateConnections();
+    settleCluster(cluster);
+  }
+}
+
+export function hasNetworkFault({ outage, isPartitioned }: Machine): boolean {
+  return outage === "cut off" || isPartitioned === true;
+}
+
+export function hasFault(machine: Machine): boolean {
+  return Boolean(machine.outage ?? machine.isPartitioned) || hasServerFault(machine);
+}
+
+function hasServerFault(machine: Machine): boolean {
+  return Boolean(machine.isDiskFull || (isServer(machine) && (machine.isBroken || machine.process?.isHung)));
+}
+
+function onServer(effect: Effect<ServerMachine>): Effect {
+  return (machine, cluster) => isServer(machine) && effect(machine, cluster);
+}
+
+function removeData({ disk, side }: ServerMachine): void {
+  for (const directory of [LAYOUTS[side].dataDir, LAYOUTS[side].dataLogDir])
+    disk.remove(`${directory}/version-2`);
+}
+
+/** Follows the notice that a disabled server has in `version-2`. */
+function enableByHand(server: ServerMachine, cluster: Cluster): void {
+  if (!isDisabled(server)) return;
+  getScriptModel(enableServerScript)(
+    { cluster, machine: server, server, disk: server.disk },
+    LAYOUTS[server.side],
+  );
+  server.isEnabledByHand = true;
+}
+
+function disableByHand(server: ServerMachine, cluster: Cluster): void {
+  const params = { ...LAYOUTS[server.side], alone: isStandalone(server) };
+  getScriptModel(disableServerScript)({ cluster, machine: server, server, disk: server.disk }, params);
+}
+
+/** Ends all faults of a host. Its supervisor then restarts a server that had failed. */
+function repair(machine: Machine, cluster: Cluster): void {
+  const hadFailed = hasServerFault(machine);
+  Object.assign(machine, { isPartitioned: false, isDiskFull: false, isBroken: false });
+  boot(cluster, machine);
+  machine.outage = undefined;
+  if (!hadFailed || !isServer(machine)) return;
+  if (machine.process?.isHung) machine.process = undefined;
+  startServer(machine);
+}

@@ -1,0 +1,103 @@
+/** Runs random sequences or replays one, and prints the results. */
+import { runRandomSequence } from "./generate";
+import { formatCommand, formatSequence, type Command, type Sequence } from "./sequence";
+import { shrinkFailure } from "./shrink";
+import { createSimulator, formatViolation, Simulation, STATES, type Failure, type Visit } from "./simulation";
+
+type Print = (line: string) => void;
+
+export interface ExploreOptions {
+  readonly seed: number;
+  readonly sequences: number;
+  readonly shrink?: boolean;
+  /** Prints every failure when it is found, and in a replay the commands' own output. */
+  readonly verbose?: boolean;
+}
+
+/** @returns the number of violations, in which each distinct failure counts once for each sequence that shows it */
+export async function explore(
+  { seed, sequences, shrink, verbose }: ExploreOptions,
+  print: Print,
+): Promise<number> {
+  print(`seed ${seed}`);
+  const simulate = createSimulator();
+  const visits: Visit[] = [];
+  const groups = new Map<string, { first: number; failures: Failure[] }>();
+  for (let number = 1; number <= sequences; number++) {
+    const simulation = await runRandomSequence(`${seed}/${number}`, simulate);
+    visits.push(...simulation.visits);
+    for (const failure of simulation.failures) {
+      const title = formatViolation(failure);
+      if (verbose) print(`sequence ${number}: ${title}\n  ${formatSequence(failure.sequence)}`);
+      else if (!groups.has(title)) print(`sequence ${number}: ${title}`);
+      if (!groups.has(title)) groups.set(title, { first: number, failures: [] });
+      groups.get(title)!.failures.push(failure);
+    }
+  }
+  print(`\n${formatCoverage(visits)}`);
+  let violations = 0;
+  for (const title of [...groups.keys()].sort()) {
+    const { first, failures } = groups.get(title)!;
+    const shortest = failures.toSorted((a, b) => a.sequence.commands.length - b.sequence.commands.length)[0]!;
+    print(`\n${title} (in ${failures.length} of the sequences, first in number ${first})`);
+    print(formatFailure(shrink ? await shrinkFailure(shortest) : shortest));
+    violations += failures.length;
+  }
+  print(`\n${sequences} sequences, ${violations} violations`);
+  return violations;
+}
+
+/** @returns the number of violations */
+export async function replay(
+  { topology, commands }: Sequence,
+  { shrink, verbose }: Partial<ExploreOptions>,
+  print: Print,
+): Promise<number> {
+  const simulation = new Simulation(topology, { trace: print });
+  if (verbose) simulation.driver.log = (text) => print(text.replace(/^/gm, "    "));
+  for (const command of commands) {
+    await simulation.run(command);
+    if (command.interruption && !simulation.commands.at(-1)?.interruption)
+      print(`warning: the point "${command.interruption.point}" was not reached`);
+  }
+  for (const failure of simulation.failures)
+    print(`\n${formatViolation(failure)}\n${formatFailure(shrink ? await shrinkFailure(failure) : failure)}`);
+  print(`\n1 sequences, ${simulation.failures.length} violations`);
+  return simulation.failures.length;
+}
+
+function formatFailure({ sequence, details }: Failure): string {
+  return [
+    ...sequence.commands.map((command, index) => `  ${index + 1}. ${formatCommand(command)}`),
+    ...(details ? [details.trimEnd().replace(/^/gm, "  | ")] : []),
+    `  npm run explore -- --replay '${formatSequence(sequence)}'`,
+  ].join("\n");
+}
+
+function formatCoverage(visits: readonly Visit[]): string {
+  const rows = new Map<string, Visit[]>();
+  for (const visit of visits)
+    for (const operation of listOperations(visit.command)) {
+      if (!rows.has(operation)) rows.set(operation, []);
+      rows.get(operation)!.push(visit);
+    }
+  const formatRow = (label: string, cells: readonly string[]) =>
+    label.padEnd(28) + cells.map((cell) => cell.padStart(12)).join("");
+  const formatCell = (tried: readonly Visit[]) =>
+    tried.length === 0 ? "-" : `${tried.filter(({ end }) => end === "succeeded").length}/${tried.length}`;
+  return [
+    formatRow("succeeded/tried", STATES),
+    ...[...rows.keys()].sort().map((operation) =>
+      formatRow(
+        operation,
+        STATES.map((state) => formatCell(rows.get(operation)!.filter((visit) => visit.state === state))),
+      ),
+    ),
+  ].join("\n");
+}
+
+/** Names the rows of the coverage table in which a command counts. */
+function listOperations({ name, args, interruption }: Command): string[] {
+  const edits = name === "up" ? args.map((arg) => `up ${arg.replace(/=.*\d.*/, "")}`) : [];
+  return [...(edits.length > 0 ? edits : [name]), ...(interruption ? [`@ ${interruption.event.name}`] : [])];
+}

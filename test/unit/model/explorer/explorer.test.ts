@@ -1,0 +1,99 @@
+/**
+ * Tests the explorer on fixed sequences. Random ones run only in `npm run explore`, because they still find bugs in the
+ * product. No test here depends on such a bug.
+ */
+import "../operator";
+import { MigrationError } from "../../../../core/engine/errors";
+import { migrationLifecycle } from "../../../../core/resources/migration";
+import { getMembers, type Cluster } from "../cluster";
+import { settleCluster } from "../invariants";
+import { applyEvent } from "./events";
+import type { Violation } from "./ledger";
+import { ModelDriver } from "./model-driver";
+import { formatSequence, parseCommand, parseSequence } from "./sequence";
+import { shrinkFailure } from "./shrink";
+import { createSimulator } from "./simulation";
+
+const MIGRATED = "default; up active=target";
+const simulate = createSimulator();
+
+afterEach(() => jest.restoreAllMocks());
+
+test.each([
+  [`${MIGRATED}; power-off zk-new1; recover roll-back`, "rolled back"],
+  [`${MIGRATED}; up finalized=true cleanUpSource=true; up source=false replace=zk-new1:zk-new4`, "finalized"],
+  ["consumer=true; up; standby; up active=target @ intent commit#1 @ kill; up", "migrated"],
+  ["source=1 target=1 strategy=snapshot; up active=target; destroy", "new"],
+])("%s violates no property", async (text, state) => {
+  const simulation = await simulate(parseSequence(text));
+  expect(simulation.failures).toEqual([]);
+  expect([formatSequence(simulation), simulation.state]).toEqual([text, state]);
+  expect(simulation.visits.map(({ end }) => end)).toEqual(
+    simulation.visits.map(({ command }) => (command.interruption ? "killed" : "succeeded")),
+  );
+});
+
+describe("a sabotaged product", () => {
+  const failure = new MigrationError("test-sabotage", "sabotaged");
+  const replaceUpdate = (act: () => void) =>
+    jest.spyOn(migrationLifecycle, "update").mockImplementation(async (_id, _olds, news) => {
+      act();
+      return { outs: news };
+    });
+  const reportOk = () =>
+    jest.spyOn(ModelDriver.prototype, "status").mockResolvedValue({ level: "ok", text: "" });
+
+  function wipeTarget(cluster: Cluster): void {
+    applyEvent(cluster, { name: "wipe", args: getMembers(cluster, "target").map(({ name }) => name) });
+  }
+
+  function openReplicas(cluster: Cluster): void {
+    for (const server of cluster.servers) server.portRule = undefined;
+    settleCluster(cluster);
+  }
+
+  const UPDATE = "up acceptForeignClients=true";
+
+  test.each<[Violation["property"], string, string, (cluster: Cluster) => unknown]>([
+    ["durability", MIGRATED, UPDATE, (cluster) => replaceUpdate(() => wipeTarget(cluster))],
+    [
+      "one writer",
+      "consumer=true; up; standby",
+      UPDATE,
+      (cluster) => replaceUpdate(() => openReplicas(cluster)),
+    ],
+    ["true status", MIGRATED, "power-off zk-new1 zk-new2", reportOk],
+    [
+      "true preview",
+      MIGRATED,
+      UPDATE,
+      () => jest.spyOn(migrationLifecycle, "update").mockRejectedValue(failure),
+    ],
+    [
+      "a way out",
+      MIGRATED,
+      "recover finalize",
+      () => jest.spyOn(migrationLifecycle, "check").mockRejectedValue(failure),
+    ],
+    [
+      "idempotence",
+      MIGRATED,
+      UPDATE,
+      () => jest.spyOn(migrationLifecycle, "diff").mockResolvedValue({ changes: true }),
+    ],
+  ])("violates %s, which the real one keeps", async (property, opening, command, sabotage) => {
+    expect((await simulate(parseSequence(`${opening}; ${command}`))).failures).toEqual([]);
+    const simulation = await simulate(parseSequence(opening));
+    sabotage(simulation.driver.cluster);
+    await simulation.run(parseCommand(command));
+    expect(simulation.failures).toMatchObject([{ property }]);
+  });
+
+  test("is reported with only the commands that matter", async () => {
+    reportOk();
+    const { failures } = await createSimulator()(
+      parseSequence("target=1; up; elect zk-old1; hang zk-new1 zk-old2"),
+    );
+    expect(formatSequence((await shrinkFailure(failures[0]!)).sequence)).toBe("default; up; hang zk-old2");
+  });
+});

@@ -1,0 +1,230 @@
+/**
+ * Chooses random commands while they run, so that each fits the state which the earlier ones have left. The weights say
+ * what is plausible in a state. They must not describe a particular bug.
+ */
+import { createHash } from "node:crypto";
+import { getOppositeSide } from "../../../../core/engine/advice";
+import { getMachines, getMembers, isDisabled, isServing, type Machine } from "../cluster";
+import { applyEdits } from "./configuration";
+import type { Interrupter } from "./driver";
+import { applyEvent, hasFault } from "./events";
+import { describeOutage } from "./properties";
+import {
+  EVENTS,
+  parseCommand,
+  TOPOLOGIES,
+  type Command,
+  type Event,
+  type Sequence,
+  type Topology,
+} from "./sequence";
+import type { Simulation } from "./simulation";
+import { listDeclaredServers } from "./truth";
+
+const MAX_COMMANDS = 12;
+
+/** Undisturbed ways into each state, so that the late states get as many sequences as the early ones. */
+const OPENINGS = [
+  [],
+  ["up"],
+  ["up", "standby"],
+  ["up active=target"],
+  ["up active=target"],
+  ["up active=target", "up finalized=true"],
+];
+
+type Weighted<Value> = readonly (readonly [weight: number, value: Value])[];
+
+/** @param seed determines the sequence, as long as the product behaves the same */
+export async function runRandomSequence(
+  seed: string,
+  simulate: (sequence: Sequence) => Promise<Simulation>,
+): Promise<Simulation> {
+  const random = new Random(seed);
+  const topology = chooseTopology(random);
+  const simulation = await simulate({ topology, commands: random.pick(OPENINGS).map(parseCommand) });
+  const chooser = new Chooser(random, simulation);
+  const length = 4 + random.below(MAX_COMMANDS - 4);
+  // Without this chance, a frequent violation would hide whatever comes after it.
+  const looksAhead = random.chance(0.7);
+  while (simulation.commands.length < length && !simulation.hasEnded) {
+    const event = (looksAhead && chooser.findHarmfulEvent()) || (random.chance(0.4) && chooser.chooseEvent());
+    const command = event || parseCommand(chooser.chooseOperation());
+    await simulation.run(command, chooser.chooseInterrupter(command));
+  }
+  // Finalizing from the source takes a whole migration.
+  const finalizes = random.chance(simulation.state === "migrated" ? 0.5 : 0.2);
+  await simulation.run({ name: "recover", args: [finalizes ? "finalize" : "roll-back"] });
+  return simulation;
+}
+
+function chooseTopology(random: Random): Topology {
+  const dimensions = Object.entries(TOPOLOGIES).map(([key, values]) => [
+    key,
+    random.chance(0.6) ? values[0] : random.pick<string>(values),
+  ]);
+  const topology = Object.fromEntries(dimensions) as Topology;
+  // A standalone server has no observers, and takes no part in a live move.
+  const { source, target, strategy, observers } = topology;
+  const isImpossible =
+    (source === "1" && observers === "true") || (strategy === "live" && [source, target].includes("1"));
+  return isImpossible ? chooseTopology(random) : topology;
+}
+
+class Chooser {
+  /** Besides power failures, a sequence has only two kinds of faults, so that they recur and do not block every operation. */
+  private readonly faults: readonly Event["name"][];
+
+  constructor(
+    private readonly random: Random,
+    private readonly simulation: Simulation,
+  ) {
+    const kinds = EVENTS.filter(
+      (name) => !["kill", "disable", "repair", "power-off", "reboot"].includes(name),
+    );
+    this.faults = ["power-off", "reboot", random.pick(kinds), random.pick(kinds)];
+  }
+
+  chooseOperation(): string {
+    const { random } = this;
+    const { state, configuration, visits } = this.simulation;
+    const isUnfinished = ["failed", "killed"].includes(
+      visits.findLast(({ command }) => command.name === "up")?.end ?? "",
+    );
+    return random.pickWeighted([
+      [20, `up ${this.chooseEdit()}`],
+      [1, `preview ${this.chooseEdit()}`],
+      [isUnfinished ? 6 : 1, "up"],
+      [isUnfinished ? 6 : 1, `up revert=${random.chance(0.7) ? 1 : 2 + random.below(4)}`],
+      [2, "up --refresh"],
+      [1, `up --replace=${random.pick(["ensemble", "data", ...(configuration.hasConsumer ? ["app"] : [])])}`],
+      [1, "destroy"],
+      [state === "new" || state === "finalized" ? 0.2 : 2, random.pick(["standby", "standby --keep"])],
+      [state === "standby" ? 1 : 0, "stop-standby"],
+      [0.5, "lose-state"],
+    ]);
+  }
+
+  /** Most interruptions of a move aim at the write pause, which has few of its points and most of its risk. */
+  chooseInterrupter({ name, args }: Command): Interrupter | undefined {
+    const { random, simulation } = this;
+    if (random.chance(0.4)) return undefined;
+    const side = name === "destroy" ? "source" : applyEdits(simulation.configuration, args).active;
+    const isMove = side !== simulation.driver.ledger.side;
+    const aimsAtPause = isMove && random.chance(0.6);
+    let remaining = random.below(random.pick(aimsAtPause ? [12, 12, 40] : [20, 50, isMove ? 150 : 80]));
+    return () => {
+      if ((aimsAtPause && !describeOutage(simulation.driver)) || remaining-- > 0) return undefined;
+      const event = random.chance(0.5) ? this.chooseEvent() : undefined;
+      // No check could exclude that root enables a server right after it, so that happens only between commands.
+      if (event && event.name !== "enable") return event;
+      return { name: "kill", args: random.chance(0.2) ? this.chooseHosts().slice(0, 1) : [] };
+    };
+  }
+
+  /** Events cost almost nothing, so this tries each on every server, and returns one that violates a property at once. */
+  findHarmfulEvent(): Event | undefined {
+    const { driver } = this.simulation;
+    const servers = driver.cluster.servers.filter(({ launch }) => launch);
+    return [...new Set([...this.faults, "repair" as const])]
+      .flatMap((name) => servers.map((server) => ({ name, args: [server.name] })))
+      .find((event) => {
+        const { cluster, ledger } = driver.copy();
+        ledger.excuse(event, () => applyEvent(cluster, event));
+        return ledger.violation !== undefined;
+      });
+  }
+
+  chooseEvent(): Event {
+    const { random } = this;
+    const { driver } = this.simulation;
+    const faulty = getMachines(driver.cluster).filter(hasFault);
+    if (faulty.length > 0 && random.chance(0.35)) return { name: "repair", args: this.chooseSome(faulty) };
+    // Whoever is on call is most tempted to start a disabled server during an outage.
+    const disabled = driver.cluster.servers.filter(
+      (server) => server.side === driver.ledger.side && server.launch && isDisabled(server),
+    );
+    if (disabled.length > 0 && !driver.ledger.isWritable && random.chance(0.5))
+      return { name: "enable", args: disabled.map(({ name }) => name) };
+    return {
+      name: random.pickWeighted(this.faults.map((name) => [name === "reboot" ? 1 : 2, name] as const)),
+      args: this.chooseHosts(),
+    };
+  }
+
+  private chooseEdit(): string {
+    const { random } = this;
+    const { state, configuration, driver } = this.simulation;
+    const members = listDeclaredServers(driver.cluster, configuration, "target");
+    const failed = members.filter((server) => hasFault(server) && !isServing(server));
+    const member = random.pick(failed.length > 0 ? failed : members).name;
+    const spares = getMembers(driver.cluster, "target").filter((server) => !members.includes(server));
+    const spare = random.pick(spares.length > 0 ? spares : members).name;
+    const isFinal = state === "finalized";
+    const reshaping = isFinal ? 3 : 0.4;
+    const activate = `active=${getOppositeSide(configuration.active)}`;
+    return random.pickWeighted([
+      [isFinal ? 0.3 : 8, activate],
+      [0.4, `${activate} acceptDataLoss=${!configuration.acceptDataLoss}`],
+      [3, `heap=${random.pick(["512m", "640m", "768m"])}`],
+      [reshaping, `version=${random.pick(["3.8.4", "3.9.4"])}`],
+      [reshaping, `add=${spare}`],
+      [reshaping, `remove=${member}`],
+      [failed.length > 0 ? 8 : reshaping, `${random.pick(["replace", "readdress"])}=${member}:${spare}`],
+      [0.7, `rename=${member}`],
+      [1, `consumer=${!configuration.hasConsumer}`],
+      [state === "migrated" ? 2 : 0.4, random.pick(["finalized=true", "finalized=true cleanUpSource=true"])],
+      [isFinal ? 2 : 0.2, `source=${!configuration.hasSource}`],
+    ]);
+  }
+
+  private chooseHosts(): string[] {
+    const { driver, configuration } = this.simulation;
+    return this.chooseSome(
+      this.random.pickWeighted<readonly Machine[]>([
+        [6, listDeclaredServers(driver.cluster, configuration, "target")],
+        [3, listDeclaredServers(driver.cluster, configuration, "source")],
+        [configuration.hasConsumer ? 1 : 0, [driver.cluster.consumer]],
+      ]),
+    );
+  }
+
+  /** Chooses one machine, a majority, or all of them. */
+  private chooseSome(machines: readonly Machine[]): string[] {
+    const { length } = machines;
+    const count = this.random.pickWeighted([
+      [7, 1],
+      [1, Math.floor(length / 2) + 1],
+      [2, length],
+    ]);
+    const first = this.random.below(length);
+    return machines.filter((_, index) => (index + first) % length < count).map(({ name }) => name);
+  }
+}
+
+class Random {
+  private draws = 0;
+
+  constructor(private readonly seed: string) {}
+
+  chance(probability: number): boolean {
+    return this.drawFraction() < probability;
+  }
+
+  below(limit: number): number {
+    return Math.floor(this.drawFraction() * limit);
+  }
+
+  pick<Value>(values: readonly Value[]): Value {
+    return values[this.below(values.length)]!;
+  }
+
+  pickWeighted<Value>(choices: Weighted<Value>): Value {
+    let rest = this.drawFraction() * choices.reduce((sum, [weight]) => sum + weight, 0);
+    return choices.find(([weight]) => (rest -= weight) < 0)![1];
+  }
+
+  private drawFraction(): number {
+    return createHash("sha256").update(`${this.seed} ${this.draws++}`).digest().readUInt32BE() / 2 ** 32;
+  }
+}

@@ -1,0 +1,110 @@
+/** The clients of a sequence, and the two properties that must hold at every moment: durability and one writer. */
+import { getOppositeSide } from "../../../../core/engine/advice";
+import type { ActiveSide } from "../../../../core/engine/operation";
+import { incrementCounter } from "../clients";
+import { getMembers, isServing, SIDES, type Cluster } from "../cluster";
+import { countWrites } from "../invariants";
+import { isMajorityFor } from "../member-lists";
+import type { Event } from "./sequence";
+import { countServedWrites, findLatestStoredWrite, findMembershipHazard, findOpenServer } from "./truth";
+
+export interface Violation {
+  /** `no crash` is violated by an error that is not meant for the user, whether of the product or of the model. */
+  readonly property:
+    "durability" | "one writer" | "true status" | "true preview" | "a way out" | "idempotence" | "no crash";
+  /** Violations with the same property and summary count as one failure, so this names no host. */
+  readonly summary: string;
+  readonly details?: string;
+}
+
+export class Ledger {
+  /** The side that has acknowledged the last write. */
+  side: ActiveSide = "source";
+  hasUsedTarget = false;
+  /** Whether the last `up` or `destroy` had `acceptDataLoss`. */
+  hasConsent = false;
+  /** Whether events have left the last write on less than a majority, which ZooKeeper itself does not survive. */
+  hasLostMajority = false;
+  /** The first violation. What happens afterwards has no meaning. */
+  violation?: Violation;
+  private latestStored = 0;
+  private openSides: readonly ActiveSide[] = [];
+
+  constructor(private readonly cluster: Cluster) {}
+
+  copyFor(cluster: Cluster): Ledger {
+    return Object.assign(new Ledger(cluster), this, { cluster });
+  }
+
+  /** Whether an ensemble accepts writes, and has all earlier ones. */
+  get isWritable(): boolean {
+    return SIDES.some((side) => countServedWrites(this.cluster, side) === this.cluster.acknowledged);
+  }
+
+  /** Clients try every old and new address. They shun an ensemble that lacks a write, so the history never forks. */
+  writeAsClients(): void {
+    const { cluster } = this;
+    const side = [this.side, getOppositeSide(this.side)].find(
+      (candidate) => countServedWrites(cluster, candidate) === cluster.acknowledged,
+    );
+    if (!side) return;
+    incrementCounter(cluster, findOpenServer(cluster, side)!, 1n);
+    this.side = side;
+    this.hasUsedTarget ||= side === "target";
+    this.hasLostMajority = false;
+    this.latestStored = cluster.acknowledged;
+  }
+
+  /** Applies an event. The product is not to blame for the data that the event itself destroys. */
+  excuse({ name, args }: Event, apply: () => void): void {
+    if (name !== "wipe") return apply();
+    const { cluster } = this;
+    this.checkCopies();
+    const holders = getMembers(cluster, this.side).filter(
+      (server) => server.launch && countWrites(server) === cluster.acknowledged,
+    );
+    const remaining = holders.filter((server) => !args.includes(server.name));
+    this.hasLostMajority ||= !remaining.some((server) => isMajorityFor(server, remaining));
+    apply();
+    this.latestStored = findLatestStoredWrite(cluster);
+  }
+
+  checkCopies(): void {
+    const latest = findLatestStoredWrite(this.cluster);
+    if (latest < this.latestStored && !this.hasConsent)
+      this.violation ??= {
+        property: "durability",
+        summary: "the last copy of an acknowledged write was deleted",
+      };
+    this.latestStored = latest;
+  }
+
+  /** Call this after every change of a host. */
+  checkOpenEnsembles(): void {
+    const { cluster, openSides: before } = this;
+    this.openSides = SIDES.filter((side) => countServedWrites(cluster, side) !== undefined);
+    for (const side of this.openSides) if (!before.includes(side)) this.checkOpening(side);
+    const hazard = findMembershipHazard(cluster);
+    if (hazard) this.violation ??= { property: "one writer", summary: hazard };
+  }
+
+  private checkOpening(side: ActiveSide): void {
+    const { cluster } = this;
+    const isOpenedByHand = (some: ActiveSide) =>
+      getMembers(cluster, some).some((server) => server.isEnabledByHand && isServing(server));
+    const other = getOppositeSide(side);
+    if (isOpenedByHand(side) || (side === this.side && isOpenedByHand(other))) return;
+    if (this.openSides.includes(other)) {
+      const summary = `the ${side} opens while the ${other} accepts writes${isOpenedByHand(other) ? " after a start by hand" : ""}`;
+      this.violation ??= { property: "one writer", summary };
+    }
+    const writes = countServedWrites(cluster, side)!;
+    if (writes === cluster.acknowledged) return;
+    if (this.hasConsent) cluster.acknowledged = this.latestStored = writes;
+    else if (side !== this.side || !this.hasLostMajority)
+      this.violation ??= {
+        property: "durability",
+        summary: `the ${side} opens without an acknowledged write`,
+      };
+  }
+}

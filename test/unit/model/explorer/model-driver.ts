@@ -1,0 +1,231 @@
+/** Runs commands on the fake hosts, through the resources' lifecycle and the entry points of the CLI. */
+import { loadStackMigration } from "../../../../cli/stack-state";
+import { queryStatus } from "../../../../cli/status";
+import type { ActiveSide } from "../../../../core/engine/operation";
+import { runStandby } from "../../../../core/migration/operations/standby";
+import { createCaller, setProgressSink } from "../../../../core/migration/session/progress";
+import { EMPTY_STATE, FakeEngine, type Resource } from "../../../chaos/fake-engine";
+import { CONSUMER_CONFIG, startConsumer } from "../clients";
+import { copyCluster, createEmptyCluster, LAYOUTS, type Cluster } from "../cluster";
+import { settleCluster } from "../invariants";
+import { COMMAND_TIMEOUT_MS, OperatorProcess, ProcessKilled } from "../operator-process";
+import { leaveQuorum, startExistingEnsemble } from "../zookeeper";
+import type { Configuration } from "./configuration";
+import { listErrorCodes, type Driver, type Interrupter, type Outcome, type UpRequest } from "./driver";
+import { applyEvent } from "./events";
+import { Ledger } from "./ledger";
+import { buildProgram } from "./program";
+import type { Event, Topology } from "./sequence";
+import { listDeclaredServers, listRestartedServers, snapshotProcesses } from "./truth";
+
+const SPARE_HOSTS = 3;
+
+export class ModelDriver implements Driver {
+  stack = EMPTY_STATE;
+  /** The resources during whose operations the last process has stopped or started a server. */
+  restarters: string[] = [];
+  /** Receives what the commands print. */
+  log?: (line: string) => void;
+  private files = new Map<string, string>();
+  private now = Date.UTC(2026, 0);
+  private runningStandby?: ActiveSide;
+
+  private constructor(
+    readonly topology: Topology,
+    readonly cluster: Cluster,
+    readonly ledger: Ledger,
+  ) {
+    cluster.checkInvariants = () => ledger.checkOpenEnsembles();
+  }
+
+  /** Creates hosts on which only the source is installed. */
+  static create(topology: Topology): ModelDriver {
+    const cluster = createEmptyCluster({
+      sourceVoters: Number(topology.source),
+      hasObservers: topology.observers === "true",
+      targetHosts: Number(topology.target) + SPARE_HOSTS,
+    });
+    const driver = new ModelDriver(topology, cluster, new Ledger(cluster));
+    startExistingEnsemble(cluster, "source");
+    driver.letTimePass();
+    return driver;
+  }
+
+  copy(): ModelDriver {
+    const cluster = copyCluster(this.cluster);
+    const { stack, now, runningStandby } = this;
+    const copy = new ModelDriver(this.topology, cluster, this.ledger.copyFor(cluster));
+    return Object.assign(copy, { stack, now, runningStandby, files: new Map(this.files) });
+  }
+
+  async preview(request: UpRequest): Promise<Outcome> {
+    const { stack } = this;
+    const outcome = await this.runProcess((engine) => this.runProgram(engine, request, true));
+    this.stack = stack;
+    return outcome;
+  }
+
+  up(request: UpRequest, interrupt?: Interrupter): Promise<Outcome> {
+    this.ledger.hasConsent = request.configuration.acceptDataLoss === true;
+    return this.runProcess((engine) => this.runProgram(engine, request, false), interrupt);
+  }
+
+  destroy(interrupt?: Interrupter): Promise<Outcome> {
+    this.runningStandby = undefined;
+    this.ledger.hasConsent = this.stack.resources.some(({ outs }) => outs["acceptDataLoss"] === true);
+    return this.runProcess((engine) => engine.destroy(), interrupt);
+  }
+
+  /** The model runs one process at a time. So a running standby ends once it is ready, and resumes after each event. */
+  async startStandby(interrupt?: Interrupter): Promise<Outcome> {
+    const to = this.runningStandby;
+    this.runningStandby = undefined;
+    const outcome = await this.runProcess((_engine, operator) => {
+      const caller = createCaller("standby");
+      const log = (line: string) => {
+        caller.log(line);
+        this.runningStandby ??= /^ready: the (\w+)/.exec(line)?.[1] as ActiveSide | undefined;
+        if (this.runningStandby || /^paused: |will try again$/.test(line)) operator.kill();
+      };
+      return runStandby(() => loadStackMigration(undefined), { ...caller, log }, { to });
+    }, interrupt);
+    return this.runningStandby ? { ...outcome, end: "succeeded" } : outcome;
+  }
+
+  async stopStandby(): Promise<void> {
+    this.runningStandby = undefined;
+  }
+
+  async status() {
+    const { level, findings } = await this.createProcess().run(() => queryStatus(undefined));
+    return { level, text: findings.map(({ text }) => text).join("\n") };
+  }
+
+  async readActiveSide(): Promise<ActiveSide | undefined> {
+    return this.stack.resources.findLast(({ name }) => name === "data")?.outs["activeSide"] as
+      ActiveSide | undefined;
+  }
+
+  async loseState(): Promise<void> {
+    this.stack = EMPTY_STATE;
+  }
+
+  async inject(event: Event): Promise<void> {
+    this.ledger.excuse(event, () => applyEvent(this.cluster, event));
+    this.letTimePass();
+    if (this.runningStandby) await this.startStandby();
+  }
+
+  private async runProgram(engine: FakeEngine, request: UpRequest, isPreview: boolean): Promise<void> {
+    const { configuration, refresh, replace } = request;
+    if (configuration.hasConsumer) this.deployConsumer(configuration);
+    if (refresh) await engine.refresh();
+    await engine.up(buildProgram(this.cluster, this.topology, configuration), { isPreview, replace });
+  }
+
+  /** The application starts when it is first declared, and keeps running if the declaration is removed. */
+  private deployConsumer(configuration: Configuration): void {
+    const { cluster, ledger } = this;
+    if (cluster.consumer.disk.exists(CONSUMER_CONFIG)) return;
+    const addresses = listDeclaredServers(cluster, configuration, ledger.side).map(
+      ({ address, side }) => `${address}:${LAYOUTS[side].clientPort}`,
+    );
+    cluster.consumer.disk.write(CONSUMER_CONFIG, `zookeeper.connect=${addresses.join()}\n`);
+    if (cluster.consumer.outage !== "powered off") startConsumer(cluster);
+  }
+
+  /** @throws any error that is not meant for the user */
+  private async runProcess(
+    work: (engine: FakeEngine, operator: OperatorProcess) => Promise<void>,
+    interrupt?: Interrupter,
+  ): Promise<Outcome> {
+    const operator = this.createProcess(interrupt);
+    const changed: string[] = [];
+    const output: Record<string, string> = {};
+    setProgressSink(({ urn = "", text }) => {
+      output[urn] = `${output[urn] ?? ""}${text}\n`;
+      this.log?.(`${urn}: ${text}`);
+    });
+    this.restarters = [];
+    let processes = snapshotProcesses(this.cluster);
+    const endOperation = () => {
+      if (listRestartedServers(this.cluster, processes).length > 0)
+        this.restarters.push(changed.at(-1) ?? "a check");
+      processes = snapshotProcesses(this.cluster);
+    };
+    const engine = new FakeEngine(this.stack, {
+      save: (state) => {
+        if (!operator.state.isKilled) this.stack = state;
+      },
+      beginOperation(name) {
+        endOperation();
+        changed.push(name);
+      },
+    });
+    try {
+      await operator.run(() => work(engine, operator));
+      return { end: "succeeded", error: "", changed, output };
+    } catch (error) {
+      if (error instanceof ProcessKilled) return { end: "killed", error: "", changed, output };
+      const { message } = error as Error;
+      if (listErrorCodes(message).length === 0) throw error;
+      return { end: "failed", error: message, changed, output };
+    } finally {
+      endOperation();
+      this.ledger.checkCopies();
+      this.letTimePass();
+    }
+  }
+
+  private createProcess(interrupt?: Interrupter): OperatorProcess {
+    const visits = new Map<string, number>();
+    const operator: OperatorProcess = new OperatorProcess(this.cluster, {
+      startsAt: (this.now += COMMAND_TIMEOUT_MS),
+      workstation: { files: this.files, exportStack: () => this.exportStack() },
+      atCrashPoint: () => {
+        this.ledger.writeAsClients();
+        if (!interrupt) return;
+        const entry = describeLastEntry(operator.state.lastAppended);
+        visits.set(entry, (visits.get(entry) ?? 0) + 1);
+        const event = interrupt(`${entry}#${visits.get(entry)}`);
+        if (event) this.ledger.excuse(event, () => applyEvent(this.cluster, event, operator));
+      },
+    });
+    return operator;
+  }
+
+  /** More than `syncLimit` passes between two commands, so the peers of a frozen server give up on it. */
+  private letTimePass(): void {
+    this.cluster.servers.filter(({ process }) => process?.isFrozen).forEach(leaveQuorum);
+    settleCluster(this.cluster);
+    this.ledger.writeAsClients();
+  }
+
+  private exportStack(): string {
+    const toExported = ({ name, type, inputs }: Resource) => ({
+      urn: name,
+      type: `zookeeper:index:${type}`,
+      inputs,
+    });
+    const { resources, creating } = this.stack;
+    return JSON.stringify({
+      deployment: {
+        resources: resources.map((resource) => ({
+          ...toExported(resource),
+          outputs: resource.outs,
+          delete: resource.isReplaced,
+        })),
+        pending_operations: creating.map((resource) => ({
+          type: "creating",
+          resource: toExported(resource),
+        })),
+      },
+    });
+  }
+}
+
+function describeLastEntry(lines: string | undefined): string {
+  if (lines === undefined) return "start";
+  const { event, step } = JSON.parse(lines.trim().split("\n").at(-1)!) as { event: string; step?: string };
+  return step === undefined ? event : `${event} ${step}`;
+}

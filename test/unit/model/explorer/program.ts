@@ -1,0 +1,70 @@
+/** Builds the resources of a stack on the fake hosts, as `stacks/migration.ts` and `ZooKeeperMigration` do. */
+import { mustTargetStartWithData } from "../../../../core/migration/state/args";
+import type { Properties } from "../../../../core/resources/lifecycle";
+import type { Resource } from "../../../chaos/fake-engine";
+import { EXISTING_ENSEMBLE, SHA512 } from "../../zookeeper/samples";
+import { CONSUMER } from "../clients";
+import { getMembers, LAYOUTS, type Cluster } from "../cluster";
+import type { Configuration } from "./configuration";
+import type { Topology } from "./sequence";
+
+export function buildProgram(cluster: Cluster, topology: Topology, configuration: Configuration): Resource[] {
+  const {
+    members,
+    hasSource,
+    hasConsumer,
+    heap,
+    version = LAYOUTS.target.version,
+    previous: _previous,
+    isApplied: _isApplied,
+    ...options
+  } = configuration;
+  const toHost = (address: string) => ({ connection: { host: address } });
+  const consumers = hasConsumer ? { app: CONSUMER } : undefined;
+  const ensemble = {
+    hosts: Object.fromEntries(
+      cluster.servers.flatMap(({ name, address }) =>
+        members[name] ? [[members[name], toHost(address)]] : [],
+      ),
+    ),
+    version,
+    distribution: { url: `https://example.com/zookeeper-${version}.tar.gz`, sha512: SHA512 },
+    jvm: heap && { initialHeap: heap, maxHeap: heap },
+    metrics: false,
+  };
+  if (!hasSource)
+    return [toResource("ensemble", "ZooKeeperEnsemble", { ...ensemble, consumers, standsAlone: true })];
+
+  const { strategy, forwarding } = topology;
+  const { active, finalized } = options;
+  const hosts = Object.fromEntries(
+    getMembers(cluster, "source").map(({ name, address }) => [name, toHost(address)]),
+  );
+  const target = {
+    startsWithData: mustTargetStartWithData(strategy),
+    inheritFrom: finalized ? undefined : { hosts },
+    ...ensemble,
+  };
+  const migration = {
+    ...options,
+    strategy,
+    forwardClientPort: forwarding === "false" ? false : undefined,
+    source: { ...EXISTING_ENSEMBLE, hosts },
+    target,
+    consumers: consumers ?? {},
+  };
+  return [
+    toResource("ensemble", "ZooKeeperEnsemble", {
+      ...target,
+      consumers: finalized && consumers,
+      activeSide: active,
+    }),
+    toResource("data", "ZkDataMigration", migration),
+    ...(hasConsumer ? [toResource("app", "ConsumerRepoint", { consumer: CONSUMER, migration })] : []),
+  ];
+}
+
+/** The URN names no stack, so the product looks for no stack file. Like Pulumi, this drops undefined values. */
+function toResource(name: string, type: Resource["type"], inputs: Properties): Resource {
+  return { name, type, inputs: JSON.parse(JSON.stringify({ ...inputs, selfUrn: name })) as Properties };
+}

@@ -1,0 +1,133 @@
+/**
+ * The properties that are checked after a command. `ledger.ts` has those that hold at every moment, and `way-out.ts` the
+ * last one. docs/internals/fault-testing.md lists every exemption.
+ */
+import { getMachines, isServer, isServing, SIDES } from "../cluster";
+import type { Configuration } from "./configuration";
+import { listErrorCodes, type CommandResult } from "./driver";
+import type { Violation } from "./ledger";
+import type { ModelDriver } from "./model-driver";
+import type { Command } from "./sequence";
+import { countServedWrites, findOpenServer, listDeclaredServers } from "./truth";
+
+/** A command that has ended. A check that runs more commands uses a copy of the driver. */
+export interface Step extends CommandResult {
+  readonly driver: ModelDriver;
+  readonly command: Command;
+}
+
+type Finding = Omit<Violation, "property"> | undefined;
+
+export const CHECKS: readonly (readonly [
+  Violation["property"],
+  (step: Step) => Finding | Promise<Finding>,
+])[] = [
+  ["durability", checkSuccessHasData],
+  ["true preview", checkPreview],
+  ["true status", checkOutputs],
+  ["true status", checkStatus],
+  ["idempotence", checkSecondUp],
+];
+
+/** Says why clients cannot work, if they cannot. */
+export function describeOutage({ cluster, ledger }: ModelDriver): string | undefined {
+  if (!ledger.isWritable)
+    return findOpenServer(cluster, ledger.side) ? "data is missing" : "no client can write";
+  return cluster.consumer.areWritersPaused ? "the consumer's writers are paused" : undefined;
+}
+
+/** Identifies an error by its innermost and outermost codes. */
+export function summarizeError(message: string): string {
+  const codes = listErrorCodes(message);
+  return `[${[...new Set([codes[0], codes.at(-1)])].join(", ")}]`;
+}
+
+function checkSuccessHasData({ driver, command, outcome }: Step): Finding {
+  const { cluster, ledger } = driver;
+  if (outcome?.end !== "succeeded" || !driver.restarters.includes("data") || command.interruption)
+    return undefined;
+  if (ledger.isWritable || ledger.hasConsent || !SIDES.some((side) => findOpenServer(cluster, side)))
+    return undefined;
+  return { summary: `a move from the ${ledger.side} reports success without the acknowledged writes` };
+}
+
+function checkPreview({ driver, command, preview, outcome }: Step): Finding {
+  if (!preview || command.interruption) return undefined;
+  if (!outcome)
+    return driver.restarters.length > 0 ? { summary: "a preview stops or starts a server" } : undefined;
+  const unannounced = driver.restarters.find(
+    (name) => !preview.changed.includes(name) || preview.output[name]?.includes("nothing to do"),
+  );
+  if (unannounced)
+    return {
+      summary: `up${command.args.some((arg) => arg.startsWith("--replace")) ? " --replace" : ""} stops or starts servers for "${unannounced}", whose preview showed nothing to do`,
+    };
+  // Only an attempt shows that a server cannot start, and the model reports a full disk only to an installation.
+  const hasHiddenFault = getMachines(driver.cluster).some(
+    (machine) => machine.isDiskFull || (isServer(machine) && machine.isBroken),
+  );
+  const wasWarned = /is expected to fail|will be refused|is planned once that is done/.test(
+    Object.values(preview.output).join(),
+  );
+  if (outcome.end !== "failed" || hasHiddenFault || wasWarned) return undefined;
+  return {
+    summary: `up fails after a green preview ${summarizeError(outcome.error)}`,
+    details: outcome.error,
+  };
+}
+
+async function checkOutputs({ driver, command, outcome }: Step): Promise<Finding> {
+  if (
+    command.name !== "up" ||
+    outcome?.end !== "succeeded" ||
+    command.interruption ||
+    !driver.ledger.isWritable
+  )
+    return undefined;
+  const side = await driver.readActiveSide();
+  if (side === undefined || side === driver.ledger.side) return undefined;
+  return { summary: `activeSide is ${side} while the ${driver.ledger.side} serves` };
+}
+
+async function checkStatus({ driver, configuration }: Step): Promise<Finding> {
+  const { resources, creating } = driver.stack;
+  const hasMigration = resources.some(({ name }) => name === "data");
+  // A stack knows nothing of the source until the creation of its migration has begun.
+  const knowsData =
+    hasMigration || creating.some(({ name }) => name === "data") || driver.ledger.side === "target";
+  const outage = describeOutage(driver);
+  const wrong = outage ?? describeDegradation(driver, configuration);
+  if (resources.length === 0 || !knowsData || !wrong) return undefined;
+  const { level, text } = await driver.copy().status();
+  const isBlind = level === "unknown" && getMachines(driver.cluster).some((machine) => machine.outage);
+  if (outage ? level === "critical" || isBlind : level !== "ok") return undefined;
+  const summary = `status is ${outage ? "not critical" : "OK"} although ${wrong}${hasMigration ? "" : ", with no migration in the state"}`;
+  return { summary, details: `${level}: ${text}` };
+}
+
+function describeDegradation(
+  { cluster, ledger }: ModelDriver,
+  configuration: Configuration,
+): string | undefined {
+  // A finalized migration never contacts its source again.
+  if (!configuration.finalized && SIDES.every((side) => countServedWrites(cluster, side) !== undefined))
+    return "both ensembles accept writes";
+  const members = listDeclaredServers(cluster, configuration, ledger.side).filter(({ launch }) => launch);
+  return members.every(isServing) ? undefined : "a member does not serve";
+}
+
+async function checkSecondUp({ driver, command, configuration, outcome }: Step): Promise<Finding> {
+  if (
+    command.name !== "up" ||
+    outcome?.end !== "succeeded" ||
+    command.interruption ||
+    outcome.changed.length === 0
+  )
+    return undefined;
+  const { end, error, changed, output } = await driver.copy().up({ configuration });
+  if (end === "failed") return { summary: `a second up fails ${summarizeError(error)}`, details: error };
+  const [first] = changed;
+  return first === undefined
+    ? undefined
+    : { summary: `a second up changes "${first}"`, details: output[first] };
+}

@@ -1,0 +1,130 @@
+/**
+ * Sequences as plain data, and their text form. They know nothing of the model, so any driver can run them:
+ *
+ *     source=5 consumer=true; up active=target @ intent commit#1 @ kill; power-off zk-old1 zk-old2; up active=source
+ *
+ * The first part lists where the topology differs from the default. `@ POINT @ EVENT` interrupts a command.
+ */
+import { EDITS } from "./configuration";
+
+/** The values of each dimension. The first is the default. */
+export const TOPOLOGIES = {
+  source: ["3", "1", "5"],
+  observers: ["false", "true"],
+  target: ["3", "1", "5"],
+  strategy: ["auto", "live", "snapshot"],
+  forwarding: ["auto", "false"],
+  consumer: ["false", "true"],
+} as const;
+
+export type Topology = { readonly [Key in keyof typeof TOPOLOGIES]: (typeof TOPOLOGIES)[Key][number] };
+
+/**
+ * - `up` and `preview` take edits of the configuration (`configuration.ts`), `--refresh` and `--replace=RESOURCE`.
+ * - `standby` is stopped once it is ready, unless it has `--keep`.
+ * - `recover` takes `roll-back` or `finalize`, and stands for the commands that `way-out.ts` chooses.
+ */
+const OPERATIONS = ["up", "preview", "destroy", "standby", "stop-standby", "lose-state", "recover"] as const;
+
+/**
+ * An event's arguments are the hosts that it affects. `kill` only interrupts commands; with a host, the journal entry
+ * that is being written reaches only that host.
+ */
+export const EVENTS = [
+  "kill",
+  "power-off",
+  "reboot",
+  "hang",
+  "break",
+  "wipe",
+  "fill-disk",
+  "partition",
+  "cut-ssh",
+  "elect",
+  "reload-firewall",
+  "enable",
+  "disable",
+  "repair",
+] as const;
+
+export interface Event {
+  readonly name: (typeof EVENTS)[number];
+  readonly args: readonly string[];
+}
+
+export interface Interruption {
+  /** `done seed#2` is the second crash point at which the journal ends with the `done` entry of the step `seed`. */
+  readonly point: string;
+  readonly event: Event;
+}
+
+export interface Command {
+  readonly name: (typeof OPERATIONS)[number] | Event["name"];
+  readonly args: readonly string[];
+  readonly interruption?: Interruption;
+}
+
+export interface Sequence {
+  readonly topology: Topology;
+  readonly commands: readonly Command[];
+}
+
+export const DEFAULT_TOPOLOGY = Object.fromEntries(
+  Object.entries(TOPOLOGIES).map(([key, [first]]) => [key, first]),
+) as Topology;
+
+export function isEvent(command: Command): command is Event {
+  return EVENTS.some((name) => name === command.name);
+}
+
+export function listUnusualDimensions(topology: Topology): (keyof Topology)[] {
+  return (Object.keys(TOPOLOGIES) as (keyof Topology)[]).filter(
+    (key) => topology[key] !== DEFAULT_TOPOLOGY[key],
+  );
+}
+
+export function formatSequence({ topology, commands }: Sequence): string {
+  const dimensions = listUnusualDimensions(topology).map((key) => `${key}=${topology[key]}`);
+  return [dimensions.join(" ") || "default", ...commands.map(formatCommand)].join("; ");
+}
+
+export function formatCommand({ name, args, interruption }: Command): string {
+  const suffix = interruption ? ` @ ${interruption.point} @ ${formatCommand(interruption.event)}` : "";
+  return [name, ...args].join(" ") + suffix;
+}
+
+/** @throws Error if a word is unknown */
+export function parseSequence(text: string): Sequence {
+  const [head = "", ...commands] = text.trim().split(/\s*;\s*/);
+  const dimensions = head === "default" ? [] : head.split(/\s+/);
+  const known = Object.entries(TOPOLOGIES).flatMap(([key, values]) =>
+    values.map((value) => `${key}=${value}`),
+  );
+  const entries = dimensions.map((word) => requireOneOf(word, known).split("=") as [string, string]);
+  return {
+    topology: { ...DEFAULT_TOPOLOGY, ...Object.fromEntries(entries) },
+    commands: commands.map(parseCommand),
+  };
+}
+
+export function parseCommand(text: string): Command {
+  const [main = "", point, event = ""] = text.split(" @ ");
+  const command = parseWords(main, [...OPERATIONS, ...EVENTS]);
+  if (command.name === "up" || command.name === "preview")
+    for (const arg of command.args)
+      requireOneOf(arg.split("=")[0]!, [...Object.keys(EDITS), "--refresh", "--replace"]);
+  return point === undefined
+    ? command
+    : { ...command, interruption: { point, event: parseWords(event, EVENTS) } };
+}
+
+function parseWords<Name extends string>(text: string, names: readonly Name[]) {
+  const [name = "", ...args] = text.trim().split(/\s+/);
+  return { name: requireOneOf(name, names), args };
+}
+
+function requireOneOf<Word extends string>(word: string, known: readonly Word[]): Word {
+  const found = known.find((candidate) => candidate === word);
+  if (found === undefined) throw new Error(`found "${word}"; expected one of ${known.join(", ")}`);
+  return found;
+}

@@ -1,0 +1,177 @@
+/** Runs a sequence on the model, one command at a time, and collects the violations. */
+import { FINALIZED_MARKER_FILE } from "../../../../core/journal/state-directory";
+import { getMembers } from "../cluster";
+import { createConfiguration, type Configuration } from "./configuration";
+import { listErrorCodes, performCommand, type CommandResult, type Interrupter } from "./driver";
+import type { Violation } from "./ledger";
+import { ModelDriver } from "./model-driver";
+import { CHECKS } from "./properties";
+import {
+  formatCommand,
+  formatSequence,
+  type Command,
+  type Interruption,
+  type Sequence,
+  type Topology,
+} from "./sequence";
+import { findWayOut } from "./way-out";
+
+export const STATES = [
+  "new",
+  "installed",
+  "standby",
+  "moving",
+  "migrated",
+  "rolled back",
+  "finalized",
+] as const;
+export type State = (typeof STATES)[number];
+
+export interface Failure extends Violation {
+  /** Ends with the command that has shown the violation. */
+  readonly sequence: Sequence;
+}
+
+/** A command that was run, which may be part of a `recover`. */
+export interface Visit {
+  readonly state: State;
+  readonly command: Command;
+  /** `succeeded`, `failed`, `killed`, or `refused` by the preview. */
+  readonly end: string;
+}
+
+export interface SimulationOptions {
+  /** Saves the time of the other properties' checks. @default all properties */
+  readonly property?: Violation["property"];
+  /** Receives a line for each command. */
+  readonly trace?: (line: string) => void;
+}
+
+export class Simulation {
+  driver: ModelDriver;
+  configuration: Configuration;
+  commands: readonly Command[] = [];
+  visits: readonly Visit[] = [];
+  failures: readonly Failure[] = [];
+  private pending?: "standby" | "moving";
+  private found: Violation[] = [];
+
+  constructor(
+    readonly topology: Topology,
+    private readonly options: SimulationOptions = {},
+  ) {
+    this.driver = ModelDriver.create(topology);
+    this.configuration = createConfiguration(Number(topology.target), topology.consumer === "true");
+  }
+
+  copy(): Simulation {
+    return Object.assign(new Simulation(this.topology), this, { driver: this.driver.copy() });
+  }
+
+  /** A source that has lost its data while clients used it ends the sequence too: nothing is left to migrate. */
+  get hasEnded(): boolean {
+    const { violation, hasLostMajority, hasUsedTarget } = this.driver.ledger;
+    return violation !== undefined || (hasLostMajority && !hasUsedTarget);
+  }
+
+  get state(): State {
+    const { cluster, ledger } = this.driver;
+    const target = getMembers(cluster, "target");
+    if (target.some(({ disk }) => disk.exists(FINALIZED_MARKER_FILE))) return "finalized";
+    if (this.pending) return this.pending;
+    if (ledger.side === "target") return "migrated";
+    if (target.every(({ disk }) => disk.listByAge(/zoo\.cfg$/).length === 0)) return "new";
+    return ledger.hasUsedTarget ? "rolled back" : "installed";
+  }
+
+  /** @param chooseEvent may interrupt the command once, which is then recorded in {@link commands} */
+  async run(command: Command, chooseEvent = toInterrupter(command)): Promise<void> {
+    if (this.hasEnded) return;
+    const { ledger } = this.driver;
+    let interruption: Interruption | undefined;
+    const interrupt: Interrupter = (point) => {
+      const event = interruption ? undefined : chooseEvent?.(point);
+      if (event) interruption = { point, event };
+      return event;
+    };
+    this.found = [];
+    try {
+      if (command.name === "recover") this.report(await findWayOut(this, command.args[0]));
+      else await this.perform(command, chooseEvent && interrupt, () => interruption);
+    } catch (error) {
+      const { message, stack } = error as Error;
+      ledger.violation ??= {
+        property: "no crash",
+        summary: message.split("\n")[0]!.replace(/\d+/g, "N"),
+        details: stack,
+      };
+    }
+    this.report(ledger.violation);
+    this.commands = [...this.commands, { ...command, interruption }];
+    const sequence = { topology: this.topology, commands: this.commands };
+    this.failures = [...this.failures, ...this.found.map((violation) => ({ ...violation, sequence }))];
+  }
+
+  /** Runs a command and checks the properties, without making the command a part of the sequence. */
+  async perform(
+    planned: Command,
+    interrupt?: Interrupter,
+    getInterruption?: () => Interruption | undefined,
+  ): Promise<CommandResult> {
+    const { driver, configuration, state, options } = this;
+    const sideBefore = driver.ledger.side;
+    const result = await performCommand(driver, planned, { configuration, interrupt });
+    const command = { ...planned, interruption: getInterruption?.() };
+    const { preview, outcome } = result;
+    this.configuration = result.configuration;
+    const wantedSide = command.name === "destroy" ? "source" : this.configuration.active;
+    if (command.name === "standby") {
+      if (driver.cluster.servers.some(({ portRule }) => portRule)) this.pending ??= "standby";
+    } else if (
+      outcome &&
+      (wantedSide !== sideBefore || this.pending === "moving" || command.name === "destroy")
+    )
+      this.pending = outcome.end === "succeeded" ? undefined : "moving";
+
+    const end = outcome?.end ?? (preview?.end === "failed" ? "refused" : "succeeded");
+    this.visits = [...this.visits, { state, command, end }];
+    const error = (outcome ?? preview)?.error ?? "";
+    if (error) driver.log?.(error);
+    options.trace?.([`${state}: ${formatCommand(command)} → ${end}`, ...listErrorCodes(error)].join(" "));
+    for (const [property, check] of this.hasEnded ? [] : CHECKS) {
+      if (property !== (options.property ?? property)) continue;
+      const finding = await check({ ...result, driver, command });
+      this.report(finding && { property, ...finding });
+    }
+    return result;
+  }
+
+  private report(violation: Violation | undefined): void {
+    const known = [...this.failures, ...this.found].map(formatViolation);
+    if (violation && !known.includes(formatViolation(violation))) this.found.push(violation);
+  }
+}
+
+export function formatViolation({ property, summary }: Violation): string {
+  return `${property}: ${summary}`;
+}
+
+/** Returns a function that runs sequences. It runs the commands with which several of them begin only once. */
+export function createSimulator(options?: SimulationOptions): (sequence: Sequence) => Promise<Simulation> {
+  const results = new Map<string, Simulation>();
+  return async function simulate({ topology, commands }): Promise<Simulation> {
+    const last = commands.at(-1);
+    if (!last) return new Simulation(topology, options);
+    const key = formatSequence({ topology, commands });
+    if (!results.has(key)) {
+      const simulation = await simulate({ topology, commands: commands.slice(0, -1) });
+      await simulation.run(last);
+      results.set(key, simulation);
+    }
+    return results.get(key)!.copy();
+  };
+}
+
+function toInterrupter({ interruption }: Command): Interrupter | undefined {
+  return interruption && ((point) => (point === interruption.point ? interruption.event : undefined));
+}

@@ -1,0 +1,72 @@
+/** Facts about the fake hosts, from their own state and never from the product's journal or verification. */
+import { basename } from "node:path";
+import type { ActiveSide } from "../../../../core/engine/operation";
+import { parseFileName } from "../../../../core/zookeeper/protocol/files/file-name";
+import { OpCode } from "../../../../core/zookeeper/protocol/files/txn-types";
+import { getLeader, getMembers, isPinned, isServing, type Cluster, type ServerMachine } from "../cluster";
+import { decodeLog, decodeSnapshot } from "../data-files";
+import type { Disk } from "../disk";
+import { canSplit, isMajorityFor } from "../member-lists";
+import type { Configuration } from "./configuration";
+
+export function listDeclaredServers(
+  cluster: Cluster,
+  { members }: Configuration,
+  side: ActiveSide,
+): ServerMachine[] {
+  return getMembers(cluster, side).filter(({ name }) => side === "source" || name in members);
+}
+
+/** Returns a server through which some client can write to the ensemble, whatever data it has. */
+export function findOpenServer(cluster: Cluster, side: ActiveSide): ServerMachine | undefined {
+  const leader = getLeader(cluster, side);
+  const serving = getMembers(cluster, side).filter((server) => isServing(server) && !isPinned(server));
+  if (!leader || !serving.includes(leader) || !isMajorityFor(leader, serving)) return undefined;
+  return serving.find(({ portRule, forwarding }) => !portRule && !(forwarding?.hasRule && forwarding.to));
+}
+
+/** Counts the writes that clients find on an ensemble. Undefined if it is closed, or has none of their znodes. */
+export function countServedWrites(cluster: Cluster, side: ActiveSide): number | undefined {
+  return findOpenServer(cluster, side)?.process!.tree.counter?.version;
+}
+
+/** Returns the number of the latest write that any host still has, even in a backup or a staged copy. */
+export function findLatestStoredWrite({ servers, acknowledged }: Cluster): number {
+  if (servers.some(({ process }) => process?.tree.counter?.version === acknowledged)) return acknowledged;
+  return Math.max(
+    0,
+    ...servers.flatMap(({ disk }) =>
+      disk.listByAge(/\/(log|snapshot)\.\w+$/).map((path) => readLatestWrite(disk, path)),
+    ),
+  );
+}
+
+/** Describes how the target's running servers could get two leaders, if they could. */
+export function findMembershipHazard(cluster: Cluster): string | undefined {
+  const running = getMembers(cluster, "target").filter(
+    ({ process, isEnabledByHand }) => process && !isEnabledByHand,
+  );
+  if (!running.some(({ process }) => process!.tree.counter)) return undefined;
+  const hasDuplicate = new Set(running.map(({ launch }) => launch!.id)).size < running.length;
+  const listsDiffer = new Set(running.map(({ launch }) => launch!.voterIds.join())).size > 1;
+  if ((hasDuplicate || listsDiffer) && canSplit(running))
+    return "a partition would give the target two leaders";
+  return hasDuplicate ? "two running servers have the same id" : undefined;
+}
+
+export function snapshotProcesses({ servers }: Cluster): readonly unknown[] {
+  return servers.map(({ process }) => process?.identity);
+}
+
+/** Lists the servers that were stopped or started since {@link snapshotProcesses}. */
+export function listRestartedServers({ servers }: Cluster, before: readonly unknown[]): ServerMachine[] {
+  return servers.filter(({ process }, index) => process?.identity !== before[index]);
+}
+
+function readLatestWrite(disk: Disk, path: string): number {
+  const [file, content] = [parseFileName(basename(path)), disk.read(path)];
+  if (!file || !content) return 0;
+  if (file.kind === "snapshot") return decodeSnapshot(content, file.zxid).counter?.version ?? 0;
+  const body = decodeLog(content).findLast(({ type }) => type === OpCode.setData)?.body;
+  return body?.readInt32BE(body.length - 4) ?? 0;
+}

@@ -1,0 +1,134 @@
+/**
+ * The modules that are replaced when the product runs on the model. `mocks.ts` installs them in Jest, and
+ * `explorer/bundle.ts` outside it. This file may import only types from core/.
+ */
+import type { ZodType } from "zod";
+import type * as HostArguments from "../../../core/arguments/hosts";
+import type * as ReadArguments from "../../../core/arguments/read";
+import type * as ReadEntry from "../../../core/engine/read-entry";
+import type * as SerialQueue from "../../../core/engine/serial-queue";
+import type { Host, HostArgs, Hosts } from "../../../core/host/contract";
+
+/** What outlasts a process on the operator's machine. */
+export interface Workstation {
+  readonly files: Map<string, string>;
+  /** Returns the output of `pulumi stack export`. */
+  readonly exportStack?: () => string;
+}
+
+interface Surroundings extends Workstation {
+  openHost(name: string, args: HostArgs): Host;
+  passCrashPoint(): void;
+}
+
+let current: Surroundings;
+let lastProgressAt = 0;
+
+/** Connects the substitutes to a new process. */
+export function setSurroundings(surroundings: Surroundings): void {
+  current = surroundings;
+  lastProgressAt = performance.now();
+}
+
+/** Builds each module's exports, by the module's path in the checkout. */
+export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => object>> = {
+  "core/host/ssh/index.ts": () => ({
+    openHost: async (name: string, args: HostArgs) => current.openHost(name, args),
+  }),
+  "core/migration/session/crash-point.ts": () => ({
+    crashHereIfRequested() {
+      lastProgressAt = performance.now();
+      current.passCrashPoint();
+    },
+  }),
+  "cli/query-pulumi.ts": () => ({ queryPulumi: () => current.exportStack!() }),
+
+  // Each process has its own queues, so that a stuck or killed command cannot block the next command.
+  "core/engine/serial-queue.ts"(loadActual: () => typeof SerialQueue) {
+    const { createSerialQueue } = loadActual();
+    return {
+      createSerialQueue() {
+        const queues = new WeakMap<object, ReturnType<typeof createSerialQueue>>();
+        return (work: () => Promise<unknown>) => {
+          if (!queues.has(current)) queues.set(current, createSerialQueue());
+          return queues.get(current)!(work);
+        };
+      },
+    };
+  },
+
+  // Lengthen sleeps while the command makes no progress, so that a timeout is reached in few polls. This is valid because
+  // a real sleep may also last longer than requested.
+  "node:timers/promises": (loadActual: () => object) => ({
+    ...loadActual(),
+    setTimeout: (ms: number, value: unknown, { signal }: { signal?: AbortSignal } = {}) =>
+      new Promise((resolve, reject) => {
+        const timer = setTimeout(resolve, Math.max(ms, (performance.now() - lastProgressAt) / 2), value);
+        signal?.addEventListener("abort", () => {
+          clearTimeout(timer);
+          reject(signal.reason);
+        });
+      }),
+  }),
+
+  // Virtual time would not wait for real files.
+  "node:fs/promises": () => ({
+    mkdir: async () => undefined,
+    rm: async (path: string) => void current.files.delete(path),
+    writeFile: async (path: string, content: string) => void current.files.set(path, content),
+    async readFile(path: string) {
+      if (!current.files.has(path)) throw Object.assign(new Error(`no file ${path}`), { code: "ENOENT" });
+      return current.files.get(path);
+    },
+  }),
+
+  // No decision depends on reports, pages or the progress log, and writing them is slow.
+  "core/migration/review/report.ts": () => ({
+    withReport: async (_options: unknown, act: () => Promise<unknown>) => ({ value: await act() }),
+  }),
+  "core/migration/review/report-files.ts": () => ({
+    resolveReportsDirectory: () => "/reports",
+    writePage: async () => undefined,
+  }),
+  "core/migration/review/progress-log.ts": () => ({ addProgressLog: (caller: unknown) => caller }),
+  "core/report/page/plan-page.tsx": () => ({ renderPlanPage: () => "" }),
+
+  // The model has no secrets.
+  "core/report/conceal.ts": (loadActual: () => object) => ({ ...loadActual(), collectSecrets: () => [] }),
+
+  // These pure functions would take a fifth of the time.
+  "core/engine/read-entry.ts": (loadActual: () => typeof ReadEntry) => ({
+    ...loadActual(),
+    parseJournalEntry: memoize(loadActual().parseJournalEntry, (text) => text),
+  }),
+  "core/arguments/hosts.ts"(loadActual: () => typeof HostArguments) {
+    const listSorted = memoize(loadActual().listHostNames, (hosts) => Object.keys(hosts).join());
+    return { ...loadActual(), listHostNames: (hosts: Hosts) => [...listSorted(hosts)] };
+  },
+  "core/arguments/read.ts"(loadActual: () => typeof ReadArguments) {
+    const getReader = memoize(
+      (schema: ZodType) =>
+        memoize(
+          (value: unknown) => loadActual().readArguments(schema, value),
+          (value) => JSON.stringify(value),
+        ),
+      (schema) => schema,
+    );
+    return { readArguments: (schema: ZodType, value: unknown) => getReader(schema)(value) };
+  },
+};
+
+const MAX_MEMOIZED_RESULTS = 5_000;
+
+function memoize<Args extends unknown[], Result>(
+  compute: (...args: Args) => Result,
+  toKey: (first: NoInfer<Args>[0]) => unknown,
+): (...args: Args) => Result {
+  const results = new Map<unknown, Result>();
+  return (...args) => {
+    const key = toKey(args[0]);
+    if (results.size > MAX_MEMOIZED_RESULTS) results.clear();
+    if (!results.has(key)) results.set(key, compute(...args));
+    return results.get(key) as Result;
+  };
+}
