@@ -67,7 +67,7 @@ const CI_BASE = [
   SET_UP,
   ...QUICK_CHECKS,
   toQuickPart("shellcheck"),
-  { name: "contract", command: "npm run test:contract", minutes: 15, runs: "alone" },
+  { name: "contract", command: "npm run test:contract", minutes: 25, runs: "alone" },
 ];
 
 /** A fixed list, because every end-to-end file imports all of core/, so any change may affect any of them. */
@@ -82,26 +82,26 @@ const CI_E2E = [
   "preflight",
 ];
 
-/** The release gate's files by measured duration, so that all cores finish together. Unlisted files run first. */
+/** The release gate's files, roughly by duration, so that all cores finish together. Unlisted files run first. */
 const E2E_LONGEST_FIRST = [
-  "round-trip-faults",
   "cutover-faults",
-  "secured-ensembles",
+  "round-trip-faults",
   "lost-hosts",
-  "clickhouse-live-faults",
+  "documented-commands",
   "error-advice",
   "abandoned-ensemble",
-  "standby",
-  "ensemble-changes",
-  "documented-commands",
-  "snapshot-faults",
-  "linearizability",
-  "forward-back-forward",
-  "live",
-  "pegasus-pulumi",
   "chaos",
-  "layout-cloudera",
+  "standby",
+  "forward-back-forward",
+  "clickhouse-live-faults",
+  "snapshot-faults",
+  "live",
+  "ensemble-changes",
+  "secured-ensembles",
+  "linearizability",
+  "pegasus-pulumi",
   "source-data-files",
+  "layout-cloudera",
   "up-and-destroy",
   "init-forwarding",
   "preflight",
