@@ -9,6 +9,8 @@ export interface Mutant {
   readonly instead: string;
   /** The unit or contract test file in which an expectation must fail, relative to the checkout. */
   readonly caughtBy: string;
+  /** Runs only the tests of that file whose name contains this text. */
+  readonly title?: string;
   /** With `--lab`, the chaos explorer must find this bug too. Leave it out if only a few crash points show the bug. */
   readonly foundByExplorer?: true;
 }

@@ -1,7 +1,8 @@
 /**
- * `npm run mutants -- [--lab] [WORD…]`: inserts the bugs of `mutant-list.ts` one at a time, and checks that each is caught
- * by the test file that it names. Words select the mutants whose name or file contains one of them. With `--lab`, the chaos
- * explorer must also find the mutants that are marked `foundByExplorer`.
+ * `npm run mutants -- [--lab] [--quick] [WORD…]`: inserts the bugs of `mutant-list.ts` one at a time, and checks that each
+ * is caught by the tests that it names. Words select the mutants whose name or file contains one of them. With `--lab`, the
+ * chaos explorer must also find the mutants that are marked `foundByExplorer`. `--quick` skips the type checks and the run
+ * without mutants, so use it only for tests that have just passed.
  *
  * Mutants are inserted into a temporary copy, so the checkout is never changed. The exit code is 0 if all were caught.
  */
@@ -17,6 +18,7 @@ import { MUTANTS, type Mutant } from "./mutant-list";
 /** Top-level entries of the checkout that are left out of the copy, because they are not under test or are rebuilt. */
 const NOT_COPIED = new Set(["node_modules", ".git", ".lab", "dist"]);
 const LAB_OPTION = "--lab";
+const QUICK_OPTION = "--quick";
 const MAX_MESSAGE_LINES = 8;
 
 interface TestResult {
@@ -32,7 +34,7 @@ interface JestOutput {
 }
 
 function main(args: readonly string[]): boolean {
-  const words = args.filter((arg) => arg !== LAB_OPTION);
+  const words = args.filter((arg) => arg !== LAB_OPTION && arg !== QUICK_OPTION);
   const unknown = words.find((word) => !MUTANTS.some((mutant) => matchesWord(mutant, word)));
   if (unknown !== undefined) {
     console.error(`No mutant has "${unknown}" in its name or file. See test/chaos/mutant-list.ts.`);
@@ -44,10 +46,8 @@ function main(args: readonly string[]): boolean {
   const copy = mkdtempSync(join(tmpdir(), "mutants-"));
   try {
     copyCheckout(copy);
-    if (!passesWithoutMutants(copy, mutants)) return false;
-    const survivors = mutants.filter(
-      (mutant) => !applyMutantAndCheckCaught(copy, mutant, args.includes(LAB_OPTION)),
-    );
+    if (!args.includes(QUICK_OPTION) && !passesWithoutMutants(copy, mutants)) return false;
+    const survivors = mutants.filter((mutant) => !applyMutantAndCheckCaught(copy, mutant, args));
     console.log(`\n${mutants.length - survivors.length} of ${mutants.length} mutants caught`);
     for (const { name } of survivors) console.log(`NOT CAUGHT: ${name}`);
     return survivors.length === 0;
@@ -68,14 +68,18 @@ function copyCheckout(copy: string): void {
 
 /** Runs the tests on unmodified code first, because a test that already fails would seem to catch every mutant. */
 function passesWithoutMutants(copy: string, mutants: readonly Mutant[]): boolean {
-  const { success, testResults } = runTests(copy, [...new Set(mutants.map(({ caughtBy }) => caughtBy))]);
-  if (!success)
-    console.error("These tests fail without a mutant:", ...testResults.map(({ message }) => message));
-  return success;
+  const files = new Set(mutants.map(({ caughtBy }) => caughtBy));
+  return [...files].every((file) => {
+    const titles = mutants.filter(({ caughtBy }) => caughtBy === file).map(({ title }) => title);
+    const { success, testResults } = runTests(copy, file, titles);
+    if (!success)
+      console.error(`${file} fails without a mutant:`, ...testResults.map(({ message }) => message));
+    return success;
+  });
 }
 
 /** @returns whether the mutant was caught. A mutant that no longer matches the source counts as not caught. */
-function applyMutantAndCheckCaught(copy: string, mutant: Mutant, usesLab: boolean): boolean {
+function applyMutantAndCheckCaught(copy: string, mutant: Mutant, args: readonly string[]): boolean {
   console.log(`\n== ${mutant.name}`);
   const path = join(copy, mutant.file);
   const original = readFileSync(path, "utf8");
@@ -86,9 +90,12 @@ function applyMutantAndCheckCaught(copy: string, mutant: Mutant, usesLab: boolea
   }
   writeFileSync(path, pieces.join(mutant.instead));
   try {
-    const needsExplorer = usesLab && mutant.foundByExplorer;
+    const needsExplorer = args.includes(LAB_OPTION) && mutant.foundByExplorer;
+    const needsTypeCheck = !args.includes(QUICK_OPTION) && !mutant.file.endsWith(".sh");
     return (
-      passesTypeCheck(copy) && failsTestAssertion(copy, mutant) && (!needsExplorer || explorerFindsBug(copy))
+      (!needsTypeCheck || passesTypeCheck(copy)) &&
+      failsTestAssertion(copy, mutant) &&
+      (!needsExplorer || explorerFindsBug(copy))
     );
   } finally {
     writeFileSync(path, original);
@@ -103,8 +110,10 @@ function passesTypeCheck(copy: string): boolean {
 }
 
 /** Only a failed `expect` counts. A test that crashes or times out does not show that the behaviour is checked. */
-function failsTestAssertion(copy: string, { caughtBy }: Mutant): boolean {
-  const tests = runTests(copy, [caughtBy]).testResults.flatMap(({ assertionResults }) => assertionResults);
+function failsTestAssertion(copy: string, { caughtBy, title }: Mutant): boolean {
+  const tests = runTests(copy, caughtBy, [title])
+    .testResults.flatMap(({ assertionResults }) => assertionResults)
+    .filter(({ status }) => status !== "pending");
   const failed = tests.filter(({ status }) => status === "failed");
   const catching = failed.filter((test) => /\bexpect\(.*\)\./.test(formatFailure(test)));
   console.log(
@@ -120,13 +129,15 @@ function formatFailure({ failureMessages: [message = ""] }: TestResult): string 
   return withoutStack.split("\n").filter(Boolean).slice(0, MAX_MESSAGE_LINES).join("\n");
 }
 
-function runTests(copy: string, files: readonly string[]): JestOutput {
+/** Runs the tests of `file` whose names contain one of `titles`. An undefined title selects all of them. */
+function runTests(copy: string, file: string, titles: readonly Mutant["title"][]): JestOutput {
+  const pattern = titles.map((title = "") => `(${title.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")})`).join("|");
   const output = join(copy, "jest-output.json");
   rmSync(output, { force: true });
   // Keep Jest's cache inside the copy. It is keyed by path, so a shared cache would fill up with entries for deleted
   // copies.
   const options = ["--runInBand", "--forceExit", "--cacheDirectory", join(copy, ".jest-cache")];
-  const args = [...options, "--json", "--outputFile", output, "--runTestsByPath", ...files];
+  const args = [...options, "--json", "--outputFile", output, "-t", pattern, "--runTestsByPath", file];
   spawnSync(process.execPath, ["node_modules/jest/bin/jest.js", ...args], { cwd: copy, stdio: "ignore" });
   return JSON.parse(readFileSync(output, "utf8")) as JestOutput;
 }
