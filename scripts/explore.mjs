@@ -5,8 +5,16 @@ import { CHECKOUT } from "./setup/paths.mjs";
 import { runMain, setUp } from "./setup.mjs";
 
 await runMain(async () => {
+  if (process.argv.includes("--lab")) return compareWithLab();
   await setUp("unit");
   const program = join(CHECKOUT, "test/unit/model/explorer/bundle.ts");
   const argv = ["--import", "tsx", program, ...process.argv.slice(2)];
   process.exitCode = spawnSync(process.execPath, argv, { cwd: CHECKOUT, stdio: "inherit" }).status ?? 1;
 });
+
+function compareWithLab() {
+  const args = process.argv.slice(2).filter((arg) => arg !== "--lab");
+  const env = { ...process.env, PULUMI_ZOOKEEPER_EXPLORE: JSON.stringify(args) };
+  const argv = ["scripts/test.mjs", "journeys", "random-sequences"];
+  process.exitCode = spawnSync(process.execPath, argv, { cwd: CHECKOUT, env, stdio: "inherit" }).status ?? 1;
+}

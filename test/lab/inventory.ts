@@ -49,19 +49,20 @@ export function buildInventory(
   scenario: layout.Scenario,
   assets: Assets,
   {
+    hosts,
     sourceSettings,
     systemd,
     security,
     clickhouse,
     ...installation
-  }: Pick<OldZooKeeper, "layout" | "packagesDir"> & {
+  }: Pick<OldZooKeeper, "layout" | "packagesDir" | "voters"> & {
+    readonly hosts: readonly layout.HostSpec[];
     readonly sourceSettings: readonly string[];
     readonly systemd: boolean;
     readonly security?: Security;
     readonly clickhouse: ClickHouseServers;
   },
 ): Inventory {
-  const hosts = layout.listScenarioHosts(scenario);
   return {
     createdAt: new Date().toISOString(),
     scenario,

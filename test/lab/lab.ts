@@ -29,6 +29,7 @@ import {
   listScenarioHosts,
   getSavedDisksDir,
   filterByRole,
+  type HostCounts,
   type HostSpec,
   type Scenario,
   ZK_DATA_DIR,
@@ -57,6 +58,10 @@ export interface LabOptions extends Versions, ClickHouseOptions {
   readonly security?: SecurityKind;
   /** @default "clickhouse" */
   readonly scenario?: Scenario;
+  /** How many hosts each role of the scenario has. @default the scenario's */
+  readonly hostCounts?: HostCounts;
+  /** How many of the old servers vote. The others are observers. @default at most 4 */
+  readonly sourceVoters?: number;
   /** Znodes to load into the old ensemble. @default 0 */
   readonly znodes?: number;
   /**
@@ -101,7 +106,7 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
     { sourceVersion, targetVersion: options.targetVersion ?? targetVersion },
     log,
   );
-  const specs = listScenarioHosts(scenario);
+  const specs = listScenarioHosts(scenario, options.hostCounts);
   const clickhouse = filterByRole(specs, "clickhouse");
   const servers = chooseClickHouseServers(clickhouse, options, assets.clickhouse);
   const versions = [...new Set(Object.values(servers.replicas).map(({ version }) => version))];
@@ -122,6 +127,8 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
     specs,
     {
       ...buildInventory(scenario, assets, {
+        hosts: specs,
+        voters: options.sourceVoters,
         sourceSettings,
         systemd,
         security,
@@ -162,7 +169,9 @@ export function attachLab(): Lab {
   const record = readLabRecord();
   if (!record?.ready)
     throw new MigrationError("lab-not-running", "No lab is running. Run: npm run lab -- up");
-  return new Lab(listScenarioHosts(record.scenario), readInventory(), record.znodes);
+  const inventory = readInventory();
+  const specs = Object.values(inventory.hosts).map(({ name, address, role }) => ({ name, address, role }));
+  return new Lab(specs, inventory, record.znodes);
 }
 
 export class Lab {

@@ -134,8 +134,9 @@ const ROLES: Readonly<Record<Scenario, readonly Role[]>> = {
   "clickhouse-spares": ["old-zookeeper", "new-zookeeper", "clickhouse", "app"],
 };
 const ONE_OF_EACH = { "old-zookeeper": 1, "new-zookeeper": 1 };
+export type HostCounts = Partial<Record<Role, number>>;
 /** Per-scenario overrides of the host counts in {@link ADDRESSES}. */
-const COUNTS: Partial<Record<Scenario, Partial<Record<Role, number>>>> = {
+const COUNTS: Partial<Record<Scenario, HostCounts>> = {
   single: ONE_OF_EACH,
   "clickhouse-single": ONE_OF_EACH,
   "pegasus-single": ONE_OF_EACH,
@@ -145,10 +146,10 @@ const COUNTS: Partial<Record<Scenario, Partial<Record<Role, number>>>> = {
 };
 
 /** The hosts of a scenario, the old ensemble first. */
-export function listScenarioHosts(scenario: Scenario): HostSpec[] {
+export function listScenarioHosts(scenario: Scenario, counts = COUNTS[scenario]): HostSpec[] {
   return ROLES[scenario].flatMap((role) => {
     const [prefix, first, usual] = ADDRESSES[role];
-    return Array.from({ length: COUNTS[scenario]?.[role] ?? usual }, (_, index) => ({
+    return Array.from({ length: counts?.[role] ?? usual }, (_, index) => ({
       name: `${prefix}${index + 1}`,
       address: `${NETWORK}.${first + index}`,
       role,

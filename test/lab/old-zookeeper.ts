@@ -31,6 +31,8 @@ export interface OldZooKeeper extends LayoutSettings {
   readonly flags?: readonly string[];
   /** Whether zoo.cfg lists the servers by host name, which Kerberos requires. */
   readonly byName?: boolean;
+  /** How many servers vote. The others are observers. @default at most 4 */
+  readonly voters?: number;
 }
 
 export function installOldZooKeeper(
@@ -106,15 +108,13 @@ export function sendLabFourLetterWord(
   });
 }
 
-/** The id of the observer, in an ensemble of five servers. */
-const OBSERVER_ID = 5;
-
 function renderOldZooCfg(ensemble: readonly layout.HostSpec[], id: number, source: OldZooKeeper): string {
+  const { voters = 4 } = source;
   const ports = `${layout.ZK_PEER_PORT}:${layout.ZK_ELECTION_PORT}`;
   // From 3.5 on, add the client port to each `server.N` line, so that clients can discover all servers' addresses.
   const client = gte(source.version, "3.5.0") ? `;${layout.ZK_CLIENT_PORT}` : "";
   const servers = ensemble.map((host, index) => {
-    const role = index + 1 === OBSERVER_ID ? ":observer" : "";
+    const role = index >= voters ? ":observer" : "";
     return `server.${index + 1}=${source.byName ? host.name : host.address}:${ports}${role}${client}`;
   });
   return `${[
@@ -126,7 +126,7 @@ function renderOldZooCfg(ensemble: readonly layout.HostSpec[], id: number, sourc
     `clientPort=${layout.ZK_CLIENT_PORT}`,
     "maxClientCnxns=1000",
     ...source.settings,
-    ...(id === OBSERVER_ID ? ["peerType=observer"] : []),
+    ...(id > voters ? ["peerType=observer"] : []),
     ...(servers.length === 1 ? [] : servers),
   ].join("\n")}\n`;
 }

@@ -13,9 +13,9 @@ export class StandbyProcess {
   /** Resolves with the exit code, or with null after a kill. */
   readonly done: Promise<unknown>;
   private readonly child: ChildProcess;
-  private hasEnded = false;
+  hasEnded = false;
 
-  constructor({ env }: PulumiStack, args: readonly string[] = []) {
+  constructor({ env }: Pick<PulumiStack, "env">, args: readonly string[] = []) {
     const cli = join(getCheckoutDir(), "dist/cli/pulumi-zookeeper.js");
     this.child = spawn(process.execPath, [cli, "standby", "--stack", STACK_NAME, ...args], {
       cwd: getCheckoutDir(),

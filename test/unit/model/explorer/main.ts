@@ -4,6 +4,7 @@ import { InvalidArgumentError, program } from "commander";
 import { useClock } from "../operator-process";
 import { explore, replay, type ExploreOptions } from "./explore";
 import { parseSequence, type Sequence } from "./sequence";
+import { printTraces } from "./trace";
 
 const options = program
   .name("npm run explore --")
@@ -13,8 +14,13 @@ const options = program
   .option("--shrink", "shortens the failing sequences (default, except in a replay)")
   .option("--no-shrink")
   .option("--verbose", "prints every failing sequence, or in a replay the output of the commands")
+  .option("--lab", "repeats the sequences on real servers, and compares them with the model (needs root)")
+  .option(
+    "--trace",
+    "only prints the model's observations for that comparison, as a line of JSON for each sequence",
+  )
   .parse()
-  .opts<ExploreOptions & { replay?: Sequence }>();
+  .opts<ExploreOptions & { replay?: Sequence; trace?: boolean }>();
 
 const clock = install({
   toFake: ["setTimeout", "clearTimeout", "setInterval", "clearInterval", "Date", "performance"],
@@ -34,9 +40,11 @@ useClock({
 if (!options.replay) Error.stackTraceLimit = 0;
 // Node would exit with 0 if the run were left waiting for nothing.
 process.exitCode = 1;
-const run = options.replay
-  ? replay(options.replay, options, console.log)
-  : explore({ shrink: true, ...options }, console.log);
+const run = options.trace
+  ? printTraces(options)
+  : options.replay
+    ? replay(options.replay, options, console.log)
+    : explore({ shrink: true, ...options }, console.log);
 void run.then((violations) => (process.exitCode = violations === 0 ? 0 : 1));
 
 function parsePositiveInteger(text: string): number {

@@ -172,6 +172,6 @@ export function createSimulator(options?: SimulationOptions): (sequence: Sequenc
   };
 }
 
-function toInterrupter({ interruption }: Command): Interrupter | undefined {
+export function toInterrupter({ interruption }: Command): Interrupter | undefined {
   return interruption && ((point) => (point === interruption.point ? interruption.event : undefined));
 }
