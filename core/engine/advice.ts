@@ -3,6 +3,7 @@
  * RunFailedError} names the command to run. docs/internals/recovery-advice.md lists each piece of advice with the test that follows it.
  */
 import { MigrationError, type ErrorCode } from "./errors";
+import { activate, advise, setting, UP, type Advice } from "./remedy";
 import type { ActiveSide } from "./operation";
 
 /** The outermost error of a failed run. Its message gives the cause, the current state and what to do next. */
@@ -10,8 +11,8 @@ export class RunFailedError extends MigrationError {
   /** The message without the advice, for use when this error is wrapped in another {@link RunFailedError}. */
   readonly facts: string;
 
-  constructor(code: ErrorCode, { facts, advice, cause }: { facts: string; advice: string; cause: Error }) {
-    super(code, `${facts} ${advice}`.trimEnd(), { cause });
+  constructor(code: ErrorCode, { facts, advice, cause }: { facts: string; advice?: Advice; cause: Error }) {
+    super(code, facts, { advice, cause });
     this.facts = facts;
   }
 }
@@ -35,13 +36,11 @@ export function getOppositeSide(side: ActiveSide): ActiveSide {
 
 /** Returns the shell command that makes `side` active, regardless of the current configuration. */
 export function formatActivateCommand(side: ActiveSide): string {
-  return `pulumi config set active ${side} && pulumi up`;
+  return activate(side).fix;
 }
 
 /** Explains how to force the undo of a move to `to` when clients may already have written to that side. */
-export function formatDataLossAdvice(to: ActiveSide): string {
-  return (
-    `set acceptDataLoss: true and active: ${getOppositeSide(to)}, and run pulumi up. What clients have written on the ${to} ` +
-    "then stays only in the files on its hosts. Remove acceptDataLoss afterwards."
-  );
+export function adviseDataLoss(to: ActiveSide): Advice {
+  return advise`set ${setting("acceptDataLoss", true)} and ${setting("active", getOppositeSide(to))}, and run ${UP}.
+    What clients have written on the ${to} then stays only in the files on its hosts. Remove acceptDataLoss afterwards.`;
 }

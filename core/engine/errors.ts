@@ -3,6 +3,7 @@
  * with an error code. These errors are printed without a stack trace; any other error is a bug and keeps its trace.
  */
 import { groupBy } from "./group-by";
+import { advise, repair, type Advice, type Remedy } from "./remedy";
 
 /**
  * A stable identifier for a kind of error, such as `source-member-undeclared`. Write each code as a literal, in one
@@ -20,6 +21,8 @@ export interface Problem {
   readonly expected: string;
   /** The next thing to do, as a sentence or a command. */
   readonly fix: string;
+  /** The actions in `fix`. Set by `advise`, for a problem that depends on the state of the stack or its hosts. */
+  readonly remedies?: readonly Remedy[];
   /** Set if `found` or `fix` names the host, so that {@link formatProblems} can merge the problems of several hosts. */
   readonly host?: { readonly name: string; readonly address?: string };
 }
@@ -41,6 +44,8 @@ export function defineProblem<Args extends unknown[]>(
 
 // Does not extend the built-in `ErrorOptions`, which is missing in users' programs that compile for ES2020.
 interface ErrorDetails {
+  /** Its text is appended to the message. */
+  readonly advice?: Advice;
   readonly cause?: unknown;
   readonly problems?: readonly Problem[];
   readonly step?: string;
@@ -55,22 +60,30 @@ export class MigrationError extends Error {
   readonly problems: readonly Problem[];
   /** Id of the step that failed. */
   readonly step?: string;
+  /** The advice of this error, its problems and its causes, the innermost first. All of it applies. */
+  readonly advice: readonly Advice[];
 
   constructor(
     readonly code: ErrorCode,
     text: string,
     details?: ErrorDetails,
   ) {
-    super(appendCode(text, code), details);
+    super(appendCode(details?.advice?.fix ? `${text} ${details.advice.fix}` : text, code), details);
     this.name = new.target.name;
     this.problems = details?.problems ?? [];
     this.step = details?.step;
+    const inner = details?.cause instanceof MigrationError ? details.cause.advice : listAdvice(this.problems);
+    this.advice = details?.advice ? [...inner, details.advice] : inner;
   }
 
   /** The message without the code at its end, for quoting it where the code would not help the user. */
   get text(): string {
     return this.message.replace(new RegExp(`\\s\\[${this.code}\\]$`), "");
   }
+}
+
+export function listAdvice(problems: readonly Problem[]): Advice[] {
+  return problems.flatMap(({ fix, remedies }) => (remedies ? [{ fix, remedies }] : []));
 }
 
 /** {@link MigrationError.text}, or the message of any other error. */
@@ -114,7 +127,7 @@ export class HostUnreachable extends MigrationError {
     readonly host: string,
     { code, reason, fix }: UnreachableDetails,
   ) {
-    super(code, `${host}: ${reason}. ${fix}`);
+    super(code, `${host}: ${reason}.`, { advice: repair([host], fix) });
     this.reason = reason;
     this.fix = fix;
   }

@@ -7,7 +7,8 @@
 import type { z } from "zod";
 import { requiresDecision } from "../engine/advice";
 import type { Problem } from "../engine/errors";
-import { MigrationError, Refusal, formatProblems } from "../engine/errors";
+import { type Advice } from "../engine/remedy";
+import { MigrationError, Refusal, formatProblems, listAdvice } from "../engine/errors";
 import { computeFingerprint } from "../engine/plan-text";
 import { unsupportedFormatProblem } from "../engine/unsupported-format";
 import { readArguments } from "../arguments/read";
@@ -24,6 +25,8 @@ export const SCHEMA_VERSION = 2;
 export interface CheckResult {
   readonly inputs: Properties;
   readonly failures: readonly { readonly property: string; readonly reason: string }[];
+  /** The advice in `failures`, as data. Pulumi ignores it. */
+  readonly advice?: readonly Advice[];
 }
 
 /** The methods of a dynamic provider, as the engine calls them. */
@@ -128,7 +131,7 @@ export function fingerprintPlanParts(plan: object): Readonly<Record<string, stri
 
 export function refuseInputs(news: Properties, problems: readonly Problem[]): CheckResult {
   const failures = formatProblems(problems).map((reason) => ({ property: "", reason }));
-  return { inputs: news, failures };
+  return { inputs: news, failures, advice: listAdvice(problems) };
 }
 
 /** Pulumi passes this text to `check` for a value that is not known yet. */
@@ -177,7 +180,7 @@ export function appendWritePauseStatus(error: unknown): unknown {
 export function toPartialFailure(error: unknown, id: string, inputs: Properties): unknown {
   if (!(error instanceof MigrationError)) return error;
   const properties = toResourceOutputs({ ...inputs, incomplete: true });
-  return Object.assign(new Error(error.message), { id, properties, reasons: [error.message] });
+  return Object.assign(new Error(error.message), { id, properties, reasons: [error.message], advice: error.advice });
 }
 
 /**

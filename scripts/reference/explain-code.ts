@@ -5,6 +5,7 @@
  * with the tags `@cause` and `@remedy`.
  */
 import ts from "typescript";
+import * as remedies from "../../core/engine/remedy";
 
 export interface Explanation {
   /** Absent if neither the message nor a comment states it. */
@@ -15,9 +16,10 @@ export interface Explanation {
 /** @param code the error code's string literal. Its file must be parsed with `setParentNodes`, because the enclosing call is read. */
 export function explainCode(code: ts.StringLiteral): Explanation {
   const message = explainMessage(code);
+  const advice = findAdvice(ts.isPropertyAssignment(code.parent) ? code.parent.parent : code.parent);
   return {
     cause: findTag(code, "cause") ?? message.cause,
-    remedy: findTag(code, "remedy") ?? message.remedy,
+    remedy: findTag(code, "remedy") ?? (advice ? toSentence(renderText(advice)) : message.remedy),
   };
 }
 
@@ -64,6 +66,22 @@ function findProperty(node: ts.Node, name: string): ts.Expression | undefined {
   return node.forEachChild((child) => findProperty(child, name));
 }
 
+/** Finds the first use of `advise` that is spread into a problem or given to an error. */
+function findAdvice(node: ts.Node): ts.Expression | undefined {
+  if (ts.isSpreadAssignment(node) && node.getText().includes("advise`"))
+    return ts.isParenthesizedExpression(node.expression) ? node.expression.expression : node.expression;
+  if (ts.isPropertyAssignment(node) && node.name.getText() === "advice") return node.initializer;
+  return node.forEachChild(findAdvice);
+}
+
+/** Renders a constant or a call of core/engine/remedy.ts as the product does. */
+function renderAction(node: ts.Expression): string | undefined {
+  const actions: Readonly<Record<string, unknown>> = remedies;
+  if (!ts.isCallExpression(node)) return (actions[node.getText()] as remedies.Advice | undefined)?.fix;
+  const create = actions[node.expression.getText()] as ((...args: string[]) => remedies.Advice) | undefined;
+  return create?.(...node.arguments.map(renderPart)).fix;
+}
+
 /** The start of a sentence that tells the user what to do. */
 const INSTRUCTION_PATTERN =
   /(?<=[.?!] )(?=(?:Add|Allow|Bring|Check|Choose|Compare|Copy|Correct|Delete|Do not|End|Find|Fix|Free|Give|If|Install|Look|Make|Move|Name|Pause|Put|Raise|Read|Remove|Repair|Report|Restart|Restore|Roll|Run|See|Send|Set|Start|Stop|To|Try|Use|Wait|Write)\b)/;
@@ -86,6 +104,10 @@ function renderAlternatives(node: ts.Expression): string {
 
 function renderPart(node: ts.Expression): string {
   if (ts.isStringLiteralLike(node) || ts.isNumericLiteral(node)) return node.text;
+  if (node.kind === ts.SyntaxKind.TrueKeyword || node.kind === ts.SyntaxKind.FalseKeyword) return node.getText();
+  if (ts.isTaggedTemplateExpression(node)) return renderPart(node.template);
+  const action = renderAction(node);
+  if (action !== undefined) return action;
   if (ts.isParenthesizedExpression(node)) return renderPart(node.expression);
   if (ts.isTemplateExpression(node))
     return (
@@ -119,7 +141,7 @@ function findConstant(name: ts.Identifier, scope: ts.Node = name.parent): ts.Exp
       ts.isVariableStatement(statement) ? [...statement.declarationList.declarations] : [],
     )
     .find((declaration) => declaration.name.getText() === name.text)?.initializer;
-  if (value) return /^["`\d]/.test(value.getText()) && !/^\d.*[*/]/.test(value.getText()) ? value : undefined;
+  if (value) return /^(["`\d]|advise`)/.test(value.getText()) && !/^\d.*[*/]/.test(value.getText()) ? value : undefined;
   return ts.isSourceFile(scope) ? undefined : findConstant(name, scope.parent);
 }
 

@@ -10,13 +10,13 @@
  * Nothing is undone once clients may have written to the destination.
  */
 import {
-  formatDataLossAdvice,
-  formatActivateCommand,
+  adviseDataLoss,
   RunFailedError,
   requiresDecision,
   getOppositeSide,
 } from "../../engine/advice";
 import { getErrorText, Refusal, MigrationError } from "../../engine/errors";
+import { activate, advise, OR, SAME_COMMAND, setting, UP } from "../../engine/remedy";
 import { isPastPointOfNoReturn, StepFailed } from "../../engine/execute";
 import { showProgress } from "../../engine/progress";
 import { CannotUndo, UndoFailed } from "../../engine/undo";
@@ -120,13 +120,13 @@ export function isRefusal(error: MigrationError): boolean {
  * @param mayGiveUp whether `acceptDataLoss` would still allow an undo
  */
 function createPastPointOfNoReturnError(cause: Error, to: ActiveSide, mayGiveUp: boolean): RunFailedError {
-  const giveUp = mayGiveUp ? ` If the ${to} cannot be repaired, ${formatDataLossAdvice(to)}` : "";
+  const giveUp = mayGiveUp ? advise` ${OR}If the ${to} cannot be repaired, ${adviseDataLoss(to)}` : "";
   // @cause A step failed after the commit. The destination has all the data and may have clients, so nothing was
   // undone.
   // @remedy Fix the cause, start the destination's servers that are down, and run the same command again.
   return new RunFailedError("past-point-of-no-return", {
     facts: `${cause.message}\nThe ${to} has all the data, and clients may write there already. So nothing is undone.`,
-    advice: `Fix the cause, start each of its servers that is down, and run the same command again.${giveUp}`,
+    advice: advise`Fix the cause, start each of its servers that is down, and run ${SAME_COMMAND} again.${giveUp}`,
     cause,
   });
 }
@@ -144,16 +144,16 @@ interface UndoOutcome {
 export function createMoveUndoneError({ cause, leftOvers, fenced }: UndoOutcome): RunFailedError {
   const [consumers, advice] =
     fenced.length === 0
-      ? ["were resumed", "Fix the cause and run pulumi up again."]
+      ? ["were resumed", advise`Fix the cause and run ${UP} again.`]
       : [
           `are as they were before: ${fenced.join(", ")} fenced by a rollback that did not end`,
-          `Retry: fix the cause and run pulumi up again. Roll back: ${formatActivateCommand("source")} resumes them there.`,
+          advise`Retry: fix the cause and run ${UP} again. ${OR}Roll back: ${activate("source")} resumes them there.`,
         ];
   // @cause The migration failed and was undone. The source serves again with its own data.
   // @remedy Fix the error printed above it, and run pulumi up again.
   return new RunFailedError("move-undone", {
     facts: `${cause.message}\nNo consumer was repointed: the source serves again, untouched, and its consumers ${consumers}.`,
-    advice: `${advice}${formatPendingCleanUp(leftOvers)}`,
+    advice: advise`${advice}${formatPendingCleanUp(leftOvers)}`,
     cause,
   });
 }
@@ -166,12 +166,12 @@ export class RollbackRefused extends RunFailedError {
     const stay =
       fenced.length === 0
         ? ""
-        : `Still fenced since the move forward: ${fenced.join(", ")}; pulumi up with active: target resumes them there. `;
+        : advise`Still fenced since the move forward: ${fenced.join(", ")}; ${UP} with ${setting("active", "target")} resumes them there. ${OR}`;
     // @cause The rollback would lose data, or cannot be planned. The target still serves.
     // @remedy Resolve the problems printed above it, and run the same command again.
     super("rollback-refused", {
       facts: `${cause.message}\nNothing was moved: the target still serves, with all its data, and the writers that this run paused were resumed.`,
-      advice: `${stay}Decide as described above, then run the same command again.${formatPendingCleanUp(leftOvers)}`,
+      advice: advise`${stay}Decide as described above, then run ${SAME_COMMAND} again.${formatPendingCleanUp(leftOvers)}`,
       cause,
     });
     this.hadFenced = hadFenced;
@@ -186,7 +186,7 @@ export function createRolledBackError(cause: Error): RunFailedError {
     facts:
       `${getCauseMessage(cause)}\nRolled back, as onFailure: rollBack asks for: the source serves again with everything that was written ` +
       "since, every consumer works with it, and its writers were resumed.",
-    advice: "Fix the cause and run pulumi up again.",
+    advice: advise`Fix the cause and run ${UP} again.`,
     cause,
   });
 }
@@ -200,7 +200,7 @@ export function createRollbackFailedError(cause: Error, second: Error): RunFaile
   // retry.
   return new RunFailedError("not-rolled-back", {
     facts: `${getCauseMessage(cause)}\nRolling back, as onFailure: rollBack asks for, failed too: ${why}\nConsumers may still be fenced.`,
-    advice: `Fix the cause. Then resume the rollback: ${formatActivateCommand("source")}. Or try the target again: pulumi up.`,
+    advice: advise`Fix the cause. Then resume the rollback: ${activate("source")}. ${OR}Or try the target again: ${UP}.`,
     cause,
   });
 }
@@ -213,13 +213,13 @@ function getCauseMessage(error: Error): string {
 /** The error for a failed move whose undo failed too. */
 function createUndoFailedError(cause: Error, second: Error, to: ActiveSide): RunFailedError {
   const other = getOppositeSide(to);
-  const advice = `Fix that first. Then the same command continues to the ${to}, and ${formatActivateCommand(other)} stays on the ${other}.`;
+  const advice = advise`Fix that first. Then ${SAME_COMMAND} continues to the ${to}, and ${OR}${activate(other)} stays on the ${other}.`;
   // @cause The move failed, and so did undoing it. Writers may still be paused.
   // @remedy Fix the cause, usually an unreachable host. Then run the same command again, or change active and run
   // pulumi up.
   return new RunFailedError("not-undone", {
     facts: `${cause.message}\nUndoing it failed too: ${second.message}\nConsumers may still be fenced.`,
-    advice: requiresDecision(second) ? "" : advice,
+    advice: requiresDecision(second) ? undefined : advice,
     cause: second,
   });
 }
@@ -227,13 +227,14 @@ function createUndoFailedError(cause: Error, second: Error, to: ActiveSide): Run
 /** The error for a rollback that failed after its fence, while moving the only complete copy of the data. */
 function createRollbackStoppedFencedError(cause: Error): RunFailedError {
   const advice =
-    "Repeating the command resumes the rollback; pulumi up with active: target makes the target serve again, " +
-    "even if a host is gone for good; then rolling back is planned without it.";
+    advise`Repeating ${{ ...SAME_COMMAND, fix: "the command" }} resumes the rollback;
+    ${OR}${UP} with ${setting("active", "target")} makes the target serve again, even if a host is gone for good; then
+    rolling back is planned without it.`;
   // @cause The rollback failed during the write pause. No data is lost, but writers are still paused.
   // @remedy Fix the cause and run the same command again, or run pulumi up with active: target to stay on the target.
   return new RunFailedError("rollback-stopped-fenced", {
     facts: `${cause.message}\nThe consumers stay fenced, nothing is lost.`,
-    advice: requiresDecision(cause) ? "" : advice,
+    advice: requiresDecision(cause) ? undefined : advice,
     cause,
   });
 }

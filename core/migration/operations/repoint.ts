@@ -5,6 +5,7 @@
 import { diffConfigFiles } from "../../consumers/config-files";
 import { RunFailedError, requiresDecision } from "../../engine/advice";
 import { MigrationError } from "../../engine/errors";
+import { advise, DESTROY, OR, SAME_COMMAND, setting, UP, type Advice } from "../../engine/remedy";
 import { showProgress } from "../../engine/progress";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
@@ -177,7 +178,8 @@ function createDataNotMovedError(to: string, history: History): MigrationError {
   return new MigrationError(
     "migration-not-there",
     `the migration's active side is ${history.active}${history.pendingMove ? `, with a ${formatOperation(history.pendingMove.plan.operation)} left half done` : ""}; ` +
-      `expected ${to}. Run pulumi up to finish the move first. No consumer was touched.`,
+      `expected ${to}.`,
+{ advice: advise`Run ${UP} to finish the move first. No consumer was touched.` },
   );
 }
 
@@ -192,7 +194,7 @@ class StaysFenced extends RepointFailed {
     // @remedy Fix the error printed above it and run the same command again, or change active and run pulumi up.
     super("consumer-stays-fenced", {
       facts: `${cause.message}\n${consumer} stays fenced${lost}.`,
-      advice: isOpen ? RECOVERY_ADVICE[to] : "",
+      advice: isOpen ? RECOVERY_ADVICE[to] : undefined,
       cause,
     });
   }
@@ -207,17 +209,17 @@ class NotRestarted extends RepointFailed {
     // @remedy Fix the error printed above it, and run the same command again.
     super("consumer-not-restarted", {
       facts: `${cause.message}\n${consumer} already uses the ${to}, and its writers are running.`,
-      advice: "Fix the cause and run the same command again.",
+      advice: advise`Fix the cause and run ${SAME_COMMAND} again.`,
       cause,
     });
   }
 }
 
 /** The advice after a failed repointing, by destination. `pulumi destroy` cannot undo a rollback. */
-const RECOVERY_ADVICE: Readonly<Record<ActiveSide, string>> = {
-  target: "Retry: fix the cause and run pulumi up again. Roll back: pulumi destroy.",
-  source:
-    "Continue rolling back: fix the cause and run the same command again. To cancel it: set active: target and run pulumi up.",
+const RECOVERY_ADVICE: Readonly<Record<ActiveSide, Advice>> = {
+  target: advise`Retry: fix the cause and run ${UP} again. ${OR}Roll back: ${DESTROY}.`,
+  source: advise`Continue rolling back: fix the cause and run ${SAME_COMMAND} again.
+    ${OR}To cancel it: set ${setting("active", "target")} and run ${UP}.`,
 };
 
 /** Measures the time from the last move's fence until the consumer could write again. */

@@ -6,8 +6,9 @@
  * client has written, the destination is restarted and the move is past its point of no return.
  */
 import { z } from "zod";
-import { formatDataLossAdvice, DecisionRequiredError } from "../../../engine/advice";
+import { adviseDataLoss, DecisionRequiredError } from "../../../engine/advice";
 import { MigrationError } from "../../../engine/errors";
+import { advise, OR, repair, SAME_COMMAND } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
 import { CannotUndo } from "../../../engine/undo";
 import { defineEnsembleStep, type StepContextFor } from "../definition/define-step";
@@ -53,11 +54,13 @@ export const undoGuard = defineEnsembleStep({
     if (writes.state === "absent") return;
     const where = formatServers(selectStartedServers(context));
     if (writes.state === "unknown") {
+      const hosts = selectStartedServers(context).servers.map(({ name }) => name);
       throw new DecisionRequiredError(
         "writes-unknown",
         `${where}: found too few servers that can be stopped and whose logs can be read; expected enough to know that no ` +
-          "client has written there. Nothing was undone. Bring the hosts back, and run the same command again. If they " +
-          `are gone for good, make sure that they stay off, ${formatDataLossAdvice(context.ensemble.side)}`,
+          "client has written there. Nothing was undone.",
+{ advice: advise`Bring ${repair(hosts, "the hosts")} back, and run ${SAME_COMMAND} again.
+            ${OR}If they are gone for good, make sure that they stay off, ${adviseDataLoss(context.ensemble.side)}` },
       );
     }
     const kept = `${where}: clients have written there (${formatWriteList(writes.value)}), so the move stays`;

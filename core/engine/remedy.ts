@@ -1,0 +1,92 @@
+/**
+ * Advice as data. {@link advise} builds a sentence from the actions that it names, so that the text that an operator
+ * reads and the actions that a program follows cannot differ.
+ */
+import type { ActiveSide } from "./operation";
+
+export type OperatorAction =
+  | { readonly kind: "run"; readonly command: OperatorCommand }
+  /** Runs the command that has failed again. */
+  | { readonly kind: "retry" }
+  | { readonly kind: "set"; readonly setting: string; readonly value: SettingValue }
+  | { readonly kind: "unset"; readonly setting: string }
+  /** Gives a setting the value that it had before it was edited. */
+  | { readonly kind: "restore"; readonly setting: string }
+  /** Makes the hosts reachable, and fixes what keeps their servers from running. */
+  | { readonly kind: "repair"; readonly hosts: readonly string[] };
+
+type OperatorCommand = `pulumi ${"up" | "up --refresh" | "destroy"}` | "pulumi-zookeeper standby";
+type SettingValue = string | boolean;
+
+/** One way to resolve a problem: all of these actions, in order. */
+export type Remedy = readonly OperatorAction[];
+
+/** Spread this into a `Problem`, or pass it to a `MigrationError`. */
+export interface Advice {
+  readonly fix: string;
+  /** The alternatives, the preferred one first. An empty remedy is work by hand that only `fix` describes. */
+  readonly remedies: readonly Remedy[];
+}
+
+/**
+ * Joins text and advice. A line break in the template is rendered as a space.
+ * @example
+ * advise`Bring ${repair(names, "the hosts")} back, and run ${SAME_COMMAND} again.
+ *   ${OR}Or set ${setting("active", "source")}, and run ${UP}.`
+ */
+export function advise(literals: TemplateStringsArray, ...values: readonly (Advice | string)[]): Advice {
+  const parts = literals.flatMap((literal, index) => [literal.replace(/\n */g, " "), values[index] ?? ""]);
+  const remedies: Remedy[] = [];
+  for (const part of parts) {
+    const [continued, ...alternatives] = typeof part === "string" ? [] : part.remedies;
+    if (continued) remedies.push([...(remedies.pop() ?? []), ...continued], ...alternatives);
+  }
+  return { fix: parts.map((part) => (typeof part === "string" ? part : part.fix)).join(""), remedies };
+}
+
+/** Begins another remedy, and renders no text. */
+export const OR: Advice = { fix: "", remedies: [[], []] };
+
+export const UP = nameCommand("pulumi up");
+export const UP_WITH_REFRESH = nameCommand("pulumi up --refresh");
+export const DESTROY = nameCommand("pulumi destroy");
+export const STANDBY = nameCommand("pulumi-zookeeper standby");
+export const SAME_COMMAND = nameAction("the same command", { kind: "retry" });
+
+/** Renders as `name: value`. */
+export function setting(name: string, value: SettingValue): Advice {
+  return nameAction(`${name}: ${value}`, { kind: "set", setting: name, value });
+}
+
+/** Renders as the command that changes a top-level setting of the stack. */
+export function configSet(name: string, value: SettingValue): Advice {
+  return { ...setting(name, value), fix: `pulumi config set ${name} ${value}` };
+}
+
+/** Renders as the shell command that makes `side` active, regardless of the current configuration. */
+export function activate(side: ActiveSide): Advice {
+  return advise`${configSet("active", side)} && ${UP}`;
+}
+
+/** @param noun how the sentence refers to the setting */
+export function unset(name: string, noun = name): Advice {
+  return nameAction(noun, { kind: "unset", setting: name });
+}
+
+/** @param noun how the sentence refers to the setting */
+export function restore(name: string, noun = name): Advice {
+  return nameAction(noun, { kind: "restore", setting: name });
+}
+
+/** @param words how the sentence refers to the hosts or their repair */
+export function repair(hosts: readonly string[], words: string): Advice {
+  return nameAction(words, { kind: "repair", hosts });
+}
+
+function nameCommand(command: OperatorCommand): Advice {
+  return nameAction(command, { kind: "run", command });
+}
+
+function nameAction(fix: string, action: OperatorAction): Advice {
+  return { fix, remedies: [[action]] };
+}
