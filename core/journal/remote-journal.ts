@@ -13,6 +13,7 @@
  */
 import { runUntilEnough } from "../engine/enough";
 import { MigrationError } from "../engine/errors";
+import { advise, repair, SAME_COMMAND } from "../engine/remedy";
 import type { AppendOptions, Entry, JournalStore } from "../engine/journal";
 import { parseJournalEntry } from "../engine/read-entry";
 import type { Host } from "../host/contract";
@@ -129,11 +130,13 @@ export class RemoteJournal implements JournalStore {
       graceMs: graceMs ?? 0,
     });
     if (hasQuorum([...results.keys()])) return this.hosts.map((host) => results.get(host));
+    const failed = [...failures.keys()].map(({ name }) => name);
     const reasons = this.hosts.flatMap((host) => failures.get(host)?.message ?? []);
     throw new MigrationError(
       "journal-without-majority",
       `cannot ${verb} the journal on a majority of ${this.hosts.map((host) => host.name).join(", ")}: ` +
-        `${reasons.join("; ")}. Bring the hosts back and run the same command again.`,
+        `${reasons.join("; ")}.`,
+{ advice: advise`Bring ${repair(failed, "the hosts")} back and run ${SAME_COMMAND} again.` },
     );
   }
 }

@@ -2,6 +2,7 @@
 import { existsSync } from "node:fs";
 import { listHostNames } from "../arguments/hosts";
 import type { Problem } from "../engine/errors";
+import { advise, restore, setting, UP } from "../engine/remedy";
 import { defineProblem, Refusal } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
 import { readArguments } from "../arguments/read";
@@ -213,7 +214,7 @@ const sourceRemovedProblem = defineProblem("source-removed-early", () => ({
   where: "source",
   found: "nothing, in a stack whose migration is not finalized",
   expected: "the old ensemble, because removing the migration would roll it back",
-  fix: "Put source back, and run pulumi up with finalized: true. It can be removed afterwards.",
+  ...advise`Put ${restore("source")} back, and run ${UP} with ${setting("finalized", true)}. It can be removed afterwards.`,
 }));
 
 /**

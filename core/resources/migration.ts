@@ -1,5 +1,6 @@
 /** The Pulumi lifecycle of `ZkDataMigration`, which delegates to `operations/move.ts`. */
 import { defineProblem, Refusal, MigrationError, type Problem } from "../engine/errors";
+import { advise, configSet } from "../engine/remedy";
 import { describeSteps } from "../engine/plan-text";
 import { checkConsumerNames } from "../migration/preflight/check-consumers";
 import { listOfflineConsumers } from "../migration/state/consumers";
@@ -223,7 +224,7 @@ const finalizedRemovedProblem = defineProblem("finalized-removed", () => ({
   where: "finalized",
   found: "false, in a migration that is finalized",
   expected: "true: finalizing closed the rollback for good",
-  fix: "Run pulumi config set finalized true. To migrate these servers again, use a new stack.",
+  ...advise`Run ${configSet("finalized", true)}. To migrate these servers again, use a new stack.`,
 }));
 
 /** Moves the data or finalizes, unless the hosts show that the migration is finalized already. */

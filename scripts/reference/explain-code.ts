@@ -68,7 +68,7 @@ function findProperty(node: ts.Node, name: string): ts.Expression | undefined {
 
 /** Finds the first use of `advise` that is spread into a problem or given to an error. */
 function findAdvice(node: ts.Node): ts.Expression | undefined {
-  if (ts.isSpreadAssignment(node) && node.getText().includes("advise`"))
+  if (ts.isSpreadAssignment(node) && /advi[sc]e/i.test(node.getText()))
     return ts.isParenthesizedExpression(node.expression) ? node.expression.expression : node.expression;
   if (ts.isPropertyAssignment(node) && node.name.getText() === "advice") return node.initializer;
   return node.forEachChild(findAdvice);

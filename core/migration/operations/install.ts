@@ -1,6 +1,7 @@
 /** The operations of `ZooKeeperEnsemble`: install, change server by server, compare with the arguments, remove. */
 import { listHostNames } from "../../arguments/hosts";
 import { defineProblem } from "../../engine/errors";
+import { activate, advise, DESTROY, OR, UP } from "../../engine/remedy";
 import { Refusal, MigrationError } from "../../engine/errors";
 import { StepFailed } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
@@ -324,9 +325,7 @@ const ensembleInMigrationProblem = defineProblem(
       ? `a migration whose ${formatOperation(pendingMove.plan.operation)}, begun ${pendingMove.begun}, is half done`
       : "a migration whose data is on the target",
     expected: "the data back on the source, before the ensemble is removed",
-    fix:
-      "Nothing was changed. To continue, run pulumi up. To roll back, run pulumi config set active source && pulumi up, " +
-      "then pulumi destroy.",
+    ...advise`Nothing was changed. To continue, run ${UP}. ${OR}To roll back, run ${activate("source")}, then ${DESTROY}.`,
   }),
 );
 

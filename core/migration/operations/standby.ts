@@ -10,6 +10,7 @@ import { once } from "node:events";
 import { setTimeout as pause } from "node:timers/promises";
 import { formatActivateCommand, getOppositeSide } from "../../engine/advice";
 import { defineProblem, HostUnreachable, MigrationError, Refusal } from "../../engine/errors";
+import { advise, UP } from "../../engine/remedy";
 import type { ActiveSide, Move } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
 import type { Progress } from "../../engine/progress";
@@ -283,7 +284,7 @@ const unfinishedMoveProblem = defineProblem("standby-during-move", (operation: s
   where: "standby",
   found: `an unfinished ${operation}`,
   expected: "one ensemble that serves all consumers",
-  fix: "Run pulumi up first.",
+  ...advise`Run ${UP} first.`,
 }));
 
 const notLiveProblem = defineProblem("standby-not-possible", (to: ActiveSide) => ({

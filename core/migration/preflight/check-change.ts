@@ -1,6 +1,7 @@
 /** Checks whether the release and the members of a managed ensemble may be changed at this time. Pure. */
 import { listHostNames } from "../../arguments/hosts";
 import { defineProblem, type Problem } from "../../engine/errors";
+import { advise, restore, setting, UP } from "../../engine/remedy";
 import type { Hosts } from "../../host/contract";
 import { getConfiguredSettings } from "../../zookeeper/config/config-files";
 import { hasReleaseTrait } from "../../zookeeper/config/releases";
@@ -68,7 +69,7 @@ const notFinalizedProblem = defineProblem(
     found: `${change}, while the migration in ${folder} is not finalized`,
     expected:
       "the same release and number of members, on which its rollback relies. Only a dead member may be replaced",
-    fix: "Set it back, run pulumi up with finalized: true, and then make this change.",
+    ...advise`Set ${restore(where, "it")} back, run ${UP} with ${setting("finalized", true)}, and then make this change.`,
   }),
 );
 
@@ -76,7 +77,7 @@ const membersFixedProblem = defineProblem("members-change-while-stopped", (reaso
   where: "hosts",
   found: `other members, for servers that cannot be restarted now: ${reason}`,
   expected: "a serving ensemble that no move is working on",
-  fix: "Set hosts back. Finish or undo the move first, or destroy an ensemble that holds no data and install it again.",
+  ...advise`Set ${restore("hosts")} back. Finish or undo the move first, or destroy an ensemble that holds no data and install it again.`,
 }));
 
 const releaseTooOldProblem = defineProblem("members-change-needs-upgrade", (version: string) => ({

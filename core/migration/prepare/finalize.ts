@@ -1,5 +1,6 @@
 /** Checks whether a migration may be finalized, and observes what finalizing would delete or cut off. */
 import { ifReachable, type Problem } from "../../engine/errors";
+import { advise, unset, UP } from "../../engine/remedy";
 import { describeSteps } from "../../engine/plan-text";
 import { formatStrayWrites, readWritesSinceAbandoned } from "../preflight/abandoned-writes";
 import type { MigrationContext } from "../state/context";
@@ -72,7 +73,7 @@ async function checkSourceCleanUpSafe(context: MigrationContext): Promise<Proble
       where: "cleanUpSource",
       found: `true, and ${found.join(", and ")}`,
       expected: "a source that has nothing but what the target got",
-      fix: "Remove cleanUpSource and run pulumi up. Keep the old data until its servers are stopped for good and nobody needs these writes.",
+      ...advise`Remove ${unset("cleanUpSource")} and run ${UP}. Keep the old data until its servers are stopped for good and nobody needs these writes.`,
     },
   ];
 }

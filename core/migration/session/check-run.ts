@@ -7,6 +7,7 @@
  * steps that would run, so a finished run can still be read after an argument has changed.
  */
 import type { Problem } from "../../engine/errors";
+import { advise, restore, UP } from "../../engine/remedy";
 import { defineProblem, formatTruncatedList, MigrationError, Refusal } from "../../engine/errors";
 import { listResumableSteps } from "../../engine/execute";
 import type { BeginEntry, Entry, Run } from "../../engine/journal";
@@ -122,9 +123,8 @@ const placeChangedProblem = defineProblem(
     where,
     found,
     expected: `${replaceControlCharacters(then)}, as in the ${formatRun(run)}`,
-    fix:
-      "None of it was run. Set it back and run pulumi up; change it again once this run is finished or undone. " +
-      `If these never were your values, do not set them: ${FORGERY_ADVICE}`,
+    ...advise`None of it was run. Set ${restore(where, "it")} back and run ${UP}; change it again once this run is finished
+      or undone. If these never were your values, do not set them: ${FORGERY_ADVICE}`,
   }),
 );
 
@@ -137,8 +137,8 @@ const untrustedJournalProblem = defineProblem(
     found: `${replaceControlCharacters(formatTruncatedList(mismatches, MAX_LISTED_MISMATCHES))}, in the run ${run.id} (${formatRun(run)})`,
     expected:
       "only steps of this operation, which name hosts, consumers and commands of the current arguments",
-    fix:
-      "None of it was run. If you have removed them from your arguments, put them back and run pulumi up; remove them again " +
-      `once this run is finished or undone. If they never were yours, do not add them: ${FORGERY_ADVICE}`,
+    ...advise`None of it was run. If you have removed them from your arguments, put
+      ${restore("hosts", "them")}${restore("consumers", "")} back and run ${UP}; remove them again once this run is
+      finished or undone. If they never were yours, do not add them: ${FORGERY_ADVICE}`,
   }),
 );

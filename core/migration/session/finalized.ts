@@ -5,6 +5,7 @@
 import { z } from "zod";
 import { listHostNames } from "../../arguments/hosts";
 import { defineProblem, gatherOrRefuse, ifReachable, Refusal, type Problem } from "../../engine/errors";
+import { advise, OR, restore, unset, UP } from "../../engine/remedy";
 import { FINALIZED_MARKER_FILE } from "../../journal/state-directory";
 import type { Host } from "../../host/contract";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
@@ -112,12 +113,13 @@ const sourceStillNeededProblem = defineProblem("source-still-needed", (unreachab
   where: "source",
   found: `nothing, and no host of the target that shows a finalized migration${unreachable.length > 0 ? ` (${unreachable.join(", ")} cannot be reached)` : ""}`,
   expected: "the old ensemble, until pulumi up has finalized the migration",
-  fix: "Put source back and run pulumi up. It can be removed afterwards.",
+  ...advise`Put ${restore("source")} back and run ${UP}. It can be removed afterwards.`,
 }));
 
 const consumerNotRepointedProblem = defineProblem("consumer-after-finalize", (consumer: string) => ({
   where: `consumers.${consumer}`,
   found: "a consumer that no journal on the target's reachable hosts shows as repointed, and finalized: true",
   expected: "only consumers that were repointed before the migration was finalized",
-  fix: "If the migration is finalized, remove the consumer here and give it the new addresses yourself. Otherwise remove finalized and run pulumi up first.",
+  ...advise`If the migration is finalized, remove ${unset(`consumers.${consumer}`, "the consumer")} here and give it the new
+    addresses yourself. ${OR}Otherwise remove ${unset("finalized")} and run ${UP} first.`,
 }));

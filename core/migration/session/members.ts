@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { listHostNames } from "../../arguments/hosts";
 import { defineProblem, gatherOrRefuse, ifLoggedIn, ifReachable, Refusal } from "../../engine/errors";
+import { advise, OR, restore, UP } from "../../engine/remedy";
 import type { Host, Hosts } from "../../host/contract";
 import { createMigrationDirectory, getMigrationDirectory } from "../../journal/state-directory";
 import {
@@ -171,6 +172,6 @@ const leaverUnreachableProblem = defineProblem(
     where,
     found: `a member that is not in hosts and that we cannot log in to, though its server runs, as ${seenBy.join(" and ")} can see`,
     expected: "a login with which it can be stopped and disabled, or a host that is gone for good",
-    fix: "Put it back into hosts with a login that works, run pulumi up, and then remove it. Or switch that host off.",
+    ...advise`Put it back into ${restore("hosts")} with a login that works, run ${UP}, and then remove it. ${OR}Or switch that host off.`,
   }),
 );

@@ -1,5 +1,6 @@
 /** Classifies the migrations found on the hosts (`preflight/found-migrations.ts`) as finished or conflicting. */
 import { defineProblem, Refusal } from "../../engine/errors";
+import { advise, OR, restore, SAME_COMMAND, setting } from "../../engine/remedy";
 import { listSteps } from "../../engine/step";
 import { getMigrationDirectory } from "../../journal/state-directory";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
@@ -75,9 +76,9 @@ const anotherMigrationProblem = defineProblem(
         `another migration of these hosts, ${(pendingMove ?? standby) ? "half done" : "whose data is on its target"}: ` +
         `${move?.plan.title}, begun ${move?.begun}`,
       expected: "the source and target of that migration, or one that is back on its source or finalized",
-      fix:
-        "Nothing was changed. Set the hosts and ports of source and target back to what they were, and run the same command " +
-        "again. Or, if you no longer need the rollback, first finalize that migration: set finalized: true with its hosts.",
+      ...advise`Nothing was changed. Set the ${restore("hosts")} and ports of source and target back to what they were, and
+        run ${SAME_COMMAND} again. ${OR}Or, if you no longer need the rollback, first finalize that migration: set
+        ${setting("finalized", true)} with its ${restore("hosts")}.`,
     };
   },
 );

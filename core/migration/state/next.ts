@@ -7,6 +7,7 @@
 import type { ConsumerArgs } from "../../consumers/driver";
 import { sortForRepointing } from "../../consumers/order";
 import type { Problem } from "../../engine/errors";
+import { advise, setting, unset, UP } from "../../engine/remedy";
 import { Refusal } from "../../engine/errors";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
@@ -171,7 +172,7 @@ function checkGoalAgainstFinalization(
     where: "finalized",
     found: `true, while ${found}`,
     expected: "true only once the data and every consumer are on the target",
-    fix: "Remove finalized and run pulumi up; set it once that is done. Nothing was changed.",
+    ...advise`Remove ${unset("finalized")} and run ${UP}; set it once that is done. Nothing was changed.`,
   };
 }
 
@@ -196,5 +197,5 @@ export const ROLLBACK_CLOSED: Problem = {
   where: "active",
   found: "source, in a migration that is finalized",
   expected: "target: finalizing closed the rollback for good",
-  fix: "Set active: target and finalized: true again; destroy then removes the resources and touches no host.",
+  ...advise`Set ${setting("active", "target")} and ${setting("finalized", true)} again; destroy then removes the resources and touches no host.`,
 };
