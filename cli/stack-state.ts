@@ -2,6 +2,7 @@
  * Reads a migration's arguments from the stack's state, so that they are not stored twice and secrets stay in memory.
  */
 import { MigrationError } from "../core/engine/errors";
+import { groupBy } from "../core/engine/group-by";
 import type { ActiveSide } from "../core/engine/operation";
 import type { MigrationArgs } from "../core/migration/state/args";
 import { migrationSchema } from "../core/migration/state/schema";
@@ -16,6 +17,8 @@ interface Resource {
   readonly type: string;
   readonly urn: string;
   readonly inputs?: Readonly<Record<string, unknown>>;
+  /** Set if the resource was replaced, and only awaits its deletion. */
+  readonly delete?: boolean;
 }
 
 /** @param stack the stack's name; defaults to the selected stack */
@@ -28,7 +31,7 @@ export async function loadStackSubject(
   stack: string | undefined,
 ): Promise<
   | { readonly migration: MigrationArgs; readonly configured?: ActiveSide }
-  | { readonly ensemble: EnsembleArgs }
+  | { readonly ensemble: EnsembleArgs; readonly lacksMigration: boolean }
 > {
   const state = exportStack(stack);
   const [ensemble, ...others] = listResources(state, "ZooKeeperEnsemble");
@@ -45,6 +48,7 @@ export async function loadStackSubject(
       ...parseResourceArgs(ensembleSchema, inputs),
       inheritFrom: undefined,
     }),
+    lacksMigration: inputs["activeSide"] !== undefined,
   };
 }
 
@@ -73,11 +77,23 @@ export function findMigrationInputs(state: string): Readonly<Record<string, unkn
   );
 }
 
+/**
+ * Lists the resources of a type or, if there are none, those whose creation has begun. A running or killed `up` has
+ * those only among the pending operations, where Pulumi keeps them for good, the latest first.
+ */
 function listResources(state: string, typeName: string): Resource[] {
   const { deployment } = JSON.parse(state, reviveSecret) as {
-    deployment: { resources?: readonly Resource[] };
+    deployment: {
+      resources?: readonly Resource[];
+      pending_operations?: readonly { readonly resource: Resource }[];
+    };
   };
-  return (deployment.resources ?? []).filter(({ type }) => type.endsWith(`:${typeName}`));
+  const hasType = ({ type }: Resource) => type.endsWith(`:${typeName}`);
+  const current = (deployment.resources ?? []).filter((resource) => !resource.delete);
+  const recorded = current.filter(hasType);
+  if (recorded.length > 0 || current.some(({ inputs }) => inputs?.["standsAlone"] === true)) return recorded;
+  const pending = (deployment.pending_operations ?? []).map(({ resource }) => resource).filter(hasType);
+  return groupBy(pending, ({ urn }) => urn).map(([latest]) => latest);
 }
 
 /** Pulumi exports a secret as an object that has this key and holds the value as JSON. */

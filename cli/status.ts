@@ -1,5 +1,6 @@
 /** Implements `pulumi-zookeeper status`, which checks the ensembles and consumers after a move, or a managed ensemble. */
 import { getErrorText, MigrationError } from "../core/engine/errors";
+import { advise, UP } from "../core/engine/remedy";
 import type { ActiveSide } from "../core/engine/operation";
 import { closeConnectionPool } from "../core/migration/session/runtime";
 import { observeEnsembleStatus } from "../core/migration/operations/ensemble-status";
@@ -9,7 +10,7 @@ import {
   formatStatusRows,
   type MigrationStatus,
 } from "../core/migration/operations/status";
-import type { Level } from "../core/zookeeper/observation/verify-serving";
+import { createFinding, type Level } from "../core/zookeeper/observation/verify-serving";
 import type { Row } from "../core/report/model";
 import { formatFacts } from "../core/report/plan-text";
 import { loadStackSubject } from "./stack-state";
@@ -26,17 +27,12 @@ export async function printStatus({
   readonly json?: boolean;
 }): Promise<number> {
   const status = await queryStatus(stack);
-  const { level, active, finalized } = status;
-  const head = active
-    ? `the ${active} is active${finalized ? ", finalized" : ""}`
-    : status.ensemble
-      ? "the ensemble stands alone"
-      : "nothing could be checked";
+  const { level } = status;
   console.log(
     json
       ? JSON.stringify(status, undefined, 2)
       : formatFacts([
-          [level.toUpperCase(), head],
+          [level.toUpperCase(), formatHeadline(status)],
           ...formatStatusRows(status),
           ...formatStackFileMismatch(status),
         ]),
@@ -49,6 +45,18 @@ type StatusResult = Omit<MigrationStatus, "active" | "finalized"> &
     /** The value of `active` in this checkout's stack file. Absent in a user's own program. */
     readonly configured?: ActiveSide;
   };
+
+const MIGRATION_UNKNOWN = createFinding(
+  "unknown",
+  "the source and the consumers were not checked, because Pulumi's state does not have the migration.",
+  advise`Run ${UP}.`,
+);
+
+function formatHeadline({ active, finalized, ensemble, findings }: StatusResult): string {
+  if (active) return `the ${active} is active${finalized ? ", finalized" : ""}`;
+  if (!ensemble) return "nothing could be checked";
+  return findings.includes(MIGRATION_UNKNOWN) ? "only the target was checked" : "the ensemble stands alone";
+}
 
 /** Warns if the stack file names the inactive side. The exit code is unaffected, because the hosts may be healthy. */
 function formatStackFileMismatch({
@@ -68,7 +76,9 @@ export async function queryStatus(stack: string | undefined): Promise<StatusResu
     const subject = await loadStackSubject(stack);
     if ("migration" in subject)
       return { ...(await observeStatus(subject.migration)), configured: subject.configured };
-    const { ensemble, findings } = await observeEnsembleStatus(subject.ensemble);
+    const { lacksMigration } = subject;
+    const { ensemble, findings: observed } = await observeEnsembleStatus(subject.ensemble);
+    const findings = lacksMigration ? [...observed, MIGRATION_UNKNOWN] : observed;
     return { level: findWorstLevel(findings), servers: {}, ensemble, findings };
   } catch (error) {
     // A bug is reported as unknown too. Node would exit with 1, which monitoring takes for a mere warning.

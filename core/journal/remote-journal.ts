@@ -136,7 +136,7 @@ export class RemoteJournal implements JournalStore {
       "journal-without-majority",
       `cannot ${verb} the journal on a majority of ${this.hosts.map((host) => host.name).join(", ")}: ` +
         `${reasons.join("; ")}.`,
-{ advice: advise`Bring ${repair(failed, "the hosts")} back and run ${SAME_COMMAND} again.` },
+      { advice: advise`Bring ${repair(failed, "the hosts")} back and run ${SAME_COMMAND} again.` },
     );
   }
 }

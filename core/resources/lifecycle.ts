@@ -180,7 +180,12 @@ export function appendWritePauseStatus(error: unknown): unknown {
 export function toPartialFailure(error: unknown, id: string, inputs: Properties): unknown {
   if (!(error instanceof MigrationError)) return error;
   const properties = toResourceOutputs({ ...inputs, incomplete: true });
-  return Object.assign(new Error(error.message), { id, properties, reasons: [error.message], advice: error.advice });
+  return Object.assign(new Error(error.message), {
+    id,
+    properties,
+    reasons: [error.message],
+    advice: error.advice,
+  });
 }
 
 /**

@@ -104,7 +104,8 @@ function renderAlternatives(node: ts.Expression): string {
 
 function renderPart(node: ts.Expression): string {
   if (ts.isStringLiteralLike(node) || ts.isNumericLiteral(node)) return node.text;
-  if (node.kind === ts.SyntaxKind.TrueKeyword || node.kind === ts.SyntaxKind.FalseKeyword) return node.getText();
+  if (node.kind === ts.SyntaxKind.TrueKeyword || node.kind === ts.SyntaxKind.FalseKeyword)
+    return node.getText();
   if (ts.isTaggedTemplateExpression(node)) return renderPart(node.template);
   const action = renderAction(node);
   if (action !== undefined) return action;
@@ -141,7 +142,10 @@ function findConstant(name: ts.Identifier, scope: ts.Node = name.parent): ts.Exp
       ts.isVariableStatement(statement) ? [...statement.declarationList.declarations] : [],
     )
     .find((declaration) => declaration.name.getText() === name.text)?.initializer;
-  if (value) return /^(["`\d]|advise`)/.test(value.getText()) && !/^\d.*[*/]/.test(value.getText()) ? value : undefined;
+  if (value)
+    return /^(["`\d]|advise`)/.test(value.getText()) && !/^\d.*[*/]/.test(value.getText())
+      ? value
+      : undefined;
   return ts.isSourceFile(scope) ? undefined : findConstant(name, scope.parent);
 }
 

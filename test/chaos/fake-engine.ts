@@ -87,7 +87,8 @@ export class FakeEngine {
     const old = name === replace ? undefined : recorded;
     const news = isPreview ? { ...wanted.inputs, [REVIEWING_PROPERTY]: true } : wanted.inputs;
     const { inputs, failures, advice } = await LIFECYCLES[type].check(old?.inputs ?? {}, news);
-    if (failures.length > 0) throw Object.assign(new Error(failures.map(({ reason }) => reason).join("\n")), { advice });
+    if (failures.length > 0)
+      throw Object.assign(new Error(failures.map(({ reason }) => reason).join("\n")), { advice });
     if (old && !(await LIFECYCLES[type].diff(old.id, old.outs, inputs)).changes && !old.hasInitErrors) {
       if (!isPreview) this.record(old, [{ ...old, inputs }]);
       return;

@@ -9,12 +9,7 @@
  * In both directions, consumers that the previous move left fenced stay fenced, because they may be partly repointed.
  * Nothing is undone once clients may have written to the destination.
  */
-import {
-  adviseDataLoss,
-  RunFailedError,
-  requiresDecision,
-  getOppositeSide,
-} from "../../engine/advice";
+import { adviseDataLoss, RunFailedError, requiresDecision, getOppositeSide } from "../../engine/advice";
 import { getErrorText, Refusal, MigrationError } from "../../engine/errors";
 import { activate, advise, OR, SAME_COMMAND, setting, UP } from "../../engine/remedy";
 import { isPastPointOfNoReturn, StepFailed } from "../../engine/execute";
@@ -226,8 +221,7 @@ function createUndoFailedError(cause: Error, second: Error, to: ActiveSide): Run
 
 /** The error for a rollback that failed after its fence, while moving the only complete copy of the data. */
 function createRollbackStoppedFencedError(cause: Error): RunFailedError {
-  const advice =
-    advise`Repeating ${{ ...SAME_COMMAND, fix: "the command" }} resumes the rollback;
+  const advice = advise`Repeating ${{ ...SAME_COMMAND, fix: "the command" }} resumes the rollback;
     ${OR}${UP} with ${setting("active", "target")} makes the target serve again, even if a host is gone for good; then
     rolling back is planned without it.`;
   // @cause The rollback failed during the write pause. No data is lost, but writers are still paused.

@@ -37,7 +37,7 @@ import { reviewFinalize } from "../prepare/finalize";
 import { reviewMigration } from "../review/review";
 import { planRollback } from "../prepare/rollback";
 import { type ReviewedChoices, findMigrationRoute, isAutoStrategy } from "../state/route";
-import { observeServers, formatStatusRows } from "./status";
+import { observeServers, observeWritePause, formatStatusRows } from "./status";
 import { planDeferred } from "../prepare/deferred";
 import { planMaintenance } from "../prepare/maintenance";
 import { concealSecrets } from "../../report/conceal";
@@ -71,6 +71,9 @@ export async function previewMigration(
   return withMigrationRuntime(args, async (runtime) => {
     const { history, actions, owner } = await readPendingActions(runtime, args, caller);
     const context = { runtime, args, history, ...options };
+    // Logged before the checks, so that a refusal does not hide the outage.
+    const pause = options.runsCheckSteps === false ? undefined : await observeWritePause(context);
+    if (pause) caller.log(pause.text);
     await checkMigration(context);
     const problems = args.active === "target" ? await checkSourceStopped(context) : [];
     if (problems.length > 0) return { problems };

@@ -179,7 +179,7 @@ function createDataNotMovedError(to: string, history: History): MigrationError {
     "migration-not-there",
     `the migration's active side is ${history.active}${history.pendingMove ? `, with a ${formatOperation(history.pendingMove.plan.operation)} left half done` : ""}; ` +
       `expected ${to}.`,
-{ advice: advise`Run ${UP} to finish the move first. No consumer was touched.` },
+    { advice: advise`Run ${UP} to finish the move first. No consumer was touched.` },
   );
 }
 

@@ -1,10 +1,11 @@
 /** Observes a standby from outside its process, for `status` and the preview. Changes nothing, and takes no lock. */
 import { getOppositeSide } from "../../engine/advice";
 import { getErrorText, MigrationError } from "../../engine/errors";
+import { advise, STANDBY } from "../../engine/remedy";
 import type { ActiveSide, Move } from "../../engine/operation";
 import { hasYieldingOwner } from "../../journal/lock";
 import type { Row } from "../../report/model";
-import type { Finding } from "../../zookeeper/observation/verify-serving";
+import { createFinding, type Finding } from "../../zookeeper/observation/verify-serving";
 import { measureLag } from "../../zookeeper/relay/status";
 import { replicate } from "../../zookeeper/steps/cutover/replicate";
 import { seed } from "../../zookeeper/steps/seed/seed";
@@ -38,7 +39,6 @@ export async function observeStandby(
     isReady ? observeLag(context, history.standby) : NO_LAG,
   ]);
   const warnings = [
-    ...(isRunning ? [] : [NOT_RUNNING_WARNING]),
     ...(failure === undefined ? [] : [`the standby's lag is unknown: ${failure}`]),
     ...(isRunning && (lagTransactions ?? 0) > MAX_HEALTHY_LAG_TXNS
       ? [`the standby is far behind, so a move to the ${to} first has to catch up`]
@@ -46,7 +46,10 @@ export async function observeStandby(
   ];
   return {
     standby: { to, isRunning, isReady, lagTransactions },
-    findings: warnings.map((text) => ({ level: "warning", text })),
+    findings: [
+      ...(isRunning ? [] : [NOT_RUNNING_WARNING]),
+      ...warnings.map((text): Finding => ({ level: "warning", text })),
+    ],
   };
 }
 
@@ -79,6 +82,8 @@ async function observeLag({ runtime }: MigrationContext, run: OperationRun<Move>
   }
 }
 
-const NOT_RUNNING_WARNING =
-  "standby is not running. If logs are purged or sessions expire meanwhile, the data has to be copied again. " +
-  "Run: pulumi-zookeeper standby";
+const NOT_RUNNING_WARNING = createFinding(
+  "warning",
+  "standby is not running. If logs are purged or sessions expire meanwhile, the data has to be copied again.",
+  advise`Run: ${STANDBY}`,
+);

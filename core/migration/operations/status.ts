@@ -1,16 +1,19 @@
 /** `pulumi-zookeeper status`: the verification of the ensembles, plus the state of the forwarding and the consumers. */
 import { ifReachable } from "../../engine/errors";
+import { advise, restore, UP } from "../../engine/remedy";
 import { formatOperation, type ActiveSide } from "../../engine/operation";
 import type { Row } from "../../report/model";
-import { LEVELS, type Finding, type Level } from "../../zookeeper/observation/verify-serving";
+import { createFinding, LEVELS, type Finding, type Level } from "../../zookeeper/observation/verify-serving";
 import type { MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
 import { formatEnsembleRows, observeEnsembleStatus, type EnsembleHealth } from "./ensemble-status";
 import { readConsumerDrift } from "./consumer-drift";
 import { verifyMigration, type Verification } from "./verification";
 import { toHistory, readMigrationHistory, withMigrationRuntime } from "../session/open";
-import { formatWriteStatus, WRITES_MAY_BE_PAUSED, WRITES_NOT_PAUSED } from "../session/status";
-import type { History } from "../state/history";
+import { findWritePauseInJournal } from "../session/status";
+import { listFencedConsumers, type History } from "../state/history";
+import { getRecordedEnsemble } from "../state/sides";
+import { readFence } from "../../zookeeper/server/fence/fence";
 import { readJournal } from "../session/session";
 import { listHostNames } from "../../arguments/hosts";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
@@ -98,31 +101,52 @@ async function checkPortForwardingActive({ runtime, history }: MigrationContext)
   return states.flatMap((state, index): Finding[] =>
     state && state !== "kept"
       ? [
-          {
-            level: "warning",
-            text: `${servers[index]?.name}: nothing keeps its client port forwarded. pulumi up repairs it.`,
-          },
+          createFinding(
+            "warning",
+            `${servers[index]?.name}: nothing keeps its client port forwarded.`,
+            UP_REPAIRS_IT,
+          ),
         ]
       : [],
   );
 }
 
-async function observeConsumers({ runtime, args, history }: MigrationContext): Promise<Finding[]> {
+/** Reports a write pause that an unfinished operation has left. Asks no server, because a frozen one never answers. */
+export async function observeWritePause(context: MigrationContext): Promise<Finding | undefined> {
+  const { args, history } = context;
+  const declared = args.consumers.map(({ name }) => name);
+  const pause = findWritePauseInJournal(history, declared);
+  if (!pause || (pause.isUncertain && !(await isQuorumPinned(context)))) return undefined;
+  const headline = pause.isUncertain
+    ? `WRITES ARE PAUSED: an unfinished cutover has pinned the ${history.active}`
+    : pause.headline;
+  const undeclared = listFencedConsumers(history).find((name) => !declared.includes(name));
+  const condition =
+    undeclared === undefined ? "" : advise`, with ${restore(`consumers.${undeclared}`)} declared`;
+  return createFinding("critical", `${headline}.`, advise`Run ${UP}${condition}.`);
+}
+
+/** Whether too many servers of the active side are pinned for the others to form a quorum. */
+async function isQuorumPinned({ runtime, history }: MigrationContext): Promise<boolean> {
+  const { voters, quorum } = getRecordedEnsemble(runtime, history.runs, history.active);
+  const fences = await Promise.all(voters.servers.map(({ endpoint }) => ifReachable(readFence(endpoint))));
+  return fences.filter((fence) => fence?.state !== "pinned").length < quorum;
+}
+
+const UP_REPAIRS_IT = advise`${UP} repairs it.`;
+
+async function observeConsumers(context: MigrationContext): Promise<Finding[]> {
+  const { runtime, args, history } = context;
   const { active: to, pendingMove } = history;
-  const writes = formatWriteStatus(history, {
-    consumers: args.consumers.map(({ name }) => name),
-    active: args.active,
-  });
-  // The verification observes whether an interrupted cutover still pauses writes.
-  if (writes !== WRITES_NOT_PAUSED && !writes.startsWith(WRITES_MAY_BE_PAUSED))
-    return [{ level: "critical", text: writes.replace(/\n.*/s, " Run pulumi up.") }];
+  const pause = await observeWritePause(context);
+  if (pause) return [pause];
   if (pendingMove)
     return [{ level: "warning", text: `a ${formatOperation(pendingMove.plan.operation)} is half done` }];
   const drifts = await Promise.all(
     args.consumers.map((consumer) => readConsumerDrift(runtime, { consumer, migration: args, to }, history)),
   );
   return drifts.flatMap(({ changed, unseen }) => [
-    ...changed.map((text): Finding => ({ level: "warning", text: `${text}. pulumi up repairs it.` })),
+    ...changed.map((text) => createFinding("warning", `${text}.`, UP_REPAIRS_IT)),
     ...unseen.map((text): Finding => ({ level: "unknown", text })),
   ]);
 }

@@ -3,8 +3,9 @@
  * the last zxid known to be acknowledged. Every operation ends with it, and `status` and the preview show its findings.
  */
 import { listHostNames } from "../../arguments/hosts";
-import { formatActivateCommand, getOppositeSide } from "../../engine/advice";
+import { getOppositeSide } from "../../engine/advice";
 import { ifReachable, MigrationError } from "../../engine/errors";
+import { activate, advise, repair, SAME_COMMAND, UP } from "../../engine/remedy";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
@@ -23,6 +24,7 @@ import { dataGuard, findFenceZxid } from "../../zookeeper/steps/undo/data-guard"
 import { getRecordedEnsemble } from "../state/sides";
 import { tail } from "../../zookeeper/steps/tail/tail";
 import {
+  createFinding,
   describeUnexpectedMode,
   formatMode,
   toFinding,
@@ -162,10 +164,9 @@ function reportFindings(
     ].flat();
     // @cause The final check did not find exactly one ensemble that accepts writes and has every acknowledged one.
     // @remedy Fix the findings that the message lists, and run the same command again.
-    throw new MigrationError(
-      "outcome-not-verified",
-      `${lines.join("\n")}\nFix that, and run the same command again.`,
-    );
+    throw new MigrationError("outcome-not-verified", `${lines.join("\n")}\nFix that,`, {
+      advice: advise`and run ${SAME_COMMAND} again.`,
+    });
   }
   showProgress(progress, `verified: the ${side} accepts writes on ${formatServers({ servers: open })}`);
   for (const { level, text } of findings) progress.log(`${level}: ${text}`);
@@ -185,11 +186,17 @@ async function describeFences({ servers }: Ensemble): Promise<Finding[]> {
   return servers.flatMap(({ name }, index): Finding[] => {
     const state = fences[index]?.state ?? "armed";
     if (state === "armed") return [];
-    const text =
-      state === "frozen" || state === "pinning"
-        ? `${name}: frozen by a cutover; it thaws by itself when its lease expires`
-        : `${name}: pinned by an interrupted cutover; it stays frozen until you run pulumi up`;
-    return [{ level: "warning", text }];
+    if (state === "frozen" || state === "pinning")
+      return [
+        { level: "warning", text: `${name}: frozen by a cutover; it thaws by itself when its lease expires` },
+      ];
+    return [
+      createFinding(
+        "warning",
+        `${name}: pinned by an interrupted cutover;`,
+        advise`it stays frozen until you run ${UP}`,
+      ),
+    ];
   });
 }
 
@@ -234,13 +241,14 @@ function hasAcceptedLoss({ entries }: Run): boolean {
 function describeDeferredSteps(context: MigrationContext): Finding[] {
   const { active } = context.history;
   const steps = listDeferredSteps(context).flat();
-  const command = active === "target" ? "pulumi up" : formatActivateCommand(active);
+  const command = active === "target" ? UP : activate(active);
   return [...new Set(steps.map(({ host }) => host))].map((host) => {
     const descriptions = steps.filter((step) => step.host === host).map(({ description }) => description);
-    return {
-      level: "warning",
-      text: `${host}: deferred while it was unreachable: ${descriptions.join("; ")}. Once the host is back, run: ${command}`,
-    };
+    return createFinding(
+      "warning",
+      `${host}: deferred while it was unreachable: ${descriptions.join("; ")}.`,
+      advise`Once ${repair([host], "the host")} is back, run: ${command}`,
+    );
   });
 }
 

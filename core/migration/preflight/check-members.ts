@@ -7,6 +7,7 @@
  */
 import { readProperties } from "../../editors/properties/parse-properties";
 import { defineProblem, ifReachable, type Problem } from "../../engine/errors";
+import { advise, OR, restore } from "../../engine/remedy";
 import { getKnownValue } from "../../engine/fact";
 import { listTcpConnections } from "../../host/sockets";
 import { parseMntr } from "../../zookeeper/protocol/four-letter-words";
@@ -151,9 +152,10 @@ const undeclaredMemberProblem = defineProblem(
     where,
     found,
     expected: `every member in ${side}.hosts, observers too: any other would not be stopped, and its clients not be seen`,
-    fix:
-      `Before the move, add it to ${side}.hosts${side === "source" ? ", or to source.lost if its host is dead" : ""}. If it is not needed, or the data has moved already: stop it, take it out ` +
-      "of every server's configuration, and restart them one by one.",
+    ...advise`Before the move, add it to
+      ${restore(`${side}.hosts`)}${side === "source" ? ", or to source.lost if its host is dead" : ""}.
+      ${OR}If it is not needed, or the data has moved already: stop it, take it out of every server's configuration, and
+      restart them one by one.`,
   }),
 );
 

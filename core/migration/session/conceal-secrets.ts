@@ -56,7 +56,17 @@ export function concealProgress(caller: Caller, secrets: readonly string[]): Cal
 /** Masks the error and its causes in place, so that `instanceof` still works for callers. */
 export function concealError(error: unknown, secrets: readonly string[]): void {
   if (!(error instanceof Error)) return;
-  for (const name of ["message", "stack", "problems", "output", "command", "reason", "fix", "facts", "advice"]) {
+  for (const name of [
+    "message",
+    "stack",
+    "problems",
+    "output",
+    "command",
+    "reason",
+    "fix",
+    "facts",
+    "advice",
+  ]) {
     if (name in error) Reflect.set(error, name, concealSecrets(Reflect.get(error, name), secrets));
   }
   concealError(error.cause, secrets);

@@ -12,7 +12,7 @@ import { isConsumerForwarded } from "../../engine/timeline";
 import { commit } from "../../zookeeper/steps/cutover/commit";
 import { arm } from "../../zookeeper/steps/fence/arm";
 import type { History, OperationRun } from "../state/history";
-import { hasArmed, hasFenced, readHistory } from "../state/history";
+import { hasArmed, hasFenced, listFencedConsumers, readHistory } from "../state/history";
 
 /** The state that the current command requests. */
 interface RequestedState {
@@ -70,39 +70,56 @@ export function formatStatus(): string | undefined {
 }
 
 export const WRITES_NOT_PAUSED = "Writes are not paused.";
-/** Begins the status of an interrupted cutover, whose outcome only the hosts know. */
-export const WRITES_MAY_BE_PAUSED = "WRITES MAY BE PAUSED";
+
+interface WritePause {
+  readonly headline: string;
+  /** The side on which finishing the interrupted work resumes the writes. */
+  readonly to: ActiveSide;
+  /** Set for an interrupted cutover, whose outcome only the hosts know. */
+  readonly isUncertain?: true;
+}
 
 export function formatWriteStatus(history: History, requested: RequestedState): string {
-  const { consumers } = requested;
+  const pause = findWritePauseInJournal(history, requested.consumers);
+  return pause ? formatWritesPausedMessage(pause, requested) : WRITES_NOT_PAUSED;
+}
+
+/** @param declared the known consumers. The journal adds those that it has fenced, which Pulumi's state may lack */
+export function findWritePauseInJournal(
+  history: History,
+  declared: readonly string[],
+): WritePause | undefined {
+  const consumers = [...new Set([...declared, ...listFencedConsumers(history)])];
   const { pendingMove, active } = history;
-  const pause = pendingMove && hasFenced(pendingMove) && describeUnfinishedPause(pendingMove, consumers);
-  if (pendingMove && pause) return formatWritesPausedMessage(pause, pendingMove.plan.operation.to, requested);
+  const pause =
+    pendingMove && hasFenced(pendingMove) ? describeUnfinishedPause(pendingMove, consumers) : undefined;
   const behind = consumers.filter((name) => history.awaitsRepointing(name) && !history.isReleased(name));
-  if (behind.length === 0) return WRITES_NOT_PAUSED;
-  return formatWritesPausedMessage(
-    `WRITES ARE PAUSED: the data is on the ${active}, and ${behind.join(", ")} is not repointed to it yet`,
-    active,
-    requested,
-  );
+  if (behind.length === 0 || (pause && !pause.isUncertain)) return pause;
+  const headline = `WRITES ARE PAUSED: the data is on the ${active}, and ${behind.join(", ")} is not repointed to it yet`;
+  return { headline, to: active };
 }
 
 /** @returns undefined if the unfinished move keeps no client from writing */
-function describeUnfinishedPause(move: OperationRun<Move>, consumers: readonly string[]): string | undefined {
+function describeUnfinishedPause(
+  move: OperationRun<Move>,
+  consumers: readonly string[],
+): WritePause | undefined {
+  const { to } = move.plan.operation;
   const cause = `because the ${formatOperation(move.plan.operation)} is half done`;
   const fenced = consumers.filter((name) => !isConsumerForwarded(move, name));
-  if (fenced.length > 0) return `WRITES ARE PAUSED: ${fenced.join(", ")} cannot write, ${cause}`;
+  if (fenced.length > 0)
+    return { headline: `WRITES ARE PAUSED: ${fenced.join(", ")} cannot write, ${cause}`, to };
   const isCommitting = move.begunSteps.some(({ kind }) => kind === commit.kind);
   if (commit.findResult(move) || (arm.isIn(move.plan) && !hasArmed(move))) return undefined;
   if (isCommitting || !arm.isIn(move.plan))
-    return `WRITES ARE PAUSED: everything that uses ZooKeeper cannot write, ${cause}`;
-  return (
-    `${WRITES_MAY_BE_PAUSED}, ${cause}. Frozen servers thaw by themselves, unless they were already pinned: ` +
-    "pulumi-zookeeper status shows which"
-  );
+    return { headline: `WRITES ARE PAUSED: everything that uses ZooKeeper cannot write, ${cause}`, to };
+  const headline =
+    `WRITES MAY BE PAUSED, ${cause}. Frozen servers thaw by themselves, unless they were already pinned: ` +
+    "pulumi-zookeeper status shows which";
+  return { headline, to, isUncertain: true };
 }
 
-function formatWritesPausedMessage(headline: string, to: ActiveSide, { active }: RequestedState): string {
+function formatWritesPausedMessage({ headline, to }: WritePause, { active }: RequestedState): string {
   const other = getOppositeSide(to);
   const formatCommand = (side: ActiveSide) =>
     side === active ? "run the same command again." : formatActivateCommand(side);

@@ -231,10 +231,26 @@ function hasResumedWriters({ plan, results }: Run): boolean {
 }
 
 /** Whether the run has begun to pause writes, and the pause has not been undone. */
-export function hasFenced({ plan, begunSteps, isUndoing }: Run): boolean {
+export function hasFenced(run: Run): boolean {
+  return listBegunFenceSteps(run).length > 0;
+}
+
+function listBegunFenceSteps({ plan, begunSteps, isUndoing }: Run): Step[] {
   // During an undo, ignore fence steps that have no undo, because they stay in `begunSteps` forever.
   const fence = listPhaseSteps(plan, "fence").filter(({ undo }) => !isUndoing || undo !== undefined);
-  return begunSteps.some(({ id }) => fence.some((step) => step.id === id));
+  return begunSteps.filter(({ id }) => fence.some((step) => step.id === id));
+}
+
+/** Lists the consumers that a move has begun to fence and no repointing has resumed since, whether declared or not. */
+export function listFencedConsumers({ runs, finalized }: History): string[] {
+  const fenced = new Set<string>();
+  for (const run of finalized ? [] : runs) {
+    if (isRepointing(run) && isDone(run)) fenced.delete(getConsumerName(run));
+    if (!isMove(run) || run.outcome === "undone") continue;
+    for (const { params } of listBegunFenceSteps(run))
+      if (typeof params["consumer"] === "string") fenced.add(params["consumer"]);
+  }
+  return [...fenced];
 }
 
 function listPhaseSteps({ stages }: Plan, wanted: Phase): Step[] {

@@ -1,5 +1,6 @@
 /** Verifies that an ensemble accepts writes from clients, and has every write that is known to be acknowledged. */
 import { formatProblem, type Problem } from "../../engine/errors";
+import { advise, repair, UP_WITH_REFRESH, type Advice, type Remedy } from "../../engine/remedy";
 import { waitFor } from "../../engine/wait";
 import type { Host } from "../../host/contract";
 import { observeClientAccess, type ClientAccess } from "./client-access";
@@ -15,6 +16,8 @@ export type Level = (typeof LEVELS)[number];
 export interface Finding {
   readonly level: Exclude<Level, "ok">;
   readonly text: string;
+  /** The actions that `text` advises, if any. */
+  readonly remedies?: readonly Remedy[];
 }
 
 export interface ServingOptions {
@@ -67,7 +70,11 @@ export async function verifyServing(
 }
 
 export function toFinding(level: Finding["level"], problem: Problem): Finding {
-  return { level, text: formatProblem(problem) };
+  return { level, text: formatProblem(problem), remedies: problem.remedies };
+}
+
+export function createFinding(level: Finding["level"], found: string, { fix, remedies }: Advice): Finding {
+  return { level, text: `${found} ${fix}`, remedies };
 }
 
 /** Returns a server's state for display, such as `leader`, `follower`, `stopped`, `no quorum` or `unreachable`. */
@@ -106,12 +113,15 @@ function checkAcceptsWrites(ensemble: Ensemble, servers: readonly ClientAccess[]
   const open = voters.filter(({ isOpen }) => isOpen).length;
   const leaders = countLeaders(servers);
   if (open >= quorum && leaders === 1) return undefined;
+  const down = voters.filter(({ isOpen }) => !isOpen).map(({ name }) => name);
+  const refresh = ensemble.side === "target" ? advise` ${UP_WITH_REFRESH} starts stopped servers.` : "";
   return {
     code: "ensemble-not-serving",
     where: formatServers(ensemble),
     found: `${leaders} ${leaders === 1 ? "leader" : "leaders"}, and ${open} of ${voters.length} voters open to clients`,
     expected: `the ${ensemble.side} to accept writes: 1 leader, and at least ${quorum} voters open`,
-    fix: "Bring back the hosts and start the servers that are down, and let the other hosts reach the client port.",
+    ...advise`Bring back ${repair(down, "the hosts")} and start the servers that are down, and let the other hosts reach
+      the client port.${refresh}`,
   };
 }
 

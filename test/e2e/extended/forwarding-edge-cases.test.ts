@@ -173,7 +173,7 @@ describe("after the move", () => {
       async () => (await scene.runOnHost("zk-old3", "pgrep -x java || true")) || undefined,
     );
     const args = await discoverMigrationArgs(buildForwardingArgs());
-    expect((await observeStatus(args)).findings).toEqual([
+    expect((await observeStatus(args)).findings).toMatchObject([
       { level: "warning", text: expect.stringMatching(/^zk-old3: .*pulumi up/) },
     ]);
     expect((await scene.up(args)).failed).toBe("");

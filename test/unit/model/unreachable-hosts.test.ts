@@ -121,6 +121,7 @@ describe("work that an unreachable host has missed", () => {
     expect((await run.status("source")).findings).toContainEqual({
       level: "warning",
       text: expect.stringMatching(/^zk-old2: deferred/),
+      remedies: [expect.arrayContaining([{ kind: "repair", hosts: ["zk-old2"] }])],
     });
     await run.healAndFinish("source");
     expect(await run.status("source")).toMatchObject({ level: "ok" });

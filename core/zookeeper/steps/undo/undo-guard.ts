@@ -59,8 +59,10 @@ export const undoGuard = defineEnsembleStep({
         "writes-unknown",
         `${where}: found too few servers that can be stopped and whose logs can be read; expected enough to know that no ` +
           "client has written there. Nothing was undone.",
-{ advice: advise`Bring ${repair(hosts, "the hosts")} back, and run ${SAME_COMMAND} again.
-            ${OR}If they are gone for good, make sure that they stay off, ${adviseDataLoss(context.ensemble.side)}` },
+        {
+          advice: advise`Bring ${repair(hosts, "the hosts")} back, and run ${SAME_COMMAND} again.
+            ${OR}If they are gone for good, make sure that they stay off, ${adviseDataLoss(context.ensemble.side)}`,
+        },
       );
     }
     const kept = `${where}: clients have written there (${formatWriteList(writes.value)}), so the move stays`;

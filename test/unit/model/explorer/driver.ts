@@ -1,5 +1,6 @@
 /** What a sequence needs from the hosts and from Pulumi, and how its commands use that. Independent of the model. */
 import type { ActiveSide } from "../../../../core/engine/operation";
+import type { Advice } from "../../../../core/engine/remedy";
 import type { Level } from "../../../../core/zookeeper/observation/verify-serving";
 import { applyEdits, type Configuration } from "./configuration";
 import { isEvent, type Command, type Event } from "./sequence";
@@ -11,6 +12,8 @@ export interface Outcome {
   readonly end: "succeeded" | "failed" | "killed";
   /** The error that the user sees, or an empty string. */
   readonly error: string;
+  /** The advice in that error. Only the model has it, because Pulumi passes on nothing but text. */
+  readonly advice?: readonly Advice[];
   /** The resources that were created, updated or deleted, or in a preview would be. */
   readonly changed: readonly string[];
   /** What each resource has printed. */

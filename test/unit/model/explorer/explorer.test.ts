@@ -41,7 +41,7 @@ describe("a sabotaged product", () => {
       return { outs: news };
     });
   const reportOk = () =>
-    jest.spyOn(ModelDriver.prototype, "status").mockResolvedValue({ level: "ok", text: "" });
+    jest.spyOn(ModelDriver.prototype, "status").mockResolvedValue({ level: "ok", findings: [], text: "" });
 
   function wipeTarget(cluster: Cluster): void {
     applyEvent(cluster, { name: "wipe", args: getMembers(cluster, "target").map(({ name }) => name) });

@@ -98,7 +98,7 @@ export class ModelDriver implements Driver {
 
   async status() {
     const { level, findings } = await this.createProcess().run(() => queryStatus(undefined));
-    return { level, text: findings.map(({ text }) => text).join("\n") };
+    return { level, findings, text: findings.map(({ text }) => text).join("\n") };
   }
 
   async readActiveSide(): Promise<ActiveSide | undefined> {
@@ -167,9 +167,9 @@ export class ModelDriver implements Driver {
       return { end: "succeeded", error: "", changed, output };
     } catch (error) {
       if (error instanceof ProcessKilled) return { end: "killed", error: "", changed, output };
-      const { message } = error as Error;
+      const { message, advice } = error as Error & Pick<Outcome, "advice">;
       if (listErrorCodes(message).length === 0) throw error;
-      return { end: "failed", error: message, changed, output };
+      return { end: "failed", error: message, advice, changed, output };
     } finally {
       endOperation();
       this.ledger.checkCopies();

@@ -3,10 +3,12 @@
  * roll back or finalize. Each of these may take three commands.
  *
  * The network heals, but a failed minority of an ensemble is repaired only when the data is to stay on that ensemble.
+ * The operator knows only the remedies of the errors and of `status`, and never consents to a loss.
  */
 import type { ActiveSide } from "../../../../core/engine/operation";
+import type { OperatorAction, Remedy } from "../../../../core/engine/remedy";
 import { getMachines, isVoter, SIDES, type Machine } from "../cluster";
-import type { Configuration } from "./configuration";
+import { EDITS, type Configuration } from "./configuration";
 import type { CommandResult } from "./driver";
 import { hasFault, hasNetworkFault } from "./events";
 import type { Violation } from "./ledger";
@@ -16,15 +18,8 @@ import type { Command } from "./sequence";
 import { listDeclaredServers } from "./truth";
 
 const MAX_COMMANDS = 3;
-
-/** The edits that errors advise. The product gives its advice only as text. Without a match, the operator tries again. */
-const ADVICE: readonly (readonly [RegExp, string])[] = [
-  [/acceptForeignClients/, "acceptForeignClients=true"],
-  [/\[consumer-removed\]/, "consumer=true"],
-  [/\[consumer-after-finalize\]/, "consumer=false"],
-  [/Set (it|hosts) back|\[member-undeclared\]/, "revert=applied"],
-  [/Put source back/, "source=true"],
-];
+const REVERT = "revert=applied";
+const CONSENTS_TO_LOSS = ["acceptDataLoss", "source.acceptEmptyMajority", "target.acceptEmptyMajority"];
 
 interface Stack {
   readonly driver: ModelDriver;
@@ -39,14 +34,14 @@ export async function findWayOut(stack: Stack, goal: string | undefined): Promis
   if (driver.ledger.hasLostMajority) return undefined;
   await stopFaults(stack);
   const isServing = () => describeOutage(driver) === undefined;
-  const stuck = isServing() ? undefined : await followAdvice(stack, "end the outage", [], isServing);
+  const stuck = isServing() ? undefined : await followAdvice(stack, "end the outage", undefined, isServing);
   if (stuck) return stuck;
 
   const reach = (title: string, side: ActiveSide, edit: string) =>
     followAdvice(
       stack,
       title,
-      [edit],
+      edit,
       ({ outcome }) => outcome?.end === "succeeded" && isServing() && driver.ledger.side === side,
     );
   const isFinal = stack.configuration.finalized || stack.state === "finalized";
@@ -77,32 +72,85 @@ async function stopFaults(stack: Stack): Promise<void> {
   }
 }
 
+/** @param goal the edit that the operator wants to apply */
 async function followAdvice(
   stack: Stack,
   title: string,
-  edits: readonly string[],
+  goal: string | undefined,
   isReached: (result: CommandResult) => boolean,
 ): Promise<Violation | undefined> {
-  const args = new Set(edits);
+  const contradictsGoal = (arg: string) => arg !== goal && arg.split("=")[0] === goal?.split("=")[0];
+  let advised: string[] = [];
   let error = "";
   for (let count = 1; count <= MAX_COMMANDS; count++) {
-    const isTooEarly = error.includes("[finalized-too-early]");
-    // The goal's edit goes last, so that a revert does not take it back.
-    const result = await stack.perform({
-      name: "up",
-      args: isTooEarly ? ["finalized=false"] : [...args].reverse(),
-    });
-    if ((!isTooEarly && isReached(result)) || stack.driver.ledger.violation) return undefined;
-    error = (result.outcome ?? result.preview)!.error;
-    const advised = ADVICE.find(([pattern, edit]) => pattern.test(error) && !args.has(edit));
-    // Only a refresh makes `up` look for stopped servers.
-    args.add(advised?.[1] ?? "--refresh");
+    const isDetour = advised.some(contradictsGoal);
+    // A revert goes first, so that it does not take the other edits back.
+    const args = new Set([
+      ...advised.filter((arg) => arg === REVERT),
+      ...advised,
+      ...(goal && !isDetour ? [goal] : []),
+    ]);
+    const result = await stack.perform({ name: "up", args: [...args] });
+    if ((!isDetour && isReached(result)) || stack.driver.ledger.violation) return undefined;
+    const last = (result.outcome ?? result.preview)!;
+    error = last.error;
+    // The edits are in the configuration now, unless the preview has refused them.
+    if (result.outcome) advised = [];
+    if (isDetour && last.end === "succeeded") continue;
+
+    const { findings } = await stack.driver.copy().status();
+    const chosen = [...(last.advice ?? []), ...findings.filter(({ level }) => level === "critical")].flatMap(
+      ({ remedies = [] }) => {
+        const possible = remedies
+          .map((remedy) => toArguments(stack, remedy))
+          .filter((edits) => edits !== undefined);
+        return [...possible.filter((edits) => !edits.some(contradictsGoal)), ...possible].slice(0, 1);
+      },
+    );
+    if (chosen.length === 0) break;
+    advised.push(...chosen.flat());
   }
   return {
     property: "a way out",
     summary: `cannot ${title} ${error ? summarizeError(error) : "although up succeeds"}`,
     details: error,
   };
+}
+
+/** Returns the arguments of the `up` that applies a remedy, or undefined if the operator cannot or will not apply it. */
+function toArguments(stack: Stack, remedy: Remedy): string[] | undefined {
+  const args = remedy.map((action) => translateAction(stack, action));
+  return args.length > 0 && args.every((arg) => arg !== undefined) ? args.flat() : undefined;
+}
+
+function translateAction(stack: Stack, action: OperatorAction): string[] | undefined {
+  switch (action.kind) {
+    case "retry":
+      return [];
+    case "run":
+      if (action.command === "pulumi up --refresh") return ["--refresh"];
+      return action.command === "pulumi up" ? [] : undefined;
+    case "repair": {
+      // Whatever the product may insist on was repaired beforehand. So this holds if any of the hosts works by now.
+      const faulty = getMachines(stack.driver.cluster)
+        .filter(hasFault)
+        .map(({ name }) => stack.configuration.members[name] ?? name);
+      return action.hosts.every((host) => faulty.includes(host)) ? undefined : [];
+    }
+    case "restore":
+      if (action.setting.startsWith("consumers.")) return ["consumer=true"];
+      return [action.setting === "source" ? "source=true" : REVERT];
+    case "unset":
+      return toEdit(action.setting.startsWith("consumers.") ? "consumer" : action.setting, false);
+    case "set":
+      // Finalizing is irreversible, so only the goal may ask for it.
+      if (action.setting === "finalized" && action.value === true && stack.state !== "finalized") return [];
+      return CONSENTS_TO_LOSS.includes(action.setting) ? undefined : toEdit(action.setting, action.value);
+  }
+}
+
+function toEdit(setting: string, value: string | boolean): string[] | undefined {
+  return setting in EDITS ? [`${setting}=${value}`] : undefined;
 }
 
 function listServers({ driver, configuration }: Stack, side: ActiveSide) {
