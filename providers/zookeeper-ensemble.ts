@@ -19,7 +19,7 @@ interface FollowingConsumers {
 }
 
 interface ZooKeeperEnsembleOptions extends pulumi.CustomResourceOptions {
-  /** `active` of the migration to this ensemble. With `source`, a repair that is refused does not block the rollback. */
+  /** `active` of the migration to this ensemble. With `source`, changes and repairs wait until the rollback is done. */
   readonly activeSide?: pulumi.Input<"source" | "target" | undefined>;
   /** Set by a stack without a source. Refuses to drop a migration to this ensemble that is not finalized. */
   readonly standsAlone?: true;

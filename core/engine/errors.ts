@@ -92,6 +92,11 @@ export function getErrorText(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
+/** Why work on a host has failed, without the advice for an unreachable host. */
+export function getFailureReason(error: unknown): string {
+  return error instanceof HostUnreachable ? error.reason : getErrorText(error);
+}
+
 function appendCode(text: string, code: ErrorCode): string {
   if (text.endsWith(`[${code}]`)) return text;
   // An indented last line is a command for the user to copy, so the code goes on a new line.
@@ -244,6 +249,16 @@ export async function ifReachable<T>(request: Promise<T>): Promise<T | undefined
     return await request;
   } catch (error) {
     if (error instanceof HostUnreachable) return undefined;
+    throw error;
+  }
+}
+
+/** Like {@link ifReachable}, but also ignores a failed command, as on a full disk. For work that a later run repeats. */
+export async function ifWorking<T>(request: Promise<T>): Promise<T | undefined> {
+  try {
+    return await ifReachable(request);
+  } catch (error) {
+    if (error instanceof CommandFailed) return undefined;
     throw error;
   }
 }

@@ -9,10 +9,11 @@
  * Later steps relied on that step, so the run starts over, and files from the earlier attempt no longer count as done.
  * If instead a server that the run started has since stopped, the run resumes from the step that starts the server.
  *
- * A step on an unreachable host fails, unless its stage has a quorum that can be met without the host. The step is then
- * journaled as deferred, as are the host's steps in later stages with a quorum, which keeps them in order.
+ * A failed step fails the run, unless its stage has a quorum that can be met without the step's host, whether that host
+ * is unreachable or broken. The step is then journaled as deferred, as are the host's steps in later stages with a
+ * quorum, which keeps them in order.
  */
-import { HostUnreachable, MigrationError } from "./errors";
+import { CommandFailed, getFailureReason, HostUnreachable, MigrationError } from "./errors";
 import type { Execution } from "./execution";
 import { toError, createHandlerContext, getHandler, getSecondsSince } from "./execution";
 import type { JournalEvent, Run } from "./journal";
@@ -188,12 +189,12 @@ async function runStage<Runtime>(pass: PlanPass<Runtime>, { steps, phase, quorum
   const failures = settled.flatMap((outcome) =>
     outcome.status === "rejected" ? [toError(outcome.reason)] : [],
   );
-  const unreachable = failures.filter(isOnUnreachableHost);
-  for (const { failed, cause } of unreachable) reasonsToDefer.set(failed, cause.reason);
+  const stepFailures = failures.filter((error) => error instanceof StepFailed);
+  for (const { failed, cause } of stepFailures) reasonsToDefer.set(failed, getFailureReason(cause));
   const missingHosts = new Set([...reasonsToDefer.keys()].map(({ host }) => host));
   const failure = quorum
-    ? (failures.find((error) => !isOnUnreachableHost(error)) ??
-      checkQuorum(quorum, missingHosts, unreachable[0]))
+    ? (failures.find((error) => !(error instanceof StepFailed)) ??
+      checkQuorum(quorum, missingHosts, stepFailures))
     : failures[0];
   if (failure) {
     await journal.write([]);
@@ -207,27 +208,26 @@ async function runStage<Runtime>(pass: PlanPass<Runtime>, { steps, phase, quorum
   }
 }
 
-function isOnUnreachableHost(error: Error): error is StepFailed & { readonly cause: HostUnreachable } {
-  return (
-    error instanceof StepFailed &&
-    error.cause instanceof HostUnreachable &&
-    error.cause.host === error.failed.host
-  );
+function isOnUnreachableHost({ cause, failed }: StepFailed): boolean {
+  return cause instanceof HostUnreachable && cause.host === failed.host;
 }
 
 /** @returns the error of a stage that misses its quorum without these hosts */
 function checkQuorum(
-  { hosts, needs }: StageQuorum,
+  { hosts, needs, maxBroken = Infinity }: StageQuorum,
   missingHosts: ReadonlySet<string>,
-  firstFailure: StepFailed | undefined,
+  failures: readonly StepFailed[],
 ): MigrationError | undefined {
+  const broken = failures.filter((failure) => !isOnUnreachableHost(failure));
+  if (new Set(broken.map(({ failed }) => failed.host)).size > maxBroken) return broken[0];
+  const [firstFailure] = failures;
   const missing = hosts.filter((host) => missingHosts.has(host));
   const succeeded = hosts.length - missing.length;
   if (succeeded >= needs) return undefined;
   const shortfall =
-    `${missing.join(", ")}: unreachable, so the step succeeded on ${succeeded} of ${hosts.length} hosts; ` +
+    `${missing.join(", ")}: unreachable or broken, so the step succeeded on ${succeeded} of ${hosts.length} hosts; ` +
     `expected at least ${needs}. Bring the hosts back.`;
-  // @cause A step succeeded on too few hosts, because the others are unreachable.
+  // @cause A step succeeded on too few hosts, because the others are unreachable or broken.
   // @remedy Bring the hosts back, and run the same command again.
   return new MigrationError(
     "stage-quorum-missed",
@@ -265,7 +265,8 @@ async function runStep<Runtime>(pass: PlanPass<Runtime>, step: Step): Promise<Jo
     return { event: "done", step: step.id, found: after.found, result };
   } catch (error) {
     const reason = toError(error);
-    await journal.write([{ event: "failed", step: step.id, reason: reason.message }]);
+    const host = reason instanceof CommandFailed ? reason.host : undefined;
+    await journal.write([{ event: "failed", step: step.id, reason: reason.message, host }]);
     if (reason instanceof StepFailed) throw reason;
     throw reason instanceof MigrationError ? new StepFailed(step, reason) : reason;
   }

@@ -32,9 +32,10 @@ export type Entry = {
     }
   | { readonly event: "intent"; readonly step: string }
   | { readonly event: "done"; readonly step: string; readonly result?: JsonObject; readonly found: string }
-  | { readonly event: "failed"; readonly step: string; readonly reason: string }
+  /** `host` is where a command has failed, which need not be the step's own host. */
+  | { readonly event: "failed"; readonly step: string; readonly reason: string; readonly host?: string }
   /**
-   * The run continued without the step because its host was unreachable. During an undo, the step's undo was deferred.
+   * The run continued without the step because its host was unreachable or broken. During an undo, its undo was deferred.
    */
   | { readonly event: "deferred"; readonly step: string; readonly reason: string }
   /** A lasting step was reverted, so the run starts over and ignores what it had left on the hosts. */

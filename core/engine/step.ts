@@ -108,17 +108,24 @@ export interface Stage {
 }
 
 /**
- * A stage succeeds if at least `needs` of `hosts` have completed all their steps in it. The steps of unreachable hosts
- * are then journaled as deferred, for a later run to complete. Any other failure still fails the stage.
+ * A stage succeeds if at least `needs` of `hosts` have completed all their steps in it. The steps of the other hosts,
+ * which are unreachable or broken, are then journaled as deferred, for a later run to complete.
  */
 export interface StageQuorum {
   /** The hosts that count. Steps on other hosts, such as observers, may be deferred too. */
   readonly hosts: readonly string[];
   readonly needs: number;
+  /** On how many reachable hosts a step may fail. @default any number */
+  readonly maxBroken?: number;
 }
 
 /** The quorum of a stage that the rest of the run does not depend on: any of its steps may be deferred. */
 export const BEST_EFFORT: StageQuorum = { hosts: [], needs: 0 };
+
+/** Like {@link BEST_EFFORT}, for work that the final verification does not check: only a minority may be broken. */
+export function tolerateBrokenMinority(hostCount: number): StageQuorum {
+  return { ...BEST_EFFORT, maxBroken: Math.max(0, Math.ceil(hostCount / 2) - 1) };
+}
 
 /** What only the source's running servers can report. The target has no such traits, because its arguments define it. */
 export interface SourceTraits {

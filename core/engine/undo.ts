@@ -1,5 +1,5 @@
 /** Undoes a run: first its guards, then every other step that it has begun. */
-import { HostUnreachable, MigrationError } from "./errors";
+import { getFailureReason, HostUnreachable, MigrationError } from "./errors";
 import type { Execution } from "./execution";
 import { toError, createHandlerContext, getHandler, getSecondsSince } from "./execution";
 import type { JournalEvent, Run } from "./journal";
@@ -110,8 +110,7 @@ async function dropSkippableFailures<Runtime>(
   );
   const skipped = classified.filter(({ stays }) => stays);
   for (const { step, error } of skipped)
-    if (error instanceof HostUnreachable)
-      execution.journal.buffer([{ event: "deferred", step: step.id, reason: error.reason }]);
+    execution.journal.buffer([{ event: "deferred", step: step.id, reason: getFailureReason(error) }]);
   if (skipped.length > 0)
     await execution.journal.write(skipped.map(({ step }) => ({ event: "undone", step: step.id })));
   for (const { step, error } of skipped)

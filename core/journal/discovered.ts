@@ -6,19 +6,22 @@
  * agree.
  */
 import type { z } from "zod";
-import { ifLoggedIn, ifReachable } from "../engine/errors";
+import { CommandFailed, ifLoggedIn, ifReachable } from "../engine/errors";
 import type { Host } from "../host/contract";
 import { getMigrationDirectory, createMigrationDirectory } from "./state-directory";
 
 const getDiscoveredPath = (id: string) => `${getMigrationDirectory(id)}/discovered.json`;
 
-/** Skips unreachable hosts. */
+/** Skips unreachable hosts. The write may also fail on up to half of the hosts, as it does on a full disk. */
 export async function writeDiscovered(hosts: readonly Host[], id: string, value: object): Promise<void> {
   const writeToHost = async (host: Host) => {
     await createMigrationDirectory(host, id);
     await host.writeFile(getDiscoveredPath(id), `${JSON.stringify(value)}\n`, { mode: "0600" });
   };
-  await Promise.all(hosts.map((host) => ifReachable(writeToHost(host))));
+  const outcomes = await Promise.allSettled(hosts.map((host) => ifReachable(writeToHost(host))));
+  const failures = outcomes.filter((outcome) => outcome.status === "rejected");
+  for (const { reason } of failures)
+    if (!(reason instanceof CommandFailed) || failures.length > hosts.length / 2) throw reason;
 }
 
 export async function removeDiscovered(hosts: readonly Host[], id: string): Promise<void> {

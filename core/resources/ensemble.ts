@@ -15,7 +15,7 @@ import {
   removeEnsemble,
   reviewEnsemble,
 } from "../migration/operations/install";
-import { isFinalized, type ChangeOptions } from "../migration/operations/observe-ensemble";
+import { isFinalized, isRollbackDue, type ChangeOptions } from "../migration/operations/observe-ensemble";
 import type { KnownInstallation } from "../migration/operations/lost-data";
 import { formatInstallRows } from "../migration/review/ensemble-review";
 import { formatFacts } from "../report/plan-text";
@@ -27,6 +27,7 @@ import {
   acceptInputs,
   areArgumentsEqual,
   extractArguments,
+  hasUnknownValue,
   isPreviewCheck,
   toPartialFailure,
   toResourceOutputs,
@@ -66,6 +67,8 @@ export const ensembleLifecycle: Lifecycle = withSchemaCheck({
         ? checkImmutableArguments(await completeInstalledArgs(old, parseEnsembleArguments(news)), args)
         : [];
     if (fixed.length > 0) return refuseInputs(news, fixed);
+    if (mayPostpone(olds, news) && (await isRollbackDue(args)))
+      return acceptInputs(news, { plan: olds["plan"], unsettled: same || undefined });
     const review = await reviewEnsemble(args, getChangeOptions(olds, news));
     if (review.problems.length > 0) {
       // With unchanged arguments, accept despite the problems, so that a broken ensemble does not block a rollback.
@@ -87,7 +90,7 @@ export const ensembleLifecycle: Lifecycle = withSchemaCheck({
   async diff(_id, olds, news) {
     return {
       changes:
-        (await hasWorkOnHosts(olds, news)) ||
+        (await decideWork(olds, news, createCaller(getSelfUrn(news)).log)) === "due" ||
         !areArgumentsEqual(extractArguments(olds), extractArguments(news)),
     };
   },
@@ -108,15 +111,24 @@ export const ensembleLifecycle: Lifecycle = withSchemaCheck({
   async update(id, olds, news) {
     const { neverRan } = olds;
     try {
-      // Only the login changed, so only the state is updated. This must work with a broken ensemble, as a rollback may
-      // follow.
-      if (
-        !areArgumentsEqual(extractArguments(olds), extractArguments(news)) &&
-        !(await hasWorkOnHosts(olds, news))
-      ) {
+      // Only the state is updated if just the login has changed, or if the work is postponed. Pulumi calls `update`
+      // after a partial failure whatever `diff` says.
+      const mayBeIdle =
+        mayPostpone(olds, news) || !areArgumentsEqual(extractArguments(olds), extractArguments(news));
+      const work = mayBeIdle ? await decideWork(olds, news) : "due";
+      if (work !== "due") {
+        const incomplete = work === "postponed" || undefined;
         const { connectString, servers, rollbackPlan, timeline, drift } = olds;
         return {
-          outs: toResourceOutputs({ ...news, connectString, servers, rollbackPlan, timeline, drift }),
+          outs: toResourceOutputs({
+            ...news,
+            connectString,
+            servers,
+            rollbackPlan,
+            timeline,
+            drift,
+            incomplete,
+          }),
         };
       }
       if (neverRan === true)
@@ -227,11 +239,53 @@ function areHostArgumentsUnchanged(olds: Properties, news: Properties): boolean 
   return old !== undefined && wanted !== undefined && areArgumentsEqual(old, wanted);
 }
 
-/** Returns whether an update has anything to do on the hosts. */
-async function hasWorkOnHosts(olds: Properties, news: Properties): Promise<boolean> {
-  if (!areHostArgumentsUnchanged(olds, news) || olds["incomplete"] === true || news["unsettled"] === true)
-    return true;
-  return hasDrifted(olds) && previewDriftRepair(olds, news);
+/**
+ * Decides what an update does on the hosts. The migration depends on this resource, so any failure here would keep a
+ * rollback from beginning. Only `diff` sees drift and failed updates, so their repair is previewed here, not in `check`.
+ *
+ * @throws Refusal if a repair is impossible, and cannot be postponed
+ */
+async function decideWork(
+  olds: Properties,
+  news: Properties,
+  log: (line: string) => void = () => undefined,
+): Promise<"none" | "due" | "postponed"> {
+  const isChanged = !areHostArgumentsUnchanged(olds, news);
+  const [isIncomplete, isUnsettled] = [olds["incomplete"] === true, news["unsettled"] === true];
+  if (!isChanged && !isIncomplete && !isUnsettled && !hasDrifted(olds)) return "none";
+  if (hasUnknownValue(news)) return "due";
+  if (
+    mayPostpone(olds, news) &&
+    (await isRollbackDue(await resolveEnsembleArgs(news)).catch(rethrowWithoutStack))
+  ) {
+    log(
+      "postponed: the ensemble is not changed or repaired before a rollback. Run pulumi up again afterwards",
+    );
+    return "postponed";
+  }
+  // `check` has reviewed these. It compares inputs, and so may miss that a failed change was taken back.
+  if (isUnsettled || (isChanged && (!isIncomplete || olds["neverRan"] === true))) return "due";
+  const args = await resolveEnsembleArgs(news);
+  const review = await reviewEnsemble(args, getChangeOptions(olds, news)).catch(rethrowWithoutStack);
+  const { plan, problems } = review;
+  if (plan) {
+    if (!isChanged) log(formatFacts(formatInstallRows(args, plan, review)));
+    return "due";
+  }
+  if (!mayPostpone(olds, news)) throw stripStackTrace(new Refusal(problems));
+  for (const { where, found } of problems)
+    log(`postponed: not repaired, since the source is to be active: ${where}: ${found}`);
+  return "postponed";
+}
+
+/** A change of the members or the release cannot wait, because the rollback finds the servers through these arguments. */
+function mayPostpone(olds: Properties, news: Properties): boolean {
+  return (
+    news["activeSide"] === "source" &&
+    getKnownInstallation(olds).wasInstalled === true &&
+    readEnsembleArguments(olds)?.version === readEnsembleArguments(news)?.version &&
+    !haveAddressesChanged(olds, news)
+  );
 }
 
 /**
@@ -248,24 +302,6 @@ function getKnownInstallation(olds: Properties): KnownInstallation {
 
 function hasDrifted({ drift }: Properties): boolean {
   return Array.isArray(drift) && drift.length > 0;
-}
-
-/**
- * Only `diff` sees the drift that a refresh has found, so the preview of a repair is made here and not in `check`.
- * @returns false if the repair is impossible and a rollback is asked for, which must work with a broken ensemble
- * @throws Refusal if the repair is impossible otherwise
- */
-async function previewDriftRepair(olds: Properties, news: Properties): Promise<boolean> {
-  const args = await resolveEnsembleArgs(news);
-  const review = await reviewEnsemble(args, getChangeOptions(olds, news)).catch(rethrowWithoutStack);
-  const { plan, problems } = review;
-  const { log } = createCaller(getSelfUrn(news));
-  if (plan) log(formatFacts(formatInstallRows(args, plan, review)));
-  else if (news["activeSide"] !== "source") throw stripStackTrace(new Refusal(problems));
-  else
-    for (const { where, found } of problems)
-      log(`not repaired, since the source is to be active: ${where}: ${found}`);
-  return plan !== undefined;
 }
 
 function rethrowWithoutStack(error: unknown): never {

@@ -137,7 +137,7 @@ export function refuseInputs(news: Properties, problems: readonly Problem[]): Ch
 /** Pulumi passes this text to `check` for a value that is not known yet. */
 const UNKNOWN_VALUE_SENTINEL = "04da6b54-80e4-46f7-96ec-b56ff0331ba9";
 
-function hasUnknownValue(value: unknown): boolean {
+export function hasUnknownValue(value: unknown): boolean {
   if (typeof value === "string") return value === UNKNOWN_VALUE_SENTINEL;
   if (typeof value !== "object" || value === null) return false;
   return Object.entries(value).some(([key, inner]) => key !== "__provider" && hasUnknownValue(inner));

@@ -139,6 +139,6 @@ describe.each(Object.entries(entryPoints))("%s", (_, { program, secret }) => {
     const failed = messages.ErrorResourceInitFailed.deserializeBinary(detail!.getValue_asU8());
     const kept = failed.getProperties()?.toJavaScript() as Properties;
     expect(kept).toMatchObject({ hosts, incomplete: true });
-    expect(await providerReportsChanges(kept, written)).toBe(true);
+    await expect(providerReportsChanges(kept, written)).rejects.toThrow("zk1: found no SSH connection");
   });
 });

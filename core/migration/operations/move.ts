@@ -137,11 +137,11 @@ export async function repointOrRollBack(args: RepointArgs, caller: Caller): Prom
       });
       throw createRolledBackError(error);
     });
-    await runMaintenance(session, migration);
-    // The next consumer may still be fenced, so only the last repointing verifies.
+    // The next consumer may still be fenced, so only the last repointing repairs hosts and verifies.
     const { awaitsRepointing } = readHistory(await session.runs());
-    if (!migration.consumers.some(({ name }) => awaitsRepointing(name)))
-      await requireOutcomeVerified(session, migration);
+    if (migration.consumers.some(({ name }) => awaitsRepointing(name))) return repointed;
+    await runMaintenance(session, migration);
+    await requireOutcomeVerified(session, migration);
     return repointed;
   });
 }
@@ -152,7 +152,7 @@ async function returnToSource(session: Session, args: MigrationArgs): Promise<vo
     if (!readHistory(await session.runs()).awaitsRelease(consumer.name)) continue;
     await repointInOrder(session, { consumer, migration: args, to: "source" });
   }
-  await runMaintenance(session, args);
+  await runMaintenance(session, { ...args, active: "source" });
   await requireOutcomeVerified(session, args);
 }
 

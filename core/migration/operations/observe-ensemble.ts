@@ -22,7 +22,11 @@ import { findLostData, NO_LOST_DATA, type KnownInstallation } from "./lost-data"
 import { checkChange } from "../preflight/check-change";
 import { findMigrationsOnHosts, type FoundMigration } from "../preflight/found-migrations";
 import { readFinalizedIds } from "../session/finalized";
-import { selectReachable } from "../session/members";
+import { selectReachable, withEnsembleRuntime } from "../session/members";
+import { shortenConnectTimeouts } from "../session/runtime";
+import { hasStoppedSource } from "../state/route";
+import { findReachable } from "../../host/reachable";
+import { hasServingQuorum } from "../../zookeeper/server/quorum";
 import { isStoppedByMove, isMigrationOver, listRemainingConsumers } from "../session/other-migrations";
 import { checkSecurity } from "../../zookeeper/security/check-security";
 
@@ -76,6 +80,23 @@ export async function isFinalized(runtime: RuntimeContext, args: EnsembleArgs): 
     listHostNames(args.hosts).map((name) => ifReachable(runtime.host(name).readFile(FINALIZED_MARKER_FILE))),
   );
   return marks.some((mark) => mark !== undefined);
+}
+
+/**
+ * Whether `active: source` leaves a migration of this ensemble with work to do that needs no repair here. A partial
+ * move is rolled back through a client, so it needs a quorum. If no host answers, a rollback must be presumed.
+ */
+export function isRollbackDue(args: EnsembleArgs): Promise<boolean> {
+  return withEnsembleRuntime({ ...args, hosts: shortenConnectTimeouts(args.hosts) }, async (runtime) => {
+    const reachable = await findReachable(runtime.hostNames.map((name) => runtime.host(name)));
+    if (reachable.size === 0) return true;
+    const due = (await findMigrationsOnHosts(runtime, [...reachable])).find(
+      ({ history: { finalized, isSettledOn, unreleasedConsumers } }) =>
+        !finalized && (!isSettledOn("source") || unreleasedConsumers.length > 0),
+    )?.history;
+    if (!due) return false;
+    return due.active === "source" || hasStoppedSource(due) || hasServingQuorum(runtime.ensemble("target"));
+  });
 }
 
 /** @throws Refusal */

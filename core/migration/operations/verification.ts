@@ -246,7 +246,7 @@ function describeDeferredSteps(context: MigrationContext): Finding[] {
     const descriptions = steps.filter((step) => step.host === host).map(({ description }) => description);
     return createFinding(
       "warning",
-      `${host}: deferred while it was unreachable: ${descriptions.join("; ")}.`,
+      `${host}: deferred while it was unreachable or broken: ${descriptions.join("; ")}.`,
       advise`Once ${repair([host], "the host")} is back, run: ${command}`,
     );
   });

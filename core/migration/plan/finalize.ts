@@ -3,7 +3,7 @@
  * disabled, removes their data if requested, and marks the target's hosts.
  */
 import { type Route, movesWholeEnsemble } from "../../engine/route";
-import { BEST_EFFORT, type Plan, type Stage } from "../../engine/step";
+import { tolerateBrokenMinority, type Plan, type Stage } from "../../engine/step";
 import { toEnsemble } from "../../zookeeper/server/build-ensemble";
 import { cleanSourceStep } from "../../zookeeper/steps/finalize/clean-source";
 import { disableSourceStep } from "../../zookeeper/steps/finalize/disable-source";
@@ -18,6 +18,7 @@ export function planFinalize(args: MigrationArgs, route: Route | undefined): Pla
   const target = toEnsemble("target", args.target);
   const source = toEnsemble("source", args.source);
   const first = target.servers[0];
+  const quorum = tolerateBrokenMinority(source.servers.length);
   const stages: Stage[] = [
     { phase: "clean up", steps: first ? [awaitQuorumStep(target, first, 60_000)] : [] },
     // The next two stages are best effort, so that a retired old host cannot block finalizing. The fence has already
@@ -25,9 +26,9 @@ export function planFinalize(args: MigrationArgs, route: Route | undefined): Pla
     {
       phase: "clean up",
       steps: route?.forwards ? source.servers.map(removeForwardingStep) : [],
-      quorum: BEST_EFFORT,
+      quorum,
     },
-    { phase: "clean up", steps: isStopped ? source.servers.map(disableSourceStep) : [], quorum: BEST_EFFORT },
+    { phase: "clean up", steps: isStopped ? source.servers.map(disableSourceStep) : [], quorum },
     {
       phase: "clean up",
       steps: args.cleanUpSource ? source.servers.map(cleanSourceStep) : [],

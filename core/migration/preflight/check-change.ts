@@ -6,7 +6,7 @@ import type { Hosts } from "../../host/contract";
 import { getConfiguredSettings } from "../../zookeeper/config/config-files";
 import { hasReleaseTrait } from "../../zookeeper/config/releases";
 import { isEnabled } from "../../zookeeper/config/setting-values";
-import type { ServerState } from "../../zookeeper/steps/install/observe";
+import { isDead, type ServerState } from "../../zookeeper/steps/install/observe";
 import type { Roster } from "../../zookeeper/steps/install/roster";
 import type { Round } from "../../zookeeper/steps/install/rounds";
 import type { FoundMigration } from "./found-migrations";
@@ -37,7 +37,7 @@ export function checkChange(facts: ChangeFacts): Problem[] {
     ? listHostNames(previousHosts).length
     : wanted.length - added.length + removed.length;
   const alive = servers
-    .filter(({ name, mode }) => removed.includes(name) && mode !== "down")
+    .filter((state) => removed.includes(state.name) && !isDead(state))
     .map(({ name }) => name);
   if (migration && sizeBefore !== wanted.length)
     return [notFinalizedProblem("hosts", `${wanted.length} members in place of ${sizeBefore}`, migration)];

@@ -1,6 +1,6 @@
 /**
- * Plans the work that earlier runs skipped because hosts were unreachable. This work runs before any other operation,
- * so that a returning host is in the state that the next plan expects.
+ * Plans the work that earlier runs skipped because hosts were unreachable or broken. This work runs before any other
+ * operation, so that a returning host is in the state that the next plan expects.
  */
 import { BEST_EFFORT, listSteps, type Plan, type Step } from "../../engine/step";
 import { findReachable } from "../../host/reachable";
@@ -11,26 +11,33 @@ import { seed } from "../../zookeeper/steps/seed/seed";
 import { start, startStep } from "../../zookeeper/steps/service/start";
 import { stop } from "../../zookeeper/steps/service/stop";
 import { getRecordedEnsemble } from "../state/sides";
-import { getRejoinStepId, rejoinStep } from "../../zookeeper/steps/undo/rejoin";
+import { getRejoinStepId, rejoin, rejoinStep } from "../../zookeeper/steps/undo/rejoin";
+import { omitRepairsBeforeRollback } from "./broken-hosts";
 import type { MigrationContext } from "../state/context";
 import { isCompletedSince, type History } from "../state/history";
 
 type Sources = Pick<MigrationContext, "runtime" | "history">;
 
 /** @returns undefined if nothing is deferred, or if all the hosts concerned are still unreachable */
-export async function planDeferred(context: Sources): Promise<Plan | undefined> {
-  const { runtime } = context;
-  const stages = listDeferredSteps(context);
+export async function planDeferred(context: MigrationContext): Promise<Plan | undefined> {
+  const { runtime, args, history } = context;
+  const stages = await omitRepairsBeforeRollback(context, listDeferredSteps(context));
   const hosts = new Set(stages.flat().map(({ host }) => host));
   const reachable = await findReachable([...hosts].map((name) => runtime.host(name)));
   if (reachable.size === 0) return undefined;
   const due = stages.map((steps) => steps.filter(({ host }) => reachable.has(host)));
+  // A migration reads the logs of every source server, so none may still have the outdated files of a missed rollback.
+  const migrates = history.active === "source" && args.active === "target";
+  const getQuorum = (steps: readonly Step[]) =>
+    migrates && steps.some(({ kind }) => kind === rejoin.kind)
+      ? { ...BEST_EFFORT, maxBroken: 0 }
+      : BEST_EFFORT;
   return {
     title: `complete the steps deferred on ${[...reachable].join(", ")}`,
     operation: { kind: "maintenance" },
     stages: due
       .filter((steps) => steps.length > 0)
-      .map((steps) => ({ phase: "clean up", steps, quorum: BEST_EFFORT })),
+      .map((steps) => ({ phase: "clean up", steps, quorum: getQuorum(steps) })),
   };
 }
 

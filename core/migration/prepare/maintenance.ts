@@ -3,7 +3,7 @@
  * it. Maintenance runs are never resumed: what is due is derived from the hosts each time.
  */
 import { ifReachable } from "../../engine/errors";
-import { BEST_EFFORT, buildStages, type Plan, type Step } from "../../engine/step";
+import { BEST_EFFORT, buildStages, tolerateBrokenMinority, type Plan, type Step } from "../../engine/step";
 import { hasContainerSupport, listServerNames, type Server } from "../../zookeeper/server/ensemble";
 import { forwardsElsewhere, readForwardingState } from "../../zookeeper/server/forwarding-rules";
 import {
@@ -19,15 +19,18 @@ import { resumeExpiry, resumeExpiryStep } from "../../zookeeper/steps/service/re
 
 /** @returns undefined if there is nothing to do, or not yet */
 export async function planMaintenance(context: MigrationContext): Promise<Plan | undefined> {
-  const { args, history } = context;
+  const { runtime, args, history } = context;
   const { active, isSettledOn, awaitsRepointing } = history;
   if (!isSettledOn(active) || args.consumers.some(({ name }) => awaitsRepointing(name))) return undefined;
   const [forwarding, restart] = await Promise.all([
     planForwardingRepair(context),
     planExpiryRestarts(context),
   ]);
+  const quorum = isForwarding(history)
+    ? tolerateBrokenMinority(runtime.ensemble("source").servers.length)
+    : BEST_EFFORT;
   const stages = [
-    ...buildStages("clean up", ...forwarding).map((stage) => ({ ...stage, quorum: BEST_EFFORT })),
+    ...buildStages("clean up", ...forwarding).map((stage) => ({ ...stage, quorum })),
     ...buildStages("clean up", restart),
   ];
   return stages.length > 0

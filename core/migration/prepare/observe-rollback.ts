@@ -22,6 +22,7 @@ import type { Route } from "../../engine/route";
 import type { DataMove } from "../plan/data-move";
 import { planPartialMove } from "../plan/partial";
 import { checkPartialRollback, checkWholeEnsembleRollback } from "../preflight/migration-checks";
+import { listBrokenHosts, listUsableServers } from "./broken-hosts";
 
 interface Rollback {
   readonly problems: readonly Problem[];
@@ -70,14 +71,15 @@ export async function observeWholeEnsembleRollback(
   const choice = usesStandby
     ? leader
     : await chooseRollbackDonor(target, { ...ensembles.target, acceptDataLoss });
+  const broken = listBrokenHosts(history);
   const hosts = {
     reachableFrom: listReachable(ensembles.target),
-    reachableTo: listReachable(ensembles.source),
+    reachableTo: await listUsableServers(source, ensembles.source, broken),
     runningTo: ensembles.source.servers.filter(hasProcess).map(({ server }) => server.name),
   };
   const clients = await classifyClients(context, target, ensembles.target);
   const members = ensembles.source.servers.flatMap(({ server, seen }) =>
-    seen ? [toMemberData(server.name, seen)] : [],
+    seen && hosts.reachableTo.includes(server.name) ? [toMemberData(server.name, seen)] : [],
   );
   // A live migration has required a source that can be closed. Its servers are stopped now, and cannot be asked again.
   const wasClosable =
@@ -104,6 +106,7 @@ export async function observeWholeEnsembleRollback(
     // Live replication needs a leader, and the relay needs every host, because any server may become the leader.
     canReplicate:
       choice.chosen?.donorLeads === true &&
+      !target.servers.some(({ name }) => broken.includes(name)) &&
       findReplicationBlocker(source) === undefined &&
       hosts.reachableFrom.length === target.servers.length &&
       hosts.reachableTo.length === source.servers.length,

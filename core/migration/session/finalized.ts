@@ -4,7 +4,14 @@
  */
 import { z } from "zod";
 import { listHostNames } from "../../arguments/hosts";
-import { defineProblem, gatherOrRefuse, ifReachable, Refusal, type Problem } from "../../engine/errors";
+import {
+  defineProblem,
+  gatherOrRefuse,
+  ifReachable,
+  ifWorking,
+  Refusal,
+  type Problem,
+} from "../../engine/errors";
 import { advise, OR, restore, unset, UP } from "../../engine/remedy";
 import { FINALIZED_MARKER_FILE } from "../../journal/state-directory";
 import type { Host } from "../../host/contract";
@@ -40,10 +47,10 @@ export async function findFinalizedId(written: WrittenMigration): Promise<string
   throw new Refusal([sourceStillNeededProblem(unreachable)]);
 }
 
-/** Marks the hosts that an interrupted run has missed, or that were rebuilt since. Unreachable hosts are left as they are. */
+/** Marks the hosts that an interrupted run has missed, or that were rebuilt since. Skips unreachable and broken hosts. */
 export async function restoreFinalizedMarks(written: WrittenMigration, id: string): Promise<void> {
   await withTargetRuntime(written, (_, hosts) =>
-    gatherOrRefuse(hosts.map((host) => ifReachable(restoreMarkIfMissing(host, id)))),
+    gatherOrRefuse(hosts.map((host) => ifWorking(restoreMarkIfMissing(host, id)))),
   );
 }
 

@@ -106,7 +106,8 @@ async function sightServer(server: Server, args: EnsembleArgs): Promise<Sighting
   ]);
   return {
     voters: isManaged || versions.includes(args.version) ? voters : [],
-    isRunning: answer.kind !== "refused",
+    // The vote of a leaving member that hangs cannot be counted on.
+    isRunning: answer.kind !== "refused" && (answer.kind !== "late" || server.name in args.hosts),
   };
 }
 

@@ -24,7 +24,7 @@ import { findContainerAddress, type ServerPort } from "../discovery/process";
 import { removeFence } from "./fence/fence";
 import { isPortClosed } from "./port-rule";
 import { startServer } from "./start-server";
-import { stopServer } from "./stop-server";
+import { ServerStillRuns, stopServer } from "./stop-server";
 import { observeStopped } from "./stopped";
 import { listClientPorts } from "../config/client-ports";
 import { joinSecuredQuorum } from "../security/quorum-login";
@@ -87,7 +87,12 @@ class RemoteServer implements Server {
     const { stop, isSupervised } = this.ensemble.getCommands(this.name);
     // Until its stop command ends, an engine may restart the container, whose published port then accepts connections.
     const mayDetach = detach && !this.ensemble.inContainers;
-    await stopServer(this.endpoint, stop, { kill, detach: mayDetach, always: wasFenced || isSupervised });
+    const options = { kill, detach: mayDetach, always: wasFenced || isSupervised };
+    await stopServer(this.endpoint, stop, options).catch(async (error: unknown) => {
+      // A hung JVM ignores SIGTERM. If the server still answers, the stop command is wrong, which must be reported.
+      if (kill || !(error instanceof ServerStillRuns) || (await this.status()).kind !== "late") throw error;
+      await stopServer(this.endpoint, stop, { ...options, kill: true });
+    });
   }
 
   disable(): Promise<void> {

@@ -18,7 +18,8 @@ stop_server() (
   [ -n "$pids${7:-}" ] || exit 0
   # shellcheck disable=SC2086 # one word for each process
   [ -z "$4" ] || [ -z "$pids" ] || kill -KILL $pids
-  output_file=$(mktemp)
+  # A server on a full disk must be stoppable too.
+  output_file=$(mktemp 2>/dev/null || mktemp -p /dev/shm)
   lock=/run/pulumi-zookeeper/stop-$1.$$
   if [ -n "$6" ] && (umask 022 && mkdir -p "${lock%/*}" && umask 077 && : > "$lock") 2>/dev/null; then
     exec 7< "$lock"

@@ -29,6 +29,9 @@ export const awaitStopScript = defineScript<{ port: number }>(__dirname, "script
   (output) => ({ isStillRunning: output.has("running") }),
 );
 
+/** A process has outlived its stop command. */
+export class ServerStillRuns extends MigrationError {}
+
 interface StopServerOptions {
   /** The timeout for the process to exit. @default 60 */
   readonly seconds?: number;
@@ -55,7 +58,7 @@ interface StopServerOptions {
  * terminated after `seconds`. A non-zero exit code alone is not an error, since many commands fail on a server that was
  * killed.
  *
- * @throws MigrationError with the command's output and exit code, if a process is left
+ * @throws ServerStillRuns with the command's output and exit code, if a process is left
  */
 export async function stopServer(
   { host, port, containedWith }: ServerPort,
@@ -71,7 +74,7 @@ export async function stopServer(
   // @cause A ZooKeeper server was still running after its stop command.
   // @remedy Correct the stop command, or stop the supervisor that restarts the server. Then run the same command
   // again.
-  throw new MigrationError(
+  throw new ServerStillRuns(
     "server-still-runs",
     `${host.name}: still runs ${seconds} s after "${command}": ${survivors.replaceAll("\n", "; ")}`,
   );

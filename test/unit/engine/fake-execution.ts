@@ -2,7 +2,7 @@
  * An in-memory runtime and journal store for testing the engine alone. They stand in for the hosts, but cannot simulate
  * slow or wrong answers.
  */
-import { HostUnreachable } from "../../../core/engine/errors";
+import { CommandFailed, HostUnreachable } from "../../../core/engine/errors";
 import type { Execution } from "../../../core/engine/execution";
 import type { Entry, JournalStore, Run } from "../../../core/engine/journal";
 import { Journal, reconstructRuns } from "../../../core/engine/journal";
@@ -44,8 +44,11 @@ export class FakeRuntime {
   readonly failing = new Set<string>();
 
   readonly unreachable = new Set<string>();
+  /** Hosts on which every command fails. */
+  readonly broken = new Set<string>();
 
   requireReachable(host: string): void {
+    if (this.broken.has(host)) throw new CommandFailed(host, "write", { code: 1, output: "disk full" });
     if (this.unreachable.has(host))
       throw new HostUnreachable(host, {
         code: "ssh-unreachable",

@@ -2,7 +2,7 @@
  * Tests stages that need only a quorum of their hosts: which failed steps are deferred, and what the journal records.
  */
 import { execute } from "../../../core/engine/execute";
-import { BEST_EFFORT, type Plan, type StageQuorum } from "../../../core/engine/step";
+import { BEST_EFFORT, tolerateBrokenMinority, type Plan, type StageQuorum } from "../../../core/engine/step";
 import {
   prepareResumedExecution,
   beginExecution,
@@ -48,7 +48,7 @@ test("a stage that misses its quorum fails, names the hosts, and defers nothing"
   const { store, execution } = await prepareRun(buildPlan(["open", MAJORITY]), ["zk2", "zk3"]);
 
   await expect(execute(execution)).rejects.toThrow(
-    /zk2, zk3: unreachable, so the step succeeded on 1 of 3 hosts; expected at least 2.*stage-quorum-missed/,
+    /zk2, zk3: unreachable or broken, so the step succeeded on 1 of 3 hosts; expected at least 2.*stage-quorum-missed/,
   );
 
   expect(store.runs[0]).toMatchObject({ outcome: undefined, deferred: new Set() });
@@ -59,7 +59,26 @@ test("a stage without a quorum needs every host", async () => {
   await expect(execute(execution)).rejects.toThrow("zk3: no route");
 });
 
-test("a failure on a reachable host is never deferred", async () => {
+test("a step that fails on a reachable host is deferred too", async () => {
+  const { runtime, store, execution } = await prepareRun(buildPlan(["open", MAJORITY]), []);
+  runtime.broken.add("zk3");
+  await execute(execution);
+  expect(store.runs[0]).toMatchObject({ outcome: "done", deferred: new Set(["open zk3"]) });
+});
+
+test("broken and unreachable hosts together count against the quorum", async () => {
+  const { runtime, execution } = await prepareRun(buildPlan(["open", MAJORITY]), ["zk1"]);
+  runtime.broken.add("zk3");
+  await expect(execute(execution)).rejects.toMatchObject({ code: "stage-quorum-missed" });
+});
+
+test("a stage that tolerates a broken minority fails with a broken majority", async () => {
+  const { runtime, execution } = await prepareRun(buildPlan(["disable", tolerateBrokenMinority(3)]), []);
+  runtime.broken.add("zk2").add("zk3");
+  await expect(execute(execution)).rejects.toMatchObject({ step: "disable zk2" });
+});
+
+test("a programming error is never deferred", async () => {
   const { runtime, execution } = await prepareRun(buildPlan(["open", BEST_EFFORT]), ["zk1"]);
   runtime.failing.add("apply open zk3");
   await expect(execute(execution)).rejects.toThrow("apply open zk3 failed");

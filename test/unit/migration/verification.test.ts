@@ -189,7 +189,7 @@ test("deferred steps are reported until a later run has completed them", async (
     deferred: new Set(["open zk-new3"]),
   };
   expect(await listVerificationFindings(readHistory([move]))).toEqual([
-    "warning: zk-new3: deferred while it was unreachable: check that client port 2181 is open. Once the host is back, run: pulumi up",
+    "warning: zk-new3: deferred while it was unreachable or broken: check that client port 2181 is open. Once the host is back, run: pulumi up",
   ]);
 
   const steps = listSteps(move.plan).filter(({ id }) => move.deferred.has(id));

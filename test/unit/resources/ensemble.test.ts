@@ -61,6 +61,24 @@ test("a repair that is impossible fails the preview, unless a rollback is asked 
   });
 });
 
+describe("after a failed change", () => {
+  const FAILED = { ...STATE, incomplete: true };
+
+  test.each([{}, { tickTime: 3000 }])("a rollback postpones the work, with the edit %j", async (edit) => {
+    const news = buildEnsembleInputsForOperator("alice", { ...edit, activeSide: "source" });
+    const { inputs, failures } = await ensembleLifecycle.check(STATE, news);
+    expect(failures).toEqual([]);
+    await ensembleLifecycle.diff("id", FAILED, inputs);
+    const { outs } = await ensembleLifecycle.update("id", FAILED, inputs);
+    expect(outs).toMatchObject({ incomplete: true, connectString: "zk:2181" });
+  });
+
+  test("the preview fails if the change cannot be completed", async () => {
+    const { inputs } = await ensembleLifecycle.check(STATE, buildEnsembleInputsForOperator("alice"));
+    await expect(ensembleLifecycle.diff("id", FAILED, inputs)).rejects.toThrow("[install-host-unreachable]");
+  });
+});
+
 test("the source of a migration cannot be removed unless a host shows it as finalized", async () => {
   const inputs = buildEnsembleInputsForOperator("alice", { standsAlone: true });
   const { failures } = await ensembleLifecycle.check({ ...STATE, activeSide: "target" }, inputs);

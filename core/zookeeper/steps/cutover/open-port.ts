@@ -1,6 +1,6 @@
 /**
  * Makes sure that a destination server is open to clients. The commit opens a quorum of the servers without waiting for
- * the rest, so this step usually has nothing to do, but it is deferred if its host is unreachable.
+ * the rest, so this step usually has nothing to do, but it is deferred if its host is unreachable or broken.
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
@@ -33,6 +33,8 @@ export const openPort = defineServerStep({
   },
   async apply({ server }) {
     await openToClients(server);
+    // Writers may still be paused, and must not wait for the start of a hung server to time out.
+    if ((await server.status({ quick: true })).kind === "late") return;
     // A closed server does not start at boot, so it is down if its host has rebooted.
     await server.start();
   },

@@ -1,6 +1,6 @@
 /** The steps that try, begin, keep, stop and remove the forwarding of a client port (`forwarding-rules.ts`). */
 import { z } from "zod";
-import { ifReachable, Refusal } from "../../../engine/errors";
+import { ifWorking, Refusal } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import {
   defineMoveStep,
@@ -45,9 +45,9 @@ export const prepareForwardingDefinition = defineMoveStep({
       move.from.servers.map(({ name }) => prepareForwarding(buildForwardingSpec(move, name))),
     );
   },
-  // Unreachable hosts are skipped: their prepared rules forward no traffic, and `planMaintenance` removes them later.
+  // Failing hosts are skipped: their prepared rules forward no traffic, and `planMaintenance` removes them later.
   async undo({ from }) {
-    await Promise.all(from.servers.map(({ endpoint }) => ifReachable(removeForwarding(endpoint))));
+    await Promise.all(from.servers.map(({ endpoint }) => ifWorking(removeForwarding(endpoint))));
   },
 });
 

@@ -37,7 +37,7 @@ export function readServerLog(host: Host, { runAs, logDir, service }: EnsembleAr
   return host.query(readServerLogScript, { user: runAs, logDir, service, lines: LOG_TAIL_LINES });
 }
 
-const modeParam = z.enum(["leader", "follower", "standalone", "no quorum", "no answer"]);
+const modeParam = z.enum(["leader", "follower", "standalone", "no quorum", "no answer", "hung"]);
 
 export function stopMemberStep(
   installed: EnsembleArgs,
@@ -53,7 +53,8 @@ export const stopMember = defineInstallStep({
   params: z.object({ mode: modeParam.optional() }),
   describe: ({ params: { mode } }) => ({ action: mode ? `stop (${mode})` : "stop" }),
   observe: ({ runtime, step }) => runtime.ensemble("target").server(step.host).observeStopped(),
-  apply: async (context) => (await findInstalledServer(context)).stop(),
+  apply: async (context) =>
+    (await findInstalledServer(context)).stop({ kill: context.params.mode === "hung" }),
 });
 
 export function startUnchangedStep(installed: EnsembleArgs, name: string): Step {

@@ -2,7 +2,7 @@
 import type { RuntimeContext } from "../definition/runtime";
 import type { SrvrAnswer } from "../../protocol/srvr";
 import { renderConfigFiles, getFileEncoding, SECRET_MODE, type ConfigFile } from "../../config/config-files";
-import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
+import { getHostAddress, getReleaseDirectory, type EnsembleArgs } from "../../config/args";
 import { RENAMED_MYID } from "../../server/disable";
 import type { Voter } from "./installation";
 import { readPreviousFiles } from "./previous-files";
@@ -23,8 +23,11 @@ export interface ServerState {
   readonly javaMajor: number;
   /** Whether the release is unpacked in its home directory. */
   readonly unpacked: boolean;
-  /** `no answer` means that the server is running and may be serving, but did not report its mode. */
-  readonly mode: "down" | "no quorum" | "no answer" | "leader" | "follower" | "standalone";
+  /**
+   * `no answer` means that the server is running and may be serving, but did not report its mode. Such a server is
+   * `hung` if the others serve as a quorum without it, so that it can be killed.
+   */
+  readonly mode: "down" | "no quorum" | "no answer" | "hung" | "leader" | "follower" | "standalone";
   /**
    * The content of each existing configuration file, by path. A file with secrets is omitted if other users can read
    * it.
@@ -54,7 +57,25 @@ export async function observeServers(
   args: EnsembleArgs,
   hosts: readonly HostFacts[],
 ): Promise<ObservedInstallation> {
-  return { servers: await Promise.all(hosts.map((facts) => observeServer(runtime, args, facts))) };
+  const servers = await Promise.all(hosts.map((facts) => observeServer(runtime, args, facts)));
+  if (!hasAnsweringQuorum(args, servers)) return { servers };
+  return {
+    servers: servers.map((state) => (state.mode === "no answer" ? { ...state, mode: "hung" } : state)),
+  };
+}
+
+/** Whether the server can take no part in a quorum until it is started again. */
+export function isDead({ mode }: ServerState): boolean {
+  return mode === "down" || mode === "hung";
+}
+
+/** Counts by the leader's own list, because `args` may also have hosts that join or leave. */
+function hasAnsweringQuorum({ hosts }: EnsembleArgs, servers: readonly ServerState[]): boolean {
+  const voters = servers.find(({ mode }) => mode === "leader")?.voters ?? [];
+  const serving = servers
+    .filter(({ mode }) => mode === "leader" || mode === "follower")
+    .map(({ name }) => getHostAddress(hosts, name));
+  return voters.filter(({ address }) => serving.includes(address)).length > voters.length / 2;
 }
 
 async function observeServer(

@@ -1,8 +1,8 @@
 /**
  * Plans one round (`rounds.ts`) of the installation of an ensemble or of a later change: settings, release and members.
  *
- * Servers that are down or have no quorum are prepared concurrently. The servers with data are started together, and
- * the others then join one at a time (`server/member-data.ts`). The plan then waits for all servers. If a server cannot
+ * Servers that are down, hung or without a quorum are prepared concurrently. The servers with data are started together,
+ * and the others then join one at a time (`server/member-data.ts`). The plan then waits for all servers. If a server cannot
  * join, for example because an earlier run applied a setting only to that server, the change stops while the others
  * still serve.
  *
@@ -26,7 +26,7 @@ import { toEnsemble } from "../../server/build-ensemble";
 import { configureStep } from "./configure";
 import { fetchStep } from "./fetch";
 import { checkMetricsStep } from "./check-metrics";
-import type { ObservedInstallation, ServerState } from "./observe";
+import { isDead, type ObservedInstallation, type ServerState } from "./observe";
 import { confirmStep, restoreStep, retireStep, startUnchangedStep, stopMemberStep } from "./member-steps";
 import { selectMembers } from "./roster";
 import { isRetired, type Round } from "./rounds";
@@ -52,7 +52,7 @@ export function planEnsemble(
   const early = servers.filter(
     (state) => round.removed.includes(state.name) && state !== late && !isRetired(state),
   );
-  const leftDown = leaveDown ? members.filter(({ mode }) => mode === "down") : [];
+  const leftDown = leaveDown ? members.filter(isDead) : [];
   const context: Planning = {
     args,
     ensemble: toEnsemble(
@@ -70,6 +70,10 @@ export function planEnsemble(
   const stages: Stage[] = [
     { phase: "install", steps: toUnpack.map((name) => fetchStep(args, name)) },
     { phase: "install", steps: toUnpack.map((name) => unpackStep(args, name)) },
+    planStops(
+      roster,
+      servers.filter((state) => state.mode === "hung" && !members.includes(state)),
+    ),
     ...planRetirements(roster, servers, early),
     ...(early.some(({ mode }) => mode === "leader")
       ? [planJoin(context, members.filter(isServing), { id: "joined without the leader" })]
@@ -153,7 +157,9 @@ function planRestarts(context: Planning): Stage[] {
   const idle = members.filter(
     (state) =>
       !isServing(state) &&
-      (state.mode === "down" || needsChange(args, state) || premature.includes(state.data)),
+      ((isDead(state) && !leftDown.includes(state)) ||
+        needsChange(args, state) ||
+        premature.includes(state.data)),
   );
   const started = idle.filter((state) => !leftDown.includes(state));
   const joining = started.filter(({ data }) => order.later.includes(data));
@@ -174,7 +180,7 @@ function planRestarts(context: Planning): Stage[] {
     ),
     {
       phase: "start",
-      steps: late?.mode === "down" ? [...starts, startUnchangedStep(args, late.name)] : starts,
+      steps: late && isDead(late) ? [...starts, startUnchangedStep(args, late.name)] : starts,
     },
     ...planEmptyServerStarts(args, { ensemble, observed: { servers: members }, order, joining }),
   ];
@@ -244,7 +250,9 @@ export function describeDrift(
   return observed.servers.flatMap((state) => [
     ...(state.mode === "down" && !leaveDown ? [`${state.name}: not running`] : []),
     ...(state.mode === "no quorum" ? [`${state.name}: runs without a quorum`] : []),
-    ...(state.mode === "no answer" ? [`${state.name}: runs, and does not answer srvr`] : []),
+    ...(state.mode === "no answer" || state.mode === "hung"
+      ? [`${state.name}: runs, and does not answer srvr`]
+      : []),
     ...(state.unpacked ? [] : [`${state.name}: ${getReleaseDirectory(args)} is missing`]),
     ...listChangedFiles(args, state).map((file) => `${state.name}: ${file.path} was changed`),
     ...(runsOtherVersion(args, state) ? [`${state.name}: runs ZooKeeper ${state.runningVersion}`] : []),
@@ -254,8 +262,8 @@ export function describeDrift(
 
 const RESTART_ORDER: readonly ServerState["mode"][] = ["no answer", "follower", "leader", "standalone"];
 
-export function isServing({ mode }: ServerState): boolean {
-  return mode !== "down" && mode !== "no quorum";
+export function isServing(state: ServerState): boolean {
+  return !isDead(state) && state.mode !== "no quorum";
 }
 
 function needsChange(args: EnsembleArgs, state: ServerState): boolean {

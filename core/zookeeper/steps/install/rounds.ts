@@ -15,7 +15,7 @@ import { listHostNames } from "../../../arguments/hosts";
 import { assignServerIds, getHostAddress } from "../../config/args";
 import { listVersionDirs } from "../../server/data/data-directory";
 import { hasTransactions } from "../../server/member-data";
-import type { ServerState } from "./observe";
+import { isDead, type ServerState } from "./observe";
 import { selectAuthoritative, type Roster } from "./roster";
 
 export interface Round {
@@ -64,7 +64,7 @@ function simulateRounds(
   const ids = assignServerIds(roster.args);
   const { current, lists } = readMemberLists(roster, servers);
   const leader = servers.find(({ mode }) => mode === "leader")?.name;
-  const running = new Set(servers.filter(({ mode }) => mode !== "down").map(({ name }) => name));
+  const running = new Set(servers.filter((state) => !isDead(state)).map(({ name }) => name));
   const startable = servers.filter(({ isDisabled }) => startsLeavers && !isDisabled).map(({ name }) => name);
   const isLive = (name: string) => wanted.includes(name) || running.has(name) || startable.includes(name);
   const countVotes = (list: readonly string[], voters: Iterable<string>) =>

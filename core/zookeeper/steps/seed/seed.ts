@@ -10,7 +10,7 @@
  *   with its heap. The merge still follows, because it leaves fewer transactions for the pause.
  */
 import { z } from "zod";
-import { HostUnreachable } from "../../../engine/errors";
+import { MigrationError } from "../../../engine/errors";
 import { reportThroughput } from "../../../engine/progress";
 import type { Step } from "../../../engine/step";
 import { CannotMergeError } from "../../protocol/files/log-changes";
@@ -93,8 +93,8 @@ export const seed = defineMoveStep({
     return { ...seeded, lastZxid: seeded.lastZxid.toString() };
   },
   undo: (context) => removeStagedFiles(context.host, locateStagingDirectory(context).folder),
-  // The undo may skip an unreachable host, because only the staging directory is left behind, and it is removed later.
-  canSkipUndo: async (_context, failure) => failure instanceof HostUnreachable,
+  // The undo may skip a failing host, because only the staging directory is left behind, and it is removed later.
+  canSkipUndo: async (_context, failure) => failure instanceof MigrationError,
 });
 
 /** Stages the donor's files on a host of the target, and has the target's release compact them. */

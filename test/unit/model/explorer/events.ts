@@ -62,7 +62,7 @@ export function hasFault(machine: Machine): boolean {
   return Boolean(machine.outage ?? machine.isPartitioned) || hasServerFault(machine);
 }
 
-function hasServerFault(machine: Machine): boolean {
+export function hasServerFault(machine: Machine): boolean {
   return Boolean(machine.isDiskFull || (isServer(machine) && (machine.isBroken || machine.process?.isHung)));
 }
 

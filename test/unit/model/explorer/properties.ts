@@ -5,6 +5,7 @@
 import { getMachines, isServer, isServing, SIDES } from "../cluster";
 import type { Configuration } from "./configuration";
 import { listErrorCodes, type CommandResult } from "./driver";
+import { hasServerFault } from "./events";
 import type { Violation } from "./ledger";
 import type { ModelDriver } from "./model-driver";
 import type { Command } from "./sequence";
@@ -126,7 +127,12 @@ async function checkSecondUp({ driver, command, configuration, outcome }: Step):
     return undefined;
   const { end, error, changed, output } = await driver.copy().up({ configuration });
   if (end === "failed") return { summary: `a second up fails ${summarizeError(error)}`, details: error };
-  const [first] = changed;
+  // Work that was postponed for a rollback is now due, and deferred work is tried again while its server is broken.
+  const isExpected = (name: string) =>
+    name === "ensemble"
+      ? outcome.output[name]?.includes("postponed: ") && outcome.changed.some((other) => other !== name)
+      : output[name]?.includes('  deferred "') && driver.cluster.servers.some(hasServerFault);
+  const first = changed.find((name) => !isExpected(name));
   return first === undefined
     ? undefined
     : { summary: `a second up changes "${first}"`, details: output[first] };

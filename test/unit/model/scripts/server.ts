@@ -22,9 +22,10 @@ modelScript(startScript, ({ server }, { startCommand }) => {
 modelScript(checkPidFileScript, ({ server }) => ({ isRunning: server.process !== undefined }));
 modelScript(readExpiryScript, ({ server }) => server.process && "normal");
 
-// zkServer.sh finds the pid file through its own zoo.cfg.
+// zkServer.sh finds the pid file through its own zoo.cfg. A hung JVM ignores its signal.
 modelScript(stopScript, ({ server, disk }, { stopCommand, killFirst }) => {
-  if (killFirst || disk.exists(getConfigPath(disk, stopCommand))) server.process = undefined;
+  const obeys = !server.process?.isHung && disk.exists(getConfigPath(disk, stopCommand));
+  if (killFirst || obeys) server.process = undefined;
   return server.process && "pid 7\nno zookeeper to stop";
 });
 // The stop command of a fake server ends at once.

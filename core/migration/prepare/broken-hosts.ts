@@ -1,0 +1,74 @@
+/** Lets a rollback do without hosts that answer over SSH but do not work, as it does without unreachable ones. */
+import { ifWorking } from "../../engine/errors";
+import type { Run } from "../../engine/journal";
+import { listSteps, type Step } from "../../engine/step";
+import { hasProcess, type EnsembleFacts } from "../../zookeeper/observation/observe";
+import { isProcessUp } from "../../zookeeper/protocol/srvr";
+import { listServerNames, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
+import { readFence } from "../../zookeeper/server/fence/fence";
+import { hasServingQuorum } from "../../zookeeper/server/quorum";
+import { start } from "../../zookeeper/steps/service/start";
+import type { MigrationContext } from "../state/context";
+import type { History } from "../state/history";
+
+/**
+ * Drops the deferred steps of the target's stopped and hung servers, if a rollback is due and the others serve. A server
+ * that an undo has left fenced keeps its steps, because its firewall rules would fail the rollback's checks.
+ */
+export async function omitRepairsBeforeRollback(
+  { runtime, args, history }: MigrationContext,
+  stages: readonly (readonly Step[])[],
+): Promise<readonly (readonly Step[])[]> {
+  if (history.active !== "target" || args.active !== "source") return stages;
+  const target = runtime.ensemble("target");
+  const servers = target.servers.filter(({ name }) => stages.flat().some(({ host }) => host === name));
+  if (servers.length === 0 || !(await hasServingQuorum(target))) return stages;
+  const needsRepair = async (server: Server) =>
+    !isProcessUp({ answer: await server.status() }) && !(await readFence(server.endpoint));
+  const verdicts = await Promise.all(servers.map((server) => ifWorking(needsRepair(server))));
+  const omitted = listServerNames({ servers: servers.filter((_, index) => verdicts[index]) });
+  return stages.map((steps) => steps.filter(({ host }) => !omitted.includes(host)));
+}
+
+/**
+ * Lists the hosts on which two rollbacks have failed since the migration. Only an attempt shows that a server cannot
+ * start. One failure is not enough, because the host may have been repaired, and a rollback without it cannot be live.
+ */
+export function listBrokenHosts({ runs, standby, findLastMoveTo }: History): string[] {
+  // A standby has started every server since.
+  if (standby) return [];
+  const migration = findLastMoveTo("target");
+  const failed = runs
+    .slice(migration ? runs.indexOf(migration) + 1 : runs.length)
+    .filter(({ plan: { operation } }) => operation.kind === "move" && !operation.standby)
+    .flatMap((run) => [...new Set(listFailedHosts(run))]);
+  return [...new Set(failed.filter((host, index) => failed.indexOf(host) < index))];
+}
+
+/**
+ * Lists the source servers that a rollback fills and starts. A broken one is left out if the others are a quorum, and
+ * if it is stopped and disabled, so that its outdated files cannot take part in an election. It rejoins later.
+ */
+export async function listUsableServers(
+  source: Ensemble,
+  facts: EnsembleFacts,
+  broken: readonly string[],
+): Promise<string[]> {
+  const reachable = facts.servers.filter(({ seen }) => seen);
+  const isLeftOut = await Promise.all(
+    reachable.map(async (member) => {
+      const { name } = member.server;
+      return broken.includes(name) && !hasProcess(member) && ifWorking(source.server(name).isDisabled());
+    }),
+  );
+  const names = reachable.map(({ server }) => server.name);
+  const others = names.filter((_, index) => !isLeftOut[index]);
+  return source.selectServers(others).voters.servers.length >= source.quorum ? others : names;
+}
+
+function listFailedHosts({ plan, entries }: Run): string[] {
+  const starts = listSteps(plan).filter(({ kind }) => kind === start.kind);
+  return entries.flatMap((entry) =>
+    entry.event === "failed" ? (entry.host ?? starts.find(({ id }) => id === entry.step)?.host ?? []) : [],
+  );
+}
