@@ -56,6 +56,10 @@ export const moveOptionsSchema = z.strictObject({
     .boolean()
     .default(false)
     .describe("whether clients that are not declared as consumers may be disconnected"),
+  abandonedConsumers: z
+    .array(z.string())
+    .optional()
+    .describe("the names of consumers that may be removed although a move has left them paused"),
   forwardClientPort: z
     .union([z.literal("auto"), z.boolean()])
     .default("auto")

@@ -198,6 +198,7 @@ config:
     onFailure: stop # `rollBack`: if a consumer or check fails after the move, roll back at once
     maxPauseSeconds: 3 # a live cutover that takes longer is aborted, and the source resumes
     forwardClientPort: auto # where possible, the old addresses keep working for every client; see docs/guides/forwarding.md
+    abandonedConsumers: [] # consumers that are gone for good, and may be removed although a move has left them paused
     rehearseRollback: true # `false`: no source follower is restarted before the move, so `source.start` stays untested
     acceptForeignClients: false # `true`: undeclared clients may be disconnected
     acceptDataLoss: false # `true`: roll back even if something is lost; the message says what

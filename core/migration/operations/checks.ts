@@ -7,6 +7,7 @@
 import { Refusal } from "../../engine/errors";
 import type { MigrationContext } from "../state/context";
 import { checkFinalize } from "../prepare/finalize";
+import { requirePausedConsumersDeclared } from "../preflight/check-consumers";
 import { refuseChangedForwarding } from "../preflight/forwarding";
 import { refuseConflictingMigration } from "../session/other-migrations";
 
@@ -14,6 +15,7 @@ import { refuseConflictingMigration } from "../session/other-migrations";
 export async function checkMigration({ runtime, args, history }: MigrationContext): Promise<void> {
   await refuseConflictingMigration(runtime, args, history);
   refuseChangedForwarding(args, history);
+  requirePausedConsumersDeclared(args, history);
 }
 
 /** @throws Refusal if finalizing would cut off a client or delete data */

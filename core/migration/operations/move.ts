@@ -17,6 +17,7 @@ import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { checkQuorumServes } from "../../zookeeper/observation/donor";
 import { checkBeforeFinalize, checkMigration } from "./checks";
+import { requirePausedConsumersDeclared } from "../preflight/check-consumers";
 import { mayHaveWritten } from "../state/consumers";
 import type { RepointResult } from "./repoint";
 import { repointConsumer, repointInOrder, RepointFailed, toRepointRequest } from "./repoint";
@@ -107,6 +108,7 @@ export async function rollBack(args: MigrationArgs, caller: Caller): Promise<boo
       caller.log(formatPreviousOwnerMessage("migration", owner));
       return false;
     }
+    requirePausedConsumersDeclared(args, readHistory(await session.runs()));
     await returnToSource(session, args);
     await deleteMigrationDiscovery(session.runtime, args);
     return true;

@@ -115,12 +115,14 @@ async function checkPortForwardingActive({ runtime, history }: MigrationContext)
 export async function observeWritePause(context: MigrationContext): Promise<Finding | undefined> {
   const { args, history } = context;
   const declared = args.consumers.map(({ name }) => name);
-  const pause = findWritePauseInJournal(history, declared);
+  const pause = findWritePauseInJournal(history, declared, args.abandonedConsumers);
   if (!pause || (pause.isUncertain && !(await isQuorumPinned(context)))) return undefined;
   const headline = pause.isUncertain
     ? `WRITES ARE PAUSED: an unfinished cutover has pinned the ${history.active}`
     : pause.headline;
-  const undeclared = listFencedConsumers(history).find((name) => !declared.includes(name));
+  const undeclared = listFencedConsumers(history, args.abandonedConsumers).find(
+    (name) => !declared.includes(name),
+  );
   const condition =
     undeclared === undefined ? "" : advise`, with ${restore(`consumers.${undeclared}`)} declared`;
   return createFinding("critical", `${headline}.`, advise`Run ${UP}${condition}.`);

@@ -1,7 +1,9 @@
-/** Validates the consumers' declarations before any host is contacted. Pure. */
+/** Validates the consumers' declarations. Pure. */
 import { isDeepStrictEqual } from "node:util";
-import type { Problem } from "../../engine/errors";
+import { defineProblem, Refusal, type Problem } from "../../engine/errors";
+import { advise, OR, restore, UP } from "../../engine/remedy";
 import type { MigrationArgs, RepointArgs } from "../state/args";
+import { listFencedConsumers, type History } from "../state/history";
 
 /**
  * Refuses duplicate names. The journal identifies consumers by name, so repointing one would mark both as repointed.
@@ -53,6 +55,25 @@ export function checkConsumerDeclared({
     },
   ];
 }
+
+/** @throws Refusal if a paused consumer is no longer declared, because only its declaration can resume it */
+export function requirePausedConsumersDeclared(
+  { consumers, abandonedConsumers }: MigrationArgs,
+  history: History,
+): void {
+  const removed = listFencedConsumers(history, abandonedConsumers).filter(
+    (name) => !consumers.some((consumer) => consumer.name === name),
+  );
+  if (removed.length > 0) throw new Refusal(removed.map((name) => pausedConsumerRemovedProblem(name)));
+}
+
+const pausedConsumerRemovedProblem = defineProblem("paused-consumer-removed", (name: string) => ({
+  where: "consumers",
+  found: `no consumer ${name}, which a move has paused`,
+  expected: "its declaration, which has the commands that resume it",
+  ...advise`Add ${restore(`consumers.${name}`, "it")} again and run ${UP}; you can remove it afterwards.
+    ${OR}If it is gone for good, list it in abandonedConsumers.`,
+}));
 
 function getProperty(consumer: object, key: string): unknown {
   return (consumer as Readonly<Record<string, unknown>>)[key];

@@ -72,10 +72,15 @@ export function withMigrationSession<T>(
   caller: Caller,
   act: (session: Session) => Promise<T>,
 ): Promise<T> {
-  const { acceptDataLoss } = args;
+  const { acceptDataLoss, abandonedConsumers } = args;
   const consumers = args.consumers.map(({ name }) => name);
   const trackMigrationJournal = (journal: JournalStore) =>
-    trackJournal(journal, { migration: getMigrationId(args), consumers, active: args.active });
+    trackJournal(journal, {
+      migration: getMigrationId(args),
+      consumers,
+      abandonedConsumers,
+      active: args.active,
+    });
   const trust: RunValidator = {
     describe: createStepDescriber(args),
     isTrusted: (entry, begins) => isTrustedEntry(entry, begins, args),

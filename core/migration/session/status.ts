@@ -17,6 +17,7 @@ import { hasArmed, hasFenced, listFencedConsumers, readHistory } from "../state/
 /** The state that the current command requests. */
 interface RequestedState {
   readonly consumers: readonly string[];
+  readonly abandonedConsumers?: readonly string[];
   /** The side that repeating the command would make active. An unfinished move may have a different destination. */
   readonly active: ActiveSide;
 }
@@ -80,7 +81,7 @@ interface WritePause {
 }
 
 export function formatWriteStatus(history: History, requested: RequestedState): string {
-  const pause = findWritePauseInJournal(history, requested.consumers);
+  const pause = findWritePauseInJournal(history, requested.consumers, requested.abandonedConsumers);
   return pause ? formatWritesPausedMessage(pause, requested) : WRITES_NOT_PAUSED;
 }
 
@@ -88,8 +89,9 @@ export function formatWriteStatus(history: History, requested: RequestedState): 
 export function findWritePauseInJournal(
   history: History,
   declared: readonly string[],
+  abandoned?: readonly string[],
 ): WritePause | undefined {
-  const consumers = [...new Set([...declared, ...listFencedConsumers(history)])];
+  const consumers = [...new Set([...declared, ...listFencedConsumers(history, abandoned)])];
   const { pendingMove, active } = history;
   const pause =
     pendingMove && hasFenced(pendingMove) ? describeUnfinishedPause(pendingMove, consumers) : undefined;

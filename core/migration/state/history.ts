@@ -242,7 +242,10 @@ function listBegunFenceSteps({ plan, begunSteps, isUndoing }: Run): Step[] {
 }
 
 /** Lists the consumers that a move has begun to fence and no repointing has resumed since, whether declared or not. */
-export function listFencedConsumers({ runs, finalized }: History): string[] {
+export function listFencedConsumers(
+  { runs, finalized }: History,
+  abandoned: readonly string[] = [],
+): string[] {
   const fenced = new Set<string>();
   for (const run of finalized ? [] : runs) {
     if (isRepointing(run) && isDone(run)) fenced.delete(getConsumerName(run));
@@ -250,7 +253,7 @@ export function listFencedConsumers({ runs, finalized }: History): string[] {
     for (const { params } of listBegunFenceSteps(run))
       if (typeof params["consumer"] === "string") fenced.add(params["consumer"]);
   }
-  return [...fenced];
+  return [...fenced].filter((name) => !abandoned.includes(name));
 }
 
 function listPhaseSteps({ stages }: Plan, wanted: Phase): Step[] {

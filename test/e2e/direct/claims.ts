@@ -309,7 +309,7 @@ export const CHOICES: readonly string[] = [
     "forwardClientPort",
   ],
   ...["acceptDataLoss", "acceptForeignClients", "onFailure", "onCall.name", "onCall.contact", "reports"],
-  ...["rehearseRollback", "maxPauseSeconds"],
+  ...["abandonedConsumers", "rehearseRollback", "maxPauseSeconds"],
   // Needs no wrong value here: a wrong digest acts like a missing digest; see `unit/migration/tree-acls.test.ts`.
   "strategy.tree.digests",
   ...prefixArgumentPaths(

@@ -1,0 +1,50 @@
+/** Removes a consumer from the arguments after a killed `pulumi up` has paused its writers. */
+import { runPulumiUp, runStatus } from "./operator";
+import { prepareCluster, SCENARIOS } from "./scenarios";
+import { CONSUMER } from "./clients";
+import { copyCluster, readJournal, type Cluster } from "./cluster";
+import { listViolationsAfterSuccess } from "./invariants";
+
+const SCENARIO = SCENARIOS.find(
+  ({ title }) => title === "migration (live, with a consumer and no forwarding)",
+)!;
+const COMMAND = { ...SCENARIO, active: "target" } as const;
+
+async function runWithoutConsumer(cluster: Cluster, abandonedConsumers?: string[]): Promise<string> {
+  const failure = await runPulumiUp(cluster, {
+    ...COMMAND,
+    configure: (args) => ({ ...args, consumers: [], abandonedConsumers }),
+  });
+  return failure ?? "succeeded";
+}
+
+async function killBeforeEntry(entry: string): Promise<Cluster> {
+  const cluster = await prepareCluster(SCENARIO);
+  let killed = cluster;
+  const atCrashPoint = () => {
+    if (!readJournal(cluster.servers[0]!).includes(entry)) killed = copyCluster(cluster);
+  };
+  await runPulumiUp(cluster, { ...COMMAND, atCrashPoint });
+  return killed;
+}
+
+test.each([
+  ["commit", '"intent","step":"commit"'],
+  ["repointing", '"kind":"repoint"'],
+])("after a kill before the %s, it can be removed only once it is resumed", async (_, entry) => {
+  const cluster = await killBeforeEntry(entry);
+  expect(await runWithoutConsumer(cluster)).toContain("[paused-consumer-removed]");
+  expect((await runPulumiUp(cluster, COMMAND)) ?? listViolationsAfterSuccess(cluster, COMMAND)).toEqual([]);
+  expect(await runWithoutConsumer(cluster)).toBe("succeeded");
+});
+
+test("a paused consumer can be abandoned by name", async () => {
+  const cluster = await killBeforeEntry('"kind":"repoint"');
+  expect(await runWithoutConsumer(cluster, ["another"])).toContain("[paused-consumer-removed]");
+  expect(await runWithoutConsumer(cluster, [CONSUMER.name])).toBe("succeeded");
+  const { level } = await runStatus(cluster, {
+    ...COMMAND,
+    configure: (args) => ({ ...args, consumers: [], abandonedConsumers: [CONSUMER.name] }),
+  });
+  expect(level).toBe("ok");
+});
