@@ -26,7 +26,7 @@ import { makeDirectories, removePath } from "../../core/host/safe-paths";
 import {
   disableServer,
   enableServer,
-  enableWhilePortClosed,
+  enableServerScript,
   isDisabled,
   RENAMED_MYID,
 } from "../../core/zookeeper/server/disable";
@@ -244,7 +244,8 @@ describe("a data directory", () => {
   test("whose version-2 is a link to root's directory is neither filled nor emptied", async () => {
     createServiceUserSymlink(join(home, "version-2"), etc);
     await disableServer(host, getDirectories());
-    await expect(enableWhilePortClosed({ host, port: 1 }, getDirectories())).rejects.toThrow(UNTRUSTED);
+    const closed = { dataDir: home, dataLogDir: home, record: etc, mark: "/run/mark" };
+    await expect(host.exec(enableServerScript, closed)).rejects.toThrow(UNTRUSTED);
     const snapshot = writeToServers(
       [host],
       { folder: home, name: "snapshot.1" },

@@ -10,7 +10,7 @@ const LIST_LEFTOVERS_SCRIPT = `
 ip rule | grep iif
 ip xfrm policy
 grep -l 1 /proc/sys/net/ipv4/conf/*/forwarding /proc/sys/net/ipv4/conf/*/route_localnet
-ls -d /var/lib/pulumi-zookeeper/forward-* /run/pulumi-zookeeper/forward-* /etc/systemd/system/pulumi-* /etc/systemd/system/*/pulumi-*`;
+ls -d /var/lib/pulumi-zookeeper/forward-* /var/lib/pulumi-zookeeper/closed-* /run/pulumi-zookeeper/forward-* /etc/systemd/system/pulumi-* /etc/systemd/system/*/pulumi-*`;
 
 export async function findForwardingLeftovers(lab: Lab): Promise<string[]> {
   const found = await Promise.all(

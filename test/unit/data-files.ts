@@ -5,8 +5,8 @@ import {
   disableServerScript,
   enableServerScript,
   isDisabledScript,
-  unmarkClosedScript,
 } from "../../core/zookeeper/server/disable";
+import { unmarkClosedScript } from "../../core/zookeeper/server/closed";
 import { releaseScript, removeFenceScript } from "../../core/zookeeper/server/fence/fence";
 import type { FakeHost } from "./fake-host";
 

@@ -21,6 +21,7 @@ import { planRemoval } from "../../zookeeper/steps/install/plan-removal";
 import { listLeavingHosts, selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
 import { changesMembers, type Round } from "../../zookeeper/steps/install/rounds";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
+import { discardClosedState, isRecordedAsClosed, openToClients } from "../../zookeeper/server/closed";
 import { listServerNames } from "../../zookeeper/server/ensemble";
 import {
   countConnectionsByClient,
@@ -149,6 +150,9 @@ async function runRound(session: Session, roster: Roster, change: Change): Promi
   if (rounds.some(changesMembers)) await saveFormerMembers(runtime, roster);
   await copyFinalizedMarks(runtime, roster.wanted);
   const members = runtime.ensemble("target").selectServers(round.live);
+  // A member that missed the commit is still closed, and has not started since its host rebooted.
+  for (const server of change.isCommitted && !leftDown ? members.servers : [])
+    if (down.includes(server.name) && (await isRecordedAsClosed(server))) await openToClients(server);
   const zxidBefore = findHighestZxid(await members.status({ quick: true }));
   const run = await session.run(plan).catch(async (error: unknown) => {
     throw error instanceof StepFailed ? await recoverFromFailure(session, { roster, round }, error) : error;
@@ -300,6 +304,8 @@ export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promis
         const lost = args.removeData ? await checkRemovalLosesNoWrites(ensemble, histories) : [];
         if (lost.length > 0) throw new Refusal(lost);
         await session.run(planRemoval(args, ensemble, facts));
+        for (const server of ensemble.servers)
+          if (await isRecordedAsClosed(server)) await discardClosedState(server);
         await deleteEnsembleDiscovery(runtime, args, listServerNames(ensemble));
         return true;
       },

@@ -46,6 +46,8 @@ export interface Change {
   /** Why stopped servers must stay stopped, or undefined if they should be started. */
   readonly leftDown?: string;
   readonly lostData: readonly string[];
+  /** Whether a move to this ensemble is committed, and no later move has begun. */
+  readonly isCommitted: boolean;
 }
 
 /** @returns one line for each difference, and why stopped servers must stay stopped, if they must */
@@ -145,7 +147,10 @@ export async function observeChange(
   const lostData = lost.findings.filter(
     (finding) => !first.added.some((name) => finding.startsWith(`${name}:`)),
   );
-  return { servers, rounds: [first, ...later], leftDown, lostData };
+  const isCommitted = migration
+    ? migration.history.active === "target" && !migration.history.pendingMove && !migration.history.standby
+    : finalizedIds.length > 0;
+  return { servers, rounds: [first, ...later], leftDown, lostData, isCommitted };
 }
 
 export function requireNoProblems(problems: readonly Problem[]): void {

@@ -17,10 +17,9 @@ import type { Progress } from "../../engine/progress";
 import { showProgress } from "../../engine/progress";
 import type { Plan } from "../../engine/step";
 import type { Relay } from "../../zookeeper/relay/relay";
-import { markPortClosed } from "../../zookeeper/server/disable";
+import { closeServer } from "../../zookeeper/server/closed";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { listServersWithExpiryMode } from "../../zookeeper/server/expiry";
-import { ensureClientPortClosed } from "../../zookeeper/server/port-rule";
 import { formatProgress, replicate } from "../../zookeeper/steps/cutover/replicate";
 import { endRelay, getRunningRelay } from "../../zookeeper/steps/cutover/running-relay";
 import { restartFollower } from "../../zookeeper/steps/rehearsal/restart-follower";
@@ -262,9 +261,8 @@ async function restoreReplicas(session: Session, replica: Ensemble): Promise<Mig
     (await listServersWithExpiryMode(replica, "suspended")).length > 0;
   const failures = replica.servers.map(async (server) => {
     try {
-      await ensureClientPortClosed(server);
-      await markPortClosed(server.endpoint);
-      await server.start({ isClosed: true, suspendsExpiry });
+      await closeServer(server);
+      await server.start({ suspendsExpiry });
       return [];
     } catch (error) {
       if (!(error instanceof MigrationError)) throw error;

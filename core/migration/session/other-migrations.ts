@@ -7,6 +7,7 @@ import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import { start } from "../../zookeeper/steps/service/start";
 import { arm } from "../../zookeeper/steps/fence/arm";
+import { closePort } from "../../zookeeper/steps/fence/close-port";
 import { stop } from "../../zookeeper/steps/service/stop";
 import type { MigrationArgs } from "../state/args";
 import type { History } from "../state/history";
@@ -19,13 +20,13 @@ export function isMigrationOver({ history }: FoundMigration): boolean {
   return history.finalized || (history.isSettledOn("source") && !history.standby);
 }
 
-/** Whether an unfinished move or standby has stopped servers of the ensemble. */
+/** Whether an unfinished move or standby has stopped or closed servers of the ensemble. */
 export function isStoppedByMove(ensemble: EnsembleArgs, { history }: FoundMigration): boolean {
   const unfinished = history.pendingMove ?? history.standby;
-  if (!unfinished || isUndoneExceptOnDestination(unfinished)) return false;
-  return unfinished.begunSteps.some(
-    ({ kind, host }) => (kind === stop.kind || kind === arm.kind) && host in ensemble.hosts,
-  );
+  if (!unfinished) return false;
+  // A server that the undo has missed still has the copy, and would pass it on to members that are open to clients.
+  const kinds: string[] = isUndoneExceptOnDestination(unfinished) ? [closePort.kind] : [stop.kind, arm.kind];
+  return unfinished.begunSteps.some(({ kind, host }) => kinds.includes(kind) && host in ensemble.hosts);
 }
 
 /**

@@ -10,12 +10,12 @@
  * dated in the future, and is accompanied by a non-empty directory with a log's name, which neither `find -delete` nor
  * `rm -f` removes.
  *
- * A replicating server may run only while the firewall keeps clients out, and the firewall rule does not survive a
+ * A closed server (`closed.ts`) may run only while the firewall keeps clients out, and the rule does not survive a
  * reboot. For such a server, the file is a link to a valid empty log in /run, which disappears with the same reboot.
  *
  * Each change is a single rename, so a kill leaves either the old state or the new one.
  */
-import type { Endpoint, Host } from "../../host/contract";
+import type { Host } from "../../host/contract";
 import { NO_LOG, NO_LOG_PATTERN } from "../protocol/files/file-name";
 import { defineScript } from "../../host/script";
 import { getDataFilePath, type DataDirectories } from "./data/data-directory";
@@ -58,37 +58,6 @@ export async function enableServer(host: Host, { dataDir, dataLogDir }: DataDire
   await host.exec(enableServerScript, { dataDir, dataLogDir });
 }
 
-/** Enables a replicating server so that it can start only while {@link markPortClosed} is in effect. */
-export async function enableWhilePortClosed(
-  { host, port }: Endpoint<Host>,
-  { dataDir, dataLogDir }: DataDirectories,
-): Promise<void> {
-  await host.exec(enableServerScript, { dataDir, dataLogDir, closedMark: getPortClosedMarkPath(port) });
-}
-
-/** Whether {@link enableWhilePortClosed} is in effect. */
-export async function isEnabledOnlyWhilePortClosed(host: Host, dataLogDir: string): Promise<boolean> {
-  return host.query(isLinkScript, { path: getStartBlockingTxnLogPath(dataLogDir) });
-}
-
-/** Records, until the next reboot, that the firewall keeps clients out of the port. */
-export async function markPortClosed({ host, port }: Endpoint<Host>): Promise<void> {
-  await host.exec(markClosedScript, { mark: getPortClosedMarkPath(port) });
-}
-
-export async function isPortMarkedClosed({ host, port }: Endpoint<Host>): Promise<boolean> {
-  return (await host.readFile(getPortClosedMarkPath(port))) !== undefined;
-}
-
-/**
- * Removes the record that {@link markPortClosed} made.
- * @param dataLogDir if given, the server with this directory may from now on start regardless of the firewall
- */
-export async function unmarkPortClosed({ host, port }: Endpoint<Host>, dataLogDir?: string): Promise<void> {
-  const link = dataLogDir === undefined ? undefined : getStartBlockingTxnLogPath(dataLogDir);
-  await host.exec(unmarkClosedScript, { mark: getPortClosedMarkPath(port), link });
-}
-
 /** Returns the shell command with which an operator enables a server manually. */
 export function formatEnableCommand({ dataDir, dataLogDir, alone }: StoppedServer): string {
   return `rm -rf ${getDataFilePath(dataLogDir, NO_LOG_PATTERN)}${alone ? "" : ` && mv ${dataDir}/${RENAMED_MYID} ${dataDir}/myid`}`;
@@ -104,23 +73,12 @@ export function getStartBlockingTxnLogPath(dataLogDir: string): string {
   return getDataFilePath(dataLogDir, NO_LOG);
 }
 
-function getPortClosedMarkPath(port: number): string {
-  return `/run/pulumi-zookeeper/port-${port}-is-closed`;
-}
-
 export const disableServerScript = defineScript<StoppedServer>(__dirname, "scripts/disable-server.sh");
 export const isDisabledScript = defineScript<StoppedServer>(__dirname, "scripts/is-disabled.sh").returning(
   (output) => output.has("disabled"),
 );
-export const enableServerScript = defineScript<DataDirectories & { closedMark?: string }>(
+/** Returns undefined unless the server is closed. */
+export const enableServerScript = defineScript<DataDirectories & { record?: string; mark?: string }>(
   __dirname,
   "scripts/enable-server.sh",
-);
-export const isLinkScript = defineScript<{ path: string }>(__dirname, "scripts/is-link.sh").returning(
-  (output) => output.has("link"),
-);
-export const markClosedScript = defineScript<{ mark: string }>(__dirname, "scripts/mark-closed.sh");
-export const unmarkClosedScript = defineScript<{ mark: string; link?: string }>(
-  __dirname,
-  "scripts/unmark-closed.sh",
-);
+).returning((output) => (["rebooted", "closed"] as const).find((state) => output.has(state)));

@@ -73,8 +73,8 @@ export interface StatusOptions {
 }
 
 export interface StartOptions {
-  /** Whether clients must be kept out of the server. If so, it can start only while its client port is closed. @default false */
-  readonly isClosed?: boolean;
+  /** Opens a closed server (`server/closed.ts`). Requires that the other ensemble is fenced. @default it stays closed */
+  readonly opens?: boolean;
   /** Shortens the wait for the server's answer. @default 60 s, and the time to load its data */
   readonly timeoutMs?: number;
   /** Prevents the server from deleting containers and TTL znodes (`server/expiry.ts`). @default false */

@@ -83,7 +83,7 @@ export async function restartWithExpiryMode(
     // Killing is safe, because acknowledged writes are synced, and a leader that shuts down gracefully releases its
     // followers later.
     await next.server.stop({ kill: true });
-    await next.server.start({ isClosed: isReplicating, suspendsExpiry: isReplicating });
+    await next.server.start({ suspendsExpiry: isReplicating });
     pending.delete(next.name);
     if (pending.size === 0) await awaitAllServersJoined(running, JOIN_TIMEOUT_MS);
   }

@@ -11,13 +11,16 @@ import type { Observation } from "../../engine/step";
 import type { Endpoint, Host } from "../../host/contract";
 import {
   applyRules,
+  applyRulesScript,
   canSurviveReloadScript,
   hasRules,
   probeRules,
   removeRules,
   resetConnections,
+  toApplyRulesParams,
 } from "../../host/firewall";
 import type { Rule, Ruleset } from "../../host/firewall/ruleset";
+import { renderCommand } from "../../host/script";
 import { RESERVED_ADDRESS } from "../protocol/srvr";
 import { formatServers, type Ensemble, type Server } from "./ensemble";
 import { listClientPorts } from "../config/client-ports";
@@ -42,9 +45,9 @@ export function buildPortRule({ ensemble }: Server): PortRule {
   };
 }
 
-/** Reinstalls the rejecting rule if a reboot or a firewall reload has removed it, since replication may last for weeks. */
-export async function ensureClientPortClosed(server: Server): Promise<void> {
-  await closeClientPort(server.host, buildPortRule(server));
+/** Returns a shell text with the effect of {@link closeClientPort}. */
+export function renderCloseCommand(rule: PortRule): string {
+  return renderCommand(applyRulesScript, toApplyRulesParams(toRuleset(rule)));
 }
 
 /** @throws Refusal if the host has no working firewall */

@@ -8,7 +8,7 @@ import { waitFor } from "../../engine/wait";
 import { defineScript } from "../../host/script";
 import { isListening } from "../../host/sockets";
 import { formatAnswer, isProcessUp } from "../protocol/srvr";
-import { enableServer, enableWhilePortClosed } from "./disable";
+import { enableForStart, openToClients } from "./closed";
 import { releaseFence } from "./fence/fence";
 import type { Server, StartOptions } from "./ensemble";
 import { awaitStopCommand } from "./stop-server";
@@ -33,15 +33,13 @@ export const checkPidFileScript = defineScript<{ dataDir: string }>(
 
 export async function startServer(
   server: Server,
-  { isClosed, suspendsExpiry, timeoutMs = Infinity }: StartOptions = {},
+  { opens, suspendsExpiry, timeoutMs = Infinity }: StartOptions = {},
 ): Promise<void> {
   const { host, endpoint, ensemble } = server;
   const commands = ensemble.getCommands(server.name);
   await releaseFence(endpoint);
-  await Promise.all([
-    isClosed ? enableWhilePortClosed(endpoint, ensemble) : enableServer(host, ensemble),
-    awaitStopCommand(endpoint),
-  ]);
+  const [isClosed] = await Promise.all([enableForStart(server), awaitStopCommand(endpoint)]);
+  if (isClosed && opens) await openToClients(server);
   if ((await observeStarted(server)).done) return;
   const params = {
     dataDir: ensemble.dataDir,

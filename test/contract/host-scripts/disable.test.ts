@@ -23,7 +23,7 @@ import {
   disableServer,
   enableServer,
   formatEnableCommand,
-  enableWhilePortClosed,
+  enableServerScript,
   RENAMED_MYID,
 } from "../../../core/zookeeper/server/disable";
 import { createShellHost } from "../../unit/shell";
@@ -143,7 +143,8 @@ test.each([
 
 test("a replicating server keeps only the link into /run, which also survives clean-up by age", async () => {
   await disableServer(host, directories);
-  await enableWhilePortClosed({ host, port: 2181 }, directories);
+  const { dataDir, dataLogDir } = directories;
+  await host.exec(enableServerScript, { dataDir, dataLogDir, record: dataDir, mark: "/run/mark" });
   runCleanUpJob(REMOVE_WHAT_IS_OLD_NEXT_YEAR);
   expect(await isDisabled(host, directories)).toBe(false);
   expect(listDataDirEntries()).toEqual(["myid", "version-2", NO_LOG]);

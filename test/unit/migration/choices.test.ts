@@ -83,7 +83,7 @@ test("remaining steps and undos use the current commands, while stored params st
     ),
   );
   const findStep = (id: string) => listSteps(plan).find((candidate) => candidate.id === id);
-  expect(findStep("start zk-old1")?.params).toEqual({ side: "source", isReplicating: false, isClosed: true });
+  expect(findStep("start zk-old1")?.params).toEqual({ side: "source", isReplicating: false, opens: false });
   expect(findStep("pause writers of ck 1")).toMatchObject({
     undo: "fixed-resume",
     params: { consumer: "ck", list: "pause", index: 0 },

@@ -4,6 +4,7 @@
  */
 import { dirname } from "node:path";
 import type { ActiveSide } from "../../../core/engine/operation";
+import { STATE_DIRECTORY } from "../../../core/journal/state-directory";
 import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
 import type { FenceState } from "../../../core/zookeeper/server/fence/fence";
 import { buildEnsembleArgs, buildHostArgs, EXISTING_ENSEMBLE } from "../zookeeper/samples";
@@ -296,4 +297,9 @@ export function isDisabled({ disk, side }: ServerMachine, { afterReboot = false 
   const entry = disk.stat(blocker);
   const isReadable = entry?.linkTo !== undefined && !afterReboot && disk.exists(blocker);
   return !disk.exists(`${LAYOUTS[side].dataDir}/myid`) || (entry !== undefined && !isReadable);
+}
+
+/** Whether the host has the record of a closed server, with which its unit closes the client port at boot. */
+export function closesPortAtBoot({ disk, side }: ServerMachine): boolean {
+  return disk.exists(`${STATE_DIRECTORY}/closed-${LAYOUTS[side].clientPort}`);
 }

@@ -2,7 +2,7 @@
 import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { CONSUMER_CONFIG, startConsumer } from "./clients";
-import { getLeader, getMachines, isServer, type Cluster, type Machine } from "./cluster";
+import { closesPortAtBoot, getLeader, getMachines, isServer, type Cluster, type Machine } from "./cluster";
 import { settleCluster } from "./invariants";
 import { createTxn, encodeSetCounterTxn } from "./data-files";
 import { flushLog, startServer, getReportedZxid } from "./zookeeper";
@@ -91,6 +91,7 @@ export function boot(cluster: Cluster, machine: Machine): void {
   if (machine === cluster.consumer && machine.disk.exists(CONSUMER_CONFIG)) startConsumer(cluster);
   if (!isServer(machine)) return;
   if (machine.forwarding?.hasKeeper) machine.forwarding = { ...machine.forwarding, hasRule: true };
+  if (closesPortAtBoot(machine)) machine.portRule = "reject";
   startServer(machine);
 }
 

@@ -4,6 +4,7 @@ import type { ActiveSide } from "../../../core/engine/operation";
 import { findRouteToServingServer, reconnectConsumer } from "./clients";
 import type { Cluster, ServerMachine } from "./cluster";
 import {
+  closesPortAtBoot,
   getClientAddresses,
   getMembers,
   isDisabled,
@@ -88,7 +89,7 @@ export function listViolationsAfterFinish(cluster: Cluster, expected: Expected, 
     const shouldForward = forwards && side === "source" && active === "target";
     const wrong = {
       "is still fenced": server.fence !== undefined,
-      "keeps a firewall rule": portRule !== undefined,
+      "keeps a firewall rule": portRule !== undefined || closesPortAtBoot(server),
       "does not forward": shouldForward && !(forwarding?.hasRule && forwarding.hasKeeper),
       "keeps its forwarding": !shouldForward && forwarding !== undefined,
       ...(side === active && {

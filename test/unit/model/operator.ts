@@ -104,7 +104,7 @@ export async function hasPulumiChanges(cluster: Cluster, command: Command): Prom
 
 const argumentsBySetup = new Map<string, MigrationArgs>();
 
-function buildCommandArgs({ active, configure = (args) => args, ...setup }: Command): MigrationArgs {
+export function buildCommandArgs({ active, configure = (args) => args, ...setup }: Command): MigrationArgs {
   return configure({ ...getMigrationArgs(setup), active });
 }
 

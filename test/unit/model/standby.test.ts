@@ -1,7 +1,8 @@
 /** Tests the rehearsal of the rollback, and `standby` in both directions, on the fake cluster. */
 import { isForwardedMove, prepareCluster, SCENARIOS, runUpWithClients } from "./scenarios";
-import { runPulumiUp, runStandbyUntilReady, runStatus, type Command } from "./operator";
+import { buildCommandArgs, runPulumiUp, runStandbyUntilReady, runStatus, type Command } from "./operator";
 import { getOppositeSide } from "../../../core/engine/advice";
+import { withMigrationSession } from "../../../core/migration/session/open";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { writeAsUndeclaredClient } from "./clients";
 import {
@@ -9,12 +10,15 @@ import {
   getClientAddresses,
   getLeader,
   getMembers,
+  isDisabled,
   isServing,
   SIDES,
   type Cluster,
 } from "./cluster";
 import { createPowerOffFault, endAllFaults } from "./faults";
 import { listViolationsAfterFinish, settleCluster } from "./invariants";
+import { applyEvent } from "./explorer/events";
+import { runInVirtualTime } from "./operator-process";
 import { sampleCases } from "./sample";
 
 const LIVE_SCENARIOS = SCENARIOS.filter(({ strategy }) => strategy === "live");
@@ -156,7 +160,52 @@ test("a standby restarts a replica that was rebooted while it did not run, witho
   expect(output).toMatch(/succeeded$/);
   expect(output).not.toMatch(SEEDED);
   expect([...cluster.violations]).toEqual([]);
+  expectTargetRunsClosed(cluster);
 });
+
+describe("a closed server", () => {
+  const command = { ...MIGRATION, active: "target" } as const;
+  const caller = { log: () => undefined };
+
+  async function prepareReplicas(...events: ("reboot" | "wipe")[]): Promise<Cluster> {
+    const cluster = await prepareCluster(MIGRATION);
+    expect(await runStandbyUntilReady(cluster, command)).toBeUndefined();
+    for (const name of events) applyEvent(cluster, { name, args: ["zk-new1"] });
+    return cluster;
+  }
+
+  test("stays closed when a caller that knows nothing of the standby restarts it", async () => {
+    const cluster = await prepareReplicas("reboot");
+    // A host without systemd boots without the rule.
+    getMembers(cluster, "target")[0]!.portRule = undefined;
+    const restarting = runInVirtualTime(cluster, undefined, () =>
+      withMigrationSession(buildCommandArgs(command), caller, async ({ runtime }) => {
+        for (const server of runtime.ensemble("target").servers) {
+          await server.stop({ disable: true });
+          await server.start();
+        }
+      }),
+    );
+    await expect(restarting).resolves.toBeUndefined();
+    expectTargetRunsClosed(cluster);
+  });
+
+  test("stays closed when it loses its data after a reboot, until the cutover", async () => {
+    const cluster = await prepareReplicas("reboot", "wipe");
+    expect(getMembers(cluster, "target")[0]).toMatchObject({ process: {}, portRule: "reject" });
+    expect(await runPulumiUp(cluster, command)).toBeUndefined();
+    expect(listViolationsAfterFinish(cluster, command, await prepareCluster(MIGRATION))).toEqual([]);
+  });
+});
+
+function expectTargetRunsClosed(cluster: Cluster): void {
+  for (const server of getMembers(cluster, "target"))
+    expect([isServing(server), server.portRule, isDisabled(server, { afterReboot: true })]).toEqual([
+      true,
+      "reject",
+      true,
+    ]);
+}
 
 test("a change of forwardClientPort discards a standby", async () => {
   const cluster = await prepareCluster(MIGRATION);

@@ -1,6 +1,30 @@
 #!/bin/sh
-# Creates the mark of a closed client port. It is a transaction log without records: "ZKLG", int 2, long 0.
-: "${mark?}"
+# Records that a server is closed; see closed.ts. The record holds the command that closes the port at boot. The mark
+# comes last, because it lets the server start. It is a transaction log without records: "ZKLG", int 2, long 0.
+. ../../../host/flush.sh
+. ./closed-unit.sh
+: "${record?}" "${mark?}" "${close_command?}"
 set -e
+if [ -s "$record" ] && [ -s "$mark" ]; then exit 0; fi
+
+(umask 077 && mkdir -p "${record%/*}" && printf '%s\n' "$close_command" >"$record")
+flush_paths "$record" "${record%/*}"
+if [ -d /run/systemd/system ] && [ -w "$units" ]; then
+  cat >"$unit_file" <<EOF
+[Unit]
+Description=Keeps clients out of a ZooKeeper server until its cutover (pulumi-zookeeper)
+RequiresMountsFor=${record%/*}
+ConditionPathExists=$record
+After=network-pre.target nftables.service iptables.service ip6tables.service
+Before=network.target
+
+[Service]
+Type=oneshot
+ExecStart=/bin/sh $record
+EOF
+  mkdir -p "${unit_link%/*}"
+  ln -sfT "$unit_file" "$unit_link"
+  flush_paths "$unit_file" "$units" "${unit_link%/*}"
+fi
 mkdir -p "${mark%/*}"
 [ -s "$mark" ] || printf 'ZKLG\0\0\0\002\0\0\0\0\0\0\0\0' > "$mark"

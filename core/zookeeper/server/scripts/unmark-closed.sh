@@ -1,8 +1,13 @@
 #!/bin/sh
-# Removes the mark of a closed client port. If `link` is given, that link to the mark is removed first.
+# Undoes mark-closed.sh. If `link` is given, that link to the mark is removed first.
 . ../../../host/flush.sh
 . ../../../host/safe-paths.sh
-: "${mark?}" "${link?}"
+. ./closed-unit.sh
+: "${record?}" "${mark?}" "${link?}"
 set -e
 [ ! -L "$link" ] || { remove_path "$link"; flush_paths "${link%/*}"; }
-rm -f "$mark"
+[ ! -e "$unit_file" ] || rm -f "$unit_link" "$unit_file"
+if [ -e "$record" ]; then
+  rm -f "$mark" "$record"
+  flush_paths "${record%/*}"
+else rm -f "$mark"; fi

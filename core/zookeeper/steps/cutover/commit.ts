@@ -13,6 +13,7 @@ import { clientPauseSchema } from "../../../engine/timeline";
 import { formatMs } from "../../../host/deadline";
 import { formatZxid } from "../../protocol/files/file-name";
 import { isProcessUp } from "../../protocol/srvr";
+import { openToClients } from "../../server/closed";
 import type { Ensemble, EnsemblePair, Server } from "../../server/ensemble";
 import { commitFence } from "../../server/fence/fence";
 import { buildForwardingSpec } from "../../server/forwarding-pairs";
@@ -30,7 +31,6 @@ import { EnsembleFence, STRAGGLER_TIMEOUT_MS } from "../fence/ensemble-fence";
 import { closePinWindow } from "../fence/pin-window";
 import { cutover } from "./cutover";
 import { buildKeptSessionFilter } from "./keep-sessions";
-import { openToClients } from "./open-port";
 import { pin } from "./pin";
 import {
   endRelay,

@@ -5,9 +5,9 @@
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { defineServerStep } from "../definition/define-step";
-import { isEnabledOnlyWhilePortClosed, unmarkPortClosed } from "../../server/disable";
+import { isRecordedAsClosed, openToClients } from "../../server/closed";
 import type { Server } from "../../server/ensemble";
-import { toPortObservation, isPortClosed, openClientPort, buildPortRule } from "../../server/port-rule";
+import { toPortObservation, isPortClosed } from "../../server/port-rule";
 import { observeStarted } from "../../server/start-server";
 import { formatClientPorts } from "../../config/client-ports";
 
@@ -23,11 +23,10 @@ export const openPort = defineServerStep({
     action: `check that client port ${formatClientPorts(server.ensemble)} is open`,
   }),
   async observe({ server }) {
-    const { host, endpoint, directories } = server;
     const [started, ...closed] = await Promise.all([
       observeStarted(server),
-      isPortClosed(endpoint),
-      isEnabledOnlyWhilePortClosed(host, directories.log),
+      isPortClosed(server.endpoint),
+      isRecordedAsClosed(server),
     ]);
     return started.done ? toPortObservation(closed.includes(true), false) : started;
   },
@@ -39,11 +38,3 @@ export const openPort = defineServerStep({
     await server.start();
   },
 });
-
-/** Removes the firewall rule of `close-port.ts`, and lets the server start at boot again. Takes one round trip. */
-export async function openToClients(server: Server): Promise<void> {
-  await Promise.all([
-    openClientPort(server.host, buildPortRule(server)),
-    unmarkPortClosed(server.endpoint, server.directories.log),
-  ]);
-}

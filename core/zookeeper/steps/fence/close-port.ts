@@ -3,15 +3,9 @@ import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { defineServerStep } from "../definition/define-step";
-import { isPortMarkedClosed, markPortClosed, unmarkPortClosed } from "../../server/disable";
+import { closeServer, discardClosedState, isFullyClosed } from "../../server/closed";
 import type { Server } from "../../server/ensemble";
-import {
-  closeClientPort,
-  toPortObservation,
-  isPortClosed,
-  openClientPort,
-  buildPortRule,
-} from "../../server/port-rule";
+import { toPortObservation } from "../../server/port-rule";
 import { formatClientPorts } from "../../config/client-ports";
 
 export function closePortStep(server: Server): Step {
@@ -26,14 +20,8 @@ export const closePort = defineServerStep({
     action: `refuse clients on port ${formatClientPorts(server.ensemble)} until the cutover (firewall)`,
     undo: "open the port",
   }),
-  async observe({ server: { endpoint } }) {
-    const closed = await Promise.all([isPortClosed(endpoint), isPortMarkedClosed(endpoint)]);
-    return toPortObservation(closed.every(Boolean), true);
-  },
-  async apply({ server, host }) {
-    await closeClientPort(host, buildPortRule(server));
-    await markPortClosed(server.endpoint);
-  },
+  observe: async ({ server }) => toPortObservation(await isFullyClosed(server), true),
+  apply: ({ server }) => closeServer(server),
   async undo({ server, host }) {
     // The server should be stopped by now. If it still runs, opening the port would let clients write to it.
     if (!(await server.observeStopped()).done)
@@ -43,7 +31,6 @@ export const closePort = defineServerStep({
         "port-rule-still-needed",
         `${host.name}: ZooKeeper still runs there, so its port stays closed. Stop it.`,
       );
-    await unmarkPortClosed(server.endpoint);
-    await openClientPort(host, buildPortRule(server));
+    await discardClosedState(server);
   },
 });

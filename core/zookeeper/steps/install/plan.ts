@@ -62,8 +62,9 @@ export function planEnsemble(
     members,
     leftDown,
     late,
-    // A test write would leave a session in an ensemble that a migration expects to be unused.
-    writes: leftDown.length === 0 && members.some(({ data }) => hasTransactions(data)),
+    // A test write would leave a session in an ensemble that a migration expects to be unused, and would make
+    // replicating servers diverge.
+    writes: !leaveDown && members.some(({ data }) => hasTransactions(data)),
   };
   // Every host gets the release before any server is stopped.
   const toUnpack = listNames(members.filter((state) => !state.unpacked));

@@ -23,7 +23,6 @@ import {
 } from "../definition/define-step";
 import { isLeaderMode, hasLeader, isProcessUp, formatAnswer, formatServerAnswers } from "../../protocol/srvr";
 import { listServerNames, type Ensemble, type Server, type ServerStatus } from "../../server/ensemble";
-import { isEnabledOnlyWhilePortClosed } from "../../server/disable";
 import { probeSessionId } from "../../server/probe";
 import { hasServingQuorum } from "../../server/quorum";
 
@@ -105,9 +104,8 @@ const JOIN_TIMEOUT_MS = 120_000;
 async function restartFollowers(context: Context): Promise<void> {
   for (const server of await selectFollowersToRestart(context)) {
     const { name } = server;
-    const isClosed = await isEnabledOnlyWhilePortClosed(server.host, server.directories.log);
     await server.stop();
-    await server.start({ isClosed });
+    await server.start();
     const observeRejoined = async () => {
       const answer = await server.status();
       return { done: hasLeader({ answer }), found: formatAnswer(answer) };

@@ -13,8 +13,8 @@ import { seed } from "../seed/seed";
 const params = z.object({
   /** Whether the server replicates the other ensemble. */
   isReplicating: z.boolean().optional(),
-  /** Whether the server is closed to clients until the commit, although it does not replicate. */
-  isClosed: z.boolean().optional(),
+  /** Whether the start hands the clients over, so that it must open a server that an earlier move left closed. */
+  opens: z.boolean().optional(),
   /** Whether the server starts on its own files rather than on the other ensemble's data. */
   ownFiles: z.boolean().optional(),
   /** Whether the server has lost its data, and will sync from the running members. */
@@ -45,9 +45,9 @@ export const start = defineServerStep({
     undo: servesOthers ? undefined : "stop",
   }),
   observe: ({ server }) => observeStarted(server),
-  apply: ({ server, params: { isReplicating, isClosed }, resultIfAny }) =>
+  apply: ({ server, params: { isReplicating, opens }, resultIfAny }) =>
     server.start({
-      isClosed: isReplicating || isClosed,
+      opens,
       suspendsExpiry: isReplicating && resultIfAny(seed)?.hasExpiring,
       timeoutMs: getLeaseRemainingMs({ resultIfAny }),
     }),

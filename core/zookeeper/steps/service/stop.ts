@@ -10,7 +10,7 @@ import { defineServerStep, isAboutToApply, NOT_APPLIED_YET } from "../definition
 import type { Server, Ensemble } from "../../server/ensemble";
 import { hasBackup } from "../../server/data/backup";
 import { seed } from "../seed/seed";
-import { buildPortRule, openClientPort } from "../../server/port-rule";
+import { discardClosedState } from "../../server/closed";
 import { hasServingQuorum, waitForLeader } from "../../server/quorum";
 import { restartMember, toManualStartError } from "../../server/start-order";
 import { STOP_PROBE_TIMEOUT_MS } from "../../server/stopped";
@@ -74,7 +74,7 @@ export const stop = defineServerStep({
     const disables = disable === true || (await hasBackup(server.host, { dataDir, dataLogDir, run }));
     await server.stop({ disable: disables, detach: disable });
     // The move that made this server active may never have reached its host to open the port.
-    if (isFinal) await openClientPort(server.host, buildPortRule(server));
+    if (isFinal) await discardClosedState(server);
   },
   async undo(context) {
     const { server } = context;

@@ -10,9 +10,8 @@ import { defineProblem, Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { defineServerStep, createAlwaysApplyObserver } from "../definition/define-step";
-import { unmarkPortClosed } from "../../server/disable";
+import { openToClients } from "../../server/closed";
 import { listServerNames, type Ensemble, type Server } from "../../server/ensemble";
-import { openClientPort, buildPortRule } from "../../server/port-rule";
 import { formatServerAnswers, hasLeader } from "../../protocol/srvr";
 import { backUpVersionDirs } from "../../server/data/backup";
 import { namesParam } from "../definition/params";
@@ -45,7 +44,7 @@ export const rejoin = defineServerStep({
   }),
   observe: createAlwaysApplyObserver("it has joined", "not joined yet"),
   async apply({ server, params, run }) {
-    const { host, directories, endpoint } = server;
+    const { host, directories } = server;
     const { ensemble } = server;
     const holders = listServerNames(ensemble.voters).filter((name) => !params.leftOut.includes(name));
     // The quorum is checked before the stop, which must not break it, and again afterwards, because this server may
@@ -54,7 +53,7 @@ export const rejoin = defineServerStep({
     await server.stop({ disable: true });
     await awaitServing(ensemble.selectServers(holders), ensemble.quorum, ELECTION_TIMEOUT_MS);
     await backUpVersionDirs(host, { dataDir: directories.data, dataLogDir: directories.log, run });
-    await Promise.all([openClientPort(host, buildPortRule(server)), unmarkPortClosed(endpoint)]);
+    await openToClients(server);
     await server.start();
     await awaitServing(ensemble.selectServers([server.name]), 1, JOIN_TIMEOUT_MS);
   },

@@ -12,10 +12,7 @@ import {
   disableServerScript,
   enableServerScript,
   isDisabledScript,
-  isLinkScript,
-  markClosedScript,
   RENAMED_MYID,
-  unmarkClosedScript,
 } from "../../../../core/zookeeper/server/disable";
 import {
   createStagingScript,
@@ -36,6 +33,7 @@ import {
 import { findLastMatchScript } from "../../../../core/zookeeper/steps/verify/loaded-tree";
 import { toDataFiles } from "../../data-files";
 import { EMPTY_LOG } from "../data-files";
+import { markClosedScript, unmarkClosedScript } from "../../../../core/zookeeper/server/closed";
 import type { Disk } from "../disk";
 import { modelScript } from "../script-models";
 import { loadData, writeSnapshot } from "../zookeeper";
@@ -54,25 +52,31 @@ modelScript(disableServerScript, ({ server, disk }, { dataDir, dataLogDir, alone
   for (const notice of [NO_LOG, `${NO_LOG_DIR}/README`])
     disk.write(`${dataLogDir}/version-2/${notice}`, "This ZooKeeper was stopped");
 });
-modelScript(enableServerScript, ({ server, disk }, { dataDir, dataLogDir, closedMark }) => {
+modelScript(enableServerScript, ({ server, disk }, { dataDir, dataLogDir, record, mark = "" }) => {
   server.isEnabledByHand = false;
   const [myid, renamed] = [`${dataDir}/myid`, `${dataDir}/${RENAMED_MYID}`];
-  if (closedMark) disk.createSymlink(`${dataLogDir}/version-2/${NO_LOG}`, closedMark);
+  const isClosed = record !== undefined && disk.exists(record);
+  if (isClosed) disk.createSymlink(`${dataLogDir}/version-2/${NO_LOG}`, mark);
   else disk.remove(`${dataLogDir}/version-2/${NO_LOG}`);
   disk.remove(`${dataLogDir}/version-2/${NO_LOG_DIR}`);
   if (disk.exists(myid)) disk.remove(renamed);
   else disk.move(renamed, myid);
+  if (!isClosed) return undefined;
+  return disk.exists(mark) ? "closed" : "rebooted";
 });
 modelScript(isDisabledScript, ({ disk }, { dataDir, dataLogDir }) => {
   const entries = FENCE_NAMES.map((name) => disk.stat(`${dataLogDir}/version-2/${name}`));
   const isRenamed = disk.exists(`${dataDir}/${RENAMED_MYID}`) && !disk.exists(`${dataDir}/myid`);
   return entries.some((entry) => entry && !entry.linkTo) || isRenamed;
 });
-modelScript(isLinkScript, ({ disk }, { path }) => disk.stat(path)?.linkTo !== undefined);
-modelScript(markClosedScript, ({ disk }, { mark }) => disk.write(mark, EMPTY_LOG));
-modelScript(unmarkClosedScript, ({ disk }, { mark, link }) => {
+modelScript(markClosedScript, ({ disk }, { record, mark }) => {
+  disk.write(record, "closes the port");
+  disk.write(mark, EMPTY_LOG);
+});
+modelScript(unmarkClosedScript, ({ disk }, { record, mark, link }) => {
   if (link && disk.stat(link)?.linkTo) disk.remove(link);
   disk.remove(mark);
+  disk.remove(record);
 });
 
 // The fake disk has no owners, so access is never denied.

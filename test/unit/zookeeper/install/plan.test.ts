@@ -118,6 +118,20 @@ test("changes only the server and the file that differ", () => {
   ]);
 });
 
+test("writes nothing to servers that a move controls, because a replica would diverge", () => {
+  const observed = buildThreeServers((name) =>
+    buildInstalledServer(name, name === "zk-new1" ? "leader" : "follower"),
+  );
+  const steps = planEnsemble(buildEnsembleArgs({ tickTime: 3000 }), observed, true).stages.flatMap(
+    (stage) => stage.steps,
+  );
+  expect(steps.filter(({ kind }) => kind === "zk.confirm").map(({ params }) => params["witnesses"])).toEqual([
+    [],
+    [],
+    [],
+  ]);
+});
+
 test("rewrites the files that name logDir when it changes", () => {
   const observed = buildThreeServers((name) =>
     buildInstalledServer(name, name === "zk-new1" ? "leader" : "follower"),

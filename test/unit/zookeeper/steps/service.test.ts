@@ -12,7 +12,7 @@ import { toDataFiles } from "../../data-files";
 import { fakeSockets } from "../../sockets";
 import { createTestContext, fakeEnsemble, FakeRuntime } from "../../runtime";
 import { createFakeServerSocket, type FakeServerState } from "../fake-client-port";
-import { isDisabledScript, isLinkScript } from "../../../../core/zookeeper/server/disable";
+import { isDisabledScript } from "../../../../core/zookeeper/server/disable";
 import { fakeDataDirectory } from "../../data-files";
 
 /** @param synced the number of synced followers in the leader's `mntr`. If absent, the leader denies `mntr` */
@@ -32,7 +32,6 @@ function setUpServers(modes: readonly FakeServerState[], synced?: number) {
   for (const host of runtime.hosts.values())
     fakeDataDirectory(host)
       .on(stopScript, () => undefined)
-      .on(isLinkScript, () => false)
       .on(awaitStopScript, () => ({ isStillRunning: false }))
       .on(listFilesScript, () => toDataFiles())
       .on(startScript, () => "");

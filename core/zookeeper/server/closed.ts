@@ -1,0 +1,103 @@
+/**
+ * Keeps clients out of a move's destination until the commit, whoever starts or restarts its servers.
+ *
+ * A server is closed while its host has a record in the state directory, which outlives a reboot and the loss of the data
+ * directories. Three barriers follow from that record:
+ * - The firewall rule of `port-rule.ts`, and a mark in /run that says it was applied. A reboot removes both.
+ * - A transaction log that is a link to the mark, so that the server exits after a reboot (`disable.ts`). Every start
+ *   restores that link.
+ * - With systemd, a unit that applies the rule at boot, in case the link was lost together with `version-2`.
+ */
+import { pathExists } from "../../host/exists";
+import { defineScript } from "../../host/script";
+import { STATE_DIRECTORY } from "../../journal/state-directory";
+import { enableServerScript, getStartBlockingTxnLogPath } from "./disable";
+import type { Server } from "./ensemble";
+import {
+  buildPortRule,
+  closeClientPort,
+  isPortClosed,
+  openClientPort,
+  renderCloseCommand,
+} from "./port-rule";
+
+interface ClosedPaths {
+  readonly record: string;
+  readonly mark: string;
+}
+
+export const markClosedScript = defineScript<ClosedPaths & { closeCommand: string }>(
+  __dirname,
+  "scripts/mark-closed.sh",
+);
+export const unmarkClosedScript = defineScript<ClosedPaths & { link?: string }>(
+  __dirname,
+  "scripts/unmark-closed.sh",
+);
+
+/**
+ * Closes a server, or restores what a reboot or a firewall reload has removed.
+ * @throws Refusal if the host has no working firewall
+ */
+export async function closeServer(server: Server): Promise<void> {
+  const rule = buildPortRule(server);
+  await closeClientPort(server.host, rule);
+  await server.host.exec(markClosedScript, {
+    ...getClosedPaths(server),
+    closeCommand: renderCloseCommand(rule),
+  });
+}
+
+export function isRecordedAsClosed(server: Server): Promise<boolean> {
+  return pathExists(server.host, getClosedPaths(server).record);
+}
+
+/** Whether all that {@link closeServer} has done is still in effect. */
+export async function isFullyClosed(server: Server): Promise<boolean> {
+  const { host, endpoint } = server;
+  const parts = [
+    isRecordedAsClosed(server),
+    pathExists(host, getClosedPaths(server).mark),
+    isPortClosed(endpoint),
+  ];
+  return (await Promise.all(parts)).every(Boolean);
+}
+
+/**
+ * Lets a server start. A closed server stays closed, and gets its firewall rule back after a reboot.
+ * @returns whether the server is closed
+ */
+export async function enableForStart(server: Server): Promise<boolean> {
+  const { dataDir, dataLogDir } = server.ensemble;
+  const state = await server.host.exec(enableServerScript, {
+    dataDir,
+    dataLogDir,
+    ...getClosedPaths(server),
+  });
+  if (state === "rebooted") await closeServer(server);
+  return state !== undefined;
+}
+
+/** Admits clients, and lets the server start at boot. Requires that the other ensemble is fenced. Takes one round trip. */
+export async function openToClients(server: Server): Promise<void> {
+  const link = getStartBlockingTxnLogPath(server.directories.log);
+  await Promise.all([
+    openClientPort(server.host, buildPortRule(server)),
+    server.host.exec(unmarkClosedScript, { ...getClosedPaths(server), link }),
+  ]);
+}
+
+/** Cleans up the host of a stopped server whose copy is abandoned. The link stays, so the server cannot start by itself. */
+export async function discardClosedState(server: Server): Promise<void> {
+  await Promise.all([
+    server.host.exec(unmarkClosedScript, getClosedPaths(server)),
+    openClientPort(server.host, buildPortRule(server)),
+  ]);
+}
+
+function getClosedPaths({ ensemble: { clientPort } }: Server): ClosedPaths {
+  return {
+    record: `${STATE_DIRECTORY}/closed-${clientPort}`,
+    mark: `/run/pulumi-zookeeper/port-${clientPort}-is-closed`,
+  };
+}
