@@ -41,6 +41,11 @@ const waitUntil = (what: string, condition: () => boolean) =>
   pollUntil(what, async () => (condition() ? undefined : "not yet"));
 const waitForThaw = () =>
   waitUntil("the server runs again", () => !isStopped() && run(`ls -d ${FENCE}`) === "");
+const waitForWatchdogsToExit = () =>
+  waitUntil(
+    "the watchdogs have exited",
+    () => run(`ps -o stat= -p "$(paste -sd, ${FENCE}/watchdogs)" | grep -v Z`) === "",
+  );
 
 /** @param wrapper a command that runs the server as its child */
 async function startServer({ config = CONFIG, wrapper = "", flags = "" } = {}): Promise<void> {
@@ -150,10 +155,7 @@ test("rule 4: a pin outlasts the lease, a stray SIGCONT and a reboot", async () 
   await startServer();
   const attempt = await armAndFreeze({ leaseMs: 3_000 });
   await pinServer(server, attempt);
-  await waitUntil(
-    "the watchdogs have exited",
-    () => run(`ps -o stat= -p "$(paste -sd, ${FENCE}/watchdogs)" | grep -v Z`) === "",
-  );
+  await waitForWatchdogsToExit();
   expect([isStopped(), await readFence(server.endpoint)]).toEqual([true, { state: "pinned", attempt }]);
 
   run(`kill -CONT ${findPid()}`);
@@ -161,6 +163,34 @@ test("rule 4: a pin outlasts the lease, a stray SIGCONT and a reboot", async () 
 
   run(`rm -r ${FENCE}; nft flush ruleset`);
   expect(await server.isDisabled()).toBe(true);
+});
+
+test("rule 4: a pin is refused if the server cannot be disabled", async () => {
+  await startServer();
+  const attempt = await armAndFreeze();
+  expect(machine.run(`mount --bind -o ro ${DATA} ${DATA}`)).toMatchObject({ status: 0 });
+  await expect(pinServer(server, attempt)).rejects.toThrow("could not be disabled");
+});
+
+test("rule 4: a pin holds if the lease expires while it is in progress", async () => {
+  await startServer();
+  const { attempt } = await armFence(server);
+  // The pin continues only once a watchdog is waiting for its lock.
+  run(`sed -i '1i timeout 30 sh -c "until pgrep -x flock; do sleep 0.1; done" >/dev/null' ${FENCE}/block`);
+  await freezeServer(server, attempt, { leaseMs: 3_000 });
+  await pinServer(server, attempt);
+  await waitForWatchdogsToExit();
+  expect([isStopped(), await readFence(server.endpoint)]).toEqual([true, { state: "pinned", attempt }]);
+});
+
+test("removing a fence kills a server that the commit has missed", async () => {
+  await startServer();
+  const pid = findPid();
+  await pinServer(server, await armAndFreeze());
+  expect(await removeFence(server.endpoint)).toBe(true);
+  // SIGKILL wakes a stopped process at once, although its exit takes a while.
+  expect(isStopped(pid)).toBe(false);
+  await waitUntil("the server has exited", () => findPid() === "");
 });
 
 test("releasing a pin lets the same process serve again", async () => {

@@ -76,6 +76,18 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
     ]);
   });
 
+  test("a neighbour cannot reach the host's loopback addresses", async () => {
+    await prepareForwarding(forwarding);
+    const route = `ip route add 127.0.0.5 via ${OLD} src ${CLIENT} table local`;
+    expect(client.run(`echo 1 >/proc/sys/net/ipv4/conf/eth0/route_localnet && ${route}`)).toMatchObject({
+      status: 0,
+    });
+    expect([readGreeting(client, OLD), readGreeting(client, "127.0.0.5")]).toEqual([
+      `old sees ${CLIENT}`,
+      "",
+    ]);
+  });
+
   test("remote and local clients are forwarded past a closed port, except at the reserved address", async () => {
     await closeClientPort(old.host, { port: 2181 });
     await beginForwarding(forwarding);

@@ -94,6 +94,13 @@ test("one closed server is a warning that names its address", async () => {
   ]);
 });
 
+test("two leaders are critical", async () => {
+  setFakeServerState("zk-new2", "leader");
+  expect(await listVerificationFindings()).toContainEqual(
+    expect.stringMatching(/^critical: .*2 leaders.*ensemble-not-serving/),
+  );
+});
+
 test("followers whose leader is gone do not accept writes", async () => {
   setFakeServerState("zk-new1", "stopped");
   expect((await listVerificationFindings())[0]).toMatch(/^critical: .*0 leaders, and 2 of 3 voters open/);

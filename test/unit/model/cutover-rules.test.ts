@@ -9,7 +9,7 @@ import type { ActiveSide } from "../../../core/engine/operation";
 import type { Script } from "../../../core/host/contract";
 import { removeRulesScript } from "../../../core/host/firewall";
 import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
-import { measureLogScript } from "../../../core/zookeeper/relay/log-tail";
+import { LogTail, measureLogScript } from "../../../core/zookeeper/relay/log-tail";
 import { freezeScript, pinScript } from "../../../core/zookeeper/server/fence/fence";
 import { writeAsUndeclaredClient } from "./clients";
 import {
@@ -97,6 +97,16 @@ test("writes during the freeze of the other servers are drained from whichever l
     if (host === "zk-old3") loseMessage(host);
   });
   expect(failure ?? listUnfinished("target")).toEqual([]);
+});
+
+test("logs that end before a committed transaction abort the cutover", async () => {
+  const { cluster, up, listViolations } = await setUp();
+  writeOnSource(cluster);
+  // The frozen servers' logs yield no records, as if the servers wrote to another directory.
+  jest.spyOn(LogTail.prototype, "skipTo").mockResolvedValue();
+  jest.spyOn(LogTail.prototype, "drain").mockResolvedValue([]);
+  expect(String(await up())).toMatch(/logs that end before.*\[cutover-aborted\]/s);
+  expect(listViolations("source")).toEqual([]);
 });
 
 test("rule 2: a server whose log was not read does not count as pinned", async () => {

@@ -145,6 +145,16 @@ test.each([{}, { version: "3.9.4" }])(
   },
 );
 
+test("a change stops at the first server if the ensemble has a leader but commits nothing", async () => {
+  const cluster = await install(THREE);
+  for (const server of cluster.servers) server.isDiskStalled = true;
+  const listOtherProcesses = () => cluster.servers.slice(1).map(({ process }) => process?.identity);
+  const before = listOtherProcesses();
+  const failure = await runUp(cluster, { before: THREE, after: { ...THREE, tickTime: 3000 } });
+  expect(String(failure)).toMatch(/^zk1: test a write/);
+  expect(listOtherProcesses()).toEqual(before);
+});
+
 test("a host that is renamed keeps its id, and no server restarts", async () => {
   const cluster = await install(THREE);
   const { zk3, ...others } = buildInput(THREE).hosts;

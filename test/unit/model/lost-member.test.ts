@@ -1,8 +1,9 @@
 /** Migrates and rolls back with one of the source's three hosts declared lost. That host comes back at every point. */
-import { runPulumiUp, runStatus, type Command } from "./operator";
+import { buildCommandArgs, runPulumiUp, runStatus, type Command } from "./operator";
 import { prepareCluster, runUpWithClients, SCENARIOS, type Scenario } from "./scenarios";
 import type { ActiveSide } from "../../../core/engine/operation";
-import { getMigrationId, type MigrationArgs } from "../../../core/migration/state/args";
+import { getMigrationId, toStepArguments, type MigrationArgs } from "../../../core/migration/state/args";
+import { EnsembleFence } from "../../../core/zookeeper/steps/fence/ensemble-fence";
 import { copyCluster, getMembers, readJournal, SERVER_CONFIG, type Cluster } from "./cluster";
 import { createPowerOffFault, createSshOutageFault, endAllFaults } from "./faults";
 import { listViolationsAfterSuccess } from "./invariants";
@@ -85,6 +86,12 @@ test.each(MIGRATIONS)("$title loses no write if the host comes back at any point
     if (wrong.length > 0) findings.push(`back at point ${point}: ${wrong.join("; ")}`);
   }
   expect(findings).toEqual([]);
+});
+
+test("a fence needs both remaining servers, because either is a quorum with the lost member", () => {
+  const args = buildCommandArgs({ ...LIVE, active: "target", configure });
+  const { isEnough } = new EnsembleFence(toStepArguments(args).ensemble("source"), {});
+  expect([["zk-old2"], ["zk-old2", "zk-old3"]].map(isEnough)).toEqual([false, true]);
 });
 
 test("a dead host that is not declared lost is refused, with that advice", async () => {
