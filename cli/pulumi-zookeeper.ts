@@ -83,7 +83,8 @@ program
       "source",
     ]),
   )
-  .action(async (options: { stack?: string; to?: "target" | "source" }) => {
+  .addOption(new Option("--discard", "end the standby and discard its copy of the data").conflicts("to"))
+  .action(async (options: { stack?: string; to?: "target" | "source"; discard?: boolean }) => {
     const { runStandbyCommand } = await import("./standby");
     await runStandbyCommand(options);
   });

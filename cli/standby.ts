@@ -1,5 +1,5 @@
 /** Implements `pulumi-zookeeper standby`, which keeps the next migration or rollback prepared. */
-import { runStandby, type StandbyOptions } from "../core/migration/operations/standby";
+import { discardStandby, runStandby, type StandbyOptions } from "../core/migration/operations/standby";
 import { createCaller, formatTimeOfDay } from "../core/migration/session/progress";
 import { closeConnectionPool } from "../core/migration/session/runtime";
 import { loadStackMigration } from "./stack-state";
@@ -7,8 +7,14 @@ import { loadStackMigration } from "./stack-state";
 export async function runStandbyCommand({
   stack,
   to,
-}: StandbyOptions & { readonly stack?: string }): Promise<void> {
+  discard,
+}: StandbyOptions & { readonly stack?: string; readonly discard?: boolean }): Promise<void> {
   const log = (line: string) => console.log(`${formatTimeOfDay()}  ${line}`);
   const caller = { ...createCaller(undefined), log, show: log };
-  await runStandby(() => loadStackMigration(stack), caller, { to }).finally(closeConnectionPool);
+  try {
+    if (discard) await discardStandby(await loadStackMigration(stack), caller);
+    else await runStandby(() => loadStackMigration(stack), caller, { to });
+  } finally {
+    await closeConnectionPool();
+  }
 }

@@ -15,7 +15,8 @@ export type OperatorAction =
   /** Makes the hosts reachable, and fixes what keeps their servers from running. */
   | { readonly kind: "repair"; readonly hosts: readonly string[] };
 
-type OperatorCommand = `pulumi ${"up" | "up --refresh" | "destroy"}` | "pulumi-zookeeper standby";
+type OperatorCommand =
+  `pulumi ${"up" | "up --refresh" | "destroy"}` | `pulumi-zookeeper ${"standby" | "standby --discard"}`;
 type SettingValue = string | boolean;
 
 /** One way to resolve a problem: all of these actions, in order. */
@@ -51,6 +52,7 @@ export const UP = nameCommand("pulumi up");
 export const UP_WITH_REFRESH = nameCommand("pulumi up --refresh");
 export const DESTROY = nameCommand("pulumi destroy");
 export const STANDBY = nameCommand("pulumi-zookeeper standby");
+export const DISCARD_STANDBY = nameCommand("pulumi-zookeeper standby --discard");
 export const SAME_COMMAND = nameAction("the same command", { kind: "retry" });
 
 /** Renders as `name: value`. */

@@ -2,10 +2,10 @@
 import { existsSync } from "node:fs";
 import { listHostNames } from "../arguments/hosts";
 import type { Problem } from "../engine/errors";
-import { advise, restore, setting, UP } from "../engine/remedy";
-import { defineProblem, Refusal } from "../engine/errors";
+import { Refusal } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
 import { readArguments } from "../arguments/read";
+import { checkOperation } from "../migration/state/allowed-operations";
 import { managedEnsembleSchema } from "../migration/state/args";
 import {
   ensureEnsemble,
@@ -15,7 +15,7 @@ import {
   removeEnsemble,
   reviewEnsemble,
 } from "../migration/operations/install";
-import { isFinalized, isRollbackDue, type ChangeOptions } from "../migration/operations/observe-ensemble";
+import { isRollbackDue, observeSituation, type ChangeOptions } from "../migration/operations/observe-ensemble";
 import type { KnownInstallation } from "../migration/operations/lost-data";
 import { formatInstallRows } from "../migration/review/ensemble-review";
 import { formatFacts } from "../report/plan-text";
@@ -217,17 +217,10 @@ function haveAddressesChanged(olds: Properties, news: Properties): boolean {
 async function checkMayStandAlone(olds: Properties, news: Properties): Promise<Problem[]> {
   if (news["standsAlone"] !== true || olds["activeSide"] === undefined) return [];
   const args = await resolveEnsembleArgs(news);
-  return (await withEnsembleRuntime(args, (runtime) => isFinalized(runtime, args)))
-    ? []
-    : [sourceRemovedProblem()];
+  return checkOperation(await withEnsembleRuntime(args, observeSituation), {
+    operation: "remove the source",
+  });
 }
-
-const sourceRemovedProblem = defineProblem("source-removed-early", () => ({
-  where: "source",
-  found: "nothing, in a stack whose migration is not finalized",
-  expected: "the old ensemble, because removing the migration would roll it back",
-  ...advise`Put ${restore("source")} back, and run ${UP} with ${setting("finalized", true)}. It can be removed afterwards.`,
-}));
 
 /**
  * Whether the arguments differ only in the operator's own settings. `files` is compared, since its content may differ.

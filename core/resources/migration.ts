@@ -1,6 +1,5 @@
 /** The Pulumi lifecycle of `ZkDataMigration`, which delegates to `operations/move.ts`. */
-import { defineProblem, Refusal, MigrationError, type Problem } from "../engine/errors";
-import { advise, configSet } from "../engine/remedy";
+import { Refusal, MigrationError } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
 import { checkConsumerNames } from "../migration/preflight/check-consumers";
 import { listOfflineConsumers } from "../migration/state/consumers";
@@ -9,7 +8,8 @@ import { readArguments } from "../arguments/read";
 import { getMigrationId } from "../migration/state/args";
 import { listHostNames } from "../arguments/hosts";
 import { listLeavingHosts } from "../zookeeper/steps/install/roster";
-import { ROLLBACK_CLOSED } from "../migration/state/next";
+import { FINALIZED } from "../migration/state/allowed-operations";
+import { requireGoalAllowed } from "../migration/state/next";
 import { discoverFinalized, findFinalizedId, restoreFinalizedMarks } from "../migration/session/finalized";
 import { withMigrationSession } from "../migration/session/open";
 import { requireOutcomeVerified } from "../migration/operations/verification";
@@ -57,8 +57,7 @@ export const migrationLifecycle: Lifecycle = withSchemaCheck({
         isFinalizedInState(olds, read.args) ||
         (read.args.finalized && (await findFinalizedId(read.args)))
       ) {
-        const reopened = checkStaysFinalized(read.args);
-        if (reopened.length > 0) return refuseInputs(news, reopened);
+        requireGoalAllowed(FINALIZED, read.args);
         return acceptInputs(news, { plan: olds["plan"] ?? {}, planPage: olds["planPage"] });
       }
       const args = await discoverMigration(read.args);
@@ -210,22 +209,6 @@ function isFinalizedInState(olds: Properties, args: WrittenMigration): boolean {
   const { hosts } = before.args.target;
   return listHostNames(listLeavingHosts(args.target.hosts, hosts)).length < listHostNames(hosts).length;
 }
-
-/**
- * Refuses to roll back or to unset `finalized` after finalizing, which would make later commands dial the old hosts
- * again.
- */
-function checkStaysFinalized({ active, finalized }: WrittenMigration): Problem[] {
-  if (active === "source") return [ROLLBACK_CLOSED];
-  return finalized ? [] : [finalizedRemovedProblem()];
-}
-
-const finalizedRemovedProblem = defineProblem("finalized-removed", () => ({
-  where: "finalized",
-  found: "false, in a migration that is finalized",
-  expected: "true: finalizing closed the rollback for good",
-  ...advise`Run ${configSet("finalized", true)}. To migrate these servers again, use a new stack.`,
-}));
 
 /** Moves the data or finalizes, unless the hosts show that the migration is finalized already. */
 async function applyMigration(

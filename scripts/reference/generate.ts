@@ -4,6 +4,7 @@ import { Model } from "./model";
 import { buildPackageSchema } from "./package-schema";
 import { renderReferencePage } from "./page";
 import { buildStackJsonSchema } from "./stack-schema";
+import { renderStatesPage } from "./states";
 import { renderArgumentTypes } from "./typescript";
 
 export function generateReferenceFiles(): Readonly<Record<string, string>> {
@@ -14,6 +15,7 @@ export function generateReferenceFiles(): Readonly<Record<string, string>> {
     "cli/plugin/schema.json": formatJson(buildPackageSchema(model)),
     "docs/reference/resources.md": renderReferencePage(model),
     "docs/reference/errors.md": renderCodesPage(),
+    "docs/reference/states.md": renderStatesPage(),
     // This must come last, because it adds types that only the stack has.
     "docs/stack.schema.json": formatJson(buildStackJsonSchema(model)),
   };

@@ -1,12 +1,10 @@
 /** The operations of `ZooKeeperEnsemble`: install, change server by server, compare with the arguments, remove. */
 import { listHostNames } from "../../arguments/hosts";
 import { defineProblem } from "../../engine/errors";
-import { activate, advise, DESTROY, OR, UP } from "../../engine/remedy";
 import { Refusal, MigrationError } from "../../engine/errors";
 import { StepFailed } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import { reconstructRuns } from "../../engine/journal";
-import { formatOperation } from "../../engine/operation";
 import { describeSteps } from "../../engine/plan-text";
 import type { PhaseSpan } from "../../engine/timeline";
 import { buildTimeline } from "../../engine/timeline";
@@ -41,7 +39,7 @@ import {
 import { recoverFromFailure } from "./restore-server";
 import type { KnownInstallation } from "./lost-data";
 import { checkRemovalLosesNoWrites } from "./removed-data";
-import { findMigrationsOnHosts, type FoundMigration } from "../preflight/found-migrations";
+import { findMigrationsOnHosts } from "../preflight/found-migrations";
 import { copyFinalizedMarks } from "../session/finalized";
 import {
   discoverRoster,
@@ -50,7 +48,7 @@ import {
   withEnsembleRuntime,
   withRosterRuntime,
 } from "../session/members";
-import { isMigrationOver } from "../session/other-migrations";
+import { readSituation, requireAllowed } from "../state/allowed-operations";
 import { findOtherOwner, formatPreviousOwnerMessage } from "../session/owner";
 import type { Caller } from "../session/progress";
 import { readJournal, withSession, type Session } from "../session/session";
@@ -288,7 +286,8 @@ export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promis
           return false;
         }
         const migrations = await findMigrationsOnHosts(runtime, listHostNames(args.hosts));
-        refuseActiveMigrations(migrations);
+        for (const { folder, history } of migrations)
+          requireAllowed(readSituation(history), { operation: "delete the ensemble", where: folder });
         const whole = runtime.ensemble("target");
         const gone = listServerNames({ servers: await findLostServers(whole) });
         for (const name of gone)
@@ -312,28 +311,6 @@ export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promis
     );
   });
 }
-
-/**
- * Refuses to remove an ensemble that a migration still needs. After a killed `pulumi up`, Pulumi's state may have the
- * ensemble but not the migration, and `pulumi destroy` would otherwise remove the only complete copy of the data, or
- * leave the source fenced.
- */
-function refuseActiveMigrations(migrations: readonly FoundMigration[]): void {
-  const unsettled = migrations.filter((migration) => !isMigrationOver(migration));
-  if (unsettled.length > 0) throw new Refusal(unsettled.map(ensembleInMigrationProblem));
-}
-
-const ensembleInMigrationProblem = defineProblem(
-  "ensemble-in-migration",
-  ({ folder, history: { standby, pendingMove = standby } }: FoundMigration) => ({
-    where: folder,
-    found: pendingMove
-      ? `a migration whose ${formatOperation(pendingMove.plan.operation)}, begun ${pendingMove.begun}, is half done`
-      : "a migration whose data is on the target",
-    expected: "the data back on the source, before the ensemble is removed",
-    ...advise`Nothing was changed. To continue, run ${UP}. ${OR}To roll back, run ${activate("source")}, then ${DESTROY}.`,
-  }),
-);
 
 const ensembleHasClientsProblem = defineProblem(
   "ensemble-has-clients",

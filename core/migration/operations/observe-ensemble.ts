@@ -28,6 +28,8 @@ import { hasStoppedSource } from "../state/route";
 import { findReachable } from "../../host/reachable";
 import { hasServingQuorum } from "../../zookeeper/server/quorum";
 import { isStoppedByMove, isMigrationOver, listRemainingConsumers } from "../session/other-migrations";
+import { FINALIZED, readSituation, type Situation } from "../state/allowed-operations";
+import { readHistory } from "../state/history";
 import { checkSecurity } from "../../zookeeper/security/check-security";
 
 export interface ChangeOptions extends KnownInstallation {
@@ -132,12 +134,9 @@ export async function observeChange(
     migrations,
     isFinal: finalizedIds.length > 0,
   });
-  // The hosts that still have a migration's journal may have missed its end, which the marker records too.
-  const migration = migrations.find(
-    (found) => !isMigrationOver(found) && !finalizedIds.map(getMigrationDirectory).includes(found.folder),
-  );
+  const situation = findSituation(migrations, finalizedIds);
   requireNoProblems(
-    checkChange({ roster, servers, rounds, migration, leftDown, previousHosts: options.previousHosts }),
+    checkChange({ roster, servers, rounds, situation, leftDown, previousHosts: options.previousHosts }),
   );
 
   const voters = { ...runtime, ensemble: () => ensemble.selectServers(first.live), installed: () => args };
@@ -151,6 +150,26 @@ export async function observeChange(
     ? migration.history.active === "target" && !migration.history.pendingMove && !migration.history.standby
     : finalizedIds.length > 0;
   return { servers, rounds: [first, ...later], leftDown, lostData, isCommitted };
+}
+
+/** Reads the state of an ensemble's stack from the ensemble's own hosts. */
+export async function observeSituation(runtime: RuntimeContext): Promise<Situation> {
+  return findSituation(
+    await findMigrationsOnHosts(runtime, runtime.hostNames),
+    await readFinalizedIds(runtime),
+  );
+}
+
+/** An ensemble may be the target of one migration and the source of the next. The one that is not over decides. */
+function findSituation(migrations: readonly FoundMigration[], finalizedIds: readonly string[]): Situation {
+  // The hosts that still have a migration's journal may have missed its end, which the marker records too.
+  const unmarked = migrations.filter(
+    ({ folder }) => !finalizedIds.map(getMigrationDirectory).includes(folder),
+  );
+  const open = unmarked.find((migration) => !isMigrationOver(migration));
+  if (open) return readSituation(open.history);
+  if (finalizedIds.length > 0) return FINALIZED;
+  return readSituation(unmarked.find(({ history }) => !history.finalized)?.history ?? readHistory([]));
 }
 
 export function requireNoProblems(problems: readonly Problem[]): void {

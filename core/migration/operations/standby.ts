@@ -10,9 +10,7 @@ import { once } from "node:events";
 import { setTimeout as pause } from "node:timers/promises";
 import { formatActivateCommand, getOppositeSide } from "../../engine/advice";
 import { defineProblem, HostUnreachable, MigrationError, Refusal } from "../../engine/errors";
-import { advise, UP } from "../../engine/remedy";
 import type { ActiveSide, Move } from "../../engine/operation";
-import { formatOperation } from "../../engine/operation";
 import type { Progress } from "../../engine/progress";
 import { showProgress } from "../../engine/progress";
 import type { Plan } from "../../engine/step";
@@ -35,13 +33,14 @@ import type { Caller } from "../session/progress";
 import type { Session } from "../session/session";
 import { getMigrationId, type MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
-import { findFencedConsumers } from "../state/context";
-import { isUndoneExceptOnDestination, readHistory, type History, type OperationRun } from "../state/history";
+import { readSituation, requireAllowed } from "../state/allowed-operations";
+import { findStandbyRun, readHistory, type History, type OperationRun } from "../state/history";
 import { getRequestedRoute } from "../state/route";
 import { checkMigration } from "./checks";
 import { buildRecoveryOptions, runPlanIfDue } from "./move";
 import { undoToleratingDestinationFailures, withMoveRecovery } from "./move-recovery";
 import { previewMigration } from "./preview";
+import { requireOutcomeVerified } from "./verification";
 import { prepareMigration } from "../prepare/migration";
 
 const LOG_INTERVAL_MS = 60_000;
@@ -99,21 +98,35 @@ export async function runStandby(
   }
 }
 
+/** Undoes the standby, in either direction. A process that still runs it yields the lock, and then ends. */
+export async function discardStandby(args: MigrationArgs, caller: Caller): Promise<void> {
+  if (args.finalized) return caller.log(NO_STANDBY_MESSAGE);
+  await withMigrationSession(args, caller, async (session) => {
+    const history = readHistory(await session.runs());
+    requireAllowed(readSituation(history), { operation: "discard a standby" });
+    const standby = findStandbyRun(history);
+    if (!standby) return caller.log(NO_STANDBY_MESSAGE);
+    const { to } = standby.plan.operation;
+    await undoToleratingDestinationFailures(
+      session,
+      standby,
+      buildRecoveryOptions(args, to).destinationHosts,
+    );
+    await requireOutcomeVerified(session, args);
+    caller.log(`the standby is discarded: the ${to} no longer replicates`);
+  });
+}
+
 function readHistoryWithoutLock(args: MigrationArgs): Promise<History> {
   return withMigrationRuntime(args, (runtime) => readMigrationHistory(runtime, args));
 }
 
 function findReasonToEnd(history: History, to: ActiveSide, { hasRun }: StandbyState): string | undefined {
-  if (history.finalized) return FINALIZED_MESSAGE;
+  if (readSituation(history).state === "finalized") return FINALIZED_MESSAGE;
   if (history.active === to) return `the data is on the ${to}: there is nothing to prepare`;
   return hasRun && !findStandbyRun(history)
     ? "another run has taken over or discarded the standby"
     : undefined;
-}
-
-/** Also finds a standby that was interrupted during its rehearsal or its undo. */
-function findStandbyRun({ standby, pendingMove }: History): OperationRun<Move> | undefined {
-  return standby ?? (pendingMove?.plan.operation.standby ? pendingMove : undefined);
 }
 
 /** @param args `active` is the side that replicates */
@@ -188,18 +201,12 @@ async function beginStandby(session: Session, args: MigrationArgs, state: Standb
   const readContext = async () => ({ runtime, args, history: readHistory(await session.runs()) });
   Object.assign(state, { phase: "copying", hasRun: false });
   const { history } = await readContext();
-  const { pendingMove } = history;
-  const leftOver =
-    findStandbyRun(history) ??
-    (pendingMove && isUndoneExceptOnDestination(pendingMove) ? pendingMove : undefined);
+  requireAllowed(readSituation(history, toGoal(args).consumers), { operation: "start a standby" });
+  const leftOver = history.standby ?? history.pendingMove;
   if (leftOver) await undoToleratingDestinationFailures(session, leftOver, recovery.destinationHosts);
-  else if (pendingMove)
-    throw new Refusal([unfinishedMoveProblem(formatOperation(pendingMove.plan.operation))]);
   await runPlanIfDue(session, args, planDeferred);
 
   const context = await readContext();
-  const [fenced] = findFencedConsumers(context);
-  if (fenced) throw new Refusal([unfinishedMoveProblem(`repointing of ${fenced}`)]);
   await checkMigration(context);
   const move = await (to === "target" ? planLiveMigration(context, progress) : planLiveRollback(context));
   const operation: Move = { kind: "move", to, standby: true };
@@ -276,14 +283,8 @@ function sampleProgress(relay: Relay) {
   return { ...relay.progress(), at: performance.now() };
 }
 
+const NO_STANDBY_MESSAGE = "there is no standby to discard";
 const FINALIZED_MESSAGE = "the migration is finalized: there is nothing to prepare";
-
-const unfinishedMoveProblem = defineProblem("standby-during-move", (operation: string) => ({
-  where: "standby",
-  found: `an unfinished ${operation}`,
-  expected: "one ensemble that serves all consumers",
-  ...advise`Run ${UP} first.`,
-}));
 
 const notLiveProblem = defineProblem("standby-not-possible", (to: ActiveSide) => ({
   where: "standby",

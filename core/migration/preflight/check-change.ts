@@ -1,15 +1,16 @@
-/** Checks whether the release and the members of a managed ensemble may be changed at this time. Pure. */
+/** Checks whether a managed ensemble may be changed at this time. Pure. */
 import { listHostNames } from "../../arguments/hosts";
 import { defineProblem, type Problem } from "../../engine/errors";
-import { advise, restore, setting, UP } from "../../engine/remedy";
+import { advise, restore } from "../../engine/remedy";
 import type { Hosts } from "../../host/contract";
 import { getConfiguredSettings } from "../../zookeeper/config/config-files";
 import { hasReleaseTrait } from "../../zookeeper/config/releases";
 import { isEnabled } from "../../zookeeper/config/setting-values";
 import { isDead, type ServerState } from "../../zookeeper/steps/install/observe";
-import type { Roster } from "../../zookeeper/steps/install/roster";
-import type { Round } from "../../zookeeper/steps/install/rounds";
-import type { FoundMigration } from "./found-migrations";
+import { listChangedFiles } from "../../zookeeper/steps/install/plan";
+import { selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
+import { changesMembers, type Round } from "../../zookeeper/steps/install/rounds";
+import { checkOperation, type OperationRequest, type Situation } from "../state/allowed-operations";
 
 export interface ChangeFacts {
   readonly roster: Roster;
@@ -17,37 +18,20 @@ export interface ChangeFacts {
   readonly rounds: readonly Round[];
   /** The hosts of the last successful update, if they are known. */
   readonly previousHosts?: Hosts;
-  /** A migration to or from this ensemble that can still be rolled back. */
-  readonly migration?: FoundMigration;
+  readonly situation: Situation;
   /** Why stopped servers must stay stopped. */
   readonly leftDown?: string;
 }
 
 export function checkChange(facts: ChangeFacts): Problem[] {
-  const { roster, servers, rounds, previousHosts, migration, leftDown } = facts;
-  const { args, wanted } = roster;
-  const [added, removed] = [rounds.flatMap((round) => round.added), rounds.flatMap((round) => round.removed)];
-  const oldVersion = servers.find(({ replaced }) => replaced)?.replaced?.version;
-  if (migration && oldVersion !== undefined)
-    return [notFinalizedProblem("version", `${args.version} in place of ${oldVersion}`, migration)];
-  if (added.length + removed.length === 0) return [];
+  const { roster, servers, rounds, situation, leftDown } = facts;
+  const { args } = roster;
+  const [refusal] = listRequests(facts).flatMap((request) => checkOperation(situation, request));
+  if (refusal) return [refusal];
+  if (!rounds.some(changesMembers)) return [];
 
-  // After an interruption the servers' own lists show only the rest of the change, so Pulumi's state is asked first.
-  const sizeBefore = previousHosts
-    ? listHostNames(previousHosts).length
-    : wanted.length - added.length + removed.length;
-  const alive = servers
-    .filter((state) => removed.includes(state.name) && !isDead(state))
-    .map(({ name }) => name);
-  if (migration && sizeBefore !== wanted.length)
-    return [notFinalizedProblem("hosts", `${wanted.length} members in place of ${sizeBefore}`, migration)];
-  if (migration && alive.length > 0)
-    return [
-      notFinalizedProblem("hosts", `the replacement of ${alive.join(", ")}, which is running`, migration),
-    ];
-  const halfDone =
-    (migration?.history.pendingMove ?? migration?.history.standby) && "a move or a standby is in progress";
-  const obstacle = leftDown ?? halfDone;
+  const added = rounds.flatMap((round) => round.added);
+  const oldVersion = findOldVersion(servers);
   const settings = getConfiguredSettings(args);
   const isAuthorizedByHost =
     isEnabled(settings, "quorum.auth.serverRequireSasl") &&
@@ -56,22 +40,64 @@ export function checkChange(facts: ChangeFacts): Problem[] {
     .flat()
     .find((version) => !hasReleaseTrait(version, "rollingChanges"));
   return [
-    ...(obstacle ? [membersFixedProblem(obstacle)] : []),
+    ...(leftDown ? [membersFixedProblem(leftDown)] : []),
     ...(tooOld === undefined ? [] : [releaseTooOldProblem(tooOld)]),
     ...(isAuthorizedByHost && added.length > 0 ? [newMemberUnauthorizedProblem(added)] : []),
   ];
 }
 
-const notFinalizedProblem = defineProblem(
-  "change-before-finalize",
-  (where: string, change: string, { folder }: FoundMigration) => ({
-    where,
-    found: `${change}, while the migration in ${folder} is not finalized`,
-    expected:
-      "the same release and number of members, on which its rollback relies. Only a dead member may be replaced",
-    ...advise`Set ${restore(where, "it")} back, run ${UP} with ${setting("finalized", true)}, and then make this change.`,
-  }),
-);
+/** Names the operations that the difference between the hosts and the arguments amounts to. */
+function listRequests(facts: ChangeFacts): OperationRequest[] {
+  const { roster, servers, rounds } = facts;
+  const requests: OperationRequest[] = [];
+  const oldVersion = findOldVersion(servers);
+  if (oldVersion !== undefined)
+    requests.push({
+      operation: "change the version",
+      change: `${roster.args.version} in place of ${oldVersion}`,
+    });
+  if (rounds.some(changesMembers)) return [...requests, classifyMemberChange(facts)];
+  const args = selectMembers(roster.args, roster.wanted);
+  const changed = servers
+    .filter((state) => roster.wanted.includes(state.name) && listChangedFiles(args, state).length > 0)
+    .map(({ name }) => name);
+  if (changed.length > 0)
+    requests.push({
+      operation: "change settings",
+      change: `a change to the configuration of ${changed.join(", ")}`,
+    });
+  return requests;
+}
+
+function classifyMemberChange({
+  roster: { wanted },
+  servers,
+  rounds,
+  previousHosts,
+}: ChangeFacts): OperationRequest {
+  const [added, removed] = [rounds.flatMap((round) => round.added), rounds.flatMap((round) => round.removed)];
+  // After an interruption the servers' own lists show only the rest of the change, so Pulumi's state is asked first.
+  const sizeBefore = previousHosts
+    ? listHostNames(previousHosts).length
+    : wanted.length - added.length + removed.length;
+  if (sizeBefore !== wanted.length)
+    return {
+      operation: "add or remove a member",
+      change: `${wanted.length} members in place of ${sizeBefore}`,
+    };
+  const alive = servers
+    .filter((state) => removed.includes(state.name) && !isDead(state))
+    .map(({ name }) => name);
+  if (alive.length === 0) return { operation: "replace a dead member" };
+  return {
+    operation: "replace a running member",
+    change: `the replacement of ${alive.join(", ")}, which is running`,
+  };
+}
+
+function findOldVersion(servers: readonly ServerState[]): string | undefined {
+  return servers.find(({ replaced }) => replaced)?.replaced?.version;
+}
 
 const membersFixedProblem = defineProblem("members-change-while-stopped", (reason: string) => ({
   where: "hosts",

@@ -12,10 +12,11 @@ import {
   Refusal,
   type Problem,
 } from "../../engine/errors";
-import { advise, OR, restore, unset, UP } from "../../engine/remedy";
+import { advise, restore, UP } from "../../engine/remedy";
 import { FINALIZED_MARKER_FILE } from "../../journal/state-directory";
 import type { Host } from "../../host/contract";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { checkOperation, FINALIZED } from "../state/allowed-operations";
 import type { MigrationArgs, WrittenMigration } from "../state/args";
 import { hasSource, getMigrationId } from "../state/args";
 import { DEFAULT_CLIENT_PORT } from "../../zookeeper/config/args";
@@ -89,7 +90,9 @@ export async function checkWasRepointed(written: WrittenMigration, consumer: str
     findMigrationsOnHosts(runtime, runtime.hostNames),
   );
   const wasRepointed = migrations.some(({ history }) => history.getPlacement(consumer).on === "target");
-  return wasRepointed ? [] : [consumerNotRepointedProblem(consumer)];
+  return wasRepointed
+    ? []
+    : checkOperation(FINALIZED, { operation: "add a consumer", where: `consumers.${consumer}` });
 }
 
 function withTargetRuntime<T>(
@@ -121,12 +124,4 @@ const sourceStillNeededProblem = defineProblem("source-still-needed", (unreachab
   found: `nothing, and no host of the target that shows a finalized migration${unreachable.length > 0 ? ` (${unreachable.join(", ")} cannot be reached)` : ""}`,
   expected: "the old ensemble, until pulumi up has finalized the migration",
   ...advise`Put ${restore("source")} back and run ${UP}. It can be removed afterwards.`,
-}));
-
-const consumerNotRepointedProblem = defineProblem("consumer-after-finalize", (consumer: string) => ({
-  where: `consumers.${consumer}`,
-  found: "a consumer that no journal on the target's reachable hosts shows as repointed, and finalized: true",
-  expected: "only consumers that were repointed before the migration was finalized",
-  ...advise`If the migration is finalized, remove ${unset(`consumers.${consumer}`, "the consumer")} here and give it the new
-    addresses yourself. ${OR}Otherwise remove ${unset("finalized")} and run ${UP} first.`,
 }));

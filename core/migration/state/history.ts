@@ -133,6 +133,11 @@ export function readHistory(runs: readonly Run[]): History {
   };
 }
 
+/** Unlike {@link History.standby}, also finds a standby that was interrupted during its rehearsal or its undo. */
+export function findStandbyRun({ standby, pendingMove }: History): OperationRun<Move> | undefined {
+  return standby ?? (pendingMove?.plan.operation.standby ? pendingMove : undefined);
+}
+
 /** Returns the latest move, or an earlier move whose undo is still incomplete on the destination's hosts. */
 function findLastMove(moves: readonly OperationRun<Move>[]): OperationRun<Move> | undefined {
   const earlier = moves.findLast(({ outcome }) => outcome !== "undone");

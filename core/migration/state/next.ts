@@ -6,13 +6,10 @@
  */
 import type { ConsumerArgs } from "../../consumers/driver";
 import { sortForRepointing } from "../../consumers/order";
-import type { Problem } from "../../engine/errors";
-import { advise, setting, unset, UP } from "../../engine/remedy";
-import { Refusal } from "../../engine/errors";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide, Move, Repointing } from "../../engine/operation";
-import { formatOperation } from "../../engine/operation";
+import { readSituation, requireAllowed, type Situation } from "./allowed-operations";
 import type { History, OperationRun } from "./history";
 import { hasArmed, isUndoneExceptOnDestination, readHistory } from "./history";
 
@@ -44,8 +41,7 @@ export type Action =
  * @throws Refusal if the goal is impossible, or not possible yet
  */
 export function decideNextActions(history: History, goal: Goal): readonly Action[] {
-  const problem = checkGoalAgainstFinalization(history, goal);
-  if (problem) throw new Refusal([problem]);
+  requireGoalAllowed(readSituation(history, goal.consumers), goal);
   const { pendingMove, standby } = history;
   const unfinished = pendingMove ?? (standby && !isStandbyKept(standby, goal) ? standby : undefined);
   if (unfinished) {
@@ -159,43 +155,16 @@ function predictHistory({ runs }: History, { kind, run }: UnfinishedMoveAction):
   return readHistory(runs.map((candidate) => (candidate === run ? settled : candidate)));
 }
 
-function checkGoalAgainstFinalization(
-  history: History,
-  { active, finalized, consumers }: Goal,
-): Problem | undefined {
-  if (history.finalized) return active === "target" ? undefined : ROLLBACK_CLOSED;
-  if (!finalized) return undefined;
-  const found = findFinalizeBlocker(history, active, consumers);
-  if (found === undefined) return undefined;
-  return {
-    code: "finalized-too-early",
-    where: "finalized",
-    found: `true, while ${found}`,
-    expected: "true only once the data and every consumer are on the target",
-    ...advise`Remove ${unset("finalized")} and run ${UP}; set it once that is done. Nothing was changed.`,
-  };
+/** @throws Refusal if the table of allowed operations refuses a part of the goal */
+export function requireGoalAllowed(
+  situation: Situation,
+  { active, finalized }: Pick<Goal, "active" | "finalized">,
+): void {
+  requireAllowed(situation, { operation: active === "target" ? "migrate" : "roll back" });
+  // Finalizing would follow the rollback.
+  const then: Situation =
+    active === "source"
+      ? { state: "rolled back", active, description: "active: source is asked for" }
+      : situation;
+  requireAllowed(then, { operation: finalized ? "finalize" : "leave finalized unset" });
 }
-
-function findFinalizeBlocker(
-  history: History,
-  active: ActiveSide,
-  consumers: readonly string[],
-): string | undefined {
-  if (active === "source") return "active: source is asked for";
-  if (history.pendingMove && !history.isSettledOn("target")) {
-    return `a ${formatOperation(history.pendingMove.plan.operation)} is half done`;
-  }
-  if (history.active === "source") return "the data is still on the source";
-  const behind = consumers.filter(
-    (name) => history.getPlacement(name).on !== "target" || history.awaitsRepointing(name),
-  );
-  return behind.length > 0 ? `${behind.join(", ")} not repointed yet` : undefined;
-}
-
-export const ROLLBACK_CLOSED: Problem = {
-  code: "rollback-after-finalize",
-  where: "active",
-  found: "source, in a migration that is finalized",
-  expected: "target: finalizing closed the rollback for good",
-  ...advise`Set ${setting("active", "target")} and ${setting("finalized", true)} again; destroy then removes the resources and touches no host.`,
-};

@@ -82,6 +82,17 @@ export class LabDriver implements Driver {
     });
   }
 
+  async discardStandby(interrupt?: Interrupter): Promise<Outcome> {
+    await this.stopStandby();
+    return this.runInterruptibly(interrupt, (env) => {
+      const run = new StandbyProcess({ env: { ...this.stage.pulumi.env, ...env } }, ["--discard"]);
+      return {
+        result: run.done.then((code) => ({ hasSucceeded: code === 0, output: run.output })),
+        kill: () => run.kill(),
+      };
+    });
+  }
+
   async stopStandby(): Promise<void> {
     await this.standby?.kill();
   }

@@ -1,12 +1,12 @@
 /** Tests which changes to a managed ensemble must wait for the end of a migration, or for other settings. */
 import { checkChange, type ChangeFacts } from "../../../core/migration/preflight/check-change";
-import { readHistory } from "../../../core/migration/state/history";
+import { FINALIZED, type Situation } from "../../../core/migration/state/allowed-operations";
 import type { ServerState } from "../../../core/zookeeper/steps/install/observe";
 import { toPlainRoster } from "../../../core/zookeeper/steps/install/roster";
 import type { EnsembleInput } from "../inputs";
 import { buildEnsembleArgs } from "../zookeeper/samples";
 
-const migration = { folder: "/migration-1", hosts: [], history: readHistory([]) };
+const situation: Situation = { state: "migrated", active: "target", description: "" };
 const KERBEROS = {
   "quorum.auth.serverRequireSasl": true,
   "quorum.auth.kerberos.servicePrincipal": "zookeeper/_HOST",
@@ -14,7 +14,12 @@ const KERBEROS = {
 
 function buildFacts(added: string[], removed: string[], input: Partial<EnsembleInput> = {}): ChangeFacts {
   const roster = toPlainRoster(buildEnsembleArgs(input));
-  return { roster, servers: [], rounds: [{ members: roster.wanted, live: roster.wanted, added, removed }] };
+  return {
+    situation: FINALIZED,
+    roster,
+    servers: [],
+    rounds: [{ members: roster.wanted, live: roster.wanted, added, removed }],
+  };
 }
 
 const buildServers = (state: Partial<ServerState>) => [
@@ -25,25 +30,42 @@ const UPGRADE = {
   ...buildFacts([], []),
   servers: buildServers({ replaced: { version: "3.6.4", files: new Map() } }),
 };
+const SETTING = {
+  ...buildFacts([], []),
+  servers: buildServers({ name: "zk-new1", files: new Map(), javaMajor: 17 }),
+};
+const STANDBY: Situation = { ...situation, state: "standby", active: "source" };
 
 test.each<[string, ChangeFacts, string[]]>([
-  ["a setting during a migration", { ...buildFacts([], []), migration }, []],
-  ["an upgrade", UPGRADE, []],
-  ["an upgrade during a migration", { ...UPGRADE, migration }, ["change-before-finalize"]],
+  ["a setting during a migration", { ...SETTING, situation }, []],
+  ["a setting during a standby", { ...SETTING, situation: STANDBY }, ["change-during-standby"]],
+  ["no change during a standby", { ...buildFacts([], []), situation: STANDBY }, []],
   [
-    "a new member during a migration",
-    { ...buildFacts(["zk-new3"], []), migration },
+    "an upgrade during the standby of a rollback",
+    { ...UPGRADE, situation: { ...STANDBY, active: "target" } },
     ["change-before-finalize"],
   ],
-  ["replacing a dead member during a migration", { ...REPLACEMENT, migration }, []],
+  [
+    "replacing a dead member during a move",
+    { ...REPLACEMENT, situation: { ...situation, state: "moving" } },
+    ["change-during-move"],
+  ],
+  ["an upgrade", UPGRADE, []],
+  ["an upgrade during a migration", { ...UPGRADE, situation }, ["change-before-finalize"]],
+  [
+    "a new member during a migration",
+    { ...buildFacts(["zk-new3"], []), situation },
+    ["change-before-finalize"],
+  ],
+  ["replacing a dead member during a migration", { ...REPLACEMENT, situation }, []],
   [
     "the second half of such a replacement",
-    { ...buildFacts(["zk-new3"], []), migration, previousHosts: buildEnsembleArgs().hosts },
+    { ...buildFacts(["zk-new3"], []), situation, previousHosts: buildEnsembleArgs().hosts },
     [],
   ],
   [
     "replacing a running member during a migration",
-    { ...REPLACEMENT, servers: buildServers({}), migration },
+    { ...REPLACEMENT, servers: buildServers({}), situation },
     ["change-before-finalize"],
   ],
   [

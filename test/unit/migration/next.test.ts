@@ -94,7 +94,7 @@ test("the actions for every state and every goal", () => {
      source, destroy          undo the move to the target
      target, other arguments  undo the move to the target, then move to the target
      source, other arguments  nothing
-     target, finalized        refuse: finalized: found true, while the data is still on the source
+     target, finalized        refuse: finalized: found true, while the target is a standby
      source, finalized        refuse: finalized: found true, while active: source is asked for
    half way to the target:
      target                   resume the move to the target
@@ -118,7 +118,7 @@ test("the actions for every state and every goal", () => {
      source, destroy          tidy the move to the target
      target, other arguments  tidy the move to the target, then move to the target
      source, other arguments  tidy the move to the target
-     target, finalized        refuse: finalized: found true, while a move to the target is half done
+     target, finalized        refuse: finalized: found true, while the data is still on the source
      source, finalized        refuse: finalized: found true, while active: source is asked for
    undone:
      target                   move to the target
@@ -174,7 +174,7 @@ test("the actions for every state and every goal", () => {
      source, destroy          nothing
      target, other arguments  move to the target
      source, other arguments  nothing
-     target, finalized        refuse: finalized: found true, while the data is still on the source
+     target, finalized        refuse: finalized: found true, while ck not repointed yet
      source, finalized        refuse: finalized: found true, while active: source is asked for
    on the source again:
      target                   move to the target
@@ -185,10 +185,10 @@ test("the actions for every state and every goal", () => {
      target, finalized        refuse: finalized: found true, while the data is still on the source
      source, finalized        refuse: finalized: found true, while active: source is asked for
    finalized:
-     target                   nothing
+     target                   refuse: finalized: found false, in a migration that is finalized
      source                   refuse: active: found source, in a migration that is finalized
      source, destroy          refuse: active: found source, in a migration that is finalized
-     target, other arguments  nothing
+     target, other arguments  refuse: finalized: found false, in a migration that is finalized
      source, other arguments  refuse: active: found source, in a migration that is finalized
      target, finalized        nothing
      source, finalized        refuse: active: found source, in a migration that is finalized

@@ -33,6 +33,7 @@ export interface Driver {
   /** Resolves once the standby is ready, and leaves it running. */
   startStandby(interrupt?: Interrupter): Promise<Outcome>;
   stopStandby(): Promise<void>;
+  discardStandby(interrupt?: Interrupter): Promise<Outcome>;
   status(): Promise<{ readonly level: Level; readonly text: string }>;
   /** Returns the stack's output `activeSide`. */
   readActiveSide(): Promise<ActiveSide | undefined>;
@@ -73,6 +74,7 @@ export async function performCommand(
     if (!args.includes("--keep")) await driver.stopStandby();
     return { configuration, outcome };
   }
+  if (name === "discard-standby") return { configuration, outcome: await driver.discardStandby(interrupt) };
   if (name === "stop-standby") await driver.stopStandby();
   if (name === "lose-state") await driver.loseState();
   if (isEvent(command)) await driver.inject(command);

@@ -1,4 +1,5 @@
 /** Runs random sequences or replays one, and prints the results. */
+import { formatUnreachedPairs } from "./allowed-pairs";
 import { runRandomSequence } from "./generate";
 import { formatCommand, formatSequence, type Command, type Sequence } from "./sequence";
 import { shrinkFailure } from "./shrink";
@@ -34,7 +35,7 @@ export async function explore(
       groups.get(title)!.failures.push(failure);
     }
   }
-  print(`\n${formatCoverage(visits)}`);
+  print(`\n${formatCoverage(visits)}\n\n${formatUnreachedPairs(visits)}`);
   let violations = 0;
   for (const title of [...groups.keys()].sort()) {
     const { first, failures } = groups.get(title)!;

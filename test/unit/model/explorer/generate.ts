@@ -101,6 +101,7 @@ class Chooser {
       [1, "destroy"],
       [state === "new" || state === "finalized" ? 0.2 : 2, random.pick(["standby", "standby --keep"])],
       [state === "standby" ? 1 : 0, "stop-standby"],
+      [state === "standby" ? 2 : 0.2, "discard-standby"],
       [0.5, "lose-state"],
     ]);
   }

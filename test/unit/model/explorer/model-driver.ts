@@ -2,7 +2,7 @@
 import { loadStackMigration } from "../../../../cli/stack-state";
 import { queryStatus } from "../../../../cli/status";
 import type { ActiveSide } from "../../../../core/engine/operation";
-import { runStandby } from "../../../../core/migration/operations/standby";
+import { discardStandby, runStandby } from "../../../../core/migration/operations/standby";
 import { createCaller, setProgressSink } from "../../../../core/migration/session/progress";
 import { EMPTY_STATE, FakeEngine, type Resource } from "../../../chaos/fake-engine";
 import { CONSUMER_CONFIG, startConsumer } from "../clients";
@@ -90,6 +90,14 @@ export class ModelDriver implements Driver {
       return runStandby(() => loadStackMigration(undefined), { ...caller, log }, { to });
     }, interrupt);
     return this.runningStandby ? { ...outcome, end: "succeeded" } : outcome;
+  }
+
+  discardStandby(interrupt?: Interrupter): Promise<Outcome> {
+    this.runningStandby = undefined;
+    return this.runProcess(
+      async () => discardStandby(await loadStackMigration(undefined), createCaller("standby")),
+      interrupt,
+    );
   }
 
   async stopStandby(): Promise<void> {

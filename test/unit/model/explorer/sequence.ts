@@ -24,7 +24,16 @@ export type Topology = { readonly [Key in keyof typeof TOPOLOGIES]: (typeof TOPO
  * - `standby` is stopped once it is ready, unless it has `--keep`.
  * - `recover` takes `roll-back` or `finalize`, and stands for the commands that `way-out.ts` chooses.
  */
-const OPERATIONS = ["up", "preview", "destroy", "standby", "stop-standby", "lose-state", "recover"] as const;
+const OPERATIONS = [
+  "up",
+  "preview",
+  "destroy",
+  "standby",
+  "stop-standby",
+  "discard-standby",
+  "lose-state",
+  "recover",
+] as const;
 
 /**
  * An event's arguments are the hosts that it affects. `kill` only interrupts commands; with a host, the journal entry

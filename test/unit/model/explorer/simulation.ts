@@ -1,6 +1,8 @@
 /** Runs a sequence on the model, one command at a time, and collects the violations. */
 import { FINALIZED_MARKER_FILE } from "../../../../core/journal/state-directory";
+import type { StackOperation } from "../../../../core/migration/state/allowed-operations";
 import { getMembers } from "../cluster";
+import { listStackOperations } from "./allowed-pairs";
 import { createConfiguration, type Configuration } from "./configuration";
 import { listErrorCodes, performCommand, type CommandResult, type Interrupter } from "./driver";
 import type { Violation } from "./ledger";
@@ -36,6 +38,7 @@ export interface Failure extends Violation {
 export interface Visit {
   readonly state: State;
   readonly command: Command;
+  readonly operations: readonly StackOperation[];
   /** `succeeded`, `failed`, `killed`, or `refused` by the preview. */
   readonly end: string;
 }
@@ -120,6 +123,7 @@ export class Simulation {
   ): Promise<CommandResult> {
     const { driver, configuration, state, options } = this;
     const sideBefore = driver.ledger.side;
+    const operations = listStackOperations(planned, configuration, driver.cluster);
     const result = await performCommand(driver, planned, { configuration, interrupt });
     const command = { ...planned, interruption: getInterruption?.() };
     const { preview, outcome } = result;
@@ -127,6 +131,8 @@ export class Simulation {
     const wantedSide = command.name === "destroy" ? "source" : this.configuration.active;
     if (command.name === "standby") {
       if (driver.cluster.servers.some(({ portRule }) => portRule)) this.pending ??= "standby";
+    } else if (command.name === "discard-standby") {
+      if (outcome?.end === "succeeded" && this.pending === "standby") this.pending = undefined;
     } else if (
       outcome &&
       (wantedSide !== sideBefore || this.pending === "moving" || command.name === "destroy")
@@ -134,7 +140,7 @@ export class Simulation {
       this.pending = outcome.end === "succeeded" ? undefined : "moving";
 
     const end = outcome?.end ?? (preview?.end === "failed" ? "refused" : "succeeded");
-    this.visits = [...this.visits, { state, command, end }];
+    this.visits = [...this.visits, { state, command, operations, end }];
     const error = (outcome ?? preview)?.error ?? "";
     if (error) driver.log?.(error);
     options.trace?.([`${state}: ${formatCommand(command)} → ${end}`, ...listErrorCodes(error)].join(" "));

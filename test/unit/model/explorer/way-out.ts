@@ -19,6 +19,8 @@ import { listDeclaredServers } from "./truth";
 
 const MAX_COMMANDS = 3;
 const REVERT = "revert=applied";
+/** Stands for a command that precedes the next `up`. */
+const DISCARD = "discard-standby";
 const CONSENTS_TO_LOSS = ["acceptDataLoss", "source.acceptEmptyMajority", "target.acceptEmptyMajority"];
 
 interface Stack {
@@ -108,7 +110,8 @@ async function followAdvice(
       },
     );
     if (chosen.length === 0) break;
-    advised.push(...chosen.flat());
+    if (chosen.flat().includes(DISCARD)) await stack.perform({ name: DISCARD, args: [] });
+    advised.push(...chosen.flat().filter((arg) => arg !== DISCARD));
   }
   return {
     property: "a way out",
@@ -129,6 +132,7 @@ function translateAction(stack: Stack, action: OperatorAction): string[] | undef
       return [];
     case "run":
       if (action.command === "pulumi up --refresh") return ["--refresh"];
+      if (action.command === "pulumi-zookeeper standby --discard") return [DISCARD];
       return action.command === "pulumi up" ? [] : undefined;
     case "repair": {
       // Whatever the product may insist on was repaired beforehand. So this holds if any of the hosts works by now.

@@ -1,0 +1,249 @@
+/**
+ * The table of which operation is allowed in which state of a stack. The preview, `up`, `destroy` and the CLI all ask
+ * {@link checkOperation}, and `npm run reference` renders the table as docs/reference/states.md. Pure.
+ */
+import { defineProblem, Refusal, type Problem } from "../../engine/errors";
+import { formatOperation, type ActiveSide } from "../../engine/operation";
+import {
+  activate,
+  advise,
+  configSet,
+  DESTROY,
+  DISCARD_STANDBY,
+  OR,
+  restore,
+  SAME_COMMAND,
+  setting,
+  unset,
+  UP,
+} from "../../engine/remedy";
+import { markFinalized } from "../../zookeeper/steps/finalize/mark-finalized";
+import { findStandbyRun, type History } from "./history";
+
+export const STACK_STATES = {
+  installed:
+    "No move has finished or is in progress. An ensemble without a migration is always in this state",
+  standby: "A standby has been started in either direction, whether or not its process still runs",
+  moving: "A migration or a rollback is unfinished, or a consumer still has to be repointed after it",
+  migrated: "The target is active, and can be rolled back",
+  "rolled back": "The source is active again",
+  finalized: "The rollback is closed for good",
+} as const;
+
+export type StackState = keyof typeof STACK_STATES;
+
+export interface Situation {
+  readonly state: StackState;
+  readonly active: ActiveSide;
+  /** Completes "while …" in a refusal. */
+  readonly description: string;
+}
+
+export const FINALIZED: Situation = {
+  state: "finalized",
+  active: "target",
+  description: "the migration is finalized",
+};
+
+/** @param consumers the declared consumers, if the operation must wait for their repointing */
+export function readSituation(history: History, consumers: readonly string[] = []): Situation {
+  const { active, pendingMove, runs } = history;
+  // A single marker makes the ensemble count as finalized, even if the run was killed before its end.
+  const mayBeMarked =
+    active === "target" &&
+    runs.some(({ begunSteps }) => begunSteps.some(({ kind }) => kind === markFinalized.kind));
+  if (history.finalized || mayBeMarked) return FINALIZED;
+  const describe = (state: StackState, description: string) => ({ state, active, description });
+  const isSettled = history.isSettledOn(active);
+  const standby = isSettled ? history.standby : findStandbyRun(history);
+  if (pendingMove && !isSettled && !standby)
+    return describe("moving", `a ${formatOperation(pendingMove.plan.operation)} is half done`);
+  const behind = consumers.filter(history.awaitsRepointing);
+  if (behind.length > 0) return describe("moving", `${behind.join(", ")} not repointed yet`);
+  if (standby) return describe("standby", `the ${standby.plan.operation.to} is a standby`);
+  if (active === "target") return describe("migrated", "the data is on the target and can be rolled back");
+  return describe(
+    history.findLastMoveTo("source") ? "rolled back" : "installed",
+    "the data is still on the source",
+  );
+}
+
+/** What the user has asked for, in the words of a refusal. */
+export interface OperationRequest {
+  readonly operation: StackOperation;
+  /** @default the operation's argument or command */
+  readonly where?: string;
+  /** @default the operation's name */
+  readonly change?: string;
+}
+
+/** Returns the table's refusal, if it has one. */
+export function checkOperation(situation: Situation, { operation, ...request }: OperationRequest): Problem[] {
+  const { argument, refusals }: OperationRule = STACK_OPERATIONS[operation];
+  const { where = argument, change = `a request to ${operation}` } = request;
+  const problem = refusals[situation.state]?.({ ...situation, where, change });
+  return problem ? [problem] : [];
+}
+
+/** @throws Refusal if the table refuses the operation */
+export function requireAllowed(situation: Situation, request: OperationRequest): void {
+  const problems = checkOperation(situation, request);
+  if (problems.length > 0) throw new Refusal(problems);
+}
+
+type Refused = Situation & { readonly where: string; readonly change: string };
+
+interface OperationRule {
+  /** The argument or command that requests the operation. */
+  readonly argument: string;
+  /** The operation is allowed in the other states, where it may have nothing to do. */
+  readonly refusals: Readonly<Partial<Record<StackState, (refused: Refused) => Problem | undefined>>>;
+}
+
+const rollbackClosed = defineProblem("rollback-after-finalize", ({ where }: Refused) => ({
+  where,
+  found: "source, in a migration that is finalized",
+  expected: "target: finalizing closed the rollback for good",
+  ...advise`Set ${setting("active", "target")} and ${setting("finalized", true)} again; destroy then removes the resources and touches no host.`,
+}));
+
+const finalizedRemoved = defineProblem("finalized-removed", ({ where }: Refused) => ({
+  where,
+  found: "false, in a migration that is finalized",
+  expected: "true: finalizing closed the rollback for good",
+  ...advise`Run ${configSet("finalized", true)}. To migrate these servers again, use a new stack.`,
+}));
+
+const finalizedTooEarly = defineProblem("finalized-too-early", ({ where, description }: Refused) => ({
+  where,
+  found: `true, while ${description}`,
+  expected: "true only once the data and every consumer are on the target",
+  ...advise`Remove ${unset("finalized")} and run ${UP}; set it once that is done. Nothing was changed.`,
+}));
+
+const standbyDuringMove = defineProblem("standby-during-move", ({ where, change, description }: Refused) => ({
+  where,
+  found: `${change}, while ${description}`,
+  expected: "one ensemble that serves all consumers",
+  ...advise`Run ${UP} first.`,
+}));
+
+const changeDuringStandby = defineProblem(
+  "change-during-standby",
+  ({ where, change, description }: Refused) => ({
+    where,
+    found: `${change}, while ${description}`,
+    expected: "the servers that the standby was prepared with, until its cutover",
+    ...advise`Run ${DISCARD_STANDBY}, then ${SAME_COMMAND} again, and start a new standby.
+      ${OR}Or take ${restore(where, "the change")} back until after the cutover.`,
+  }),
+);
+
+const changeDuringMove = defineProblem("change-during-move", ({ where, change, description }: Refused) => ({
+  where,
+  found: `${change}, while ${description}`,
+  expected: "the release and the members that the move was planned with",
+  ...advise`Set ${restore(where, "it")} back, and run ${UP} to finish or undo the move first.`,
+}));
+
+const changeBeforeFinalize = defineProblem("change-before-finalize", ({ where, change }: Refused) => ({
+  where,
+  found: `${change}, while the migration is not finalized`,
+  expected:
+    "the same release and number of members, on which its rollback relies. Only a dead member may be replaced",
+  ...advise`Set ${restore(where, "it")} back, run ${UP} with ${setting("finalized", true)}, and then make this change.`,
+}));
+
+const consumerAfterFinalize = defineProblem("consumer-after-finalize", ({ where }: Refused) => ({
+  where,
+  found: "a consumer that no journal on the target's reachable hosts shows as repointed, and finalized: true",
+  expected: "only consumers that were repointed before the migration was finalized",
+  ...advise`If the migration is finalized, remove ${unset(where, "the consumer")} here and give it the new
+    addresses yourself. ${OR}Otherwise remove ${unset("finalized")} and run ${UP} first.`,
+}));
+
+const sourceRemovedEarly = defineProblem("source-removed-early", ({ where }: Refused) => ({
+  where,
+  found: "nothing, in a stack whose migration is not finalized",
+  expected: "the old ensemble, because removing the migration would roll it back",
+  ...advise`Put ${restore("source")} back, and run ${UP} with ${setting("finalized", true)}. It can be removed afterwards.`,
+}));
+
+const ensembleInMigration = defineProblem(
+  "ensemble-in-migration",
+  ({ where, change, description }: Refused) => ({
+    where,
+    found: `${change}, while ${description}`,
+    expected: "the data back on the source, before the ensemble is removed",
+    ...advise`Nothing was changed. To continue, run ${UP}. ${OR}To roll back, run ${activate("source")}, then ${DESTROY}.`,
+  }),
+);
+
+const WHILE_ROLLBACK_DEPENDS_ON_IT: OperationRule["refusals"] = {
+  // Discarding the standby of a rollback would only lead to the next refusal.
+  standby: (refused) => (refused.active === "source" ? changeDuringStandby : changeBeforeFinalize)(refused),
+  moving: changeDuringMove,
+  migrated: changeBeforeFinalize,
+};
+
+export const STACK_OPERATIONS = {
+  migrate: { argument: "active", refusals: {} },
+  "roll back": { argument: "active", refusals: { finalized: rollbackClosed } },
+  finalize: {
+    argument: "finalized",
+    refusals: {
+      installed: finalizedTooEarly,
+      standby: (refused) => (refused.active === "source" ? finalizedTooEarly(refused) : undefined),
+      moving: finalizedTooEarly,
+      "rolled back": finalizedTooEarly,
+    },
+  },
+  "leave finalized unset": { argument: "finalized", refusals: { finalized: finalizedRemoved } },
+  "start a standby": { argument: "standby", refusals: { moving: standbyDuringMove } },
+  "discard a standby": { argument: "standby --discard", refusals: { moving: standbyDuringMove } },
+  // Allowed during a move, which may have failed because of a setting such as the heap.
+  "change settings": { argument: "target", refusals: { standby: changeDuringStandby } },
+  "change the version": { argument: "version", refusals: WHILE_ROLLBACK_DEPENDS_ON_IT },
+  "add or remove a member": { argument: "hosts", refusals: WHILE_ROLLBACK_DEPENDS_ON_IT },
+  "replace a running member": { argument: "hosts", refusals: WHILE_ROLLBACK_DEPENDS_ON_IT },
+  "replace a dead member": {
+    argument: "hosts",
+    refusals: { standby: changeDuringStandby, moving: changeDuringMove },
+  },
+  "add a consumer": { argument: "consumers", refusals: { finalized: consumerAfterFinalize } },
+  "remove the source": {
+    argument: "source",
+    refusals: {
+      installed: sourceRemovedEarly,
+      standby: sourceRemovedEarly,
+      moving: sourceRemovedEarly,
+      migrated: sourceRemovedEarly,
+      "rolled back": sourceRemovedEarly,
+    },
+  },
+  // After a killed `up`, Pulumi's state may have the ensemble but not the migration, so that nothing rolls back first.
+  "delete the ensemble": {
+    argument: "pulumi destroy",
+    refusals: { standby: ensembleInMigration, moving: ensembleInMigration, migrated: ensembleInMigration },
+  },
+} satisfies Readonly<Record<string, OperationRule>>;
+
+export type StackOperation = keyof typeof STACK_OPERATIONS;
+
+export interface TableCell {
+  readonly operation: StackOperation;
+  readonly state: StackState;
+  /** The refusal, if any, by the side that is active. */
+  readonly refusals: Readonly<Record<ActiveSide, Problem | undefined>>;
+}
+
+/** Evaluates the whole table, row by row. */
+export function listTableCells(): TableCell[] {
+  return (Object.keys(STACK_OPERATIONS) as StackOperation[]).flatMap((operation) =>
+    (Object.keys(STACK_STATES) as StackState[]).map((state) => {
+      const check = (active: ActiveSide) =>
+        checkOperation({ state, active, description: state }, { operation })[0];
+      return { operation, state, refusals: { source: check("source"), target: check("target") } };
+    }),
+  );
+}
