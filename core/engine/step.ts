@@ -134,6 +134,8 @@ export interface SourceTraits {
   /** In bytes. */
   readonly juteMaxBuffer: number;
   readonly extendedTypes: boolean;
+  /** Absent if no server's configuration was read. */
+  readonly electionPorts?: readonly number[];
   /** The names of the servers that have no vote. */
   readonly observers: readonly string[];
 }
@@ -146,6 +148,11 @@ export interface Plan {
   readonly route?: Route;
   /** Applied to the source that every step sees. A move observes them, and later runs inherit them from that move. */
   readonly sourceTraits?: SourceTraits;
+  /**
+   * The address of each member of both ensembles, by the name that it has in the steps. Later runs recognise the members
+   * by it, because a host may be renamed, or replaced under its name. Present only for a move.
+   */
+  readonly members?: Readonly<Record<string, string>>;
   /** Fingerprint of the user's arguments. A run is resumed only with the same arguments. */
   readonly choices?: string;
   /**

@@ -19,6 +19,65 @@ const MODEL_TESTS = "test/unit/model/kills.test.ts";
 const FENCE_TESTS = "test/contract/fence.test.ts";
 const RULE_TESTS = "test/unit/model/cutover-rules.test.ts";
 
+const MEMBER_MUTANTS: readonly Mutant[] = [
+  {
+    name: "a replacement takes the id of a member that could not be disabled",
+    file: "core/zookeeper/steps/install/roster.ts",
+    text: "!isTaken(candidate) && !findRival(name, candidate)",
+    instead: "!isTaken(candidate)",
+    caughtBy: "test/unit/model/ensemble-changes.test.ts",
+    title: "whenever it returns",
+  },
+  {
+    name: "a replacement votes while a survivor still lists the former member",
+    file: "core/zookeeper/steps/install/rounds.ts",
+    text: "removed, restartsTogether: true }",
+    instead: "removed }",
+    caughtBy: "test/unit/model/ensemble-changes.test.ts",
+    title: "whenever it returns",
+  },
+  {
+    name: "a new member's id is not recorded",
+    file: "core/migration/preflight/former-members.ts",
+    text: "JSON.stringify(idRecords)",
+    instead: "JSON.stringify(idRecords.filter(({ isIssued }) => !isIssued))",
+    caughtBy: "test/unit/model/ensemble-changes.test.ts",
+    title: "abandoned addition",
+  },
+  {
+    name: "members in a dynamic file are renumbered",
+    file: "core/zookeeper/steps/install/check-static-members.ts",
+    text: "dynamic.length === 0 ||",
+    instead: "dynamic.length >= 0 ||",
+    caughtBy: "test/unit/model/ensemble-changes.test.ts",
+    title: "dynamic file",
+  },
+  {
+    name: "a move's members are recognised by name",
+    file: "core/migration/state/recorded-members.ts",
+    text: "!members || members[name] === address",
+    instead: '!members || name !== ""',
+    caughtBy: "test/unit/model/replaced-member.test.ts",
+    title: "renamed hosts",
+  },
+  {
+    name: "the saved supervisors are not completed",
+    file: "core/migration/session/discover.ts",
+    text: "{ ...saved.source, ...added }",
+    instead: "saved.source",
+    caughtBy: "test/unit/migration/discover.test.ts",
+    title: "a lost member",
+  },
+  {
+    name: "a stray server is probed on the usual election port",
+    file: "core/migration/preflight/stray-servers.ts",
+    text: "...(move?.plan.sourceTraits?.electionPorts ?? [])",
+    instead: "3888",
+    caughtBy: "test/unit/model/unreachable-hosts.test.ts",
+    title: "forwarded to a dead host",
+  },
+];
+
 /** Each of these removes one of the safety rules in docs/internals/cutover.md. */
 const CUTOVER_MUTANTS: readonly Mutant[] = [
   {
@@ -123,6 +182,7 @@ const CUTOVER_MUTANTS: readonly Mutant[] = [
 
 export const MUTANTS: readonly Mutant[] = [
   ...CUTOVER_MUTANTS,
+  ...MEMBER_MUTANTS,
   {
     name: "steps do not get the traits of their plan, and count observers as voters",
     file: "core/zookeeper/steps/definition/define-step.ts",

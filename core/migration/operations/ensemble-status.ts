@@ -1,14 +1,19 @@
 /** `pulumi-zookeeper status` for a managed ensemble, whether it stands alone or its migration is finalized. */
 import { MigrationError } from "../../engine/errors";
 import type { Row } from "../../report/model";
-import { getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
-import { formatMode, verifyServing, type Finding } from "../../zookeeper/observation/verify-serving";
+import type { EnsembleArgs } from "../../zookeeper/config/args";
+import {
+  formatMode,
+  toFinding,
+  verifyServing,
+  type Finding,
+} from "../../zookeeper/observation/verify-serving";
 import { getZxidCounter } from "../../zookeeper/protocol/files/zxid-order";
 import { findHighestZxid, hasLeader, isLeaderMode } from "../../zookeeper/protocol/srvr";
-import { formatDisableCommand } from "../../zookeeper/server/disable";
 import type { Ensemble, ServerStatus } from "../../zookeeper/server/ensemble";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { listServersThatReach, readFormerMembers, withEnsembleRuntime } from "../session/members";
+import { checkFormerMembersStopped } from "../preflight/former-members";
+import { withEnsembleRuntime } from "../session/members";
 import { shortenConnectTimeouts } from "../session/runtime";
 import { observeDrift } from "./observe-ensemble";
 
@@ -63,7 +68,7 @@ export function observeEnsembleStatus(args: EnsembleArgs): Promise<{
         : serving.findings),
       ...drift.map((text): Finding => ({ level: "warning", text: `drift: ${text}` })),
       ...(unchecked ? [{ level: "unknown", text: `drift was not checked: ${unchecked}` } as const] : []),
-      ...(await checkLostMembersStayDown(ensemble, args)),
+      ...(await describeFormerMembers(ensemble, args)),
     ];
     return { ensemble: health, findings, isLeftDown: leftDown !== undefined };
   });
@@ -102,21 +107,6 @@ function toMemberStatus(status: ServerStatus, leaderZxid: bigint): MemberStatus 
   return { mode: answer.mode, version: answer.version, lagTxns: Number(lag < counter ? lag : counter) };
 }
 
-/** A member that was dead when it was removed could not be disabled, and starts again if its host comes back. */
-async function checkLostMembersStayDown({ servers }: Ensemble, args: EnsembleArgs): Promise<Finding[]> {
-  const current = servers.map(({ name }) => getHostAddress(args.hosts, name));
-  const former = await readFormerMembers(
-    servers.map(({ host }) => host),
-    args,
-  );
-  const checks = former
-    .filter(({ address, wasLost }) => wasLost && !current.includes(address))
-    .map(async ({ id, address }): Promise<Finding[]> => {
-      if ((await listServersThatReach(servers, address)).length === 0) return [];
-      const text =
-        `a server runs at ${address}, where the member with id ${id} was removed while it was dead. If it is that ` +
-        `server, stop it and run there: ${formatDisableCommand(args.dataLogDir)}`;
-      return [{ level: "critical", text }];
-    });
-  return (await Promise.all(checks)).flat();
+export async function describeFormerMembers(ensemble: Ensemble, args: EnsembleArgs): Promise<Finding[]> {
+  return (await checkFormerMembersStopped(ensemble, args)).map((problem) => toFinding("critical", problem));
 }

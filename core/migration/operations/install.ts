@@ -39,15 +39,10 @@ import {
 import { recoverFromFailure } from "./restore-server";
 import type { KnownInstallation } from "./lost-data";
 import { checkRemovalLosesNoWrites } from "./removed-data";
+import { saveIdRecords } from "../preflight/former-members";
 import { findMigrationsOnHosts } from "../preflight/found-migrations";
 import { copyFinalizedMarks } from "../session/finalized";
-import {
-  discoverRoster,
-  saveFormerMembers,
-  selectReachable,
-  withEnsembleRuntime,
-  withRosterRuntime,
-} from "../session/members";
+import { discoverRoster, selectReachable, withEnsembleRuntime, withRosterRuntime } from "../session/members";
 import { readSituation, requireAllowed } from "../state/allowed-operations";
 import { findOtherOwner, formatPreviousOwnerMessage } from "../session/owner";
 import type { Caller } from "../session/progress";
@@ -140,12 +135,12 @@ async function runRound(session: Session, roster: Roster, change: Change): Promi
   const { servers, leftDown, rounds } = change;
   const [round] = rounds;
   await session.own("ensemble");
+  await saveIdRecords(runtime, roster);
   const plan = planEnsemble(roster.args, { servers, round }, leftDown !== undefined);
   const down = servers.filter(({ mode }) => mode === "down").map(({ name }) => name);
   if (leftDown && down.length > 0) progress.log(`left stopped: ${down.join(", ")}; ${leftDown}`);
   if (plan.stages.length === 0 && !isLastRunUnfinished(await session.runs())) return [];
   await saveEnsembleDiscovery(runtime, selectMembers(roster.args, roster.wanted));
-  if (rounds.some(changesMembers)) await saveFormerMembers(runtime, roster);
   await copyFinalizedMarks(runtime, roster.wanted);
   const members = runtime.ensemble("target").selectServers(round.live);
   // A member that missed the commit is still closed, and has not started since its host rebooted.

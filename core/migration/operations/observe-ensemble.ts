@@ -14,6 +14,7 @@ import { checkLogDirUnchanged } from "../../zookeeper/steps/install/check-direct
 import { checkPreflight } from "../../zookeeper/steps/install/check-preflight";
 import { inspectHosts } from "../../zookeeper/steps/install/preflight";
 import { checkRelease } from "../../zookeeper/steps/install/check-release";
+import { checkStaticMembers } from "../../zookeeper/steps/install/check-static-members";
 import { selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
 import { planRounds, type Round } from "../../zookeeper/steps/install/rounds";
 import { formatEnableCommand } from "../../zookeeper/server/disable";
@@ -122,6 +123,7 @@ export async function observeChange(
     findMigrationsOnHosts(runtime, runtime.hostNames),
     readFinalizedIds(runtime),
   ]);
+  requireNoProblems(checkStaticMembers(args, servers, options.previousHosts));
   if (options.keepsLogDir) requireNoProblems(checkLogDirUnchanged(args, servers));
   const ensemble = runtime.ensemble("target");
   const { rounds, problems } = planRounds(roster, servers);

@@ -34,12 +34,19 @@ export async function recoverFromFailure(
     const peers = servers
       .filter((state) => isServing(state) && !broken.includes(state))
       .map(({ name }) => name);
-    for (const { name, isUnconfirmed } of broken) {
+    for (const { name } of broken) {
       const log = await readServerLog(runtime.host(name), args);
       if (log !== "") lines.push(`The end of the log of ${name}:`, log.replace(/^/gm, "  "));
-      if (!isUnconfirmed) continue;
-      await session.run(planRestore(args, name, peers));
-      peers.push(name);
+    }
+    // The previous files list a former member, which must not be counted beside its replacement.
+    const isExchanged =
+      round.restartsTogether &&
+      servers.some(({ name, voters }) => round.added.includes(name) && voters?.length);
+    const restored = broken
+      .filter(({ isUnconfirmed }) => isUnconfirmed && !isExchanged)
+      .map(({ name }) => name);
+    if (restored.length > 0) await session.run(planRestore(args, restored, peers));
+    for (const name of restored) {
       lines.push(
         `${name} has its previous files back, and serves again. Correct the arguments, and run pulumi up.`,
       );

@@ -6,7 +6,12 @@ import type { Row } from "../../report/model";
 import { createFinding, LEVELS, type Finding, type Level } from "../../zookeeper/observation/verify-serving";
 import type { MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
-import { formatEnsembleRows, observeEnsembleStatus, type EnsembleHealth } from "./ensemble-status";
+import {
+  describeFormerMembers,
+  formatEnsembleRows,
+  observeEnsembleStatus,
+  type EnsembleHealth,
+} from "./ensemble-status";
 import { readConsumerDrift } from "./consumer-drift";
 import { verifyMigration, type Verification } from "./verification";
 import { toHistory, readMigrationHistory, withMigrationRuntime } from "../session/open";
@@ -84,13 +89,19 @@ async function readFinalizedHistory(runtime: RuntimeContext, args: MigrationArgs
 }
 
 export async function observeServers(context: MigrationContext): Promise<ServersStatus> {
-  const [{ servers, findings }, forwarded, unforwarded, ofStandby] = await Promise.all([
+  const [{ servers, findings }, forwarded, unforwarded, ofStandby, former] = await Promise.all([
     verifyMigration(context),
     listForwardedClients(context),
     checkPortForwardingActive(context),
     observeStandby(context),
+    describeFormerMembers(context.runtime.ensemble("target"), context.args.target),
   ]);
-  return { servers, forwarded, ...ofStandby, findings: [...findings, ...unforwarded, ...ofStandby.findings] };
+  return {
+    servers,
+    forwarded,
+    ...ofStandby,
+    findings: [...findings, ...unforwarded, ...ofStandby.findings, ...former],
+  };
 }
 
 async function checkPortForwardingActive({ runtime, history }: MigrationContext): Promise<Finding[]> {

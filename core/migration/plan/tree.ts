@@ -15,7 +15,7 @@ import { awaitQuorumStep } from "../../zookeeper/steps/service/await-quorum";
 import { copyBulkStep } from "../../zookeeper/steps/tree/copy-bulk";
 import { verifyCopyStep } from "../../zookeeper/steps/tree/verify-copy";
 import { backUpDataStep } from "../../zookeeper/steps/tree/back-up-data";
-import { getSourceTraits } from "../state/sides";
+import { getMemberAddresses, getSourceTraits } from "../state/sides";
 
 export interface TreeMoveArgs {
   readonly operation: Move;
@@ -58,6 +58,7 @@ export function planTreeMove(whole: TreeMoveArgs): Plan {
     title: `${what} from ${formatServers(copies ? from : whole.from)} to ${formatServers(to)}${without}`,
     operation,
     sourceTraits: getSourceTraits(whole),
+    members: getMemberAddresses(whole),
     stages: stages.filter(({ steps }) => steps.length > 0),
   };
 }

@@ -3,6 +3,7 @@ import { listHostNames } from "../../arguments/hosts";
 import { defineProblem, type Problem } from "../../engine/errors";
 import { advise, restore } from "../../engine/remedy";
 import type { Hosts } from "../../host/contract";
+import { getHostAddress } from "../../zookeeper/config/args";
 import { getConfiguredSettings } from "../../zookeeper/config/config-files";
 import { hasReleaseTrait } from "../../zookeeper/config/releases";
 import { isEnabled } from "../../zookeeper/config/setting-values";
@@ -70,7 +71,7 @@ function listRequests(facts: ChangeFacts): OperationRequest[] {
 }
 
 function classifyMemberChange({
-  roster: { wanted },
+  roster: { args, wanted },
   servers,
   rounds,
   previousHosts,
@@ -85,8 +86,15 @@ function classifyMemberChange({
       operation: "add or remove a member",
       change: `${wanted.length} members in place of ${sizeBefore}`,
     };
+  // A dead member that returns during its replacement must not keep that change from being finished.
+  const survivors = servers.filter(({ name }) => wanted.includes(name) && !added.includes(name));
+  const isDropped = (name: string) =>
+    survivors.some(
+      ({ voters }) =>
+        voters?.length && voters.every(({ address }) => address !== getHostAddress(args.hosts, name)),
+    );
   const alive = servers
-    .filter((state) => removed.includes(state.name) && !isDead(state))
+    .filter((state) => removed.includes(state.name) && !isDead(state) && !isDropped(state.name))
     .map(({ name }) => name);
   if (alive.length === 0) return { operation: "replace a dead member" };
   return {

@@ -1,5 +1,5 @@
 /** The warnings about installing or changing a managed ensemble. Pure. */
-import { assignServerIds, getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
+import { getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
 import { formatReleaseWarning } from "../../zookeeper/config/releases";
 import { formatDisableCommand } from "../../zookeeper/server/disable";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
@@ -32,14 +32,10 @@ export function collectChangeWarnings(roster: Roster, servers: readonly ServerSt
 }
 
 /** Tells the operator what to do about each removed member that could not be disabled. */
-export function listLostMemberWarnings({ args, lost, wanted }: Roster): string[] {
-  const ids = assignServerIds(args);
-  return lost.map((name) => {
-    const heir = wanted.find((other) => ids.get(other) === ids.get(name));
-    const danger = heir ? `, and must not run again, because ${heir} has its id` : "";
-    return (
-      `${getHostAddress(args.hosts, name)} cannot be reached, so its server is not disabled${danger}. ` +
-      `If the host comes back, stop the server and run there: ${formatDisableCommand(args.dataLogDir)}`
-    );
-  });
+export function listLostMemberWarnings({ args, lost }: Roster): string[] {
+  return lost.map(
+    (name) =>
+      `${getHostAddress(args.hosts, name)} cannot be reached, so its server is not disabled, but it loses its vote. ` +
+      `If the host comes back, stop the server and run there: ${formatDisableCommand(args.dataLogDir)}`,
+  );
 }

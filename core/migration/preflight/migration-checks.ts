@@ -59,6 +59,7 @@ import { checkForwardingRoute, checkSessionsIdentifiable, checkSourceCertificate
 import { checkReplicationCanKeepUp } from "./load";
 import { checkLostMembers } from "./lost-members";
 import { checkAclsReadable, checkTargetHeap, scanLeaderSnapshot } from "./source-data";
+import { checkFormerMembersStopped } from "./former-members";
 import { checkStrayServers } from "./stray-servers";
 import { checkTargetReplaceable } from "./target-data";
 import { probeTargetPorts } from "./target-ports";
@@ -94,6 +95,7 @@ const WHOLE_ENSEMBLE: readonly Check[] = [
   ({ args, source, target, ensemble }) =>
     compareSecurity({ from: source, to: target, facts: ensemble, target: args.target }),
   ({ settings }) => settings.problems,
+  ({ args, target }) => checkFormerMembersStopped(target, args.target),
   ({ source, ensemble }) => checkServiceCommands(source, ensemble),
 ];
 

@@ -9,9 +9,7 @@ import { probePort } from "../../zookeeper/protocol/try-port";
 import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
 import { start } from "../../zookeeper/steps/service/start";
 import type { History } from "../state/history";
-
-/** Never forwarded, and the most likely port to be open between members. The server need not use it. */
-const USUAL_ELECTION_PORT = 3888;
+import { toCurrentHosts } from "../state/recorded-members";
 
 /**
  * A host that answers none of its peers cannot vote, and a replicating server does not start after a reboot. So a host
@@ -28,26 +26,30 @@ export async function checkStrayServers(
   const leftRunning = runs
     .slice(move ? runs.indexOf(move) + 1 : 0)
     .filter(({ plan, outcome }) => plan.operation.kind === "move" && outcome === undefined)
-    .flatMap(({ begunSteps }) => begunSteps)
+    .flatMap(({ plan, begunSteps }) => toCurrentHosts(plan, begunSteps, ensemble.servers))
     .flatMap(({ kind, host }) => (kind === start.kind ? host : []));
   const peers = ensemble.selectServers(reachable).servers;
   const suspects = ensemble.servers.filter(
     ({ name }) => leftRunning.includes(name) && !reachable.includes(name),
   );
-  const areUp = await Promise.all(suspects.map((server) => mayAnswerPeers(server, peers)));
+  const ports = [ensemble.clientPort, ...(move?.plan.sourceTraits?.electionPorts ?? [])];
+  const areUp = await Promise.all(suspects.map((server) => mayAnswerPeers(server, peers, ports)));
   return suspects.filter((_, index) => areUp[index]).map(({ name }) => strayServerProblem(name));
 }
 
 /**
  * Whether any peer gets a response from the server's host. A refused connection counts, because the migration's
  * firewall rule refuses the client port of a replicating server. The client port alone is not enough: if it is forwarded
- * to a host that is down, it stays silent although this host is up.
+ * to a host that is down, it stays silent although this host is up. The election port is never forwarded, and open
+ * between members.
  */
-async function mayAnswerPeers({ address, endpoint }: Server, peers: readonly Server[]): Promise<boolean> {
+async function mayAnswerPeers(
+  { address }: Server,
+  peers: readonly Server[],
+  ports: readonly number[],
+): Promise<boolean> {
   const attempts = await Promise.all(
-    peers.flatMap(({ host }) =>
-      [endpoint.port, USUAL_ELECTION_PORT].map((port) => probePort({ host, port, address })),
-    ),
+    peers.flatMap(({ host }) => ports.map((port) => probePort({ host, port, address }))),
   );
   return attempts.some(({ kind }) => kind !== "unanswered" && kind !== "failed");
 }

@@ -4,12 +4,13 @@
  */
 import { BEST_EFFORT, listSteps, type Plan, type Step } from "../../engine/step";
 import { findReachable } from "../../host/reachable";
-import { listServerNames, type Ensemble } from "../../zookeeper/server/ensemble";
+import { listServerNames, type Ensemble, type Member } from "../../zookeeper/server/ensemble";
 import { arm } from "../../zookeeper/steps/fence/arm";
 import { cleanStaging } from "../../zookeeper/steps/seed/clean-staging";
 import { seed } from "../../zookeeper/steps/seed/seed";
 import { start, startStep } from "../../zookeeper/steps/service/start";
 import { stop } from "../../zookeeper/steps/service/stop";
+import { findRecordedName, toCurrentHosts } from "../state/recorded-members";
 import { getRecordedEnsemble } from "../state/sides";
 import { getRejoinStepId, rejoin, rejoinStep } from "../../zookeeper/steps/undo/rejoin";
 import { omitRepairsBeforeRollback } from "./broken-hosts";
@@ -48,12 +49,19 @@ export function listDeferredSteps({ runtime, history }: Sources): (readonly Step
   if (finalized || standby || !isSettledOn(active)) return [];
   const ensemble = getRecordedEnsemble(runtime, history.runs, active);
   const lost = listServerNames({ servers: runtime.ensemble("source").lost });
+  const move = history.findLastMoveTo(active);
   return [
-    ...history.deferred.map(({ steps }) => steps),
+    ...history.deferred.map(({ steps }) =>
+      move ? toCurrentHosts(move.plan, steps, listMembers(runtime)) : [],
+    ),
     ...listDeferredUndo(ensemble, history),
     listStagingToRemove({ runtime, history }),
     ...listRejoinSteps(ensemble, history),
   ].map((steps) => steps.filter(({ host }) => !lost.includes(host)));
+}
+
+function listMembers(runtime: Sources["runtime"]): Member[] {
+  return [...runtime.ensemble("source").servers, ...runtime.ensemble("target").servers];
 }
 
 /**
@@ -64,7 +72,7 @@ function listDeferredUndo(ensemble: Ensemble, { runs, active, findLastMoveTo }: 
   const move = findLastMoveTo(active);
   const laterRuns = runs.slice(move ? runs.indexOf(move) + 1 : 0);
   const steps = laterRuns.flatMap((run) =>
-    listSteps(run.plan)
+    toCurrentHosts(run.plan, listSteps(run.plan), ensemble.servers)
       .filter(({ id, kind }) => run.deferredUndo.has(id) && (kind === stop.kind || kind === arm.kind))
       .filter(({ params }) => params["side"] === active)
       .filter(({ host }) => !ensemble.lost.some(({ name }) => name === host))
@@ -78,7 +86,10 @@ function listDeferredUndo(ensemble: Ensemble, { runs, active, findLastMoveTo }: 
 function listStagingToRemove({ runtime, history: { runs } }: Sources): Step[] {
   const move = runs.findLast(({ plan }) => seed.isIn(plan));
   const staging =
-    move && listSteps(move.plan).find(({ id, kind }) => kind === seed.kind && move.deferredUndo.has(id));
+    move &&
+    toCurrentHosts(move.plan, listSteps(move.plan), listMembers(runtime)).find(
+      ({ id, kind }) => kind === seed.kind && move.deferredUndo.has(id),
+    );
   if (!staging) return [];
   const ensembles = { from: runtime.ensemble("source"), to: runtime.ensemble("target") };
   const step = cleanStaging.step(ensembles, { host: staging.host, params: {} });
@@ -90,8 +101,11 @@ function listRejoinSteps(ensemble: Ensemble, { runs, active, findLastMoveTo }: H
   const move = findLastMoveTo(active);
   if (!move || !start.isIn(move.plan)) return [];
   const started = listSteps(move.plan).flatMap(({ kind, host }) => (kind === start.kind ? host : []));
-  const leftOut = ensemble.servers.filter(
-    (server) => !started.includes(server.name) && !isCompletedSince(runs, move, getRejoinStepId(server)),
-  );
+  const leftOut = ensemble.servers.filter((server) => {
+    const name = findRecordedName(move.plan, server);
+    return (
+      name !== undefined && !started.includes(name) && !isCompletedSince(runs, move, getRejoinStepId(server))
+    );
+  });
   return leftOut.map((server) => [rejoinStep(server, leftOut)]);
 }

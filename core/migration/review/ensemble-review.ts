@@ -67,6 +67,9 @@ export function buildFileDiffs(args: EnsembleArgs, servers: readonly ServerState
   return Object.fromEntries(diffs);
 }
 
+const TOGETHER =
+  "together, to stop counting the dead member's vote. Clients cannot read or write until they are back";
+
 /**
  * Describes one round. The order of its restarts is known only for the first round, and only if the leader stays,
  * because it depends on an election otherwise.
@@ -104,8 +107,9 @@ export function describeRound(
     ["Release", oldVersion ? `${oldVersion} → ${args.version}; ${oldVersion} stays on the hosts` : ""],
     ["Start", idle.map(({ name, mode }) => `${name} (${mode})`).join(", ")],
     ...(round.stopsLate ? [] : removals),
+    ["Restart", round.restartsTogether ? `${existing.map(({ name }) => name).join(", ")}: ${TOGETHER}` : ""],
     ["Add", round.added.map(formatMember).join(", ")],
-    ["Restart", restarts],
+    ["Restart", round.restartsTogether ? "" : restarts],
     ...(round.stopsLate ? removals : []),
   ];
   return rows.filter(([, text]) => text !== "");

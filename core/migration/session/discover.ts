@@ -25,7 +25,11 @@ import {
   discoveredExistingSchema,
 } from "../../zookeeper/discovery/complete";
 import { findServerId, inspectInstallation } from "../../zookeeper/steps/install/installation";
-import { discoverExistingEnsemble, buildReadOnlyEnsemble } from "../../zookeeper/observation/discover";
+import {
+  discoverExistingEnsemble,
+  discoverMissingSupervisors,
+  buildReadOnlyEnsemble,
+} from "../../zookeeper/observation/discover";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { observeSettings } from "../../zookeeper/observation/observe-settings";
 import { selectInheritedSettings } from "../../zookeeper/config/settings";
@@ -41,11 +45,16 @@ const foundSchema = z.object({
   target: discoveredEnsembleSchema,
 });
 
+interface Found extends z.output<typeof foundSchema> {
+  /** Whether values were added for hosts that the saved ones do not name. */
+  readonly isAmended?: true;
+}
+
 /**
  * Caches the values saved on the hosts, by migration id, so that repointing does not read them again during the write
  * pause.
  */
-export const discoveryCache = new Map<string, z.output<typeof foundSchema>>();
+export const discoveryCache = new Map<string, Found>();
 
 /** The key in {@link discoveryCache} of each migration, which differs from its id once a member was replaced. */
 export const lookupIds = new Map<string, string>();
@@ -60,9 +69,10 @@ export async function discoverMigration(written: WrittenMigration): Promise<Migr
       const [old, fresh] = [getEnsembleHosts(runtime, source), getEnsembleHosts(runtime, target)];
       const saved = await readDiscovered([old, fresh], migration, foundSchema);
       if (saved && !(await isBackOnSource(written, saved.target))) {
-        discoveryCache.set(migration, saved);
+        const amended = await amendSaved(runtime, written, saved);
+        discoveryCache.set(migration, amended);
         lookupIds.set(getOriginalMigrationId(written, saved.target), migration);
-        return saved;
+        return amended;
       }
       // If a member of the target was replaced, the values are still saved under the id that its old address gave.
       const ofTarget = await inspectEnsemble(runtime, target);
@@ -70,7 +80,7 @@ export async function discoverMigration(written: WrittenMigration): Promise<Migr
       const earlier =
         saved ?? (id === migration ? undefined : await readDiscovered([old, fresh], id, foundSchema));
       if (earlier && !saved && !(await isBackOnSource(written, ofTarget)))
-        return { ...earlier, target: ofTarget };
+        return { ...(await amendSaved(runtime, written, { ...earlier, target: {} })), target: ofTarget };
       const ofSource = await (isManaged(source)
         ? inspectEnsemble(runtime, source)
         : discoverExistingEnsemble(old, source, earlier?.source));
@@ -88,6 +98,23 @@ export async function discoverMigration(written: WrittenMigration): Promise<Migr
       });
     throw error;
   }
+}
+
+/** The saved values are keyed by host name, so they lack a host that was renamed, or that was lost during the move. */
+async function amendSaved(
+  runtime: Connections,
+  { source, target }: WrittenMigration,
+  saved: Found,
+): Promise<Found> {
+  let found = saved;
+  const { installedIds } = saved.target;
+  if (installedIds && listHostNames(target.hosts).some((name) => !Object.hasOwn(installedIds, name))) {
+    const current = (await inspectEnsemble(runtime, target)).installedIds;
+    if (current) found = { ...found, target: { ...saved.target, installedIds: current }, isAmended: true };
+  }
+  if (isManaged(source)) return found;
+  const added = await discoverMissingSupervisors(getEnsembleHosts(runtime, source), source, saved.source);
+  return added ? { ...found, source: { ...saved.source, ...added }, isAmended: true } : found;
 }
 
 function getOriginalMigrationId(written: WrittenMigration, { origin }: DiscoveredEnsemble): string {
@@ -139,15 +166,16 @@ export async function saveMigrationDiscovery(runtime: Connections, args: Migrati
 
 /**
  * Saves the values again if a member of the target was replaced. Until then only the target's hosts can tell the
- * migration's id, and a rollback must work without them.
+ * migration's id, and a rollback must work without them. Amended values are saved too, because a supervisor cannot be
+ * discovered once its server is stopped.
  */
 export async function saveDiscoveryAfterReplacement(
   runtime: Connections,
   args: MigrationArgs,
 ): Promise<void> {
   const lookupId = getLookupId(args);
-  if (lookupId !== runtime.migration && !discoveryCache.has(lookupId))
-    await saveMigrationDiscovery(runtime, args);
+  const cached = discoveryCache.get(lookupId);
+  if (cached ? cached.isAmended : lookupId !== runtime.migration) await saveMigrationDiscovery(runtime, args);
 }
 
 /**

@@ -1,17 +1,9 @@
 /** Finds the hosts that take part in a change of a managed ensemble, and opens them. */
-import { z } from "zod";
 import { listHostNames } from "../../arguments/hosts";
-import { defineProblem, gatherOrRefuse, ifLoggedIn, ifReachable, Refusal } from "../../engine/errors";
+import { defineProblem, gatherOrRefuse, ifLoggedIn, Refusal } from "../../engine/errors";
 import { advise, OR, restore, UP } from "../../engine/remedy";
-import type { Host, Hosts } from "../../host/contract";
-import { createMigrationDirectory, getMigrationDirectory } from "../../journal/state-directory";
-import {
-  assignServerIds,
-  getEnsembleId,
-  getHostAddress,
-  type EnsembleArgs,
-} from "../../zookeeper/config/args";
-import { isProcessUp } from "../../zookeeper/protocol/srvr";
+import type { Hosts } from "../../host/contract";
+import { getEnsembleId, getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
 import type { Server } from "../../zookeeper/server/ensemble";
 import { buildInstallArguments } from "../../zookeeper/steps/definition/arguments";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
@@ -24,6 +16,7 @@ import {
   type Roster,
   type Sighting,
 } from "../../zookeeper/steps/install/roster";
+import { listServersThatReach, readIdRecords } from "../preflight/former-members";
 import { shortenConnectTimeouts, withRuntime } from "./runtime";
 import { collectEnsembleSecrets } from "./secrets";
 
@@ -74,11 +67,11 @@ export async function discoverRoster(args: EnsembleArgs, previous: Hosts = {}): 
     const sightings = new Map(
       servers.flatMap(({ name }, index) => (found[index] ? [[name, found[index]]] : [])),
     );
-    const former = await readFormerMembers(
+    const records = await readIdRecords(
       reached.map(({ host }) => host),
       args,
     );
-    const roster = buildRoster(args, { leaving, sightings, formerIds: former.map(({ id }) => id) });
+    const roster = buildRoster(args, { leaving, sightings, records });
     const problems = await Promise.all(
       roster.lost.map(async (name) => {
         const address = getHostAddress(roster.args.hosts, name);
@@ -91,14 +84,6 @@ export async function discoverRoster(args: EnsembleArgs, previous: Hosts = {}): 
   });
 }
 
-/** Returns the names of the servers from whose hosts a running ZooKeeper answers at the address. */
-export async function listServersThatReach(servers: readonly Server[], address: string): Promise<string[]> {
-  const answers = await Promise.all(
-    servers.map((server) => ifReachable(server.status({ quick: true, from: server.host, address }))),
-  );
-  return servers.filter((_, index) => isProcessUp({ answer: answers[index] })).map(({ name }) => name);
-}
-
 async function sightServer(server: Server, args: EnsembleArgs): Promise<Sighting> {
   const [{ voters, isManaged, versions }, answer] = await Promise.all([
     inspectInstallation(server.host, args),
@@ -109,62 +94,6 @@ async function sightServer(server: Server, args: EnsembleArgs): Promise<Sighting
     // The vote of a leaving member that hangs cannot be counted on.
     isRunning: answer.kind !== "refused" && (answer.kind !== "late" || server.name in args.hosts),
   };
-}
-
-const formerMembersSchema = z.array(
-  z.object({
-    id: z.int().min(1).max(255),
-    address: z.string().regex(/^[\w.:%-]+$/),
-    /** Whether its host was unreachable, so that it could not be disabled. */
-    wasLost: z.boolean(),
-  }),
-);
-
-export type FormerMember = z.output<typeof formerMembersSchema>[number];
-
-/** Merges the lists of the reachable hosts. A forged entry can only make an id be skipped, or cause a warning. */
-export async function readFormerMembers(hosts: readonly Host[], args: EnsembleArgs): Promise<FormerMember[]> {
-  const files = await Promise.all(
-    hosts.map((host) => ifReachable(host.readFile(getFormerMembersPath(args)))),
-  );
-  return removeDuplicates(
-    files.flatMap((file) => {
-      try {
-        return formerMembersSchema.safeParse(JSON.parse(String(file ?? "[]"))).data ?? [];
-      } catch {
-        return [];
-      }
-    }),
-  );
-}
-
-/** Records the leaving members on the hosts that stay, and passes the earlier entries on to the new hosts. */
-export async function saveFormerMembers(
-  runtime: RuntimeContext,
-  { args, wanted, lost }: Roster,
-): Promise<void> {
-  const leaving = [...assignServerIds(args)]
-    .filter(([name]) => !wanted.includes(name))
-    .map(([name, id]) => ({ id, address: getHostAddress(args.hosts, name), wasLost: lost.includes(name) }));
-  const earlier = await readFormerMembers(
-    runtime.hostNames.map((name) => runtime.host(name)),
-    args,
-  );
-  const text = `${JSON.stringify(removeDuplicates([...earlier, ...leaving]))}\n`;
-  await gatherOrRefuse(
-    wanted.map(async (name) => {
-      await createMigrationDirectory(runtime.host(name), runtime.migration);
-      await runtime.host(name).writeFile(getFormerMembersPath(args), text, { mode: "0600" });
-    }),
-  );
-}
-
-function removeDuplicates(members: readonly FormerMember[]): FormerMember[] {
-  return [...new Map(members.map((member) => [`${member.id} ${member.address}`, member])).values()];
-}
-
-function getFormerMembersPath(args: EnsembleArgs): string {
-  return `${getMigrationDirectory(getEnsembleId(args))}/former-members.json`;
 }
 
 const leaverUnreachableProblem = defineProblem(

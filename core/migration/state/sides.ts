@@ -10,6 +10,7 @@ import type { Ensemble, EnsemblePair } from "../../zookeeper/server/ensemble";
 import { listObserverNames } from "../../zookeeper/server/ensemble";
 import { getOppositeSide } from "../../engine/advice";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
+import { parseMembers } from "../../zookeeper/config/members";
 import { isEnabled, readInteger } from "../../zookeeper/config/setting-values";
 import { toStepArguments, type MigrationArgs } from "./args";
 import { mergeSettings } from "../../zookeeper/config/settings";
@@ -30,7 +31,9 @@ export function findNonServingServerNames(...ensembles: readonly EnsembleFacts[]
 export function applyObservedTraits(ensemble: Ensemble, facts: EnsembleFacts): Ensemble {
   const configs = facts.servers.flatMap(({ seen }) => getKnownValue(seen?.config) ?? []);
   if (ensemble.managed || configs.length === 0) return ensemble;
+  const members = configs.flatMap(({ entries }) => parseMembers(entries));
   return ensemble.withTraits({
+    electionPorts: [...new Set(members.flatMap(({ ports }) => ports[1] ?? []))],
     observers: listObserverNames({ servers: facts.servers.map(({ server }) => server) }),
     version: facts.version,
     juteMaxBuffer: Math.min(
@@ -43,13 +46,20 @@ export function applyObservedTraits(ensemble: Ensemble, facts: EnsembleFacts): E
 /** Returns the traits that a move stores in its plan. Invalid traits fail here, rather than when the journal is read. */
 export function getSourceTraits({ from, to }: EnsemblePair): SourceTraits {
   const source = from.side === "source" ? from : to;
-  const { version, juteMaxBuffer, extendedTypes } = source;
+  const { version, juteMaxBuffer, extendedTypes, electionPorts } = source;
   return sourceTraitsSchema.parse({
     version,
     juteMaxBuffer,
     extendedTypes,
+    ...(electionPorts && { electionPorts }),
     observers: listObserverNames(source),
   });
+}
+
+/** Returns what a move stores in `Plan.members`. */
+export function getMemberAddresses({ from, to }: EnsemblePair): Record<string, string> {
+  const members = [from, to].flatMap(({ servers, lost }) => [...servers, ...lost]);
+  return Object.fromEntries(members.map(({ name, address }) => [name, address]));
 }
 
 /** Returns the traits of the latest move, even if that move is unfinished or was undone. */

@@ -129,6 +129,36 @@ export async function discoverExistingEnsemble(
   };
 }
 
+/**
+ * Completes an earlier result for the hosts whose commands it does not provide. A stopped server is assumed to have the
+ * supervisor that all the others share.
+ *
+ * @returns undefined, without contacting a host, if nothing is missing
+ */
+export async function discoverMissingSupervisors(
+  hosts: readonly Host[],
+  hints: DiscoveryHints,
+  { clientPort, dataDir, supervisors: known = {} }: DiscoveredExisting,
+): Promise<Pick<DiscoveredExisting, "supervisors" | "unsupervised"> | undefined> {
+  const missing = hosts.filter(
+    ({ name }) =>
+      !Object.hasOwn(known, name) &&
+      !(getWrittenCommand(hints.start, name) && getWrittenCommand(hints.stop, name)),
+  );
+  if (missing.length === 0) return undefined;
+  const others = Object.values(known);
+  const shared = new Set(others.map((other) => JSON.stringify(other))).size === 1 ? others[0] : undefined;
+  const supervisors = { ...known };
+  const unsupervised: Record<string, Unsupervised> = {};
+  for (const host of missing) {
+    const server = await ifReachable(findServer(host, { ...hints, clientPort, dataDir }));
+    const supervisor = server ? server.supervisor : shared;
+    if (supervisor) supervisors[host.name] = supervisor;
+    if (server?.unsupervised) unsupervised[host.name] = server.unsupervised;
+  }
+  return { supervisors, unsupervised };
+}
+
 /** Builds an ensemble that is only observed, and therefore needs no start or stop command. */
 export function buildReadOnlyEnsemble(
   place: Pick<WrittenExisting, "hosts" | "clientPort">,

@@ -48,6 +48,7 @@ function buildManagedSettings(args: EnsembleArgs): KindSpecificSettings {
       ...(args.service === "systemd" && { systemdUnit: "zookeeper.service" }),
     }),
     version: args.version,
+    electionPorts: [args.electionPort],
     membership: formatMembership(args),
     managed: {
       home: getReleaseDirectory(args),

@@ -123,6 +123,8 @@ export interface EnsembleTraits {
    * start.
    */
   readonly extendedTypes: boolean;
+  /** The election ports in the `server.N` lines. Undefined if no server's configuration was read. */
+  readonly electionPorts?: readonly number[];
 }
 
 export type Member = Pick<Server, "name" | "address" | "observer">;
@@ -177,6 +179,7 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
   declare readonly version?: string;
   declare readonly juteMaxBuffer: number;
   declare readonly extendedTypes: boolean;
+  declare readonly electionPorts?: readonly number[];
   /**
    * The content of the znode /zookeeper/config, which clients may watch for the list of servers. Undefined if unknown.
    */

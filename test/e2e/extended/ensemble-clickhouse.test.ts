@@ -29,7 +29,7 @@ test("a dead member is replaced before finalizing, and the forwarding and ClickH
   await stage.lab.host(dead).kill();
   members = [...members.filter((name) => name !== dead), "app1"];
   configure();
-  expect(expectSuccess(await stage.pulumi.up())).toContain("because app1 has its id");
+  expect(expectSuccess(await stage.pulumi.up())).toContain("it loses its vote");
 
   // The rules are read, because a connection through an old address would count as a client and prevent finalizing.
   const deadAddress = stage.lab.host(dead).spec.address;

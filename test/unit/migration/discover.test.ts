@@ -47,6 +47,25 @@ test("once the target is active, the earlier values count even if the source run
   expect(await discoverDataDir()).toBe(EARLIER_DATA_DIR);
 });
 
+test("a lost member that is back in source.hosts gets the supervisor of the others", async () => {
+  const source = { ...EXISTING_ENSEMBLE, start: undefined, stop: undefined };
+  const unit = { kind: "systemd", unit: "zookeeper.service", restarts: true };
+  const saved = { source: { supervisors: { "zk-old2": unit, "zk-old3": unit } }, target: {} };
+  await writeDiscovered(
+    OLD.map((name) => fake.runtime.host(name)),
+    getMigrationId(written),
+    saved,
+  );
+  const plan = { title: "move", operation: createMoveOperation("target"), stages: [] };
+  await withMigrationSession(buildMigrationArgs(), caller, (session) => session.run(plan));
+  setServerState(OLD, "stopped");
+  await expect(
+    discoverMigration(migrationSchema.parse({ source, target: buildEnsembleInput() })),
+  ).resolves.toMatchObject({
+    source: { supervisors: { "zk-old1": unit } },
+  });
+});
+
 test("the earlier values count if the journal cannot be read", async () => {
   for (const name of [...NEW, "zk-old1"]) fake.runtime.host(name).down = "no route";
   expect(await discoverDataDir()).toBe(EARLIER_DATA_DIR);

@@ -53,6 +53,8 @@ export interface Machine {
   outage?: "cut off" | "powered off";
   /** Partitioned machines reach only each other. The operator's SSH is not affected. */
   isPartitioned?: boolean;
+  /** A port whose packets the host's own firewall drops. */
+  filteredPort?: number;
   /** Whether files and journal entries cannot be written, and no server starts. */
   isDiskFull?: boolean;
 }

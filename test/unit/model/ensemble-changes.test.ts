@@ -30,7 +30,7 @@ import { createPowerOffFault, createSshOutageFault, endAllFaults } from "./fault
 import { countWrites, settleCluster } from "./invariants";
 import { runInVirtualTime } from "./operator-process";
 import { sampleCases } from "./sample";
-import { FATAL_SETTING, writeSnapshot } from "./zookeeper";
+import { FATAL_SETTING, startServer, writeSnapshot } from "./zookeeper";
 
 /** The arguments of one `pulumi up`. Host N is `zkN` at 10.0.0.2N, and the highest of the first hosts leads. */
 interface State extends Partial<EnsembleInput> {
@@ -43,11 +43,16 @@ interface Change {
   readonly after: State;
   readonly dead?: readonly number[];
   readonly elections: number;
+  /** Whether the survivors are a bare majority, so that their restart interrupts the service. */
+  readonly interrupts?: boolean;
   /** The server id of each wanted member afterwards. @default its number */
   readonly ids?: readonly number[];
 }
 
 const [THREE, FIVE] = [{ members: [1, 2, 3] }, { members: [1, 2, 3, 4, 5] }];
+
+const QUORUM_LOST = "the quorum was lost";
+const REPLACEMENT = { before: THREE, after: { members: [2, 3, 4] } };
 
 const CHANGES: readonly Change[] = [
   { title: "a setting", before: THREE, after: { ...THREE, tickTime: 3000 }, elections: 1 },
@@ -64,7 +69,7 @@ const CHANGES: readonly Change[] = [
     after: { members: [2, 3, 4] },
     dead: [1],
     elections: 1,
-    ids: [2, 3, 1],
+    interrupts: true,
   },
   {
     title: "replacing a dead member of 5",
@@ -78,8 +83,8 @@ const CHANGES: readonly Change[] = [
     before: FIVE,
     after: { members: [3, 4, 5, 6, 7] },
     dead: [1, 2],
-    elections: 2,
-    ids: [3, 4, 5, 1, 2],
+    elections: 3,
+    interrupts: true,
   },
   {
     title: "an upgrade together with a new member",
@@ -89,23 +94,26 @@ const CHANGES: readonly Change[] = [
   },
 ];
 
-test.each(CHANGES)("$title keeps the quorum, and resumes after a kill at any point", async (change) => {
-  const cluster = await install(change.before, change.dead);
-  const epochBefore = getEpoch(cluster);
-  const killed: Cluster[] = [];
-  expect(await runUp(cluster, change, () => killed.push(copyCluster(cluster)))).toBeUndefined();
-  expect(listViolations(cluster, change)).toEqual([]);
-  expect(getEpoch(cluster) - epochBefore).toBe(change.elections);
-  expect(killed.length).toBeGreaterThan(25);
+test.each(CHANGES)(
+  "$title keeps the quorum where that is safe, and resumes after a kill at any point",
+  async (change) => {
+    const cluster = await install(change.before, change.dead);
+    const epochBefore = getEpoch(cluster);
+    const killed: Cluster[] = [];
+    expect(await runUp(cluster, change, () => killed.push(copyCluster(cluster)))).toBeUndefined();
+    expect(listViolations(cluster, change)).toEqual([]);
+    expect(getEpoch(cluster) - epochBefore).toBe(change.elections);
+    expect(killed.length).toBeGreaterThan(25);
 
-  const findings = [];
-  for (const [point, state] of sampleKills([...killed.entries()])) {
-    const error = await runUp(state, change);
-    const wrong = error ? [error] : listViolations(state, change);
-    if (wrong.length > 0) findings.push(`killed at point ${point}: ${wrong.join("; ")}`);
-  }
-  expect(findings).toEqual([]);
-});
+    const findings = [];
+    for (const [point, state] of sampleKills([...killed.entries()])) {
+      const error = await runUp(state, change);
+      const wrong = error ? [error] : listViolations(state, change);
+      if (wrong.length > 0) findings.push(`killed at point ${point}: ${wrong.join("; ")}`);
+    }
+    expect(findings).toEqual([]);
+  },
+);
 
 describe.each([
   ["a setting", {}],
@@ -165,11 +173,11 @@ test("a host that is renamed keeps its id, and no server restarts", async () => 
 });
 
 test.each([
-  ["dead", [1]],
-  ["running", []],
+  ["dead", 4, [1]],
+  ["running", 1, []],
 ])(
-  "a new address under the name of a %s member takes over its id, also after a kill at any point",
-  async (_, dead) => {
+  "a new address under the name of a %s member gets the id %i, also after a kill at any point",
+  async (_, id, dead) => {
     const cluster = await install(THREE, dead);
     Object.assign(cluster.servers[0]!, { name: "zk1-replaced" });
     Object.assign(cluster.servers[3]!, { name: "zk1" });
@@ -177,7 +185,8 @@ test.each([
     const change = {
       before: THREE,
       after: { members: [2, 3, 4], hosts: { zk1: zk4!, ...others } },
-      ids: [2, 3, 1],
+      ids: [2, 3, id],
+      interrupts: dead.length > 0,
     };
     const killed: Cluster[] = [];
     expect(
@@ -200,7 +209,7 @@ test("status reports the quorum and drifted files, and a replaced member that ha
   expect(await runStatus()).toMatchObject({
     ensemble: {
       quorum: { serving: 3, needed: 2, members: 3 },
-      leader: "zk2",
+      leader: "zk3",
       members: { zk4: { mode: "follower", version: "3.7.1", lagTxns: 0 } },
     },
     findings: [],
@@ -210,8 +219,90 @@ test("status reports the quorum and drifted files, and a replaced member that ha
   endAllFaults(cluster);
   expect((await runStatus()).findings).toEqual([
     { level: "warning", text: `drift: zk2: ${javaEnv} was changed` },
-    { level: "critical", text: expect.stringContaining("a server runs at 10.0.0.21") },
+    { level: "critical", text: expect.stringMatching(/10.0.0.21.*former member/) },
   ]);
+});
+
+describe("a member that is replaced while its host is off", () => {
+  test("forms no second quorum, whenever it returns", async () => {
+    const cluster = await install(THREE, [1]);
+    const states = [cluster];
+    expect(await runUp(cluster, REPLACEMENT, () => states.push(copyCluster(cluster)))).toBeUndefined();
+    for (const state of states) {
+      endAllFaults(state);
+      // As after a reboot, every server starts with the files that it has at this point.
+      state.servers.forEach(startServer);
+      settleCluster(state);
+      expect(state.servers[0]!.process).toBeDefined();
+      expect([...state.violations].filter((text) => text !== QUORUM_LOST)).toEqual([]);
+    }
+  });
+
+  test("forms no second quorum if the change resumes with one survivor on each list", async () => {
+    const cluster = await install(THREE, [1]);
+    const killed = await killUpWhen(cluster, REPLACEMENT, () => !cluster.servers[1]!.process);
+    const { config } = cluster.servers[1]!.launch!;
+    killed.servers[1]!.disk.write(config, cluster.servers[1]!.disk.read(config)!);
+    endAllFaults(killed);
+    killed.servers.forEach(startServer);
+    createPowerOffFault("zk1").begin(killed, "target");
+    const failure = await runUp(killed, REPLACEMENT, () => {
+      const returned = copyCluster(killed);
+      endAllFaults(returned);
+      for (const violation of returned.violations) killed.violations.add(violation);
+    });
+    expect(failure ?? listViolations(killed, { ...REPLACEMENT, interrupts: true })).toEqual([]);
+  });
+
+  test("is not taken back with its old files", async () => {
+    const cluster = await install(THREE, [1]);
+    expect(await runUp(cluster, REPLACEMENT)).toBeUndefined();
+    endAllFaults(cluster);
+    expect(await runUp(cluster, { before: REPLACEMENT.after, after: THREE })).toContain(
+      "[new-member-has-data]",
+    );
+  });
+
+  test("costs an interruption, which the preview names", async () => {
+    const rows = await preview(await install(THREE, [1]), REPLACEMENT);
+    expect(rows).toContainEqual(expect.stringMatching(/^Restart zk2, zk3: together.*cannot read or write/));
+  });
+
+  test("leaves the survivors serving if they do not start with their new files", async () => {
+    const cluster = await install(THREE, [1]);
+    const after = { ...REPLACEMENT.after, zooCfg: { [FATAL_SETTING]: "yes" } };
+    expect(await runUp(cluster, { before: THREE, after })).toBeDefined();
+    expect(cluster.servers.filter(isServing).map(({ name }) => name)).toEqual(["zk2", "zk3"]);
+  });
+});
+
+test("the id of an abandoned addition is not used again", async () => {
+  const cluster = await install(THREE);
+  const addition = { before: THREE, after: { members: [1, 2, 3, 4] } };
+  const killed = await killUpWhen(cluster, addition, () => isServing(cluster.servers[3]!));
+  expect(await runUp(killed, { before: THREE, after: { members: [1, 2, 3, 5] } })).toBeUndefined();
+  expect(killed.servers.flatMap(({ launch }) => launch?.id ?? [])).toEqual([1, 2, 3, 4, 5]);
+});
+
+test("the id of a stopped member passes to one host only, and without an interruption", async () => {
+  const cluster = await install(THREE);
+  cluster.servers[0]!.process = undefined;
+  const killed = await killUpWhen(cluster, REPLACEMENT, () => isServing(cluster.servers[3]!));
+  expect(listViolations(cluster, { ...REPLACEMENT, ids: [2, 3, 1] })).toEqual([]);
+  expect(await runUp(killed, { before: THREE, after: THREE })).toContain("[member-id-passed-on]");
+  expect(await runUp(killed, { before: THREE, after: { members: [2, 3, 5] } })).toBeUndefined();
+  expect(killed.servers[4]!.launch?.id).toBe(4);
+});
+
+test("members in a dynamic file are changed only after they are back in zoo.cfg", async () => {
+  const cluster = await install(THREE);
+  for (const { disk, launch } of cluster.servers.slice(0, 3)) {
+    const settings = String(disk.read(launch!.config)).replace(/^server\..*\n/gm, "");
+    disk.write(launch!.config, `${settings}dynamicConfigFile=${launch!.config}.dynamic.100000000\n`);
+  }
+  expect(await runUp(cluster, REPLACEMENT)).toContain("[members-in-dynamic-file]");
+  expect(await runUp(cluster, { before: THREE, after: THREE })).toBeUndefined();
+  expect((await runUp(cluster, REPLACEMENT)) ?? listViolations(cluster, REPLACEMENT)).toEqual([]);
 });
 
 test("the id of a removed member is not used again", async () => {
@@ -268,15 +359,16 @@ test.each<[string, State, State, number[], string]>([
     "change-loses-quorum",
   ],
   ["replacing a dead majority", THREE, { members: [3, 4, 5] }, [1, 2], "change-loses-quorum"],
-  [
-    "a new id for a dead member of 3",
-    THREE,
-    { members: [2, 3, 4], myIds: { zk4: 9 } },
-    [1],
-    "change-loses-quorum",
-  ],
+  ["the id of a dead member", THREE, { members: [2, 3, 4], myIds: { zk4: 1 } }, [1], "myid-of-former-member"],
   ["another id for a member", THREE, { ...THREE, myIds: { zk1: 9 } }, [], "installed-ids-changed"],
   ["the id of another member", THREE, { members: [1, 2, 3, 4], myIds: { zk4: 2 } }, [], "myid-taken"],
+  [
+    "dynamic reconfiguration",
+    THREE,
+    { ...THREE, zooCfg: { reconfigEnabled: true } },
+    [],
+    "dynamic-configuration-unsupported",
+  ],
   ["a downgrade to 3.6", THREE, { ...THREE, version: "3.6.4" }, [], "version-change-unsupported"],
   [
     "a timeout with a unit",
@@ -303,7 +395,7 @@ test("a new member that has data is refused", async () => {
   expect(failure).toContain("[new-member-has-data]");
 });
 
-type Command = Pick<Change, "before" | "after" | "ids"> & { readonly hasConsumer?: boolean };
+type Command = Pick<Change, "before" | "after" | "ids" | "interrupts"> & { readonly hasConsumer?: boolean };
 
 const CONSUMER = {
   kind: "generic",
@@ -383,6 +475,16 @@ function runUp(cluster: Cluster, command: Command, atCrashPoint?: () => void): P
   });
 }
 
+/** Runs the command to its end, and returns the state that a kill leaves at the first point where `isDue` holds. */
+async function killUpWhen(cluster: Cluster, command: Command, isDue: () => boolean): Promise<Cluster> {
+  let killed: Cluster | undefined;
+  const failure = await runUp(cluster, command, () => {
+    if (isDue()) killed ??= copyCluster(cluster);
+  });
+  if (failure || !killed) throw new Error(failure ?? "the point was not reached");
+  return killed;
+}
+
 function preview(cluster: Cluster, command: Command, change: object = {}): Promise<string[]> {
   return runInVirtualTime(cluster, undefined, async () => {
     const args = await discoverEnsemble(ensembleSchema.parse({ ...buildInput(command.after), ...change }));
@@ -396,7 +498,10 @@ function getEpoch(cluster: Cluster): number {
   return Number(getLeader(cluster, "target")?.process?.epoch);
 }
 
-function listViolations(cluster: Cluster, { before, after, ids = after.members }: Command): string[] {
+function listViolations(
+  cluster: Cluster,
+  { before, after, ids = after.members, interrupts }: Command,
+): string[] {
   const { members, version = "3.7.1" } = after;
   const findings = cluster.servers.flatMap((server, index) => {
     const { name, launch, disk, outage, process } = server;
@@ -420,5 +525,5 @@ function listViolations(cluster: Cluster, { before, after, ids = after.members }
       wrong[finding as keyof typeof wrong] ? `${name} ${finding}` : [],
     );
   });
-  return [...cluster.violations, ...findings];
+  return [...cluster.violations, ...findings].filter((text) => !interrupts || text !== QUORUM_LOST);
 }

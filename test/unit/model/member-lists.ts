@@ -37,12 +37,17 @@ export function findElectorate(ranked: readonly ServerMachine[]): ServerMachine[
   return [];
 }
 
-/** Whether a network partition could give the running servers two leaders. */
+/** Whether a network partition could give the running servers two leaders. A server follows only one that it lists. */
 export function canSplit(running: readonly ServerMachine[]): boolean {
   return Array.from({ length: 2 ** running.length }).some((_, mask) =>
     [1, 0].every((bit) => {
       const part = running.filter((_server, index) => ((mask >> index) & 1) === bit);
-      return part.some((server) => isMajorityFor(server, part));
+      return part.some((leader) =>
+        isMajorityFor(
+          leader,
+          part.filter(({ launch }) => launch!.voterIds.includes(leader.launch!.id)),
+        ),
+      );
     }),
   );
 }

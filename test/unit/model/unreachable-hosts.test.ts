@@ -254,6 +254,8 @@ describe("a server of the source was left replicating by a rollback that failed"
     const title = "rollback (live, with forwarding and a consumer)";
     const run = await runWithFault(title, "verify tree", createSshOutageFault("zk-old1"));
     createPowerOffFault("zk-new1").begin(run.cluster, "target");
+    // The usual election port, which this source does not use.
+    run.cluster.servers[0]!.filteredPort = 3888;
     expect(await run.up("source")).toContain("[stray-server-may-lead]");
   });
 

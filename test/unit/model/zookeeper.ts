@@ -69,7 +69,7 @@ export function startExistingEnsemble(cluster: Cluster, side: ActiveSide): void 
     const { dataDir, dataLogDir, clientPort } = LAYOUTS[side];
     const members = getMembers(cluster, side).map(
       ({ address, isObserver }, index) =>
-        `server.${index + 1}=${address}:${QUORUM_PORT}:3888${isObserver ? ":observer" : ""}`,
+        `server.${index + 1}=${address}:${QUORUM_PORT}:3999${isObserver ? ":observer" : ""}`,
     );
     const settings = [
       `dataDir=${dataDir}`,

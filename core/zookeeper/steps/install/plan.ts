@@ -62,6 +62,7 @@ export function planEnsemble(
     members,
     leftDown,
     late,
+    restartsTogether: round.restartsTogether,
     // A test write would leave a session in an ensemble that a migration expects to be unused, and would make
     // replicating servers diverge.
     writes: !leaveDown && members.some(({ data }) => hasTransactions(data)),
@@ -89,19 +90,22 @@ export function planEnsemble(
 }
 
 /**
- * Plans going back to the previous files, for a server that did not start or join with its new ones.
- * @param peers the servers that it joins afterwards
+ * Plans going back to the previous files, for servers that did not start or join with their new ones.
+ * @param peers the servers that they join afterwards
  */
-export function planRestore(args: EnsembleArgs, name: string, peers: readonly string[]): Plan {
-  const all = toEnsemble("target", args).selectServers([name, ...peers]);
+export function planRestore(args: EnsembleArgs, names: readonly string[], peers: readonly string[]): Plan {
+  const all = toEnsemble("target", args).selectServers([...names, ...peers]);
   return {
-    title: `restore the previous files of ${name}`,
+    title: `restore the previous files of ${names.join(", ")}`,
     operation: { kind: "install" },
     stages: [
-      { phase: "install", steps: [stopMemberStep(args, name)] },
-      { phase: "install", steps: [restoreStep(args, name)] },
-      { phase: "start", steps: [startUnchangedStep(args, name)] },
-      { phase: "start", steps: [awaitQuorumStep(all, { name }, getJoinTimeoutMs(args))] },
+      { phase: "install", steps: names.map((name) => stopMemberStep(args, name)) },
+      { phase: "install", steps: names.map((name) => restoreStep(args, name)) },
+      { phase: "start", steps: names.map((name) => startUnchangedStep(args, name)) },
+      {
+        phase: "start",
+        steps: names.slice(0, 1).map((name) => awaitQuorumStep(all, { name }, getJoinTimeoutMs(args))),
+      },
     ],
   };
 }
@@ -123,6 +127,8 @@ interface Planning {
   readonly leftDown: readonly ServerState[];
   /** See {@link Round.stopsLate}. */
   readonly late?: ServerState;
+  /** See {@link Round.restartsTogether}. */
+  readonly restartsTogether?: boolean;
   /** Whether changes are proved by a write. */
   readonly writes: boolean;
 }
@@ -149,7 +155,7 @@ function planRetirements(
 }
 
 function planRestarts(context: Planning): Stage[] {
-  const { args, ensemble, members, leftDown, late } = context;
+  const { args, ensemble, members, leftDown, late, restartsTogether } = context;
   const voters = [...members, ...(late ? [late] : [])];
   const order = computeStartOrder(
     voters.filter((state) => !leftDown.includes(state)).map(({ data }) => data),
@@ -157,7 +163,7 @@ function planRestarts(context: Planning): Stage[] {
   const premature = findRunningMembersWithoutData(order);
   const idle = members.filter(
     (state) =>
-      !isServing(state) &&
+      (restartsTogether || !isServing(state)) &&
       ((isDead(state) && !leftDown.includes(state)) ||
         needsChange(args, state) ||
         premature.includes(state.data)),
@@ -194,7 +200,7 @@ function planRestarts(context: Planning): Stage[] {
       { phase: "start", steps: [startUnchangedStep(args, late.name)] },
       planJoin(context, voters),
     ];
-  const rolling = listRollingRestarts(args, members);
+  const rolling = listRollingRestarts(args, members).filter((state) => !idle.includes(state));
   const unconfirmed = members.filter(
     (state) =>
       !rolling.includes(state) &&

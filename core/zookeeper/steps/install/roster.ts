@@ -1,9 +1,11 @@
 /**
  * Combines the wanted hosts with the members that the servers are configured with, and gives each its server id. Pure.
  *
- * A member is identified by its address, so renaming a host changes nothing. A new member gets an id that was never
- * used, which makes the others ignore a removed host that comes back. It takes over an id only if it has the name of the
- * member that it replaces, or if that member is dead and the others cannot be restarted without its vote.
+ * ZooKeeper knows a member only by its id: it counts the votes and acknowledgements of any server that claims a listed
+ * id, whatever its address (`FastLeaderElection.validVoter`, `Leader.processAck`). So the survivors fence a former member
+ * by no longer listing its id, and an id passes to another host only from a server that is disabled first.
+ *
+ * A host is matched with its member by address, so renaming it changes nothing.
  */
 import { listHostNames } from "../../../arguments/hosts";
 import { defineProblem, Refusal } from "../../../engine/errors";
@@ -19,6 +21,16 @@ export interface Roster {
   readonly wanted: readonly string[];
   /** The leaving members whose hosts cannot be reached, and whose servers do not run. */
   readonly lost: readonly string[];
+  /** What must be recorded on the hosts before any server is changed. Absent if there is nothing new. */
+  readonly idRecords?: readonly IdRecord[];
+}
+
+/** An id that was given to a host after the installation, or whose member has left. */
+export interface IdRecord extends Voter {
+  /** Whether its host was unreachable when it left, so that it could not be disabled. */
+  readonly wasLost: boolean;
+  /** Set from before the host gets the id until it leaves. It stays set if the addition is abandoned. */
+  readonly isIssued?: true;
 }
 
 /** What was found on a reachable host. */
@@ -33,8 +45,7 @@ export interface RosterFacts {
   readonly leaving: Hosts;
   /** By host name. Unreachable hosts are missing. */
   readonly sightings: ReadonlyMap<string, Sighting>;
-  /** The ids of members that were removed earlier. */
-  readonly formerIds: readonly number[];
+  readonly records: readonly IdRecord[];
 }
 
 const REPLACED_SUFFIX = "-replaced";
@@ -65,8 +76,18 @@ export function selectAuthoritative<Server extends Sighting>(servers: readonly S
   return running.length > 0 ? running : configured;
 }
 
-/** @throws Refusal if `myIds` contradicts the installed ids */
-export function buildRoster(args: EnsembleArgs, { leaving, sightings, formerIds }: RosterFacts): Roster {
+/** Whether the host may have a server that starts with the recorded id. */
+export function mayUseId({ wasLost, isIssued }: IdRecord): boolean {
+  return wasLost || isIssued === true;
+}
+
+/** Keeps the last record of each id and address. */
+export function mergeIdRecords(records: readonly IdRecord[]): IdRecord[] {
+  return [...new Map(records.map((record) => [`${record.id} ${record.address}`, record])).values()];
+}
+
+/** @throws Refusal if `myIds` contradicts the installed ids, or if two servers could get the same id */
+export function buildRoster(args: EnsembleArgs, { leaving, sightings, records }: RosterFacts): Roster {
   const wanted = listHostNames(args.hosts);
   const lists = selectAuthoritative([...sightings.values()]).map(({ voters }) => voters);
   if (lists.length === 0) return toPlainRoster(args);
@@ -90,23 +111,37 @@ export function buildRoster(args: EnsembleArgs, { leaving, sightings, formerIds 
 
   const leavers = [...ids.keys()].filter((name) => !wanted.includes(name));
   const isRunning = (name: string) => sightings.get(name)?.isRunning === true;
+  const toVoters = (names: readonly string[]) =>
+    [...ids].flatMap(([name, id]) =>
+      names.includes(name) ? { name, id, address: getHostAddress(hosts, name) } : [],
+    );
+  const updates = toVoters(leavers).map(({ name, ...voter }): IdRecord => ({
+    ...voter,
+    wasLost: !sightings.has(name),
+  }));
+  for (const { name, id, address } of toVoters(wanted)) {
+    const heir = mergeIdRecords([...records, ...updates]).find(
+      (record) => record.isIssued && record.id === id && record.address !== address,
+    );
+    if (!heir || !sightings.has(name)) continue;
+    // The replacement of this member was abandoned. Its heir is configured only after the member has been disabled.
+    if (!isRunning(name)) throw new Refusal([idPassedOnProblem(name, heir)]);
+    updates.push({ ...heir, isIssued: undefined });
+  }
+
   const size = Math.max(...lists.map((voters) => voters.length));
-  // Dead members that are already replaced still count, so that a resumed change assigns the ids that were reviewed.
-  const dead = listHostNames(hosts).filter((name) => !wanted.includes(name) && !isRunning(name));
+  const dead = leavers.filter((name) => !isRunning(name));
   const canSpareOne = size - dead.length - 1 > size / 2;
-  const listed = lists.flat().map(({ id }) => id);
-  const vacant = canSpareOne ? [] : leavers.flatMap((name) => (isRunning(name) ? [] : (ids.get(name) ?? [])));
   const newcomers = wanted.filter((name) => !ids.has(name));
-  const isTaken = (id: number) => wanted.some((name) => ids.get(name) === id);
-  for (const name of newcomers) {
-    const id = args.myIds?.[name] ?? ids.get(name + REPLACED_SUFFIX);
-    if (id !== undefined && isTaken(id)) throw new Refusal([idTakenProblem(name, id)]);
-    if (id !== undefined) ids.set(name, id);
-  }
-  for (const name of newcomers.filter((newcomer) => !ids.has(newcomer))) {
-    const inherited = vacant.find((id) => listed.includes(id) && !isTaken(id));
-    ids.set(name, inherited ?? chooseUnusedId([...ids.values()], formerIds));
-  }
+  assignNewIds(args, ids, {
+    records: mergeIdRecords([...records, ...updates]),
+    // Standing in for a stopped member lets the others restart one at a time.
+    vacant: toVoters(canSpareOne ? [] : dead)
+      .map(({ id }) => id)
+      .filter((id) => lists.flat().some((voter) => voter.id === id)),
+  });
+  for (const { id, address } of toVoters(newcomers))
+    updates.push({ id, address, wasLost: false, isIssued: true });
 
   // A leaving host keeps the `files` that it has: their content for that host may be gone from the arguments.
   const files = Object.entries(args.files).map(([key, file]) => [key, { hosts: wanted, ...file }] as const);
@@ -115,7 +150,46 @@ export function buildRoster(args: EnsembleArgs, { leaving, sightings, formerIds 
     args: selectMembers(all, [...ids.keys()]),
     wanted,
     lost: leavers.filter((name) => !sightings.has(name)),
+    ...(updates.length > 0 && { idRecords: mergeIdRecords([...records, ...updates]) }),
   };
+}
+
+/** Adds the wanted hosts that are not members yet to `ids`. */
+function assignNewIds(
+  { hosts, myIds }: EnsembleArgs,
+  ids: Map<string, number>,
+  { records, vacant }: { readonly records: readonly IdRecord[]; readonly vacant: readonly number[] },
+): void {
+  const wanted = listHostNames(hosts);
+  const listNewcomers = () => wanted.filter((name) => !ids.has(name));
+  const isTaken = (id: number) => wanted.some((name) => ids.get(name) === id);
+  const findRival = (name: string, id: number) =>
+    records.find(
+      (record) => mayUseId(record) && record.id === id && record.address !== getHostAddress(hosts, name),
+    );
+  const assignFirstFree = (name: string, candidates: readonly number[]) => {
+    const id = candidates.find((candidate) => !isTaken(candidate) && !findRival(name, candidate));
+    if (id !== undefined) ids.set(name, id);
+  };
+  for (const name of listNewcomers()) {
+    const id = myIds?.[name];
+    if (id === undefined) continue;
+    if (isTaken(id)) throw new Refusal([idTakenProblem(name, id)]);
+    const rival = findRival(name, id);
+    if (rival) throw new Refusal([idOfFormerMemberProblem(name, rival)]);
+    ids.set(name, id);
+  }
+  for (const name of listNewcomers()) {
+    // A resumed change assigns the ids that were reviewed.
+    const issued = records.filter(
+      ({ isIssued, address }) => isIssued && address === getHostAddress(hosts, name),
+    );
+    assignFirstFree(name, [issued.map(({ id }) => id), ids.get(name + REPLACED_SUFFIX) ?? []].flat());
+  }
+  for (const name of listNewcomers()) {
+    assignFirstFree(name, vacant);
+    if (!ids.has(name)) ids.set(name, chooseUnusedId([...ids.values()], records));
+  }
 }
 
 /** Returns the arguments of an ensemble that has only the named hosts, each with the id that it has in `args`. */
@@ -129,10 +203,11 @@ export function selectMembers(args: EnsembleArgs, names: readonly string[]): Ens
 }
 
 /** Returns the id after the highest that was ever used, or the lowest free one if that would exceed ZooKeeper's limit. */
-function chooseUnusedId(currentIds: readonly number[], formerIds: readonly number[]): number {
-  let id = Math.max(...currentIds, ...formerIds) + 1;
+function chooseUnusedId(currentIds: readonly number[], records: readonly IdRecord[]): number {
+  let id = Math.max(...currentIds, ...records.map((record) => record.id)) + 1;
   if (id > MAX_SERVER_ID) id = 1;
-  while (currentIds.includes(id)) id++;
+  const taken = [...currentIds, ...records.filter(mayUseId).map((record) => record.id)];
+  while (taken.includes(id)) id++;
   return id;
 }
 
@@ -151,4 +226,22 @@ const idTakenProblem = defineProblem("myid-taken", (name: string, id: number) =>
   found: `${id}, which another member has`,
   expected: "an id that no remaining member has",
   fix: "Choose another id, or leave it out.",
+}));
+
+const idOfFormerMemberProblem = defineProblem(
+  "myid-of-former-member",
+  (name: string, { id, address }: Voter) => ({
+    where: `myIds.${name}`,
+    found: `${id}, the id of the server at ${address}, which could not be disabled`,
+    expected:
+      "an id that no other server can start with, because two servers with one id can elect two leaders",
+    fix: "Choose another id, or leave it out.",
+  }),
+);
+
+const idPassedOnProblem = defineProblem("member-id-passed-on", (name: string, { id, address }: Voter) => ({
+  where: `hosts.${name}`,
+  found: `a stopped member whose id ${id} an interrupted replacement has given to ${address}`,
+  expected: "one server for each id, because two can elect two leaders",
+  fix: `Finish the replacement: put ${address} or another new host into hosts in place of ${name}, and run pulumi up.`,
 }));

@@ -8,7 +8,10 @@
  *
  * While one server restarts, the leader needs a majority of its own list, and the server rejoins only if a majority of
  * its new list follows that leader (`FastLeaderElection.lookForLeader`). Votes are counted by id, not by address, which
- * is why a new host can stand in for a dead member before any other server knows its address.
+ * is why a new host can stand in for a disabled member before any other server knows its address.
+ *
+ * A member that cannot be disabled has no stand-in (`roster.ts`). If the survivors are a bare majority, no restart keeps
+ * the quorum, and one round exchanges the dead id for a new one: see {@link Round.restartsTogether}.
  */
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { listHostNames } from "../../../arguments/hosts";
@@ -31,6 +34,11 @@ export interface Round {
    * removed members are stopped first.
    */
   readonly stopsLate?: string;
+  /**
+   * The survivors restart at the same time, and before the new member starts. Majorities of the two lists need not
+   * overlap, so the new member must not vote while any survivor still counts the dead one.
+   */
+  readonly restartsTogether?: true;
 }
 
 export interface PlannedRounds {
@@ -82,6 +90,11 @@ function simulateRounds(
   );
   const behind = [...lists].filter(([name, list]) => current.includes(name) && !isSameSet(list, current));
   const rounds: Round[] = [];
+  const addRound = (round: Round) => {
+    rounds.push(round);
+    for (const name of round.live) running.add(name);
+    for (const name of round.removed) running.delete(name);
+  };
   const steps = changes.map((members, index) => {
     const before = changes[index - 1] ?? current;
     const [added, removed] = [subtract(members, before), subtract(before, members)];
@@ -100,6 +113,11 @@ function simulateRounds(
   for (const { members, before, added, removed, restartsFollowers, restartsAny } of steps) {
     const live = members.filter(isLive);
     const leaver = removed.find(isLive);
+    const dropsId = removed.some((name) => listed.includes(name) && countVotes([name], members) === 0);
+    if (dropsId && added.length > 0 && subtract(live, added).length > members.length / 2) {
+      addRound({ members, live, added, removed, restartsTogether: true });
+      continue;
+    }
     const others = subtract([...running], removed);
     const survivesStop = !leader || !leaver || countVotes(before, others) > before.length / 2;
     const stopsEarly = survivesStop && (!restartsFollowers || canSpareOne(before, live));
@@ -108,9 +126,7 @@ function simulateRounds(
     const round = { members, live, added, removed, ...(stopsLate && { stopsLate: leaver }) };
     if ((!stopsEarly && !stopsLate) || (restartsAny && !canSpareOne(members, live)))
       return { rounds: [], problems: [quorumNotKeptProblem(round, before, subtract(before, [...running]))] };
-    rounds.push(round);
-    for (const name of live) running.add(name);
-    for (const name of removed) running.delete(name);
+    addRound(round);
   }
   const problems = checkNewcomersEmpty(roster, servers, lists);
   return { rounds: problems.length > 0 ? [] : rounds, problems };
@@ -157,7 +173,12 @@ function listMemberChanges(
 ): (readonly string[])[] {
   const { ids, isLive, leader } = facts;
   const [leaving, joining] = [subtract(current, wanted).reverse(), subtract(wanted, current)];
-  const findSuccessors = (name: string) => joining.filter((other) => ids.get(other) === ids.get(name));
+  const findHeirs = (name: string) => joining.filter((other) => ids.get(other) === ids.get(name));
+  const dead = leaving.filter((name) => !isLive(name));
+  const isBareMajority = current.length - dead.length === Math.floor(current.length / 2) + 1;
+  const exchanged = isBareMajority && dead.flatMap(findHeirs).length === 0 ? dead[0] : undefined;
+  const findSuccessors = (name: string) =>
+    name === exchanged ? subtract(joining, leaving.flatMap(findHeirs)).slice(0, 1) : findHeirs(name);
   const getRank = (name: string) => {
     const isReplaced = findSuccessors(name).length > 0;
     if (!isLive(name)) return isReplaced ? 0 : 1;
@@ -177,11 +198,15 @@ function checkNewcomersEmpty(
   servers: readonly ServerState[],
   lists: ReadonlyMap<string, readonly string[]>,
 ): Problem[] {
+  const ids = assignServerIds(args);
+  const listIds = (names: readonly string[] = []) => names.map((name) => String(ids.get(name)));
   return servers.flatMap(({ name, mode, data }) => {
     const otherLists = [...lists].filter(([other]) => other !== name).map(([, list]) => list);
     const isNew = wanted.includes(name) && otherLists.length > 0 && !otherLists.flat().includes(name);
+    // A replaced member that has come back follows the leader too, but does not list its replacement.
     const hasJoined =
-      mode !== "down" && lists.get(name)?.some((member) => member !== name && lists.has(member));
+      mode !== "down" &&
+      otherLists.some((list) => subtract(listIds(list), listIds(lists.get(name))).length === 0);
     const isUsed = hasTransactions(data) || mode !== "down";
     return isNew && isUsed && !hasJoined ? [newcomerHasDataProblem(name, listVersionDirs(args))] : [];
   });
@@ -211,7 +236,7 @@ const quorumNotKeptProblem = defineProblem(
       expected: "a majority of the members running at every moment",
       fix: isSmall
         ? `Keep at least ${MIN_ROLLING_MEMBERS} members, and replace a dead one instead of removing it. To get from or to fewer, migrate the data to another ensemble.`
-        : "Bring the members that are down back first. Or replace each dead one with a new host that has no other id in myIds, and resize afterwards.",
+        : "Bring the members that are down back first. Or replace each dead one with a new host, and resize afterwards.",
     };
   },
 );

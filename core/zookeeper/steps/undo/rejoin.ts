@@ -31,8 +31,9 @@ export function rejoinStep(server: Server, leftOut: readonly Server[]): Step {
   return rejoin.step({ server }, { id: getRejoinStepId(server), params });
 }
 
-export function getRejoinStepId({ name }: Pick<Server, "name">): string {
-  return `rejoin ${name}`;
+/** Has the address, so that a server is not emptied a second time after its host is renamed. */
+export function getRejoinStepId({ address }: Pick<Server, "address">): string {
+  return `rejoin ${address}`;
 }
 
 export const rejoin = defineServerStep({

@@ -9,7 +9,7 @@ import { hasServerFault } from "./events";
 import type { Violation } from "./ledger";
 import type { ModelDriver } from "./model-driver";
 import type { Command } from "./sequence";
-import { countServedWrites, findOpenServer, listDeclaredServers } from "./truth";
+import { countServedWrites, findOpenServer, isFormerMemberRunning, listDeclaredServers } from "./truth";
 
 /** A command that has ended. A check that runs more commands uses a copy of the driver. */
 export interface Step extends CommandResult {
@@ -113,6 +113,11 @@ function describeDegradation(
   // A finalized migration never contacts its source again.
   if (!configuration.finalized && SIDES.every((side) => countServedWrites(cluster, side) !== undefined))
     return "both ensembles accept writes";
+  const undeclared = cluster.servers.filter(
+    ({ name, isEnabledByHand }) => !(name in configuration.members) && !isEnabledByHand,
+  );
+  if (undeclared.some((server) => isServing(server) && isFormerMemberRunning(cluster, server)))
+    return "a former member serves";
   const members = listDeclaredServers(cluster, configuration, ledger.side).filter(({ launch }) => launch);
   return members.every(isServing) ? undefined : "a member does not serve";
 }

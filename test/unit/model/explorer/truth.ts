@@ -54,6 +54,16 @@ export function findMembershipHazard(cluster: Cluster): string | undefined {
   return hasDuplicate ? "two running servers have the same id" : undefined;
 }
 
+/** Whether the server runs with an id that neither the target's leader nor any of that leader's voters lists. */
+export function isFormerMemberRunning(cluster: Cluster, { side, process, launch }: ServerMachine): boolean {
+  const voterIds = getLeader(cluster, "target")?.launch?.voterIds;
+  if (side !== "target" || !process || !voterIds) return false;
+  const members = getMembers(cluster, side).flatMap((server) =>
+    server.launch && voterIds.includes(server.launch.id) ? server.launch : [],
+  );
+  return members.every((member) => !member.voterIds.includes(launch!.id));
+}
+
 export function snapshotProcesses({ servers }: Cluster): readonly unknown[] {
   return servers.map(({ process }) => process?.identity);
 }

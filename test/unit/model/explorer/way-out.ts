@@ -15,7 +15,7 @@ import type { Violation } from "./ledger";
 import type { ModelDriver } from "./model-driver";
 import { describeOutage, summarizeError } from "./properties";
 import type { Command } from "./sequence";
-import { listDeclaredServers } from "./truth";
+import { isFormerMemberRunning, listDeclaredServers } from "./truth";
 
 const MAX_COMMANDS = 3;
 const REVERT = "revert=applied";
@@ -63,7 +63,8 @@ async function stopFaults(stack: Stack): Promise<void> {
   const { cluster, ledger } = stack.driver;
   await stack.driver.stopStandby();
   const strays = cluster.servers.filter(
-    ({ isEnabledByHand, side }) => isEnabledByHand && side !== ledger.side,
+    (server) =>
+      (server.isEnabledByHand && server.side !== ledger.side) || isFormerMemberRunning(cluster, server),
   );
   if (strays.length > 0) await stack.perform({ name: "disable", args: strays.map(({ name }) => name) });
   await repair(stack, [cluster.consumer, ...getMachines(cluster).filter(hasNetworkFault)]);

@@ -1,0 +1,18 @@
+/** Translates the host names in an earlier move, whose members may have been renamed or replaced since. Pure. */
+import type { Plan, Step } from "../../engine/step";
+import type { Member } from "../../zookeeper/server/ensemble";
+
+/** @returns undefined if the member has joined after the move */
+export function findRecordedName({ members }: Plan, { name, address }: Member): string | undefined {
+  if (!members || members[name] === address) return name;
+  return Object.keys(members).find((recorded) => members[recorded] === address);
+}
+
+/** Gives the steps of a move the current names of their hosts, and drops the steps of former members. */
+export function toCurrentHosts(plan: Plan, steps: readonly Step[], current: readonly Member[]): Step[] {
+  return steps.flatMap((step) => {
+    if (!Object.hasOwn(plan.members ?? {}, step.host)) return step;
+    const member = current.find((candidate) => findRecordedName(plan, candidate) === step.host);
+    return member ? { ...step, host: member.name } : [];
+  });
+}
