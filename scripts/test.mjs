@@ -108,7 +108,7 @@ async function runUnitTests(args, { modelCases, paths = [] }) {
   await setUp("unit");
   process.env.PULUMI_ZOOKEEPER_MODEL_CASES ??= modelCases;
   // Suites are faster, but Jest cannot select a file inside one.
-  const maySelectFiles = args.some((arg) => !arg.startsWith("-") || arg.startsWith("--testPath"));
+  const maySelectFiles = args.some((arg) => !arg.startsWith("-") || arg.startsWith("--testPathPatterns"));
   const config = maySelectFiles ? "jest.config.js" : "jest.suites.config.js";
   runJest(`--config=${config}`, ...paths, ...withDefaultWorkers(args, "100%"), "--selectProjects", "unit");
 }

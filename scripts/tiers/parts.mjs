@@ -10,6 +10,7 @@
  * @property {boolean} [usesPulumi]
  * @property {boolean} [prepares] later parts need what it leaves on the machine, so every shard runs it
  */
+import { randomInt } from "node:crypto";
 import { GATE_GROUPS, selectE2eFiles } from "../journeys.mjs";
 import { SetupError } from "../setup/steps.mjs";
 
@@ -40,11 +41,11 @@ export function selectShard(parts, shard) {
 }
 
 const TIERS = {
-  check: () => QUICK_CHECKS,
+  check: () => [UNIT, ...STATIC_CHECKS],
   test: () => [UNIT, TYPES, ...toE2eParts(["round-trip"])],
   ci: () => [...CI_BASE, toModelPart(1), ...toE2eParts(CI_E2E)],
-  release: () => [...CI_BASE, toModelPart(5), ...toE2eParts(GATE_GROUPS)],
-  nightly: () => [...CI_BASE, toModelPart(40), ...NIGHTLY_SUITES, ...toE2eParts([])],
+  release: () => [...CI_BASE, toModelPart(5), toExplorerPart(3), ...toE2eParts(GATE_GROUPS)],
+  nightly: () => [...CI_BASE, toModelPart(40), toExplorerPart(30), ...NIGHTLY_SUITES, ...toE2eParts([])],
 };
 
 const SET_UP = { name: "set-up", command: "nice npm run setup", minutes: 40, runs: "set-up", prepares: true };
@@ -53,8 +54,7 @@ const TYPES = toQuickPart("types");
 const DEMO = { ...toLabPart("demo", "npm run demo"), usesPulumi: true };
 
 /** The slowest come first, so that no slow check starts last. */
-const QUICK_CHECKS = [
-  UNIT,
+const STATIC_CHECKS = [
   toQuickPart("lint"),
   toQuickPart("format", "format:check"),
   toQuickPart("dead-code"),
@@ -65,7 +65,9 @@ const QUICK_CHECKS = [
 
 const CI_BASE = [
   SET_UP,
-  ...QUICK_CHECKS,
+  // The part `model` runs that directory.
+  toQuickPart("unit", "test:unit -- --testPathIgnorePatterns=test/unit/model/"),
+  ...STATIC_CHECKS,
   toQuickPart("shellcheck"),
   { name: "contract", command: "npm run test:contract", minutes: 25, runs: "alone" },
 ];
@@ -145,6 +147,12 @@ function toLabPart(name, command) {
 function toModelPart(scale) {
   const command = `PULUMI_ZOOKEEPER_MODEL_CASES=${scale} npm run test:model -- --maxWorkers=1`;
   return { name: "model", command, minutes: 30 + 5 * scale, runs: "beside" };
+}
+
+/** The seed is chosen here because the results show a part's command, even if its log is not kept. */
+function toExplorerPart(minutes) {
+  const command = `npm run explore -- --seed ${randomInt(1, 1_000_000)} --minutes ${minutes} --no-shrink`;
+  return { name: "explore", command, minutes: minutes + 10, runs: "beside" };
 }
 
 function toE2eParts(names) {
