@@ -154,5 +154,6 @@ export function parseJournals(texts: readonly (string | undefined)[], folder: st
  * an entry on a few hosts, and the next writer may have used the same number on the others.
  */
 function listUniqueLines(texts: readonly (string | undefined)[]): string[] {
-  return [...new Set(texts.flatMap((text) => text?.split("\n") ?? []))];
+  const distinct = texts.filter((text, index) => texts.indexOf(text) === index);
+  return [...new Set(distinct.flatMap((text) => text?.split("\n") ?? []))];
 }

@@ -105,6 +105,8 @@ export class Disk {
 
   private listSubtree(root: string): [string, Entry][] {
     const prefix = `${root}/`;
-    return [...this.entries].filter(([path]) => path === root || path.startsWith(prefix));
+    return [...this.entries.keys()]
+      .filter((path) => path === root || path.startsWith(prefix))
+      .map((path) => [path, this.entries.get(path)!]);
   }
 }

@@ -8,6 +8,8 @@ import type * as ReadArguments from "../../../core/arguments/read";
 import type * as ReadEntry from "../../../core/engine/read-entry";
 import type * as SerialQueue from "../../../core/engine/serial-queue";
 import type { Host, HostArgs, Hosts } from "../../../core/host/contract";
+import type * as CheckRun from "../../../core/migration/session/check-run";
+import type { MigrationArgs } from "../../../core/migration/state/args";
 
 /** What outlasts a process on the operator's machine. */
 export interface Workstation {
@@ -96,7 +98,15 @@ export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => o
   // The model has no secrets.
   "core/report/conceal.ts": (loadActual: () => object) => ({ ...loadActual(), collectSecrets: () => [] }),
 
-  // These pure functions would take a fifth of the time.
+  // These pure functions would take a quarter of the time.
+  "core/migration/session/check-run.ts": (loadActual: () => typeof CheckRun) => ({
+    ...loadActual(),
+    createStepDescriber: memoize(
+      (args: MigrationArgs) => memoize(loadActual().createStepDescriber(args), ({ params }) => params),
+      (args) => JSON.stringify(args),
+      20,
+    ),
+  }),
   "core/engine/read-entry.ts": (loadActual: () => typeof ReadEntry) => ({
     ...loadActual(),
     parseJournalEntry: memoize(loadActual().parseJournalEntry, (text) => text),
@@ -118,16 +128,15 @@ export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => o
   },
 };
 
-const MAX_MEMOIZED_RESULTS = 5_000;
-
 function memoize<Args extends unknown[], Result>(
   compute: (...args: Args) => Result,
   toKey: (first: NoInfer<Args>[0]) => unknown,
+  maxResults = 5_000,
 ): (...args: Args) => Result {
   const results = new Map<unknown, Result>();
   return (...args) => {
     const key = toKey(args[0]);
-    if (results.size > MAX_MEMOIZED_RESULTS) results.clear();
+    if (results.size > maxResults) results.clear();
     if (!results.has(key)) results.set(key, compute(...args));
     return results.get(key) as Result;
   };

@@ -1,40 +1,36 @@
 /** Runs random sequences or replays one, and prints the results. */
+import { spawnSync } from "node:child_process";
 import { formatUnreachedPairs } from "./allowed-pairs";
-import { runRandomSequence } from "./generate";
+import { runJob, runJobs, type Sample } from "./jobs";
 import { formatCommand, formatSequence, type Command, type Sequence } from "./sequence";
 import { shrinkFailure } from "./shrink";
-import { createSimulator, formatViolation, Simulation, STATES, type Failure, type Visit } from "./simulation";
+import { formatViolation, Simulation, STATES, type Failure, type Visit } from "./simulation";
 
 type Print = (line: string) => void;
 
-export interface ExploreOptions {
-  readonly seed: number;
-  readonly sequences: number;
+export interface ExploreOptions extends Sample {
   readonly shrink?: boolean;
   /** Prints every failure when it is found, and in a replay the commands' own output. */
   readonly verbose?: boolean;
 }
 
 /** @returns the number of violations, in which each distinct failure counts once for each sequence that shows it */
-export async function explore(
-  { seed, sequences, shrink, verbose }: ExploreOptions,
-  print: Print,
-): Promise<number> {
-  print(`seed ${seed}`);
-  const simulate = createSimulator();
+export async function explore({ shrink, verbose, ...sample }: ExploreOptions, print: Print): Promise<number> {
+  print(`seed ${sample.seed}`);
+  let sequences = 0;
   const visits: Visit[] = [];
   const groups = new Map<string, { first: number; failures: Failure[] }>();
-  for (let number = 1; number <= sequences; number++) {
-    const simulation = await runRandomSequence(`${seed}/${number}`, simulate);
-    visits.push(...simulation.visits);
-    for (const failure of simulation.failures) {
+  await runJobs(sample, ({ number, ...result }) => {
+    sequences++;
+    visits.push(...result.visits);
+    for (const failure of result.failures) {
       const title = formatViolation(failure);
-      if (verbose) print(`sequence ${number}: ${title}\n  ${formatSequence(failure.sequence)}`);
-      else if (!groups.has(title)) print(`sequence ${number}: ${title}`);
-      if (!groups.has(title)) groups.set(title, { first: number, failures: [] });
-      groups.get(title)!.failures.push(failure);
+      if (verbose || !groups.has(title))
+        print(`sequence ${number}: ${title}\n  ${formatSequence(failure.sequence)}`);
+      const { first = number, failures = [] } = groups.get(title) ?? {};
+      groups.set(title, { first: Math.min(first, number), failures: [...failures, failure] });
     }
-  }
+  });
   print(`\n${formatCoverage(visits)}\n\n${formatUnreachedPairs(visits)}`);
   let violations = 0;
   for (const title of [...groups.keys()].sort()) {
@@ -46,6 +42,47 @@ export async function explore(
   }
   print(`\n${sequences} sequences, ${violations} violations`);
   return violations;
+}
+
+/**
+ * Runs random sequences until one shows a violation that it does not show without the mutant.
+ * @param original the path of the bundle without the mutant
+ * @returns whether the mutant was found
+ */
+export async function searchForMutant(
+  original: string,
+  options: ExploreOptions,
+  print: Print,
+): Promise<boolean> {
+  print(`seed ${options.seed}`);
+  const unrelated = new Set<string>();
+  let sequences = 0;
+  for await (const { failures } of runJob(options, 0)) {
+    sequences++;
+    for (const failure of failures) {
+      const title = formatViolation(failure);
+      if (unrelated.has(title)) continue;
+      if (listReplayLines(original, failure.sequence).includes(title)) {
+        print(
+          `sequence ${sequences}, also without the mutant: ${title}\n  ${formatSequence(failure.sequence)}`,
+        );
+        unrelated.add(title);
+        continue;
+      }
+      print(`\n${title}\n${formatFailure(options.shrink ? await shrinkFailure(failure) : failure)}`);
+      print(`\nmutant found after ${sequences} sequences`);
+      return true;
+    }
+  }
+  print(`\nmutant NOT FOUND in ${sequences} sequences`);
+  return false;
+}
+
+function listReplayLines(bundle: string, sequence: Sequence): string[] {
+  const args = [...process.execArgv, bundle, "--replay", formatSequence(sequence)];
+  const { stdout, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" });
+  if (!stdout.endsWith(" violations\n")) throw new Error(`the replay has not finished: ${stderr}`);
+  return stdout.split("\n");
 }
 
 /** @returns the number of violations */

@@ -1,10 +1,14 @@
 /**
  * Chooses random commands while they run, so that each fits the state which the earlier ones have left. The weights say
  * what is plausible in a state. They must not describe a particular bug.
+ *
+ * The choices come from fast-check's `gen`. Its `commands` would have to choose before the run, when neither the hosts'
+ * states nor the crash points are known.
  */
 import { createHash } from "node:crypto";
+import { gen, nat, noBias, sample, type GeneratorValue } from "fast-check";
 import { getOppositeSide } from "../../../../core/engine/advice";
-import { getMachines, getMembers, isDisabled, isServing, type Machine } from "../cluster";
+import { getMachines, getMembers, isDisabled, isServing, type Cluster, type Machine } from "../cluster";
 import { applyEdits } from "./configuration";
 import type { Interrupter } from "./driver";
 import { applyEvent, hasFault } from "./events";
@@ -33,15 +37,25 @@ const OPENINGS = [
   ["up active=target", "up finalized=true"],
 ];
 
+/** Faults that take a server away for good affect every later command. The others have the weight 1. */
+const FAULT_WEIGHTS: Partial<Record<Event["name"], number>> = {
+  "power-off": 5,
+  hang: 2,
+  break: 2,
+  wipe: 2,
+  "fill-disk": 2,
+};
+
 type Weighted<Value> = readonly (readonly [weight: number, value: Value])[];
 
 /** @param seed determines the sequence, as long as the product behaves the same */
 export async function runRandomSequence(
   seed: string,
   simulate: (sequence: Sequence) => Promise<Simulation>,
+  topologySeed = seed,
 ): Promise<Simulation> {
   const random = new Random(seed);
-  const topology = chooseTopology(random);
+  const topology = chooseTopology(new Random(`topology ${topologySeed}`));
   const simulation = await simulate({ topology, commands: random.pick(OPENINGS).map(parseCommand) });
   const chooser = new Chooser(random, simulation);
   const length = 4 + random.below(MAX_COMMANDS - 4);
@@ -54,7 +68,11 @@ export async function runRandomSequence(
   }
   // Finalizing from the source takes a whole migration.
   const finalizes = random.chance(simulation.state === "migrated" ? 0.5 : 0.2);
-  await simulation.run({ name: "recover", args: [finalizes ? "finalize" : "roll-back"] });
+  // Only a backup is a way out after a loss of data, but the operator tries anyway, which must not make it worse.
+  const [finalize, rollBack] = simulation.driver.ledger.hasLostMajority
+    ? ["up finalized=true cleanUpSource=true", "up active=source"]
+    : ["recover finalize", "recover roll-back"];
+  await simulation.run(parseCommand(finalizes ? finalize : rollBack));
   return simulation;
 }
 
@@ -71,31 +89,45 @@ function chooseTopology(random: Random): Topology {
   return isImpossible ? chooseTopology(random) : topology;
 }
 
+/** Summarizes what steps do to servers and clients, as opposed to files. */
+function describeServices({ servers, consumer }: Cluster): string {
+  const states = servers.map((server) => [
+    !server.process,
+    server.portRule,
+    server.fence?.state,
+    server.forwarding?.hasRule,
+  ]);
+  return [states, consumer.areWritersPaused, consumer.process?.pid].join();
+}
+
 class Chooser {
-  /** Besides power failures, a sequence has only two kinds of faults, so that they recur and do not block every operation. */
+  /** A sequence has at most three kinds of faults, so that they recur and do not block every operation. */
   private readonly faults: readonly Event["name"][];
+  private lastHosts?: readonly string[];
 
   constructor(
     private readonly random: Random,
     private readonly simulation: Simulation,
   ) {
-    const kinds = EVENTS.filter(
-      (name) => !["kill", "disable", "repair", "power-off", "reboot"].includes(name),
+    const kinds = EVENTS.filter((name) => !["kill", "disable", "repair"].includes(name)).map(
+      (name) => [FAULT_WEIGHTS[name] ?? 1, name] as const,
     );
-    this.faults = ["power-off", "reboot", random.pick(kinds), random.pick(kinds)];
+    this.faults = Array.from({ length: 1 + random.below(3) }, () => random.pickWeighted(kinds));
   }
 
   chooseOperation(): string {
     const { random } = this;
     const { state, configuration, visits } = this.simulation;
-    const isUnfinished = ["failed", "killed"].includes(
-      visits.findLast(({ command }) => command.name === "up")?.end ?? "",
-    );
+    const lastUp = visits.findLast(({ command }) => command.name === "up");
+    const isUnfinished = ["failed", "killed"].includes(lastUp?.end ?? "");
+    const lastKey = lastUp?.command.args.at(-1)?.split("=")[0];
     return random.pickWeighted([
       [20, `up ${this.chooseEdit()}`],
       [1, `preview ${this.chooseEdit()}`],
       [isUnfinished ? 6 : 1, "up"],
       [isUnfinished ? 6 : 1, `up revert=${random.chance(0.7) ? 1 : 2 + random.below(4)}`],
+      // The operator abandons a change for a similar one, such as the same with another host.
+      [isUnfinished && lastKey !== "active" ? 16 : 0, `up revert=1 ${this.chooseEdit(lastKey)}`],
       [2, "up --refresh"],
       [1, `up --replace=${random.pick(["ensemble", "data", ...(configuration.hasConsumer ? ["app"] : [])])}`],
       [1, "destroy"],
@@ -106,16 +138,26 @@ class Chooser {
     ]);
   }
 
-  /** Most interruptions of a move aim at the write pause, which has few of its points and most of its risk. */
+  /** Most interruptions aim at the write pause or follow a change of a service: few points, with most of the risk. */
   chooseInterrupter({ name, args }: Command): Interrupter | undefined {
     const { random, simulation } = this;
     if (random.chance(0.4)) return undefined;
     const side = name === "destroy" ? "source" : applyEdits(simulation.configuration, args).active;
     const isMove = side !== simulation.driver.ledger.side;
-    const aimsAtPause = isMove && random.chance(0.6);
-    let remaining = random.below(random.pick(aimsAtPause ? [12, 12, 40] : [20, 50, isMove ? 150 : 80]));
+    let services = describeServices(simulation.driver.cluster);
+    const hasServiceChanged = () => {
+      const before = services;
+      services = describeServices(simulation.driver.cluster);
+      return services !== before;
+    };
+    const [isCandidate, count] = random.pickWeighted<[() => boolean, number]>([
+      [isMove ? 3 : 0, [() => describeOutage(simulation.driver) !== undefined, random.pick([12, 12, 40])]],
+      [2, [hasServiceChanged, isMove ? 12 : random.pick([2, 6])]],
+      [1, [() => true, random.pick([20, 50, isMove ? 150 : 80])]],
+    ]);
+    let remaining = random.below(count);
     return () => {
-      if ((aimsAtPause && !describeOutage(simulation.driver)) || remaining-- > 0) return undefined;
+      if (!isCandidate() || remaining-- > 0) return undefined;
       const event = random.chance(0.5) ? this.chooseEvent() : undefined;
       // No check could exclude that root enables a server right after it, so that happens only between commands.
       if (event && event.name !== "enable") return event;
@@ -127,7 +169,7 @@ class Chooser {
   findHarmfulEvent(): Event | undefined {
     const { driver } = this.simulation;
     const servers = driver.cluster.servers.filter(({ launch }) => launch);
-    return [...new Set([...this.faults, "repair" as const])]
+    return [...new Set([...this.faults, "reboot", "repair"] as const)]
       .flatMap((name) => servers.map((server) => ({ name, args: [server.name] })))
       .find((event) => {
         const { cluster, ledger } = driver.copy();
@@ -147,13 +189,13 @@ class Chooser {
     );
     if (disabled.length > 0 && !driver.ledger.isWritable && random.chance(0.5))
       return { name: "enable", args: disabled.map(({ name }) => name) };
-    return {
-      name: random.pickWeighted(this.faults.map((name) => [name === "reboot" ? 1 : 2, name] as const)),
-      args: this.chooseHosts(),
-    };
+    // Faults are correlated: the hosts that have failed are the most likely to fail again.
+    if (!this.lastHosts || random.chance(0.6)) this.lastHosts = this.chooseHosts();
+    return { name: random.pick(this.faults), args: this.lastHosts };
   }
 
-  private chooseEdit(): string {
+  /** @param key the setting to edit, if there is such an edit */
+  private chooseEdit(key?: string): string {
     const { random } = this;
     const { state, configuration, driver } = this.simulation;
     const members = listDeclaredServers(driver.cluster, configuration, "target");
@@ -164,7 +206,7 @@ class Chooser {
     const isFinal = state === "finalized";
     const reshaping = isFinal ? 3 : 0.4;
     const activate = `active=${getOppositeSide(configuration.active)}`;
-    return random.pickWeighted([
+    const edits: Weighted<string> = [
       [isFinal ? 0.3 : 8, activate],
       [0.4, `${activate} acceptDataLoss=${!configuration.acceptDataLoss}`],
       [3, `heap=${random.pick(["512m", "640m", "768m"])}`],
@@ -176,7 +218,9 @@ class Chooser {
       [1, `consumer=${!configuration.hasConsumer}`],
       [state === "migrated" ? 2 : 0.4, random.pick(["finalized=true", "finalized=true cleanUpSource=true"])],
       [isFinal ? 2 : 0.2, `source=${!configuration.hasSource}`],
-    ]);
+    ];
+    const similar = edits.filter(([weight, edit]) => weight > 0 && edit.split("=")[0] === key);
+    return random.pickWeighted(similar.length > 0 ? similar : edits);
   }
 
   private chooseHosts(): string[] {
@@ -204,9 +248,12 @@ class Chooser {
 }
 
 class Random {
-  private draws = 0;
+  private readonly draw: GeneratorValue;
 
-  constructor(private readonly seed: string) {}
+  constructor(name: string) {
+    const seed = createHash("sha256").update(name).digest().readInt32BE();
+    this.draw = sample(noBias(gen()), { seed, numRuns: 1 })[0]!;
+  }
 
   chance(probability: number): boolean {
     return this.drawFraction() < probability;
@@ -226,6 +273,6 @@ class Random {
   }
 
   private drawFraction(): number {
-    return createHash("sha256").update(`${this.seed} ${this.draws++}`).digest().readUInt32BE() / 2 ** 32;
+    return this.draw(nat) / 2 ** 31;
   }
 }

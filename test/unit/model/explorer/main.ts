@@ -1,8 +1,10 @@
 /** The command line of `npm run explore`. It runs in the bundle that `bundle.ts` builds. */
+import { isMainThread } from "node:worker_threads";
 import { install } from "@sinonjs/fake-timers";
-import { InvalidArgumentError, program } from "commander";
+import { InvalidArgumentError, Option, program } from "commander";
 import { useClock } from "../operator-process";
-import { explore, replay, type ExploreOptions } from "./explore";
+import { explore, replay, searchForMutant, type ExploreOptions } from "./explore";
+import { runWorkerJob } from "./jobs";
 import { parseSequence, type Sequence } from "./sequence";
 import { printTraces } from "./trace";
 
@@ -10,8 +12,21 @@ const options = program
   .name("npm run explore --")
   .option("--seed <number>", "selects the sequences", parsePositiveInteger, 1 + (Date.now() % 1_000_000))
   .option("--sequences <number>", "how many to run", parsePositiveInteger, 100)
+  .addOption(
+    new Option("--minutes <number>", "runs sequences for this long")
+      .argParser(parsePositiveInteger)
+      .implies({ sequences: Infinity }),
+  )
+  .option("--jobs <number>", "how many threads run them", parsePositiveInteger, 1)
+  .addOption(
+    new Option(
+      "--mutant <name>",
+      "inserts this bug of mutant-list.ts, and counts the sequences until it is found",
+    ).conflicts("jobs"),
+  )
+  .addOption(new Option("--original <bundle>").hideHelp())
   .option("--replay <sequence>", "runs this sequence instead", parseReplayed)
-  .option("--shrink", "shortens the failing sequences (default, except in a replay)")
+  .option("--shrink", "shortens the failing sequences (default, except with --replay or --mutant)")
   .option("--no-shrink")
   .option("--verbose", "prints every failing sequence, or in a replay the output of the commands")
   .option("--lab", "repeats the sequences on real servers, and compares them with the model (needs root)")
@@ -20,7 +35,7 @@ const options = program
     "only prints the model's observations for that comparison, as a line of JSON for each sequence",
   )
   .parse()
-  .opts<ExploreOptions & { replay?: Sequence; trace?: boolean }>();
+  .opts<ExploreOptions & { replay?: Sequence; trace?: boolean; original?: string }>();
 
 const clock = install({
   toFake: ["setTimeout", "clearTimeout", "setInterval", "clearInterval", "Date", "performance"],
@@ -40,12 +55,15 @@ useClock({
 if (!options.replay) Error.stackTraceLimit = 0;
 // Node would exit with 0 if the run were left waiting for nothing.
 process.exitCode = 1;
-const run = options.trace
-  ? printTraces(options)
-  : options.replay
-    ? replay(options.replay, options, console.log)
-    : explore({ shrink: true, ...options }, console.log);
-void run.then((violations) => (process.exitCode = violations === 0 ? 0 : 1));
+void run().then((hasPassed) => (process.exitCode = hasPassed ? 0 : 1));
+
+async function run(): Promise<boolean> {
+  if (!isMainThread) return runWorkerJob().then(() => true);
+  if (options.trace) return (await printTraces(options)) === 0;
+  if (options.replay) return (await replay(options.replay, options, console.log)) === 0;
+  if (options.original) return searchForMutant(options.original, options, console.log);
+  return (await explore({ shrink: true, ...options }, console.log)) === 0;
+}
 
 function parsePositiveInteger(text: string): number {
   if (!/^[1-9]\d*$/.test(text)) throw new InvalidArgumentError("Expected a positive integer.");

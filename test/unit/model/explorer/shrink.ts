@@ -1,45 +1,40 @@
-/** Shortens a failing sequence until no command, interruption, argument or unusual dimension can be left out. */
-import { DEFAULT_TOPOLOGY, isEvent, listUnusualDimensions, type Command, type Sequence } from "./sequence";
+/** Lets fast-check leave out the commands, interruptions, arguments and dimensions that a failure does not need. */
+import { asyncProperty, boolean, check, tuple } from "fast-check";
+import { DEFAULT_TOPOLOGY, isEvent, listUnusualDimensions, type Sequence } from "./sequence";
 import { createSimulator, formatViolation, type Failure } from "./simulation";
 
 export async function shrinkFailure(failure: Failure): Promise<Failure> {
   const simulate = createSimulator({ property: failure.property });
+  const parts = listParts(failure.sequence);
   let shortest = failure;
-  // After a success, the search continues at the same position, and ends after a whole round without one.
-  for (let position = 0, misses = 0; ;) {
-    const candidates = listSimplerSequences(shortest.sequence);
-    if (misses >= candidates.length) return shortest;
-    const { failures } = await simulate(candidates[position % candidates.length]!);
+  const passes = asyncProperty(tuple(...parts.map(() => boolean())), async (kept) => {
+    const { failures } = await simulate(selectParts(failure.sequence, (part) => kept[parts.indexOf(part)]!));
     const same = failures.find((other) => formatViolation(other) === formatViolation(failure));
-    if (same) [shortest, misses] = [same, 0];
-    else [position, misses] = [position + 1, misses + 1];
-  }
+    shortest = same ?? shortest;
+    return !same;
+  });
+  await check(passes, { examples: [[parts.map(() => true)]], numRuns: 1 });
+  return shortest;
 }
 
 /** Late commands come first, because the simulator does not repeat the commands before a change. */
-function listSimplerSequences({ topology, commands }: Sequence): Sequence[] {
-  const edited = [
-    ...commands.map((_, index) => commands.toSpliced(index, 1)).reverse(),
-    ...commands.flatMap((command, index) =>
-      listSimplerCommands(command).map((simpler) => commands.toSpliced(index, 1, ...simpler)),
-    ),
-  ];
+function listParts({ topology, commands }: Sequence): string[] {
   return [
-    ...edited.map((simpler) => ({ topology, commands: simpler })),
-    ...listUnusualDimensions(topology).map((key) => ({
-      topology: { ...topology, [key]: DEFAULT_TOPOLOGY[key] },
-      commands,
-    })),
+    ...commands.map((_, index) => `${index}`).reverse(),
+    ...commands.flatMap(({ args }, index) => ["@", ...args].map((word) => `${index} ${word}`)),
+    ...listUnusualDimensions(topology),
   ];
 }
 
-function listSimplerCommands(command: Command): Command[][] {
-  const { interruption, ...plain } = command;
-  const { name, args } = command;
-  const hasSpareArgs = isEvent(command) ? args.length > 1 : name !== "recover";
-  return [
-    ...(interruption ? [[plain]] : []),
-    ...(interruption && interruption.event.name !== "kill" ? [[plain, interruption.event]] : []),
-    ...(hasSpareArgs ? args.map((_, index) => [{ ...command, args: args.toSpliced(index, 1) }]) : []),
-  ];
+function selectParts({ topology, commands }: Sequence, isKept: (part: string) => boolean): Sequence {
+  const dimensions = listUnusualDimensions(topology).filter(isKept);
+  return {
+    topology: { ...DEFAULT_TOPOLOGY, ...Object.fromEntries(dimensions.map((key) => [key, topology[key]])) },
+    commands: commands.flatMap((command, index) => {
+      const { name, interruption } = command;
+      const args = command.args.filter((arg) => name === "recover" || isKept(`${index} ${arg}`));
+      if (!isKept(`${index}`) || (isEvent(command) && args.length === 0)) return [];
+      return { name, args, interruption: isKept(`${index} @`) ? interruption : undefined };
+    }),
+  };
 }

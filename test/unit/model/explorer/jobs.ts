@@ -1,0 +1,50 @@
+/** Runs the random sequences of a seed, in one thread or several. A sequence depends only on the seed and its number. */
+import { once } from "node:events";
+import { parentPort, Worker, workerData } from "node:worker_threads";
+import { runRandomSequence } from "./generate";
+import { createSimulator, type Simulation } from "./simulation";
+
+/** Consecutive sequences share a topology, so that their common openings run only once. */
+const SEQUENCES_PER_TOPOLOGY = 8;
+
+export interface Sample {
+  readonly seed: number;
+  readonly sequences: number;
+  /** No sequence begins after this time. @default no limit */
+  readonly minutes?: number;
+  readonly jobs: number;
+}
+
+interface SequenceResult extends Pick<Simulation, "visits" | "failures"> {
+  readonly number: number;
+}
+
+/** The calling thread is the first job. The others run the same program, which must call {@link runWorkerJob}. */
+export async function runJobs(sample: Sample, receive: (result: SequenceResult) => void): Promise<void> {
+  const exits = Array.from({ length: sample.jobs - 1 }, (_, index) => {
+    const worker = new Worker(process.argv[1]!, { workerData: { sample, job: index + 1 } });
+    return once(worker.on("message", receive), "exit");
+  });
+  for await (const result of runJob(sample, 0)) receive(result);
+  for (const [code] of await Promise.all(exits))
+    if (code !== 0) throw new Error(`a job has exited with ${code}`);
+}
+
+export async function runWorkerJob(): Promise<void> {
+  const { sample, job } = workerData as { sample: Sample; job: number };
+  for await (const result of runJob(sample, job)) parentPort!.postMessage(result);
+}
+
+export async function* runJob(
+  { seed, sequences, minutes = Infinity, jobs }: Sample,
+  job: number,
+): AsyncGenerator<SequenceResult> {
+  const simulate = createSimulator();
+  // Unlike `performance.now()`, the uptime is not virtual.
+  for (let number = 1; number <= sequences && process.uptime() < minutes * 60; number++) {
+    const batch = Math.floor((number - 1) / SEQUENCES_PER_TOPOLOGY);
+    if (batch % jobs !== job) continue;
+    const { visits, failures } = await runRandomSequence(`${seed}/${number}`, simulate, `${seed}/${batch}`);
+    yield { number, visits, failures };
+  }
+}
