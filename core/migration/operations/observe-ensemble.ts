@@ -148,9 +148,7 @@ export async function observeChange(
   const lostData = lost.findings.filter(
     (finding) => !first.added.some((name) => finding.startsWith(`${name}:`)),
   );
-  const isCommitted = migration
-    ? migration.history.active === "target" && !migration.history.pendingMove && !migration.history.standby
-    : finalizedIds.length > 0;
+  const isCommitted = situation.state === "migrated" || situation.state === "finalized";
   return { servers, rounds: [first, ...later], leftDown, lostData, isCommitted };
 }
 
