@@ -13,7 +13,7 @@
  */
 import { runUntilEnough } from "../engine/enough";
 import { MigrationError } from "../engine/errors";
-import { advise, repair, SAME_COMMAND } from "../engine/remedy";
+import { advise, OR, repair, SAME_COMMAND, setting, UP } from "../engine/remedy";
 import type { AppendOptions, Entry, JournalStore } from "../engine/journal";
 import { parseJournalEntry } from "../engine/read-entry";
 import type { Host } from "../host/contract";
@@ -26,6 +26,9 @@ import { requireSupportedMoves } from "./previous-format";
 
 /** How long an urgent append waits for the other hosts once a majority has synced it. They still get it, in order. */
 const URGENT_GRACE_MS = 5;
+
+const RETIRED_SOURCE_ADVICE = advise` ${OR}If they were retired after the migration, set ${setting("sourceRetired", true)}
+  under options and ${setting("finalized", true)}, and run ${UP}.`;
 
 export class RemoteJournal implements JournalStore {
   private readonly directory: string;
@@ -132,11 +135,13 @@ export class RemoteJournal implements JournalStore {
     if (hasQuorum([...results.keys()])) return this.hosts.map((host) => results.get(host));
     const failed = [...failures.keys()].map(({ name }) => name);
     const reasons = this.hosts.flatMap((host) => failures.get(host)?.message ?? []);
+    const others = this.hosts.slice(this.sourceHosts);
+    const mayBeRetired = verb === "read" && others.length > 0 && others.every((host) => results.has(host));
     throw new MigrationError(
       "journal-without-majority",
       `cannot ${verb} the journal on a majority of ${this.hosts.map((host) => host.name).join(", ")}: ` +
         `${reasons.join("; ")}.`,
-      { advice: advise`Bring ${repair(failed, "the hosts")} back and run ${SAME_COMMAND} again.` },
+      { advice: advise`Bring ${repair(failed, "the hosts")} back and run ${SAME_COMMAND} again.${mayBeRetired ? RETIRED_SOURCE_ADVICE : ""}` },
     );
   }
 }

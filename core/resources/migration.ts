@@ -8,9 +8,10 @@ import { readArguments } from "../arguments/read";
 import { getMigrationId } from "../migration/state/args";
 import { listHostNames } from "../arguments/hosts";
 import { listLeavingHosts } from "../zookeeper/steps/install/roster";
-import { FINALIZED } from "../migration/state/allowed-operations";
+import { FINALIZED, type Situation } from "../migration/state/allowed-operations";
 import { requireGoalAllowed } from "../migration/state/next";
 import { discoverFinalized, findFinalizedId, restoreFinalizedMarks } from "../migration/session/finalized";
+import { excludeRetiredHosts } from "../migration/session/retired-source";
 import { withMigrationSession } from "../migration/session/open";
 import { requireOutcomeVerified } from "../migration/operations/verification";
 import { migrationSchema } from "../migration/state/schema";
@@ -60,6 +61,8 @@ export const migrationLifecycle: Lifecycle = withSchemaCheck({
         requireGoalAllowed(FINALIZED, read.args);
         return acceptInputs(news, { plan: olds["plan"] ?? {}, planPage: olds["planPage"] });
       }
+      // A rollback can complete on the old hosts alone. Once they are retired, only Pulumi's state remembers it.
+      if (read.args.sourceRetired && olds["active"] === "source") requireGoalAllowed(LEFT_ON_SOURCE, read.args);
       const args = await discoverMigration(read.args);
       const caller = createCaller(getSelfUrn(news), getSelfUrn(olds));
       const shown = isPreviewCheck(news)
@@ -160,6 +163,8 @@ export const migrationLifecycle: Lifecycle = withSchemaCheck({
   },
 });
 
+const LEFT_ON_SOURCE: Situation = { state: "rolled back", active: "source", description: "the last successful pulumi up has left the data on the source" };
+
 /** Pulumi passes the stored arguments to `delete`, so advice to change an argument would not help without this hint. */
 function rethrowWithDestroyHint(error: unknown): never {
   if (error instanceof MigrationError) {
@@ -173,7 +178,7 @@ function rethrowWithDestroyHint(error: unknown): never {
 async function runMove(written: WrittenMigration, inputs: Properties, by: Caller): Promise<Properties> {
   const caller = addProgressLog(by, written.reports);
   try {
-    const args = await discoverMigration(written);
+    const args = await excludeRetiredHosts(await discoverMigration(written));
     const { value: moved, report } = await withReport(
       { args, progress: caller },
       async () => moveData(args, args.active, { ...caller, reviewed: await readReviewedChoices(args) }),

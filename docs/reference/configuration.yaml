@@ -203,6 +203,7 @@ config:
     acceptForeignClients: false # `true`: undeclared clients may be disconnected
     acceptDataLoss: false # `true`: roll back even if something is lost; the message says what
     cleanUpSource: false # `true`: `finalized` also removes the old ensemble's data
+    sourceRetired: false # `true`: `finalized` leaves out the old hosts that cannot be reached
 
   # The folder for plan pages and reports, on the machine that runs Pulumi.
   pulumi-zookeeper:reports: reports

@@ -10,7 +10,7 @@ import { CannotUndo, UndoFailed } from "../../engine/undo";
 import { showProgress } from "../../engine/progress";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide, Move } from "../../engine/operation";
-import type { Plan } from "../../engine/step";
+import { listSteps, type Plan } from "../../engine/step";
 import type { PhaseSpan } from "../../engine/timeline";
 import { formatTimeline, buildTimeline } from "../../engine/timeline";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
@@ -23,6 +23,7 @@ import type { RepointResult } from "./repoint";
 import { repointConsumer, repointInOrder, RepointFailed, toRepointRequest } from "./repoint";
 import { withMigrationSession } from "../session/open";
 import { formatPreviousOwnerMessage } from "../session/owner";
+import { excludeRetiredHosts } from "../session/retired-source";
 import type { Caller } from "../session/progress";
 import type { Session } from "../session/session";
 import type { MigrationContext } from "../state/context";
@@ -79,10 +80,11 @@ interface MoveOptions {
 
 /** Brings the data to `to`. The consumers stay fenced until their own resources repoint and release them. */
 export async function moveData(
-  args: MigrationArgs,
+  declared: MigrationArgs,
   to: ActiveSide,
   { reviewed, ...caller }: Caller & MoveOptions,
 ): Promise<MoveResult> {
+  const args = await excludeRetiredHosts(declared);
   return withMigrationSession(args, caller, async (session) => {
     const history = readHistory(await session.runs());
     await checkMigration({ runtime: session.runtime, args, history });
@@ -227,7 +229,10 @@ async function runAction(
 async function runFinalize(session: Session, args: MigrationArgs): Promise<Run> {
   const history = readHistory(await session.runs());
   await checkBeforeFinalize({ runtime: session.runtime, args, history });
-  return session.run(planFinalize(args, findMigrationRoute(history)));
+  const run = await session.run(planFinalize(args, findMigrationRoute(history)));
+  for (const { host, description } of listSteps(run.plan).filter(({ id }) => run.deferred.has(id)))
+    session.progress.log(`warning: ${host} has failed, and is never contacted again. Switch it off for good, or do this by hand: ${description}`);
+  return run;
 }
 
 async function runMove(

@@ -15,6 +15,7 @@ import type { ShownPlan } from "../review/plan-page";
 import { writePlanPage } from "../review/plan-page";
 import { toHistory, readMigrationEntries, readMigrationHistory, withMigrationRuntime } from "../session/open";
 import { findOtherOwner, formatTakeoverNotice } from "../session/owner";
+import { excludeRetiredHosts } from "../session/retired-source";
 import type { Caller } from "../session/progress";
 import { tryHostPrerequisites } from "../preflight/try-hosts";
 import { checkSourceStopped } from "../preflight/abandoned-side";
@@ -64,10 +65,11 @@ type PreviewContext = MigrationContext & PreviewOptions;
 
 /** @throws Refusal if the migration is refused before anything is planned */
 export async function previewMigration(
-  args: MigrationArgs,
+  declared: MigrationArgs,
   caller: Caller,
   options: PreviewOptions = {},
 ): Promise<Preview> {
+  const args = await excludeRetiredHosts(declared);
   return withMigrationRuntime(args, async (runtime) => {
     const { history, actions, owner } = await readPendingActions(runtime, args, caller);
     const context = { runtime, args, history, ...options };
@@ -276,6 +278,7 @@ function buildStepsPreview(
 }
 
 function formatNextAction(then: Action | undefined, { active }: MigrationArgs): string {
+  if (then?.kind === "finalize") return "the migration is finalized, which closes the rollback for good";
   return then?.kind === "move"
     ? `the ${formatOperation({ kind: "move", to: then.to })} is planned once that is done, and checked before anything is stopped`
     : `the ${active} serves as before`;

@@ -16,22 +16,21 @@ import type { MigrationArgs } from "../state/args";
 export function planFinalize(args: MigrationArgs, route: Route | undefined): Plan {
   const isStopped = route !== undefined && movesWholeEnsemble(route);
   const target = toEnsemble("target", args.target);
-  const source = toEnsemble("source", args.source);
+  const old = toEnsemble("source", args.source).servers.filter(({ name }) => !args.retiredHosts?.includes(name));
   const first = target.servers[0];
-  const quorum = tolerateBrokenMinority(source.servers.length);
+  const quorum = tolerateBrokenMinority(old.length);
   const stages: Stage[] = [
     { phase: "clean up", steps: first ? [awaitQuorumStep(target, first, 60_000)] : [] },
-    // The next two stages are best effort, so that a retired old host cannot block finalizing. The fence has already
-    // disabled the source.
+    // The fence has already disabled a majority of the source, so a broken old host need not block finalizing.
     {
       phase: "clean up",
-      steps: route?.forwards ? source.servers.map(removeForwardingStep) : [],
+      steps: route?.forwards ? old.map(removeForwardingStep) : [],
       quorum,
     },
-    { phase: "clean up", steps: isStopped ? source.servers.map(disableSourceStep) : [], quorum },
+    { phase: "clean up", steps: isStopped ? old.map(disableSourceStep) : [], quorum },
     {
       phase: "clean up",
-      steps: args.cleanUpSource ? source.servers.map(cleanSourceStep) : [],
+      steps: args.cleanUpSource ? old.map(cleanSourceStep) : [],
     },
     {
       phase: "clean up",

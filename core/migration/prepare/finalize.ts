@@ -23,6 +23,7 @@ export async function reviewFinalize(
   return {
     summary: [
       ["Closes", "the rollback, for good: destroy then removes the resources and touches no host"],
+      ...describeRetiredHosts(context),
       ...(await describeDeletions(context)),
       ...(earlier.length > 0 ? [["Warning", warning] as const] : []),
       ...(hasStoppedSource(context.history) ? [["Warning", OCCASIONAL_CLIENTS_WARNING] as const] : []),
@@ -32,6 +33,11 @@ export async function reviewFinalize(
       "-- from here on there is no rollback --",
     ),
   };
+}
+
+function describeRetiredHosts({ args: { retiredHosts = [] } }: MigrationContext): Row[] {
+  if (retiredHosts.length === 0) return [];
+  return [["Retired", `${retiredHosts.join(", ")}: not cleaned up, now or later. Their data and any forwarding stay there`]];
 }
 
 /** One row for each old host, with the directories that `cleanUpSource` deletes there. */

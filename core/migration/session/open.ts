@@ -2,7 +2,7 @@
 import { listHostNames } from "../../arguments/hosts";
 import type { Entry, JournalStore } from "../../engine/journal";
 import { reconstructRuns } from "../../engine/journal";
-import { listMemberNames } from "../../zookeeper/config/args";
+import { getHostAddress, listMemberNames } from "../../zookeeper/config/args";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { MigrationArgs, WrittenMigration } from "../state/args";
 import {
@@ -28,11 +28,14 @@ export function withMigrationRuntime<T>(
   act: (runtime: RuntimeContext) => Promise<T>,
 ): Promise<T> {
   const secrets = { [DIGESTS_SECRET]: formatDigestLogins(args) };
+  const { source, retiredHosts = [] } = args;
+  const hosts = Object.fromEntries(Object.entries(source.hosts).filter(([name]) => !retiredHosts.includes(name)));
+  const retired = Object.fromEntries(retiredHosts.map((name) => [name, getHostAddress(source.hosts, name)]));
   return withRuntime(
     {
       migration: getMigrationId(args),
-      hosts: listHostMaps(args),
-      lost: getLostMembers(args),
+      hosts: listHostMaps({ ...args, source: { ...source, hosts } }),
+      lost: { ...getLostMembers(args), ...retired },
       args: toStepArguments(args),
       secrets,
       concealed: collectMigrationSecrets(args),
@@ -46,7 +49,12 @@ export function withMigrationRuntime<T>(
  * members are included, so that quorums from before and after such a declaration overlap.
  */
 export function listJournalHosts(args: WrittenMigration): string[] {
-  return [...new Set([...listMemberNames(args.source), ...listHostNames(args.target.hosts)])];
+  return [...new Set([...listSourceJournalHosts(args), ...listHostNames(args.target.hosts)])];
+}
+
+function listSourceJournalHosts({ source, retiredHosts = [] }: WrittenMigration & Pick<MigrationArgs, "retiredHosts">): string[] {
+  if (retiredHosts.length === 0) return listMemberNames(source);
+  return listHostNames(source.hosts).filter((name) => !retiredHosts.includes(name));
 }
 
 /** Reads the migration's journal without the lock. */
@@ -54,7 +62,7 @@ export function readMigrationEntries(
   runtime: RuntimeContext,
   args: WrittenMigration,
 ): Promise<readonly Entry[]> {
-  return readJournal(runtime, listJournalHosts(args), listMemberNames(args.source).length);
+  return readJournal(runtime, listJournalHosts(args), listSourceJournalHosts(args).length);
 }
 
 /** Reads the migration's history without taking the lock, for read-only operations such as previews. */
@@ -89,7 +97,7 @@ export function withMigrationSession<T>(
   };
   const hosts = {
     journalHosts: listJournalHosts(args),
-    sourceHosts: listMemberNames(args.source).length,
+    sourceHosts: listSourceJournalHosts(args).length,
   };
   return withMigrationRuntime(args, (opened) =>
     withSession(

@@ -78,7 +78,9 @@ export function readHistory(runs: readonly Run[]): History {
   const moves = runs.filter(isMove);
   const repointings = runs.filter(isRepointing);
   const lastMove = findLastMove(moves);
-  const unfinished = lastMove?.outcome === undefined ? lastMove : undefined;
+  const finalized = runs.some((run) => run.plan.operation.kind === "finalize" && isDone(run));
+  // The undo of a standby stays incomplete for good if its hosts were retired.
+  const unfinished = lastMove?.outcome === undefined && !finalized ? lastMove : undefined;
   const standby = unfinished && isStandby(unfinished) ? unfinished : undefined;
   const pendingMove = standby ? undefined : unfinished;
   const moved = moves.findLast(isDone);
@@ -99,7 +101,6 @@ export function readHistory(runs: readonly Run[]): History {
     !movesWholeEnsemble(moved.plan.route) &&
     !moved.kept &&
     !repointedSince.some((run) => isToTarget(run) && (isDone(run) || isPastPointOfNoReturn(run)));
-  const finalized = runs.some((run) => run.plan.operation.kind === "finalize" && isDone(run));
   return {
     active,
     pendingMove,

@@ -306,6 +306,7 @@ export const CHOICES: readonly string[] = [
     "strategy.none.kind",
     "finalized",
     "cleanUpSource",
+    "sourceRetired",
     "forwardClientPort",
   ],
   ...["acceptDataLoss", "acceptForeignClients", "onFailure", "onCall.name", "onCall.contact", "reports"],

@@ -38,3 +38,33 @@ test("a finalization that was killed after its first marker has closed the rollb
   await expectRefusal(stack, "up finalized=false active=source", "rollback-after-finalize");
   await expectSuccess(stack, "up");
 });
+
+describe("finalizing without old hosts", () => {
+  const OLD = "zk-old1 zk-old2 zk-old3";
+  const NEW = "zk-new1 zk-new2 zk-new3";
+  const FINALIZE = "up active=target finalized=true sourceRetired=true";
+
+  test.each(["power-off zk-old2 zk-old3", `power-off ${OLD}`, `standby; power-off ${OLD}`])(
+    "needs sourceRetired after %s",
+    async (events) => {
+      const stack = await simulate(parseSequence(`${MIGRATED}; ${events}`));
+      expect(await expectRefusal(stack, "up finalized=true", "finalize-source-unreachable")).toContain("sourceRetired: true");
+      await expectSuccess(stack, FINALIZE);
+      expect(stack.state).toBe("finalized");
+      expect(await stack.driver.status()).toMatchObject({ level: "ok" });
+      await expectSuccess(stack, "up source=false");
+    },
+  );
+
+  test("is refused while they answer clients", async () => {
+    const stack = await simulate(parseSequence(`${MIGRATED}; cut-ssh ${OLD}`));
+    await expectRefusal(stack, FINALIZE, "retired-host-answers");
+  });
+
+  test("is refused after a rollback that the target has missed", async () => {
+    const rollBack = `power-off ${NEW}; up active=source acceptDataLoss=true`;
+    const stack = await simulate(parseSequence(`${MIGRATED}; ${rollBack}; power-off ${OLD}; repair ${NEW}`));
+    expect(await stack.driver.readActiveSide()).toBe("source");
+    await expectRefusal(stack, FINALIZE, "finalized-too-early");
+  });
+});

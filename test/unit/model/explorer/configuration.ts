@@ -10,6 +10,7 @@ export interface Configuration {
   readonly heap?: string;
   readonly version?: string;
   readonly finalized?: true;
+  readonly sourceRetired?: true;
   readonly cleanUpSource?: true;
   readonly acceptDataLoss?: true;
   readonly acceptForeignClients?: true;
@@ -29,6 +30,7 @@ export const EDITS: Readonly<Record<string, Edit>> = {
   consumer: (old, value) => ({ ...old, hasConsumer: value === "true" }),
   source: (old, value) => ({ ...old, hasSource: value === "true" }),
   finalized: setFlag("finalized"),
+  sourceRetired: setFlag("sourceRetired"),
   cleanUpSource: setFlag("cleanUpSource"),
   acceptDataLoss: setFlag("acceptDataLoss"),
   acceptForeignClients: setFlag("acceptForeignClients"),
