@@ -16,7 +16,14 @@ class PluginResource extends pulumi.CustomResource {
   }
 }
 
-export const OwnResource: Dynamic = isPlugin ? PluginResource : pulumi.dynamic.Resource;
+const BaseResource: Dynamic = isPlugin ? PluginResource : pulumi.dynamic.Resource;
+
+export abstract class OwnResource extends BaseResource {
+  constructor(...[provider, name, props, options, module, type]: ConstructorParameters<Dynamic>) {
+    // A provider cannot tell a deletion before a replacement from `pulumi destroy`, and would roll production back.
+    super(provider, name, props, { ...options, deleteBeforeReplace: false }, module, type);
+  }
+}
 
 /** The type as written in URNs. */
 export function getTypeToken(name: string): string {

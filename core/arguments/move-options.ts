@@ -51,7 +51,12 @@ const strategySchema = z
 export const moveOptionsSchema = z.strictObject({
   strategy: strategySchema,
   cleanUpSource: z.boolean().default(false).describe("whether finalized removes the old ensemble's data"),
-  sourceRetired: z.boolean().default(false).describe("whether the old hosts that cannot be reached are gone for good, so that finalized leaves them out"),
+  sourceRetired: z
+    .boolean()
+    .default(false)
+    .describe(
+      "whether the old hosts that cannot be reached are gone for good, so that finalized leaves them out",
+    ),
   acceptDataLoss: z.boolean().default(false).describe("whether a rollback may proceed even if it loses data"),
   acceptForeignClients: z
     .boolean()

@@ -46,9 +46,16 @@ export type Entry = {
   /** An undo was cancelled because it would have lost data. The run is unchanged and can no longer be undone. */
   | { readonly event: "kept"; readonly because: string }
   | { readonly event: "end"; readonly outcome: Outcome }
-  /** Records which resource manages `what` from now on; `by` lists all names of the resource. Not part of any run. */
-  | { readonly event: "owned"; readonly what: string; readonly by: readonly string[] }
+  /** Records which resource manages `what` from now on. Not part of any run. */
+  | ({ readonly event: "owned"; readonly what: string } & Owner)
 );
+
+export interface Owner {
+  /** The resource's URN, and its previous one if it was renamed. */
+  readonly by: readonly string[];
+  /** Tells a resource from its replacement, which has the same URN. Absent in the entries of 0.4.0. */
+  readonly instance?: string;
+}
 
 export type BeginEntry = Extract<Entry, { readonly event: "begin" }>;
 
@@ -120,14 +127,14 @@ export function formatRun({ plan, begun, owner }: Pick<Run, "plan" | "begun" | "
   return `${formatOperation(plan.operation)}, begun ${begun.replace(/\.\d+/, "")} by ${getOperatorName(owner)}`;
 }
 
-/** Returns the names of the resource that manages `what`, according to the latest ownership entry. */
-export function findOwningResource(entries: readonly Entry[], what: string): readonly string[] | undefined {
-  return listOwnershipEntries(entries).findLast((entry) => entry.what === what)?.by;
+/** Returns the resource that manages `what`, according to the latest ownership entry. */
+export function findOwningResource(entries: readonly Entry[], what: string): Owner | undefined {
+  return listOwnershipEntries(entries).findLast((entry) => entry.what === what);
 }
 
 export function createOwnershipEntry(
   entries: readonly Entry[],
-  ownership: { readonly what: string; readonly by: readonly string[]; readonly at: string },
+  ownership: Owner & { readonly what: string; readonly at: string },
 ): Entry {
   const seq = (listOwnershipEntries(entries).at(-1)?.seq ?? -1) + 1;
   return { run: OWNERSHIP_RUN_ID, seq, event: "owned", ...ownership };

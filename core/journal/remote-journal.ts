@@ -141,7 +141,9 @@ export class RemoteJournal implements JournalStore {
       "journal-without-majority",
       `cannot ${verb} the journal on a majority of ${this.hosts.map((host) => host.name).join(", ")}: ` +
         `${reasons.join("; ")}.`,
-      { advice: advise`Bring ${repair(failed, "the hosts")} back and run ${SAME_COMMAND} again.${mayBeRetired ? RETIRED_SOURCE_ADVICE : ""}` },
+      {
+        advice: advise`Bring ${repair(failed, "the hosts")} back and run ${SAME_COMMAND} again.${mayBeRetired ? RETIRED_SOURCE_ADVICE : ""}`,
+      },
     );
   }
 }

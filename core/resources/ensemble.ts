@@ -11,15 +11,20 @@ import {
   ensureEnsemble,
   hasPendingEnsembleWork,
   haveHostsChanged,
+  isOwnedByAnother,
   readEnsembleDrift,
+  reclaimEnsemble,
   removeEnsemble,
   reviewEnsemble,
 } from "../migration/operations/install";
-import { isRollbackDue, observeSituation, type ChangeOptions } from "../migration/operations/observe-ensemble";
+import {
+  isRollbackDue,
+  observeSituation,
+  type ChangeOptions,
+} from "../migration/operations/observe-ensemble";
 import type { KnownInstallation } from "../migration/operations/lost-data";
 import { formatInstallRows } from "../migration/review/ensemble-review";
 import { formatFacts } from "../report/plan-text";
-import { createCaller } from "../migration/session/progress";
 import type { EnsembleArgs, WrittenEnsemble } from "../zookeeper/config/args";
 import { getEnsembleId, getHostAddress, ensembleSchema, assignServerIds } from "../zookeeper/config/args";
 import type { Lifecycle, Properties } from "./lifecycle";
@@ -37,8 +42,8 @@ import {
   parseArgsForCheck,
   refuseInputs,
   logDrift,
-  getSelfUrn,
-  withSchemaCheck,
+  toCaller,
+  withStoredState,
 } from "./lifecycle";
 import { discoverEnsemble } from "../migration/session/discover";
 import { withEnsembleRuntime } from "../migration/session/members";
@@ -49,7 +54,7 @@ import { replaceOperatorSettings } from "./operator-settings";
 import { completeEnsembleArgs } from "../zookeeper/discovery/complete";
 import { toEnsemble } from "../zookeeper/server/build-ensemble";
 
-export const ensembleLifecycle: Lifecycle = withSchemaCheck({
+export const ensembleLifecycle: Lifecycle = withStoredState({
   async check(olds, news) {
     const read = parseArgsForCheck(managedEnsembleSchema, news);
     if ("answer" in read) return read.answer;
@@ -58,7 +63,7 @@ export const ensembleLifecycle: Lifecycle = withSchemaCheck({
     if (stranded.length > 0) return refuseInputs(news, stranded);
     const same = old !== undefined && areHostArgumentsUnchanged(olds, news);
     // Even with unchanged arguments, ask the journal for pending work: Pulumi's state is stale after a killed removal.
-    if (same && !(await hasPendingEnsembleWork(read.args, createCaller(getSelfUrn(news), getSelfUrn(olds)))))
+    if (same && !(await hasPendingEnsembleWork(read.args, toCaller(news, olds))))
       return acceptInputs(news, { plan: olds["plan"] });
     const args = await resolveEnsembleArgs(news);
     // If the first installation has failed, all arguments may still be corrected.
@@ -76,8 +81,7 @@ export const ensembleLifecycle: Lifecycle = withSchemaCheck({
     }
     if (!review.plan) return acceptInputs(news, { unsettled: same || undefined });
     const { plan, diffs, actions } = review;
-    if (isPreviewCheck(news))
-      createCaller(getSelfUrn(news)).log(formatFacts(formatInstallRows(args, plan, review)));
+    if (isPreviewCheck(news)) toCaller(news).log(formatFacts(formatInstallRows(args, plan, review)));
     const parts = fingerprintPlanParts({
       installs: plan.title,
       steps: describeSteps(plan),
@@ -90,8 +94,9 @@ export const ensembleLifecycle: Lifecycle = withSchemaCheck({
   async diff(_id, olds, news) {
     return {
       changes:
-        (await decideWork(olds, news, createCaller(getSelfUrn(news)).log)) === "due" ||
-        !areArgumentsEqual(extractArguments(olds), extractArguments(news)),
+        (await decideWork(olds, news, toCaller(news).log)) === "due" ||
+        !areArgumentsEqual(extractArguments(olds), extractArguments(news)) ||
+        (await isOwnedByAnother(parseEnsembleArguments(news), toCaller(news, olds))),
     };
   },
 
@@ -101,8 +106,9 @@ export const ensembleLifecycle: Lifecycle = withSchemaCheck({
     try {
       return { id, outs: await applyEnsemble(args, inputs) };
     } catch (error) {
-      // After a refusal nothing was changed, so the resource does not exist.
-      throw error instanceof Refusal
+      // After a refusal nothing was changed, so the resource does not exist. Nor does one that has failed to adopt an
+      // installed ensemble: Pulumi would delete the resource that it replaces, and `neverRan` would permit a removal.
+      throw error instanceof Refusal || args.installedIds
         ? stripStackTrace(error)
         : toPartialFailure(error, id, { ...inputs, neverRan: true });
     }
@@ -111,10 +117,13 @@ export const ensembleLifecycle: Lifecycle = withSchemaCheck({
   async update(id, olds, news) {
     const { neverRan } = olds;
     try {
-      // Only the state is updated if just the login has changed, or if the work is postponed. Pulumi calls `update`
+      const wasReclaimed = await reclaimEnsemble(parseEnsembleArguments(news), toCaller(news, olds));
+      // Only the state is updated if just the login or the owner has changed, or if the work is postponed. Pulumi calls `update`
       // after a partial failure whatever `diff` says.
       const mayBeIdle =
-        mayPostpone(olds, news) || !areArgumentsEqual(extractArguments(olds), extractArguments(news));
+        wasReclaimed ||
+        mayPostpone(olds, news) ||
+        !areArgumentsEqual(extractArguments(olds), extractArguments(news));
       const work = mayBeIdle ? await decideWork(olds, news) : "due";
       if (work !== "due") {
         const incomplete = work === "postponed" || undefined;
@@ -153,7 +162,7 @@ export const ensembleLifecycle: Lifecycle = withSchemaCheck({
 
   async delete(_id, props) {
     try {
-      await removeEnsemble(await resolveEnsembleArgs(props), createCaller(getSelfUrn(props)));
+      await removeEnsemble(await resolveEnsembleArgs(props), toCaller(props));
     } catch (error) {
       throw stripStackTrace(error);
     }
@@ -305,7 +314,7 @@ function rethrowWithoutStack(error: unknown): never {
 async function removeFailedInstallation(olds: Properties, wanted: EnsembleArgs): Promise<void> {
   const failed = await resolveEnsembleArgs(olds);
   if (checkImmutableArguments(failed, wanted).length > 0 || haveHostsChanged(wanted, failed.hosts))
-    await removeEnsemble(failed, createCaller(getSelfUrn(olds)));
+    await removeEnsemble(failed, toCaller(olds));
 }
 
 async function applyEnsemble(
@@ -313,11 +322,7 @@ async function applyEnsemble(
   inputs: Properties,
   olds: Properties = {},
 ): Promise<Properties> {
-  const timeline = await ensureEnsemble(
-    args,
-    createCaller(getSelfUrn(inputs), getSelfUrn(olds)),
-    getChangeOptions(olds, inputs),
-  );
+  const timeline = await ensureEnsemble(args, toCaller(inputs, olds), getChangeOptions(olds, inputs));
   // New members have got their ids during the change.
   const ids = assignServerIds(haveAddressesChanged(olds, inputs) ? await resolveEnsembleArgs(inputs) : args);
   const { connectString, clientPort } = toEnsemble("target", args);

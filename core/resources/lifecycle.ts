@@ -4,6 +4,7 @@
  *
  * This code does not import Pulumi. The providers in `providers/` call it with plain JSON.
  */
+import { randomUUID } from "node:crypto";
 import type { z } from "zod";
 import { requiresDecision } from "../engine/advice";
 import type { Problem } from "../engine/errors";
@@ -12,7 +13,7 @@ import { MigrationError, Refusal, formatProblems, listAdvice } from "../engine/e
 import { computeFingerprint } from "../engine/plan-text";
 import { unsupportedFormatProblem } from "../engine/unsupported-format";
 import { readArguments } from "../arguments/read";
-import { createCaller } from "../migration/session/progress";
+import { createCaller, type Caller } from "../migration/session/progress";
 import { formatStatus } from "../migration/session/status";
 import { isDeepStrictEqual } from "node:util";
 import { isMap } from "../arguments/schema-lookup";
@@ -48,6 +49,7 @@ const NON_ARGUMENT_PROPERTIES = new Set([
   "__provider",
   "__defaults",
   "selfUrn",
+  "instance",
   "plan",
   "schemaVersion",
   "rollbackPlan",
@@ -83,6 +85,15 @@ export function areArgumentsEqual(old: object, wanted: object): boolean {
 export function getSelfUrn(properties: Properties): string | undefined {
   const urn = properties["selfUrn"];
   return typeof urn === "string" ? urn : undefined;
+}
+
+/** Identifies the resource to an operation that records or checks ownership. */
+export function toCaller(properties: Properties, olds: Properties = {}): Caller {
+  const { instance } = properties;
+  return {
+    ...createCaller(getSelfUrn(properties), getSelfUrn(olds)),
+    instance: typeof instance === "string" ? instance : undefined,
+  };
 }
 
 /** @throws MigrationError with all problems. That should not happen, since `check` has accepted these properties. */
@@ -191,16 +202,24 @@ export function toPartialFailure(error: unknown, id: string, inputs: Properties)
 /**
  * Makes every method that receives stored outputs refuse a state with another schema version. `check` receives only the
  * stored inputs, which have no version.
+ *
+ * Also gives each created resource an `instance` token (`session/owner.ts`), which its outputs keep for life. A random
+ * input would invalidate saved plans.
  */
-export function withSchemaCheck(lifecycle: Lifecycle): Lifecycle {
+export function withStoredState(lifecycle: Lifecycle): Lifecycle {
   return {
-    ...lifecycle,
+    create: async (inputs) => lifecycle.create({ ...inputs, instance: randomUUID() }),
     check: async (olds, news) => lifecycle.check(omitRemovedArguments(olds), news),
-    diff: async (id, olds, news) => lifecycle.diff(id, readStoredState(olds), news),
-    update: async (id, olds, news) => lifecycle.update(id, readStoredState(olds), news),
+    diff: async (id, olds, news) => lifecycle.diff(id, readStoredState(olds), keepInstance(news, olds)),
+    update: async (id, olds, news) => lifecycle.update(id, readStoredState(olds), keepInstance(news, olds)),
     read: async (id, props) => lifecycle.read(id, readStoredState(props)),
-    delete: async (id, props) => lifecycle.delete(id, readStoredState(props)),
+    delete: async (id, props) => lifecycle.delete(id, keepInstance(readStoredState(props), props)),
   };
+}
+
+/** A resource that 0.4.0 has created has no token, and must still differ from its replacement. */
+function keepInstance(properties: Properties, { instance = "initial" }: Properties): Properties {
+  return { ...properties, instance };
 }
 
 function readStoredState(state: Properties): Properties {

@@ -20,7 +20,6 @@ import { planRollbackOffline } from "../migration/plan/offline";
 import { readActiveSide, isMigrationUpToDate, previewMigration } from "../migration/operations/preview";
 import { findMigrationRoute } from "../migration/state/route";
 import type { Caller } from "../migration/session/progress";
-import { createCaller } from "../migration/session/progress";
 import { addProgressLog } from "../migration/review/progress-log";
 import { withReport } from "../migration/review/report";
 import { readReviewedChoices, writeReviewedChoices } from "../migration/review/reviewed-choices";
@@ -41,13 +40,13 @@ import {
   parseArgsForCheck,
   refuseInputs,
   appendWritePauseStatus,
-  getSelfUrn,
-  withSchemaCheck,
+  toCaller,
+  withStoredState,
 } from "./lifecycle";
 import { discoverMigration } from "../migration/session/discover";
 import { collectMigrationSecrets } from "../migration/session/secrets";
 
-export const migrationLifecycle: Lifecycle = withSchemaCheck({
+export const migrationLifecycle: Lifecycle = withStoredState({
   async check(olds, news) {
     const read = parseArgsForCheck(migrationSchema, news);
     if ("answer" in read) return read.answer;
@@ -62,9 +61,10 @@ export const migrationLifecycle: Lifecycle = withSchemaCheck({
         return acceptInputs(news, { plan: olds["plan"] ?? {}, planPage: olds["planPage"] });
       }
       // A rollback can complete on the old hosts alone. Once they are retired, only Pulumi's state remembers it.
-      if (read.args.sourceRetired && olds["active"] === "source") requireGoalAllowed(LEFT_ON_SOURCE, read.args);
+      if (read.args.sourceRetired && olds["active"] === "source")
+        requireGoalAllowed(LEFT_ON_SOURCE, read.args);
       const args = await discoverMigration(read.args);
-      const caller = createCaller(getSelfUrn(news), getSelfUrn(olds));
+      const caller = toCaller(news, olds);
       const shown = isPreviewCheck(news)
         ? await previewMigration(args, caller)
         : await previewMigration(args, caller, {
@@ -101,10 +101,7 @@ export const migrationLifecycle: Lifecycle = withSchemaCheck({
     // Even with unchanged arguments, ask the journal: Pulumi's state is stale after a killed rollback.
     try {
       return {
-        changes: !(await isMigrationUpToDate(
-          await discoverMigration(args),
-          createCaller(getSelfUrn(news), getSelfUrn(olds)),
-        )),
+        changes: !(await isMigrationUpToDate(await discoverMigration(args), toCaller(news, olds))),
       };
     } catch (error) {
       throw stripStackTrace(error);
@@ -112,18 +109,14 @@ export const migrationLifecycle: Lifecycle = withSchemaCheck({
   },
 
   async create(inputs) {
-    return applyMigration(
-      parseResourceArgs(migrationSchema, inputs),
-      inputs,
-      createCaller(getSelfUrn(inputs)),
-    );
+    return applyMigration(parseResourceArgs(migrationSchema, inputs), inputs, toCaller(inputs));
   },
 
   async update(_id, olds, news) {
     const args = parseResourceArgs(migrationSchema, news);
     if (isFinalizedInState(olds, args)) return { outs: toFinalizedOutputs(news, olds) };
     return {
-      outs: (await applyMigration(args, news, createCaller(getSelfUrn(news), getSelfUrn(olds)))).outs,
+      outs: (await applyMigration(args, news, toCaller(news, olds))).outs,
     };
   },
 
@@ -146,24 +139,39 @@ export const migrationLifecycle: Lifecycle = withSchemaCheck({
   async delete(_id, props) {
     try {
       const written = parseResourceArgs(migrationSchema, props);
-      const by = createCaller(getSelfUrn(props));
-      if (written.finalized) return by.log("the migration is finalized: no host is touched");
-      const args = await discoverMigration(written).catch(rethrowWithDestroyHint);
-      const caller = addProgressLog(by, args.reports);
-      const wasNothingTouched = (touched: boolean) => !touched;
-      const back = { ...args, active: "source" as const };
-      await withReport(
-        { args: back, progress: caller, destroys: true },
-        () => rollBack(args, caller),
-        wasNothingTouched,
-      ).catch(rethrowWithDestroyHint);
+      const caller = toCaller(props);
+      if (written.finalized) return caller.log(FINALIZED_DELETE_MESSAGE);
+      await rollBackForDelete(written, caller).catch(async (error: unknown) => {
+        // A replacement, or a run that was killed, may have finalized the migration without this resource knowing it.
+        const id = await findFinalizedId(written).catch(() => undefined);
+        if (id === undefined) rethrowWithDestroyHint(error);
+        caller.log(FINALIZED_DELETE_MESSAGE);
+      });
     } catch (error) {
       throw stripStackTrace(appendWritePauseStatus(error));
     }
   },
 });
 
-const LEFT_ON_SOURCE: Situation = { state: "rolled back", active: "source", description: "the last successful pulumi up has left the data on the source" };
+const LEFT_ON_SOURCE: Situation = {
+  state: "rolled back",
+  active: "source",
+  description: "the last successful pulumi up has left the data on the source",
+};
+
+const FINALIZED_DELETE_MESSAGE = "the migration is finalized: no host is touched";
+
+async function rollBackForDelete(written: WrittenMigration, by: Caller): Promise<void> {
+  const args = await discoverMigration(written);
+  const caller = addProgressLog(by, args.reports);
+  const wasNothingTouched = (touched: boolean) => !touched;
+  const back = { ...args, active: "source" as const };
+  await withReport(
+    { args: back, progress: caller, destroys: true },
+    () => rollBack(args, caller),
+    wasNothingTouched,
+  );
+}
 
 /** Pulumi passes the stored arguments to `delete`, so advice to change an argument would not help without this hint. */
 function rethrowWithDestroyHint(error: unknown): never {

@@ -2,7 +2,6 @@
 import { Refusal } from "../engine/errors";
 import { monitoringSchema } from "./monitoring-args";
 import type { Caller } from "../migration/session/progress";
-import { createCaller } from "../migration/session/progress";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
   acceptInputs,
@@ -13,14 +12,14 @@ import {
   parseResourceArgs,
   parseArgsForCheck,
   refuseInputs,
-  getSelfUrn,
-  withSchemaCheck,
+  toCaller,
+  withStoredState,
 } from "./lifecycle";
 
 /** Imported lazily, because Grafana's SDK is a fifth of the provider's files and most programs have no monitoring. */
 const importDelivery = () => import("./deliver-monitoring");
 
-export const monitoringLifecycle: Lifecycle = withSchemaCheck({
+export const monitoringLifecycle: Lifecycle = withStoredState({
   async check(_olds, news) {
     const read = parseArgsForCheck(monitoringSchema, news);
     if ("answer" in read) return read.answer;
@@ -43,12 +42,12 @@ export const monitoringLifecycle: Lifecycle = withSchemaCheck({
     const { getMonitoringId } = await importDelivery();
     return {
       id: getMonitoringId(parseResourceArgs(monitoringSchema, inputs)),
-      outs: await applyMonitoring(inputs, createCaller(getSelfUrn(inputs))),
+      outs: await applyMonitoring(inputs, toCaller(inputs)),
     };
   },
 
   async update(_id, olds, news) {
-    return { outs: await applyMonitoring(news, createCaller(getSelfUrn(news), getSelfUrn(olds))) };
+    return { outs: await applyMonitoring(news, toCaller(news, olds)) };
   },
 
   async read(id, props) {
@@ -58,10 +57,7 @@ export const monitoringLifecycle: Lifecycle = withSchemaCheck({
   async delete(_id, props) {
     try {
       const { resetMonitoringToSource } = await importDelivery();
-      await resetMonitoringToSource(
-        parseResourceArgs(monitoringSchema, props),
-        createCaller(getSelfUrn(props)),
-      );
+      await resetMonitoringToSource(parseResourceArgs(monitoringSchema, props), toCaller(props));
     } catch (error) {
       throw stripStackTrace(error);
     }

@@ -30,12 +30,12 @@ import {
   logDrift,
   appendWritePauseStatus,
   getSelfUrn,
-  withSchemaCheck,
+  withStoredState,
 } from "./lifecycle";
 import { discoverMigration } from "../migration/session/discover";
 import type { z } from "zod";
 
-export const repointLifecycle: Lifecycle = withSchemaCheck({
+export const repointLifecycle: Lifecycle = withStoredState({
   async check(olds, news) {
     const read = parseArgsForCheck(repointSchema, news);
     if ("answer" in read) return read.answer;

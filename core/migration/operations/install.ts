@@ -3,7 +3,7 @@ import { listHostNames } from "../../arguments/hosts";
 import { defineProblem } from "../../engine/errors";
 import { Refusal, MigrationError } from "../../engine/errors";
 import { StepFailed } from "../../engine/execute";
-import type { Run } from "../../engine/journal";
+import type { Entry, Run } from "../../engine/journal";
 import { reconstructRuns } from "../../engine/journal";
 import { describeSteps } from "../../engine/plan-text";
 import type { PhaseSpan } from "../../engine/timeline";
@@ -158,23 +158,48 @@ async function runRound(session: Session, roster: Roster, change: Change): Promi
   return buildTimeline(run);
 }
 
-/**
- * Whether a change or removal of the ensemble is unfinished, or another resource now owns the ensemble. Hosts that do
- * not answer quickly are skipped, because a rollback must work without them.
- */
+/** Whether a change or removal of the ensemble is unfinished, or another resource now owns the ensemble. */
 export async function hasPendingEnsembleWork(args: WrittenEnsemble, caller: Caller): Promise<boolean> {
+  const entries = await peekAtJournal(args);
+  return (
+    isLastRunUnfinished(reconstructRuns(entries)) || findOtherOwner(entries, "ensemble", caller) !== undefined
+  );
+}
+
+export async function isOwnedByAnother(args: WrittenEnsemble, caller: Caller): Promise<boolean> {
+  return findOtherOwner(await peekAtJournal(args), "ensemble", caller) !== undefined;
+}
+
+/**
+ * Takes the ensemble back from a replacement that has failed or was killed, without touching its servers.
+ * @returns whether it had another owner
+ */
+export async function reclaimEnsemble(args: WrittenEnsemble, caller: Caller): Promise<boolean> {
+  if (!(await isOwnedByAnother(args, caller))) return false;
+  await tryOnHosts(args, (opened) =>
+    withSession({ opened, journalHosts: listHostNames(args.hosts), caller }, (session) =>
+      session.own("ensemble"),
+    ),
+  );
+  return true;
+}
+
+async function peekAtJournal(args: WrittenEnsemble): Promise<readonly Entry[]> {
+  return (await tryOnHosts(args, (runtime) => readJournal(runtime, listHostNames(args.hosts)))) ?? [];
+}
+
+/** Gives up on hosts that fail or do not answer quickly, because a rollback must work without them. */
+function tryOnHosts<T>(
+  args: WrittenEnsemble,
+  act: (runtime: RuntimeContext) => Promise<T>,
+): Promise<T | undefined> {
   return withRuntime(
     { migration: getEnsembleId(args), hosts: [shortenConnectTimeouts(args.hosts)] },
-    async (runtime) => {
-      const entries = await readJournal(runtime, listHostNames(args.hosts)).catch((error: unknown) => {
-        if (error instanceof MigrationError) return [];
+    (runtime) =>
+      act(runtime).catch((error: unknown) => {
+        if (error instanceof MigrationError) return undefined;
         throw error;
-      });
-      return (
-        isLastRunUnfinished(reconstructRuns(entries)) ||
-        findOtherOwner(entries, "ensemble", caller) !== undefined
-      );
-    },
+      }),
   );
 }
 

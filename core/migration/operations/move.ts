@@ -231,7 +231,9 @@ async function runFinalize(session: Session, args: MigrationArgs): Promise<Run> 
   await checkBeforeFinalize({ runtime: session.runtime, args, history });
   const run = await session.run(planFinalize(args, findMigrationRoute(history)));
   for (const { host, description } of listSteps(run.plan).filter(({ id }) => run.deferred.has(id)))
-    session.progress.log(`warning: ${host} has failed, and is never contacted again. Switch it off for good, or do this by hand: ${description}`);
+    session.progress.log(
+      `warning: ${host} has failed, and is never contacted again. Switch it off for good, or do this by hand: ${description}`,
+    );
   return run;
 }
 

@@ -16,7 +16,9 @@ import type { MigrationArgs } from "../state/args";
 export function planFinalize(args: MigrationArgs, route: Route | undefined): Plan {
   const isStopped = route !== undefined && movesWholeEnsemble(route);
   const target = toEnsemble("target", args.target);
-  const old = toEnsemble("source", args.source).servers.filter(({ name }) => !args.retiredHosts?.includes(name));
+  const old = toEnsemble("source", args.source).servers.filter(
+    ({ name }) => !args.retiredHosts?.includes(name),
+  );
   const first = target.servers[0];
   const quorum = tolerateBrokenMinority(old.length);
   const stages: Stage[] = [

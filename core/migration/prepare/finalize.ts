@@ -37,7 +37,12 @@ export async function reviewFinalize(
 
 function describeRetiredHosts({ args: { retiredHosts = [] } }: MigrationContext): Row[] {
   if (retiredHosts.length === 0) return [];
-  return [["Retired", `${retiredHosts.join(", ")}: not cleaned up, now or later. Their data and any forwarding stay there`]];
+  return [
+    [
+      "Retired",
+      `${retiredHosts.join(", ")}: not cleaned up, now or later. Their data and any forwarding stay there`,
+    ],
+  ];
 }
 
 /** One row for each old host, with the directories that `cleanUpSource` deletes there. */

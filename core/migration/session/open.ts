@@ -29,7 +29,9 @@ export function withMigrationRuntime<T>(
 ): Promise<T> {
   const secrets = { [DIGESTS_SECRET]: formatDigestLogins(args) };
   const { source, retiredHosts = [] } = args;
-  const hosts = Object.fromEntries(Object.entries(source.hosts).filter(([name]) => !retiredHosts.includes(name)));
+  const hosts = Object.fromEntries(
+    Object.entries(source.hosts).filter(([name]) => !retiredHosts.includes(name)),
+  );
   const retired = Object.fromEntries(retiredHosts.map((name) => [name, getHostAddress(source.hosts, name)]));
   return withRuntime(
     {
@@ -52,7 +54,10 @@ export function listJournalHosts(args: WrittenMigration): string[] {
   return [...new Set([...listSourceJournalHosts(args), ...listHostNames(args.target.hosts)])];
 }
 
-function listSourceJournalHosts({ source, retiredHosts = [] }: WrittenMigration & Pick<MigrationArgs, "retiredHosts">): string[] {
+function listSourceJournalHosts({
+  source,
+  retiredHosts = [],
+}: WrittenMigration & Pick<MigrationArgs, "retiredHosts">): string[] {
   if (retiredHosts.length === 0) return listMemberNames(source);
   return listHostNames(source.hosts).filter((name) => !retiredHosts.includes(name));
 }

@@ -11,6 +11,8 @@ import type { LockOptions } from "../../journal/lock";
 export interface Caller extends Progress, LockOptions {
   /** The resource's URN, plus its previous URN if it was renamed. Empty outside Pulumi. */
   readonly urns?: readonly string[];
+  /** See `owner.ts`. Unknown in `check`, which Pulumi gives no outputs. */
+  readonly instance?: string;
 }
 
 export interface ProgressLine {

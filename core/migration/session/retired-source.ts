@@ -27,7 +27,9 @@ export async function excludeRetiredHosts(args: MigrationArgs): Promise<Migratio
     const { servers } = runtime.ensemble("source");
     const pings = await Promise.all(servers.map(({ host }) => ifLoggedIn(host.query(pingScript, {}))));
     const missing = servers.filter((_, index) => !pings[index]);
-    const answers = await Promise.all(missing.map((server) => answersAnyHost(server, runtime.ensemble("target"))));
+    const answers = await Promise.all(
+      missing.map((server) => answersAnyHost(server, runtime.ensemble("target"))),
+    );
     const running = listServerNames({ servers: missing.filter((_, index) => answers[index]) });
     if (running.length > 0) throw new Refusal([stillAnswersProblem(running)]);
     const retiredHosts = listServerNames({ servers: missing });
@@ -37,12 +39,17 @@ export async function excludeRetiredHosts(args: MigrationArgs): Promise<Migratio
 }
 
 /** An accepted connection is enough, because a server may hang, or speak only TLS. */
-async function answersAnyHost({ address, endpoint: { port } }: Server, { servers }: Ensemble): Promise<boolean> {
+async function answersAnyHost(
+  { address, endpoint: { port } }: Server,
+  { servers }: Ensemble,
+): Promise<boolean> {
   // Log in first, so that the deadline applies only to the probes.
   const reachable = await findReachable(servers.map(({ host }) => host));
   const deadline = pause(STOP_PROBE_TIMEOUT_MS.preview);
   const probers = servers.filter(({ name }) => reachable.has(name));
-  const replies = await Promise.all(probers.map(({ host }) => probeEndpoint({ host, port, address }, deadline)));
+  const replies = await Promise.all(
+    probers.map(({ host }) => probeEndpoint({ host, port, address }, deadline)),
+  );
   return replies.some((reply) => reply !== undefined);
 }
 

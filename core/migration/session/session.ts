@@ -271,9 +271,13 @@ function openSession({
     },
     async own(what) {
       const entries = await store.read();
-      const { urns = [] } = caller;
-      if (urns.length === 0 || isDeepStrictEqual(findOwningResource(entries, what), urns)) return;
-      await store.append([createOwnershipEntry(entries, { what, by: urns, at: new Date().toISOString() })]);
+      const { urns = [], instance } = caller;
+      const recorded = findOwningResource(entries, what);
+      if (urns.length === 0 || (isDeepStrictEqual(recorded?.by, urns) && recorded?.instance === instance))
+        return;
+      await store.append([
+        createOwnershipEntry(entries, { what, by: urns, instance, at: new Date().toISOString() }),
+      ]);
     },
     findOtherOwner: async (what) => findOtherOwner(await store.read(), what, caller),
   };

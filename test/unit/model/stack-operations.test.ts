@@ -1,5 +1,7 @@
 /** Tests operations that depend on the state of the stack, and the ways out of their refusals, through all resources. */
 import "./operator";
+import { MigrationError } from "../../../core/engine/errors";
+import { Journal } from "../../../core/engine/journal";
 import { listErrorCodes } from "./explorer/driver";
 import { parseCommand, parseSequence } from "./explorer/sequence";
 import { createSimulator, type Simulation } from "./explorer/simulation";
@@ -48,7 +50,9 @@ describe("finalizing without old hosts", () => {
     "needs sourceRetired after %s",
     async (events) => {
       const stack = await simulate(parseSequence(`${MIGRATED}; ${events}`));
-      expect(await expectRefusal(stack, "up finalized=true", "finalize-source-unreachable")).toContain("sourceRetired: true");
+      expect(await expectRefusal(stack, "up finalized=true", "finalize-source-unreachable")).toContain(
+        "sourceRetired: true",
+      );
       await expectSuccess(stack, FINALIZE);
       expect(stack.state).toBe("finalized");
       expect(await stack.driver.status()).toMatchObject({ level: "ok" });
@@ -66,5 +70,58 @@ describe("finalizing without old hosts", () => {
     const stack = await simulate(parseSequence(`${MIGRATED}; ${rollBack}; power-off ${OLD}; repair ${NEW}`));
     expect(await stack.driver.readActiveSide()).toBe("source");
     await expectRefusal(stack, FINALIZE, "finalized-too-early");
+  });
+});
+
+describe("up --replace", () => {
+  test.each([
+    ["ensemble", "default; up"],
+    ["ensemble", MIGRATED],
+    ["data", MIGRATED],
+    ["app", "consumer=true; up active=target"],
+  ])("of %s touches no server, and destroy still works: %s", async (resource, opening) => {
+    const stack = await simulate(parseSequence(opening));
+    const { state } = stack;
+    await expectSuccess(stack, `up --replace=${resource}`);
+    expect([stack.state, stack.driver.restarters]).toEqual([state, []]);
+    await expectSuccess(stack, "destroy");
+    expect(stack.state).toBe("new");
+  });
+
+  test("of a resource from before instance tokens does not roll back", async () => {
+    const stack = await simulate(parseSequence(MIGRATED));
+    const { driver } = stack;
+    const resources = driver.stack.resources.map(({ outs: { instance: _, ...outs }, ...rest }) => ({
+      ...rest,
+      outs,
+    }));
+    driver.stack = { ...driver.stack, resources };
+    await expectSuccess(stack, "up --replace=data");
+    expect(stack.state).toBe("migrated");
+  });
+
+  test.each(["ensemble", "data"])("of %s that was killed leaves the next up in charge", async (resource) => {
+    const stack = await simulate(parseSequence(`${MIGRATED}; up --replace=${resource} @ owned#1 @ kill`));
+    expect(stack.visits.at(-1)?.end).toBe("killed");
+    await expectSuccess(stack, "up", "destroy");
+    expect(stack.state).toBe("new");
+  });
+
+  test("of the ensemble that fails keeps only the old resource", async () => {
+    const stack = await simulate(parseSequence("default; up"));
+    const { resources } = stack.driver.stack;
+    const begin = jest
+      .spyOn(Journal, "begin")
+      .mockRejectedValue(new MigrationError("test-failure", "failed"));
+    const { outcome } = await stack
+      .perform(parseCommand("up --replace=ensemble heap=2g"))
+      .finally(() => begin.mockRestore());
+    expect([outcome?.end, stack.driver.stack.resources]).toEqual(["failed", resources]);
+  });
+
+  test("can finalize at the same time, without the old hosts", async () => {
+    const stack = await simulate(parseSequence(`${MIGRATED}; power-off zk-old1 zk-old2 zk-old3`));
+    await expectSuccess(stack, "up --replace=data finalized=true sourceRetired=true");
+    expect(stack.state).toBe("finalized");
   });
 });

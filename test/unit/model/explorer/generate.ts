@@ -216,7 +216,14 @@ class Chooser {
       [failed.length > 0 ? 8 : reshaping, `${random.pick(["replace", "readdress"])}=${member}:${spare}`],
       [0.7, `rename=${member}`],
       [1, `consumer=${!configuration.hasConsumer}`],
-      [state === "migrated" ? 2 : 0.4, random.pick(["finalized=true", "finalized=true cleanUpSource=true", "finalized=true sourceRetired=true"])],
+      [
+        state === "migrated" ? 2 : 0.4,
+        random.pick([
+          "finalized=true",
+          "finalized=true cleanUpSource=true",
+          "finalized=true sourceRetired=true",
+        ]),
+      ],
       [isFinal ? 2 : 0.2, `source=${!configuration.hasSource}`],
     ];
     const similar = edits.filter(([weight, edit]) => weight > 0 && edit.split("=")[0] === key);
