@@ -16,6 +16,7 @@ export interface Mutant {
 }
 
 const MODEL_TESTS = "test/unit/model/kills.test.ts";
+const STACK_TESTS = "test/unit/model/stack-operations.test.ts";
 const FENCE_TESTS = "test/contract/fence.test.ts";
 const RULE_TESTS = "test/unit/model/cutover-rules.test.ts";
 
@@ -221,6 +222,46 @@ export const MUTANTS: readonly Mutant[] = [
     instead: "{ ...state }",
     caughtBy: "test/unit/model/broken-hosts.test.ts",
     title: "a hung member is restarted",
+  },
+  {
+    name: "the ensemble's settings are changed during a standby",
+    file: "core/migration/state/allowed-operations.ts",
+    text: "refusals: { standby: changeDuringStandby } }",
+    instead: "refusals: {} }",
+    caughtBy: STACK_TESTS,
+    title: "must be discarded",
+  },
+  {
+    name: "retired hosts keep their votes for the journal",
+    file: "core/migration/session/open.ts",
+    text: "if (retiredHosts.length === 0) return",
+    instead: "if (retiredHosts.length >= 0) return",
+    caughtBy: STACK_TESTS,
+    title: "needs sourceRetired",
+  },
+  {
+    name: "finalizing skips an unreachable old host unasked",
+    file: "core/migration/session/retired-source.ts",
+    text: "missing.length > 0 && !args.sourceRetired",
+    instead: "missing.length < 0",
+    caughtBy: STACK_TESTS,
+    title: "needs sourceRetired",
+  },
+  {
+    name: "an old host that answers clients counts as retired",
+    file: "core/migration/session/retired-source.ts",
+    text: "running.length > 0",
+    instead: "running.length < 0",
+    caughtBy: STACK_TESTS,
+    title: "while they answer",
+  },
+  {
+    name: "a replaced resource still owns the migration",
+    file: "core/migration/session/owner.ts",
+    text: "owner.instance !== instance",
+    instead: 'instance === ""',
+    caughtBy: STACK_TESTS,
+    title: "touches no server",
   },
   {
     name: "deferred work does not inherit the traits of its move",
