@@ -777,6 +777,11 @@ export interface Migration {
    */
   readonly cleanUpSource?: boolean;
   /**
+   * Whether the old hosts that cannot be reached are gone for good, so that finalized leaves them out.
+   * @default false
+   */
+  readonly sourceRetired?: boolean;
+  /**
    * Whether a rollback may proceed even if it loses data.
    * @default false
    */
@@ -786,6 +791,10 @@ export interface Migration {
    * @default false
    */
   readonly acceptForeignClients?: boolean;
+  /**
+   * The names of consumers that may be removed although a move has left them paused.
+   */
+  readonly abandonedConsumers?: (string)[];
   /**
    * Whether the old hosts forward their client port to the new servers, from the cutover until finalized: true, false, or auto (where that is possible).
    * @default "auto"
