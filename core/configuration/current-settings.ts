@@ -31,7 +31,7 @@ export function applyCurrentSettings(kind: ResourceKind, stored: Properties): Pr
   const usable = addLogins(dropMissingKeyFiles(stored, (path) => existsSync(resolveLocalPath(path))));
   if (!config) return usable;
   const current = selectResourceArguments(kind, readConfiguration(config.texts).args, stored);
-  return replaceOperatorSettings(usable, current, { keepsSecrets: config.lacksSecrets });
+  return replaceOperatorSettings(usable, current, { keepsSecrets: config.lacksSecrets, pinsHosts: true });
 }
 
 /** Returns the side that the stack's file asks for, or undefined for a user's own program. */

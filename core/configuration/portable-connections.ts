@@ -49,7 +49,9 @@ export function createLoginCompleter(): (properties: PlainObject) => PlainObject
     const { configFile, ...login } = shared as PlainObject & { readonly configFile?: string };
     const completeWith = (lookUp: SshConfigLookup) => {
       const completed = new ConnectionResolver(lookUp, login).complete("", { ...pinned, host: destination });
-      return { ...(completed as PlainObject), host: pinned["host"] };
+      // A connection without a port is pinned to the default one.
+      const { port: _port, ...others } = completed as PlainObject;
+      return { ...others, host: pinned["host"], ...("port" in pinned && { port: pinned["port"] }) };
     };
     try {
       const lookUp = lookups.get(configFile) ?? createSshConfigLookup(configFile);

@@ -8,10 +8,14 @@ import type { Properties } from "./lifecycle";
 /** The arguments that are local paths, as `key` or `parent.key`. */
 const LOCAL_PATHS = new Set(["reports", "localPath", "caFile", "distribution.path"]);
 const SECRET_LOGINS = ["privateKey", "privateKeyPassword", "password"];
+/** The fields of a connection that decide which machine it reaches. */
+const MACHINE_FIELDS = ["host", "port", "hostKey", "insecureIgnoreHostKey"];
 
 interface ReplaceOptions {
   /** Set if the secrets are missing in the current settings, because they could not be decrypted. @default false */
   readonly keepsSecrets?: boolean;
+  /** Set outside `pulumi up`, which alone may change the stored address, port and key of a host. @default false */
+  readonly pinsHosts?: boolean;
 }
 
 /**
@@ -42,11 +46,24 @@ export function dropMissingKeyFiles(stored: Properties, exists: (path: string) =
   return mapValues(kept, (value) => (isMap(value) ? dropMissingKeyFiles(value, exists) : value));
 }
 
-function replaceLogin(stored: Properties, current: Properties, { keepsSecrets }: ReplaceOptions): Properties {
+function replaceLogin(stored: Properties, current: Properties, options: ReplaceOptions): Properties {
   if (findAddress(stored) !== findAddress(current)) return stored;
-  return keepsSecrets
-    ? { ...current, connection: addStoredLoginSecrets(current["connection"], stored["connection"]) }
-    : current;
+  const login = options.keepsSecrets
+    ? addStoredLoginSecrets(current["connection"], stored["connection"])
+    : current["connection"];
+  if (!options.pinsHosts) return { ...current, connection: login };
+  return {
+    ...selectFields(stored, (key) => key !== "sudo"),
+    ...selectFields(current, (key) => key === "sudo"),
+    connection: {
+      ...selectFields(stored["connection"], (key) => MACHINE_FIELDS.includes(key)),
+      ...selectFields(login, (key) => !MACHINE_FIELDS.includes(key)),
+    },
+  };
+}
+
+function selectFields(map: unknown, isSelected: (key: string) => boolean): Properties {
+  return Object.fromEntries(Object.entries(isMap(map) ? map : {}).filter(([key]) => isSelected(key)));
 }
 
 function addStoredLoginSecrets(connection: unknown, stored: unknown): unknown {

@@ -7,10 +7,12 @@ import type { Lifecycle } from "../../../core/resources/lifecycle";
 import { resolveLocalPath, toPortablePath } from "../../../core/host/local-path";
 import { withCurrentSettings } from "../../../providers/with-current-settings";
 import { applyCurrentSettings } from "../../../core/configuration/current-settings";
+import { readConfiguration, toPortableArguments } from "../../../core/configuration/configuration";
+import { createSshConfigLookup, type SshEntry } from "../../../core/configuration/openssh";
 import { runPulumi } from "../../../core/configuration/run-pulumi";
 
 jest.mock("../../../core/configuration/run-pulumi");
-jest.mock("../../../core/configuration/openssh", () => ({ createSshConfigLookup: () => () => undefined }));
+jest.mock("../../../core/configuration/openssh");
 
 const selfUrn = "urn:pulumi:production::zk::zookeeper:index:ZooKeeperMigration::zookeeper";
 const buildSingleHostArgs = (name: string, host: string, login: object = {}) => ({
@@ -45,6 +47,7 @@ beforeEach(() => {
   writeFileSync(join(project, "Pulumi.yaml"), "name: zk\n");
   jest.spyOn(process, "cwd").mockReturnValue(join(project, "dist"));
   fakePulumiConfigCommand(undefined);
+  fakeSshConfig(undefined);
 });
 afterEach(() => {
   jest.restoreAllMocks();
@@ -56,6 +59,11 @@ function writeStackConfig(config: object): void {
     ([key, value]: [string, unknown]) => [`zk:${key}`, value] as const,
   );
   writeFileSync(join(project, "Pulumi.production.yaml"), stringify({ config: Object.fromEntries(entries) }));
+}
+
+function fakeSshConfig(entry: Partial<SshEntry> | undefined): void {
+  const defaults = { host: "192.0.2.21", port: 22, keyFiles: [], jumps: [] };
+  jest.mocked(createSshConfigLookup).mockReturnValue(() => entry && { ...defaults, ...entry });
 }
 
 /** Fakes `pulumi config --json --show-secrets`. An undefined `config` simulates a failure to decrypt the secrets. */
@@ -96,6 +104,28 @@ test("a name that now stands for another machine does not redirect a destroy the
     buildSingleHostArgs("new", "192.0.2.21", { user: "alice" }),
   );
 });
+
+describe.each([{}, { address: "zk1.example.com" }])(
+  "a host with %j keeps its stored machine and key",
+  (more) => {
+    test.each([
+      ["its alias is another machine", { host: "192.0.2.99", port: 2222, hostKey: "ssh-ed25519 staging" }],
+      ["it has another port", { port: 2222, hostKey: "ssh-ed25519 production" }],
+      ["it has another key", { hostKey: "ssh-ed25519 staging" }],
+      ["it is not in known_hosts", {}],
+    ])("if, for a colleague, %s", (_, entry) => {
+      const pinned = { host: "192.0.2.21", hostKey: "ssh-ed25519 production" };
+      const target = { hosts: { zk1: { connection: { host: "zk1" }, ...more } } };
+      writeStackConfig({ target });
+      fakeSshConfig({ ...pinned, user: "alice" });
+      const stored = toPortableArguments(readConfiguration({ target: JSON.stringify(target) }))["target"];
+      fakeSshConfig({ ...entry, user: "bob" });
+      expect(applyCurrentSettings("ensemble", { ...(stored as object), selfUrn })["hosts"]).toEqual({
+        zk1: { connection: { ...pinned, user: "bob" }, ...more },
+      });
+    });
+  },
+);
 
 describe("a secret login", () => {
   const stored = {
