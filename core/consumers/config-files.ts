@@ -54,7 +54,7 @@ export function loadConfigFiles(
   const readFileContent = async (path: string) => {
     const [cutOff, file] = await Promise.all([
       readInterruptedWriteContent({ host, migration: runtime.migration, path }),
-      host.readFile(path, { checkLinks: true }),
+      host.readFile(path),
     ]);
     return cutOff ?? file;
   };

@@ -162,7 +162,10 @@ export interface WrittenFile {
   readonly sha256: string;
 }
 
-/** A remote host. The errors of every method include the host's name. */
+/**
+ * A remote host. The errors of every method include the host's name. No file method lends the login's rights to another
+ * user's link: see `safe-paths.ts`.
+ */
 export interface Host {
   /** The short name, for example `zk1`. */
   readonly name: string;
@@ -210,10 +213,11 @@ export interface Host {
   warmUp(): Promise<void>;
   /**
    * The content of a file; undefined when there is no such file. Refuses files above 64 MiB.
-   * @param options.checkLinks refuses the links that {@link writeFile} refuses. Set it if the content may be written back
-   *   to that path, where the link's owner could read it.
+   * A path through another user's link to something that is not theirs is read with that user's rights, and a path below
+   * `/proc/PID/root` or `/proc/PID/cwd` with the rights of that process.
+   * @throws Refusal if the link's owner cannot read the file
    */
-  readFile(path: string, options?: { readonly checkLinks?: boolean }): Promise<Buffer | undefined>;
+  readFile(path: string): Promise<Buffer | undefined>;
   /** The bytes from `start` to the end of the file, as it is when the read begins. */
   readStream(path: string, options?: ReadOptions): Promise<Readable>;
   /**
@@ -230,7 +234,7 @@ export interface Host {
   writeStream(path: string, content: AsyncIterable<Buffer>, options?: FileOptions): Promise<WrittenFile>;
   /**
    * Appends to a file, and resolves when it is synced. A missing directory is created, with access for its owner only.
-   * This does not wait for the host lock.
+   * This does not wait for the host lock. Links are not checked for each call, so no other user may control the path.
    */
   append(path: string, content: string): Promise<void>;
   /**

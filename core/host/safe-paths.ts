@@ -1,5 +1,5 @@
 /**
- * Lets root change files below directories that another user controls, such as ZooKeeper's or a consumer's.
+ * Lets root read and change files below directories that another user controls, such as ZooKeeper's or a consumer's.
  *
  * That user can replace any name there with a symbolic link at any moment, so a script must not hand a full path to a
  * program that writes. It enters the directory with `safe-paths.sh`, which pins it as the working directory, and then
@@ -9,12 +9,12 @@
  * directory must keep its owner, a server that root runs may sit in a tarball that another uid owns, and the uid of a
  * container has no account on the host. A program that is started in such a directory does run as its user.
  */
-import { defineProblem, type Problem } from "../engine/errors";
+import { CommandFailed, defineProblem, Refusal, type Problem } from "../engine/errors";
 import type { Host } from "./contract";
 import { defineScript } from "./script";
 
 /** Exit code of a script that refused to follow a link. Its last line on standard error describes the link. */
-export const UNSAFE_LINK_EXIT_CODE = 23;
+const UNSAFE_LINK_EXIT_CODE = 23;
 
 export const makeDirectoriesScript = defineScript<{ args: readonly string[] }>(
   __dirname,
@@ -42,10 +42,16 @@ export async function checkForUnsafeSymlinks(host: Host, paths: readonly string[
   return [...new Set(descriptions)].map((description) => unsafeLinkProblem(host.name, description));
 }
 
+/** Turns the failure of a script that has refused a link into a {@link Refusal}, and returns any other error unchanged. */
+export function toFileError(error: Error): Error {
+  const isUnsafeLink = error instanceof CommandFailed && error.exitCode === UNSAFE_LINK_EXIT_CODE;
+  return isUnsafeLink ? new Refusal([unsafeLinkProblem(error.host, error.output)]) : error;
+}
+
 /** @param stderr of a script that ended with {@link UNSAFE_LINK_EXIT_CODE} */
-export const unsafeLinkProblem = defineProblem("link-not-trusted", (host: string, stderr: string) => ({
+const unsafeLinkProblem = defineProblem("link-not-trusted", (host: string, stderr: string) => ({
   where: host,
   found: `that ${stderr.trim().split("\n").at(-1)}`,
-  expected: "a link that belongs to root or to the owner of its target, because root writes through it",
-  fix: "If the link is intended, give it to root with `chown -h root LINK`. Otherwise find out who created it.",
+  expected: "a link that belongs to root or to the owner of its target, because root would follow it",
+  fix: "If the link is intended, give it to root with `chown -h root LINK`, or for a hard link run `sysctl fs.protected_hardlinks=1`. Otherwise find out who created it.",
 }));

@@ -24,6 +24,7 @@ try_tools() {
   cmp -s -n 3 file copy || echo "cmp -n"
   { ln -sfT file link && touch -h -t 203001010000 link && mv -fT link moved; } || echo "ln -T, touch -h or mv -T"
   expect_output "stat -c" "4 /" "$(stat -L -c '%s %m' file | cut -c 1-3)"
+  expect_output "stat -" 4 "$(stat -c %s - <file)"
   expect_output "readlink -m" /missing "$(readlink -m /missing/below/..)"
   expect_output "date +%N" 3 "$(date +%3N | tr -cd 0-9 | wc -c)"
   timeout -k 1 60 sleep 0.01 || echo "timeout -k, or sleep with a fraction"

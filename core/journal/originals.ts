@@ -66,8 +66,7 @@ export async function readOriginal(file: EditedFile): Promise<Buffer | undefined
  */
 export async function readEditedFile(file: EditedFile, what: string): Promise<Buffer> {
   const { host, path } = file;
-  const content =
-    (await readInterruptedWriteContent(file)) ?? (await host.readFile(path, { checkLinks: true }));
+  const content = (await readInterruptedWriteContent(file)) ?? (await host.readFile(path));
   if (content) return content;
   const where = `${host.name}:${path}`;
   throw new Refusal([

@@ -81,7 +81,7 @@ export async function deliverMonitoring(
   const previous: PreviousFile[] = [];
   try {
     for (const { path, content } of wanted) {
-      const original = await host.readFile(path, { checkLinks: true });
+      const original = await host.readFile(path);
       if (original?.toString("utf8") === content) continue;
       previous.push({ path, original });
       await makeDirectories(host, [posix.dirname(path)]);

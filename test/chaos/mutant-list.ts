@@ -79,6 +79,55 @@ const MEMBER_MUTANTS: readonly Mutant[] = [
   },
 ];
 
+const HOSTILE_USER_TESTS = "test/contract/hostile-user.test.ts";
+const LINK_TESTS = "test/contract/safe-paths.test.ts";
+
+/** Each of these trusts something that another user controls. */
+const TRUST_MUTANTS: readonly Mutant[] = [
+  {
+    name: "discovery runs a user's own sv or supervisorctl as root",
+    file: "core/zookeeper/discovery/scripts/find-supervisor.sh",
+    text: 'timeout 20 runuser -u "$user" -- "$@"',
+    instead: 'timeout 20 "$@"',
+    caughtBy: HOSTILE_USER_TESTS,
+  },
+  {
+    name: "root's supervisorctl loads a configuration that another user controls",
+    file: "core/zookeeper/discovery/scripts/find-supervisor.sh",
+    text: 'is_trusted "$config" || continue',
+    instead: "",
+    caughtBy: HOSTILE_USER_TESTS,
+  },
+  {
+    name: "a line break in the name of a pid file selects another init script",
+    file: "core/zookeeper/discovery/scripts/find-supervisor.sh",
+    text: "-name '*[!A-Za-z0-9_.-]*' -o ",
+    instead: "",
+    caughtBy: HOSTILE_USER_TESTS,
+  },
+  {
+    name: "readFile follows any link as root",
+    file: "core/host/ssh/scripts/read-file.sh",
+    text: 'print_file "$path" "$max_bytes"',
+    instead: 'head -c "$max_bytes" "$path"',
+    caughtBy: LINK_TESTS,
+  },
+  {
+    name: "a file that a process names is read as root",
+    file: "core/host/print-file.sh",
+    text: '[ "$5" = 0 ]',
+    instead: "true",
+    caughtBy: LINK_TESTS,
+  },
+  {
+    name: "a colleague's SSH configuration replaces the stored host and key",
+    file: "core/configuration/current-settings.ts",
+    text: "pinsHosts: true",
+    instead: "pinsHosts: false",
+    caughtBy: "test/unit/stacks/current-settings.test.ts",
+  },
+];
+
 /** Each of these removes one of the safety rules in docs/internals/cutover.md. */
 const CUTOVER_MUTANTS: readonly Mutant[] = [
   {
@@ -182,6 +231,7 @@ const CUTOVER_MUTANTS: readonly Mutant[] = [
 ];
 
 export const MUTANTS: readonly Mutant[] = [
+  ...TRUST_MUTANTS,
   ...CUTOVER_MUTANTS,
   ...MEMBER_MUTANTS,
   {

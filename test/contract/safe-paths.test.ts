@@ -1,5 +1,5 @@
 /** What root does, through a real sshd, in directories where a service's user has planted links. */
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import {
   chmodSync,
@@ -11,10 +11,12 @@ import {
   rmSync,
   statSync,
   symlinkSync,
+  unlinkSync,
   writeFileSync,
 } from "node:fs";
 import { basename, join, relative } from "node:path";
 import { Readable } from "node:stream";
+import { buffer } from "node:stream/consumers";
 import { loadConfigFiles, type ConfigFile } from "../../core/consumers/config-files";
 import { STATE_DIRECTORY } from "../../core/journal/state-directory";
 import { saveOriginal, readEditedFile, rewriteFile } from "../../core/journal/originals";
@@ -32,6 +34,8 @@ import {
 } from "../../core/zookeeper/server/disable";
 import { NO_LOG, NO_LOG_DIR } from "../../core/zookeeper/protocol/files/file-name";
 import { configure } from "../../core/zookeeper/steps/install/configure";
+import { savePreviousFile } from "../../core/zookeeper/steps/install/previous-files";
+import { resolveProcessPath } from "../../core/zookeeper/discovery/running-config";
 import { backUpVersionDirs } from "../../core/zookeeper/server/data/backup";
 import { compactOffline } from "../../core/zookeeper/steps/seed/offline-start";
 import { writeToServers } from "../../core/zookeeper/server/data/write-to-servers";
@@ -124,6 +128,73 @@ describe("writing a file", () => {
   });
 });
 
+describe.each<[string, (path: string) => Promise<Buffer | undefined>]>([
+  ["readFile", (path) => host.readFile(path)],
+  ["readStream", async (path) => buffer(await host.readStream(path))],
+  ["readRange", (path) => host.readRange(path, { start: 0, length: 100 })],
+])("%s", (_, read) => {
+  test("refuses a user's link to root's secret, or to its directory", async () => {
+    createServiceUserSymlink(join(home, "log.1"), shadow);
+    createServiceUserSymlink(join(home, "version-2"), etc);
+    for (const name of ["log.1", "version-2/shadow"])
+      await expect(read(join(home, name))).rejects.toMatchObject({ code: "link-not-trusted" });
+  });
+
+  test("follows root's links, and a user's link to that user's directory, wherever it leads by now", async () => {
+    symlinkSync("home/current", join(top, "data"));
+    for (const disk of ["disk 1", "disk 2"]) {
+      writeFileSync(join(makeServiceUserDirectory(join(top, disk)), "log.1"), disk);
+      const link = createServiceUserSymlink(join(home, "current"), join(top, disk));
+      expect(String(await read(join(top, "data/log.1")))).toBe(disk);
+      unlinkSync(link);
+    }
+  });
+});
+
+test("a user's link to a file that the user can read is followed, like Debian's myid after chown -R", async () => {
+  writeFileSync(join(etc, "myid"), "1", { mode: 0o644 });
+  const link = createServiceUserSymlink(join(home, "myid"), join(etc, "myid"));
+  expect(String(await host.readFile(link))).toBe("1");
+});
+
+test("a file that a process names is read with the rights of that process", async () => {
+  writeFileSync(join(etc, "store"), "keys", { mode: 0o640 });
+  chownSync(join(etc, "store"), 0, SERVICE_UID);
+  const server = spawn("sleep", ["600"], { uid: SERVICE_UID, gid: SERVICE_UID, cwd: home });
+  const read = (path: string) => host.readFile(resolveProcessPath(server.pid!, path));
+  try {
+    for (const directory of [etc, "../etc"]) {
+      expect(String(await read(`${directory}/store`))).toBe("keys");
+      expect(await read(`${directory}/missing`)).toBeUndefined();
+      await expect(read(`${directory}/shadow`)).rejects.toThrow("Permission denied");
+    }
+    expect(String(await host.readFile(resolveProcessPath(process.pid, shadow)))).toBe(SECRET);
+  } finally {
+    server.kill();
+  }
+});
+
+test.each(["/proc/net/fib_trie", `/proc/${process.pid}/net/fib_trie`])(
+  "the kernel's files are read: %#",
+  async (path) => {
+    expect(String(await host.readFile(path))).toContain("127.0.0.1");
+  },
+);
+
+test("a rolling change does not give the server's user a copy of root's secret", async () => {
+  const path = createServiceUserSymlink(join(home, "java.env"), shadow);
+  await expect(savePreviousFile(host, { path, owner: "nobody:", content: "", mode: "0644" })).rejects.toThrow(
+    UNTRUSTED,
+  );
+  expect(readdirSync(home)).toEqual(["java.env"]);
+});
+
+test("nothing is appended behind a user's link", async () => {
+  const path = createServiceUserSymlink(join(home, "journal"), shadow);
+  await expect(host.append(path, "line\n")).rejects.toMatchObject({ code: "link-not-trusted" });
+  expectRootsFilesUntouched();
+});
+
 test("a directory that is swapped for a link just before it is entered is noticed", async () => {
   makeServiceUserDirectory(join(home, "conf"));
   const swap = `cd() { [ "$2" != ./conf ] || { rmdir conf; ln -s ${etc} conf; }; command cd "$@"; }`;
@@ -186,7 +257,7 @@ describe("a consumer's configuration file", () => {
   });
 
   test.each(["missing", "missing/metrika.xml"])("is undefined if it is %s", async (name) => {
-    expect(await host.readFile(join(home, name), { checkLinks: true })).toBeUndefined();
+    expect(await host.readFile(join(home, name))).toBeUndefined();
   });
 });
 

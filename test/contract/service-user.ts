@@ -1,5 +1,6 @@
 /** Real files of other users, for tests of what root does in their directories. */
 import { chownSync, lchownSync, mkdirSync, symlinkSync } from "node:fs";
+import { quote } from "../../core/host/quote";
 
 /** The uid and gid of `nobody`, who stands in for a service's user. */
 export const SERVICE_UID = 65534;
@@ -16,4 +17,9 @@ export function createServiceUserSymlink(path: string, target: string): string {
   symlinkSync(target, path);
   lchownSync(path, SERVICE_UID, SERVICE_UID);
   return path;
+}
+
+/** Wraps a shell command so that the service's user runs it, with no more rights than the kernel gives that user. */
+export function asServiceUser(command: string): string {
+  return `setpriv --reuid ${SERVICE_UID} --regid ${SERVICE_UID} --clear-groups sh -c ${quote(command)}`;
 }

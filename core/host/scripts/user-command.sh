@@ -10,13 +10,14 @@ eval "$3"
 # Sends the signal $1 to all processes of this session, except the caller, its descendants and its ancestors, and sets
 # `left` to their number. Processes of another user were started through sudo, so sudo also stops them. Without /proc
 # (macOS), the signal goes to the process group. A line of /proc/PID/stat reads `PID (NAME) STATE PARENT GROUP SESSION …`.
+# Any user can put a line break into NAME, so the pid is taken from the path, and the fields from the last line.
 end_session() {
   left=0
   [ -r /proc/self/stat ] || { kill -s "$1" 0; return; }
   read -r me _ < /proc/self/stat
   # shellcheck disable=SC2013 # each line is one number
-  for pid in $(cat /proc/[0-9]*/stat 2>/dev/null | awk -v me="$me" '
-    { sub(/[(].*[)]/, "-"); state[$1] = $3; parent[$1] = $4; session[$1] = $6 }
+  for pid in $(LC_ALL=C grep -asH '' /proc/[0-9]*/stat | LC_ALL=C awk -v me="$me" '
+    { split($0, path, "/"); sub(/.*[)] /, ""); state[path[3]] = $1; parent[path[3]] = $2; session[path[3]] = $4 }
     function descends(pid, from) { while (pid > 1 && pid != from) pid = parent[pid]; return pid == from }
     END {
       for (pid in state)

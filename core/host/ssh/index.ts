@@ -21,6 +21,7 @@ import { writeFileAtomically } from "./write";
 import { RangeReader } from "./read-range";
 import { MAX_TIMEOUT_MS, WarmShell } from "./warm-shell";
 import { quote } from "../quote";
+import { toFileError } from "../safe-paths";
 import { toArgv } from "../script";
 import { STDIN_SHELL_ARGV } from "../user-command";
 
@@ -103,17 +104,18 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
       await Promise.all([...appenders.values(), ranges, shell].map((coprocess) => coprocess.renew()));
       await shell.run({ argv: ["true"], hostLock: writer.hostLock });
     },
-    readFile: async (path, readOptions = {}) => {
+    readFile: async (path) => {
       const from = requireAbsolutePath(name, path);
       await writer.hostLock?.acquire();
-      return readFile(reader, from, { ...readOptions, stallMs });
+      return readFile(reader, from, stallMs);
     },
     readStream: async (path, readOptions = {}) => {
       const from = requireAbsolutePath(name, path);
       await writer.hostLock?.acquire();
       return readStream(reader, from, { ...readOptions, stallMs });
     },
-    readRange: async (path, range) => ranges.read(requireAbsolutePath(name, path), range),
+    readRange: async (path, range) =>
+      ranges.read(requireAbsolutePath(name, path), range).catch(rethrowFileError),
     writeFile: async (path, content, fileOptions = {}) =>
       writeFileAtomically(writer, [Buffer.from(content)], {
         ...fileOptions,
@@ -129,7 +131,7 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
     append: async (path, content) => {
       const appender = appenders.get(path) ?? new Appender(reader, requireAbsolutePath(name, path));
       appenders.set(path, appender);
-      return appender.append(content);
+      return appender.append(content).catch(rethrowFileError);
     },
     dial: async (port, target = address) => {
       const link = await connection.open();
@@ -162,6 +164,10 @@ async function withScriptNameInErrors<Result>(scriptName: string, running: Promi
     if (!(error instanceof CommandFailed)) throw error;
     throw new CommandFailed(error.host, scriptName, { code: error.exitCode, output: error.output });
   }
+}
+
+function rethrowFileError(error: Error): never {
+  throw toFileError(error);
 }
 
 /** Refuses a relative path, which would depend on the directory in which the login shell starts. */

@@ -12,16 +12,13 @@ import { Deadline } from "../deadline";
 import { wrapWithMarksAndLock } from "./frame";
 import { startProgram, type RemoteProgram, type ExecContext } from "./program";
 import { collectOutput } from "./run";
-import { UNSAFE_LINK_EXIT_CODE, unsafeLinkProblem } from "../safe-paths";
+import { toFileError } from "../safe-paths";
 import { defineScript, toArgv } from "../script";
 
 const MIB = 1024 * 1024;
 const MAX_FILE_BYTES = 64 * MIB;
 
-const readCheckingLinksScript = defineScript<{ path: string; maxBytes: number }>(
-  __dirname,
-  "scripts/read-checking-links.sh",
-);
+const readFileScript = defineScript<{ path: string; maxBytes: number }>(__dirname, "scripts/read-file.sh");
 const sendFileScript = defineScript<{
   path: string;
   offset: number;
@@ -33,26 +30,22 @@ const sendFileScript = defineScript<{
 export async function readFile(
   host: ExecContext,
   path: string,
-  { stallMs, checkLinks = false }: { readonly stallMs: number; readonly checkLinks?: boolean },
+  stallMs: number,
 ): Promise<Buffer | undefined> {
   // We ask for one byte more than allowed, to notice a file that is too large. LC_ALL=C keeps "No such file" in
   // English.
-  const reader = checkLinks
-    ? toArgv(readCheckingLinksScript.render({ path, maxBytes: MAX_FILE_BYTES + 1 }))
-    : ["head", "-c", String(MAX_FILE_BYTES + 1), "--", path];
-  const argv = ["env", "LC_ALL=C", ...reader];
+  const argv = ["env", "LC_ALL=C", ...toArgv(readFileScript.render({ path, maxBytes: MAX_FILE_BYTES + 1 }))];
   const { code, stdout, stderr, createExitError } = await collectOutput(
     host,
-    wrapWithMarksAndLock(argv, host.hostLock?.args),
+    { ...wrapWithMarksAndLock(argv, host.hostLock?.args), description: `read ${path}` },
     {
       timeoutMs: stallMs,
       accept: "any",
       limit: MAX_FILE_BYTES + 1,
     },
   );
-  if (code === UNSAFE_LINK_EXIT_CODE) throw new Refusal([unsafeLinkProblem(host.connection.name, stderr)]);
   if (code === 1 && /: No such file or directory\s*$/.test(stderr)) return undefined;
-  if (code !== 0) throw createExitError(code);
+  if (code !== 0) throw toFileError(createExitError(code));
   if (stdout.length <= MAX_FILE_BYTES) return stdout;
   const where = `${host.connection.name}:${path}`;
   const fix = "Check the path.";
@@ -121,7 +114,7 @@ class RemoteReadable extends Readable {
     program.ended.then(
       async (code) => {
         clearTimeout(this.stalled);
-        const error = code === 0 ? await check(this.received) : program.createExitError(code);
+        const error = code === 0 ? await check(this.received) : toFileError(program.createExitError(code));
         if (error) this.destroy(error);
         else this.push(null);
       },

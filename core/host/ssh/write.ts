@@ -17,7 +17,7 @@ import { Refusal } from "../../engine/errors";
 import type { FileOptions, WrittenFile } from "../contract";
 import { Deadline } from "../deadline";
 import { startProgram, type RemoteProgram, type ExecContext } from "./program";
-import { UNSAFE_LINK_EXIT_CODE, unsafeLinkProblem } from "../safe-paths";
+import { toFileError } from "../safe-paths";
 import { defineScript, toArgv } from "../script";
 
 const receiveFileScript = defineScript<{
@@ -56,7 +56,7 @@ export async function writeFileAtomically(
     const deadline = new Deadline(stallMs);
     const code = await deadline.race(program.ended, () => program.createTimeoutError(deadline));
     if (code === 22) throw createChecksumRefusal(`${host.connection.name}:${path}`, written, printed.trim());
-    if (code !== 0) throw toWriteError(program, code);
+    if (code !== 0) throw toFileError(program.createExitError(code));
     return written;
   } catch (error) {
     // Closing the channel makes the script on the host remove its temporary file.
@@ -80,7 +80,10 @@ async function sendContent(
     endError = error;
     pending?.(error);
   };
-  program.ended.then((code) => failPendingWrite(toWriteError(program, code)), failPendingWrite);
+  program.ended.then(
+    (code) => failPendingWrite(toFileError(program.createExitError(code))),
+    failPendingWrite,
+  );
   const stalled = setTimeout(() => {
     if (pending) failPendingWrite(program.createTimeoutError(new Deadline(stallMs)));
     else stalled.refresh();
@@ -104,13 +107,6 @@ async function sendContent(
     clearTimeout(stalled);
   }
   return { bytes, sha256: hash.digest("hex") };
-}
-
-function toWriteError(program: RemoteProgram, code: number): Error {
-  const failure = program.createExitError(code);
-  return code === UNSAFE_LINK_EXIT_CODE
-    ? new Refusal([unsafeLinkProblem(failure.host, program.stderr())])
-    : failure;
 }
 
 function createChecksumRefusal(where: string, { bytes, sha256 }: WrittenFile, found: string): Refusal {

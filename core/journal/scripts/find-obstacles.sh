@@ -15,7 +15,7 @@ print_immutable_flags() {
   [ -n "$flags" ] && echo "attributes=$flags"
 }
 ! print_immutable_flags "$path" || exit 0
-refused=$(dd if=/dev/null of="$path" conv=notrunc,nocreat status=none 2>&1) || { echo "file=${refused##*: }"; exit 0; }
+refused=$(dd if=/dev/null of="$path" oflag=nofollow conv=notrunc,nocreat status=none 2>&1) || { echo "file=${refused##*: }"; exit 0; }
 ! is_mounted "$path" || exit 0
 ! print_immutable_flags "$folder" || exit 0
 env test -w "$folder" || { echo "folder=$folder"; exit 0; }

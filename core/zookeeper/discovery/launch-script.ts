@@ -29,6 +29,7 @@ const inspectLaunchScript = defineScript<{ pid: number; confDir: string }>(
 
 const confirmLaunchScript = defineScript<{
   pid: number;
+  user: string;
   bin: string;
   directory: string;
   dataDir: string;
@@ -80,6 +81,7 @@ export async function proposeScriptCommands(
     const { dataDir } = directories;
     const { isTracked, findsSameJava, runDir } = await host.query(confirmLaunchScript, {
       pid,
+      user,
       bin,
       directory,
       dataDir,

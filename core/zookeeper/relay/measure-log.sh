@@ -1,10 +1,10 @@
 #!/bin/sh
 # Prints as `bytes` the length of a transaction log without its padding.
 . ../../host/padding.sh
+. ../../host/safe-paths.sh
 : "${path?}"
 
 set -eu
-exec < "$path"
-length=$(stat -L -c %s -- /dev/fd/0)
-length=$(measure_without_padding 0 "$length")
+open_file "$path"
+length=$(measure_without_padding 0 "$file_size")
 echo "bytes=$length"

@@ -2,7 +2,8 @@
  * Runs the installation steps in a real shell. Fake `rm` and `systemctl` programs imitate a mounted disk and systemd.
  */
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { createHash } from "node:crypto";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
 import type { JsonObject } from "../../../core/engine/step";
@@ -122,11 +123,23 @@ test("fails and keeps the archive if the release's directory cannot be replaced"
   createDataDirectory(`mounted-install/${HOME}`);
   const archive = resolveTempPath(`mounted-install/.${HOME}.tar.gz`);
   execFileSync("tar", ["-czf", archive, "-C", root, "release"]);
-  const args = { installDir: resolveTempPath("mounted-install") };
+  const sha512 = createHash("sha512").update(readFileSync(archive)).digest("hex");
+  const args = { installDir: resolveTempPath("mounted-install"), distribution: { path: archive, sha512 } };
   await expect(ensembleHandlers["zk.unpack"]!.apply(buildStepContext("zk.unpack", args))).rejects.toThrow(
     "Device or resource busy",
   );
   expect(existsSync(archive)).toBe(true);
+});
+
+test("does not unpack an archive that was replaced after its checksum was checked", async () => {
+  const installDir = resolveTempPath("swapped");
+  mkdirSync(`${installDir}/release/lib`, { recursive: true });
+  writeFileSync(`${installDir}/release/lib/zookeeper-3.7.1.jar`, "");
+  execFileSync("tar", ["-czf", `${installDir}/.${HOME}.tar.gz`, "-C", installDir, "release"]);
+  await expect(
+    ensembleHandlers["zk.unpack"]!.apply(buildStepContext("zk.unpack", { installDir })),
+  ).rejects.toThrow("SHA-512");
+  expect(existsSync(`${installDir}/${HOME}`)).toBe(false);
 });
 
 test("creates a directory that the configuration names, for the server's user", async () => {

@@ -1,6 +1,6 @@
 /**
  * Tests the `shell` argument that `init` writes for a meta server. A real process stands in for the meta, and a fake
- * `stat` names its owner.
+ * `getent` names its owner.
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { chmodSync, copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -25,7 +25,7 @@ async function recognizeMeta({ owner = "root", metas = "192.0.2.1:34601", mode =
   copyFileSync("/bin/sleep", join(directory, "sleep"));
   chmodSync(join(directory, "sleep"), mode);
   child = spawn(join(directory, "sleep"), ["30"], { cwd: directory });
-  const host = createShellHost("app1", SCRIPTS, `stat() { echo ${owner}; }`);
+  const host = createShellHost("app1", SCRIPTS, `getent() { echo ${owner}; }`);
   host.readFile = async (path) => readFileSync(path);
   const args = ["python3", "a.ini", "-app_list", "meta"];
   const program = { pid: child.pid!, name: "python3", user: owner, args, listens: [], connections: [] };
@@ -40,7 +40,7 @@ test("a script that was found through a user's process runs as that user", async
 
 test.each([
   ["is setuid, so that anybody may have started it", { mode: 0o4755 }],
-  ["has a uid without a name", { owner: "UNKNOWN" }],
+  ["has a uid without a name", { owner: "" }],
 ])("the operator is asked if the process %s", async (_, process) => {
   const { args, questions } = await recognizeMeta(process);
   expect([args["shell"], questions?.["shell"]]).toEqual([undefined, expect.any(String)]);

@@ -4,5 +4,5 @@
 : "${directory?}"
 # shellcheck disable=SC2012 # ls sorts by modification time
 ls -t "$directory"/*.xml 2>/dev/null | while read -r file; do
-  if grep -qE '<(https?_port|protocols)[ >]' "$file"; then echo "$file"; break; fi
+  if grep -qE '<(https?_port|protocols)[ >]' "$file"; then printf '%s\n' "$file"; break; fi
 done

@@ -51,7 +51,7 @@ export class JavaProcess {
   }
 
   async readFile(path: string): Promise<TextFile | undefined> {
-    const content = await this.host.readFile(path, { checkLinks: true });
+    const content = await this.host.readFile(path);
     return content && { path, text: content.toString() };
   }
 

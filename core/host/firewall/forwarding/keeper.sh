@@ -9,7 +9,7 @@ reconcile() {
   { firewall has_rules && [ -z "$(list_non_routing_interfaces)" ]; } || set_up_forwarding
   [ ! -e "$state/on" ] || firewall has_dnat || firewall add_dnat
 }
-[ -e "$state/destination" ] && mkdir -p "$run" && exec 7>>"$run/keeper" && flock -w 5 7 || exit 3
+[ -e "$state/destination" ] && make_run_directory && exec 7>>"$run/keeper" && flock -w 5 7 || exit 3
 is_flushed=
 while [ -e "$state/destination" ]; do
   with_lock reconcile 7>&-

@@ -21,7 +21,9 @@ unit=pulumi-zookeeper-forward-$port.service
 # shellcheck disable=SC2034 # used by the scripts that include this file
 unit_file=/etc/systemd/system/$unit
 
-with_lock() { mkdir -p "$run" && { flock 8 && "$@"; } 8>>"$run/lock"; }
+# The directory is private, because anyone who can open a lock file can hold the lock.
+make_run_directory() { mkdir -p -m 0700 "$run"; }
+with_lock() { make_run_directory && { flock 8 && "$@"; } 8>>"$run/lock"; }
 has_keeper() { [ -e "$run/keeper" ] && ! flock -n "$run/keeper" true; }
 # The status of `read` is ignored: dash reads byte by byte, and these files end after the first read.
 is_zero() { value=; read -r value <"$1"; [ "$value" = 0 ]; }

@@ -2,12 +2,12 @@
 # Prints `length=BYTES` on standard error, then sends that many bytes of a file, from `offset` on. If `last_bytes` is not
 # empty, at most that many bytes are sent, from the end.
 . ../../padding.sh
+. ../../safe-paths.sh
 : "${path?}" "${offset?}" "${without_padding?}" "${last_bytes?}"
 
 set -eu
-exec < "$path"
-size=$(stat -L -c %s -- /dev/fd/0)
-length=$((size - offset))
+open_file "$path"
+length=$((file_size - offset))
 if [ $length -lt 0 ]; then length=0; fi
 [ -z "$without_padding" ] || length=$(measure_without_padding "$offset" "$length")
 skip=$offset

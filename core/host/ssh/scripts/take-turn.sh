@@ -7,7 +7,10 @@
 : "${file?}" "${owner?}" "${timeout_seconds?}"
 
 mkdir -p -m 0700 "${file%/*}" || exit 1
+# Anyone who can open the file can hold the lock. Earlier releases have left it readable.
+umask 077
 exec 9>>"$file" || exit 1
+chmod 0600 "$file"
 if ! flock -w "$timeout_seconds" 9; then
   for shell in $(find /proc/[0-9]*/fd -lname "$file" 2>/dev/null | cut -d / -f 3 | sort -u); do
     [ "$shell" = $$ ] || ps -o pid=,args= --ppid "$shell" | head -n 1 | cut -c 1-160

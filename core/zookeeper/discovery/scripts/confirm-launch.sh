@@ -4,7 +4,7 @@
 #   sameJava  if the script finds the server's Java, or any Java if that one has since been replaced
 #   runDir    the pid file's directory, if it is directly in /run and belongs to the server's user: a reboot removes it
 . ../zkserver-env.sh
-: "${pid?}" "${bin?}" "${directory?}" "${data_dir?}"
+: "${pid?}" "${user?}" "${bin?}" "${directory?}" "${data_dir?}"
 
 [ -x "$bin/zkServer.sh" ] && cd "$directory" || exit 0
 shown=$(print_zkserver_env "$bin" "$@")
@@ -12,10 +12,10 @@ java=$(echo "$shown" | sed -n 's/^java=//p')
 pid_file=$(echo "$shown" | sed -n 's/^pidFile=//p')
 pid_file=${pid_file:-$data_dir/zookeeper_server.pid}
 
-[ ! -f "$pid_file" ] || [ "$(cat "$pid_file")" != "$pid" ] || echo tracked=yes
+[ ! -f "$pid_file" ] || [ "$(head -c 20 -- "$pid_file")" != "$pid" ] || echo tracked=yes
 case $(readlink "/proc/$pid/exe") in
   *" (deleted)") [ -z "$java" ] || echo sameJava=yes ;;
   *) [ ! "$java" -ef "/proc/$pid/exe" ] || echo sameJava=yes ;;
 esac
 run_dir=$(readlink -f "${pid_file%/*}")
-[ "${run_dir%/*}" != /run ] || [ "$(stat -c %u "$run_dir")" != "$(stat -c %u "/proc/$pid")" ] || echo "runDir=$run_dir"
+[ "${run_dir%/*}" != /run ] || [ "$(stat -c %U "$run_dir")" != "$user" ] || echo "runDir=$run_dir"

@@ -3,12 +3,14 @@
 #   kind, unit, restarts   the supervisor; for one that any user can run also `user`, and its `program`, `config` or `url`
 #   obstacle               why the supervisor that runs the process cannot be used
 #   nothing                if the process has no supervisor
+. ../../../host/print-field.sh
+. ../../../host/trusted-path.sh
 . ../process-tree.sh
 . ../process-owner.sh
 : "${pid?}"
 
-report() { printf 'kind=%s\nunit=%s\nrestarts=%s\n' "$@"; exit 0; }
-give_up() { printf 'obstacle=%s\n' "$1"; exit 0; }
+report() { print_field kind "$1"; print_field unit "$2"; print_field restarts "$3"; exit 0; }
+give_up() { print_field obstacle "$1"; exit 0; }
 
 # require_alone DESCRIPTION PIDS
 require_alone() {
@@ -31,8 +33,10 @@ require_program_alone() {
 become_owner_of() {
   user=$(get_process_owner "$1")
   [ -n "$user" ] || give_up "a supervisor (pid $1) whose user is unknown"
-  echo "user=$user"
+  print_field user "$user"
 }
+# Cloudera Manager's account may own the agent's directories. It can make the agent run anything as root anyway.
+is_trusted() { is_controlled_by "$1" "$user" cloudera-scm; }
 run_as_owner() {
   if [ "$user" = "$(id -un)" ]; then (cd / && timeout 20 "$@"); else (cd / && timeout 20 runuser -u "$user" -- "$@"); fi < /dev/null 2>&1
 }
@@ -42,9 +46,9 @@ run_as_owner() {
 find_control_program() {
   control=$2
   beside=$(cd "${1%/*}" 2>/dev/null && pwd)/$2
-  [ -x "$beside" ] && [ ! "$beside" -ef "$(command -v "$2")" ] || return 0
+  [ -x "$beside" ] && [ ! "$beside" -ef "$(command -v "$2")" ] && is_trusted "$beside" || return 0
   control=$beside
-  echo "program=$control"
+  print_field program "$control"
 }
 
 inspect_container() {
@@ -70,6 +74,7 @@ inspect_runit() {
   become_owner_of "$1"
   find_control_program "$(readlink "/proc/$1/exe")" sv
   service=$(readlink "/proc/$1/cwd")
+  is_trusted "$service" || give_up "the runit service $service, which another user can change"
   case $(run_as_owner "$control" status "$service") in
     "run: $service: (pid $2)"*) ;;
     *) give_up "runit (pid $1), whose \`sv status\` does not report it" ;;
@@ -92,7 +97,7 @@ find_supervisord_script() {
 
 # list_supervisord_configs SUPERVISORD_PID SCRIPT URL
 # Prints the file of the option -c, or else the places where supervisord looks by default (`Options.searchpaths`) and
-# the directory of its socket. A guessed file counts only if it belongs to supervisord's user or to root.
+# the directory of its socket.
 list_supervisord_configs() {
   directory=$(readlink "/proc/$1/cwd")
   given=$(tr '\0' '\n' < "/proc/$1/cmdline" | sed -nE '/^(-n?c|--configuration)$/ { n; p; }; s/^(-c|--configuration=)(.+)/\2/p' | tail -n 1)
@@ -102,7 +107,7 @@ list_supervisord_configs() {
   esac
   socket=${3#unix://}
   for place in "${2%/*/*}/etc" "${2%/*/*}" "${socket%/*}" "$directory" "$directory/etc" /etc /etc/supervisor; do
-    case $(stat -Lc %U "$place/supervisord.conf" 2>/dev/null) in root | "$user") echo "${place%/}/supervisord.conf" ;; esac
+    [ ! -f "$place/supervisord.conf" ] || echo "${place%/}/supervisord.conf"
   done
 }
 
@@ -124,14 +129,17 @@ inspect_supervisord() {
   find_control_program "$3" supervisorctl
   url=$(cat "/proc/$2/environ" "/proc/$pid/environ" | tr '\0' '\n' | sed -n 's/^SUPERVISOR_SERVER_URL=//p' | head -n 1)
   access=
-  for config in $(list_supervisord_configs "$1" "$3" "$url"); do
+  # A configuration names Python functions for supervisorctl to call, and the server's user chooses the URL.
+  for config in $(list_supervisord_configs "$1" "$3" "$url" | LC_ALL=C grep -axE '/[[:alnum:]_/@.+-]+'); do
+    is_trusted "$config" || continue
     ! find_supervisord_program "$2" -c "$config" || { access=config=$config; break; }
   done
   if [ -z "$access" ]; then
     case $url in unix:///* | http://127.0.0.1:* | http://localhost:*) ! find_supervisord_program "$2" -s "$url" || access=url=$url ;; esac
   fi
-  [ -n "$access" ] || give_up "supervisord (pid $1), for which no supervisorctl reports it"
-  echo "$access"
+  [ -n "$access" ] || give_up "supervisord (pid $1), for which no supervisorctl reports it, using files that only $user can change"
+  case $access in url=unix:*) is_trusted "${url#unix://}" || give_up "supervisord (pid $1), whose socket another user can replace" ;; esac
+  print_field "${access%%=*}" "${access#*=}"
   require_program_alone "the supervisord program $name" "$2"
   # Cloudera Manager runs a role in process/NUMBER-NAME, and gives it a new number whenever it restarts the role.
   role=${name#*-}
@@ -160,9 +168,12 @@ inspect_unit() {
 }
 
 # An init script reports a process through its pid file. The server's user may own the file's directory, and could name
-# the file after any other service, so the script must be named after that directory.
+# the file after any other service, so the script must be named after that directory. Files of third users,
+# directories that anyone can write to, and unusual names are ignored.
 inspect_init_scripts() {
-  find /var/run/ -maxdepth 2 -type f -name '*.pid' -size -2 -exec grep -lsx "$pid" {} + 2>/dev/null | while read -r file; do
+  LC_ALL=C find /var/run/ -mindepth 1 -maxdepth 2 \( -name '*[!A-Za-z0-9_.-]*' -o -type d -perm -002 \) -prune -o \
+    -type f -name '*.pid' -size -2 \( -uid 0 -o -uid "$(stat -c %u "/proc/$pid")" \) \
+    -exec grep -lsx "$pid" {} + 2>/dev/null | while read -r file; do
     relative=${file#/var/run/}
     name=$(basename "$relative" .pid | tr _ -)
     case $relative in

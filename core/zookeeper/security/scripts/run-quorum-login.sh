@@ -2,12 +2,15 @@
 # Runs QuorumLogin.java with the Java, class path and user of the server $pid. $class is its class file in base64, and
 # "$@" are the arguments of the JVM. The first line is the helper's `login=PORT TOKEN`, `ended` if the server has
 # ended, or else the reason why the helper did not start.
+. ../../discovery/process-owner.sh
 : "${pid?}" "${class?}"
 
 PATH=$PATH:/usr/sbin:/sbin; unset JAVA_TOOL_OPTIONS
 trap '' HUP PIPE
-{ cd "/proc/$pid/cwd" && java=$(readlink "/proc/$pid/exe") && user=$(stat -c %U "/proc/$pid/"); } || { echo ended; exit; }
+user=$(get_process_owner "$pid")
+{ cd "/proc/$pid/cwd" && java=$(readlink "/proc/$pid/exe"); } || { echo ended; exit; }
 [ "/proc/$pid/root" -ef / ] || { echo "it runs in a container"; exit; }
+[ -n "$user" ] || { echo "its user is unknown"; exit; }
 jars=$(tr '\0' '\n' <"/proc/$pid/cmdline" | sed -n '/^-\(cp\|classpath\)$/{n;p;q}')
 [ -n "$jars" ] || jars=$(tr '\0' '\n' <"/proc/$pid/environ" | sed -n 's/^CLASSPATH=//p')
 directory=$(mktemp -d) || exit 1

@@ -3,5 +3,5 @@
 
 has_live_pid_file() {
   # The brackets keep the pattern from matching the shell that runs this script.
-  tr '\0' ' ' 2>/dev/null < "/proc/$(cat "$1/zookeeper_server.pid" 2>/dev/null)/cmdline" | grep -q "[Q]uorumPeerMain"
+  tr '\0' ' ' 2>/dev/null < "/proc/$(head -c 20 "$1/zookeeper_server.pid" 2>/dev/null)/cmdline" | grep -q "[Q]uorumPeerMain"
 } 2>/dev/null

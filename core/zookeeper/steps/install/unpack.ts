@@ -11,6 +11,7 @@ import { defineScript } from "../../../host/script";
 
 export const unpackScript = defineScript<{
   archive: string;
+  sha512: string;
   home: string;
   version: string;
   user: string;
@@ -37,6 +38,7 @@ export const unpack = defineInstallStep({
     const { version, runAs } = installed;
     const params = {
       archive: getArchivePath(installed),
+      sha512: installed.distribution.sha512.toLowerCase(),
       home: getReleaseDirectory(installed),
       version,
       user: runAs,

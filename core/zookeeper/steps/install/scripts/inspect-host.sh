@@ -1,5 +1,7 @@
 #!/bin/sh
 # Prints `key=value` lines about a host that ZooKeeper is to be installed on. The directories need not exist yet.
+. ../../../../host/print-field.sh
+. ../../../../host/print-file.sh
 . ../../../../host/try-tools.sh
 . ../../../server/data/data-directory.sh
 : "${home?}" "${user?}" "${install_dir?}" "${data_dir?}" "${data_log_dir?}" "${log_dir?}" "${fence_pattern?}"
@@ -53,7 +55,7 @@ id -u | sed 's/^/uid=/'
 sed -n 's/^MemTotal: *\([0-9]*\).*/memory=\1/p' /proc/meminfo
 for tool in sha512sum tar gzip runuser sync; do command -v $tool >/dev/null || echo "missing=$tool"; done
 [ -x "$home/bin/zkServer.sh" ] || list_broken_tools | sed 's/^/missing=working /'
-[ -r "$data_dir/myid" ] && sed -n '1s/^/myid=/p' "$data_dir/myid"
+[ -r "$data_dir/myid" ] && (print_file "$data_dir/myid" 100) | awk 'NR == 1 { print "myid=" $0 }'
 [ -x "$home/bin/zkServer.sh" ] && echo unpacked=yes
 [ -d /run/systemd/system ] && echo systemd=yes
 
@@ -70,7 +72,7 @@ for dir in "$data_dir" "$data_log_dir"; do
   # The files that disable a server are skipped: this tool wrote them as root, and removes them before the server
   # starts.
   ! id -u "$user" >/dev/null 2>&1 || foreign=$(find -H "$dir/$VERSION_DIR" -name "$fence_pattern" -prune -o ! -user "$user" -print | head -n 1)
-  [ -z "$foreign" ] || echo "foreign=$(stat -L -c %U "$foreign") $foreign"
+  [ -z "$foreign" ] || print_field foreign "$(stat -L -c %U "$foreign") $foreign"
 done
 
 set -- "$install_dir" "$data_dir" "$data_log_dir" "$log_dir"

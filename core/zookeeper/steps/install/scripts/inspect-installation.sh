@@ -9,8 +9,9 @@
 
 cd "$install_dir" 2>/dev/null || exit 0
 newest=
-# shellcheck disable=SC2045 # the order by time is needed, and a release's name has no blanks
-for config in $(ls -dt apache-zookeeper-*-bin/conf/zoo.cfg apache-zookeeper-*-bin/conf/zoo.cfg.inactive 2>/dev/null); do
+# shellcheck disable=SC2010 # the order by time is needed, and grep drops any name that the shell would split
+for config in $(ls -dt apache-zookeeper-*-bin/conf/zoo.cfg apache-zookeeper-*-bin/conf/zoo.cfg.inactive 2>/dev/null |
+  grep -axE 'apache-zookeeper-[[:alnum:]._+-]+/conf/[a-z.]+'); do
   release=${config#apache-zookeeper-}
   release=${release%%-bin/*}
   [ "$release" = "$version" ] || grep -qxF "dataDir=$data_dir" "$config" || continue

@@ -26,17 +26,19 @@ for file in server.cfg client.cfg client.jaas; do read -r line; echo "$line" | b
 echo "dataDir=$scratch/data" >>server.cfg
 log_to_console "$scratch"
 exec 3>server.log 4>client.log
+# The user is about to own the directory, and could replace these names with links.
+server_log=/proc/self/fd/3 client_log=/proc/self/fd/4
 chown -R "$user:" . || exit 1
 
 (run_jvm "$@" org.apache.zookeeper.server.ZooKeeperServerMain server.cfg) >&3 2>&1 </dev/null &
 server=$!
-until grep -qs "Using checkIntervalMs" server.log; do
-  case $(cut -d ' ' -f 3 "/proc/$server/stat" 2>/dev/null) in "" | Z) print_errors server.log; exit 0 ;; esac
+until grep -qs "Using checkIntervalMs" "$server_log"; do
+  case $(cut -d ' ' -f 3 "/proc/$server/stat" 2>/dev/null) in "" | Z) print_errors "$server_log"; exit 0 ;; esac
   sleep 0.1
 done
 
 # The ACL `auth` stands for all identities of the client that creates the znode.
 printf '%s\n' 'getAcl /' 'create /login x auth::cdrwa' 'getAcl /login' quit |
   (run_jvm "$@" -Djava.security.auth.login.config=client.jaas org.apache.zookeeper.ZooKeeperMain -server "$endpoint" -client-configuration client.cfg) >&4 2>&1
-sed -n "s/^'\([a-z0-9]*\),'.*/acl=\1/p" client.log
-print_errors client.log server.log
+sed -n "s/^'\([a-z0-9]*\),'.*/acl=\1/p" "$client_log"
+print_errors "$client_log" "$server_log"

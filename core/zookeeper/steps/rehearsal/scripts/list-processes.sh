@@ -7,9 +7,10 @@
 
 ticks_per_second=$(getconf CLK_TCK) || exit 1
 read -r uptime _ < /proc/uptime || exit 1
-# cat reports an error for processes that end in the meantime. That does not matter.
-processes=$(cat /proc/[0-9]*/stat 2>/dev/null | awk -v uptime="$uptime" -v ticks_per_second="$ticks_per_second" '
-  /^[0-9]+ \(.*\) / {
+# A line break in a name could forge a line for another pid, so the pid must match the path.
+processes=$(grep -asH '' /proc/[0-9]*/stat | awk -v uptime="$uptime" -v ticks_per_second="$ticks_per_second" '
+  { split($0, path, "/"); sub(/^[^:]*:/, "") }
+  $1 == path[3] && NF > 20 && /^[0-9]+ \(.*\) / {
     pid = $1
     name = $0
     sub(/^[^(]*\(/, "", name)

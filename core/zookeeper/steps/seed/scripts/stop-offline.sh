@@ -3,8 +3,8 @@
 . ../../../../host/safe-paths.sh
 : "${folder?}"
 if [ -s "$folder/fold.pid" ]; then
-  pid=$(cat "$folder/fold.pid")
-  tr '\0' '\n' < "/proc/$pid/cmdline" 2>/dev/null | grep -qx "$folder/fold.cfg" && kill -9 "$pid"
+  pid=$(head -c 20 "$folder/fold.pid" | tr -cd 0-9)
+  tr '\0' '\n' < "/proc/$pid/cmdline" 2>/dev/null | grep -qxF "$folder/fold.cfg" && kill -9 "$pid"
   while [ -d "/proc/$pid" ] && grep -q fold.cfg "/proc/$pid/cmdline"; do sleep 0.02; done
   remove_path "$folder/fold.pid"
 fi

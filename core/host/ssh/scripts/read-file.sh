@@ -1,0 +1,6 @@
+#!/bin/sh
+# Prints the beginning of a file.
+. ../../print-file.sh
+: "${path?}" "${max_bytes?}"
+
+print_file "$path" "$max_bytes"
