@@ -9,7 +9,7 @@ import { formatDisableCommand } from "../../zookeeper/server/disable";
 import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { inspectInstallation } from "../../zookeeper/steps/install/installation";
-import { mayUseId, mergeIdRecords, type IdRecord, type Roster } from "../../zookeeper/steps/install/roster";
+import { mergeIdRecords, type IdRecord, type Roster } from "../../zookeeper/steps/install/roster";
 
 /**
  * Finds the servers that run although they are no members: one that was removed while its host was unreachable, or one
@@ -21,15 +21,21 @@ export async function checkFormerMembersStopped(
   args: EnsembleArgs,
 ): Promise<Problem[]> {
   const hosts = servers.map(({ host }) => host);
+  const isDeclared = ({ address }: IdRecord) => servers.some((server) => server.address === address);
   const suspects = (await readIdRecords(hosts, args)).filter(
-    (record) => mayUseId(record) && !servers.some(({ address }) => address === record.address),
+    (record) => record.wasLost || (record.isIssued && !isDeclared(record)),
   );
   if (suspects.length === 0) return [];
-  // During an interrupted change, the servers list members that the arguments do not have.
+  // After an interrupted change the arguments are outdated, so the other servers' lists decide who is a member.
   const installations = await Promise.all(hosts.map((host) => ifReachable(inspectInstallation(host, args))));
-  const listed = installations.flatMap((found) => found?.voters ?? []).map(({ address }) => address);
+  const isMember = (record: IdRecord) => {
+    const listed = servers.flatMap(({ address }, index) =>
+      address === record.address ? [] : (installations[index]?.voters ?? []),
+    );
+    return listed.length > 0 ? listed.some(({ address }) => address === record.address) : isDeclared(record);
+  };
   const checks = suspects
-    .filter(({ address }) => !listed.includes(address))
+    .filter((record) => !isMember(record))
     .map(async (record) =>
       (await listServersThatReach(servers, record.address)).length > 0
         ? [formerMemberRunsProblem(record, args)]

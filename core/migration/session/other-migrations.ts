@@ -1,10 +1,10 @@
 /** Classifies the migrations found on the hosts (`preflight/found-migrations.ts`) as finished or conflicting. */
 import { defineProblem, Refusal } from "../../engine/errors";
 import { advise, OR, restore, SAME_COMMAND, setting } from "../../engine/remedy";
-import { listSteps } from "../../engine/step";
+import { listSteps, type Plan } from "../../engine/step";
 import { getMigrationDirectory } from "../../journal/state-directory";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import type { EnsembleArgs } from "../../zookeeper/config/args";
+import { getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
 import { start } from "../../zookeeper/steps/service/start";
 import { arm } from "../../zookeeper/steps/fence/arm";
 import { closePort } from "../../zookeeper/steps/fence/close-port";
@@ -26,7 +26,14 @@ export function isStoppedByMove(ensemble: EnsembleArgs, { history }: FoundMigrat
   if (!unfinished) return false;
   // A server that the undo has missed still has the copy, and would pass it on to members that are open to clients.
   const kinds: string[] = isUndoneExceptOnDestination(unfinished) ? [closePort.kind] : [stop.kind, arm.kind];
-  return unfinished.begunSteps.some(({ kind, host }) => kinds.includes(kind) && host in ensemble.hosts);
+  return unfinished.begunSteps.some(
+    ({ kind, host }) => kinds.includes(kind) && isMember(ensemble, unfinished.plan, host),
+  );
+}
+
+/** Whether a host that a move names belongs to the ensemble, which may know it by another name. */
+function isMember({ hosts }: EnsembleArgs, { members }: Plan, host: string): boolean {
+  return host in hosts || Object.keys(hosts).some((name) => getHostAddress(hosts, name) === members?.[host]);
 }
 
 /**
@@ -40,7 +47,7 @@ export function listRemainingConsumers(
   const back = history.findLastMoveTo("source");
   // Only a rollback that started the source has left the target stopped. After any other, both ensembles keep running.
   const started = back ? listSteps(back.plan).filter(({ kind }) => kind === start.kind) : [];
-  return started.length > 0 && !started.some(({ host }) => host in ensemble.hosts)
+  return back && started.length > 0 && !started.some(({ host }) => isMember(ensemble, back.plan, host))
     ? history.unreleasedConsumers
     : [];
 }

@@ -5,6 +5,8 @@ import { formatEnsembleConnectString } from "../../../core/zookeeper/config/args
 import { writeAsConsumer } from "./clients";
 import { getClientAddresses, getMembers, LAYOUTS, readJournal, SERVER_CONFIG, type Cluster } from "./cluster";
 import { Disk } from "./disk";
+import { parseSequence } from "./explorer/sequence";
+import { createSimulator } from "./explorer/simulation";
 import { createPowerOffFault, endAllFaults } from "./faults";
 import { listViolationsAfterSuccess, settleCluster } from "./invariants";
 import { startServer } from "./zookeeper";
@@ -99,4 +101,13 @@ test("renamed hosts get their deferred steps, and a rollback works", async () =>
   expect(await runPulumiUp(cluster, { ...MIGRATION, active: "target", configure })).toBeUndefined();
   expect(getMembers(cluster, "target")[2]!.process?.epoch).toBeDefined();
   expect(await runPulumiUp(cluster, { ...MIGRATION, active: "source", configure })).toBeUndefined();
+});
+
+test("a member that returns during its interrupted replacement is reported, and the change can be finished", async () => {
+  const replace = "up replace=zk-new3:zk-new4 @ intent start zk-new4a#1 @ kill";
+  const { failures, visits } = await createSimulator()(
+    parseSequence(`default; up active=target; power-off zk-new3; ${replace}; reboot zk-new3; up`),
+  );
+  expect(failures).toEqual([]);
+  expect(visits.slice(2).map(({ end }) => end)).toEqual(["killed", "succeeded", "succeeded"]);
 });

@@ -77,7 +77,7 @@ export function selectAuthoritative<Server extends Sighting>(servers: readonly S
 }
 
 /** Whether the host may have a server that starts with the recorded id. */
-export function mayUseId({ wasLost, isIssued }: IdRecord): boolean {
+function mayUseId({ wasLost, isIssued }: IdRecord): boolean {
   return wasLost || isIssued === true;
 }
 
