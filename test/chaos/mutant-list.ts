@@ -424,6 +424,14 @@ export const MUTANTS: readonly Mutant[] = [
     title: "a replica would diverge",
   },
   {
+    name: "a standby continues with replicas that have lost their copy",
+    file: "core/zookeeper/steps/service/start.ts",
+    text: "hasSnapshotSince(server, seeded.name)",
+    instead: 'hasSnapshotSince(server, "snapshot.0")',
+    caughtBy: "test/unit/model/standby.test.ts",
+    title: "restarted empty",
+  },
+  {
     name: "a paused consumer can be removed",
     file: "core/migration/preflight/check-consumers.ts",
     text: "removed.length > 0",

@@ -198,6 +198,17 @@ describe("a closed server", () => {
   });
 });
 
+test("the cutover copies the data again if every replica has restarted empty", async () => {
+  const before = await prepareCluster(MIGRATION);
+  const cluster = copyCluster(before);
+  const command = { ...MIGRATION, active: "target" } as const;
+  expect(await runStandbyUntilReady(cluster, command)).toBeUndefined();
+  applyEvent(cluster, { name: "wipe", args: ["zk-new1", "zk-new2", "zk-new3"] });
+  expect(
+    (await runPulumiUp(cluster, command)) ?? listViolationsAfterFinish(cluster, command, before),
+  ).toEqual([]);
+});
+
 function expectTargetRunsClosed(cluster: Cluster): void {
   for (const server of getMembers(cluster, "target"))
     expect([isServing(server), server.portRule, isDisabled(server, { afterReboot: true })]).toEqual([

@@ -7,6 +7,7 @@ import { DialFailed, formatEndpoint, type Endpoint, type Host } from "../../../h
 import { openTemporaryListeners } from "../../../host/listen";
 import type { EnsembleArgs } from "../../config/args";
 import { probePort, type PortProbeResult } from "../../protocol/try-port";
+import { isRecordedAsClosed } from "../../server/closed";
 import type { Ensemble, Server } from "../../server/ensemble";
 import { listRequiredPorts } from "./preflight";
 import { listClientPorts } from "../../config/client-ports";
@@ -118,13 +119,16 @@ async function testPortsFromHost(
 /**
  * Checks that a host's sshd can connect to the host's own ports, because this tool reaches a server through that sshd.
  */
-async function checkLocalPorts({ host }: Server, ports: readonly number[]): Promise<Problem[]> {
+async function checkLocalPorts(server: Server, ports: readonly number[]): Promise<Problem[]> {
+  const { host, ensemble } = server;
   const dials = ports.map(async (port) => {
     try {
       (await host.dial(port)).destroy();
       return [];
     } catch (error) {
       if (!(error instanceof DialFailed)) throw error;
+      // An earlier move has closed this port, and only a later one can open it.
+      if (listClientPorts(ensemble).includes(port) && (await isRecordedAsClosed(server))) return [];
       return [
         { kind: error.kind, reason: error.reason.replace(/^.*?: /, ""), to: formatEndpoint({ host, port }) },
       ];

@@ -16,7 +16,9 @@ import type { Step } from "../../../engine/step";
 import { CannotMergeError } from "../../protocol/files/log-changes";
 import { rewriteSnapshot } from "../../protocol/files/rewrite-snapshot";
 import { ensureEmptyTreeIsLogged } from "../../server/empty-tree";
-import type { EnsemblePair } from "../../server/ensemble";
+import { parseFileZxid } from "../../protocol/files/file-name";
+import { listServerFiles } from "../../server/data/data-directory";
+import type { EnsemblePair, Server } from "../../server/ensemble";
 import { defineMoveStep, nameParam, zxidParam, type StepContextFor } from "../definition/define-step";
 import {
   getTarget,
@@ -96,6 +98,12 @@ export const seed = defineMoveStep({
   // The undo may skip a failing host, because only the staging directory is left behind, and it is removed later.
   canSkipUndo: async (_context, failure) => failure instanceof MigrationError,
 });
+
+/** Whether the server holds the snapshot with that file name, or a later one. */
+export async function hasSnapshotSince({ host, ensemble }: Server, fileName: string): Promise<boolean> {
+  const { snapshots } = await listServerFiles(host, ensemble);
+  return snapshots.some(({ name }) => parseFileZxid(name) >= parseFileZxid(fileName));
+}
 
 /** Stages the donor's files on a host of the target, and has the target's release compact them. */
 async function stageAndCompact(context: Context, isEmptyTree: boolean): Promise<Compacted> {

@@ -8,7 +8,7 @@ import { defineServerStep } from "../definition/define-step";
 import type { Server, Ensemble } from "../../server/ensemble";
 import { observeStarted } from "../../server/start-server";
 import { getLeaseRemainingMs } from "../fence/freeze";
-import { seed } from "../seed/seed";
+import { hasSnapshotSince, seed } from "../seed/seed";
 
 const params = z.object({
   /** Whether the server replicates the other ensemble. */
@@ -44,7 +44,14 @@ export const start = defineServerStep({
         : "start",
     undo: servesOthers ? undefined : "stop",
   }),
-  observe: ({ server }) => observeStarted(server),
+  async observe({ server, params: { isReplicating }, resultIfAny }) {
+    const started = await observeStarted(server);
+    const seeded = isReplicating && started.done ? resultIfAny(seed) : undefined;
+    // A replica may have lost its files and been restarted during a standby. The run then starts over with a new copy.
+    if (seeded && !(await hasSnapshotSince(server, seeded.name)))
+      return { done: false, found: "runs without the copied data" };
+    return started;
+  },
   apply: ({ server, params: { isReplicating, opens }, resultIfAny }) =>
     server.start({
       opens,
