@@ -54,6 +54,9 @@ import { replaceOperatorSettings } from "./operator-settings";
 import { completeEnsembleArgs } from "../zookeeper/discovery/complete";
 import { toEnsemble } from "../zookeeper/server/build-ensemble";
 
+const POSTPONED_MESSAGE =
+  "postponed: the ensemble is not changed or repaired before a rollback. Run pulumi up again afterwards";
+
 export const ensembleLifecycle: Lifecycle = withStoredState({
   async check(olds, news) {
     const read = parseArgsForCheck(managedEnsembleSchema, news);
@@ -74,6 +77,10 @@ export const ensembleLifecycle: Lifecycle = withStoredState({
     if (fixed.length > 0) return refuseInputs(news, fixed);
     if (mayPostpone(olds, news) && (await isRollbackDue(args)))
       return acceptInputs(news, { plan: olds["plan"], unsettled: same || undefined });
+    if (!old && (await adoptsWithoutRepair(args, news))) {
+      toCaller(news).log(POSTPONED_MESSAGE);
+      return acceptInputs(news, { plan: {} });
+    }
     const review = await reviewEnsemble(args, getChangeOptions(olds, news));
     if (review.problems.length > 0) {
       // With unchanged arguments, accept despite the problems, so that a broken ensemble does not block a rollback.
@@ -104,7 +111,9 @@ export const ensembleLifecycle: Lifecycle = withStoredState({
     const args = await resolveEnsembleArgs(inputs);
     const id = getEnsembleId(args);
     try {
-      return { id, outs: await applyEnsemble(args, inputs) };
+      if (!(await adoptsWithoutRepair(args, inputs))) return { id, outs: await applyEnsemble(args, inputs) };
+      await reclaimEnsemble(parseEnsembleArguments(inputs), toCaller(inputs));
+      return { id, outs: buildOutputs(args, { ...inputs, timeline: [], incomplete: true }) };
     } catch (error) {
       // After a refusal nothing was changed, so the resource does not exist. Nor does one that has failed to adopt an
       // installed ensemble: Pulumi would delete the resource that it replaces, and `neverRan` would permit a removal.
@@ -260,9 +269,7 @@ async function decideWork(
     mayPostpone(olds, news) &&
     (await isRollbackDue(await resolveEnsembleArgs(news)).catch(rethrowWithoutStack))
   ) {
-    log(
-      "postponed: the ensemble is not changed or repaired before a rollback. Run pulumi up again afterwards",
-    );
+    log(POSTPONED_MESSAGE);
     return "postponed";
   }
   // `check` has reviewed these. It compares inputs, and so may miss that a failed change was taken back.
@@ -288,6 +295,15 @@ function mayPostpone(olds: Properties, news: Properties): boolean {
     readEnsembleArguments(olds)?.version === readEnsembleArguments(news)?.version &&
     !haveAddressesChanged(olds, news)
   );
+}
+
+/** Whether a new resource, as after the loss of the state, finds its ensemble damaged while a rollback is due. */
+async function adoptsWithoutRepair(args: EnsembleArgs, inputs: Properties): Promise<boolean> {
+  const { hosts, installedIds = {}, origin, version } = args;
+  const isInstalled =
+    origin?.version === version && listHostNames(hosts).every((name) => name in installedIds);
+  if (inputs["activeSide"] !== "source" || !isInstalled) return false;
+  return (await isRollbackDue(args)) && (await readEnsembleDrift(args)).length > 0;
 }
 
 /**
@@ -324,10 +340,15 @@ async function applyEnsemble(
 ): Promise<Properties> {
   const timeline = await ensureEnsemble(args, toCaller(inputs, olds), getChangeOptions(olds, inputs));
   // New members have got their ids during the change.
-  const ids = assignServerIds(haveAddressesChanged(olds, inputs) ? await resolveEnsembleArgs(inputs) : args);
+  const installed = haveAddressesChanged(olds, inputs) ? await resolveEnsembleArgs(inputs) : args;
+  return buildOutputs(installed, { ...inputs, timeline });
+}
+
+function buildOutputs(args: EnsembleArgs, properties: Properties): Properties {
+  const ids = assignServerIds(args);
   const { connectString, clientPort } = toEnsemble("target", args);
   return toResourceOutputs({
-    ...inputs,
+    ...properties,
     connectString,
     servers: Object.fromEntries(
       listHostNames(args.hosts).map((name) => [
@@ -336,7 +357,6 @@ async function applyEnsemble(
       ]),
     ),
     rollbackPlan: `stop the servers, remove the release from ${args.installDir}; the data ${args.removeData ? "is removed too" : "stays"}`,
-    timeline,
     drift: [],
   });
 }

@@ -119,7 +119,8 @@ export async function observeWholeEnsembleRollback(
         ...hosts,
         toIsClosable,
         leaseSeconds: computeSnapshotLeaseSeconds(args, ensembles.target),
-        compactionHost: chosen.donor,
+        compactionHost:
+          [chosen.donor, ...hosts.reachableFrom].find((name) => !broken.includes(name)) ?? chosen.donor,
         toUnchangedSince: acceptDataLoss ? undefined : fenceZxid,
         membership: seed.findResult(migration)?.membershipBefore,
       });

@@ -65,6 +65,19 @@ test("a rollback does not try to start a target server that has returned broken"
   expect(lines.filter((line) => line.includes("deferred"))).toEqual([]);
 });
 
+test.each(["break", "power-off"])(
+  "a lost state and %s on a target host do not block the rollback",
+  async (fault) => {
+    const { serving } = await run(`${MIGRATED}; lose-state; ${fault} zk-new1; ${ROLL_BACK}`);
+    expect(serving).toBe("zk-old1 zk-old2 zk-old3");
+  },
+);
+
+test("the files of a stopped target are compacted on a host that has room", async () => {
+  const { serving } = await run(`${MIGRATED}; fill-disk zk-new1 zk-new3; ${ROLL_BACK}; up; up`);
+  expect(serving).toBe("zk-old1 zk-old2 zk-old3");
+});
+
 test("a hung member is restarted by a repair", async () => {
   expect((await run(`${MIGRATED}; hang zk-new1; up --refresh`)).serving).toBe("zk-new1 zk-new2 zk-new3");
 });
