@@ -57,7 +57,10 @@ export const moveOptionsSchema = z.strictObject({
     .describe(
       "whether the old hosts that cannot be reached are gone for good, so that finalized leaves them out",
     ),
-  acceptDataLoss: z.boolean().default(false).describe("whether a rollback may proceed even if it loses data"),
+  acceptDataLoss: z
+    .boolean()
+    .default(false)
+    .describe("whether a rollback may proceed even if it loses data; applies until one pulumi up succeeds"),
   acceptForeignClients: z
     .boolean()
     .default(false)

@@ -13,14 +13,16 @@ import type { JsonObject, Plan, Step } from "./step";
 import { listSteps } from "./step";
 import type { StepDescriber, StoredPlan } from "./stored-plan";
 import { type PREVIOUS_JOURNAL_FORMAT, JOURNAL_FORMAT, fromStoredPlan, toStoredPlan } from "./stored-plan";
+import { dropSupersededEntries, type Writer } from "./superseded";
 
 export type Entry = {
   /** The id of the run that the entry belongs to. Every run starts with a `begin` entry, and a standby gets a second. */
   readonly run: string;
-  /** Position in the run, from 0; (run, seq) is unique. */
+  /** Position in the run, from 0. See `superseded.ts` for entries with the same position. */
   readonly seq: number;
   /** ISO 8601, the operator's clock. */
   readonly at: string;
+  readonly writer?: Writer;
 } & (
   | {
       readonly event: "begin";
@@ -46,6 +48,8 @@ export type Entry = {
   /** An undo was cancelled because it would have lost data. The run is unchanged and can no longer be undone. */
   | { readonly event: "kept"; readonly because: string }
   | { readonly event: "end"; readonly outcome: Outcome }
+  /** Lists the consents that are spent from now on (`migration/session/consent.ts`). Not part of any run. */
+  | { readonly event: "consents"; readonly spent: readonly string[] }
   /** Records which resource manages `what` from now on. Not part of any run. */
   | ({ readonly event: "owned"; readonly what: string } & Owner)
 );
@@ -157,12 +161,7 @@ export function reconstructRuns(entries: readonly Entry[], describe?: StepDescri
     byRun.set(entry.run, list);
   }
   return [...byRun.values()]
-    .map((list) =>
-      reconstructRun(
-        list.sort((a, b) => a.seq - b.seq),
-        describe,
-      ),
-    )
+    .map((list) => reconstructRun(dropSupersededEntries(list.sort((a, b) => a.seq - b.seq)), describe))
     .filter((run): run is Run => run !== undefined)
     .sort((a, b) => (a.number ?? -1) - (b.number ?? -1) || (a.begun < b.begun ? -1 : 1));
 }
@@ -270,6 +269,7 @@ export class Journal {
   private buffered: Entry[] = [];
   /** The sequence number of the next entry. */
   private seq = 0;
+  private writer?: Writer;
 
   private constructor(
     readonly run: string,
@@ -292,7 +292,9 @@ export class Journal {
 
   static resume(store: JournalStore, run: Run, clock: () => Date): Journal {
     const journal = new Journal(run.id, store, clock);
-    journal.seq = (run.entries.at(-1)?.seq ?? -1) + 1;
+    const last = run.entries.at(-1);
+    journal.seq = (last?.seq ?? -1) + 1;
+    journal.writer = { id: `${journal.seq}@${clock().getTime()}`, after: last?.writer?.id };
     return journal;
   }
 
@@ -310,7 +312,9 @@ export class Journal {
    */
   buffer(events: readonly JournalEvent[]): void {
     const at = this.clock().toISOString();
-    for (const event of events) this.buffered.push({ ...event, run: this.run, seq: this.seq++, at });
+    const { run, writer } = this;
+    for (const event of events)
+      this.buffered.push({ ...event, run, seq: this.seq++, at, ...(writer && { writer }) });
   }
 
   /** Resolves once these events and all buffered events are synced to disk. */

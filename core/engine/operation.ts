@@ -23,7 +23,11 @@ export type Operation =
   | Move
   | Repointing
   /** Completes the work that remains on the hosts after a move and its repointings. */
-  | { readonly kind: "maintenance" }
+  | {
+      readonly kind: "maintenance";
+      /** Records the zxid, in decimal, that later checks of that side's data compare with. */
+      readonly baseline?: { readonly side: ActiveSide; readonly zxid: string };
+    }
   | { readonly kind: "finalize" }
   | { readonly kind: "install" }
   | { readonly kind: "remove" };

@@ -315,7 +315,11 @@ async function completeInstalledArgs(old: WrittenEnsemble, wanted: WrittenEnsemb
 }
 
 function getKnownInstallation(olds: Properties): KnownInstallation {
-  return { wasInstalled: Object.keys(olds).length > 0 && olds["neverRan"] !== true };
+  return {
+    wasInstalled: Object.keys(olds).length > 0 && olds["neverRan"] !== true,
+    awaitsMigration: olds["activeSide"] === "source",
+    hadConsent: olds["acceptEmptyMajority"] === true && olds["incomplete"] !== true,
+  };
 }
 
 function hasDrifted({ drift }: Properties): boolean {

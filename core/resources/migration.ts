@@ -12,7 +12,8 @@ import { FINALIZED, type Situation } from "../migration/state/allowed-operations
 import { requireGoalAllowed } from "../migration/state/next";
 import { discoverFinalized, findFinalizedId, restoreFinalizedMarks } from "../migration/session/finalized";
 import { excludeRetiredHosts } from "../migration/session/retired-source";
-import { withMigrationSession } from "../migration/session/open";
+import { withConsentingSession } from "../migration/session/open";
+import { ignoreConsents } from "../migration/session/consent";
 import { requireOutcomeVerified } from "../migration/operations/verification";
 import { migrationSchema } from "../migration/state/schema";
 import { moveData, rollBack } from "../migration/operations/move";
@@ -114,7 +115,9 @@ export const migrationLifecycle: Lifecycle = withStoredState({
 
   async update(_id, olds, news) {
     const args = parseResourceArgs(migrationSchema, news);
-    if (isFinalizedInState(olds, args)) return { outs: toFinalizedOutputs(news, olds) };
+    // The journal has to record an accepted loss, or `status` would keep reporting it.
+    const changesConsent = args.acceptDataLoss !== (olds["acceptDataLoss"] === true);
+    if (isFinalizedInState(olds, args) && !changesConsent) return { outs: toFinalizedOutputs(news, olds) };
     return {
       outs: (await applyMigration(args, news, toCaller(news, olds))).outs,
     };
@@ -162,7 +165,8 @@ const LEFT_ON_SOURCE: Situation = {
 const FINALIZED_DELETE_MESSAGE = "the migration is finalized: no host is touched";
 
 async function rollBackForDelete(written: WrittenMigration, by: Caller): Promise<void> {
-  const args = await discoverMigration(written);
+  // The stored arguments are those of a successful `up`, which has spent their consents.
+  const args = ignoreConsents(await discoverMigration(written));
   const caller = addProgressLog(by, args.reports);
   const wasNothingTouched = (touched: boolean) => !touched;
   const back = { ...args, active: "source" as const };
@@ -235,7 +239,7 @@ async function applyMigration(
       await restoreFinalizedMarks(args, finalizedId);
       // Check the verification again, because the run that finalized the migration may have failed in it.
       const finalized = await discoverFinalized(args);
-      await withMigrationSession(finalized, caller, (session) => requireOutcomeVerified(session, finalized));
+      await withConsentingSession(finalized, caller, requireOutcomeVerified);
       return { id: finalizedId, outs: toFinalizedOutputs(inputs) };
     }
   } catch (error) {

@@ -128,6 +128,66 @@ const TRUST_MUTANTS: readonly Mutant[] = [
   },
 ];
 
+/** Each of these skips a check before an irreversible step, or breaks a rule of consent. */
+const DATA_LOSS_MUTANTS: readonly Mutant[] = [
+  {
+    name: "a move or a finalization does not check the active side's data",
+    file: "core/migration/operations/checks.ts",
+    text: "await ensemble.status(),",
+    instead: "[],",
+    caughtBy: "test/unit/model/emptied-ensemble.test.ts",
+    title: "nothing relies",
+  },
+  {
+    name: "an emptied ensemble passes once its epoch is high enough",
+    file: "core/zookeeper/server/lineage.ts",
+    text: "emptied.length < quorum",
+    instead: "emptied.length < quorum + voters.length",
+    caughtBy: "test/unit/model/emptied-ensemble.test.ts",
+    title: "nothing relies",
+  },
+  {
+    name: "emptied files count as a usable disk",
+    file: "core/zookeeper/observation/donor.ts",
+    text: "isEmptied ? EMPTIED_FILES",
+    instead: "isEmptied && leader ? EMPTIED_FILES",
+    caughtBy: "test/unit/model/emptied-ensemble.test.ts",
+    title: "keeps the best copy",
+  },
+  {
+    name: "a commit is resumed without checking the pin",
+    file: "core/migration/preflight/interrupted-commit.ts",
+    text: "unpinned.length + from.lost.length < from.quorum",
+    instead: "unpinned.length >= 0",
+    caughtBy: "test/unit/model/interrupted-commit.test.ts",
+    title: "restarted source",
+  },
+  {
+    name: "a superseded commit intent counts",
+    file: "core/engine/journal.ts",
+    text: "...(writer && { writer })",
+    instead: "...(writer && {})",
+    caughtBy: "test/unit/model/interrupted-commit.test.ts",
+    title: "stays undone",
+  },
+  {
+    name: "a consent applies to later losses",
+    file: "core/migration/session/consent.ts",
+    text: "last?.spent ?? presumed",
+    instead: "presumed",
+    caughtBy: "test/unit/model/emptied-ensemble.test.ts",
+    title: "left set",
+  },
+  {
+    name: "the copy of an undone move is taken for the ensemble's data",
+    file: "core/migration/session/other-migrations.ts",
+    text: "hosts.includes(host)",
+    instead: "hosts.length === 0",
+    caughtBy: "test/unit/model/explorer/explorer.test.ts",
+    title: "destroy; repair",
+  },
+];
+
 /** Each of these removes one of the safety rules in docs/internals/cutover.md. */
 const CUTOVER_MUTANTS: readonly Mutant[] = [
   {
@@ -232,6 +292,7 @@ const CUTOVER_MUTANTS: readonly Mutant[] = [
 
 export const MUTANTS: readonly Mutant[] = [
   ...TRUST_MUTANTS,
+  ...DATA_LOSS_MUTANTS,
   ...CUTOVER_MUTANTS,
   ...MEMBER_MUTANTS,
   {

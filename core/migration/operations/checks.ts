@@ -5,6 +5,14 @@
  * `move.ts`: the preview would then pass where `up` fails.
  */
 import { Refusal } from "../../engine/errors";
+import { isPastPointOfNoReturn } from "../../engine/execute";
+import { checkQuorumServes } from "../../zookeeper/observation/donor";
+import { observeEnsemble } from "../../zookeeper/observation/observe";
+import { checkDataIntact, findDataBaseline } from "../preflight/data-intact";
+import { hasArmed } from "../state/history";
+import type { Action } from "../state/next";
+import { getRequestedRoute } from "../state/route";
+import { getRecordedEnsemble } from "../state/sides";
 import type { MigrationContext } from "../state/context";
 import { checkFinalize } from "../prepare/finalize";
 import { requirePausedConsumersDeclared } from "../preflight/check-consumers";
@@ -16,6 +24,32 @@ export async function checkMigration({ runtime, args, history }: MigrationContex
   await refuseConflictingMigration(runtime, args, history);
   refuseChangedForwarding(args, history);
   requirePausedConsumersDeclared(args, history);
+}
+
+/**
+ * Proves that the active side has its data, before actions that copy it or give up the other side. No consent overrides
+ * this, because the other side may hold the only copy.
+ *
+ * @param actions the actions that remain. An undo that comes first may discard a standby's copy, so it is refused too.
+ * @throws Refusal
+ */
+export async function checkBeforeActions(
+  { runtime, args, history }: MigrationContext,
+  actions: readonly Action[],
+): Promise<void> {
+  const { pendingMove, active } = history;
+  // Clients are waiting for an interrupted cutover, which `interrupted-commit.ts` and the undo's guards check instead.
+  if (pendingMove && (hasArmed(pendingMove) || isPastPointOfNoReturn(pendingMove))) return;
+  const finalizes = actions.some(({ kind }) => kind === "finalize");
+  const moves = actions.some(({ kind }) => kind === "move" || kind === "resume");
+  if (!finalizes && (!moves || getRequestedRoute(args, args.active).strategy === "none")) return;
+  const ensemble = getRecordedEnsemble(runtime, history.runs, active);
+  const problems = [
+    // Without a leader, nothing shows which data the ensemble will serve.
+    ...(finalizes ? checkQuorumServes(await observeEnsemble(ensemble)) : []),
+    ...(await checkDataIntact(ensemble, await ensemble.status(), findDataBaseline(history, active))),
+  ];
+  if (problems.length > 0) throw new Refusal(problems);
 }
 
 /** @throws Refusal if finalizing would cut off a client or delete data */

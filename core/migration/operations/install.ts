@@ -37,7 +37,7 @@ import {
   type ChangeOptions,
 } from "./observe-ensemble";
 import { recoverFromFailure } from "./restore-server";
-import type { KnownInstallation } from "./lost-data";
+import { listEnsembleConsents, type KnownInstallation } from "./lost-data";
 import { checkRemovalLosesNoWrites } from "./removed-data";
 import { saveIdRecords } from "../preflight/former-members";
 import { findMigrationsOnHosts } from "../preflight/found-migrations";
@@ -88,6 +88,7 @@ export async function ensureEnsemble(
         if (members && members.join() !== followed) return members;
         timeline.push(...(await runRound(session, roster, change)));
         isDone = later.length === 0 && !removesLeader(change.servers, round);
+        if (isDone) await (await session.consents()).spend(listEnsembleConsents(args));
         return undefined;
       }),
     );

@@ -3,14 +3,14 @@
  */
 import { listHostNames } from "../../arguments/hosts";
 import { MigrationError, type Problem } from "../../engine/errors";
-import { reconstructRuns, type Run } from "../../engine/journal";
+import { reconstructRuns, type Entry, type JournalStore } from "../../engine/journal";
 import { listSteps } from "../../engine/step";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { awaitQuorum } from "../../zookeeper/steps/service/await-quorum";
 import {
   checkNoMemberAheadOfLeader,
-  checkMajorityHasData,
+  findEmptyMajority,
   describeMissingData,
   hasData,
   hasTransactions,
@@ -18,7 +18,9 @@ import {
 } from "../../zookeeper/server/member-data";
 import { start } from "../../zookeeper/steps/service/start";
 import { findMigrationsOnHosts, type FoundMigration } from "../preflight/found-migrations";
-import { readJournal } from "../session/session";
+import { ConsentRecord, explainSpentConsents } from "../session/consent";
+import { openJournal } from "../session/session";
+import type { Consent } from "../state/args";
 
 export interface KnownInstallation {
   /**
@@ -27,6 +29,10 @@ export interface KnownInstallation {
    * @default false
    */
   readonly wasInstalled?: boolean;
+  /** Whether the last successful update had `acceptEmptyMajority`, which rebuilt hosts do not record either. @default false */
+  readonly hadConsent?: boolean;
+  /** Whether the ensemble is the target of a stack whose source was active at the last update. @default false */
+  readonly awaitsMigration?: boolean;
 }
 
 export interface LostData {
@@ -38,29 +44,60 @@ export interface LostData {
 
 export const NO_LOST_DATA: LostData = { findings: [], problems: [] };
 
+export function listEnsembleConsents({
+  acceptEmptyMajority,
+}: Pick<EnsembleArgs, "acceptEmptyMajority">): Consent[] {
+  return acceptEmptyMajority ? ["target.acceptEmptyMajority"] : [];
+}
+
 /** @param members the members whose hosts are reachable */
 export async function findLostData(
   runtime: RuntimeContext,
   members: readonly MemberData[],
-  { wasInstalled = false }: KnownInstallation,
+  known: KnownInstallation,
 ): Promise<LostData> {
   const ensemble = runtime.ensemble("target");
   const empty = members.filter((member) => !hasData(member));
-  if (empty.length > 0 && !(await hasHeldData(runtime, members, wasInstalled))) return NO_LOST_DATA;
+  if (empty.length > 0 && !(await hasHeldData(runtime, members, known))) return NO_LOST_DATA;
   return {
     findings: empty.map((member) => `${member.name}: ${describeMissingData(member)}`),
-    problems: [...checkMajorityHasData(ensemble, members), ...checkNoMemberAheadOfLeader(ensemble, members)],
+    problems: [
+      ...(await applyConsent(runtime, findEmptyMajority(ensemble, members), known.hadConsent)),
+      ...checkNoMemberAheadOfLeader(ensemble, members),
+    ],
   };
+}
+
+/** Drops the problems of an empty majority if the user's consent is not spent. */
+async function applyConsent(
+  runtime: RuntimeContext,
+  problems: Problem[],
+  hadConsent?: boolean,
+): Promise<Problem[]> {
+  if (problems.length === 0) return [];
+  const journal = openEnsembleJournal(runtime);
+  const entries = await readEntries(journal);
+  if (!entries) return problems;
+  const record = new ConsentRecord(
+    journal,
+    entries,
+    listEnsembleConsents({ acceptEmptyMajority: hadConsent }),
+  );
+  const configured = listEnsembleConsents(runtime.installed());
+  await record.forgetRemoved(configured);
+  return configured.some((consent) => !record.spent.includes(consent))
+    ? []
+    : explainSpentConsents(problems, configured);
 }
 
 async function hasHeldData(
   runtime: RuntimeContext,
   members: readonly MemberData[],
-  wasInstalled: boolean,
+  { wasInstalled = false, awaitsMigration }: KnownInstallation,
 ): Promise<boolean> {
   if (members.some(hasTransactions)) return true;
   const args = runtime.installed();
-  const runs = await readRuns(runtime, args);
+  const runs = reconstructRuns((await readEntries(openEnsembleJournal(runtime))) ?? []);
   const sinceRemoval = runs.slice(runs.findLastIndex(({ plan }) => plan.operation.kind === "remove") + 1);
   const migrations =
     sinceRemoval.length > 0 ? await findMigrationsOnHosts(runtime, listHostNames(args.hosts)) : [];
@@ -70,6 +107,7 @@ async function hasHeldData(
   const withFiles = members.filter(({ fileZxid }) => fileZxid !== undefined);
   if (withFiles.length >= runtime.ensemble("target").quorum) return false;
   if (runs.length === 0) return wasInstalled;
+  if (awaitsMigration && members.length === runtime.ensemble("target").servers.length) return false;
   return sinceRemoval.some(({ plan, outcome }) => outcome === "done" && start.isIn(plan));
 }
 
@@ -84,15 +122,19 @@ function hasMovedDataTo({ hosts }: EnsembleArgs, { history }: FoundMigration): b
   );
 }
 
+function openEnsembleJournal(runtime: RuntimeContext): JournalStore {
+  return openJournal(runtime, listHostNames(runtime.installed().hosts));
+}
+
 /**
- * Returns no runs if a majority of the hosts is unreachable. Only a refresh gets that far, and it reports those hosts
+ * Returns undefined if a majority of the hosts is unreachable. Only a refresh gets that far, and it reports those hosts
  * itself.
  */
-async function readRuns(runtime: RuntimeContext, args: EnsembleArgs): Promise<Run[]> {
+async function readEntries(journal: JournalStore): Promise<readonly Entry[] | undefined> {
   try {
-    return reconstructRuns(await readJournal(runtime, listHostNames(args.hosts)));
+    return await journal.read();
   } catch (error) {
-    if (error instanceof MigrationError) return [];
+    if (error instanceof MigrationError) return undefined;
     throw error;
   }
 }

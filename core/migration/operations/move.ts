@@ -16,12 +16,14 @@ import { formatTimeline, buildTimeline } from "../../engine/timeline";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { checkQuorumServes } from "../../zookeeper/observation/donor";
-import { checkBeforeFinalize, checkMigration } from "./checks";
+import { checkBeforeActions, checkBeforeFinalize, checkMigration } from "./checks";
+import { findCommitToWithdraw } from "../preflight/interrupted-commit";
+import { ignoreConsents } from "../session/consent";
 import { requirePausedConsumersDeclared } from "../preflight/check-consumers";
 import { mayHaveWritten } from "../state/consumers";
 import type { RepointResult } from "./repoint";
 import { repointConsumer, repointInOrder, RepointFailed, toRepointRequest } from "./repoint";
-import { withMigrationSession } from "../session/open";
+import { withConsentingSession, withMigrationSession } from "../session/open";
 import { formatPreviousOwnerMessage } from "../session/owner";
 import { excludeRetiredHosts } from "../session/retired-source";
 import type { Caller } from "../session/progress";
@@ -44,13 +46,7 @@ import {
 } from "./move-recovery";
 import { summarizeFacts } from "../review/review";
 import { planRollback } from "../prepare/rollback";
-import {
-  type ReviewedChoices,
-  findMigrationRoute,
-  requestsWholeEnsemble,
-  hasStoppedSource,
-  mayFallBack,
-} from "../state/route";
+import { type ReviewedChoices, findMigrationRoute, requestsWholeEnsemble, mayFallBack } from "../state/route";
 import { requireOutcomeVerified } from "./verification";
 import { isReplicationRefusal } from "./fallback";
 import {
@@ -80,12 +76,11 @@ interface MoveOptions {
 
 /** Brings the data to `to`. The consumers stay fenced until their own resources repoint and release them. */
 export async function moveData(
-  declared: MigrationArgs,
+  configured: MigrationArgs,
   to: ActiveSide,
   { reviewed, ...caller }: Caller & MoveOptions,
 ): Promise<MoveResult> {
-  const args = await excludeRetiredHosts(declared);
-  return withMigrationSession(args, caller, async (session) => {
+  return withConsentingSession(await excludeRetiredHosts(configured), caller, async (session, args) => {
     const history = readHistory(await session.runs());
     await checkMigration({ runtime: session.runtime, args, history });
     await session.own("migration");
@@ -103,13 +98,14 @@ export async function moveData(
  * @returns false if another resource has taken over the migration, for example after a rename. Nothing is changed in
  *   that case.
  */
-export async function rollBack(args: MigrationArgs, caller: Caller): Promise<boolean> {
-  return withMigrationSession({ ...args, active: "source" }, caller, async (session) => {
+export async function rollBack(configured: MigrationArgs, caller: Caller): Promise<boolean> {
+  return withConsentingSession({ ...configured, active: "source" }, caller, async (session, valid) => {
     const owner = await session.findOtherOwner("migration");
     if (owner !== undefined) {
       caller.log(formatPreviousOwnerMessage("migration", owner));
       return false;
     }
+    const args = { ...valid, active: configured.active };
     requirePausedConsumersDeclared(args, readHistory(await session.runs()));
     await returnToSource(session, args);
     await deleteMigrationDiscovery(session.runtime, args);
@@ -124,19 +120,16 @@ export async function rollBack(args: MigrationArgs, caller: Caller): Promise<boo
  */
 export async function repointOrRollBack(args: RepointArgs, caller: Caller): Promise<RepointResult> {
   const wanted = toRepointRequest(args);
-  const { migration } = wanted;
+  // The move before this repointing has spent the consents.
+  const migration = ignoreConsents(wanted.migration);
   return withMigrationSession(migration, caller, async (session) => {
     const repointed = await repointInOrder(session, wanted).catch(async (error: unknown) => {
       const chosen = migration.onFailure === "rollBack" && migration.active === "target";
       if (!(error instanceof RepointFailed) || !chosen) throw error;
       showProgress(session.progress, error.message);
       session.progress.log("onFailure: rollBack: rolling back to the source");
-      // Accept disconnecting the target's other clients, so that they cannot block the rollback. Do not apply
-      // `acceptDataLoss` if the source kept serving, because the operator has accepted no loss for the source's other
-      // clients.
-      const isShared = !hasStoppedSource(readHistory(await session.runs()));
-      const accepted = { acceptForeignClients: true, acceptDataLoss: migration.acceptDataLoss && !isShared };
-      await returnToSource(session, { ...migration, ...accepted }).catch((second: Error) => {
+      // Accept disconnecting the target's other clients, so that they cannot block the rollback.
+      await returnToSource(session, { ...migration, acceptForeignClients: true }).catch((second: Error) => {
         throw createRollbackFailedError(error, second);
       });
       throw createRolledBackError(error);
@@ -183,11 +176,24 @@ async function activateSide(
   args: MigrationArgs,
   { reviewed, ...goal }: MoveOptions & Pick<Goal, "destroys">,
 ): Promise<MoveResult> {
+  const readContext = async () => ({
+    runtime: session.runtime,
+    args,
+    history: readHistory(await session.runs()),
+  });
+  const withdrawn = await findCommitToWithdraw(await readContext());
+  if (withdrawn) {
+    session.progress.log("the interrupted commit has not opened its destination, and is withdrawn");
+    await session.withdrawStep(withdrawn.run, withdrawn.step);
+  }
   const actions = decideNextActions(readHistory(await session.runs()), { ...toGoal(args), ...goal });
   if (actions.length > 0) await runPlanIfDue(session, args, planDeferred);
   let last: Run | undefined;
   try {
-    for (const action of actions) last = await runAction(session, args, { ...action, reviewed });
+    for (const [index, action] of actions.entries()) {
+      await checkBeforeActions(await readContext(), actions.slice(index));
+      last = await runAction(session, args, { ...action, reviewed });
+    }
   } catch (error) {
     dropCachedDiscovery(session.runtime.migration);
     if (!(error instanceof CannotUndo)) throw error;

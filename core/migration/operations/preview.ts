@@ -13,13 +13,23 @@ import type { Row } from "../../report/model";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { ShownPlan } from "../review/plan-page";
 import { writePlanPage } from "../review/plan-page";
-import { toHistory, readMigrationEntries, readMigrationHistory, withMigrationRuntime } from "../session/open";
+import {
+  toHistory,
+  readMigrationEntries,
+  readMigrationHistory,
+  withMigrationRuntime,
+  openMigrationJournal,
+  withValidConsents,
+} from "../session/open";
+import { ConsentRecord, explainSpentConsents, listConfiguredConsents } from "../session/consent";
+import { findCommitToWithdraw } from "../preflight/interrupted-commit";
+import { readHistory, type History } from "../state/history";
 import { findOtherOwner, formatTakeoverNotice } from "../session/owner";
 import { excludeRetiredHosts } from "../session/retired-source";
 import type { Caller } from "../session/progress";
 import { tryHostPrerequisites } from "../preflight/try-hosts";
 import { checkSourceStopped } from "../preflight/abandoned-side";
-import { checkBeforeFinalize, checkMigration } from "./checks";
+import { checkBeforeActions, checkBeforeFinalize, checkMigration } from "./checks";
 import { reviewEnsemble } from "./install";
 import {
   formatSkippedChecks,
@@ -65,13 +75,30 @@ type PreviewContext = MigrationContext & PreviewOptions;
 
 /** @throws Refusal if the migration is refused before anything is planned */
 export async function previewMigration(
-  declared: MigrationArgs,
+  configured: MigrationArgs,
   caller: Caller,
   options: PreviewOptions = {},
 ): Promise<Preview> {
-  const args = await excludeRetiredHosts(declared);
+  return withValidConsents(await excludeRetiredHosts(configured), async (args) => {
+    const preview = await previewPendingActions(args, caller, options);
+    return "problems" in preview
+      ? { problems: explainSpentConsents(preview.problems, args.spentConsents) }
+      : preview;
+  });
+}
+
+function previewPendingActions(
+  args: MigrationArgs,
+  caller: Caller,
+  options: PreviewOptions,
+): Promise<Preview> {
   return withMigrationRuntime(args, async (runtime) => {
-    const { history, actions, owner } = await readPendingActions(runtime, args, caller);
+    const { entries, history: recorded, owner } = await readPendingActions(runtime, args, caller);
+    await new ConsentRecord(openMigrationJournal(runtime, args), entries).forgetRemoved(
+      listConfiguredConsents(args),
+    );
+    const history = await predictWithdrawal({ runtime, args, history: recorded });
+    const actions = decideNextActions(history, toGoal(args));
     const context = { runtime, args, history, ...options };
     // Logged before the checks, so that a refusal does not hide the outage.
     const pause = options.runsCheckSteps === false ? undefined : await observeWritePause(context);
@@ -79,12 +106,23 @@ export async function previewMigration(
     await checkMigration(context);
     const problems = args.active === "target" ? await checkSourceStopped(context) : [];
     if (problems.length > 0) return { problems };
+    await checkBeforeActions(context, actions);
     if (actions.some(({ kind }) => kind === "finalize")) await checkBeforeFinalize(context);
     const deferred = await planDeferred(context);
     if (deferred) return previewWithDeferredSteps(context, { deferred, actions }, caller);
     const preview = await previewActions(context, actions, caller);
     return "isSettled" in preview ? { ...preview, takesOver: owner && formatTakeoverNotice(owner) } : preview;
   });
+}
+
+/** Returns the history as it will be once `up` has withdrawn an interrupted commit, if it has to. */
+async function predictWithdrawal(context: MigrationContext): Promise<History> {
+  const withdrawn = await findCommitToWithdraw(context);
+  if (!withdrawn) return context.history;
+  const begunSteps = withdrawn.run.begunSteps.filter((step) => step !== withdrawn.step);
+  return readHistory(
+    context.history.runs.map((run) => (run === withdrawn.run ? { ...run, begunSteps } : run)),
+  );
 }
 
 async function previewActions(
@@ -308,6 +346,7 @@ async function readPendingActions(runtime: RuntimeContext, args: MigrationArgs, 
   const entries = await readMigrationEntries(runtime, args);
   const history = toHistory(entries, args);
   return {
+    entries,
     history,
     actions: decideNextActions(history, toGoal(args)),
     owner: findOtherOwner(entries, "migration", caller),

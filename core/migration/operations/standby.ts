@@ -36,7 +36,7 @@ import type { MigrationContext } from "../state/context";
 import { readSituation, requireAllowed } from "../state/allowed-operations";
 import { findStandbyRun, readHistory, type History, type OperationRun } from "../state/history";
 import { getRequestedRoute } from "../state/route";
-import { checkMigration } from "./checks";
+import { checkBeforeActions, checkMigration } from "./checks";
 import { buildRecoveryOptions, runPlanIfDue } from "./move";
 import { undoToleratingDestinationFailures, withMoveRecovery } from "./move-recovery";
 import { previewMigration } from "./preview";
@@ -131,13 +131,13 @@ function findReasonToEnd(history: History, to: ActiveSide, { hasRun }: StandbySt
 
 /** @param args `active` is the side that replicates */
 async function attemptStandby(
-  args: MigrationArgs,
+  configured: MigrationArgs,
   caller: Caller,
   state: StandbyState,
 ): Promise<"ended" | "lock lost"> {
   let isLockLost = false;
   try {
-    await withMigrationSession(args, { ...caller, yields: true }, async (session) => {
+    await withMigrationSession(configured, { ...caller, yields: true }, async (session, args) => {
       const reason = findReasonToEnd(readHistory(await session.runs()), args.active, state);
       if (reason) return caller.log(reason);
       await Promise.race([prepareAndReplicate(session, args, state), failWhenLockIsLost(session)]).finally(
@@ -166,7 +166,9 @@ async function prepareAndReplicate(
   args: MigrationArgs,
   state: StandbyState,
 ): Promise<never> {
-  const { standby } = readHistory(await session.runs());
+  const history = readHistory(await session.runs());
+  await checkBeforeActions({ runtime: session.runtime, args, history }, [{ kind: "move", to: args.active }]);
+  const { standby } = history;
   if (standby && toGoal(args).isStillWanted(standby)) await resumeStandby(session, args, state);
   else await beginStandby(session, args, state);
   state.phase = "replicating";

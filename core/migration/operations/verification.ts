@@ -7,7 +7,6 @@ import { getOppositeSide } from "../../engine/advice";
 import { ifReachable, MigrationError } from "../../engine/errors";
 import { activate, advise, repair, SAME_COMMAND, UP } from "../../engine/remedy";
 import { isPastPointOfNoReturn } from "../../engine/execute";
-import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { showProgress, type Progress } from "../../engine/progress";
 import { buildStages } from "../../engine/step";
@@ -20,9 +19,9 @@ import {
   checkReconnectedStep,
   describeReconnected,
 } from "../../zookeeper/steps/cutover/check-reconnected";
-import { dataGuard, findFenceZxid } from "../../zookeeper/steps/undo/data-guard";
+import { checkDataIntact, findDataBaseline } from "../preflight/data-intact";
 import { getRecordedEnsemble } from "../state/sides";
-import { tail } from "../../zookeeper/steps/tail/tail";
+import { findHighestZxid } from "../../zookeeper/protocol/srvr";
 import {
   createFinding,
   describeUnexpectedMode,
@@ -57,22 +56,25 @@ export async function verifyMigration(
 ): Promise<Verification> {
   const { runtime, args, history } = context;
   const side = findServingSide(history);
+  const ensemble = getRecordedEnsemble(runtime, history.runs, side);
   const other = getOppositeSide(side);
   const retired = history.finalized ? listHostNames(args.source.hosts) : [];
   const [fences, serving, inactive] = await Promise.all([
     history.runs.some(({ plan }) => arm.isIn(plan)) && !history.finalized
       ? describeFences(runtime.ensemble(side))
       : [],
-    verifyServing(getRecordedEnsemble(runtime, history.runs, side), {
+    verifyServing(ensemble, {
       clientHosts: runtime.hostNames
         .filter((name) => !retired.includes(name))
         .map((name) => runtime.host(name)),
-      acknowledgedZxid: findAcknowledgedZxid(context, side),
-      acceptDataLoss: args.acceptDataLoss,
       awaitsElection,
     }),
     history.finalized ? undefined : verifyInactiveSide(context, other),
   ]);
+  const { zxid, seed } = findDataBaseline(history, side);
+  // Paused consumers do not wait for the files to be listed. The operation that repoints the last one does that.
+  const isUrgent = awaitsElection && args.consumers.some(({ name }) => history.fencedBy(name));
+  const losses = await checkDataIntact(ensemble, serving.servers, isUrgent ? { zxid } : { zxid, seed });
   const bySide = { [side]: serving.servers, [other]: inactive?.servers };
   return {
     side,
@@ -86,6 +88,7 @@ export async function verifyMigration(
     findings: [
       ...fences,
       ...serving.findings,
+      ...losses.map((loss) => toFinding("critical", loss)),
       ...(inactive?.findings ?? []),
       ...describeDeferredSteps(context),
     ],
@@ -104,6 +107,7 @@ export async function requireOutcomeVerified(
   failure?: Error,
 ): Promise<void> {
   const { runtime, progress } = session;
+  if (args.acceptDataLoss && !failure) await acceptMissingWrites(session);
   const history = readHistory(await session.runs());
   // Nothing was ever changed, so there is no outcome to report.
   if (history.runs.length === 0) return;
@@ -113,7 +117,39 @@ export async function requireOutcomeVerified(
   );
   recordOutage(runtime.migration, acceptsWrites ? undefined : side);
   reportFindings(progress, { side, open, findings }, failure && `${failure.message}\nThe move was undone.`);
-  if (!failure) await reportReconnectedClients(session, args, history);
+  if (failure) return;
+  await reportReconnectedClients(session, args, history);
+  // A tree copy gives the target zxids of its own, which the move does not record. Paused consumers do not wait for this.
+  const isTreeCopy =
+    side === "target" && !history.finalized && history.findLastMoveTo(side)?.plan.route?.strategy === "tree";
+  const isRepointed = !args.consumers.some(({ name }) => history.awaitsRepointing(name));
+  if (isTreeCopy && isRepointed && findDataBaseline(history, side).zxid === undefined)
+    await recordBaseline(session, side, open);
+}
+
+/** Makes what the serving side has now the baseline, so that this loss is no longer reported, but a later one is. */
+async function acceptMissingWrites(session: Session): Promise<void> {
+  const history = readHistory(await session.runs());
+  const side = findServingSide(history);
+  const ensemble = getRecordedEnsemble(session.runtime, history.runs, side);
+  const statuses = await ensemble.status({ quick: true });
+  const [loss] = await checkDataIntact(ensemble, statuses, findDataBaseline(history, side));
+  if (!loss) return;
+  session.progress.log(`warning: acceptDataLoss is set, and accepts ${loss.found}`);
+  await recordBaseline(session, side, statuses);
+}
+
+async function recordBaseline(
+  session: Session,
+  side: ActiveSide,
+  statuses: readonly ServerStatus[],
+): Promise<void> {
+  const baseline = { side, zxid: String(findHighestZxid(statuses) ?? 0n) };
+  await session.run({
+    title: `record the zxid of the ${side}`,
+    operation: { kind: "maintenance", baseline },
+    stages: [],
+  });
 }
 
 /**
@@ -147,8 +183,13 @@ export async function requireServing(
   acknowledgedZxid: bigint | undefined,
 ): Promise<void> {
   const ensemble = runtime.ensemble("target").selectServers(members);
-  const { servers, findings } = await verifyServing(ensemble, { acknowledgedZxid, awaitsElection: true });
-  reportFindings(progress, { side: ensemble.side, open: servers.filter(({ isOpen }) => isOpen), findings });
+  const { servers, findings } = await verifyServing(ensemble, { awaitsElection: true });
+  const losses = await checkDataIntact(ensemble, servers, { zxid: acknowledgedZxid });
+  reportFindings(progress, {
+    side: ensemble.side,
+    open: servers.filter(({ isOpen }) => isOpen),
+    findings: [...findings, ...losses.map((loss) => toFinding("critical", loss))],
+  });
 }
 
 function reportFindings(
@@ -210,32 +251,6 @@ async function verifyInactiveSide(context: MigrationContext, side: ActiveSide) {
     ...running.map((server) => describeUnexpectedMode(server, "it should be stopped")),
   ];
   return { servers, findings };
-}
-
-/**
- * Returns the last zxid that the side is known to have acknowledged. It comes from the latest finished move to that
- * side, or from an undone move that had fenced that side.
- */
-function findAcknowledgedZxid({ history }: MigrationContext, side: ActiveSide): bigint | undefined {
-  for (const run of history.runs.toReversed()) {
-    const { operation } = run.plan;
-    if (operation.kind !== "move") continue;
-    if (operation.to === side) {
-      if (run.outcome !== "done") continue;
-      const zxid = tail.findResult(run)?.zxid;
-      return zxid === undefined ? undefined : BigInt(zxid);
-    }
-    if (hasAcceptedLoss(run)) return undefined;
-    const zxid = findFenceZxid(run);
-    if (zxid !== undefined) return zxid;
-  }
-  return undefined;
-}
-
-function hasAcceptedLoss({ entries }: Run): boolean {
-  return entries.some(
-    (entry) => entry.event === "undone" && entry.step === dataGuard.id && entry.lossAccepted,
-  );
 }
 
 function describeDeferredSteps(context: MigrationContext): Finding[] {

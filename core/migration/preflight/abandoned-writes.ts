@@ -6,7 +6,7 @@ import { getOppositeSide } from "../../engine/advice";
 import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
-import { type Server, formatServers } from "../../zookeeper/server/ensemble";
+import { type Ensemble, type Server, formatServers } from "../../zookeeper/server/ensemble";
 import { getEpoch } from "../../zookeeper/protocol/files/zxid-order";
 import { cutover } from "../../zookeeper/steps/cutover/cutover";
 import { pin } from "../../zookeeper/steps/cutover/pin";
@@ -50,10 +50,18 @@ function toEndOfEpoch({ zxid }: WriteBaseline): WriteBaseline {
  * fence, as that of a leader that lost power does. Those proposals were never acknowledged, because every quorum
  * includes a pinned server, whose log ends at the fence.
  */
-function hasMissedPin(history: History, { name, ensemble }: Server): boolean {
-  const move = history.findLastMoveTo(getOppositeSide(ensemble.side));
+function hasMissedPin(move: Run | undefined, { name }: Server): boolean {
   const pinned = move && (cutover.isIn(move.plan) ? cutover : pin).findResult(move)?.pinned;
   return pinned !== undefined && !pinned.includes(name);
+}
+
+/** Reads what clients have written on an ensemble since the unfinished `move` pinned it. */
+export function readWritesSincePinned(ensemble: Ensemble, move: Run): Promise<Writes> {
+  const zxid = tail.findResult(move)?.lastZxid;
+  const own = zxid === undefined ? undefined : { zxid };
+  return collectWrites(ensemble, (server) =>
+    readServerWrites(server, own && hasMissedPin(move, server) ? toEndOfEpoch(own) : own),
+  );
 }
 
 /** Reads what clients have written on the inactive side since it was abandoned, whether or not its servers run. */
@@ -64,6 +72,7 @@ export async function readWritesSinceAbandoned(
   const ensemble = getRecordedEnsemble(runtime, history.runs, side);
   const { dataDir, dataLogDir } = ensemble;
   const unfinished = history.pendingMove ?? history.standby;
+  const move = history.findLastMoveTo(getOppositeSide(side));
   const own = findLastCopiedZxid(history, side);
   return collectWrites(ensemble, async (server) => {
     if (unfinished && (await hasBackup(server.host, { dataDir, dataLogDir, run: unfinished.id }))) {
@@ -74,7 +83,7 @@ export async function readWritesSinceAbandoned(
     // Report no writes for a target that no rollback has copied: it was either never abandoned, or its loss was
     // accepted.
     if (side === "target" && !own) return ABSENT;
-    return readServerWrites(server, own && hasMissedPin(history, server) ? toEndOfEpoch(own) : own);
+    return readServerWrites(server, own && hasMissedPin(move, server) ? toEndOfEpoch(own) : own);
   });
 }
 

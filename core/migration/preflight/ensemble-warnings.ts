@@ -15,7 +15,7 @@ export function collectEnsembleWarnings({ version, service, acceptEmptyMajority 
 }
 
 const EMPTY_MAJORITY_ACCEPTED =
-  "acceptEmptyMajority is set: servers are started even if acknowledged writes are lost. Remove it after the repair";
+  "acceptEmptyMajority is set: for one update, servers are started even if acknowledged writes are lost. Remove it after the repair";
 
 const NO_SYSTEMD_WARNING = "without systemd, nothing starts the new servers after a reboot";
 

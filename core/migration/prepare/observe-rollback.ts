@@ -14,6 +14,7 @@ import { computeSnapshotLeaseSeconds } from "../plan/pause-limit";
 import { planMove, toMoveArgs } from "../plan/whole-ensemble";
 import type { MigrationContext } from "../state/context";
 import { findLastCopiedZxid } from "../preflight/abandoned-writes";
+import { findDataBaseline } from "../preflight/data-intact";
 import { classifyClients } from "../preflight/clients";
 import { applyObservedTraits, applyRecordedTraits, findNonServingServerNames } from "../state/sides";
 import type { Ensembles } from "../preflight/facts";
@@ -70,7 +71,11 @@ export async function observeWholeEnsembleRollback(
     ensembles.source.servers.every(({ seen }) => seen);
   const choice = usesStandby
     ? leader
-    : await chooseRollbackDonor(target, { ...ensembles.target, acceptDataLoss });
+    : await chooseRollbackDonor(target, {
+        ...ensembles.target,
+        acceptDataLoss,
+        baseline: findDataBaseline(history, "target"),
+      });
   const broken = listBrokenHosts(history);
   const hosts = {
     reachableFrom: listReachable(ensembles.target),

@@ -15,9 +15,15 @@ import {
 import type { History } from "../state/history";
 import { readHistory } from "../state/history";
 import { checkResume, checkUndo, createStepDescriber, isTrustedEntry } from "./check-run";
+import {
+  ConsentRecord,
+  explainSpentConsentsInError,
+  ignoreConsents,
+  listConfiguredConsents,
+} from "./consent";
 import type { Caller } from "./progress";
 import type { Session, RunValidator } from "./session";
-import { readJournal, withSession } from "./session";
+import { openJournal, withSession } from "./session";
 import { trackJournal } from "./status";
 import { withRuntime } from "./runtime";
 import { collectMigrationSecrets } from "./secrets";
@@ -67,7 +73,11 @@ export function readMigrationEntries(
   runtime: RuntimeContext,
   args: WrittenMigration,
 ): Promise<readonly Entry[]> {
-  return readJournal(runtime, listJournalHosts(args), listSourceJournalHosts(args).length);
+  return openMigrationJournal(runtime, args).read();
+}
+
+export function openMigrationJournal(runtime: RuntimeContext, args: WrittenMigration): JournalStore {
+  return openJournal(runtime, listJournalHosts(args), listSourceJournalHosts(args).length);
 }
 
 /** Reads the migration's history without taking the lock, for read-only operations such as previews. */
@@ -79,8 +89,52 @@ export function toHistory(entries: readonly Entry[], args: MigrationArgs): Histo
   return readHistory(reconstructRuns(entries, createStepDescriber(args)));
 }
 
-/** Opens a session with the lock, see {@link withSession}. */
+/** Calls `act` with arguments in which the spent consents are ignored. Contacts the hosts only if a consent is set. */
+export async function withValidConsents<T>(
+  configured: MigrationArgs,
+  act: (args: MigrationArgs) => Promise<T>,
+): Promise<T> {
+  const readSpent = async (runtime: RuntimeContext) => {
+    const journal = openMigrationJournal(runtime, configured);
+    return new ConsentRecord(journal, await journal.read()).spent;
+  };
+  const isDecided = configured.spentConsents !== undefined || listConfiguredConsents(configured).length === 0;
+  const args = isDecided
+    ? configured
+    : ignoreConsents(configured, await withMigrationRuntime(configured, readSpent));
+  return act(args).catch((error: unknown) => {
+    throw explainSpentConsentsInError(error, args.spentConsents);
+  });
+}
+
+/**
+ * Opens a session with the lock, see {@link withSession}.
+ * @param act must use the arguments that it is given, see {@link withValidConsents}
+ */
 export function withMigrationSession<T>(
+  configured: MigrationArgs,
+  caller: Caller,
+  act: (session: Session, args: MigrationArgs) => Promise<T>,
+): Promise<T> {
+  return withValidConsents(configured, (args) => runSession(args, caller, (session) => act(session, args)));
+}
+
+/** Like {@link withMigrationSession}, for an operation that spends the configured consents if it succeeds. */
+export function withConsentingSession<T>(
+  configured: MigrationArgs,
+  caller: Caller,
+  act: (session: Session, args: MigrationArgs) => Promise<T>,
+): Promise<T> {
+  const consents = listConfiguredConsents(configured);
+  return withMigrationSession(configured, caller, async (session, args) => {
+    await (await session.consents()).forgetRemoved(consents);
+    const result = await act(session, args);
+    await (await session.consents()).spend(consents);
+    return result;
+  });
+}
+
+function runSession<T>(
   args: MigrationArgs,
   caller: Caller,
   act: (session: Session) => Promise<T>,

@@ -6,6 +6,7 @@ import { getMigrationDirectory } from "../../journal/state-directory";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
 import { start } from "../../zookeeper/steps/service/start";
+import { backUpData } from "../../zookeeper/steps/undo/back-up-data";
 import { arm } from "../../zookeeper/steps/fence/arm";
 import { closePort } from "../../zookeeper/steps/fence/close-port";
 import { stop } from "../../zookeeper/steps/service/stop";
@@ -21,9 +22,12 @@ export function isMigrationOver({ history }: FoundMigration): boolean {
 }
 
 /** Whether an unfinished move or standby has stopped or closed servers of the ensemble. */
-export function isStoppedByMove(ensemble: EnsembleArgs, { history }: FoundMigration): boolean {
+export function isStoppedByMove(ensemble: EnsembleArgs, { history, hosts }: FoundMigration): boolean {
   const unfinished = history.pendingMove ?? history.standby;
   if (!unfinished) return false;
+  // Until a host that is back has restored its files, they are the move's copy, and not data that the others have lost.
+  const replaced = unfinished.begunSteps.filter(({ kind }) => kind === backUpData.kind);
+  if (replaced.some(({ host }) => host in ensemble.hosts && hosts.includes(host))) return true;
   // A server that the undo has missed still has the copy, and would pass it on to members that are open to clients.
   const kinds: string[] = isUndoneExceptOnDestination(unfinished) ? [closePort.kind] : [stop.kind, arm.kind];
   return unfinished.begunSteps.some(

@@ -31,6 +31,7 @@ import { RemoteJournal } from "../../journal/remote-journal";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { findRecordedTraits } from "../state/sides";
 import { concealJournal, concealProgress } from "./conceal-secrets";
+import { ConsentRecord } from "./consent";
 import { crashHereIfRequested } from "./crash-point";
 import { getOperationHandlers } from "./handlers";
 import { findOtherOwner } from "./owner";
@@ -57,6 +58,9 @@ export interface Session {
    * @throws Refusal if the run does not match the arguments
    */
   undoRun(run: Run): Promise<void>;
+  /** Takes back the intent of a step that is known to have had no effect. The run must then be undone. */
+  withdrawStep(run: Run, step: Step): Promise<void>;
+  consents(): Promise<ConsentRecord>;
   /** Makes the calling resource the owner, see owner.ts. */
   own(what: string): Promise<void>;
   /** Returns the owner's URN, unless the calling resource is the owner. */
@@ -133,8 +137,17 @@ export async function readJournal(
   journalHosts: readonly string[],
   sourceHosts?: number,
 ): Promise<readonly Entry[]> {
+  return openJournal(runtime, journalHosts, sourceHosts).read();
+}
+
+/** Opens the journal without the lock. Only a {@link ConsentRecord} may append to it. */
+export function openJournal(
+  runtime: RuntimeContext,
+  journalHosts: readonly string[],
+  sourceHosts?: number,
+): JournalStore {
   const hosts = journalHosts.map((name) => runtime.host(name));
-  return watchForForwarding(new RemoteJournal(runtime.migration, hosts, sourceHosts), runtime).read();
+  return watchForForwarding(new RemoteJournal(runtime.migration, hosts, sourceHosts), runtime);
 }
 
 /** Tells the runtime as soon as the journal has a move that forwards, because that changes how servers are reached. */
@@ -269,6 +282,9 @@ function openSession({
         acceptDataLoss,
       });
     },
+    withdrawStep: (run, { id }) =>
+      Journal.resume(store, run, getCurrentTime).write([{ event: "undone", step: id }]),
+    consents: async () => new ConsentRecord(store, await store.read()),
     async own(what) {
       const entries = await store.read();
       const { urns = [], instance } = caller;

@@ -50,7 +50,9 @@ const discoverablePort = port
 const acceptEmptyMajority = z
   .boolean()
   .optional()
-  .describe("whether the servers may be started although a majority of them has lost its data");
+  .describe(
+    "whether the servers may be started although a majority of them has lost its data; applies until one pulumi up succeeds",
+  );
 
 export const ensembleSchema = z
   .strictObject({

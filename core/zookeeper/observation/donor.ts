@@ -15,6 +15,7 @@ import { trimTrailingSlash } from "../discovery/running-config";
 import { type DataDirectories } from "../server/data/data-directory";
 import { checkFilesUsable } from "../server/data/inspect-files";
 import { isEnabled } from "../config/setting-values";
+import { hasEmptiedFiles, type DataBaseline } from "../server/lineage";
 import { isEmptyTree } from "../server/empty-tree";
 
 export interface DonorChoice {
@@ -97,13 +98,19 @@ function toLeaderDonor({ server }: ServerFacts): Donor {
   return { donor: server.name, donorDescription: "leader", donorLeads: true };
 }
 
+const EMPTIED_FILES = { kind: "unusable", why: "files that began empty after the move" } as const;
+
 /**
  * Chooses the donor of a rollback, even without a quorum. If too few disks can be read, the problems state which writes
  * could be lost.
  */
 export async function chooseRollbackDonor(
   ensemble: Ensemble,
-  { acceptDataLoss, ...facts }: EnsembleFacts & { readonly acceptDataLoss: boolean },
+  {
+    acceptDataLoss,
+    baseline = {},
+    ...facts
+  }: EnsembleFacts & { readonly acceptDataLoss: boolean; readonly baseline?: DataBaseline },
 ): Promise<DonorChoice> {
   const checkServerFiles = async ({ server, seen }: ServerFacts) => ({
     server,
@@ -114,8 +121,14 @@ export async function chooseRollbackDonor(
   if (leader && (await checkServerFiles(leader)).files.kind === "usable") {
     return { chosen: toLeaderDonor(leader), problems: [] };
   }
+  const checkServerHasData = async (candidate: ServerFacts) => {
+    const { server, files } = await checkServerFiles(candidate);
+    const isEmptied =
+      files.kind === "usable" && candidate.seen && hasEmptiedFiles(candidate.seen, files.lastZxid, baseline);
+    return { server, files: isEmptied ? EMPTIED_FILES : files };
+  };
   const inspected = await Promise.all(
-    facts.servers.filter((candidate) => candidate.seen).map(checkServerFiles),
+    facts.servers.filter((candidate) => candidate.seen).map(checkServerHasData),
   );
   const usable = inspected.flatMap(({ server, files }) =>
     files.kind === "usable" ? [{ server, lastZxid: files.lastZxid }] : [],

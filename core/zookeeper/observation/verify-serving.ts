@@ -1,12 +1,11 @@
-/** Verifies that an ensemble accepts writes from clients, and has every write that is known to be acknowledged. */
+/** Verifies that an ensemble accepts writes from clients. */
 import { formatProblem, type Problem } from "../../engine/errors";
 import { advise, repair, UP_WITH_REFRESH, type Advice, type Remedy } from "../../engine/remedy";
 import { waitFor } from "../../engine/wait";
 import type { Host } from "../../host/contract";
 import { observeClientAccess, type ClientAccess } from "./client-access";
 import { formatServers, getQuorumSize, type Ensemble, type ServerStatus } from "../server/ensemble";
-import { formatZxid } from "../protocol/files/file-name";
-import { formatAnswer, findHighestZxid, isLeaderMode, hasLeader, isProcessUp } from "../protocol/srvr";
+import { formatAnswer, isLeaderMode, hasLeader, isProcessUp } from "../protocol/srvr";
 
 /** Severity levels as in Nagios-style monitoring plugins, from best to worst. */
 export const LEVELS = ["ok", "unknown", "warning", "critical"] as const;
@@ -23,10 +22,6 @@ export interface Finding {
 export interface ServingOptions {
   /** Hosts to connect from, besides the ensemble's own. @default none */
   readonly clientHosts?: readonly Host[];
-  /** The highest zxid that a client is known to have seen on this ensemble. @default not checked */
-  readonly acknowledgedZxid?: bigint;
-  /** Reports a zxid below `acknowledgedZxid` as a warning instead of a critical finding. @default false */
-  readonly acceptDataLoss?: boolean;
   /** Waits for an election to finish if enough servers are running to form a quorum. @default false */
   readonly awaitsElection?: boolean;
 }
@@ -57,13 +52,11 @@ export async function verifyServing(
   const timeoutMs = options.awaitsElection ? ELECTION_TIMEOUT_MS : 0;
   const { servers } = await waitFor(observeElection, { timeoutMs, everyMs: ELECTION_POLL_MS });
   const outage = checkAcceptsWrites(ensemble, servers);
-  const loss = checkAcknowledgedZxidReached(ensemble, servers, options.acknowledgedZxid);
   return {
     servers,
     acceptsWrites: !outage,
     findings: [
       ...(outage ? [toFinding("critical", outage)] : []),
-      ...(loss ? [toFinding(options.acceptDataLoss ? "warning" : "critical", loss)] : []),
       ...servers.filter(({ isOpen }) => !isOpen).map(describeClosedServer),
     ],
   };
@@ -122,22 +115,6 @@ function checkAcceptsWrites(ensemble: Ensemble, servers: readonly ClientAccess[]
     expected: `the ${ensemble.side} to accept writes: 1 leader, and at least ${quorum} voters open`,
     ...advise`Bring back ${repair(down, "the hosts")} and start the servers that are down, and let the other hosts reach
       the client port.${refresh}`,
-  };
-}
-
-function checkAcknowledgedZxidReached(
-  ensemble: Ensemble,
-  servers: readonly ClientAccess[],
-  acknowledged: bigint | undefined,
-): Problem | undefined {
-  const zxid = findHighestZxid(servers);
-  if (zxid === undefined || acknowledged === undefined || zxid >= acknowledged) return undefined;
-  return {
-    code: "acknowledged-writes-missing",
-    where: formatServers(ensemble),
-    found: `the ${ensemble.side} serving at zxid ${formatZxid(zxid)}`,
-    expected: `at least ${formatZxid(acknowledged)}, which it had acknowledged`,
-    fix: "Its servers have lost data. Stop them and restore their files, or set acceptDataLoss: true to go on without it.",
   };
 }
 

@@ -111,11 +111,20 @@ export function checkMajorityHasData(
   members: readonly MemberData[],
   expectedZxid?: bigint,
 ): Problem[] {
+  return ensemble.acceptsEmptyMajority ? [] : findEmptyMajority(ensemble, members, expectedZxid);
+}
+
+/** Like {@link checkMajorityHasData}, regardless of consent. */
+export function findEmptyMajority(
+  ensemble: Ensemble,
+  members: readonly MemberData[],
+  expectedZxid?: bigint,
+): Problem[] {
   const voters = listServerNames({ servers: [...ensemble.voters.servers, ...ensemble.lost] });
   const empty = members.filter((member) => voters.includes(member.name) && !hasData(member, expectedZxid));
   const unknown = voters.filter((name) => !members.some((member) => member.name === name));
   const isSafe = empty.length === 0 || empty.length + unknown.length < ensemble.quorum;
-  return isSafe || ensemble.acceptsEmptyMajority ? [] : [emptyMajorityProblem(ensemble, empty, unknown)];
+  return isSafe ? [] : [emptyMajorityProblem(ensemble, empty, unknown)];
 }
 
 /**

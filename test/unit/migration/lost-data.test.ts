@@ -4,7 +4,7 @@
 import { Journal, type JournalStore } from "../../../core/engine/journal";
 import type { Plan } from "../../../core/engine/step";
 import { RemoteJournal } from "../../../core/journal/remote-journal";
-import { findLostData } from "../../../core/migration/operations/lost-data";
+import { findLostData, type KnownInstallation } from "../../../core/migration/operations/lost-data";
 import { readJournalsScript } from "../../../core/migration/preflight/found-migrations";
 import { buildInstallArguments } from "../../../core/zookeeper/steps/definition/arguments";
 import type { MemberData } from "../../../core/zookeeper/server/member-data";
@@ -30,22 +30,21 @@ const DATA = {
 
 type Event = "started" | "interrupted" | "prepared" | "removed";
 
-interface Situation {
+interface Situation extends KnownInstallation {
   readonly journal?: readonly Event[];
-  readonly wasInstalled?: boolean;
   readonly input?: Partial<EnsembleInput>;
 }
 
 async function checkMembersForLostData(
   members: readonly (keyof typeof DATA)[],
-  { journal = [], wasInstalled, input }: Situation = {},
+  { journal = [], input, ...known }: Situation = {},
 ) {
   const runtime = new FakeRuntime(NAMES).withArguments(buildInstallArguments(buildEnsembleArgs(input)));
   for (const host of runtime.hosts.values()) host.on(readJournalsScript, () => []);
   const store = new RemoteJournal(runtime.migration, [...runtime.hosts.values()]);
   for (const [number, event] of journal.entries()) await writeRunToJournal(runtime, store, event, number);
   const data = members.map((kind, index) => ({ name: NAMES[index]!, ...DATA[kind] }));
-  const { findings, problems } = await findLostData(runtime, data, { wasInstalled });
+  const { findings, problems } = await findLostData(runtime, data, known);
   return { findings, codes: problems.map(({ code }) => code) };
 }
 
@@ -88,6 +87,10 @@ test.each<[string, Parameters<typeof checkMembersForLostData>]>([
     "an ensemble that no client has used",
     [["unused", "unused", "unused"], { journal: ["started"], wasInstalled: true }],
   ],
+  [
+    "a wiped target that no migration has used",
+    [["none", "none", "none"], { journal: ["started"], awaitsMigration: true }],
+  ],
   ["members that all have their data", [["full", "full", "full"]]],
 ])("nothing is reported for %s", async (_, given) => {
   expect(await checkMembersForLostData(...given)).toEqual({ findings: [], codes: [] });
@@ -120,6 +123,12 @@ test.each<[string, Parameters<typeof checkMembersForLostData>]>([
     findings: expect.arrayContaining([expect.stringMatching(/^zk-new1: has /)]),
     codes: [],
   });
+});
+
+test("the consent of an earlier update does not apply, even if all hosts were rebuilt", async () => {
+  const situation = { wasInstalled: true, hadConsent: true, input: { acceptEmptyMajority: true } };
+  const { codes } = await checkMembersForLostData(["none", "none", "none"], situation);
+  expect(codes).toEqual(["empty-majority", "consent-spent"]);
 });
 
 test("the member with the data is not started into a quorum that has formed without it", async () => {

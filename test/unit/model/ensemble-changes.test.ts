@@ -115,6 +115,26 @@ test.each(CHANGES)(
   },
 );
 
+test("acceptEmptyMajority applies to one update, and again after it was removed", async () => {
+  const consenting = { ...THREE, acceptEmptyMajority: true };
+  const cluster = await install(THREE);
+  const update = (after: State) => runUp(cluster, { ...CHANGES[0]!, after });
+  const wipeMajority = () => {
+    for (const server of cluster.servers) server.process = undefined;
+    for (const { disk } of cluster.servers.filter(({ name }) => ["zk1", "zk2"].includes(name)))
+      for (const directory of [LAYOUTS.target.dataDir, LAYOUTS.target.dataLogDir])
+        disk.remove(`${directory}/version-2`);
+    settleCluster(cluster);
+  };
+  wipeMajority();
+  expect(await update(consenting)).toBeUndefined();
+  wipeMajority();
+  expect(await update(consenting)).toContain("[consent-spent]");
+  expect(await update(THREE)).toContain("[empty-majority]");
+  expect(await update(consenting)).toBeUndefined();
+  expect(cluster.servers.filter(isServing).map(countWrites)).toEqual(Array(3).fill(cluster.acknowledged));
+});
+
 describe.each([
   ["a setting", {}],
   ["an upgrade", { version: "3.9.4" }],

@@ -3,11 +3,11 @@
  * it must be imported before any module in core/.
  */
 import "./mocks";
-import { MigrationError } from "../../../core/engine/errors";
+import { MigrationError, Refusal } from "../../../core/engine/errors";
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { moveData, repointOrRollBack } from "../../../core/migration/operations/move";
-import { isMigrationUpToDate } from "../../../core/migration/operations/preview";
+import { isMigrationUpToDate, previewMigration } from "../../../core/migration/operations/preview";
 import { observeStatus, type MigrationStatus } from "../../../core/migration/operations/status";
 import { parseMigration } from "../inputs";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
@@ -86,6 +86,19 @@ export async function runStandbyUntilReady(cluster: Cluster, command: Command): 
   } catch (error) {
     if (error instanceof MigrationError) return error.message;
     if (error === killed) return undefined;
+    throw error;
+  }
+}
+
+/** @returns the message of the refusal that the user sees, if there is one */
+export async function runPulumiPreview(cluster: Cluster, command: Command): Promise<string | undefined> {
+  try {
+    const preview = await runInVirtualTime(cluster, undefined, () =>
+      previewMigration(buildCommandArgs(command), { log: () => undefined }),
+    );
+    return "problems" in preview ? new Refusal(preview.problems).message : undefined;
+  } catch (error) {
+    if (error instanceof Refusal) return error.message;
     throw error;
   }
 }

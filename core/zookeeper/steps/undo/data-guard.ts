@@ -13,7 +13,7 @@ import type { Run } from "../../../engine/journal";
 import type { Step } from "../../../engine/step";
 import { CannotUndo } from "../../../engine/undo";
 import { defineMoveStep, createAlwaysApplyObserver, zxidParam } from "../definition/define-step";
-import { formatServers, type Server } from "../../server/ensemble";
+import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
 import { formatZxid } from "../../protocol/files/file-name";
 import { getZxidCounter } from "../../protocol/files/zxid-order";
 import { freeze } from "../fence/freeze";
@@ -55,12 +55,10 @@ export const dataGuard = defineMoveStep({
   async undo({ from, to, has, resultIfAny }): Promise<void> {
     const required = selectRequiredZxid([resultIfAny(dataGuard), resultIfAny(freeze)], resultIfAny(seed));
     if (required === undefined) return;
-    const { servers, quorum } = from.voters;
-    const gaps = await Promise.all(servers.map((server) => describeMissingTxns(server, required)));
-    const lacking = gaps.filter((gap) => gap !== undefined);
+    const lacking = await listServersLackingData(from, required);
     // If fewer than a quorum lack the data, every quorum includes a server that has it, and the highest zxid wins the
     // election.
-    if (lacking.length < quorum) return;
+    if (lacking.length < from.voters.quorum) return;
     const loss =
       `The ${from.side} has lost data since it was stopped: ${lacking.join(", ")}; expected transactions up to ` +
       `${formatZxid(required)}. Its servers were not started.`;
@@ -101,6 +99,12 @@ function selectRequiredZxid(
     .filter((zxid) => getZxidCounter(zxid) > 0n);
   if (zxids.length > 0) return zxids.reduce((highest, zxid) => (zxid > highest ? zxid : highest));
   return getZxidCounter(BigInt(staged?.lastZxid ?? 0)) > 0n ? 1n : undefined;
+}
+
+/** Describes each reachable voter whose files do not reach the `required` zxid. */
+export async function listServersLackingData({ voters }: Ensemble, required: bigint): Promise<string[]> {
+  const gaps = await Promise.all(voters.servers.map((server) => describeMissingTxns(server, required)));
+  return gaps.filter((gap) => gap !== undefined);
 }
 
 /**

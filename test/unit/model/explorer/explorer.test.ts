@@ -24,6 +24,10 @@ test.each([
   [`${MIGRATED}; up finalized=true cleanUpSource=true; up source=false replace=zk-new1:zk-new4`, "finalized"],
   ["consumer=true; up; standby; up active=target @ intent commit#1 @ kill; up", "migrated"],
   ["default; up; standby; power-off zk-new1; destroy; repair zk-new1; up active=target", "migrated"],
+  [
+    "default; up; standby @ intent seed#2 @ kill; power-off zk-new1; destroy; repair zk-new1; up",
+    "installed",
+  ],
   ["source=1 target=1 strategy=snapshot; up active=target; destroy", "new"],
 ])("%s violates no property", async (text, state) => {
   const simulation = await simulate(parseSequence(text));

@@ -1,0 +1,118 @@
+/**
+ * Decides from the hosts whether a commit that was journaled but not finished may be resumed. Writes were paused when its
+ * run died, so somebody may have ended the outage by starting the pinned ensemble again.
+ */
+import { getOppositeSide } from "../../engine/advice";
+import { defineProblem, MigrationError, Refusal } from "../../engine/errors";
+import type { Run } from "../../engine/journal";
+import { advise, OR, repair, SAME_COMMAND, setting, UP } from "../../engine/remedy";
+import type { Step } from "../../engine/step";
+import { observeServer } from "../../zookeeper/observation/client-access";
+import { hasLeader, isProcessUp } from "../../zookeeper/protocol/srvr";
+import { isRecordedAsClosed } from "../../zookeeper/server/closed";
+import {
+  formatServers,
+  listServerNames,
+  type Ensemble,
+  type ServerStatus,
+} from "../../zookeeper/server/ensemble";
+import { readFence } from "../../zookeeper/server/fence/fence";
+import { isPortClosed } from "../../zookeeper/server/port-rule";
+import { readWritesSince, type Writes } from "../../zookeeper/server/writes-since";
+import { commit } from "../../zookeeper/steps/cutover/commit";
+import { tail } from "../../zookeeper/steps/tail/tail";
+import { findFenceZxid, listServersLackingData } from "../../zookeeper/steps/undo/data-guard";
+import type { MigrationContext } from "../state/context";
+import { getRecordedEnsemble } from "../state/sides";
+import { checkAbandonedSide } from "./abandoned-side";
+import { formatStrayWrites, readWritesSincePinned } from "./abandoned-writes";
+import { checkDataIntact, readCopiedBaseline } from "./data-intact";
+
+/**
+ * A commit is withdrawn if its destination never opened, and if either the pin was lifted or the destination is no longer
+ * fit to take over. The move can then be undone like any other, which loses nothing.
+ *
+ * @returns undefined if there is no interrupted commit, or if it is to be resumed
+ * @throws Refusal if the commit can be neither withdrawn nor resumed safely
+ */
+export async function findCommitToWithdraw(
+  context: MigrationContext,
+): Promise<{ readonly run: Run; readonly step: Step } | undefined> {
+  const { runtime, args, history } = context;
+  const run = history.pendingMove;
+  const step = run?.begunSteps.find(({ kind }) => kind === commit.kind);
+  if (!run || !step || commit.findResult(run)) return undefined;
+  const to = getRecordedEnsemble(runtime, history.runs, run.plan.operation.to);
+  const from = getRecordedEnsemble(runtime, history.runs, getOppositeSide(to.side));
+  const started = commit.findParams(run.plan)?.servers ?? [];
+  // `checkResume` refuses a run whose hosts are no longer declared.
+  if (started.some((name) => !listServerNames(to).includes(name))) return undefined;
+  const [pin, destination] = await Promise.all([
+    observePin(context, from, run),
+    to.selectServers(started).status({ quick: true }),
+  ]);
+  const loss = await checkDataIntact(to, destination, readCopiedBaseline(run));
+  const isUnfit = loss.length > 0 || (args.active === from.side && !destination.some(hasLeader));
+  if (pin.serving.length === 0 && !pin.writes && !isUnfit) return undefined;
+
+  if (!pin.hasSentClientsOn && (await hasNeverOpened(to, destination, run)) && (await hasKeptData(from, run)))
+    return { run, step };
+  const lostWrites = pin.writes && !args.acceptDataLoss ? [writesAfterPinProblem(from, to, pin.writes)] : [];
+  const problems = [...pin.serving, ...lostWrites];
+  if (problems.length > 0) throw new Refusal(problems);
+  return undefined;
+}
+
+/** Clients are waiting, so the servers and their logs are examined only if too few hosts confirm the pin. */
+async function observePin(context: MigrationContext, from: Ensemble, run: Run) {
+  const states = await Promise.all(
+    from.voters.servers.map(async (server) => {
+      const [fence, isDisabled] =
+        (await ifObservable(Promise.all([readFence(server.endpoint), server.isDisabled()]))) ?? [];
+      return isDisabled ? fence?.state : undefined;
+    }),
+  );
+  const hasSentClientsOn = states.includes("committed");
+  const unpinned = states.filter((state) => state !== "pinned" && state !== "committed");
+  if (unpinned.length + from.lost.length < from.quorum) return { hasSentClientsOn, serving: [] };
+  const statuses = await Promise.all(from.servers.map(observeServer));
+  const serving = await checkAbandonedSide(context, from.side, statuses);
+  const writes = await readWritesSincePinned(from, run);
+  return { hasSentClientsOn, serving, writes: writes.state === "known" ? writes : undefined };
+}
+
+/** One open server is enough for a client to write, so every server must be seen to be closed. */
+async function hasNeverOpened(to: Ensemble, statuses: readonly ServerStatus[], run: Run): Promise<boolean> {
+  if (!commit.findParams(run.plan)?.isClosed) return false;
+  // A reboot removes the firewall rule, but a server that was never opened cannot start without it.
+  const isClosed = async ({ server, answer }: ServerStatus) =>
+    (await isPortClosed(server.endpoint)) || (!isProcessUp({ answer }) && isRecordedAsClosed(server));
+  const closed = await Promise.all(statuses.map((status) => ifObservable(isClosed(status))));
+  const zxid = tail.findResult(run)?.zxid;
+  if (!closed.every(Boolean) || zxid === undefined) return false;
+  return (await readWritesSince(to, { zxid })).state === "absent";
+}
+
+async function hasKeptData(from: Ensemble, run: Run): Promise<boolean> {
+  const required = findFenceZxid(run);
+  return required === undefined || (await listServersLackingData(from, required)).length < from.quorum;
+}
+
+function ifObservable<T>(query: Promise<T>): Promise<T | undefined> {
+  return query.catch((error: unknown) => {
+    if (error instanceof MigrationError) return undefined;
+    throw error;
+  });
+}
+
+const writesAfterPinProblem = defineProblem(
+  "writes-after-pin",
+  (from: Ensemble, to: Ensemble, writes: Writes) => ({
+    where: formatServers(from),
+    found: formatStrayWrites(writes, from.side),
+    expected: `no writes since the interrupted commit, which may have opened the ${to.side}`,
+    ...advise`If a host of the ${to.side} is down, ${repair(listServerNames(to), "bring it back")} and run ${SAME_COMMAND}
+      again: a move whose destination never opened is undone. ${OR}Otherwise set ${setting("acceptDataLoss", true)} and run
+      ${UP}. These writes then stay only in the ${from.side}'s files.`,
+  }),
+);

@@ -1,0 +1,97 @@
+/**
+ * Limits `acceptDataLoss` and `acceptEmptyMajority` to one operation, so that a setting which is left in the
+ * configuration does not apply to a later loss.
+ *
+ * A consent is spent when an operation succeeds with it, and is ignored from then on. A killed or failed operation spends
+ * nothing, so it can be repeated. Once a command has run without the setting, setting it again is a new consent.
+ *
+ * A preview counts as such a command, because a refused `pulumi up` ends in its preview. These entries belong to no run,
+ * so they are appended without the lock.
+ */
+import { defineProblem, formatProblem, MigrationError, Refusal, type Problem } from "../../engine/errors";
+import type { Entry, JournalStore } from "../../engine/journal";
+import { advise, unset, UP_WITH_REFRESH } from "../../engine/remedy";
+import type { Consent, MigrationArgs } from "../state/args";
+
+const CONSENT_RUN_ID = "consents";
+
+/** Lists the consents in the configuration, whether or not they are spent. */
+export function listConfiguredConsents(args: MigrationArgs): Consent[] {
+  const consents = new Set(args.spentConsents);
+  if (args.acceptDataLoss) consents.add("acceptDataLoss");
+  for (const side of ["source", "target"] as const)
+    if (args[side].acceptEmptyMajority) consents.add(`${side}.acceptEmptyMajority`);
+  return [...consents];
+}
+
+/** @param spent @default every consent in the arguments */
+export function ignoreConsents(
+  args: MigrationArgs,
+  spent: readonly string[] = listConfiguredConsents(args),
+): MigrationArgs {
+  const spentConsents = listConfiguredConsents(args).filter((consent) => spent.includes(consent));
+  if (spentConsents.length === 0) return args;
+  return { ...args, spentConsents, acceptDataLoss: args.acceptDataLoss && !spent.includes("acceptDataLoss") };
+}
+
+/** The spent consents in one journal. */
+export class ConsentRecord {
+  readonly spent: readonly string[];
+  private readonly nextSeq: number;
+
+  /** @param presumed the consents that count as spent if the journal has no record. @default none */
+  constructor(
+    private readonly store: JournalStore,
+    entries: readonly Entry[],
+    presumed: readonly Consent[] = [],
+  ) {
+    const [last] = entries.filter((entry) => entry.event === "consents").sort((a, b) => b.seq - a.seq);
+    this.spent = last?.spent ?? presumed;
+    this.nextSeq = (last?.seq ?? -1) + 1;
+  }
+
+  /** Call this before a command can be refused. */
+  forgetRemoved(configured: readonly Consent[]): Promise<void> {
+    return this.spend(configured.filter((consent) => this.spent.includes(consent)));
+  }
+
+  /** Call this when an operation has succeeded. Writes nothing unless the record changes. */
+  async spend(spent: readonly Consent[]): Promise<void> {
+    if (spent.length === this.spent.length && spent.every((consent) => this.spent.includes(consent))) return;
+    const position = { run: CONSENT_RUN_ID, seq: this.nextSeq, at: new Date().toISOString() };
+    await this.store.append([{ ...position, event: "consents", spent }]);
+  }
+}
+
+/** Adds an explanation to problems that ask for a consent which is set, but spent. */
+export function explainSpentConsents(
+  problems: readonly Problem[],
+  spent: readonly Consent[] = [],
+): Problem[] {
+  return [...problems, ...listSpentConsentProblems(problems.map(formatProblem).join("\n"), spent)];
+}
+
+/** Like {@link explainSpentConsents}, for an error. */
+export function explainSpentConsentsInError(error: unknown, spent: readonly Consent[] = []): unknown {
+  if (!(error instanceof MigrationError)) return error;
+  const added = listSpentConsentProblems(error.message, spent);
+  if (added.length === 0) return error;
+  if (error instanceof Refusal) return new Refusal([...error.problems, ...added]);
+  error.message = [error.message, ...added.map(formatProblem)].join("\n");
+  return error;
+}
+
+function listSpentConsentProblems(text: string, spent: readonly Consent[]): Problem[] {
+  return spent
+    .filter((consent) => text.includes(`${consent}: true`))
+    .map(consentSpentProblem)
+    .filter((problem) => !text.includes(formatProblem(problem)));
+}
+
+const consentSpentProblem = defineProblem("consent-spent", (consent: Consent) => ({
+  where: consent,
+  found: "true, left from an earlier pulumi up",
+  expected: "a new consent for each loss",
+  ...advise`Remove ${unset(consent, "the setting")}, and run ${UP_WITH_REFRESH} to see what would be lost now. To accept
+    that, set it again and repeat the command.`,
+}));

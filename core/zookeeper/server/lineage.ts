@@ -1,0 +1,72 @@
+/**
+ * Decides whether servers still hold the data that a move gave them. Pure.
+ *
+ * A zxid cannot show that: every election raises the epoch, so an ensemble that has restarted empty soon passes any
+ * recorded zxid. The names of the files can. A move leaves a server with one snapshot, the seed, so an older file proves
+ * that the server has since started without data. That is harmless if a leader with the data has then sent it a snapshot.
+ */
+import { parseFileZxid } from "../protocol/files/file-name";
+import { getZxidCounter } from "../protocol/files/zxid-order";
+import type { DataFiles, NamedFile } from "./data/data-directory";
+
+/** What an ensemble is known to have held. */
+export interface DataBaseline {
+  /** The last zxid that it is known to have acknowledged. */
+  readonly zxid?: bigint;
+  /** The snapshot that a whole-ensemble move gave to its servers. */
+  readonly seed?: { readonly zxid: bigint; readonly znodes: number };
+}
+
+export interface VoterFiles extends DataFiles {
+  /** The node count from `srvr`, if the voter serves. */
+  readonly nodeCount?: number;
+}
+
+/** `srvr` counts the root twice, /zookeeper, /zookeeper/quota and, since 3.5, /zookeeper/config. */
+const MAX_EMPTY_NODE_COUNT = 5;
+
+/**
+ * Whether a quorum has restarted empty and serves a tree that does not descend from the seed.
+ * @param voters undefined for a voter whose files could not be listed
+ */
+export function servesOtherTree(
+  voters: readonly (VoterFiles | undefined)[],
+  quorum: number,
+  { seed }: DataBaseline,
+): boolean {
+  if (!seed) return false;
+  const emptied = voters.flatMap((voter) => (voter && hasStartedEmpty(voter, seed.zxid) ? [voter] : []));
+  if (emptied.length < quorum) return false;
+  return emptied.some(({ nodeCount, snapshots, logs }) => {
+    if (nodeCount === undefined) return false;
+    if (nodeCount <= Math.min(MAX_EMPTY_NODE_COUNT, seed.znodes)) return true;
+    const received = snapshots.find((file) => !isBefore(file, seed.zxid));
+    if (!received) return snapshots.length > 0;
+    // A log before that snapshot holds writes to an empty tree. Only a voter that was never emptied could have replaced it.
+    const hasOwnHistory = logs.some((log) => isBefore(log, parseFileZxid(received.name) + 1n));
+    return hasOwnHistory && emptied.length === voters.length;
+  });
+}
+
+/**
+ * Whether a server has restarted empty, and its files do not show that it has received the data again.
+ * @param lastZxid the last transaction in those files
+ */
+export function hasEmptiedFiles(
+  files: DataFiles,
+  lastZxid: bigint,
+  { seed, zxid = 0n }: DataBaseline,
+): boolean {
+  if (!seed || !hasStartedEmpty(files, seed.zxid)) return false;
+  const hasReceived = files.snapshots.some((file) => !isBefore(file, seed.zxid));
+  return !hasReceived || lastZxid < zxid || getZxidCounter(lastZxid) === 0n;
+}
+
+/** A server of 3.4 writes no snapshot when it starts empty. */
+function hasStartedEmpty({ snapshots, logs }: DataFiles, seedZxid: bigint): boolean {
+  return snapshots.length === 0 || [...snapshots, ...logs].some((file) => isBefore(file, seedZxid));
+}
+
+function isBefore({ name }: NamedFile, zxid: bigint): boolean {
+  return parseFileZxid(name) < zxid;
+}

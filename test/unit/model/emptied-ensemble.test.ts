@@ -1,0 +1,115 @@
+/** The active ensemble loses its data and restarts. Nothing may replace the surviving copies without a new consent. */
+import { runPulumiPreview, runPulumiUp, runStandbyUntilReady, runStatus, type Command } from "./operator";
+import { prepareCluster, SCENARIOS } from "./scenarios";
+import type { MigrationArgs } from "../../../core/migration/state/args";
+import { copyCluster, getLeader, getMembers, LAYOUTS, readJournal, type Cluster } from "./cluster";
+import { countWrites, settleCluster } from "./invariants";
+import { TIME_LIMIT_MS } from "./sample";
+import { leaveQuorum, startServer } from "./zookeeper";
+
+jest.setTimeout(TIME_LIMIT_MS);
+
+const MISSING = "[acknowledged-writes-missing]";
+const CONSENT = { acceptDataLoss: true };
+
+function stopTarget(cluster: Cluster): void {
+  for (const server of getMembers(cluster, "target")) server.process = undefined;
+  settleCluster(cluster);
+}
+
+function restartEmpty(cluster: Cluster, first: number, count: number): void {
+  const servers = getMembers(cluster, "target").slice(first, first + count);
+  for (const server of servers) {
+    server.process = undefined;
+    for (const directory of [LAYOUTS.target.dataDir, LAYOUTS.target.dataLogDir])
+      server.disk.remove(`${directory}/version-2`);
+    startServer(server);
+  }
+  settleCluster(cluster);
+}
+
+/** The elections take the emptied servers past the zxid of a move by snapshot. */
+function loseData(cluster: Cluster, count: number): Cluster {
+  stopTarget(cluster);
+  restartEmpty(cluster, 0, count);
+  for (let election = 0; election < 5; election++) {
+    leaveQuorum(getLeader(cluster, "target")!);
+    settleCluster(cluster);
+  }
+  return cluster;
+}
+
+const countSourceWrites = (cluster: Cluster) => getMembers(cluster, "source").map(countWrites);
+
+describe.each(["live", "snapshot"])("after a migration (%s)", (strategy) => {
+  const scenario = SCENARIOS.find(({ title }) => title === `rollback (${strategy})`)!;
+  const buildCommand = (active: Command["active"], change: Partial<MigrationArgs> = {}): Command => ({
+    ...scenario,
+    active,
+    configure: (args) => ({ ...args, ...change }),
+  });
+  let migrated: Cluster;
+  beforeAll(async () => {
+    migrated = await prepareCluster(scenario);
+  });
+
+  test.each([2, 3])("nothing relies on a target of which %i servers have restarted empty", async (count) => {
+    const cluster = loseData(copyCluster(migrated), count);
+    for (const command of [
+      buildCommand("source"),
+      buildCommand("source", CONSENT),
+      buildCommand("target", { ...CONSENT, finalized: true, cleanUpSource: true }),
+    ]) {
+      expect(await runPulumiUp(cluster, command)).toContain(MISSING);
+      expect(await runPulumiPreview(cluster, command)).toContain(MISSING);
+    }
+    expect(await runStandbyUntilReady(cluster, buildCommand("source"))).toContain(MISSING);
+    expect((await runStatus(cluster, buildCommand("target", CONSENT))).level).toBe("critical");
+    expect(countSourceWrites(cluster)).toEqual(countSourceWrites(migrated));
+  });
+
+  test.each([2, 3])("once %i emptied servers are stopped, a rollback keeps the best copy", async (count) => {
+    const cluster = loseData(copyCluster(migrated), count);
+    stopTarget(cluster);
+    expect(await runPulumiUp(cluster, buildCommand("source"))).toContain("acceptDataLoss: true");
+    expect(await runPulumiUp(cluster, buildCommand("source", CONSENT))).toBeUndefined();
+    expect(countSourceWrites(cluster)).toEqual(
+      count === 2 ? Array(3).fill(migrated.acknowledged) : countSourceWrites(migrated),
+    );
+  });
+
+  test("servers that were emptied one at a time need no consent", async () => {
+    const cluster = copyCluster(migrated);
+    for (const index of [0, 1, 2]) restartEmpty(cluster, index, 1);
+    expect(await runPulumiUp(cluster, buildCommand("source"))).toBeUndefined();
+    expect(countSourceWrites(cluster)).toEqual(Array(3).fill(migrated.acknowledged));
+  });
+
+  test("an accepted loss stays accepted, but a later one is reported", async () => {
+    const cluster = loseData(copyCluster(migrated), 3);
+    expect(await runPulumiUp(cluster, buildCommand("target", CONSENT))).toBeUndefined();
+    expect((await runStatus(cluster, buildCommand("target"))).findings).toEqual([]);
+    restartEmpty(cluster, 0, 3);
+    expect(await runPulumiUp(cluster, buildCommand("target", CONSENT))).toContain(MISSING);
+  });
+
+  test("a consent that was left set does not apply, and a new one outlasts a kill", async () => {
+    const cluster = copyCluster(migrated);
+    expect(await runPulumiUp(cluster, buildCommand("target", CONSENT))).toBeUndefined();
+    stopTarget(loseData(cluster, 2));
+    const consenting = buildCommand("source", CONSENT);
+    expect(await runPulumiUp(cluster, consenting)).toContain("[consent-spent]");
+    expect(await runPulumiPreview(cluster, consenting)).toContain("[consent-spent]");
+    expect(await runPulumiPreview(cluster, buildCommand("source"))).toContain("[too-few-usable-disks]");
+
+    const earlier = readJournal(cluster.servers[0]!).length;
+    let killed: Cluster | undefined;
+    const atCrashPoint = () => {
+      if (readJournal(cluster.servers[0]!).includes('"done","step":"seed"', earlier))
+        killed ??= copyCluster(cluster);
+    };
+    expect(await runPulumiUp(cluster, { ...consenting, atCrashPoint })).toBeUndefined();
+    expect(await runPulumiUp(killed!, consenting)).toBeUndefined();
+    expect(countSourceWrites(killed!)).toEqual(Array(3).fill(migrated.acknowledged));
+  });
+});

@@ -1,0 +1,92 @@
+/** The operator dies just after journaling the commit, and the hosts change before the next command. */
+import { runPulumiPreview, runPulumiUp } from "./operator";
+import { prepareCluster, SCENARIOS } from "./scenarios";
+import type { ActiveSide } from "../../../core/engine/operation";
+import { writeAsUndeclaredClient } from "./clients";
+import { copyCluster, getClientAddresses, readJournal, type Cluster } from "./cluster";
+import { applyEvent } from "./explorer/events";
+import { endAllFaults } from "./faults";
+import { listViolationsAfterSuccess } from "./invariants";
+import { TIME_LIMIT_MS } from "./sample";
+
+jest.setTimeout(TIME_LIMIT_MS);
+
+const OLD = ["zk-old1", "zk-old2", "zk-old3"];
+const NEW = ["zk-new1", "zk-new2", "zk-new3"];
+
+/** Follows the notice in version-2, as the person on call would to end the outage. */
+function restartSourceAndWrite(cluster: Cluster): void {
+  const before = cluster.acknowledged;
+  applyEvent(cluster, { name: "enable", args: OLD });
+  writeAsUndeclaredClient(cluster, getClientAddresses(cluster, "source"));
+  expect(cluster.acknowledged).toBeGreaterThan(before);
+}
+
+describe.each(["live", "snapshot"])("a migration (%s) that was killed at its commit", (strategy) => {
+  const scenario = SCENARIOS.find(({ title }) => title === `migration (${strategy})`)!;
+  let beforeIntent: Cluster;
+  let afterIntent: Cluster;
+
+  beforeAll(async () => {
+    const cluster = await prepareCluster(scenario);
+    const atCrashPoint = () => {
+      if (readJournal(cluster.servers[0]!).includes('"intent","step":"commit"'))
+        afterIntent ??= copyCluster(cluster);
+      else beforeIntent = copyCluster(cluster);
+    };
+    await runPulumiUp(cluster, { ...scenario, active: "target", atCrashPoint });
+  });
+
+  async function expectUpSucceeds(cluster: Cluster, active: ActiveSide): Promise<void> {
+    const command = { ...scenario, active };
+    expect(await runPulumiPreview(cluster, command)).toBeUndefined();
+    expect((await runPulumiUp(cluster, command)) ?? listViolationsAfterSuccess(cluster, command)).toEqual([]);
+  }
+
+  test.each(["source", "target"] as const)(
+    "keeps the writes of a restarted source, with active: %s",
+    async (active) => {
+      const cluster = copyCluster(afterIntent);
+      restartSourceAndWrite(cluster);
+      await expectUpSucceeds(cluster, active);
+    },
+  );
+
+  test("is neither resumed nor undone while a target host cannot show that it is closed", async () => {
+    const cluster = copyCluster(afterIntent);
+    restartSourceAndWrite(cluster);
+    applyEvent(cluster, { name: "cut-ssh", args: ["zk-new1"] });
+    for (const run of [runPulumiPreview, runPulumiUp])
+      expect(await run(cluster, { ...scenario, active: "source" })).toContain("[writes-after-pin]");
+    applyEvent(cluster, { name: "disable", args: OLD });
+    endAllFaults(cluster);
+    await expectUpSucceeds(cluster, "source");
+  });
+
+  test("returns to the source without consent if the target died before it opened", async () => {
+    const cluster = copyCluster(afterIntent);
+    for (const name of ["break", "wipe"] as const) applyEvent(cluster, { name, args: NEW });
+    await expectUpSucceeds(cluster, "source");
+  });
+
+  test("stays undone when the only host with the commit's intent returns", async () => {
+    const cluster = copyCluster(beforeIntent);
+    const index = cluster.servers.findIndex(({ name }) => name === "zk-new1");
+    Object.assign(cluster.servers[index]!, copyCluster(afterIntent).servers[index]);
+    applyEvent(cluster, { name: "power-off", args: ["zk-new1"] });
+    await expectUpSucceeds(cluster, "source");
+    writeAsUndeclaredClient(cluster, getClientAddresses(cluster, "source"));
+    endAllFaults(cluster);
+    const lines: string[] = [];
+    const failure = await runPulumiUp(cluster, {
+      ...scenario,
+      active: "source",
+      log: (line) => lines.push(line),
+    });
+    expect([
+      failure,
+      ...cluster.violations,
+      ...lines.filter((line) => /resuming|unavailable/.test(line)),
+    ]).toEqual([undefined]);
+  });
+});
