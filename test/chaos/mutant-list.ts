@@ -618,7 +618,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a move that was killed is forgotten, and planned again",
     file: "core/migration/state/history.ts",
-    text: "const unfinished = lastMove?.outcome === undefined ? lastMove : undefined;",
+    text: "const unfinished = lastMove?.outcome === undefined && !finalized ? lastMove : undefined;",
     instead: "const unfinished = undefined as typeof lastMove;",
     caughtBy: MODEL_TESTS,
     foundByExplorer: true,
