@@ -77,7 +77,9 @@ export async function queryStatus(stack: string | undefined): Promise<StatusResu
     if ("migration" in subject)
       return { ...(await observeStatus(subject.migration)), configured: subject.configured };
     const { lacksMigration } = subject;
-    const { ensemble, findings: observed } = await observeEnsembleStatus(subject.ensemble);
+    const { ensemble, findings: observed } = await observeEnsembleStatus(subject.ensemble, {
+      isTarget: lacksMigration,
+    });
     const findings = lacksMigration ? [...observed, MIGRATION_UNKNOWN] : observed;
     return { level: findWorstLevel(findings), servers: {}, ensemble, findings };
   } catch (error) {

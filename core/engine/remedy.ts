@@ -35,14 +35,17 @@ export interface Advice {
  * advise`Bring ${repair(names, "the hosts")} back, and run ${SAME_COMMAND} again.
  *   ${OR}Or set ${setting("active", "source")}, and run ${UP}.`
  */
-export function advise(literals: TemplateStringsArray, ...values: readonly (Advice | string)[]): Advice {
+export function advise(
+  literals: TemplateStringsArray,
+  ...values: readonly (Advice | string | number)[]
+): Advice {
   const parts = literals.flatMap((literal, index) => [literal.replace(/\n */g, " "), values[index] ?? ""]);
   const remedies: Remedy[] = [];
   for (const part of parts) {
-    const [continued, ...alternatives] = typeof part === "string" ? [] : part.remedies;
+    const [continued, ...alternatives] = typeof part === "object" ? part.remedies : [];
     if (continued) remedies.push([...(remedies.pop() ?? []), ...continued], ...alternatives);
   }
-  return { fix: parts.map((part) => (typeof part === "string" ? part : part.fix)).join(""), remedies };
+  return { fix: parts.map((part) => (typeof part === "object" ? part.fix : part)).join(""), remedies };
 }
 
 /** Begins another remedy, and renders no text. */

@@ -9,13 +9,14 @@ import {
   type Finding,
 } from "../../zookeeper/observation/verify-serving";
 import { getZxidCounter } from "../../zookeeper/protocol/files/zxid-order";
-import { findHighestZxid, hasLeader, isLeaderMode } from "../../zookeeper/protocol/srvr";
+import { findHighestZxid, isLeaderMode } from "../../zookeeper/protocol/srvr";
 import type { Ensemble, ServerStatus } from "../../zookeeper/server/ensemble";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { checkFormerMembersStopped } from "../preflight/former-members";
 import { withEnsembleRuntime } from "../session/members";
 import { shortenConnectTimeouts } from "../session/runtime";
 import { observeDrift } from "./observe-ensemble";
+import { verifyRecordedMigrations } from "./recorded-migrations";
 
 export interface MemberStatus {
   /** `leader`, `follower`, `stopped`, `no quorum`, `unreachable`, … */
@@ -27,7 +28,7 @@ export interface MemberStatus {
 }
 
 export interface EnsembleHealth {
-  /** How many members serve, how many must, and how many there are. */
+  /** How many members serve clients, how many must, and how many there are. */
   readonly quorum: { readonly serving: number; readonly needed: number; readonly members: number };
   readonly leader?: string;
   readonly members: Readonly<Record<string, MemberStatus>>;
@@ -35,8 +36,14 @@ export interface EnsembleHealth {
   readonly drift: readonly string[];
 }
 
-/** Changes nothing, and takes no lock. */
-export function observeEnsembleStatus(args: EnsembleArgs): Promise<{
+/**
+ * Changes nothing, and takes no lock.
+ * @param isTarget whether the ensemble is the target of a migration that Pulumi's state lacks
+ */
+export function observeEnsembleStatus(
+  args: EnsembleArgs,
+  { isTarget = false } = {},
+): Promise<{
   readonly ensemble: EnsembleHealth;
   readonly findings: readonly Finding[];
   readonly isLeftDown: boolean;
@@ -50,9 +57,10 @@ export function observeEnsembleStatus(args: EnsembleArgs): Promise<{
     // The servers are asked again, so that writes during the observation do not count as lag.
     const leaderZxid = findHighestZxid(serving.servers) ?? 0n;
     const statuses = await ensemble.status({ quick: true });
+    const recorded = await verifyRecordedMigrations(runtime, statuses, isTarget);
     const health = {
       quorum: {
-        serving: statuses.filter(hasLeader).length,
+        serving: serving.servers.filter(({ isOpen }) => isOpen).length,
         needed: ensemble.quorum,
         members: statuses.length,
       },
@@ -63,7 +71,8 @@ export function observeEnsembleStatus(args: EnsembleArgs): Promise<{
       drift,
     };
     const findings: Finding[] = [
-      ...(leftDown
+      ...recorded.findings,
+      ...(leftDown && !recorded.mustServe
         ? [{ level: "warning", text: `the servers stay stopped: ${leftDown}` } as const]
         : serving.findings),
       ...drift.map((text): Finding => ({ level: "warning", text: `drift: ${text}` })),

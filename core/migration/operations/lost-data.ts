@@ -114,12 +114,18 @@ async function hasHeldData(
 /**
  * Whether the migration moved data to these hosts. The hosts may also hold the journal of a migration away from them.
  */
-function hasMovedDataTo({ hosts }: EnsembleArgs, { history }: FoundMigration): boolean {
+export function hasMovedDataTo({ hosts }: EnsembleArgs, { history }: FoundMigration): boolean {
   const move = history.active === "target" ? history.findLastMoveTo("target") : undefined;
   return (
     move !== undefined &&
     listSteps(move.plan).some(({ kind, host }) => kind === awaitQuorum.kind && host in hosts)
   );
+}
+
+/** Whether an update of the ensemble has succeeded with `acceptEmptyMajority` after that ISO time. */
+export async function hasAcceptedLossSince(runtime: RuntimeContext, time: string): Promise<boolean> {
+  const entries = (await readEntries(openEnsembleJournal(runtime))) ?? [];
+  return entries.some((entry) => entry.event === "consents" && entry.spent.length > 0 && entry.at > time);
 }
 
 function openEnsembleJournal(runtime: RuntimeContext): JournalStore {

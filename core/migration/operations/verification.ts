@@ -217,7 +217,7 @@ function reportFindings(
  * Returns the side that should accept writes. A move's destination takes over at the point of no return, before the
  * journal calls it active.
  */
-function findServingSide({ pendingMove, active }: History): ActiveSide {
+export function findServingSide({ pendingMove, active }: History): ActiveSide {
   return pendingMove && isPastPointOfNoReturn(pendingMove) ? pendingMove.plan.operation.to : active;
 }
 

@@ -4,6 +4,7 @@
  */
 import { getOppositeSide } from "../../engine/advice";
 import type { Problem } from "../../engine/errors";
+import { advise, OR, setting, UP } from "../../engine/remedy";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { type Ensemble, type Server, formatServers } from "../../zookeeper/server/ensemble";
@@ -110,9 +111,9 @@ export async function checkOverwrittenWrites(
       where: formatServers(context.runtime.ensemble(side)),
       found: formatStrayWrites(writes, side),
       expected: `a ${side} as it was left: the move replaces its data`,
-      fix:
-        `${writes.state === "known" ? "Copy what is needed of it to the other ensemble" : "Bring its hosts back if they are down"}. ` +
-        "To proceed without it, set acceptDataLoss: true and run pulumi up. It then stays only in version-2.aside-… on these hosts.",
+      ...advise`${writes.state === "known" ? "Copy what is needed of it to the other ensemble" : "Bring its hosts back if they are down"}.
+        ${OR}To proceed without it, set ${setting("acceptDataLoss", true)} and run ${UP}. It then stays only in
+        version-2.aside-… on these hosts.`,
     },
   ];
 }

@@ -1,5 +1,6 @@
 /** The checks that only a rollback needs. `migration-checks.ts` lists when each of them runs. */
 import type { Problem } from "../../engine/errors";
+import { advise, OR, setting, UP } from "../../engine/remedy";
 import { checkMajorityHasData } from "../../zookeeper/server/member-data";
 import { tail } from "../../zookeeper/steps/tail/tail";
 import { findLastCopiedZxid } from "./abandoned-writes";
@@ -23,10 +24,10 @@ export function checkDataLoss({ donor, args, history }: ObservedRollback): reado
       where: "target",
       found: "no server with a complete set of data files",
       expected: "one at least, to bring back what was written since the move",
-      fix:
-        `Bring back a host with an intact disk. Or set acceptDataLoss: true and active: source, and run pulumi up: the source ` +
-        `then continues with its own files. Every write acknowledged since the move (${then}, begun ${migration?.begun ?? "?"}) is lost, ` +
-        "unless a standby or an unfinished rollback has already copied it.",
+      ...advise`Bring back a host with an intact disk. ${OR}Or set ${setting("acceptDataLoss", true)} and
+        ${setting("active", "source")}, and run ${UP}: the source then continues with its own files. Every write
+        acknowledged since the move (${then}, begun ${migration?.begun ?? "?"}) is lost, unless a standby or an
+        unfinished rollback has already copied it.`,
     },
   ];
 }
@@ -51,9 +52,9 @@ export async function checkSourceClients(context: ObservedRollback): Promise<Pro
   return checkDisconnectedClients({ foreign, unnamed }, { side: "source", isRollback: true }).map(
     (problem) => ({
       ...problem,
-      fix:
-        "Find out whose it is, and end it for the time of the rollback. To cut it off, and to give up whatever it has " +
-        "written since the move, set both acceptForeignClients: true and acceptDataLoss: true, and run pulumi up.",
+      ...advise`Find out whose it is, and end it for the time of the rollback. ${OR}To cut it off, and to give up whatever
+        it has written since the move, set both ${setting("acceptForeignClients", true)} and
+        ${setting("acceptDataLoss", true)}, and run ${UP}.`,
     }),
   );
 }

@@ -3,6 +3,7 @@
  * permissions and works whether or not the servers run.
  */
 import { defineProblem, formatTruncatedList, ifReachable, type Problem } from "../../engine/errors";
+import { advise, SAME_COMMAND } from "../../engine/remedy";
 import type { Host } from "../../host/contract";
 import { countConnectionsByClient, type Client } from "../../zookeeper/observation/clients";
 import { type Ensemble, formatServers } from "../../zookeeper/server/ensemble";
@@ -94,7 +95,7 @@ const unknownDataProblem = defineProblem("target-data-unknown", (target: Ensembl
   where: formatServers(target),
   found: `${reached} of ${target.servers.length} hosts reachable with readable files, too few to tell whether the target has data`,
   expected: EXPECTED_UNUSED_TARGET,
-  fix: "Bring the hosts back, or start their servers, and run the same command again.",
+  ...advise`Bring the hosts back, or start their servers, and run ${SAME_COMMAND} again.`,
 }));
 
 /**

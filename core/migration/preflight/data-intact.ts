@@ -3,10 +3,10 @@
  * these problems, and `operations/checks.ts` refuses to copy that ensemble or to give up the other one while they exist.
  */
 import { defineProblem, MigrationError, type Problem } from "../../engine/errors";
+import { advise, OR, setting, UP, UP_WITH_REFRESH } from "../../engine/remedy";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
-import { advise, OR, setting, UP, UP_WITH_REFRESH } from "../../engine/remedy";
 import { formatZxid } from "../../zookeeper/protocol/files/file-name";
 import { findHighestZxid, hasLeader } from "../../zookeeper/protocol/srvr";
 import { listServerFiles, listVersionDirs } from "../../zookeeper/server/data/data-directory";
@@ -26,7 +26,7 @@ import type { History } from "../state/history";
  * Reads what the side is known to have held: from the latest committed move to it or the latest recorded baseline, and
  * from any undone move that has fenced it since.
  */
-export function findDataBaseline({ runs, finalized }: History, side: ActiveSide): DataBaseline {
+export function findDataBaseline({ runs }: History, side: ActiveSide): DataBaseline {
   let fenceZxid: bigint | undefined;
   for (const run of runs.toReversed()) {
     const { operation } = run.plan;
@@ -38,8 +38,7 @@ export function findDataBaseline({ runs, finalized }: History, side: ActiveSide)
       fenceZxid ??= findFenceZxid(run);
     } else if (run.outcome === "done" || isPastPointOfNoReturn(run)) {
       const copied = readCopiedBaseline(run);
-      // After finalizing, the members are replaced over the years, and no other copy depends on their lineage.
-      return { zxid: fenceZxid ?? copied.zxid, seed: finalized ? undefined : copied.seed };
+      return { zxid: fenceZxid ?? copied.zxid, seed: copied.seed };
     }
   }
   return { zxid: fenceZxid };
@@ -116,6 +115,7 @@ const writesMissingProblem = defineProblem(
     ...advise`These servers have lost data. Stop ZooKeeper on them, rename ${listVersionDirs(ensemble).join(" and ")}
       there, and restore their files if you can. Then run ${UP_WITH_REFRESH}, which says what the surviving copies hold.
       ${OR}To give up those copies instead, set ${setting("active", ensemble.side)} and ${setting("acceptDataLoss", true)},
-      and run ${UP} without finalizing.`,
+      and run ${UP} without finalizing. ${OR}In a stack without source, set
+      ${setting("target.acceptEmptyMajority", true)} for one ${UP}.`,
   }),
 );

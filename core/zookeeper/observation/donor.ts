@@ -6,6 +6,7 @@
  * server has all of them if the disks of a quorum can be read.
  */
 import { defineProblem, type Problem } from "../../engine/errors";
+import { advise, OR, setting } from "../../engine/remedy";
 import { getKnownValue } from "../../engine/fact";
 import { type Ensemble, type Member, getQuorumSize } from "../server/ensemble";
 import { isStartOfHistory } from "../protocol/files/choose-file-set";
@@ -160,9 +161,8 @@ export async function chooseRollbackDonor(
         where: missing.map((server) => server.name).join(", "),
         found: `${usable.length} usable disk${usable.length === 1 ? "" : "s"} of ${ensemble.servers.length} (${best.server.name}, ${chosen.donorDescription})`,
         expected: `at least ${needed}: acknowledged writes may exist only on the other disks`,
-        fix:
-          `Bring one of them back. Or set acceptDataLoss: true to roll back with ${best.server.name}: ` +
-          `every write acknowledged after zxid ${formatZxid(best.lastZxid)} would be lost, and none up to it.`,
+        ...advise`Bring one of them back. ${OR}Or set ${setting("acceptDataLoss", true)} to roll back with ${best.server.name}:
+          every write acknowledged after zxid ${formatZxid(best.lastZxid)} would be lost, and none up to it.`,
       },
     ],
   };

@@ -1,5 +1,6 @@
 /** The servers of an ensemble with their quorum addresses, and the search for their leader. */
 import { defineProblem, ifReachable } from "../../engine/errors";
+import { advise, SAME_COMMAND } from "../../engine/remedy";
 import type { QuorumAddress, Server } from "../server/ensemble";
 
 export interface Peer {
@@ -40,5 +41,5 @@ export const leaderSilentProblem = defineProblem("live-leader-silent", (peers: r
   where: peers.map(({ server }) => server.name).join(", "),
   found: `no reachable leader that committed a transaction for ${LEADER_SILENCE_TIMEOUT_MS / 1000} s`,
   expected: "a quorum of these servers, and SSH access to the host of their leader",
-  fix: "Bring the hosts back, check the servers' logs, and run the same command again.",
+  ...advise`Bring the hosts back, check the servers' logs, and run ${SAME_COMMAND} again.`,
 }));

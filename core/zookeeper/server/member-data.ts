@@ -8,6 +8,7 @@
  * @see org.apache.zookeeper.server.quorum.FastLeaderElection, ZOOKEEPER-261
  */
 import { defineProblem, type Problem } from "../../engine/errors";
+import { advise, OR, repair, SAME_COMMAND, setting, UP } from "../../engine/remedy";
 import { listServerNames, type Ensemble, type Server } from "./ensemble";
 import { parseFileName, formatZxid } from "../protocol/files/file-name";
 import { getZxidCounter } from "../protocol/files/zxid-order";
@@ -157,9 +158,9 @@ const emptyMajorityProblem = defineProblem(
       where: lost.join(", "),
       found: `a majority without data (${details.join(", ")})`,
       expected: `data on at least ${ensemble.voters.servers.length + ensemble.lost.length - ensemble.quorum + 1} of the members, so that no acknowledged write is lost`,
-      fix:
-        "They were not started. If a disk is not mounted or a host is down, fix that and run the same command again. If the " +
-        `data is lost, set ${ensemble.side}.acceptEmptyMajority: true, run pulumi up, and remove the setting again. ${outcome}`,
+      ...advise`They were not started. If a disk is not mounted or a host is down, ${repair(lost, "fix that")} and run
+        ${SAME_COMMAND} again. ${OR}If the data is lost, set ${setting(`${ensemble.side}.acceptEmptyMajority`, true)},
+        run ${UP}, and remove the setting again. ${outcome}`,
     };
   },
 );

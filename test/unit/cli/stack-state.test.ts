@@ -35,3 +35,27 @@ test("a stack without a migration, or with two, is refused", () => {
   expect(() => findMigrationInputs(buildStackExport("a", "b"))).toThrow(/found 2 migrations .*::a, .*::b/);
   expect(() => findMigrationInputs('{"version":3,"deployment":{}}')).toThrow(/found 0 migrations/);
 });
+
+describe("a migration whose creation was interrupted", () => {
+  const migration = (attempt: number) => ({
+    type: "zookeeper:index:ZkDataMigration",
+    urn: URN,
+    inputs: { attempt },
+  });
+  const pending = [2, 1].map((attempt) => ({ type: "creating", resource: migration(attempt) }));
+  const findBeside = (...resources: object[]) =>
+    findMigrationInputs(JSON.stringify({ deployment: { resources, pending_operations: pending } }));
+
+  test("has the inputs of the latest attempt", () => {
+    expect(findBeside()).toEqual({ attempt: 2 });
+  });
+
+  test("gives way to a recorded one, as does a replaced one", () => {
+    expect(findBeside({ ...migration(3), delete: true }, migration(4))).toEqual({ attempt: 4 });
+  });
+
+  test("is ignored once the ensemble stands alone", () => {
+    const ensemble = { type: "zookeeper:index:ZooKeeperEnsemble", inputs: { standsAlone: true } };
+    expect(() => findBeside(ensemble)).toThrow("[stack-without-one-migration]");
+  });
+});

@@ -63,9 +63,13 @@ describe("the last line", () => {
     formatWriteStatus(readHistory([FORWARDED_MOVE, ...repointings]), { consumers, active: "target" });
 
   test("says that writes go on if one forwarded consumer has failed while another waits", () => {
-    expect(formatWriteStatusAfterRepoints(["a", "b"], buildRepointRun("a", { ends: "failed" }))).toBe(
-      WRITES_NOT_PAUSED,
-    );
+    expect(
+      formatWriteStatusAfterRepoints(
+        ["a", "b"],
+        buildRepointRun("paused"),
+        buildRepointRun("a", { ends: "failed" }),
+      ),
+    ).toBe(WRITES_NOT_PAUSED);
   });
 
   test("names only the consumer whose writers were paused", () => {
@@ -74,8 +78,14 @@ describe("the last line", () => {
     );
   });
 
+  test("names a paused consumer that is not declared", () => {
+    expect(formatWriteStatusAfterRepoints([])).toContain("paused is not repointed");
+  });
+
   test("names a forwarded consumer that its failed repointing has stopped", () => {
     const stopped = buildRepointRun("late", { ends: "failed", role: "fence" });
-    expect(formatWriteStatusAfterRepoints(["late"], stopped)).toContain("WRITES ARE PAUSED");
+    expect(formatWriteStatusAfterRepoints(["late"], buildRepointRun("paused"), stopped)).toContain(
+      "WRITES ARE PAUSED",
+    );
   });
 });

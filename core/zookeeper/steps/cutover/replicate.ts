@@ -5,6 +5,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
+import { advise, SAME_COMMAND } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
 import { defineMoveStep } from "../definition/define-step";
 import { formatServers, type Ensemble } from "../../server/ensemble";
@@ -120,7 +121,7 @@ function buildNoLeaderRefusal(from: Ensemble): Refusal {
       where: formatServers(from),
       found: `no leader that has answered within ${STALL_TIMEOUT_MS / 1000} s`,
       expected: `a serving ${from.side} to replicate from`,
-      fix: "Bring back the hosts and start the servers that are down, and run the same command again.",
+      ...advise`Bring back the hosts and start the servers that are down, and run ${SAME_COMMAND} again.`,
     },
   ]);
 }

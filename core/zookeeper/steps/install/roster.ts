@@ -9,6 +9,7 @@
  */
 import { listHostNames } from "../../../arguments/hosts";
 import { defineProblem, Refusal } from "../../../engine/errors";
+import { advise, UP } from "../../../engine/remedy";
 import type { Hosts } from "../../../host/contract";
 import { assignServerIds, getHostAddress, type EnsembleArgs } from "../../config/args";
 import { findServerId, type Voter } from "./installation";
@@ -243,5 +244,5 @@ const idPassedOnProblem = defineProblem("member-id-passed-on", (name: string, { 
   where: `hosts.${name}`,
   found: `a stopped member whose id ${id} an interrupted replacement has given to ${address}`,
   expected: "one server for each id, because two can elect two leaders",
-  fix: `Finish the replacement: put ${address} or another new host into hosts in place of ${name}, and run pulumi up.`,
+  ...advise`Finish the replacement: put ${address} or another new host into hosts in place of ${name}, and run ${UP}.`,
 }));

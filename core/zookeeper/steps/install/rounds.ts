@@ -14,6 +14,7 @@
  * the quorum, and one round exchanges the dead id for a new one: see {@link Round.restartsTogether}.
  */
 import { defineProblem, type Problem } from "../../../engine/errors";
+import { advise, OR, repair, restore } from "../../../engine/remedy";
 import { listHostNames } from "../../../arguments/hosts";
 import { assignServerIds, getHostAddress } from "../../config/args";
 import { listVersionDirs } from "../../server/data/data-directory";
@@ -234,9 +235,9 @@ const quorumNotKeptProblem = defineProblem(
         `that ${change.join(" and ")} loses the quorum while a server restarts: the ensemble then has ${before.length} ` +
         `${before.length === 1 ? "member" : "members"}${down.length > 0 ? `, with ${down.join(", ")} down` : ""}`,
       expected: "a majority of the members running at every moment",
-      fix: isSmall
-        ? `Keep at least ${MIN_ROLLING_MEMBERS} members, and replace a dead one instead of removing it. To get from or to fewer, migrate the data to another ensemble.`
-        : "Bring the members that are down back first. Or replace each dead one with a new host, and resize afterwards.",
+      ...(isSmall
+        ? advise`Keep at least ${MIN_ROLLING_MEMBERS} ${restore("hosts", "members")}, and replace a dead one instead of removing it. To get from or to fewer, migrate the data to another ensemble.`
+        : advise`Bring ${repair(down, "the members that are down")} back first. ${OR}Or replace each dead one with a new host, and resize afterwards.`),
     };
   },
 );

@@ -9,6 +9,7 @@
 import { z } from "zod";
 import { DecisionRequiredError } from "../../../engine/advice";
 import { HostUnreachable, MigrationError } from "../../../engine/errors";
+import { advise, OR, SAME_COMMAND, setting, UP } from "../../../engine/remedy";
 import type { Run } from "../../../engine/journal";
 import type { Step } from "../../../engine/step";
 import { CannotUndo } from "../../../engine/undo";
@@ -70,9 +71,12 @@ export const dataGuard = defineMoveStep({
     throw new DecisionRequiredError(
       "fenced-data-lost-before-cutover",
       `${loss} The most recent copy is in version-2 below ${[...new Set([to.dataDir, to.dataLogDir])].join(" and ")} on ` +
-        `${formatServers(to)}: back it up. Then restore the files of the ${from.side}, and run the same command again. To ` +
-        `start the ${from.side} with what it has instead, set acceptDataLoss: true, ${from.side}.acceptEmptyMajority: true and ` +
-        `active: ${from.side}, and run pulumi up.`,
+        `${formatServers(to)}: back it up.`,
+      {
+        advice: advise`Then restore the files of the ${from.side}, and run ${SAME_COMMAND} again. ${OR}To start the
+          ${from.side} with what it has instead, set ${setting("acceptDataLoss", true)},
+          ${setting(`${from.side}.acceptEmptyMajority`, true)} and ${setting("active", from.side)}, and run ${UP}.`,
+      },
     );
   },
 });

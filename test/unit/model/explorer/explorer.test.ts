@@ -46,7 +46,9 @@ describe("a sabotaged product", () => {
       return { outs: news };
     });
   const reportOk = () =>
-    jest.spyOn(ModelDriver.prototype, "status").mockResolvedValue({ level: "ok", findings: [], text: "" });
+    jest
+      .spyOn(ModelDriver.prototype, "status")
+      .mockResolvedValue({ level: "ok", servers: {}, findings: [], text: "" });
 
   function wipeTarget(cluster: Cluster): void {
     applyEvent(cluster, { name: "wipe", args: getMembers(cluster, "target").map(({ name }) => name) });

@@ -105,8 +105,8 @@ export class ModelDriver implements Driver {
   }
 
   async status() {
-    const { level, findings } = await this.createProcess().run(() => queryStatus(undefined));
-    return { level, findings, text: findings.map(({ text }) => text).join("\n") };
+    const status = await this.createProcess().run(() => queryStatus(undefined));
+    return { ...status, text: status.findings.map(({ text }) => text).join("\n") };
   }
 
   async readActiveSide(): Promise<ActiveSide | undefined> {

@@ -1,0 +1,71 @@
+/**
+ * What the journals on an ensemble's own hosts contribute to `status`. Pulumi's state has no migration after a failed
+ * first `up`, or once `source` is removed, but these journals still record a write pause and the data that was moved.
+ */
+import { MigrationError } from "../../engine/errors";
+import { advise, UP } from "../../engine/remedy";
+import { getMigrationDirectory } from "../../journal/state-directory";
+import { createFinding, toFinding, type Finding } from "../../zookeeper/observation/verify-serving";
+import type { ServerStatus } from "../../zookeeper/server/ensemble";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { checkDataIntact, findDataBaseline } from "../preflight/data-intact";
+import { findMigrationsOnHosts, type FoundMigration } from "../preflight/found-migrations";
+import { readFinalizedIds } from "../session/finalized";
+import { findWritePauseInJournal } from "../session/status";
+import { hasAcceptedLossSince, hasMovedDataTo } from "./lost-data";
+import { findServingSide } from "./verification";
+
+interface RecordedMigrations {
+  readonly findings: readonly Finding[];
+  /** Whether a migration that is not finalized has sent its clients to this ensemble. */
+  readonly mustServe: boolean;
+}
+
+/** @param isTarget whether the ensemble is known to be the target of the migration that is not finalized */
+export async function verifyRecordedMigrations(
+  runtime: RuntimeContext,
+  statuses: readonly ServerStatus[],
+  isTarget: boolean,
+): Promise<RecordedMigrations> {
+  try {
+    const [migrations, finalizedIds] = await Promise.all([
+      findMigrationsOnHosts(runtime, runtime.hostNames),
+      readFinalizedIds(runtime),
+    ]);
+    const finalized = migrations.find(({ folder }) =>
+      finalizedIds.map(getMigrationDirectory).includes(folder),
+    );
+    const open = migrations.filter((migration) => migration !== finalized && !migration.history.finalized);
+    const arrived = open.find((migration) =>
+      isTarget
+        ? findServingSide(migration.history) === "target"
+        : hasMovedDataTo(runtime.installed(), migration),
+    );
+    const losses = await describeLosses(runtime, statuses, arrived ?? finalized);
+    return { findings: [...open.flatMap(describePause), ...losses], mustServe: arrived !== undefined };
+  } catch (error) {
+    if (!(error instanceof MigrationError)) throw error;
+    const text = `the journals were not checked: ${error.message}`;
+    return { findings: [{ level: "unknown", text }], mustServe: false };
+  }
+}
+
+/** An interrupted cutover counts as a pause, because the other ensemble cannot be asked whether it has thawed. */
+function describePause({ history }: FoundMigration): Finding[] {
+  const pause = findWritePauseInJournal(history, []);
+  if (!pause) return [];
+  const headline = pause.isUncertain ? "WRITES MAY BE PAUSED by an unfinished cutover" : pause.headline;
+  return [createFinding("critical", `${headline}.`, advise`Run ${UP}.`)];
+}
+
+async function describeLosses(
+  runtime: RuntimeContext,
+  statuses: readonly ServerStatus[],
+  migration: FoundMigration | undefined,
+): Promise<Finding[]> {
+  const lastRun = migration?.history.runs.at(-1);
+  const isBinding = migration && lastRun && !(await hasAcceptedLossSince(runtime, lastRun.begun));
+  const baseline = isBinding ? findDataBaseline(migration.history, "target") : {};
+  const problems = await checkDataIntact(runtime.ensemble("target"), statuses, baseline);
+  return problems.map((problem) => toFinding("critical", problem));
+}

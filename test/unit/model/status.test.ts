@@ -1,0 +1,62 @@
+/** Tests that `status` finds an outage whatever Pulumi's state lacks, through the entry point of the CLI. */
+import "./operator";
+import { isPinned } from "./cluster";
+import { parseCommand, parseSequence } from "./explorer/sequence";
+import { createSimulator } from "./explorer/simulation";
+
+const simulate = createSimulator({ property: "true status" });
+const RUN_UP = { kind: "run", command: "pulumi up" };
+
+async function reach(sequence: string) {
+  const simulation = await simulate(parseSequence(sequence));
+  expect(simulation.failures).toEqual([]);
+  return simulation;
+}
+
+async function killFirstUpOncePinned() {
+  const simulation = await reach("default");
+  const { cluster, ledger } = simulation.driver;
+  await simulation.run(parseCommand("up active=target"), () =>
+    cluster.servers.some(isPinned) ? { name: "kill", args: [] } : undefined,
+  );
+  expect(ledger.isWritable).toBe(false);
+  return simulation;
+}
+
+describe("after the first up was killed in the pause", () => {
+  test("status finds the migration among the pending operations, and the preview reports the pause too", async () => {
+    const { driver, configuration } = await killFirstUpOncePinned();
+    const { level, active, findings } = await driver.status();
+    expect([level, active]).toEqual(["critical", "source"]);
+    expect(findings[0]).toMatchObject({
+      text: expect.stringMatching(/^WRITES ARE PAUSED/),
+      remedies: [[RUN_UP]],
+    });
+    expect((await driver.preview({ configuration })).output["data"]).toContain(findings[0]!.text);
+  });
+
+  test("status needs no pending operation, and counts no closed server as serving", async () => {
+    const { driver } = await killFirstUpOncePinned();
+    driver.stack = { ...driver.stack, creating: [] };
+    expect(await driver.status()).toMatchObject({ level: "critical", ensemble: { quorum: { serving: 0 } } });
+  });
+});
+
+test("status reports a paused consumer that a killed up has added", async () => {
+  const { driver } = await reach("default; up; up active=target consumer=true @ end#1 @ kill");
+  expect([driver.ledger.isWritable, driver.cluster.consumer.areWritersPaused]).toEqual([true, true]);
+  expect((await driver.status()).findings[0]).toMatchObject({
+    level: "critical",
+    remedies: [[RUN_UP, { kind: "restore", setting: "consumers.app" }]],
+  });
+});
+
+test("status reports a wiped ensemble after source was removed, even once elections have raised its zxid", async () => {
+  const alone = "default; up active=target; up finalized=true; up source=false";
+  expect((await (await reach(alone)).driver.status()).level).toBe("ok");
+  const { driver } = await reach(`${alone}; wipe zk-new1 zk-new2 zk-new3${"; elect zk-new1".repeat(3)}`);
+  expect(await driver.status()).toMatchObject({
+    level: "critical",
+    text: expect.stringContaining("[acknowledged-writes-missing]"),
+  });
+});
