@@ -34,6 +34,7 @@ const OPENINGS = [
   ["up", "standby"],
   ["up active=target"],
   ["up active=target"],
+  ["up active=target", "up active=source"],
   ["up active=target", "up finalized=true"],
 ];
 

@@ -2,7 +2,7 @@
  * The properties that are checked after a command. `ledger.ts` has those that hold at every moment, and `way-out.ts` the
  * last one. docs/internals/fault-testing.md lists every exemption.
  */
-import { getMachines, isServer, isServing, SIDES } from "../cluster";
+import { getMachines, isServer, isServing, SIDES, type Machine } from "../cluster";
 import type { Configuration } from "./configuration";
 import { listErrorCodes, type CommandResult } from "./driver";
 import { hasServerFault } from "./events";
@@ -45,14 +45,15 @@ export function summarizeError(message: string): string {
 
 function checkSuccessHasData({ driver, command, outcome }: Step): Finding {
   const { cluster, ledger } = driver;
-  if (outcome?.end !== "succeeded" || !driver.restarters.includes("data") || command.interruption)
-    return undefined;
+  if (outcome?.end !== "succeeded" || !driver.restarters.includes("data")) return undefined;
+  // The data may have been lost after the last check.
+  if (command.interruption?.event.name === "wipe") return undefined;
   if (ledger.isWritable || ledger.hasConsent || !SIDES.some((side) => findOpenServer(cluster, side)))
     return undefined;
   return { summary: `a move from the ${ledger.side} reports success without the acknowledged writes` };
 }
 
-function checkPreview({ driver, command, preview, outcome }: Step): Finding {
+function checkPreview({ driver, command, configuration, preview, outcome }: Step): Finding {
   if (!preview || command.interruption) return undefined;
   if (!outcome)
     return driver.restarters.length > 0 ? { summary: "a preview stops or starts a server" } : undefined;
@@ -64,10 +65,10 @@ function checkPreview({ driver, command, preview, outcome }: Step): Finding {
       summary: `up${command.args.some((arg) => arg.startsWith("--replace")) ? " --replace" : ""} stops or starts servers for "${unannounced}", whose preview showed nothing to do`,
     };
   // Only an attempt shows that a server cannot start, and the model reports a full disk only to an installation.
-  const hasHiddenFault = getMachines(driver.cluster).some(
-    (machine) => machine.isDiskFull || (isServer(machine) && machine.isBroken),
-  );
-  const wasWarned = /is expected to fail|will be refused|is planned once that is done/.test(
+  const hasHiddenFault = getMachines(driver.cluster)
+    .filter((machine) => machine.isDiskFull || (isServer(machine) && machine.isBroken))
+    .some(({ name }) => outcome.error.includes(configuration.members[name] ?? name) || outcome.error.includes("No space left"));
+  const wasWarned = /is expected to fail|the move will be refused|is planned once that is done/.test(
     Object.values(preview.output).join(),
   );
   if (outcome.end !== "failed" || hasHiddenFault || wasWarned) return undefined;
@@ -81,7 +82,6 @@ async function checkOutputs({ driver, command, outcome }: Step): Promise<Finding
   if (
     command.name !== "up" ||
     outcome?.end !== "succeeded" ||
-    command.interruption ||
     !driver.ledger.isWritable
   )
     return undefined;
@@ -100,10 +100,17 @@ async function checkStatus({ driver, configuration }: Step): Promise<Finding> {
   const wrong = outage ?? describeDegradation(driver, configuration);
   if (resources.length === 0 || !knowsData || !wrong) return undefined;
   const { level, text } = await driver.copy().status();
-  const isBlind = level === "unknown" && getMachines(driver.cluster).some((machine) => machine.outage);
+  const isBlind = level === "unknown" && !text.includes("internal error") && isOutOfSight(driver, configuration);
   if (outage ? level === "critical" || isBlind : level !== "ok") return undefined;
   const summary = `status is ${outage ? "not critical" : "OK"} although ${wrong}${hasMigration ? "" : ", with no migration in the state"}`;
   return { summary, details: `${level}: ${text}` };
+}
+
+/** Whether SSH reaches too few hosts to judge: not the consumer's, or at most half of an ensemble. */
+function isOutOfSight({ cluster }: ModelDriver, configuration: Configuration): boolean {
+  return [[cluster.consumer], ...SIDES.map((side) => listDeclaredServers(cluster, configuration, side))].some(
+    (machines: readonly Machine[]) => machines.filter(({ outage }) => outage).length >= machines.length / 2,
+  );
 }
 
 function describeDegradation(
@@ -126,7 +133,7 @@ async function checkSecondUp({ driver, command, configuration, outcome }: Step):
   if (
     command.name !== "up" ||
     outcome?.end !== "succeeded" ||
-    command.interruption ||
+    (command.interruption && command.interruption.event.name !== "elect") ||
     outcome.changed.length === 0
   )
     return undefined;
