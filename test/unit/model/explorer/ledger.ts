@@ -21,8 +21,10 @@ export class Ledger {
   /** The side that has acknowledged the last write. */
   side: ActiveSide = "source";
   hasUsedTarget = false;
-  /** Whether the last `up` or `destroy` had `acceptDataLoss`. */
+  /** Whether the last `up` or `destroy` had an `acceptDataLoss` that was not spent. */
   hasConsent = false;
+  /** Whether `acceptDataLoss` is left from an `up` that has succeeded. */
+  isConsentSpent = false;
   /** Whether events have left the last write on less than a majority, which ZooKeeper itself does not survive. */
   hasLostMajority = false;
   /** The first violation. What happens afterwards has no meaning. */

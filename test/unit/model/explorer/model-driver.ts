@@ -60,19 +60,25 @@ export class ModelDriver implements Driver {
 
   async preview(request: UpRequest): Promise<Outcome> {
     const { stack } = this;
+    this.ledger.isConsentSpent &&= request.configuration.acceptDataLoss === true;
     const outcome = await this.runProcess((engine) => this.runProgram(engine, request, true));
     this.stack = stack;
     return outcome;
   }
 
-  up(request: UpRequest, interrupt?: Interrupter): Promise<Outcome> {
-    this.ledger.hasConsent = request.configuration.acceptDataLoss === true;
-    return this.runProcess((engine) => this.runProgram(engine, request, false), interrupt);
+  async up(request: UpRequest, interrupt?: Interrupter): Promise<Outcome> {
+    const { ledger } = this;
+    ledger.hasConsent = request.configuration.acceptDataLoss === true && !ledger.isConsentSpent;
+    const outcome = await this.runProcess((engine) => this.runProgram(engine, request, false), interrupt);
+    ledger.isConsentSpent ||=
+      ledger.hasConsent && outcome.end === "succeeded" && outcome.changed.includes("data");
+    return outcome;
   }
 
   destroy(interrupt?: Interrupter): Promise<Outcome> {
     this.runningStandby = undefined;
-    this.ledger.hasConsent = this.stack.resources.some(({ outs }) => outs["acceptDataLoss"] === true);
+    this.ledger.hasConsent =
+      !this.ledger.isConsentSpent && this.stack.resources.some(({ outs }) => outs["acceptDataLoss"] === true);
     return this.runProcess((engine) => engine.destroy(), interrupt);
   }
 

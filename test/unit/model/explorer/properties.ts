@@ -67,7 +67,11 @@ function checkPreview({ driver, command, configuration, preview, outcome }: Step
   // Only an attempt shows that a server cannot start, and the model reports a full disk only to an installation.
   const hasHiddenFault = getMachines(driver.cluster)
     .filter((machine) => machine.isDiskFull || (isServer(machine) && machine.isBroken))
-    .some(({ name }) => outcome.error.includes(configuration.members[name] ?? name) || outcome.error.includes("No space left"));
+    .some(
+      ({ name }) =>
+        outcome.error.includes(configuration.members[name] ?? name) ||
+        outcome.error.includes("No space left"),
+    );
   const wasWarned = /is expected to fail|the move will be refused|is planned once that is done/.test(
     Object.values(preview.output).join(),
   );
@@ -79,12 +83,7 @@ function checkPreview({ driver, command, configuration, preview, outcome }: Step
 }
 
 async function checkOutputs({ driver, command, outcome }: Step): Promise<Finding> {
-  if (
-    command.name !== "up" ||
-    outcome?.end !== "succeeded" ||
-    !driver.ledger.isWritable
-  )
-    return undefined;
+  if (command.name !== "up" || outcome?.end !== "succeeded" || !driver.ledger.isWritable) return undefined;
   const side = await driver.readActiveSide();
   if (side === undefined || side === driver.ledger.side) return undefined;
   return { summary: `activeSide is ${side} while the ${driver.ledger.side} serves` };
@@ -100,7 +99,8 @@ async function checkStatus({ driver, configuration }: Step): Promise<Finding> {
   const wrong = outage ?? describeDegradation(driver, configuration);
   if (resources.length === 0 || !knowsData || !wrong) return undefined;
   const { level, text } = await driver.copy().status();
-  const isBlind = level === "unknown" && !text.includes("internal error") && isOutOfSight(driver, configuration);
+  const isBlind =
+    level === "unknown" && !text.includes("internal error") && isOutOfSight(driver, configuration);
   if (outage ? level === "critical" || isBlind : level !== "ok") return undefined;
   const summary = `status is ${outage ? "not critical" : "OK"} although ${wrong}${hasMigration ? "" : ", with no migration in the state"}`;
   return { summary, details: `${level}: ${text}` };
