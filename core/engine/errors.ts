@@ -68,7 +68,7 @@ export class MigrationError extends Error {
     text: string,
     details?: ErrorDetails,
   ) {
-    super(appendCode(details?.advice?.fix ? `${text} ${details.advice.fix}` : text, code), details);
+    super(appendCode(appendAdvice(text, details?.advice), code), details);
     this.name = new.target.name;
     this.problems = details?.problems ?? [];
     this.step = details?.step;
@@ -95,6 +95,11 @@ export function getErrorText(error: unknown): string {
 /** Why work on a host has failed, without the advice for an unreachable host. */
 export function getFailureReason(error: unknown): string {
   return error instanceof HostUnreachable ? error.reason : getErrorText(error);
+}
+
+function appendAdvice(text: string, advice: Advice | undefined): string {
+  const fix = advice?.fix ?? "";
+  return /^\S/.test(fix) ? `${text} ${fix}` : text + fix;
 }
 
 function appendCode(text: string, code: ErrorCode): string {

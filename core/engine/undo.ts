@@ -1,5 +1,6 @@
 /** Undoes a run: first its guards, then every other step that it has begun. */
 import { getFailureReason, HostUnreachable, MigrationError } from "./errors";
+import { advise, OR, repair, SAME_COMMAND } from "./remedy";
 import type { Execution } from "./execution";
 import { toError, createHandlerContext, getHandler, getSecondsSince } from "./execution";
 import type { JournalEvent, Run } from "./journal";
@@ -143,16 +144,15 @@ function groupBegunStepsByStage({ plan, begunSteps }: Run): Step[][] {
   return [...stepsByStage.values()];
 }
 
-const UNREACHABLE_HOST_ADVICE =
-  "Bring the host back and run the same command again. If it is a consumer's host that is gone for good, remove it from the consumer's arguments first.";
-
 /** Thrown when some steps could not be undone, after all other steps have been undone. */
 export class UndoFailed extends MigrationError {
   constructor(readonly failures: readonly UndoFailure[]) {
     const lines = failures.map(({ step, error }) => `${step.undo ?? step.description}: ${error.message}`);
-    const hasUnreachableHost = failures.some(({ error }) => error instanceof HostUnreachable);
+    const unreachable = failures.flatMap(({ error }) => (error instanceof HostUnreachable ? error.host : []));
+    const advice = advise`${"\n"}Bring ${repair(unreachable, "the host")} back and run ${SAME_COMMAND} again. ${OR}If it is a
+      consumer's host that is gone for good, remove it from the consumer's arguments first.`;
     // @cause Some steps could not be undone.
     // @remedy Fix the failures that the message lists, and run the same command again.
-    super("undo-failed", [...lines, ...(hasUnreachableHost ? [UNREACHABLE_HOST_ADVICE] : [])].join("\n"));
+    super("undo-failed", lines.join("\n"), unreachable.length > 0 ? { advice } : {});
   }
 }

@@ -633,8 +633,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "status knows only the consumers in Pulumi's state",
     file: "core/migration/session/status.ts",
-    text: "...listFencedConsumers(history)",
-    instead: "...listFencedConsumers(history).slice(0, 0)",
+    text: "...listFencedConsumers(history, abandoned)",
+    instead: "...listFencedConsumers(history, abandoned).slice(0, 0)",
     caughtBy: "test/unit/model/status.test.ts",
     title: "a paused consumer",
   },

@@ -10,6 +10,7 @@ import { once } from "node:events";
 import { setTimeout as pause } from "node:timers/promises";
 import { formatActivateCommand, getOppositeSide } from "../../engine/advice";
 import { defineProblem, HostUnreachable, MigrationError, Refusal } from "../../engine/errors";
+import { activate, advise } from "../../engine/remedy";
 import type { ActiveSide, Move } from "../../engine/operation";
 import type { Progress } from "../../engine/progress";
 import { showProgress } from "../../engine/progress";
@@ -295,5 +296,5 @@ const notLiveProblem = defineProblem("standby-not-possible", (to: ActiveSide) =>
       ? "a strategy that rules out a live migration"
       : "a migration that was moved by snapshot, a target without a leader, a host that cannot be reached, or a source that is standalone or has a quorum login",
   expected: "strategy live or auto, an active ensemble that serves, and all hosts",
-  fix: `The move also works without a standby, and then copies the data first: ${formatActivateCommand(to)}`,
+  ...advise`The move also works without a standby, and then copies the data first: ${activate(to)}`,
 }));

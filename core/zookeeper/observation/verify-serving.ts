@@ -107,14 +107,13 @@ function checkAcceptsWrites(ensemble: Ensemble, servers: readonly ClientAccess[]
   const leaders = countLeaders(servers);
   if (open >= quorum && leaders === 1) return undefined;
   const down = voters.filter(({ isOpen }) => !isOpen).map(({ name }) => name);
-  const refresh = ensemble.side === "target" ? advise` ${UP_WITH_REFRESH} starts stopped servers.` : "";
   return {
     code: "ensemble-not-serving",
     where: formatServers(ensemble),
     found: `${leaders} ${leaders === 1 ? "leader" : "leaders"}, and ${open} of ${voters.length} voters open to clients`,
     expected: `the ${ensemble.side} to accept writes: 1 leader, and at least ${quorum} voters open`,
     ...advise`Bring back ${repair(down, "the hosts")} and start the servers that are down, and let the other hosts reach
-      the client port.${refresh}`,
+      the client port.${ensemble.side === "target" ? advise` ${UP_WITH_REFRESH} starts stopped servers.` : ""}`,
   };
 }
 
