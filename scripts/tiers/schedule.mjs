@@ -24,18 +24,18 @@ export async function runParts(parts, { keepLogs, minutes, labObstacle }) {
   const runnable = parts.filter((part) => !omitted.includes(part));
   const report = new Report(runnable, { keepLogs });
   const runner = new Runner(report, { minutes });
-  const listPendingParts = (runs) => runnable.filter((part) => part.runs === runs);
-  const setUp = Promise.all(listPendingParts("set-up").map((part) => runner.run(part)));
+  const selectParts = (runs) => runnable.filter((part) => part.runs === runs);
+  const setUp = Promise.all(selectParts("set-up").map((part) => runner.run(part)));
   const runSequentially = async (waiting) => {
     while (waiting.length > 0) await runner.run(waiting.shift());
   };
 
-  const quick = listPendingParts("quick");
+  const quick = selectParts("quick");
   await Promise.all(Array.from({ length: availableParallelism() }, () => runSequentially(quick)));
   if (report.hasFailed("quick")) runner.stop("a quick check failed");
-  await runSequentially(listPendingParts("alone"));
+  await runSequentially(selectParts("alone"));
 
-  const waiting = listPendingParts("long");
+  const waiting = selectParts("long");
   const runLabQueue = async (lab, index) => {
     while (waiting.length > 0) {
       if (waiting.every((part) => part.usesPulumi) && findPulumiBinDir() === undefined) await setUp;
@@ -43,7 +43,7 @@ export async function runParts(parts, { keepLogs, minutes, labObstacle }) {
       if (part) await runner.run(part, lab);
     }
   };
-  const beside = runSequentially(listPendingParts("beside"));
+  const beside = runSequentially(selectParts("beside"));
   await Promise.all([...listUsableLabNumbers().map(runLabQueue), beside, setUp]);
   return report.end({ stoppedBecause: runner.stoppedBecause, omitted, labObstacle });
 }

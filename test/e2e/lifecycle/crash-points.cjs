@@ -11,7 +11,7 @@ const file = process.env.CRASH_POINT_FILE;
 const POLL_INTERVAL_MS = 2;
 
 if (/dynamic-provider|pulumi-zookeeper\.js/.test(process.argv[1] ?? "")) {
-  const { RemoteJournal } = require(join(process.cwd(), "dist/core/journal/remote-journal"));
+  const { RemoteJournal } = require(join(__dirname, "../../../dist/core/journal/remote-journal"));
   const { append } = RemoteJournal.prototype;
   let latest = ["start"];
   RemoteJournal.prototype.append = async function (entries, options) {

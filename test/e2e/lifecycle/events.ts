@@ -1,13 +1,13 @@
 /** What each event of a sequence does to the lab's hosts. `test/unit/model/explorer/events.ts` is the model's version. */
-import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
 import { formatDisableCommand, formatEnableCommand } from "../../../core/zookeeper/server/disable";
 import type { LabHost } from "../../lab/host";
 import type { Lab } from "../../lab/lab";
-import { ZK_CLIENT_PORT, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
+import { ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
 import { getNamespaceName } from "../../lab/network";
 import { runOrThrow } from "../../lab/shell";
 import { pollUntil } from "../../lab/wait";
 import type { Event } from "../../unit/model/explorer/sequence";
+import { queryOwnServer } from "../harness/own-server";
 
 type Effect = (host: LabHost, faults: LabFaults) => unknown;
 
@@ -90,8 +90,7 @@ export class LabFaults {
 
 /** Asks the host's own server, even if its port is closed or forwarded. Returns undefined unless that server serves. */
 export async function queryOwnMode(host: LabHost): Promise<string | undefined> {
-  const ask = `exec 3<>/dev/tcp/${RESERVED_ADDRESS}/${ZK_CLIENT_PORT}; echo srvr >&3; cat <&3`;
-  return /^Mode: (\w+)/m.exec(await run(host, `timeout 3 bash -c '${ask}'`))?.[1];
+  return host.isOn() ? /^Mode: (\w+)/m.exec(await queryOwnServer(host))?.[1] : undefined;
 }
 
 async function powerOff(host: LabHost, faults: LabFaults): Promise<void> {
@@ -125,7 +124,7 @@ async function waitForStartAttempt(host: LabHost): Promise<void> {
   await pollUntil(`the server on ${host.name} joins an election or exits`, async () => {
     const isStarting = await run(
       host,
-      `sleep 0.3; [ ! -d /proc/${first} ] || ss -Hltn 'sport = 3888' | grep -q . || echo yes`,
+      `sleep 0.3; [ ! -d /proc/${first} ] || ss -Hltn 'sport = 3888 or sport = 4181' | grep -q . || echo yes`,
     );
     return isStarting && !(await queryOwnMode(host)) ? "it is starting" : undefined;
   });
@@ -179,7 +178,7 @@ function isSource({ spec }: LabHost): boolean {
 
 /** Returns the script's output, and ignores its exit code: an event may hit a host that is off or has no server. */
 async function run(host: LabHost, script: string): Promise<string> {
-  return host.isOn() ? (await host.exec(["bash", "-c", script])).stdout : "";
+  return host.isOn() ? (await host.exec(["sh", "-c", script])).stdout : "";
 }
 
 /** Runs a script in the root directory of a host's disk, whether the host is on or off. Its paths must be relative. */
@@ -189,6 +188,7 @@ function editDisk(host: LabHost, script: string): Promise<string> {
     "-C",
     host.isOn() ? host.toMachinePath("/") : host.ownDisk,
     "bash",
+    "--norc",
     "-c",
     script,
   ]);

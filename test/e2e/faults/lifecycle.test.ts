@@ -1,0 +1,48 @@
+/** Sequences of operations that lost data or ended in a dead end in 0.4.0, on real servers and through the Pulumi CLI. */
+import { traceOnModel, useLabComparison } from "../lifecycle/compare";
+
+const expectLabAgrees = useLabComparison();
+
+/** Each command has its expected end, and the ensemble on which clients find every write afterwards. */
+const SEQUENCES: Record<string, [command: string, end: string, writable: string][]> = {
+  "a standby stays closed, a replacement changes nothing, and a failed change does not block the rollback": [
+    ["up", "succeeded", "source"],
+    ["standby", "succeeded", "source"],
+    ["up heap=512m", "refused", "source"],
+    ["reboot zk-new1", "succeeded", "source"],
+    ["up active=target", "succeeded", "target"],
+    ["up --replace=data", "succeeded", "target"],
+    ["break zk-new1", "succeeded", "target"],
+    ["up heap=512m", "failed", "target"],
+    ["up active=source", "succeeded", "source"],
+  ],
+  "status reports a first up that was killed in the pause, and retired hosts do not prevent finalizing": [
+    ["up active=target @ intent commit#1 @ kill", "killed", ""],
+    ["up", "succeeded", "target"],
+    ["power-off zk-old1 zk-old2 zk-old3", "succeeded", "target"],
+    ["up finalized=true", "refused", "target"],
+    ["up finalized=true sourceRetired=true", "succeeded", "target"],
+  ],
+  "a rollback does not copy the empty tree of two wiped servers, but the data of the third": [
+    ["up active=target", "succeeded", "target"],
+    ["break zk-new3", "succeeded", "target"],
+    ["wipe zk-new1 zk-new2", "succeeded", ""],
+    ["repair zk-new3", "succeeded", ""],
+    ["up active=source", "refused", ""],
+    ["break zk-new1 zk-new2", "succeeded", ""],
+    ["up active=source acceptDataLoss=true", "succeeded", "source"],
+  ],
+};
+
+test.each(Object.entries(SEQUENCES))("%s", async (_title, rows) => {
+  const trace = traceOnModel(["--replay", ["default", ...rows.map(([command]) => command)].join("; ")])[0]!;
+  const effects = trace.steps.map(({ end, clients, status }) => ({
+    end,
+    writable: (["source", "target"] as const).filter((side) => clients[side] === "has every write").join(),
+    status,
+  }));
+  expect(effects).toMatchObject(
+    rows.map(([, end, writable]) => ({ end, writable, ...(!writable && { status: "critical" }) })),
+  );
+  await expectLabAgrees(trace);
+});
