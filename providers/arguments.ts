@@ -306,7 +306,7 @@ export interface Ensemble {
    */
   readonly removeData?: boolean;
   /**
-   * Whether the servers may be started although a majority of them has lost its data.
+   * Whether the servers may be started although a majority of them has lost its data; applies until one pulumi up succeeds.
    */
   readonly acceptEmptyMajority?: boolean;
 }
@@ -341,7 +341,7 @@ export interface ExistingEnsemble {
    */
   readonly stop?: string | Readonly<Record<string, string>>;
   /**
-   * Whether the servers may be started although a majority of them has lost its data.
+   * Whether the servers may be started although a majority of them has lost its data; applies until one pulumi up succeeds.
    */
   readonly acceptEmptyMajority?: boolean;
 }
@@ -782,7 +782,7 @@ export interface Migration {
    */
   readonly sourceRetired?: boolean;
   /**
-   * Whether a rollback may proceed even if it loses data.
+   * Whether a rollback may proceed even if it loses data; applies until one pulumi up succeeds.
    * @default false
    */
   readonly acceptDataLoss?: boolean;
