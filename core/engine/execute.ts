@@ -42,6 +42,8 @@ interface PlanPass<Runtime> extends Execution<Runtime> {
   readonly startedOver: boolean;
   /** Hosts on which an earlier stage has deferred a step. Grows with each stage. */
   readonly deferredHosts: Set<string>;
+  /** The failures for which this pass has deferred steps. */
+  readonly tolerated: StepFailed[];
 }
 
 /**
@@ -63,6 +65,7 @@ export async function execute<Runtime>(execution: Execution<Runtime>): Promise<M
     ...execution,
     results,
     startedOver,
+    tolerated: [],
     deferredHosts: new Set(deferred.map(({ host }) => host)),
   };
   for (const { phase, stages } of groupStagesByPhase(plan.stages.slice(from))) {
@@ -194,12 +197,14 @@ async function runStage<Runtime>(pass: PlanPass<Runtime>, { steps, phase, quorum
   const missingHosts = new Set([...reasonsToDefer.keys()].map(({ host }) => host));
   const failure = quorum
     ? (failures.find((error) => !(error instanceof StepFailed)) ??
+      checkBrokenHosts(pass, { steps, phase, quorum }, stepFailures) ??
       checkQuorum(quorum, missingHosts, stepFailures))
     : failures[0];
   if (failure) {
     await journal.write([]);
     throw failure;
   }
+  pass.tolerated.push(...stepFailures);
   for (const [step, reason] of reasonsToDefer) {
     journal.buffer([{ event: "deferred", step: step.id, reason }]);
     if (!deferredHosts.has(step.host))
@@ -212,14 +217,25 @@ function isOnUnreachableHost({ cause, failed }: StepFailed): boolean {
   return cause instanceof HostUnreachable && cause.host === failed.host;
 }
 
+/** Enforces `maxBroken`. A host that the stage skips after an earlier failure has not done this work either. */
+function checkBrokenHosts<Runtime>(
+  { deferredHosts, tolerated }: PlanPass<Runtime>,
+  { steps, quorum }: Stage,
+  failures: readonly StepFailed[],
+): StepFailed | undefined {
+  const skipped = steps.map(({ host }) => host).filter((host) => deferredHosts.has(host));
+  const earlier = tolerated.filter(({ failed }) => skipped.includes(failed.host));
+  const broken = [...failures, ...earlier].filter((failure) => !isOnUnreachableHost(failure));
+  const hosts = new Set([...skipped, ...broken.map(({ failed }) => failed.host)]);
+  return hosts.size > (quorum?.maxBroken ?? Infinity) ? broken[0] : undefined;
+}
+
 /** @returns the error of a stage that misses its quorum without these hosts */
 function checkQuorum(
-  { hosts, needs, maxBroken = Infinity }: StageQuorum,
+  { hosts, needs }: StageQuorum,
   missingHosts: ReadonlySet<string>,
   failures: readonly StepFailed[],
 ): MigrationError | undefined {
-  const broken = failures.filter((failure) => !isOnUnreachableHost(failure));
-  if (new Set(broken.map(({ failed }) => failed.host)).size > maxBroken) return broken[0];
   const [firstFailure] = failures;
   const missing = hosts.filter((host) => missingHosts.has(host));
   const succeeded = hosts.length - missing.length;

@@ -12,6 +12,8 @@ export type OperatorAction =
   | { readonly kind: "unset"; readonly setting: string }
   /** Gives a setting the value that it had before it was edited. */
   | { readonly kind: "restore"; readonly setting: string }
+  /** Stops a server on a host that the stack no longer has, and keeps it from starting. */
+  | { readonly kind: "disable"; readonly address: string }
   /** Makes the hosts reachable, and fixes what keeps their servers from running. */
   | { readonly kind: "repair"; readonly hosts: readonly string[] };
 
@@ -86,6 +88,11 @@ export function restore(name: string, noun = name): Advice {
 /** @param words how the sentence refers to the hosts or their repair */
 export function repair(hosts: readonly string[], words: string): Advice {
   return nameAction(words, { kind: "repair", hosts });
+}
+
+/** @param words how the sentence refers to that work */
+export function disableServerAt(address: string, words: string): Advice {
+  return nameAction(words, { kind: "disable", address });
 }
 
 function nameCommand(command: OperatorCommand): Advice {

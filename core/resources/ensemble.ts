@@ -344,7 +344,8 @@ async function applyEnsemble(
 ): Promise<Properties> {
   const timeline = await ensureEnsemble(args, toCaller(inputs, olds), getChangeOptions(olds, inputs));
   // New members have got their ids during the change.
-  const installed = haveAddressesChanged(olds, inputs) ? await resolveEnsembleArgs(inputs) : args;
+  const installed =
+    !args.installedIds || haveAddressesChanged(olds, inputs) ? await resolveEnsembleArgs(inputs) : args;
   return buildOutputs(installed, { ...inputs, timeline });
 }
 

@@ -7,8 +7,13 @@ import {
 } from "../../core/zookeeper/server/closed";
 import { getStartBlockingTxnLogPath } from "../../core/zookeeper/server/disable";
 import type { Server } from "../../core/zookeeper/server/ensemble";
+import { ensembleSchema, getEnsembleId } from "../../core/zookeeper/config/args";
+import { completeEnsembleArgs } from "../../core/zookeeper/discovery/complete";
+import { toEnsemble } from "../../core/zookeeper/server/build-ensemble";
+import { getIdRecordsPath } from "../../core/zookeeper/server/id-records";
 import { fakeEnsemble } from "../unit/runtime";
-import { NFTABLES, startNamespaceHost, type NamespaceHost } from "./namespace-host";
+import { buildEnsembleInput } from "../unit/zookeeper/samples";
+import { buildIptablesToolset, NFTABLES, startNamespaceHost, type NamespaceHost } from "./namespace-host";
 
 const DATA = "/var/lib/zk";
 const LINK = getStartBlockingTxnLogPath(DATA);
@@ -60,4 +65,55 @@ test.each([
   expect([admitsClients(), canStart()]).toEqual([true, startsByItself]);
   expect(machine.run("find /etc/systemd /run /var/lib -name '*closed*'").stdout).toBe("");
   expect([await enableForStart(server), canStart()]).toEqual([false, true]);
+});
+
+describe.each([
+  ["nft", NFTABLES],
+  ["iptables", buildIptablesToolset("legacy")],
+])("a managed server without systemd, with %s", (_, toolset) => {
+  const [FORMER, OTHER] = ["192.0.2.8", "192.0.2.9"];
+  const RECORD = "/var/lib/pulumi-zookeeper/closed-2181";
+  const getConfDir = () => `${server.ensemble.managed!.home}/conf`;
+  // A connection to a local address also comes from that address.
+  const listAdmittedPeers = () =>
+    [FORMER, OTHER].filter((address) => succeeds(`timeout 5 bash -c 'exec 3<>/dev/tcp/${address}/2888'`));
+
+  beforeEach(async () => {
+    machine.stop();
+    machine = await startNamespaceHost("zk1", toolset, FAKE_SERVER.replace("2181", "2888"));
+    const { host } = machine;
+    const input = { ...buildEnsembleInput(), installDir: "/var/lib/release", peerPort: 2888 };
+    const args = completeEnsembleArgs(ensembleSchema.parse(input), { service: "zkServer" });
+    server = toEnsemble("target", args).withHosts({ host: () => host, hostNames: [] }).servers[0]!;
+    const records = [FORMER, "2001:db8::8"].map((address) => ({ id: 9, address, wasLost: true }));
+    await host.writeFile(getIdRecordsPath(getEnsembleId(args)), JSON.stringify(records));
+    machine.run(`mkdir -p ${getConfDir()}; ip address add ${FORMER} dev lo; ip address add ${OTHER} dev lo`);
+    await closeServer(server);
+    // The fake host keeps written files in memory.
+    machine.run(`cat >${RECORD}.undo <<'END'\n${String(await host.readFile(`${RECORD}.undo`))}\nEND`);
+  });
+
+  test("rejects former members on its quorum port until it is opened", async () => {
+    expect(listAdmittedPeers()).toEqual([OTHER]);
+    machine.run(toolset.flush);
+    expect(listAdmittedPeers()).toEqual([FORMER, OTHER]);
+    expect(machine.run(`sh ${RECORD}`)).toMatchObject({ status: 0, stdout: "" });
+    expect(listAdmittedPeers()).toEqual([OTHER]);
+    await openToClients(server);
+    expect(listAdmittedPeers()).toEqual([FORMER, OTHER]);
+    expect(machine.run("find /var/lib -type f").stdout).toBe("");
+  });
+
+  test("does not start after a reboot, whatever is in version-2", async () => {
+    const listAllowed = () =>
+      ["start", "start-foreground", "stop"].filter((verb) =>
+        succeeds(`sh ${getConfDir()}/zookeeper-env.sh ${verb}`),
+      );
+    reboot();
+    expect(listAllowed()).toEqual(["stop"]);
+    await closeServer(server);
+    expect(listAllowed()).toHaveLength(3);
+    await discardClosedState(server);
+    expect(machine.run(`ls -A ${getConfDir()}`).stdout).toBe("");
+  });
 });

@@ -4,6 +4,7 @@
  *
  * iptables has no transactions. The last IPv4 command therefore serves as the marker that the whole ruleset is in place.
  */
+import { isIPv6 } from "node:net";
 import type { Hook, Rule, Ruleset } from "./ruleset";
 
 type Tool = "iptables" | "ip6tables";
@@ -62,10 +63,12 @@ function listCommands({ rules }: Ruleset): Command[] {
 
 /** One specification per port. The first port comes last, so that the marker does not depend on the other ports. */
 function renderRule(rule: Rule, tool: Tool): string[] {
-  const { ports, exceptAddress } = rule;
+  const { ports, exceptAddress, sourceAddress } = rule;
+  if (sourceAddress && isIPv6(sourceAddress) !== (tool === "ip6tables")) return [];
   return [...ports.slice(1), ...ports.slice(0, 1)].map((port) =>
     [
       "-p tcp",
+      sourceAddress && `-s ${sourceAddress}`,
       exceptAddress && tool === "iptables" && `! -d ${exceptAddress}`,
       `--dport ${port}`,
       rule.onlyDnat && "-m conntrack --ctstate DNAT",

@@ -9,6 +9,8 @@ export interface Rule {
   readonly verdict: "reject" | "drop";
   /** Destination ports. */
   readonly ports: readonly number[];
+  /** An IPv4 or IPv6 address. @default any */
+  readonly sourceAddress?: string;
   /** An IPv4 destination that is exempt from the rule. */
   readonly exceptAddress?: string;
   /** Matches only connections whose destination a NAT rule has rewritten. */

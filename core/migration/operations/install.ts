@@ -39,7 +39,7 @@ import {
 import { recoverFromFailure } from "./restore-server";
 import { listEnsembleConsents, type KnownInstallation } from "./lost-data";
 import { checkRemovalLosesNoWrites } from "./removed-data";
-import { saveIdRecords } from "../preflight/former-members";
+import { recordLostMembers, saveIdRecords } from "../preflight/former-members";
 import { findMigrationsOnHosts } from "../preflight/found-migrations";
 import { copyFinalizedMarks } from "../session/finalized";
 import { discoverRoster, selectReachable, withEnsembleRuntime, withRosterRuntime } from "../session/members";
@@ -323,6 +323,7 @@ export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promis
         const histories = migrations.map(({ history }) => history);
         const lost = args.removeData ? await checkRemovalLosesNoWrites(ensemble, histories) : [];
         if (lost.length > 0) throw new Refusal(lost);
+        await recordLostMembers(runtime, args, gone);
         await session.run(planRemoval(args, ensemble, facts));
         for (const server of ensemble.servers)
           if (await isRecordedAsClosed(server)) await discardClosedState(server);

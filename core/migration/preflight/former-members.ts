@@ -1,15 +1,20 @@
 /** Stores which hosts have had which server ids (`install/roster.ts`), and finds former members that run. */
-import { z } from "zod";
 import { defineProblem, gatherOrRefuse, ifReachable, type Problem } from "../../engine/errors";
-import type { Host } from "../../host/contract";
-import { createMigrationDirectory, getMigrationDirectory } from "../../journal/state-directory";
-import { getEnsembleId, type EnsembleArgs } from "../../zookeeper/config/args";
+import { advise, disableServerAt, SAME_COMMAND } from "../../engine/remedy";
+import { createMigrationDirectory } from "../../journal/state-directory";
+import { getEnsembleId, getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
 import { isProcessUp } from "../../zookeeper/protocol/srvr";
 import { formatDisableCommand } from "../../zookeeper/server/disable";
-import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
+import { listServerNames, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { inspectInstallation } from "../../zookeeper/steps/install/installation";
-import { mergeIdRecords, type IdRecord, type Roster } from "../../zookeeper/steps/install/roster";
+import {
+  getIdRecordsPath,
+  mergeIdRecords,
+  readIdRecords,
+  type IdRecord,
+} from "../../zookeeper/server/id-records";
+import type { Roster } from "../../zookeeper/steps/install/roster";
 
 /**
  * Finds the servers that run although they are no members: one that was removed while its host was unreachable, or one
@@ -22,7 +27,7 @@ export async function checkFormerMembersStopped(
 ): Promise<Problem[]> {
   const hosts = servers.map(({ host }) => host);
   const isDeclared = ({ address }: IdRecord) => servers.some((server) => server.address === address);
-  const suspects = (await readIdRecords(hosts, args)).filter(
+  const suspects = (await readIdRecords(hosts, getEnsembleId(args))).filter(
     (record) => record.wasLost || (record.isIssued && !isDeclared(record)),
   );
   if (suspects.length === 0) return [];
@@ -52,29 +57,6 @@ export async function listServersThatReach(servers: readonly Server[], address: 
   return servers.filter((_, index) => isProcessUp({ answer: answers[index] })).map(({ name }) => name);
 }
 
-const idRecordsSchema = z.array(
-  z.object({
-    id: z.int().min(1).max(255),
-    address: z.string().regex(/^[\w.:%-]+$/),
-    wasLost: z.boolean(),
-    isIssued: z.literal(true).optional(),
-  }),
-);
-
-/** Merges the records of the reachable hosts. */
-export async function readIdRecords(hosts: readonly Host[], args: EnsembleArgs): Promise<IdRecord[]> {
-  const files = await Promise.all(hosts.map((host) => ifReachable(host.readFile(getIdRecordsPath(args)))));
-  const records = files.flatMap((file) => {
-    try {
-      return idRecordsSchema.safeParse(JSON.parse(String(file ?? "[]"))).data ?? [];
-    } catch {
-      return [];
-    }
-  });
-  // A leaving host's own copy still says that its id is issued.
-  return mergeIdRecords([...records, ...records.filter(({ isIssued }) => !isIssued)]);
-}
-
 /** Records the ids of the new and the leaving members on every wanted host. */
 export async function saveIdRecords(
   runtime: RuntimeContext,
@@ -85,13 +67,27 @@ export async function saveIdRecords(
   await gatherOrRefuse(
     wanted.map(async (name) => {
       await createMigrationDirectory(runtime.host(name), runtime.migration);
-      await runtime.host(name).writeFile(getIdRecordsPath(args), text, { mode: "0600" });
+      await runtime.host(name).writeFile(getIdRecordsPath(getEnsembleId(args)), text, { mode: "0600" });
     }),
   );
 }
 
-function getIdRecordsPath(args: EnsembleArgs): string {
-  return `${getMigrationDirectory(getEnsembleId(args))}/former-members.json`;
+/** Records the members that the ensemble's removal cannot reach, so that the next installation avoids their ids. */
+export async function recordLostMembers(
+  runtime: RuntimeContext,
+  args: EnsembleArgs,
+  lost: readonly string[],
+): Promise<void> {
+  const updates = Object.entries(args.installedIds ?? {})
+    .filter(([name]) => lost.includes(name))
+    .map(([name, id]) => ({ id, address: getHostAddress(args.hosts, name), wasLost: true }));
+  if (updates.length === 0) return;
+  const wanted = listServerNames(runtime.ensemble("target")).filter((name) => !lost.includes(name));
+  const records = await readIdRecords(
+    wanted.map((name) => runtime.host(name)),
+    getEnsembleId(args),
+  );
+  await saveIdRecords(runtime, { args, wanted, lost, idRecords: mergeIdRecords([...records, ...updates]) });
 }
 
 const formerMemberRunsProblem = defineProblem(
@@ -100,6 +96,7 @@ const formerMemberRunsProblem = defineProblem(
     where: address,
     found: `a running server on the host of the former member with id ${id}, which could not be disabled`,
     expected: "no server there, because it serves clients outside the ensemble's control",
-    fix: `Switch that host off, or stop the server and run there: ${formatDisableCommand(dataLogDir)}`,
+    ...advise`${disableServerAt(address, "Keep it from running")}, and run ${SAME_COMMAND} again. Either switch that host
+      off, or stop the server and run there: ${formatDisableCommand(dataLogDir)}`,
   }),
 );

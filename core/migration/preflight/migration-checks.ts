@@ -7,6 +7,7 @@
 import type { ConsumerState } from "../../consumers/driver";
 import type { Problem } from "../../engine/errors";
 import { movesWholeEnsemble, type Route } from "../../engine/route";
+import type { EnsembleArgs } from "../../zookeeper/config/args";
 import { getConfiguredSettings } from "../../zookeeper/config/config-files";
 import { readInteger } from "../../zookeeper/config/setting-values";
 import {
@@ -74,7 +75,7 @@ const EVERY_MOVE: readonly Check[] = [
   ({ source, ensemble }) => checkServerProcessesVisible(source, ensemble),
   ({ source, ensemble }) => checkMembers(source, ensemble),
   ({ source, ensemble }) => checkLostMembers(source, ensemble),
-  ({ target, targetEnsemble }) => checkAllMembersStoppable(target, targetEnsemble),
+  ({ args, target, targetEnsemble }) => checkTargetMembers(target, targetEnsemble, args.target),
   ({ source, ensemble }) => checkAddresses(source, ensemble),
   ({ target, targetEnsemble }) => checkAddresses(target, targetEnsemble),
   (move) => (replacesTargetData(move) ? checkTargetReplaceable(move, move.targetEnsemble) : []),
@@ -95,7 +96,6 @@ const WHOLE_ENSEMBLE: readonly Check[] = [
   ({ args, source, target, ensemble }) =>
     compareSecurity({ from: source, to: target, facts: ensemble, target: args.target }),
   ({ settings }) => settings.problems,
-  ({ args, target }) => checkFormerMembersStopped(target, args.target),
   ({ source, ensemble }) => checkServiceCommands(source, ensemble),
 ];
 
@@ -175,7 +175,11 @@ const WHOLE_ENSEMBLE_ROLLBACK: readonly Check<ObservedRollback>[] = [
   (rollback) => (rollback.usesStandby ? [] : checkOverwrittenWrites(rollback, "source")),
   ({ args, clients }) => checkForeignClients(args, clients, "target"),
   ({ runtime, ensembles }) => checkAllMembersStoppable(runtime.ensemble("source"), ensembles.source),
-  ({ runtime, ensembles }) => checkAllMembersStoppable(runtime.ensemble("target"), ensembles.target),
+  // A former member serves nobody unless the target has a leader.
+  ({ runtime, args, ensembles: { target } }) =>
+    target.leader
+      ? checkTargetMembers(runtime.ensemble("target"), target, args.target)
+      : checkAllMembersStoppable(runtime.ensemble("target"), target),
   ({ source, ensembles }) => checkServerIdsExist(source, ensembles.source),
 ];
 
@@ -276,4 +280,15 @@ async function checkAllMembersStoppable(ensemble: Ensemble, facts: EnsembleFacts
     ...(await checkServerProcessesVisible(ensemble, facts)),
     ...(await checkMembers(ensemble, facts, { onlyUndeclared: true })),
   ];
+}
+
+/** A former member that follows the leader looks like an undeclared one, but must not be added to the hosts. */
+async function checkTargetMembers(
+  target: Ensemble,
+  facts: EnsembleFacts,
+  args: EnsembleArgs,
+): Promise<Problem[]> {
+  const reachable = facts.servers.flatMap(({ server, seen }) => (seen ? server.name : []));
+  const former = await checkFormerMembersStopped(target.selectServers(reachable), args);
+  return former.length > 0 ? former : checkAllMembersStoppable(target, facts);
 }

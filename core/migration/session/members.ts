@@ -9,6 +9,7 @@ import { buildInstallArguments } from "../../zookeeper/steps/definition/argument
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { inspectInstallation } from "../../zookeeper/steps/install/installation";
 import {
+  buildFirstRoster,
   buildRoster,
   listLeavingHosts,
   selectMembers,
@@ -16,7 +17,8 @@ import {
   type Roster,
   type Sighting,
 } from "../../zookeeper/steps/install/roster";
-import { listServersThatReach, readIdRecords } from "../preflight/former-members";
+import { readIdRecords } from "../../zookeeper/server/id-records";
+import { listServersThatReach } from "../preflight/former-members";
 import { shortenConnectTimeouts, withRuntime } from "./runtime";
 import { collectEnsembleSecrets } from "./secrets";
 
@@ -58,10 +60,17 @@ export function selectReachable({ args, lost }: Roster): EnsembleArgs {
  */
 export async function discoverRoster(args: EnsembleArgs, previous: Hosts = {}): Promise<Roster> {
   const leaving = listLeavingHosts(args.hosts, previous);
-  if (!args.installedIds && listHostNames(leaving).length === 0) return toPlainRoster(args);
   const hosts = shortenConnectTimeouts({ ...args.hosts, ...leaving });
   return withEnsembleRuntime({ ...args, hosts }, async (runtime) => {
     const { servers } = runtime.ensemble("target");
+    if (!args.installedIds && listHostNames(leaving).length === 0) {
+      const earlier = readIdRecords(
+        servers.map(({ host }) => host),
+        getEnsembleId(args),
+      );
+      // The preflight refuses an installation unless it can log in to every host.
+      return buildFirstRoster(args, (await ifLoggedIn(earlier)) ?? []);
+    }
     const found = await gatherOrRefuse(servers.map((server) => ifLoggedIn(sightServer(server, args))));
     const reached = servers.filter((_, index) => found[index]);
     const sightings = new Map(
@@ -69,7 +78,7 @@ export async function discoverRoster(args: EnsembleArgs, previous: Hosts = {}): 
     );
     const records = await readIdRecords(
       reached.map(({ host }) => host),
-      args,
+      getEnsembleId(args),
     );
     const roster = buildRoster(args, { leaving, sightings, records });
     const problems = await Promise.all(

@@ -2,7 +2,7 @@
 import { listHostNames } from "../../arguments/hosts";
 import type { ActiveSide } from "../../engine/operation";
 import type { EnsembleArgs, ExistingArgs } from "../config/args";
-import { getHostAddress, getReleaseDirectory, getWrittenCommand } from "../config/args";
+import { getEnsembleId, getHostAddress, getReleaseDirectory, getWrittenCommand } from "../config/args";
 import { createRemoteServer } from "./remote-server";
 import { getConfiguredSettings } from "../config/config-files";
 import type { ServerFactory, EnsembleSpec } from "./ensemble";
@@ -51,6 +51,8 @@ function buildManagedSettings(args: EnsembleArgs): KindSpecificSettings {
     electionPorts: [args.electionPort],
     membership: formatMembership(args),
     managed: {
+      id: getEnsembleId(args),
+      peerPort: args.peerPort,
       home: getReleaseDirectory(args),
       runAs: args.runAs,
       maxHeap: args.jvm.maxHeap,

@@ -7,23 +7,40 @@
  * - A transaction log that is a link to the mark, so that the server exits after a reboot (`disable.ts`). Every start
  *   restores that link.
  * - With systemd, a unit that applies the rule at boot, in case the link was lost together with `version-2`.
+ *   Without systemd, a managed server's zkServer.sh refuses to start it while the mark is missing.
+ *
+ * A former member has none of these, and would pass its clients' writes to the leader. So a closed server also rejects
+ * former members on its quorum port.
  */
+import { isIP } from "node:net";
+import { isLoopback, resolveNames } from "../../host/addresses";
 import { pathExists } from "../../host/exists";
-import { defineScript } from "../../host/script";
+import {
+  applyRulesScript,
+  removeRulesScript,
+  toApplyRulesParams,
+  toRemoveRulesParams,
+} from "../../host/firewall";
+import type { Rule, Ruleset } from "../../host/firewall/ruleset";
+import { defineScript, renderCommand } from "../../host/script";
 import { STATE_DIRECTORY } from "../../journal/state-directory";
 import { enableServerScript, getStartBlockingTxnLogPath } from "./disable";
 import type { Server } from "./ensemble";
+import { mayUseId, readIdRecords } from "./id-records";
 import {
   buildPortRule,
   closeClientPort,
   isPortClosed,
   openClientPort,
   renderCloseCommand,
+  requireRulesApplied,
 } from "./port-rule";
 
 interface ClosedPaths {
   readonly record: string;
   readonly mark: string;
+  /** The file that zkServer.sh sources first. Absent unless the ensemble is managed. */
+  readonly envFile?: string;
 }
 
 export const markClosedScript = defineScript<ClosedPaths & { closeCommand: string }>(
@@ -41,11 +58,34 @@ export const unmarkClosedScript = defineScript<ClosedPaths & { link?: string }>(
  */
 export async function closeServer(server: Server): Promise<void> {
   const rule = buildPortRule(server);
-  await closeClientPort(server.host, rule);
-  await server.host.exec(markClosedScript, {
-    ...getClosedPaths(server),
-    closeCommand: renderCloseCommand(rule),
-  });
+  const { host } = server;
+  const paths = getClosedPaths(server);
+  await closeClientPort(host, rule);
+  let closeCommand = renderCloseCommand(rule);
+  const ofFormer = await buildFormerMemberRules(server);
+  if (ofFormer) {
+    // The host keeps the command that removes these rules, so that the commit need not read the addresses again.
+    const removal = renderCommand(removeRulesScript, toRemoveRulesParams(ofFormer));
+    await host.writeFile(`${paths.record}.undo`, removal, { mode: "0600" });
+    await requireRulesApplied(host, ofFormer);
+    closeCommand = `(\n${renderCommand(applyRulesScript, toApplyRulesParams(ofFormer))}\n)\n${closeCommand}`;
+  }
+  await host.exec(markClosedScript, { ...paths, closeCommand });
+}
+
+async function buildFormerMemberRules({ host, ensemble }: Server): Promise<Ruleset | undefined> {
+  if (!ensemble.managed) return undefined;
+  const { id, peerPort: port } = ensemble.managed;
+  const members = ensemble.servers.map(({ address }) => address);
+  const holders = (await readIdRecords([host], id)).filter(mayUseId).map(({ address }) => address);
+  if (holders.length === 0) return undefined;
+  const resolved = await resolveNames(host, [...holders, ...members]);
+  const toIps = (names: readonly string[]) =>
+    names.flatMap((name) => resolved.get(name) ?? []).filter((address) => isIP(address) !== 0);
+  const rules = [...new Set(toIps(holders))]
+    .filter((address) => !isLoopback(address) && !toIps(members).includes(address))
+    .map((sourceAddress): Rule => ({ hook: "input", ports: [port], sourceAddress, verdict: "reject" }));
+  return rules.length > 0 ? { name: `pulumi_zookeeper_former_${port}`, rules } : undefined;
 }
 
 export function isRecordedAsClosed(server: Server): Promise<boolean> {
@@ -69,11 +109,8 @@ export async function isFullyClosed(server: Server): Promise<boolean> {
  */
 export async function enableForStart(server: Server): Promise<boolean> {
   const { dataDir, dataLogDir } = server.ensemble;
-  const state = await server.host.exec(enableServerScript, {
-    dataDir,
-    dataLogDir,
-    ...getClosedPaths(server),
-  });
+  const { record, mark } = getClosedPaths(server);
+  const state = await server.host.exec(enableServerScript, { dataDir, dataLogDir, record, mark });
   if (state === "rebooted") await closeServer(server);
   return state !== undefined;
 }
@@ -95,9 +132,10 @@ export async function discardClosedState(server: Server): Promise<void> {
   ]);
 }
 
-function getClosedPaths({ ensemble: { clientPort } }: Server): ClosedPaths {
+function getClosedPaths({ ensemble: { clientPort, managed } }: Server): ClosedPaths {
   return {
     record: `${STATE_DIRECTORY}/closed-${clientPort}`,
     mark: `/run/pulumi-zookeeper/port-${clientPort}-is-closed`,
+    envFile: managed && `${managed.home}/conf/zookeeper-env.sh`,
   };
 }

@@ -130,6 +130,9 @@ export interface EnsembleTraits {
 export type Member = Pick<Server, "name" | "address" | "observer">;
 
 export interface Installation {
+  /** See `getEnsembleId`. */
+  readonly id: string;
+  readonly peerPort: number;
   /** The directory that holds bin/, conf/ and lib/. */
   readonly home: string;
   readonly runAs: string;

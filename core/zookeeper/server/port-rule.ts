@@ -51,8 +51,13 @@ export function renderCloseCommand(rule: PortRule): string {
 }
 
 /** @throws Refusal if the host has no working firewall */
-export async function closeClientPort(host: Host, rule: PortRule): Promise<void> {
-  const failure = await applyRules(host, toRuleset(rule));
+export function closeClientPort(host: Host, rule: PortRule): Promise<void> {
+  return requireRulesApplied(host, toRuleset(rule));
+}
+
+/** @throws Refusal if the host has no working firewall */
+export async function requireRulesApplied(host: Host, ruleset: Ruleset): Promise<void> {
+  const failure = await applyRules(host, ruleset);
   if (failure !== undefined) throw new Refusal([noFirewallProblem(host.name, failure)]);
 }
 

@@ -10,6 +10,8 @@ const stage = useStage({ scenario: "clickhouse-spares", znodes: 0 });
 
 let members = ["zk-new1", "zk-new2", "zk-new3"];
 let load: Load;
+/** No statement may fail from this time on. */
+let undisturbedSince = 0;
 
 test("an upgrade, more members and a stack without its source are refused until the migration is finalized", async () => {
   configure();
@@ -30,6 +32,9 @@ test("a dead member is replaced before finalizing, and the forwarding and ClickH
   members = [...members.filter((name) => name !== dead), "app1"];
   configure();
   expect(expectSuccess(await stage.pulumi.up())).toContain("it loses its vote");
+  // Both survivors have restarted together, so statements may have failed. No acknowledged row may be missing.
+  await load.waitForWrites();
+  undisturbedSince = Date.now();
 
   // The rules are read, because a connection through an old address would count as a client and prevent finalizing.
   const deadAddress = stage.lab.host(dead).spec.address;
@@ -80,5 +85,8 @@ async function expectClickHouseUndisturbed(): Promise<void> {
     for (const name of members) expect(stdout).toContain(stage.lab.host(name).spec.address);
   }
   const { missing } = await load.verify(stage.lab.inventory, addresses.join());
-  expect({ missing, failures: load.getStatementStats().failures }).toEqual({ missing: [], failures: [] });
+  expect({ missing, failures: load.getStatementStats(undisturbedSince).failures }).toEqual({
+    missing: [],
+    failures: [],
+  });
 }

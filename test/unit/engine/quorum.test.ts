@@ -78,6 +78,24 @@ test("a stage that tolerates a broken minority fails with a broken majority", as
   await expect(execute(execution)).rejects.toMatchObject({ step: "disable zk2" });
 });
 
+test("hosts that break in different stages count together, also in a resumed run", async () => {
+  const minority = tolerateBrokenMinority(3);
+  const plan = buildPlan(["unforward", minority, ["zk2"]], ["disable", minority]);
+  const { runtime, store, execution } = await prepareRun(plan, []);
+  runtime.broken.add("zk2").add("zk3");
+  await expect(execute(execution)).rejects.toMatchObject({ step: "disable zk3" });
+  await expect(execute(prepareResumedExecution(runtime, store))).rejects.toMatchObject({
+    step: "disable zk3",
+  });
+});
+
+test("a stage that tolerates no broken host is not skipped on one that broke earlier", async () => {
+  const plan = buildPlan(["clean", BEST_EFFORT], ["rejoin", { ...BEST_EFFORT, maxBroken: 0 }]);
+  const { runtime, execution } = await prepareRun(plan, []);
+  runtime.broken.add("zk3");
+  await expect(execute(execution)).rejects.toMatchObject({ step: "clean zk3" });
+});
+
 test("a programming error is never deferred", async () => {
   const { runtime, execution } = await prepareRun(buildPlan(["open", BEST_EFFORT]), ["zk1"]);
   runtime.failing.add("apply open zk3");

@@ -72,6 +72,8 @@ export interface ServerMachine extends Machine {
   isEnabledByHand?: boolean;
   /** Our firewall rule on the client port. */
   portRule?: "reject";
+  /** The addresses that its quorum port rejects. A closed server gets these rules back at boot. */
+  rejectedPeers?: readonly string[];
   /** See `core/zookeeper/server/fence/fence.ts`. It does not survive a reboot. */
   fence?: { readonly attempt: string; readonly state: FenceState; readonly hadProcess: boolean };
   /** Whether writes to the transaction log are stalled. The server continues in memory. */

@@ -4,7 +4,7 @@
  */
 import "./operator";
 import { MigrationError } from "../../../core/engine/errors";
-import { ensureEnsemble, reviewEnsemble } from "../../../core/migration/operations/install";
+import { ensureEnsemble, removeEnsemble, reviewEnsemble } from "../../../core/migration/operations/install";
 import type { ChangeOptions } from "../../../core/migration/operations/observe-ensemble";
 import { observeEnsembleStatus } from "../../../core/migration/operations/ensemble-status";
 import { formatInstallRows } from "../../../core/migration/review/ensemble-review";
@@ -239,7 +239,11 @@ test("status reports the quorum and drifted files, and a replaced member that ha
   endAllFaults(cluster);
   expect((await runStatus()).findings).toEqual([
     { level: "warning", text: `drift: zk2: ${javaEnv} was changed` },
-    { level: "critical", text: expect.stringMatching(/10.0.0.21.*former member/) },
+    {
+      level: "critical",
+      text: expect.stringMatching(/10.0.0.21.*former member/),
+      remedies: [[{ kind: "disable", address: "10.0.0.21" }, { kind: "retry" }]],
+    },
   ]);
 });
 
@@ -294,6 +298,26 @@ describe("a member that is replaced while its host is off", () => {
     expect(await runUp(cluster, { before: THREE, after })).toBeDefined();
     expect(cluster.servers.filter(isServing).map(({ name }) => name)).toEqual(["zk2", "zk3"]);
   });
+});
+
+test.each([
+  ["was replaced", REPLACEMENT.after],
+  ["has missed the removal", THREE],
+])("a new installation avoids the id of a dead member that %s", async (_, last) => {
+  const cluster = await install(THREE, [1]);
+  expect(last === THREE ? undefined : await runUp(cluster, REPLACEMENT)).toBeUndefined();
+  await runInVirtualTime(cluster, undefined, async () =>
+    removeEnsemble(await discoverEnsemble(ensembleSchema.parse(buildInput(last))), { log: () => undefined }),
+  );
+  for (const { disk } of cluster.servers.slice(1))
+    for (const directory of [LAYOUTS.target.dataDir, LAYOUTS.target.dataLogDir]) disk.remove(directory);
+  const { after } = REPLACEMENT;
+  expect(await runUp(cluster, { before: after, after: { ...after, myIds: { zk2: 1 } } })).toContain(
+    "[myid-of-former-member]",
+  );
+  expect(await runUp(cluster, { before: after, after })).toBeUndefined();
+  const ids = cluster.servers.filter(isServing).map(({ launch }) => launch!.id);
+  expect(new Set([1, ...ids]).size).toBe(4);
 });
 
 test("the id of an abandoned addition is not used again", async () => {

@@ -111,3 +111,27 @@ test("a member that returns during its interrupted replacement is reported, and 
   expect(failures).toEqual([]);
   expect(visits.slice(2).map(({ end }) => end)).toEqual(["killed", "succeeded", "succeeded"]);
 });
+
+test.each([
+  [
+    "prevents a rollback",
+    "reboot zk-new3; up active=source; disable zk-new3; up active=source",
+    ["refused", "succeeded", "succeeded"],
+  ],
+  [
+    "prevents a migration",
+    "up active=source; reboot zk-new3; up active=target; disable zk-new3; up active=target",
+    ["refused", "succeeded", "succeeded"],
+  ],
+  [
+    "cannot follow a closed target",
+    "up active=source; standby; reboot zk-new4; reboot zk-new3; up active=target",
+    ["succeeded", "refused"],
+  ],
+])("a former member that runs %s", async (_, commands, ends) => {
+  const { failures, visits } = await createSimulator()(
+    parseSequence(`default; up active=target; power-off zk-new3; up replace=zk-new3:zk-new4; ${commands}`),
+  );
+  expect(failures).toEqual([]);
+  expect(visits.slice(-ends.length).map(({ end }) => end)).toEqual(ends);
+});

@@ -164,6 +164,7 @@ function settleEnsemble(cluster: Cluster, side: ActiveSide): void {
     const needsSync = isInQuorum(server)
       ? server.process!.tree.zxid < leading.tree.zxid
       : areConnected(server, leader) &&
+        !leader.rejectedPeers?.includes(server.address) &&
         canJoin(server, leader, running.filter(isInQuorum)) &&
         readEpoch(server) <= leading.epoch!;
     if (needsSync) syncWithLeader(server, leading);
@@ -244,7 +245,8 @@ function holdElection(servers: readonly ServerMachine[]): ServerMachine | undefi
   if (!leader) return undefined;
   if (isStandalone(leader)) leader.process = { ...leader.process!, epoch: leader.process!.tree.zxid >> 32n };
   else beginEpoch(leader, readEpoch(leader) + 1n);
-  for (const server of followers) syncWithLeader(server, leader.process!);
+  for (const server of followers)
+    if (!leader.rejectedPeers?.includes(server.address)) syncWithLeader(server, leader.process!);
   return leader;
 }
 

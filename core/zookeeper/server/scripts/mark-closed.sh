@@ -2,8 +2,9 @@
 # Records that a server is closed; see closed.ts. The record holds the command that closes the port at boot. The mark
 # comes last, because it lets the server start. It is a transaction log without records: "ZKLG", int 2, long 0.
 . ../../../host/flush.sh
+. ../../../host/safe-paths.sh
 . ./closed-unit.sh
-: "${record?}" "${mark?}" "${close_command?}"
+: "${record?}" "${mark?}" "${close_command?}" "${env_file?}"
 set -e
 if [ -s "$record" ] && [ -s "$mark" ]; then exit 0; fi
 
@@ -25,6 +26,18 @@ EOF
   mkdir -p "${unit_link%/*}"
   ln -sfT "$unit_file" "$unit_link"
   flush_paths "$unit_file" "$units" "${unit_link%/*}"
+elif [ -d "${env_file%/*}" ] && [ ! -s "$env_file" ]; then
+  enter_dir "${env_file%/*}"
+  rm -rf .closed.part
+  enter_scratch .closed.part
+  cat >guard <<EOF
+case \$1 in *start*) [ -s $mark ] || { echo "$env_file: closed until the cutover; run pulumi up" >&2; exit 1; } ;; esac
+EOF
+  chmod 644 guard
+  mv -fT guard "../${env_file##*/}"
+  enter_dir "${env_file%/*}"
+  rmdir .closed.part
+  flush_paths "$env_file" .
 fi
 mkdir -p "${mark%/*}"
 [ -s "$mark" ] || printf 'ZKLG\0\0\0\002\0\0\0\0\0\0\0\0' > "$mark"

@@ -12,6 +12,7 @@ import { defineProblem, Refusal } from "../../../engine/errors";
 import { advise, UP } from "../../../engine/remedy";
 import type { Hosts } from "../../../host/contract";
 import { assignServerIds, getHostAddress, type EnsembleArgs } from "../../config/args";
+import { mayUseId, mergeIdRecords, type IdRecord } from "../../server/id-records";
 import { findServerId, type Voter } from "./installation";
 
 /** Every host that takes part in a change of the ensemble. */
@@ -24,14 +25,6 @@ export interface Roster {
   readonly lost: readonly string[];
   /** What must be recorded on the hosts before any server is changed. Absent if there is nothing new. */
   readonly idRecords?: readonly IdRecord[];
-}
-
-/** An id that was given to a host after the installation, or whose member has left. */
-export interface IdRecord extends Voter {
-  /** Whether its host was unreachable when it left, so that it could not be disabled. */
-  readonly wasLost: boolean;
-  /** Set from before the host gets the id until it leaves. It stays set if the addition is abandoned. */
-  readonly isIssued?: true;
 }
 
 /** What was found on a reachable host. */
@@ -77,21 +70,11 @@ export function selectAuthoritative<Server extends Sighting>(servers: readonly S
   return running.length > 0 ? running : configured;
 }
 
-/** Whether the host may have a server that starts with the recorded id. */
-function mayUseId({ wasLost, isIssued }: IdRecord): boolean {
-  return wasLost || isIssued === true;
-}
-
-/** Keeps the last record of each id and address. */
-export function mergeIdRecords(records: readonly IdRecord[]): IdRecord[] {
-  return [...new Map(records.map((record) => [`${record.id} ${record.address}`, record])).values()];
-}
-
 /** @throws Refusal if `myIds` contradicts the installed ids, or if two servers could get the same id */
 export function buildRoster(args: EnsembleArgs, { leaving, sightings, records }: RosterFacts): Roster {
   const wanted = listHostNames(args.hosts);
   const lists = selectAuthoritative([...sightings.values()]).map(({ voters }) => voters);
-  if (lists.length === 0) return toPlainRoster(args);
+  if (lists.length === 0) return buildFirstRoster(args, records);
   const hosts = { ...args.hosts, ...leaving };
   for (const { address } of lists.flat())
     if (!listHostNames(hosts).some((name) => getHostAddress(hosts, name) === address))
@@ -155,6 +138,25 @@ export function buildRoster(args: EnsembleArgs, { leaving, sightings, records }:
   };
 }
 
+/**
+ * Builds the roster of a new installation, without the ids that members of an earlier one may still use.
+ * @throws Refusal if `myIds` has such an id
+ */
+export function buildFirstRoster(args: EnsembleArgs, records: readonly IdRecord[]): Roster {
+  if (!records.some(mayUseId)) return toPlainRoster(args);
+  const ids = new Map(
+    [...assignServerIds(args)].filter(
+      ([name, id]) => !findOtherHolder(records, id, getHostAddress(args.hosts, name)),
+    ),
+  );
+  assignNewIds(args, ids, { records, vacant: [] });
+  return { ...toPlainRoster({ ...args, myIds: Object.fromEntries(ids) }), idRecords: records };
+}
+
+function findOtherHolder(records: readonly IdRecord[], id: number, address: string): IdRecord | undefined {
+  return records.find((record) => mayUseId(record) && record.id === id && record.address !== address);
+}
+
 /** Adds the wanted hosts that are not members yet to `ids`. */
 function assignNewIds(
   { hosts, myIds }: EnsembleArgs,
@@ -164,10 +166,7 @@ function assignNewIds(
   const wanted = listHostNames(hosts);
   const listNewcomers = () => wanted.filter((name) => !ids.has(name));
   const isTaken = (id: number) => wanted.some((name) => ids.get(name) === id);
-  const findRival = (name: string, id: number) =>
-    records.find(
-      (record) => mayUseId(record) && record.id === id && record.address !== getHostAddress(hosts, name),
-    );
+  const findRival = (name: string, id: number) => findOtherHolder(records, id, getHostAddress(hosts, name));
   const assignFirstFree = (name: string, candidates: readonly number[]) => {
     const id = candidates.find((candidate) => !isTaken(candidate) && !findRival(name, candidate));
     if (id !== undefined) ids.set(name, id);

@@ -21,6 +21,8 @@ const MAX_COMMANDS = 3;
 const REVERT = "revert=applied";
 /** Stands for a command that precedes the next `up`. */
 const DISCARD = "discard-standby";
+/** Precedes the name of a server that is disabled before the next `up`. */
+const DISABLE = "disable ";
 const CONSENTS_TO_LOSS = ["acceptDataLoss", "source.acceptEmptyMajority", "target.acceptEmptyMajority"];
 
 interface Stack {
@@ -112,7 +114,10 @@ async function followAdvice(
     );
     if (chosen.length === 0) break;
     if (chosen.flat().includes(DISCARD)) await stack.perform({ name: DISCARD, args: [] });
-    advised.push(...chosen.flat().filter((arg) => arg !== DISCARD));
+    for (const arg of new Set(chosen.flat()))
+      if (arg.startsWith(DISABLE))
+        await stack.perform({ name: "disable", args: [arg.slice(DISABLE.length)] });
+    advised.push(...chosen.flat().filter((arg) => !arg.startsWith(DISABLE) && arg !== DISCARD));
   }
   return {
     property: "a way out",
@@ -129,6 +134,10 @@ function toArguments(stack: Stack, remedy: Remedy): string[] | undefined {
 
 function translateAction(stack: Stack, action: OperatorAction): string[] | undefined {
   switch (action.kind) {
+    case "disable":
+      return stack.driver.cluster.servers
+        .filter(({ address }) => address === action.address)
+        .map(({ name }) => DISABLE + name);
     case "retry":
       return [];
     case "run":

@@ -73,7 +73,9 @@ modelScript(markClosedScript, ({ disk }, { record, mark }) => {
   disk.write(record, "closes the port");
   disk.write(mark, EMPTY_LOG);
 });
-modelScript(unmarkClosedScript, ({ disk }, { record, mark, link }) => {
+modelScript(unmarkClosedScript, ({ server, disk }, { record, mark, link }) => {
+  if (disk.exists(`${record}.undo`)) server.rejectedPeers = undefined;
+  disk.remove(`${record}.undo`);
   if (link && disk.stat(link)?.linkTo) disk.remove(link);
   disk.remove(mark);
   disk.remove(record);

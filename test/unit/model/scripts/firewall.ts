@@ -1,4 +1,4 @@
-/** Models of the scripts for firewall rules and forwarding. The only rules in the model are those of a client port. */
+/** Models of the scripts for firewall rules and forwarding. The only rules in the model are those of a closed server. */
 import { CommandFailed } from "../../../../core/engine/errors";
 import {
   applyRulesScript,
@@ -21,8 +21,10 @@ import {
 } from "../../../../core/host/firewall/forwarding";
 import { modelHeldScript, modelScript } from "../script-models";
 
-modelScript(applyRulesScript, ({ server }) => {
-  server.portRule = "reject";
+modelScript(applyRulesScript, ({ server }, { nftInput }) => {
+  const peers = nftInput.match(/(?<=saddr )\S+/g);
+  if (peers) server.rejectedPeers = [...peers];
+  else server.portRule = "reject";
   return undefined;
 });
 modelScript(removeRulesScript, ({ server }) => void (server.portRule = undefined));
