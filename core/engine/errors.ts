@@ -3,7 +3,7 @@
  * with an error code. These errors are printed without a stack trace; any other error is a bug and keeps its trace.
  */
 import { groupBy } from "./group-by";
-import { advise, repair, type Advice, type Remedy } from "./remedy";
+import { repair, type Advice, type Remedy } from "./remedy";
 
 /**
  * A stable identifier for a kind of error, such as `source-member-undeclared`. Write each code as a literal, in one

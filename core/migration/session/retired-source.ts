@@ -5,13 +5,11 @@
  * Retired hosts also lose their votes for the journal and its lock, because the target alone is never a quorum
  * (`journal/quorum.ts`). The remaining hosts may then have missed a rollback, so nothing may answer at a retired address.
  */
-import { setTimeout as pause } from "node:timers/promises";
 import { defineProblem, ifLoggedIn, Refusal } from "../../engine/errors";
 import { advise, OR, repair, SAME_COMMAND, setting, UP } from "../../engine/remedy";
-import { findReachable, pingScript } from "../../host/reachable";
-import { probeEndpoint } from "../../zookeeper/server/query-server";
-import { STOP_PROBE_TIMEOUT_MS } from "../../zookeeper/server/stopped";
-import { listServerNames, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
+import { pingScript } from "../../host/reachable";
+import { acceptsConnectionFromAny } from "../../zookeeper/server/stopped";
+import { listServerNames } from "../../zookeeper/server/ensemble";
 import type { MigrationArgs } from "../state/args";
 import { withMigrationRuntime } from "./open";
 import { shortenConnectTimeouts } from "./runtime";
@@ -27,8 +25,9 @@ export async function excludeRetiredHosts(args: MigrationArgs): Promise<Migratio
     const { servers } = runtime.ensemble("source");
     const pings = await Promise.all(servers.map(({ host }) => ifLoggedIn(host.query(pingScript, {}))));
     const missing = servers.filter((_, index) => !pings[index]);
+    const probers = runtime.ensemble("target").servers.map(({ host }) => host);
     const answers = await Promise.all(
-      missing.map((server) => answersAnyHost(server, runtime.ensemble("target"))),
+      missing.map(({ address, endpoint: { port } }) => acceptsConnectionFromAny(probers, { address, port })),
     );
     const running = listServerNames({ servers: missing.filter((_, index) => answers[index]) });
     if (running.length > 0) throw new Refusal([stillAnswersProblem(running)]);
@@ -36,21 +35,6 @@ export async function excludeRetiredHosts(args: MigrationArgs): Promise<Migratio
     if (missing.length > 0 && !args.sourceRetired) throw new Refusal([unreachableProblem(retiredHosts)]);
     return { ...args, retiredHosts };
   });
-}
-
-/** An accepted connection is enough, because a server may hang, or speak only TLS. */
-async function answersAnyHost(
-  { address, endpoint: { port } }: Server,
-  { servers }: Ensemble,
-): Promise<boolean> {
-  // Log in first, so that the deadline applies only to the probes.
-  const reachable = await findReachable(servers.map(({ host }) => host));
-  const deadline = pause(STOP_PROBE_TIMEOUT_MS.preview);
-  const probers = servers.filter(({ name }) => reachable.has(name));
-  const replies = await Promise.all(
-    probers.map(({ host }) => probeEndpoint({ host, port, address }, deadline)),
-  );
-  return replies.some((reply) => reply !== undefined);
 }
 
 const unreachableProblem = defineProblem("finalize-source-unreachable", (names: readonly string[]) => ({

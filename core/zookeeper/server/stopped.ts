@@ -11,6 +11,7 @@ import { waitFor } from "../../engine/wait";
 import type { Endpoint, Host, HostsByName } from "../../host/contract";
 import { probeEndpoint, type ProbeReply } from "./query-server";
 import { isLoopback } from "../../host/addresses";
+import { findReachable } from "../../host/reachable";
 import { findServerProcesses, type ServerPort } from "../discovery/process";
 import { readForwardingState, isForwardingActive } from "./forwarding-rules";
 import { RESERVED_ADDRESS } from "../protocol/srvr";
@@ -84,6 +85,22 @@ export async function probeAllAddresses(
   const state = await ifReachable(readForwardingState(server));
   if (state && !isForwardingActive(state)) return replies;
   return [(await probeEndpoint(server, sleepUnreferenced(STOP_PROBE_TIMEOUT_MS.step))) ?? []].flat();
+}
+
+/**
+ * Probes a server to whose host we cannot log in. An accepted connection is enough, because a server may hang, or speak
+ * only TLS.
+ */
+export async function acceptsConnectionFromAny(
+  hosts: readonly Host[],
+  destination: { readonly address: string; readonly port: number },
+): Promise<boolean> {
+  // Log in first, so that the deadline applies only to the probes.
+  const reachable = await findReachable(hosts);
+  const deadline = pause(STOP_PROBE_TIMEOUT_MS.preview);
+  const probers = hosts.filter(({ name }) => reachable.has(name));
+  const replies = await Promise.all(probers.map((host) => probeEndpoint({ host, ...destination }, deadline)));
+  return replies.some((reply) => reply !== undefined);
 }
 
 async function probeClientAddresses(
