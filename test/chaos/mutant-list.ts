@@ -195,6 +195,14 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
     title: "restarted source",
   },
   {
+    name: "unreachable hosts count as still pinned",
+    file: "core/migration/preflight/interrupted-commit.ts",
+    text: "mayHaveServed && unreachable.length > 0",
+    instead: "mayHaveServed && unreachable.length < 0",
+    caughtBy: "test/unit/model/interrupted-commit.test.ts",
+    title: "needs consent to resume",
+  },
+  {
     name: "a superseded commit intent counts",
     file: "core/engine/journal.ts",
     text: "...(writer && { writer })",

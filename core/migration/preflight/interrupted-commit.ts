@@ -52,6 +52,12 @@ export async function findCommitToWithdraw(
     to.selectServers(started).status({ quick: true }),
   ]);
   const loss = await checkDataIntact(to, destination, readCopiedBaseline(run));
+  // Neither outcome can be shown to be safe, and a withdrawal would give up the only ensemble within reach.
+  if (pin.unconfirmed && pin.serving.length === 0 && loss.length === 0) {
+    if (args.acceptDataLoss || pin.hasSentClientsOn || !(await hasNeverOpened(to, destination, run)))
+      return undefined;
+    throw new Refusal([pinUnconfirmedProblem(from, to, pin.unconfirmed)]);
+  }
   const isUnfit = loss.length > 0 || (args.active === from.side && !destination.some(hasLeader));
   if (pin.serving.length === 0 && !pin.writes && !isUnfit) return undefined;
 
@@ -65,10 +71,12 @@ export async function findCommitToWithdraw(
 
 /** Clients are waiting, so the servers and their logs are examined only if too few hosts confirm the pin. */
 async function observePin(context: MigrationContext, from: Ensemble, run: Run) {
+  const disabled = new Set<string>();
   const states = await Promise.all(
     from.voters.servers.map(async (server) => {
       const [fence, isDisabled] =
         (await ifObservable(Promise.all([readFence(server.endpoint), server.isDisabled()]))) ?? [];
+      if (isDisabled) disabled.add(server.name);
       return isDisabled ? fence?.state : undefined;
     }),
   );
@@ -78,7 +86,14 @@ async function observePin(context: MigrationContext, from: Ensemble, run: Run) {
   const statuses = await Promise.all(from.servers.map(observeServer));
   const serving = await checkAbandonedSide(context, from.side, statuses);
   const writes = await readWritesSincePinned(from, run);
-  return { hasSentClientsOn, serving, writes: writes.state === "known" ? writes : undefined };
+  const unreachable = statuses.flatMap(({ name, answer }) => (answer ? [] : name));
+  const mayHaveServed = states.length - disabled.size >= from.quorum && writes.state === "unknown";
+  return {
+    hasSentClientsOn,
+    serving,
+    writes: writes.state === "known" ? writes : undefined,
+    unconfirmed: mayHaveServed && unreachable.length > 0 ? unreachable : undefined,
+  };
 }
 
 /** One open server is enough for a client to write, so every server must be seen to be closed. */
@@ -104,6 +119,18 @@ function ifObservable<T>(query: Promise<T>): Promise<T | undefined> {
     throw error;
   });
 }
+
+const pinUnconfirmedProblem = defineProblem(
+  "pin-unconfirmed",
+  (from: Ensemble, to: Ensemble, unreachable: readonly string[]) => ({
+    where: unreachable.join(", "),
+    found: `unreachable hosts, on which the ${from.side} may have been started again since the interrupted commit`,
+    expected: `proof that no client has written there, before the ${to.side} opens`,
+    ...advise`Bring ${repair(unreachable, "them")} back, and run ${SAME_COMMAND} again. ${OR}Or set
+      ${setting("acceptDataLoss", true)} and run ${UP}. That loses nothing, unless somebody has enabled and started those
+      servers by hand.`,
+  }),
+);
 
 const writesAfterPinProblem = defineProblem(
   "writes-after-pin",

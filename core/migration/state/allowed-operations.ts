@@ -166,7 +166,8 @@ const sourceRemovedEarly = defineProblem("source-removed-early", ({ where }: Ref
   where,
   found: "nothing, in a stack whose migration is not finalized",
   expected: "the old ensemble, because removing the migration would roll it back",
-  ...advise`Put ${restore("source")} back, and run ${UP} with ${setting("finalized", true)}. It can be removed afterwards.`,
+  ...advise`Put ${restore("source")} back, and run ${UP} with ${setting("finalized", true)}. It can be removed afterwards.
+    If the old hosts are gone for good, also set sourceRetired: true under options.`,
 }));
 
 const ensembleInMigration = defineProblem(

@@ -150,7 +150,7 @@ export class LabDriver implements Driver {
 
   private async buildConfig(configuration: Configuration): Promise<StackConfig> {
     const { active, finalized, members, hasSource, hasConsumer, heap, version, ...rest } = configuration;
-    const { previous: _previous, isApplied: _isApplied, ...options } = rest;
+    const { previous: _previous, isApplied: _isApplied, acceptEmptyMajority, ...options } = rest;
     const { strategy, forwarding } = this.topology;
     const { lab } = this.stage;
     const { ssh, source, target } = this.stage.buildConfig() as Record<string, Record<string, object>>;
@@ -164,6 +164,7 @@ export class LabDriver implements Driver {
       source: hasSource ? source : undefined,
       target: {
         ...target,
+        ...(acceptEmptyMajority && { acceptEmptyMajority }),
         ...(version && (await getReleaseArgs(version))),
         hosts: Object.fromEntries(hosts.map(([machine, host]) => [members[machine], host])),
         jvm: { ...target!["jvm"], maxHeap: heap ?? "1g" },

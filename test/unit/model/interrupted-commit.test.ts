@@ -2,6 +2,7 @@
 import { runPulumiPreview, runPulumiUp } from "./operator";
 import { prepareCluster, SCENARIOS } from "./scenarios";
 import type { ActiveSide } from "../../../core/engine/operation";
+import type { MigrationArgs } from "../../../core/migration/state/args";
 import { writeAsUndeclaredClient } from "./clients";
 import { copyCluster, getClientAddresses, readJournal, type Cluster } from "./cluster";
 import { applyEvent } from "./explorer/events";
@@ -15,9 +16,9 @@ const OLD = ["zk-old1", "zk-old2", "zk-old3"];
 const NEW = ["zk-new1", "zk-new2", "zk-new3"];
 
 /** Follows the notice in version-2, as the person on call would to end the outage. */
-function restartSourceAndWrite(cluster: Cluster): void {
+function restartSourceAndWrite(cluster: Cluster, hosts = OLD): void {
   const before = cluster.acknowledged;
-  applyEvent(cluster, { name: "enable", args: OLD });
+  applyEvent(cluster, { name: "enable", args: hosts });
   writeAsUndeclaredClient(cluster, getClientAddresses(cluster, "source"));
   expect(cluster.acknowledged).toBeGreaterThan(before);
 }
@@ -61,6 +62,23 @@ describe.each(["live", "snapshot"])("a migration (%s) that was killed at its com
     applyEvent(cluster, { name: "disable", args: OLD });
     endAllFaults(cluster);
     await expectUpSucceeds(cluster, "source");
+  });
+
+  test("needs consent to resume while the hosts that may have later writes are off", async () => {
+    const cluster = copyCluster(afterIntent);
+    const hosts = OLD.slice(1);
+    applyEvent(cluster, { name: "power-off", args: hosts });
+    const command = { ...scenario, active: "target" as const };
+    const configure = (args: MigrationArgs) => ({ ...args, acceptDataLoss: true });
+    expect(await runPulumiUp(copyCluster(cluster), { ...command, configure })).toBeUndefined();
+
+    endAllFaults(cluster);
+    restartSourceAndWrite(cluster, hosts);
+    applyEvent(cluster, { name: "power-off", args: hosts });
+    for (const run of [runPulumiPreview, runPulumiUp])
+      expect(await run(cluster, command)).toContain("[pin-unconfirmed]");
+    endAllFaults(cluster);
+    await expectUpSucceeds(cluster, "target");
   });
 
   test("returns to the source without consent if the target died before it opened", async () => {

@@ -1,10 +1,13 @@
 /** Tests operations that depend on the state of the stack, and the ways out of their refusals, through all resources. */
 import "./operator";
-import { MigrationError } from "../../../core/engine/errors";
+import { CommandFailed, MigrationError } from "../../../core/engine/errors";
 import { Journal } from "../../../core/engine/journal";
+import { removeSourceDataScript } from "../../../core/zookeeper/steps/finalize/clean-source";
+import { disableServerScript } from "../../../core/zookeeper/server/disable";
 import { listErrorCodes } from "./explorer/driver";
 import { parseCommand, parseSequence } from "./explorer/sequence";
 import { createSimulator, type Simulation } from "./explorer/simulation";
+import { ModelHost } from "./model-host";
 
 const MIGRATED = "default; up active=target";
 const simulate = createSimulator({ property: "true preview" });
@@ -60,6 +63,14 @@ describe("finalizing without old hosts", () => {
     },
   );
 
+  test("is what the refusal to remove the source advises", async () => {
+    const stack = await simulate(parseSequence(`${MIGRATED}; power-off ${OLD}`));
+    expect(await expectRefusal(stack, "up finalized=true source=false", "source-removed-early")).toContain(
+      "sourceRetired: true",
+    );
+    await expectSuccess(stack, FINALIZE, "up source=false");
+  });
+
   test("is refused while they answer clients", async () => {
     const stack = await simulate(parseSequence(`${MIGRATED}; cut-ssh ${OLD}`));
     await expectRefusal(stack, FINALIZE, "retired-host-answers");
@@ -71,6 +82,44 @@ describe("finalizing without old hosts", () => {
     expect(await stack.driver.readActiveSide()).toBe("source");
     await expectRefusal(stack, FINALIZE, "finalized-too-early");
   });
+});
+
+test.each([
+  ["up finalized=true", "acceptDataLoss"],
+  ["up finalized=true; up source=false", "acceptEmptyMajority"],
+])("a loss after %s is reported until %s accepts it", async (opening, consent) => {
+  const stack = await simulate(parseSequence(`${MIGRATED}; ${opening}; wipe zk-new1 zk-new2 zk-new3`));
+  expect(JSON.stringify(await stack.driver.status())).toContain("[acknowledged-writes-missing]");
+  for (const value of [true, false]) {
+    expect(await stack.perform(parseCommand(`up ${consent}=${value}`))).toMatchObject({
+      outcome: { error: "" },
+    });
+    expect(await stack.driver.status()).toMatchObject({ findings: [] });
+  }
+});
+
+test("an old host whose data cannot be deleted does not prevent finalizing without cleanUpSource", async () => {
+  const stack = await simulate(parseSequence(MIGRATED));
+  const failing: unknown[] = [disableServerScript, removeSourceDataScript];
+  const exec = Reflect.get(ModelHost.prototype, "exec");
+  const spy = jest.spyOn(ModelHost.prototype, "exec").mockImplementation(async function (
+    this: ModelHost,
+    ...call
+  ) {
+    if (this.name !== "zk-old1" || !failing.includes(call[0])) return exec.apply(this, call);
+    throw new CommandFailed(this.name, call[0].name, { code: 1, output: "Read-only file system" });
+  });
+  try {
+    const { outcome } = await stack.perform(parseCommand("up finalized=true cleanUpSource=true"));
+    expect(outcome?.advice?.flatMap(({ remedies }) => remedies).flat()).toContainEqual({
+      kind: "unset",
+      setting: "cleanUpSource",
+    });
+    await expectSuccess(stack, "up cleanUpSource=false");
+    expect(stack.state).toBe("finalized");
+  } finally {
+    spy.mockRestore();
+  }
 });
 
 describe("up --replace", () => {

@@ -1,6 +1,7 @@
 /** Removes the old ensemble's data from one of its hosts, if the user asked for it. The server stays disabled. */
 import { z } from "zod";
-import { MigrationError } from "../../../engine/errors";
+import { CommandFailed, MigrationError } from "../../../engine/errors";
+import { advise, OR, repair, SAME_COMMAND, unset, UP } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
 import { defineServerStep } from "../definition/define-step";
 import type { Server } from "../../server/ensemble";
@@ -33,7 +34,18 @@ export const cleanSource = defineServerStep({
         `${host.name}: somebody has started the server again (${found}). Nothing was removed there. Run pulumi up again: it checks for new writes first.`,
       );
     }
-    await host.exec(removeSourceDataScript, { dataDir: directories.data, dataLogDir: directories.log });
+    await host
+      .exec(removeSourceDataScript, { dataDir: directories.data, dataLogDir: directories.log })
+      .catch((cause: unknown) => {
+        if (!(cause instanceof CommandFailed)) throw cause;
+        // @cause The data on an old host could not be deleted, so the migration is not finalized yet.
+        // @remedy Repair the host and run the same command again, or remove cleanUpSource and delete that data by hand.
+        throw new MigrationError("source-not-cleaned", `${cause.text}.`, {
+          cause,
+          advice: advise`Repair ${repair([host.name], "the host")}, and run ${SAME_COMMAND} again. ${OR}Or remove
+          ${unset("cleanUpSource")}, run ${UP}, and delete the remaining data by hand.`,
+        });
+      });
   },
 });
 

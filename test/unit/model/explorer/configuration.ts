@@ -13,6 +13,7 @@ export interface Configuration {
   readonly sourceRetired?: true;
   readonly cleanUpSource?: true;
   readonly acceptDataLoss?: true;
+  readonly acceptEmptyMajority?: true;
   readonly acceptForeignClients?: true;
   /** Whether an `up` has succeeded with this configuration. */
   readonly isApplied?: boolean;
@@ -33,6 +34,7 @@ export const EDITS: Readonly<Record<string, Edit>> = {
   sourceRetired: setFlag("sourceRetired"),
   cleanUpSource: setFlag("cleanUpSource"),
   acceptDataLoss: setFlag("acceptDataLoss"),
+  acceptEmptyMajority: setFlag("acceptEmptyMajority"),
   acceptForeignClients: setFlag("acceptForeignClients"),
   add: (old, machine) => ({ ...old, members: { [machine]: `${machine}a`, ...old.members } }),
   remove(old, machine) {

@@ -14,6 +14,7 @@ export function buildProgram(cluster: Cluster, topology: Topology, configuration
     hasSource,
     hasConsumer,
     heap,
+    acceptEmptyMajority,
     version = LAYOUTS.target.version,
     previous: _previous,
     isApplied: _isApplied,
@@ -31,6 +32,7 @@ export function buildProgram(cluster: Cluster, topology: Topology, configuration
     distribution: { url: `https://example.com/zookeeper-${version}.tar.gz`, sha512: SHA512 },
     jvm: heap && { initialHeap: heap, maxHeap: heap },
     metrics: false,
+    acceptEmptyMajority,
   };
   if (!hasSource)
     return [toResource("ensemble", "ZooKeeperEnsemble", { ...ensemble, consumers, standsAlone: true })];
