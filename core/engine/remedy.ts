@@ -12,6 +12,8 @@ export type OperatorAction =
   | { readonly kind: "unset"; readonly setting: string }
   /** Gives a setting the value that it had before it was edited. */
   | { readonly kind: "restore"; readonly setting: string }
+  /** Puts the host with this address into the target's `hosts`, in place of the named one. */
+  | { readonly kind: "replace"; readonly host: string; readonly address: string }
   /** Stops a server on a host that the stack no longer has, and keeps it from starting. */
   | { readonly kind: "disable"; readonly address: string }
   /** Makes the hosts reachable, and fixes what keeps their servers from running. */
@@ -93,6 +95,10 @@ export function repair(hosts: readonly string[], words: string): Advice {
 /** @param words how the sentence refers to that work */
 export function disableServerAt(address: string, words: string): Advice {
   return nameAction(words, { kind: "disable", address });
+}
+
+export function replaceHost(host: string, address: string): Advice {
+  return nameAction(`put ${address} into hosts in place of ${host}`, { kind: "replace", host, address });
 }
 
 function nameCommand(command: OperatorCommand): Advice {

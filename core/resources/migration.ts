@@ -18,7 +18,12 @@ import { requireOutcomeVerified } from "../migration/operations/verification";
 import { migrationSchema } from "../migration/state/schema";
 import { moveData, rollBack } from "../migration/operations/move";
 import { planRollbackOffline } from "../migration/plan/offline";
-import { readActiveSide, isMigrationUpToDate, previewMigration } from "../migration/operations/preview";
+import {
+  readActiveSide,
+  isMigrationUpToDate,
+  previewFinalized,
+  previewMigration,
+} from "../migration/operations/preview";
 import { findMigrationRoute } from "../migration/state/route";
 import type { Caller } from "../migration/session/progress";
 import { addProgressLog } from "../migration/review/progress-log";
@@ -59,6 +64,8 @@ export const migrationLifecycle: Lifecycle = withStoredState({
         (read.args.finalized && (await findFinalizedId(read.args)))
       ) {
         requireGoalAllowed(FINALIZED, read.args);
+        if (isPreviewCheck(news) && !isFinalizedInState(olds, read.args))
+          toCaller(news).log(formatFacts(await previewFinalized(await discoverFinalized(read.args))));
         return acceptInputs(news, { plan: olds["plan"] ?? {}, planPage: olds["planPage"] });
       }
       // A rollback can complete on the old hosts alone. Once they are retired, only Pulumi's state remembers it.

@@ -167,6 +167,12 @@ export async function hasPendingEnsembleWork(args: WrittenEnsemble, caller: Call
   );
 }
 
+/** Whether the next `up` finishes an interrupted change of the ensemble, even without a refresh. */
+export async function resumesEnsembleChange(args: EnsembleArgs): Promise<boolean> {
+  if (!isLastRunUnfinished(reconstructRuns(await peekAtJournal(args)))) return false;
+  return (await reviewEnsemble(args)).plan !== undefined;
+}
+
 export async function isOwnedByAnother(args: WrittenEnsemble, caller: Caller): Promise<boolean> {
   return findOtherOwner(await peekAtJournal(args), "ensemble", caller) !== undefined;
 }

@@ -5,6 +5,7 @@
  * differ only in the requested side, and in who releases the consumers at the end.
  */
 import { listHostNames } from "../../arguments/hosts";
+import { getOppositeSide } from "../../engine/advice";
 import { getErrorText, Refusal } from "../../engine/errors";
 import { CannotUndo, UndoFailed } from "../../engine/undo";
 import { showProgress } from "../../engine/progress";
@@ -28,6 +29,7 @@ import { formatPreviousOwnerMessage } from "../session/owner";
 import { excludeRetiredHosts } from "../session/retired-source";
 import type { Caller } from "../session/progress";
 import type { Session } from "../session/session";
+import { recordOutage } from "../session/status";
 import type { MigrationContext } from "../state/context";
 import { attachArgumentFingerprint } from "../plan/choices";
 import type { History, OperationRun } from "../state/history";
@@ -47,7 +49,7 @@ import {
 import { summarizeFacts } from "../review/review";
 import { planRollback } from "../prepare/rollback";
 import { type ReviewedChoices, findMigrationRoute, requestsWholeEnsemble, mayFallBack } from "../state/route";
-import { requireOutcomeVerified } from "./verification";
+import { isOriginDown, requireOutcomeVerified } from "./verification";
 import { isReplicationRefusal } from "./fallback";
 import {
   dropCachedDiscovery,
@@ -339,13 +341,17 @@ async function undoPendingMove(
   run: OperationRun<Move>,
 ): Promise<void> {
   const { to } = run.plan.operation;
+  const { runtime } = session;
   try {
     await undoToleratingDestinationFailures(session, run, listSideHosts(args, to));
   } catch (error) {
+    if (!(error instanceof UndoFailed)) throw error;
     // Tolerate the failed undo if the target is down and another rollback follows, which can work from the target's
     // files.
     const isAnother = to === "source" && args.active === "source";
-    if (!isAnother || !(error instanceof UndoFailed) || (await isTargetServing(session.runtime))) throw error;
+    if (!isAnother && (await isOriginDown(runtime, run)))
+      recordOutage(runtime.migration, getOppositeSide(to));
+    if (!isAnother || (await isTargetServing(runtime))) throw error;
     session.progress.log(
       `${error.text}; the target cannot serve any more, the rollback is planned from what is left`,
     );

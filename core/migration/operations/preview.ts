@@ -4,9 +4,10 @@
  */
 import { formatProblem, Refusal, type Problem } from "../../engine/errors";
 import { formatRun, type Run } from "../../engine/journal";
-import type { ActiveSide } from "../../engine/operation";
+import type { ActiveSide, Move } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
 import { describeSteps, describeUndo } from "../../engine/plan-text";
+import { advise, unset, UP_WITH_REFRESH } from "../../engine/remedy";
 import type { Plan } from "../../engine/step";
 import { findReachable } from "../../host/reachable";
 import type { Row } from "../../report/model";
@@ -23,14 +24,14 @@ import {
 } from "../session/open";
 import { ConsentRecord, explainSpentConsents, listConfiguredConsents } from "../session/consent";
 import { findCommitToWithdraw } from "../preflight/interrupted-commit";
-import { readHistory, type History } from "../state/history";
+import { readHistory, type History, type OperationRun } from "../state/history";
 import { findOtherOwner, formatTakeoverNotice } from "../session/owner";
 import { excludeRetiredHosts } from "../session/retired-source";
 import type { Caller } from "../session/progress";
 import { tryHostPrerequisites } from "../preflight/try-hosts";
 import { checkSourceStopped } from "../preflight/abandoned-side";
 import { checkBeforeActions, checkBeforeFinalize, checkMigration } from "./checks";
-import { reviewEnsemble } from "./install";
+import { resumesEnsembleChange, reviewEnsemble } from "./install";
 import {
   formatSkippedChecks,
   runPreviewChecks,
@@ -48,12 +49,19 @@ import { reviewFinalize } from "../prepare/finalize";
 import { reviewMigration } from "../review/review";
 import { planRollback } from "../prepare/rollback";
 import { type ReviewedChoices, findMigrationRoute, isAutoStrategy } from "../state/route";
-import { observeServers, observeWritePause, formatStatusRows } from "./status";
+import {
+  findWorstLevel,
+  readFinalizedHistory,
+  observeServers,
+  observeWritePause,
+  formatStatusRows,
+} from "./status";
 import { planDeferred } from "../prepare/deferred";
 import { planMaintenance } from "../prepare/maintenance";
 import { concealSecrets } from "../../report/conceal";
 import { collectMigrationSecrets } from "../session/secrets";
-import { formatStandbyRow, observeStandby } from "./standby-status";
+import { formatStandbyRow, observeStandby, standbyDivergedProblem } from "./standby-status";
+import { isOriginDown } from "./verification";
 import { planFinalize } from "../plan/finalize";
 import { inspectMigration, prepareMigration } from "../prepare/migration";
 
@@ -72,6 +80,10 @@ interface PreviewOptions {
 }
 
 type PreviewContext = MigrationContext & PreviewOptions;
+
+/** A refused preview also blocks the repair that the same `up` would have begun with. */
+const REPAIR_FIRST = advise`Fix the cause, and run the preview again. To have stopped servers started, remove
+  ${unset("finalized")}, run ${UP_WITH_REFRESH}, and finalize afterwards.`;
 
 /** @throws Refusal if the migration is refused before anything is planned */
 export async function previewMigration(
@@ -136,40 +148,61 @@ async function previewActions(
     case undefined:
     case "tidy": {
       const leftOver = await findUnfinishedUndoOnReachableHosts(context, actions);
-      if (leftOver) return previewUndo(leftOver, args, formatNextAction(undefined, args));
+      if (leftOver) return previewUndo(context, leftOver, formatNextAction(undefined, args));
       const due = await planMaintenance(context);
       if (due) return buildStepsPreview([["Plan", due.title]], describeSteps(due));
-      const found = history.runs.length > 0 ? formatStatusRows(await observeServers(context)) : [];
-      return { isSettled: true, found };
+      if (history.runs.length === 0) return { isSettled: true, found: [] };
+      return { isSettled: true, found: await previewVerification(context) };
     }
     case "resume":
       checkResume(first.run, args);
       return previewResumption(context, first.run);
     case "undo":
-      return previewUndo(first.run, args, formatNextAction(then, args));
+      return previewUndo(context, first.run, formatNextAction(then, args));
     case "finalize": {
       const { problems, leftToUp } = await runCheckSteps(
         context,
         planFinalize(args, findMigrationRoute(history)),
+        { isInstallPending: () => resumesEnsembleChange(args.target) },
       );
-      if (problems.length > 0) return { problems };
+      if (problems.length > 0)
+        return { problems: problems.map((problem) => ({ ...problem, ...REPAIR_FIRST })) };
       const { summary, steps } = await reviewFinalize(context);
       return buildStepsPreview(summary, steps, formatSkippedChecks(leftToUp));
     }
     case "move": {
       const how = await chooseMoveMethod(history, first.to, () => isTargetUnused(context));
-      if (how.kind === "undo") return previewUndo(how.run, args, "nothing: nobody has used the target yet");
+      if (how.kind === "undo")
+        return previewUndo(context, how.run, "nothing: nobody has used the target yet");
       const previewMove = first.to === "target" ? previewMoveToTarget : previewRollback;
       return appendStandbyRows(context, await previewMove(context, caller));
     }
   }
 }
 
+/** Previews the verification with which a new resource takes over a finalized migration. */
+export function previewFinalized(args: MigrationArgs): Promise<Row[]> {
+  return withMigrationRuntime(args, async (runtime) =>
+    previewVerification({ runtime, args, history: await readFinalizedHistory(runtime, args) }),
+  );
+}
+
+/** A critical finding is no refusal, because that would also block the repair of the ensemble in the same `up`. */
+async function previewVerification(context: MigrationContext): Promise<Row[]> {
+  const status = await observeServers(context);
+  const rows = formatStatusRows(status);
+  if (findWorstLevel(status.findings) !== "critical") return rows;
+  return [
+    ...rows,
+    ["Warning", "until that is resolved, any change of this resource fails its final verification"],
+  ];
+}
+
 /** Returns a move that was undone except on unreachable hosts, if any of those hosts is reachable again. */
 async function findUnfinishedUndoOnReachableHosts(
   { runtime }: MigrationContext,
   [first]: readonly Action[],
-): Promise<Run | undefined> {
+): Promise<OperationRun<Move> | undefined> {
   if (first?.kind !== "tidy") return undefined;
   const names = first.run.begunSteps.flatMap(({ host, undo }) => (undo === undefined ? [] : host));
   const hosts = runtime.hostNames.filter((name) => names.includes(name)).map((name) => runtime.host(name));
@@ -214,6 +247,8 @@ async function appendStandbyRows(context: PreviewContext, preview: Preview): Pro
   if (!("summary" in preview) || context.runsCheckSteps === false) return preview;
   const { standby, findings } = await observeStandby(context);
   if (!standby) return preview;
+  // A rollback copies the data again by itself.
+  if (standby.hasDiverged && standby.to === "target") return { problems: [standbyDivergedProblem()] };
   const warnings = findings.map(({ text }): Row => ["Warning", text]);
   return { ...preview, summary: [...preview.summary, formatStandbyRow(standby), ...warnings] };
 }
@@ -253,7 +288,7 @@ async function previewRollback(context: PreviewContext, progress: Caller): Promi
   const { plan, route, consumers, forwarding } = await planRollback(context, { reviewed: context.reviewed });
   const { standby } = context.history;
   if (standby && route.strategy !== "live")
-    return previewUndo(standby, args, formatNextAction({ kind: "move", to: "source" }, args));
+    return previewUndo(context, standby, formatNextAction({ kind: "move", to: "source" }, args));
   const chosen = { forwarding };
   const migrationRoute = findMigrationRoute(context.history);
   const { problems, leftToUp } = await runCheckSteps(context, plan);
@@ -294,10 +329,18 @@ async function runCheckSteps(
   return runsCheckSteps ? runPreviewChecks(runtime, plan, options) : { problems: [], leftToUp: [] };
 }
 
-function previewUndo(read: Run, args: MigrationArgs, then: string): Preview {
+async function previewUndo(
+  { runtime, args, history }: PreviewContext,
+  read: OperationRun<Move>,
+  then: string,
+): Promise<Preview> {
   const { run } = checkUndo(read, args);
   const summary = [["Undoes", `the ${formatRun(run)}`] as const, ["Then", then] as const];
-  return buildStepsPreview(summary, describeUndo(run));
+  // A rollback can follow a failed undo, and work from the target's files.
+  const needsOrigin = history.active === "source" || args.active === "target";
+  const warning = `the ${history.active} does not serve, and pulumi up is expected to fail until it does`;
+  const fails = needsOrigin && (await isOriginDown(runtime, read));
+  return buildStepsPreview(summary, describeUndo(run), fails ? [["Warning", warning]] : []);
 }
 
 /**

@@ -1,11 +1,12 @@
 /** Observes a standby from outside its process, for `status` and the preview. Changes nothing, and takes no lock. */
 import { getOppositeSide } from "../../engine/advice";
-import { getErrorText, MigrationError } from "../../engine/errors";
-import { advise, STANDBY } from "../../engine/remedy";
+import { defineProblem, getErrorText, MigrationError } from "../../engine/errors";
+import { advise, DISCARD_STANDBY, OR, SAME_COMMAND, STANDBY } from "../../engine/remedy";
 import type { ActiveSide, Move } from "../../engine/operation";
 import { hasYieldingOwner } from "../../journal/lock";
 import type { Row } from "../../report/model";
 import { createFinding, type Finding } from "../../zookeeper/observation/verify-serving";
+import { isDivergence } from "../../zookeeper/relay/diverged";
 import { measureLag } from "../../zookeeper/relay/status";
 import { replicate } from "../../zookeeper/steps/cutover/replicate";
 import { seed } from "../../zookeeper/steps/seed/seed";
@@ -21,6 +22,8 @@ export interface StandbyStatus {
   readonly isReady: boolean;
   /** How many transactions the destination lacks, including failed requests. Absent if not ready, or unknown. */
   readonly lagTransactions?: number;
+  /** Set if the destination has a change of its own, such as an expired session, and so needs a new copy. */
+  readonly hasDiverged?: true;
 }
 
 /** A larger lag takes the relay more than a few seconds to replay. */
@@ -34,18 +37,18 @@ export async function observeStandby(
   if (!history.standby) return { findings: [] };
   const { to } = history.standby.plan.operation;
   const isReady = replicate.findResult({ results: history.standby.found }) !== undefined;
-  const [isRunning, { lagTransactions, failure }] = await Promise.all([
+  const [isRunning, { failure, ...lag }] = await Promise.all([
     hasYieldingOwner(runtime.ensemble(to).servers.map(({ host }) => host)),
     isReady ? observeLag(context, history.standby) : NO_LAG,
   ]);
   const warnings = [
     ...(failure === undefined ? [] : [`the standby's lag is unknown: ${failure}`]),
-    ...(isRunning && (lagTransactions ?? 0) > MAX_HEALTHY_LAG_TXNS
+    ...(isRunning && (lag.lagTransactions ?? 0) > MAX_HEALTHY_LAG_TXNS
       ? [`the standby is far behind, so a move to the ${to} first has to catch up`]
       : []),
   ];
   return {
-    standby: { to, isRunning, isReady, lagTransactions },
+    standby: { to, isRunning, isReady, ...lag },
     findings: [
       ...(isRunning ? [] : [NOT_RUNNING_WARNING]),
       ...warnings.map((text): Finding => ({ level: "warning", text })),
@@ -62,10 +65,17 @@ export function formatStandbyRow({ to, isRunning, isReady, lagTransactions }: St
   ];
 }
 
+export const standbyDivergedProblem = defineProblem("standby-diverged", () => ({
+  where: "target",
+  found:
+    "a standby with changes that the source lacks, such as sessions that expired while nothing replicated",
+  expected: "a copy from which replication can continue",
+  ...advise`Run ${DISCARD_STANDBY}, and then ${SAME_COMMAND} again. ${OR}Or let ${STANDBY} copy the data again first.`,
+}));
+
 const NO_LAG: Lag = {};
 
-interface Lag {
-  readonly lagTransactions?: number;
+interface Lag extends Pick<StandbyStatus, "lagTransactions" | "hasDiverged"> {
   readonly failure?: string;
 }
 
@@ -78,7 +88,7 @@ async function observeLag({ runtime }: MigrationContext, run: OperationRun<Move>
     return { lagTransactions: await measureLag(move, BigInt(seedZxid)) };
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
-    return { failure: getErrorText(error) };
+    return { failure: getErrorText(error), ...(isDivergence(error) && { hasDiverged: true }) };
   }
 }
 

@@ -83,7 +83,7 @@ async function observeFinalizedServers(context: MigrationContext): Promise<Serve
 }
 
 /** Reads the journal from the target's hosts only, because the old hosts may be gone. */
-async function readFinalizedHistory(runtime: RuntimeContext, args: MigrationArgs): Promise<History> {
+export async function readFinalizedHistory(runtime: RuntimeContext, args: MigrationArgs): Promise<History> {
   const entries = await readJournal(runtime, listHostNames(args.target.hosts));
   return { ...toHistory(entries, args), active: "target", finalized: true };
 }

@@ -7,12 +7,13 @@ import { getOppositeSide } from "../../engine/advice";
 import { ifReachable, MigrationError } from "../../engine/errors";
 import { activate, advise, repair, SAME_COMMAND, UP } from "../../engine/remedy";
 import { isPastPointOfNoReturn } from "../../engine/execute";
-import type { ActiveSide } from "../../engine/operation";
+import type { ActiveSide, Move } from "../../engine/operation";
 import { showProgress, type Progress } from "../../engine/progress";
 import { buildStages } from "../../engine/step";
 import { observeServer } from "../../zookeeper/observation/client-access";
 import { formatServers, type Ensemble, type ServerStatus } from "../../zookeeper/server/ensemble";
 import { readFence } from "../../zookeeper/server/fence/fence";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { arm } from "../../zookeeper/steps/fence/arm";
 import {
   checkReconnected,
@@ -21,7 +22,7 @@ import {
 } from "../../zookeeper/steps/cutover/check-reconnected";
 import { checkDataIntact, findDataBaseline } from "../preflight/data-intact";
 import { getRecordedEnsemble } from "../state/sides";
-import { findHighestZxid } from "../../zookeeper/protocol/srvr";
+import { findHighestZxid, hasLeader } from "../../zookeeper/protocol/srvr";
 import {
   createFinding,
   describeUnexpectedMode,
@@ -32,7 +33,7 @@ import {
 } from "../../zookeeper/observation/verify-serving";
 import type { MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
-import { readHistory, type History } from "../state/history";
+import { hasFenced, readHistory, type History, type OperationRun } from "../state/history";
 import { listDeferredSteps } from "../prepare/deferred";
 import { checkAbandonedSide, findAbandonedSide } from "../preflight/abandoned-side";
 import type { Session } from "../session/session";
@@ -125,6 +126,16 @@ export async function requireOutcomeVerified(
   const isRepointed = !args.consumers.some(({ name }) => history.awaitsRepointing(name));
   if (isTreeCopy && isRepointed && findDataBaseline(history, side).zxid === undefined)
     await recordBaseline(session, side, open);
+}
+
+/**
+ * Whether the side that a move copies from is down although the move has not fenced it, so that no undo brings it back.
+ * A server on an unreachable host may be serving.
+ */
+export async function isOriginDown(runtime: RuntimeContext, move: OperationRun<Move>): Promise<boolean> {
+  if (hasFenced(move)) return false;
+  const { voters, quorum } = getRecordedEnsemble(runtime, [move], getOppositeSide(move.plan.operation.to));
+  return (await voters.status()).filter((status) => !status.answer || hasLeader(status)).length < quorum;
 }
 
 /** Makes what the serving side has now the baseline, so that this loss is no longer reported, but a later one is. */

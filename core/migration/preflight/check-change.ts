@@ -1,7 +1,7 @@
 /** Checks whether a managed ensemble may be changed at this time. Pure. */
 import { listHostNames } from "../../arguments/hosts";
 import { defineProblem, type Problem } from "../../engine/errors";
-import { advise, restore } from "../../engine/remedy";
+import { advise, repair, restore, SAME_COMMAND } from "../../engine/remedy";
 import type { Hosts } from "../../host/contract";
 import { getHostAddress } from "../../zookeeper/config/args";
 import { getConfiguredSettings } from "../../zookeeper/config/config-files";
@@ -40,11 +40,30 @@ export function checkChange(facts: ChangeFacts): Problem[] {
   const tooOld = [args.version, oldVersion ?? []]
     .flat()
     .find((version) => !hasReleaseTrait(version, "rollingChanges"));
+  const silent = servers.filter(({ mode }) => mode === "no answer").map(({ name }) => name);
   return [
-    ...(leftDown ? [membersFixedProblem(leftDown)] : []),
+    ...(silent.length > 0 ? [membersSilentProblem(silent)] : []),
+    ...(leftDown && !finishesAfterRollback(facts) ? [membersFixedProblem(leftDown)] : []),
     ...(tooOld === undefined ? [] : [releaseTooOldProblem(tooOld)]),
     ...(isAuthorizedByHost && added.length > 0 ? [newMemberUnauthorizedProblem(added)] : []),
   ];
+}
+
+/** Whether only the files of a replacement remain to be written, because a rollback has stopped the servers during it. */
+function finishesAfterRollback({
+  roster: { args, wanted },
+  servers,
+  rounds,
+  situation,
+}: ChangeFacts): boolean {
+  const listsWanted = ({ voters = [] }: ServerState) =>
+    wanted.every((name) => voters.some(({ address }) => address === getHostAddress(args.hosts, name)));
+  return (
+    situation.state === "rolled back" &&
+    rounds.length === 1 &&
+    servers.every(({ mode }) => mode === "down") &&
+    servers.some(listsWanted)
+  );
 }
 
 /** Names the operations that the difference between the hosts and the arguments amounts to. */
@@ -112,6 +131,14 @@ const membersFixedProblem = defineProblem("members-change-while-stopped", (reaso
   found: `other members, for servers that cannot be restarted now: ${reason}`,
   expected: "a serving ensemble that no move is working on",
   ...advise`Set ${restore("hosts")} back. Finish or undo the move first, or destroy an ensemble that holds no data and install it again.`,
+}));
+
+/** Without a quorum that answers, a silent server may be loading its data or even serving, so it is not killed. */
+const membersSilentProblem = defineProblem("members-change-without-answer", (names: readonly string[]) => ({
+  where: names.join(", "),
+  found: "a server that runs but does not answer srvr, and no quorum among the others",
+  expected: "servers that answer or are stopped, before the members change",
+  ...advise`Wait for a server that is loading its data, and ${repair(names, "kill or restart one that hangs")}. Then run ${SAME_COMMAND} again.`,
 }));
 
 const releaseTooOldProblem = defineProblem("members-change-needs-upgrade", (version: string) => ({

@@ -1,5 +1,5 @@
 /** The errors that the relay throws when the destination has diverged from the ensemble that it replicates. */
-import { Refusal } from "../../engine/errors";
+import { Refusal, type MigrationError } from "../../engine/errors";
 import { formatZxid } from "../protocol/files/file-name";
 import { listTxnChanges, type Txn } from "../protocol/files/txn";
 import { OpCode, getTxnTypeName } from "../protocol/files/txn-types";
@@ -43,6 +43,10 @@ export function droppedTailError(committed: bigint, replayed: bigint): Refusal {
     `transactions up to ${formatZxid(replayed)} from an aborted cutover`,
     `none after ${formatZxid(committed)}, because the old ensemble has since elected a leader without them`,
   );
+}
+
+export function isDivergence({ problems }: MigrationError): boolean {
+  return problems.some(({ code }) => code === "live-diverged");
 }
 
 function divergedError(found: string, expected: string): Refusal {

@@ -9,7 +9,7 @@
  */
 import { listHostNames } from "../../../arguments/hosts";
 import { defineProblem, Refusal } from "../../../engine/errors";
-import { advise, UP } from "../../../engine/remedy";
+import { advise, replaceHost, UP } from "../../../engine/remedy";
 import type { Hosts } from "../../../host/contract";
 import { assignServerIds, getHostAddress, type EnsembleArgs } from "../../config/args";
 import { mayUseId, mergeIdRecords, type IdRecord } from "../../server/id-records";
@@ -243,5 +243,5 @@ const idPassedOnProblem = defineProblem("member-id-passed-on", (name: string, { 
   where: `hosts.${name}`,
   found: `a stopped member whose id ${id} an interrupted replacement has given to ${address}`,
   expected: "one server for each id, because two can elect two leaders",
-  ...advise`Finish the replacement: put ${address} or another new host into hosts in place of ${name}, and run ${UP}.`,
+  ...advise`Finish the replacement: ${replaceHost(name, address)}, and run ${UP}. Another new host will do too.`,
 }));

@@ -14,7 +14,7 @@
  * the quorum, and one round exchanges the dead id for a new one: see {@link Round.restartsTogether}.
  */
 import { defineProblem, type Problem } from "../../../engine/errors";
-import { advise, OR, repair, restore } from "../../../engine/remedy";
+import { advise, OR, repair, replaceHost, restore, UP } from "../../../engine/remedy";
 import { listHostNames } from "../../../arguments/hosts";
 import { assignServerIds, getHostAddress } from "../../config/args";
 import { listVersionDirs } from "../../server/data/data-directory";
@@ -101,7 +101,10 @@ function simulateRounds(
     const [added, removed] = [subtract(members, before), subtract(before, members)];
     return { members, before, added, removed, restartsFollowers: true, restartsAny: true };
   });
-  if (behind.length > 0 || leftovers.length > 0 || changes.length === 0)
+  // A stopped member rejoins with the current list, because the others may be no majority of a longer one.
+  const repairsFirst =
+    leader !== undefined && steps[0]?.removed.length === 0 && subtract(current, [...running]).length > 0;
+  if (behind.length > 0 || leftovers.length > 0 || changes.length === 0 || repairsFirst)
     steps.unshift({
       members: current,
       before: lists.get(leader ?? "") ?? current,
@@ -209,7 +212,11 @@ function checkNewcomersEmpty(
       mode !== "down" &&
       otherLists.some((list) => subtract(listIds(list), listIds(lists.get(name))).length === 0);
     const isUsed = hasTransactions(data) || mode !== "down";
-    return isNew && isUsed && !hasJoined ? [newcomerHasDataProblem(name, listVersionDirs(args))] : [];
+    if (!isNew || !isUsed || hasJoined) return [];
+    const [member] = subtract(otherLists.flat(), wanted);
+    return [
+      newcomerHasDataProblem(name, listVersionDirs(args), member && getHostAddress(args.hosts, member)),
+    ];
   });
 }
 
@@ -244,10 +251,15 @@ const quorumNotKeptProblem = defineProblem(
 
 const newcomerHasDataProblem = defineProblem(
   "new-member-has-data",
-  (name: string, directories: readonly string[]) => ({
+  (name: string, directories: readonly string[], memberAddress: string | undefined) => ({
     where: name,
     found: "a ZooKeeper server or its data, on a host that is not a member",
     expected: "an empty host, because its data could replace the ensemble's in an election",
-    fix: `Check hosts.${name} for a typo. If nobody needs that data, stop the server and rename ${directories.join(" and ")} there.`,
+    ...advise`Check hosts.${name} for a typo. If nobody needs that data, stop the server and rename
+      ${directories.join(" and ")} there.${memberAddress ? adviseKeepingMember(name, memberAddress) : ""}`,
   }),
 );
+
+function adviseKeepingMember(name: string, address: string) {
+  return advise` ${OR}Or keep the member that the servers list: ${replaceHost(name, address)}, and run ${UP}.`;
+}

@@ -72,9 +72,10 @@ function checkPreview({ driver, command, configuration, preview, outcome }: Step
         outcome.error.includes(configuration.members[name] ?? name) ||
         outcome.error.includes("No space left"),
     );
-  const wasWarned = /is expected to fail|the move will be refused|is planned once that is done/.test(
-    Object.values(preview.output).join(),
-  );
+  const shown = Object.values(preview.output).join();
+  const wasWarned =
+    /is expected to fail|the move will be refused|is planned once that is done/.test(shown) ||
+    (shown.includes("fails its final verification") && outcome.error.includes("[outcome-not-verified]"));
   if (outcome.end !== "failed" || hasHiddenFault || wasWarned) return undefined;
   return {
     summary: `up fails after a green preview ${summarizeError(outcome.error)}`,

@@ -73,7 +73,9 @@ async function stopFaults(stack: Stack): Promise<void> {
   const isSourceRetired = stack.state === "migrated" || stack.state === "finalized";
   for (const side of isSourceRetired ? (["target"] as const) : SIDES) {
     const voters = listServers(stack, side).filter(isVoter);
-    if (voters.filter(hasFault).length >= voters.length / 2) await repair(stack, voters);
+    // A new member that has never run lacks the writes that its predecessor has acknowledged, so it cannot vote for them.
+    const failed = voters.filter((voter) => hasFault(voter) || (side === ledger.side && !voter.launch));
+    if (failed.length >= voters.length / 2) await repair(stack, voters);
   }
 }
 
@@ -138,6 +140,12 @@ function translateAction(stack: Stack, action: OperatorAction): string[] | undef
       return stack.driver.cluster.servers
         .filter(({ address }) => address === action.address)
         .map(({ name }) => DISABLE + name);
+    case "replace": {
+      const { servers } = stack.driver.cluster;
+      const leaving = servers.find(({ name }) => stack.configuration.members[name] === action.host);
+      const joining = servers.find(({ address }) => address === action.address);
+      return leaving && joining && [`readdress=${leaving.name}:${joining.name}`];
+    }
     case "retry":
       return [];
     case "run":
