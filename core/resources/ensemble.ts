@@ -18,6 +18,7 @@ import {
   reviewEnsemble,
 } from "../migration/operations/install";
 import {
+  areMembersReplaced,
   isRollbackDue,
   observeSituation,
   type ChangeOptions,
@@ -75,7 +76,7 @@ export const ensembleLifecycle: Lifecycle = withStoredState({
         ? checkImmutableArguments(await completeInstalledArgs(old, parseEnsembleArguments(news)), args)
         : [];
     if (fixed.length > 0) return refuseInputs(news, fixed);
-    if (mayPostpone(olds, news) && (await isRollbackDue(args)))
+    if ((await mayPostpone(olds, news)) && (await isRollbackDue(args)))
       return acceptInputs(news, { plan: olds["plan"], unsettled: same || undefined });
     if (!old && (await adoptsWithoutRepair(args, news))) {
       toCaller(news).log(POSTPONED_MESSAGE);
@@ -131,7 +132,7 @@ export const ensembleLifecycle: Lifecycle = withStoredState({
       // after a partial failure whatever `diff` says.
       const mayBeIdle =
         wasReclaimed ||
-        mayPostpone(olds, news) ||
+        (await mayPostpone(olds, news)) ||
         !areArgumentsEqual(extractArguments(olds), extractArguments(news));
       const work = mayBeIdle ? await decideWork(olds, news) : "due";
       if (work !== "due") {
@@ -266,7 +267,7 @@ async function decideWork(
   if (!isChanged && !isIncomplete && !isUnsettled && !hasDrifted(olds)) return "none";
   if (hasUnknownValue(news)) return "due";
   if (
-    mayPostpone(olds, news) &&
+    (await mayPostpone(olds, news)) &&
     (await isRollbackDue(await resolveEnsembleArgs(news)).catch(rethrowWithoutStack))
   ) {
     log(POSTPONED_MESSAGE);
@@ -281,19 +282,23 @@ async function decideWork(
     if (!isChanged) log(formatFacts(formatInstallRows(args, plan, review)));
     return "due";
   }
-  if (!mayPostpone(olds, news)) throw stripStackTrace(new Refusal(problems));
+  if (!(await mayPostpone(olds, news))) throw stripStackTrace(new Refusal(problems));
   for (const { where, found } of problems)
     log(`postponed: not repaired, since the source is to be active: ${where}: ${found}`);
   return "postponed";
 }
 
-/** A change of the members or the release cannot wait, because the rollback finds the servers through these arguments. */
-function mayPostpone(olds: Properties, news: Properties): boolean {
+/**
+ * The rollback finds the servers through the arguments. So a change of the release cannot wait, and a change of the
+ * members only once the new ones have taken the place of the old ones.
+ */
+async function mayPostpone(olds: Properties, news: Properties): Promise<boolean> {
   return (
     news["activeSide"] === "source" &&
     getKnownInstallation(olds).wasInstalled === true &&
     readEnsembleArguments(olds)?.version === readEnsembleArguments(news)?.version &&
-    !haveAddressesChanged(olds, news)
+    (!haveAddressesChanged(olds, news) ||
+      (await areMembersReplaced(await resolveEnsembleArgs(news), parseEnsembleArguments(olds).hosts)))
   );
 }
 

@@ -341,6 +341,7 @@ async function undoPendingMove(
   run: OperationRun<Move>,
 ): Promise<void> {
   const { to } = run.plan.operation;
+  const from = getOppositeSide(to);
   const { runtime } = session;
   try {
     await undoToleratingDestinationFailures(session, run, listSideHosts(args, to));
@@ -349,8 +350,7 @@ async function undoPendingMove(
     // Tolerate the failed undo if the target is down and another rollback follows, which can work from the target's
     // files.
     const isAnother = to === "source" && args.active === "source";
-    if (!isAnother && (await isOriginDown(runtime, run)))
-      recordOutage(runtime.migration, getOppositeSide(to));
+    if (!isAnother && (await isOriginDown(runtime, run, from))) recordOutage(runtime.migration, from);
     if (!isAnother || (await isTargetServing(runtime))) throw error;
     session.progress.log(
       `${error.text}; the target cannot serve any more, the rollback is planned from what is left`,

@@ -6,7 +6,7 @@ import { ifReachable, Refusal } from "../../engine/errors";
 import type { Hosts } from "../../host/contract";
 import { FINALIZED_MARKER_FILE, getMigrationDirectory } from "../../journal/state-directory";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import type { EnsembleArgs } from "../../zookeeper/config/args";
+import { getEnsembleId, getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
 import { observeServers } from "../../zookeeper/steps/install/observe";
 import { describeDrift } from "../../zookeeper/steps/install/plan";
@@ -15,10 +15,11 @@ import { checkPreflight } from "../../zookeeper/steps/install/check-preflight";
 import { inspectHosts } from "../../zookeeper/steps/install/preflight";
 import { checkRelease } from "../../zookeeper/steps/install/check-release";
 import { checkStaticMembers } from "../../zookeeper/steps/install/check-static-members";
-import { selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
+import { listLeavingHosts, selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
 import { planRounds, type Round } from "../../zookeeper/steps/install/rounds";
 import { formatEnableCommand } from "../../zookeeper/server/disable";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
+import { readIdRecords } from "../../zookeeper/server/id-records";
 import { findLostData, NO_LOST_DATA, type KnownInstallation } from "./lost-data";
 import { checkChange } from "../preflight/check-change";
 import { findMigrationsOnHosts, type FoundMigration } from "../preflight/found-migrations";
@@ -102,6 +103,27 @@ export function isRollbackDue(args: EnsembleArgs): Promise<boolean> {
     if (!due) return false;
     return due.active === "source" || hasStoppedSource(due) || hasServingQuorum(runtime.ensemble("target"));
   });
+}
+
+/**
+ * Whether an unfinished replacement no longer needs the hosts that leave. A new member appears in a zoo.cfg only after
+ * its dead predecessor has been disabled, or recorded as lost.
+ */
+export async function areMembersReplaced(args: EnsembleArgs, previous: Hosts): Promise<boolean> {
+  const { hosts, installedIds = {} } = args;
+  const names = listHostNames(hosts);
+  if (names.length !== listHostNames(previous).length || !names.every((name) => name in installedIds))
+    return false;
+  const records = await withEnsembleRuntime({ ...args, hosts: shortenConnectTimeouts(hosts) }, (runtime) =>
+    readIdRecords(
+      names.map((name) => runtime.host(name)),
+      getEnsembleId(args),
+    ),
+  );
+  const leaving = listLeavingHosts(hosts, previous);
+  return listHostNames(leaving).every((name) =>
+    records.some(({ address, isIssued }) => !isIssued && address === getHostAddress(leaving, name)),
+  );
 }
 
 /** @throws Refusal */

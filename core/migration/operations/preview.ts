@@ -4,14 +4,16 @@
  */
 import { formatProblem, Refusal, type Problem } from "../../engine/errors";
 import { formatRun, type Run } from "../../engine/journal";
-import type { ActiveSide, Move } from "../../engine/operation";
+import type { ActiveSide } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
 import { describeSteps, describeUndo } from "../../engine/plan-text";
 import { advise, unset, UP_WITH_REFRESH } from "../../engine/remedy";
+import { movesWholeEnsemble } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import { findReachable } from "../../host/reachable";
 import type { Row } from "../../report/model";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { isIdPassedOn } from "../../zookeeper/steps/install/roster";
 import type { ShownPlan } from "../review/plan-page";
 import { writePlanPage } from "../review/plan-page";
 import {
@@ -24,11 +26,13 @@ import {
 } from "../session/open";
 import { ConsentRecord, explainSpentConsents, listConfiguredConsents } from "../session/consent";
 import { findCommitToWithdraw } from "../preflight/interrupted-commit";
-import { readHistory, type History, type OperationRun } from "../state/history";
+import { readHistory, type History } from "../state/history";
 import { findOtherOwner, formatTakeoverNotice } from "../session/owner";
 import { excludeRetiredHosts } from "../session/retired-source";
 import type { Caller } from "../session/progress";
 import { tryHostPrerequisites } from "../preflight/try-hosts";
+import { listBrokenLinks } from "../preflight/try-quorum-port";
+import { getRecordedEnsemble } from "../state/sides";
 import { checkSourceStopped } from "../preflight/abandoned-side";
 import { checkBeforeActions, checkBeforeFinalize, checkMigration } from "./checks";
 import { resumesEnsembleChange, reviewEnsemble } from "./install";
@@ -202,7 +206,7 @@ async function previewVerification(context: MigrationContext): Promise<Row[]> {
 async function findUnfinishedUndoOnReachableHosts(
   { runtime }: MigrationContext,
   [first]: readonly Action[],
-): Promise<OperationRun<Move> | undefined> {
+): Promise<Run | undefined> {
   if (first?.kind !== "tidy") return undefined;
   const names = first.run.begunSteps.flatMap(({ host, undo }) => (undo === undefined ? [] : host));
   const hosts = runtime.hostNames.filter((name) => names.includes(name)).map((name) => runtime.host(name));
@@ -264,6 +268,9 @@ async function previewMoveToTarget(context: PreviewContext, progress: Caller): P
     return { problems };
   };
   if (!plan) return writePlanPageWithProblems(prepared.problems);
+  // The move would enable a replaced member again, next to the host that has got its id.
+  const idConflicts = install.problems.filter(isIdPassedOn);
+  if (idConflicts.length > 0) return writePlanPageWithProblems(idConflicts);
   const isInstallPending = async () => install.plan?.stages.length !== 0;
   const { problems, leftToUp } = await runCheckSteps(context, plan, { isInstallPending });
   const planned = { ...prepared, plan };
@@ -293,11 +300,28 @@ async function previewRollback(context: PreviewContext, progress: Caller): Promi
   const migrationRoute = findMigrationRoute(context.history);
   const { problems, leftToUp } = await runCheckSteps(context, plan);
   if (problems.length > 0) return { problems };
+  const shown = await writePlanPage(
+    { args, chosen, route, migrationRoute, plan, consumers, leftToUp },
+    progress,
+  );
+  const warnings = movesWholeEnsemble(route) ? await warnOfPartition(context) : [];
   return {
     plan: { moves: plan.title, steps: describeSteps(plan) },
     chosen,
-    ...(await writePlanPage({ args, chosen, route, migrationRoute, plan, consumers, leftToUp }, progress)),
+    ...shown,
+    summary: [...shown.summary, ...warnings],
   };
+}
+
+/** Only a warning, because the old servers may use another network between them than that of their declared addresses. */
+async function warnOfPartition({ runtime, history, runsCheckSteps = true }: PreviewContext): Promise<Row[]> {
+  if (!runsCheckSteps || history.standby) return [];
+  const links = await listBrokenLinks(getRecordedEnsemble(runtime, history.runs, "source"));
+  if (links.length === 0) return [];
+  const found = `no answer on the election port from ${links.join(", ")}`;
+  return [
+    ["Warning", `${found}. Unless the old servers can reach each other, pulumi up is expected to fail`],
+  ];
 }
 
 /**
@@ -331,7 +355,7 @@ async function runCheckSteps(
 
 async function previewUndo(
   { runtime, args, history }: PreviewContext,
-  read: OperationRun<Move>,
+  read: Run,
   then: string,
 ): Promise<Preview> {
   const { run } = checkUndo(read, args);
@@ -339,7 +363,7 @@ async function previewUndo(
   // A rollback can follow a failed undo, and work from the target's files.
   const needsOrigin = history.active === "source" || args.active === "target";
   const warning = `the ${history.active} does not serve, and pulumi up is expected to fail until it does`;
-  const fails = needsOrigin && (await isOriginDown(runtime, read));
+  const fails = needsOrigin && (await isOriginDown(runtime, read, history.active));
   return buildStepsPreview(summary, describeUndo(run), fails ? [["Warning", warning]] : []);
 }
 

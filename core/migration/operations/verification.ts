@@ -7,7 +7,8 @@ import { getOppositeSide } from "../../engine/advice";
 import { ifReachable, MigrationError } from "../../engine/errors";
 import { activate, advise, repair, SAME_COMMAND, UP } from "../../engine/remedy";
 import { isPastPointOfNoReturn } from "../../engine/execute";
-import type { ActiveSide, Move } from "../../engine/operation";
+import type { Run } from "../../engine/journal";
+import type { ActiveSide } from "../../engine/operation";
 import { showProgress, type Progress } from "../../engine/progress";
 import { buildStages } from "../../engine/step";
 import { observeServer } from "../../zookeeper/observation/client-access";
@@ -33,7 +34,7 @@ import {
 } from "../../zookeeper/observation/verify-serving";
 import type { MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
-import { hasFenced, readHistory, type History, type OperationRun } from "../state/history";
+import { hasFenced, readHistory, type History } from "../state/history";
 import { listDeferredSteps } from "../prepare/deferred";
 import { checkAbandonedSide, findAbandonedSide } from "../preflight/abandoned-side";
 import type { Session } from "../session/session";
@@ -132,9 +133,9 @@ export async function requireOutcomeVerified(
  * Whether the side that a move copies from is down although the move has not fenced it, so that no undo brings it back.
  * A server on an unreachable host may be serving.
  */
-export async function isOriginDown(runtime: RuntimeContext, move: OperationRun<Move>): Promise<boolean> {
+export async function isOriginDown(runtime: RuntimeContext, move: Run, origin: ActiveSide): Promise<boolean> {
   if (hasFenced(move)) return false;
-  const { voters, quorum } = getRecordedEnsemble(runtime, [move], getOppositeSide(move.plan.operation.to));
+  const { voters, quorum } = getRecordedEnsemble(runtime, [move], origin);
   return (await voters.status()).filter((status) => !status.answer || hasLeader(status)).length < quorum;
 }
 
