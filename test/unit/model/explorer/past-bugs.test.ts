@@ -31,6 +31,28 @@ const PAST_BUGS = {
     "default; up active=target; power-off zk-new3; up replace=zk-new3:zk-new4; repair zk-new3",
   "status missed the outage after the first up was killed":
     "default; up active=target @ intent commit#1 @ kill",
+  "an interrupted restart blocked finalizing":
+    "default; up active=target; up heap=512m @ intent stop zk-new1#2 @ kill; recover finalize",
+  "a replacement did not end the outage of a failed majority":
+    "strategy=live; up active=target; fill-disk zk-new1; break zk-new3; up consumer=true; up replace=zk-new1:zk-new4; up; recover finalize",
+  "the members of a hung ensemble were changed":
+    "forwarding=false consumer=true; up active=target; up finalized=true; hang zk-new1 zk-new2 zk-new3; up add=zk-new5; repair zk-new2; up readdress=zk-new1:zk-new4; up replace=zk-new3:zk-new1; recover finalize",
+  "a member could not be added while another was down":
+    "default; up active=target; up finalized=true; hang zk-new1; up add=zk-new4",
+  "a failed replacement blocked the rollback":
+    "default; up active=target; power-off zk-new1; break zk-new4; up replace=zk-new1:zk-new4; recover roll-back",
+  "a replacement that a rollback had interrupted could not be finished":
+    "default; up active=target; break zk-new1 zk-new2 zk-new3; up readdress=zk-new2:zk-new4; up revert=1 active=source; recover finalize",
+  "a migration enabled a member whose id had been passed on":
+    "default; up active=target; break zk-new1 zk-new4; up replace=zk-new1:zk-new4; up revert=1 active=source; recover finalize",
+  "the preview of a rollback missed a partition of the source":
+    "default; up active=target; partition zk-old1 zk-old2; up active=source",
+  "the preview of a replaced resource missed that its target was gone":
+    "default; up active=target; up finalized=true; power-off zk-new1 zk-new2 zk-new3; up --replace=data",
+  "the preview of a finalized migration missed that its target hung":
+    "default; up active=target; up finalized=true; hang zk-new1 zk-new2; up --replace=data",
+  "the preview of an undo missed that the source hung":
+    "strategy=live; up; standby; destroy @ undoing close zk-new3#2 @ kill; hang zk-old1 zk-old2 zk-old3; up version=3.9.4; up active=target; up active=source",
 };
 
 const simulate = createSimulator();

@@ -119,6 +119,11 @@ async function followAdvice(
     for (const arg of new Set(chosen.flat()))
       if (arg.startsWith(DISABLE))
         await stack.perform({ name: "disable", args: [arg.slice(DISABLE.length)] });
+    // A host that the advice puts back is repaired like the other members of the ensemble that is to serve.
+    const returning = stack.driver.cluster.servers.filter(({ name }) =>
+      chosen.flat().some((arg) => arg.endsWith(`:${name}`)),
+    );
+    if (goal !== "active=source") await repair(stack, returning);
     advised.push(...chosen.flat().filter((arg) => !arg.startsWith(DISABLE) && arg !== DISCARD));
   }
   return {
