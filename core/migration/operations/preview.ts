@@ -13,7 +13,6 @@ import type { Plan } from "../../engine/step";
 import { findReachable } from "../../host/reachable";
 import type { Row } from "../../report/model";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { isIdPassedOn } from "../../zookeeper/steps/install/roster";
 import type { ShownPlan } from "../review/plan-page";
 import { writePlanPage } from "../review/plan-page";
 import {
@@ -84,6 +83,9 @@ interface PreviewOptions {
 }
 
 type PreviewContext = MigrationContext & PreviewOptions;
+
+/** The ensemble's resource tolerates these for a rollback's sake, but a migration would start the replaced member again. */
+const REVERTED_REPLACEMENT = /^(member-id-passed-on|new-member-has-data)$/;
 
 /** A refused preview also blocks the repair that the same `up` would have begun with. */
 const REPAIR_FIRST = advise`Fix the cause, and run the preview again. To have stopped servers started, remove
@@ -268,8 +270,7 @@ async function previewMoveToTarget(context: PreviewContext, progress: Caller): P
     return { problems };
   };
   if (!plan) return writePlanPageWithProblems(prepared.problems);
-  // The move would enable a replaced member again, next to the host that has got its id.
-  const idConflicts = install.problems.filter(isIdPassedOn);
+  const idConflicts = install.problems.filter(({ code }) => REVERTED_REPLACEMENT.test(code));
   if (idConflicts.length > 0) return writePlanPageWithProblems(idConflicts);
   const isInstallPending = async () => install.plan?.stages.length !== 0;
   const { problems, leftToUp } = await runCheckSteps(context, plan, { isInstallPending });

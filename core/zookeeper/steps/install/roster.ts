@@ -8,7 +8,7 @@
  * A host is matched with its member by address, so renaming it changes nothing.
  */
 import { listHostNames } from "../../../arguments/hosts";
-import { defineProblem, Refusal, type Problem } from "../../../engine/errors";
+import { defineProblem, Refusal } from "../../../engine/errors";
 import { advise, replaceHost, UP } from "../../../engine/remedy";
 import type { Hosts } from "../../../host/contract";
 import { assignServerIds, getHostAddress, type EnsembleArgs } from "../../config/args";
@@ -238,10 +238,6 @@ const idOfFormerMemberProblem = defineProblem(
     fix: "Choose another id, or leave it out.",
   }),
 );
-
-export function isIdPassedOn({ code }: Problem): boolean {
-  return code === "member-id-passed-on";
-}
 
 const idPassedOnProblem = defineProblem("member-id-passed-on", (name: string, { id, address }: Voter) => ({
   where: `hosts.${name}`,
