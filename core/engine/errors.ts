@@ -268,6 +268,14 @@ export async function ifWorking<T>(request: Promise<T>): Promise<T | undefined> 
   }
 }
 
+/** Resolves to undefined if the request fails for any reason on the hosts. The caller must treat that as unknown. */
+export function ifObservable<T>(query: Promise<T>): Promise<T | undefined> {
+  return query.catch((error: unknown) => {
+    if (error instanceof MigrationError) return undefined;
+    throw error;
+  });
+}
+
 /** Resolves to the result of the request, or to undefined if the host is no longer declared in the arguments. */
 export async function ifDeclared<T>(request: () => Promise<T>): Promise<T | undefined> {
   try {

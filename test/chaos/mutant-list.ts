@@ -203,6 +203,14 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
     title: "needs consent to resume",
   },
   {
+    name: "a consent outlasts the donor that it was given for",
+    file: "core/migration/session/open.ts",
+    text: '[...record.spent, "acceptDataLoss"]',
+    instead: "record.spent",
+    caughtBy: "test/unit/model/emptied-ensemble.test.ts",
+    title: "the loss of that disk",
+  },
+  {
     name: "a superseded commit intent counts",
     file: "core/engine/journal.ts",
     text: "...(writer && { writer })",

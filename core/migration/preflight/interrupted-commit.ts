@@ -3,7 +3,7 @@
  * run died, so somebody may have ended the outage by starting the pinned ensemble again.
  */
 import { getOppositeSide } from "../../engine/advice";
-import { defineProblem, MigrationError, Refusal } from "../../engine/errors";
+import { defineProblem, ifObservable, Refusal } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import { advise, OR, repair, SAME_COMMAND, setting, UP } from "../../engine/remedy";
 import type { Step } from "../../engine/step";
@@ -111,13 +111,6 @@ async function hasNeverOpened(to: Ensemble, statuses: readonly ServerStatus[], r
 async function hasKeptData(from: Ensemble, run: Run): Promise<boolean> {
   const required = findFenceZxid(run);
   return required === undefined || (await listServersLackingData(from, required)).length < from.quorum;
-}
-
-function ifObservable<T>(query: Promise<T>): Promise<T | undefined> {
-  return query.catch((error: unknown) => {
-    if (error instanceof MigrationError) return undefined;
-    throw error;
-  });
 }
 
 const pinUnconfirmedProblem = defineProblem(

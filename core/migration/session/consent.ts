@@ -3,7 +3,8 @@
  * configuration does not apply to a later loss.
  *
  * A consent is spent when an operation succeeds with it, and is ignored from then on. A killed or failed operation spends
- * nothing, so it can be repeated. Once a command has run without the setting, setting it again is a new consent.
+ * nothing, so it can be repeated, unless a rollback has lost its donor.
+ * Once a command has run without the setting, setting it again is a new consent.
  *
  * A preview counts as such a command, because a refused `pulumi up` ends in its preview. These entries belong to no run,
  * so they are appended without the lock.
@@ -55,8 +56,8 @@ export class ConsentRecord {
     return this.spend(configured.filter((consent) => this.spent.includes(consent)));
   }
 
-  /** Call this when an operation has succeeded. Writes nothing unless the record changes. */
-  async spend(spent: readonly Consent[]): Promise<void> {
+  /** Replaces the spent consents. Writes nothing unless the record changes. */
+  async spend(spent: readonly string[]): Promise<void> {
     if (spent.length === this.spent.length && spent.every((consent) => this.spent.includes(consent))) return;
     const position = { run: CONSENT_RUN_ID, seq: this.nextSeq, at: new Date().toISOString() };
     await this.store.append([{ ...position, event: "consents", spent }]);

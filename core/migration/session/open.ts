@@ -1,8 +1,12 @@
 /** Opens what an operation on a migration needs: its hosts, its lock and its journal. */
 import { listHostNames } from "../../arguments/hosts";
+import { ifObservable, MigrationError } from "../../engine/errors";
+import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Entry, JournalStore } from "../../engine/journal";
 import { reconstructRuns } from "../../engine/journal";
 import { getHostAddress, listMemberNames } from "../../zookeeper/config/args";
+import { listServerFiles } from "../../zookeeper/server/data/data-directory";
+import { pin } from "../../zookeeper/steps/cutover/pin";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { MigrationArgs, WrittenMigration } from "../state/args";
 import {
@@ -12,6 +16,7 @@ import {
   listHostMaps,
   getMigrationId,
 } from "../state/args";
+import { readEarlierMove } from "../state/earlier-move";
 import type { History } from "../state/history";
 import { readHistory } from "../state/history";
 import { checkResume, checkUndo, createStepDescriber, isTrustedEntry } from "./check-run";
@@ -128,10 +133,36 @@ export function withConsentingSession<T>(
   const consents = listConfiguredConsents(configured);
   return withMigrationSession(configured, caller, async (session, args) => {
     await (await session.consents()).forgetRemoved(consents);
-    const result = await act(session, args);
+    const earlier = args.acceptDataLoss ? (await session.runs()).length : 0;
+    const result = await act(session, args).catch(async (error: unknown) => {
+      if (error instanceof MigrationError && args.acceptDataLoss)
+        await endConsentIfDonorLost(session, earlier, error);
+      throw error;
+    });
     await (await session.consents()).spend(consents);
     return result;
   });
+}
+
+/**
+ * The user has accepted the loss of what the donor lacks. Without that donor, the same command would lose more.
+ * @param earlier the number of runs before this session
+ */
+async function endConsentIfDonorLost(
+  session: Session,
+  earlier: number,
+  failure: MigrationError,
+): Promise<void> {
+  const move = (await ifObservable(session.runs()))
+    ?.slice(earlier)
+    .findLast(({ plan }) => pin.findParams(plan)?.acceptsLoss);
+  const donor = readEarlierMove(move)?.donor;
+  if (!move || donor === undefined || isPastPointOfNoReturn(move)) return;
+  const { host, ensemble } = session.runtime.ensemble("target").server(donor);
+  if (await ifObservable(listServerFiles(host, ensemble))) return;
+  const record = await session.consents();
+  await ifObservable(record.spend([...record.spent, "acceptDataLoss"]));
+  failure.message += `\nMore would be lost without ${donor}. Remove acceptDataLoss before the next pulumi up, which says what is left.`;
 }
 
 function runSession<T>(

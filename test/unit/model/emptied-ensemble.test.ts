@@ -3,6 +3,7 @@ import { runPulumiPreview, runPulumiUp, runStandbyUntilReady, runStatus, type Co
 import { prepareCluster, SCENARIOS } from "./scenarios";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { copyCluster, getLeader, getMembers, LAYOUTS, readJournal, type Cluster } from "./cluster";
+import { createPowerOffFault } from "./faults";
 import { countWrites, settleCluster } from "./invariants";
 import { TIME_LIMIT_MS } from "./sample";
 import { leaveQuorum, startServer } from "./zookeeper";
@@ -91,6 +92,21 @@ describe.each(["live", "snapshot"])("after a migration (%s)", (strategy) => {
     expect((await runStatus(cluster, buildCommand("target"))).findings).toEqual([]);
     restartEmpty(cluster, 0, 3);
     expect(await runPulumiUp(cluster, buildCommand("target", CONSENT))).toContain(MISSING);
+  });
+
+  test("a consent to roll back with the last disk does not cover the loss of that disk", async () => {
+    const cluster = copyCluster(migrated);
+    createPowerOffFault("zk-new1", "zk-new2").begin(cluster, "target");
+    const earlier = readJournal(cluster.servers[0]!).length;
+    const atCrashPoint = () => {
+      if (readJournal(cluster.servers[0]!).includes('"intent","step":"seed"', earlier))
+        createPowerOffFault("zk-new3").begin(cluster, "target");
+    };
+    const consenting = buildCommand("source", CONSENT);
+    expect(await runPulumiUp(cluster, { ...consenting, atCrashPoint })).toContain("zk-new3");
+    expect(await runPulumiUp(cluster, consenting)).toContain("[consent-spent]");
+    expect(await runPulumiUp(cluster, buildCommand("source"))).toContain("[rollback-without-complete-data]");
+    expect(await runPulumiUp(cluster, consenting)).toBeUndefined();
   });
 
   test("a consent that was left set does not apply, and a new one outlasts a kill", async () => {
