@@ -4,6 +4,7 @@ import { CommandFailed, MigrationError } from "../../../core/engine/errors";
 import { Journal } from "../../../core/engine/journal";
 import { removeSourceDataScript } from "../../../core/zookeeper/steps/finalize/clean-source";
 import { disableServerScript } from "../../../core/zookeeper/server/disable";
+import { closeSession } from "./clients";
 import { listErrorCodes } from "./explorer/driver";
 import { parseCommand, parseSequence } from "./explorer/sequence";
 import { createSimulator, type Simulation } from "./explorer/simulation";
@@ -33,6 +34,13 @@ test.each([
   const stack = await simulate(parseSequence(opening));
   await expectRefusal(stack, change, "change-during-standby");
   await expectSuccess(stack, "discard-standby", change, move);
+});
+
+test("the preview refuses a cutover to a stopped standby on which a session has expired", async () => {
+  const stack = await simulate(parseSequence("default; up; standby; stop-standby"));
+  closeSession(stack.driver.cluster, "target", 7n);
+  await expectRefusal(stack, "up active=target", "standby-diverged");
+  await expectSuccess(stack, "discard-standby", "up active=target");
 });
 
 test("a finalization that was killed after its first marker has closed the rollback", async () => {
