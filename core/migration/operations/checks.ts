@@ -17,11 +17,14 @@ import type { MigrationContext } from "../state/context";
 import { checkFinalize } from "../prepare/finalize";
 import { requirePausedConsumersDeclared } from "../preflight/check-consumers";
 import { refuseChangedForwarding } from "../preflight/forwarding";
+import { requireHostNamesUnchanged } from "../session/check-run";
 import { refuseConflictingMigration } from "../session/other-migrations";
 
 /** @throws Refusal if the arguments contradict what the journals say about these hosts */
 export async function checkMigration({ runtime, args, history }: MigrationContext): Promise<void> {
   await refuseConflictingMigration(runtime, args, history);
+  const unfinished = history.pendingMove ?? history.standby;
+  if (unfinished) requireHostNamesUnchanged(unfinished, args);
   refuseChangedForwarding(args, history);
   requirePausedConsumersDeclared(args, history);
 }

@@ -13,6 +13,7 @@ import type { Plan } from "../../engine/step";
 import { findReachable } from "../../host/reachable";
 import type { Row } from "../../report/model";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { predictGuardedLoss } from "../../zookeeper/steps/undo/data-guard";
 import type { ShownPlan } from "../review/plan-page";
 import { writePlanPage } from "../review/plan-page";
 import {
@@ -354,18 +355,27 @@ async function runCheckSteps(
   return runsCheckSteps ? runPreviewChecks(runtime, plan, options) : { problems: [], leftToUp: [] };
 }
 
-async function previewUndo(
-  { runtime, args, history }: PreviewContext,
-  read: Run,
-  then: string,
-): Promise<Preview> {
+/** Only a warning, because `up` must run to finish a move that can no longer be undone. */
+async function warnOfLostData(
+  { runtime, args, history, runsCheckSteps = true }: PreviewContext,
+  run: Run,
+): Promise<Row[]> {
+  if (!runsCheckSteps || args.acceptDataLoss) return [];
+  const loss = await predictGuardedLoss(run, getRecordedEnsemble(runtime, history.runs, history.active));
+  if (loss === undefined) return [];
+  return [["Warning", `the undo is expected to fail, because the ${history.active} has lost data: ${loss}`]];
+}
+
+async function previewUndo(context: PreviewContext, read: Run, then: string): Promise<Preview> {
+  const { runtime, args, history } = context;
   const { run } = checkUndo(read, args);
   const summary = [["Undoes", `the ${formatRun(run)}`] as const, ["Then", then] as const];
   // A rollback can follow a failed undo, and work from the target's files.
   const needsOrigin = history.active === "source" || args.active === "target";
   const warning = `the ${history.active} does not serve, and pulumi up is expected to fail until it does`;
   const fails = needsOrigin && (await isOriginDown(runtime, read, history.active));
-  return buildStepsPreview(summary, describeUndo(run), fails ? [["Warning", warning]] : []);
+  const notes: Row[] = fails ? [["Warning", warning]] : await warnOfLostData(context, run);
+  return buildStepsPreview(summary, describeUndo(run), notes);
 }
 
 /**

@@ -17,7 +17,7 @@ export function planMove(move: MoveArgs, facts: MoveFacts): Plan {
 
 export function planWholeEnsembleMigration(
   move: DataMove,
-  { ensemble, clients }: MigrationFacts,
+  { ensemble, clients, fromSeedZxid }: MigrationFacts & Pick<MoveFacts, "fromSeedZxid">,
   closable: ClosableSides | undefined,
 ): Plan {
   const { chosen } = chooseMigrationDonor(ensemble);
@@ -26,6 +26,7 @@ export function planWholeEnsembleMigration(
     { ...move, clients },
     {
       ...chosen,
+      fromSeedZxid,
       leaseSeconds: computeSnapshotLeaseSeconds(move.args, ensemble),
       toIsClosable: closable?.target,
       fromIsClosable: closable?.source,
@@ -63,7 +64,7 @@ export function toMoveArgs(move: DataMove): MoveArgs {
 /** Plans a move between two ensembles whose hosts can all be reached. */
 function planHealthyMove(
   move: DataMove,
-  facts: Donor & Pick<MoveFacts, "leaseSeconds" | "toIsClosable" | "fromIsClosable">,
+  facts: Donor & Pick<MoveFacts, "leaseSeconds" | "toIsClosable" | "fromIsClosable" | "fromSeedZxid">,
 ): Plan {
   return planMove(toMoveArgs(move), {
     ...facts,

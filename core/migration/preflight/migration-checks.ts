@@ -63,6 +63,7 @@ import { checkAclsReadable, checkTargetHeap, scanLeaderSnapshot } from "./source
 import { checkFormerMembersStopped } from "./former-members";
 import { checkStrayServers } from "./stray-servers";
 import { checkTargetReplaceable } from "./target-data";
+import { checkTargetReachable } from "./target-hosts";
 import { probeTargetPorts } from "./target-ports";
 import { tryQuorumPort } from "./try-quorum-port";
 
@@ -146,6 +147,8 @@ const SLOW_LIVE: readonly Check[] = [
 ];
 
 const SLOW_WHOLE_ENSEMBLE: readonly Check[] = [
+  // The move need not repeat this: it fails at the stop of that server, before any data is replaced.
+  (move) => (move.standby ? [] : checkTargetReachable(move)),
   withSnapshot(({ args, target }, tree) =>
     checkTreeLoadable(formatServers(target), getServerLimits(target, args.acceptDataLoss), tree),
   ),

@@ -6,6 +6,7 @@ import type { Plan } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { findClosableSides } from "../preflight/closable";
+import { findDataBaseline } from "../preflight/data-intact";
 import { compareSettings } from "../preflight/compare-settings";
 import { observeSettings } from "../../zookeeper/observation/observe-settings";
 import { classifyClients } from "../preflight/clients";
@@ -63,6 +64,7 @@ export async function prepareMigration(
     // The consumers' steps are left to `pulumi up`, so that changing a consumer does not invalidate the standby.
     consumers: purpose === "standby" ? [] : facts.consumers,
     closable: movesWholeEnsemble(route) ? await findClosableSides(facts, args.target) : undefined,
+    fromSeedZxid: findDataBaseline(context.history, "source").seed?.zxid,
     isRehearsed: (purpose === "standby" || facts.standby !== undefined) && isRehearsed(context),
   };
   return { ...chosen, plan: planMigration(args, planningFacts, chosen.route) };

@@ -69,12 +69,13 @@ export async function observeWholeEnsembleRollback(
     history.standby !== undefined &&
     leader.chosen !== undefined &&
     ensembles.source.servers.every(({ seen }) => seen);
+  const baseline = findDataBaseline(history, "target");
   const choice = usesStandby
     ? leader
     : await chooseRollbackDonor(target, {
         ...ensembles.target,
         acceptDataLoss,
-        baseline: findDataBaseline(history, "target"),
+        baseline,
       });
   const broken = listBrokenHosts(history);
   const hosts = {
@@ -127,6 +128,7 @@ export async function observeWholeEnsembleRollback(
         compactionHost:
           [chosen.donor, ...hosts.reachableFrom].find((name) => !broken.includes(name)) ?? chosen.donor,
         toUnchangedSince: acceptDataLoss ? undefined : fenceZxid,
+        fromSeedZxid: baseline.seed?.zxid,
         membership: seed.findResult(migration)?.membershipBefore,
       });
     },

@@ -5,6 +5,7 @@ import type { ActiveSide, Repointing } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
 import type { Plan } from "../../engine/step";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { checkFenced } from "../../zookeeper/steps/fence/check-fenced";
 import { attachArgumentFingerprint } from "../plan/choices";
 import type { MigrationArgs } from "../state/args";
 import type { History } from "../state/history";
@@ -38,10 +39,22 @@ export async function planRepoint(
     ...(history.awaitsRepointing(consumer.name) ? checkRouteAfterMove(migration, history, to) : []),
   ];
   if (problems.length > 0) throw new Refusal(problems);
+  // A consumer that was never given the target's addresses cannot write there, so a reinstalled target may serve.
+  const needsFence = to === "target" || staleHosts !== undefined || mayKnowTarget(history, consumer.name);
+  const stages = planRepointStages(migration, observed, route).filter(
+    ({ steps }) => needsFence || steps.some(({ kind }) => kind !== checkFenced.kind),
+  );
   const plan: Plan = {
     title: staleHosts ? `repair the files of ${consumer.name}` : formatOperation(operation),
     operation,
-    stages: insertVerifyStages(planRepointStages(migration, observed, route), migration, consumer),
+    stages: insertVerifyStages(stages, migration, consumer),
   };
   return { plan: attachArgumentFingerprint(plan, migration), observed };
+}
+
+function mayKnowTarget({ runs }: History, consumer: string): boolean {
+  return runs.some(
+    ({ plan: { operation } }) =>
+      operation.kind === "repoint" && operation.consumer === consumer && operation.to === "target",
+  );
 }

@@ -7,7 +7,7 @@
  * steps that would run, so a finished run can still be read after an argument has changed.
  */
 import type { Problem } from "../../engine/errors";
-import { advise, restore, UP } from "../../engine/remedy";
+import { advise, restore, SAME_COMMAND, UP } from "../../engine/remedy";
 import { defineProblem, formatTruncatedList, MigrationError, Refusal } from "../../engine/errors";
 import { listResumableSteps } from "../../engine/execute";
 import type { BeginEntry, Entry, Run } from "../../engine/journal";
@@ -21,6 +21,9 @@ import { getMigrationDirectory } from "../../journal/state-directory";
 import type { DefinedHandler } from "../../zookeeper/steps/definition/define-step";
 import type { MigrationArgs } from "../state/args";
 import { toStepArguments, listHostMaps, getMigrationId } from "../state/args";
+import { getHostAddress } from "../../zookeeper/config/args";
+import { isUndoneExceptOnDestination } from "../state/history";
+import { listRenamedMembers } from "../state/recorded-members";
 import { handlers, isStepKindAllowed } from "./handlers";
 import { collectPathAndPortArguments } from "../plan/choices";
 
@@ -42,6 +45,7 @@ export function createStepDescriber(args: MigrationArgs): StepDescriber {
 
 /** @throws Refusal if a remaining step does not match the arguments */
 export function checkResume(run: Run, args: MigrationArgs): void {
+  requireHostNamesUnchanged(run, args);
   requireStepsMatch(run, args, listResumableSteps(run));
 }
 
@@ -50,6 +54,7 @@ export function checkResume(run: Run, args: MigrationArgs): void {
  * @throws Refusal if any other step to be undone does not match the arguments
  */
 export function checkUndo(run: Run, args: MigrationArgs): { run: Run; skipped: readonly Step[] } {
+  requireHostNamesUnchanged(run, args);
   const declared = new Set([LOCAL_HOST, ...listHostMaps(args).flatMap((hosts) => Object.keys(hosts))]);
   const describe = createStepDescriber(args);
   const undone = run.begunSteps.filter(({ undo }) => undo !== undefined);
@@ -63,6 +68,26 @@ export function checkUndo(run: Run, args: MigrationArgs): { run: Run; skipped: r
     run: mapRunSteps(run, (step) => (skipped.includes(step) ? { ...step, undo: undefined } : step)),
     skipped,
   };
+}
+
+/**
+ * Steps, their params and their results refer to servers by name. An undo would take a renamed host for a removed one,
+ * and leave its replica running beside members that it has opened to clients.
+ *
+ * @throws Refusal if a server that the run still needs has another name now
+ */
+export function requireHostNamesUnchanged(run: Run, { source, target }: MigrationArgs): void {
+  const addresses = [source, target].flatMap(({ hosts }) =>
+    Object.keys(hosts).map((name) => [name, getHostAddress(hosts, name)] as const),
+  );
+  const needsAll = run.outcome === undefined && !isUndoneExceptOnDestination(run);
+  const problems = listRenamedMembers(run.plan, Object.fromEntries(addresses))
+    .filter(
+      ({ recorded }) =>
+        needsAll || run.begunSteps.some(({ host, undo }) => host === recorded && undo !== undefined),
+    )
+    .map(({ recorded, name }) => hostRenamedProblem(run, recorded, name));
+  if (problems.length > 0) throw new Refusal(problems);
 }
 
 /**
@@ -127,6 +152,15 @@ const placeChangedProblem = defineProblem(
       or undone. If these never were your values, do not set them: ${FORGERY_ADVICE}`,
   }),
 );
+
+// @cause A ZooKeeper host was renamed in the configuration during a standby or an unfinished move.
+const hostRenamedProblem = defineProblem("run-host-renamed", (run: Run, recorded: string, name: string) => ({
+  where: "hosts",
+  found: `the name ${name}`,
+  expected: `${recorded}, as in the ${formatRun(run)}`,
+  ...advise`Set ${restore("hosts", "the name")} back, and run ${SAME_COMMAND} again. Rename the host once the move is
+    finished or undone, or the standby is discarded.`,
+}));
 
 const MAX_LISTED_MISMATCHES = 5;
 

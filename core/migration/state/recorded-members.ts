@@ -16,3 +16,16 @@ export function toCurrentHosts(plan: Plan, steps: readonly Step[], current: read
     return member ? { ...step, host: member.name } : [];
   });
 }
+
+/** @param current the addresses of the members of both ensembles, by their current names */
+export function listRenamedMembers(
+  { members = {} }: Plan,
+  current: Readonly<Record<string, string>>,
+): { readonly recorded: string; readonly name: string }[] {
+  return Object.entries(members).flatMap(([recorded, address]) => {
+    const name = Object.keys(current).find(
+      (other) => current[other] === address && members[other] !== address,
+    );
+    return name === undefined || current[recorded] === address ? [] : { recorded, name };
+  });
+}

@@ -36,6 +36,8 @@ export interface ReachableHosts {
 export interface MoveFacts extends ReachableHosts, Donor {
   /** The last zxid of `to` that `from` also has, in decimal. Absent if there is none, or if data loss is accepted. */
   readonly toUnchangedSince?: string;
+  /** The zxid of the snapshot that an earlier move gave to `from`. A copy that ends before it is of another tree. */
+  readonly fromSeedZxid?: bigint;
   /** The target server whose host compacts the files. The target is used because it has the newer ZooKeeper version. */
   readonly compactionHost: string;
   /** Whether a firewall can keep clients out of `to` until the commit. A live move always can. @default true */

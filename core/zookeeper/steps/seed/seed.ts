@@ -10,13 +10,14 @@
  *   with its heap. The merge still follows, because it leaves fewer transactions for the pause.
  */
 import { z } from "zod";
-import { MigrationError } from "../../../engine/errors";
+import { defineProblem, MigrationError, Refusal } from "../../../engine/errors";
+import { advise, SAME_COMMAND } from "../../../engine/remedy";
 import { reportThroughput } from "../../../engine/progress";
 import type { Step } from "../../../engine/step";
 import { CannotMergeError } from "../../protocol/files/log-changes";
 import { rewriteSnapshot } from "../../protocol/files/rewrite-snapshot";
 import { ensureEmptyTreeIsLogged } from "../../server/empty-tree";
-import { parseFileZxid } from "../../protocol/files/file-name";
+import { formatZxid, parseFileZxid } from "../../protocol/files/file-name";
 import { listServerFiles } from "../../server/data/data-directory";
 import type { EnsemblePair, Server } from "../../server/ensemble";
 import { defineMoveStep, nameParam, zxidParam, type StepContextFor } from "../definition/define-step";
@@ -35,7 +36,11 @@ import { mergeAndDistribute, type Seeded } from "./merge-files";
 import { compactOffline, getCompactedPath } from "./offline-start";
 import { getServerLimits } from "./server-limits";
 
-const params = distributionParams.extend({ donor: nameParam });
+const params = distributionParams.extend({
+  donor: nameParam,
+  /** See `MoveFacts.fromSeedZxid`. */
+  minZxid: zxidParam.optional(),
+});
 
 const result = distributedSchema.extend({
   /** The donor's last transaction that the snapshot holds. */
@@ -52,7 +57,7 @@ type Compacted = Pick<Seeded, "name" | "lastZxid" | "last">;
 const MIN_OFFLINE_JUTE_MAX_BUFFER_BYTES = 64 << 20;
 
 export function seedStep(move: MoveArgs, facts: MoveFacts): Step {
-  const { donor, compactionHost, reachableTo: servers, membership } = facts;
+  const { donor, compactionHost, reachableTo: servers, membership, fromSeedZxid } = facts;
   return seed.step(move, {
     host: compactionHost,
     params: {
@@ -62,6 +67,7 @@ export function seedStep(move: MoveArgs, facts: MoveFacts): Step {
       membership,
       isReplicating: isLiveMove(move),
       isForwarded: move.route.forwards || undefined,
+      ...(fromSeedZxid !== undefined && { minZxid: String(fromSeedZxid) }),
     },
   });
 }
@@ -92,6 +98,10 @@ export const seed = defineMoveStep({
     });
     // Staged files may also be left from an interrupted attempt.
     await removeStagedFiles(context.host, locateStagingDirectory(context).folder);
+    // The checks before the move cannot see a loss that happens after them.
+    const minZxid = BigInt(context.params.minZxid ?? 0);
+    if (seeded.lastZxid < minZxid)
+      throw new Refusal([donorEmptiedProblem(donor.name, seeded.lastZxid, minZxid)]);
     return { ...seeded, lastZxid: seeded.lastZxid.toString() };
   },
   undo: (context) => removeStagedFiles(context.host, locateStagingDirectory(context).folder),
@@ -148,3 +158,14 @@ async function distributeCompacted(context: Context, { name, lastZxid, last }: C
   );
   return { ...distributed, lastZxid, last };
 }
+
+// @cause The ensemble that is being copied lost its data after the move had been checked.
+const donorEmptiedProblem = defineProblem(
+  "donor-emptied",
+  (donor: string, lastZxid: bigint, minZxid: bigint) => ({
+    where: donor,
+    found: `data that ends at zxid ${formatZxid(lastZxid)}`,
+    expected: `at least ${formatZxid(minZxid)}, which the last move gave to this ensemble`,
+    ...advise`This copy is not used. Run ${SAME_COMMAND} again, which checks what the servers still hold.`,
+  }),
+);

@@ -9,6 +9,8 @@ import type { StepContextFor } from "../definition/define-step";
 import { defineServerStep, isAboutToApply, NOT_APPLIED_YET } from "../definition/define-step";
 import type { Server, Ensemble } from "../../server/ensemble";
 import { hasBackup } from "../../server/data/backup";
+import { pathExists } from "../../../host/exists";
+import { getStartBlockingTxnLogPath } from "../../server/disable";
 import { seed } from "../seed/seed";
 import { discardClosedState } from "../../server/closed";
 import { hasServingQuorum, waitForLeader } from "../../server/quorum";
@@ -103,9 +105,18 @@ async function observeStillStopped(context: Context): Promise<Observation<never>
     server.observeStopped(isFinal ? STOP_PROBE_TIMEOUT_MS.cutover : STOP_PROBE_TIMEOUT_MS.step),
     disable && server.isDisabled(),
   ]);
+  if (now.done && (await hasLostPreparedFiles(context)))
+    return { done: false, found: "stopped, but its version-2 was emptied or removed" };
   if (!now.done || !disable || isDisabled) return now;
   if (!applied) return { done: false, found: "stopped but not disabled, and may have run since" };
   // Only warn if disabling failed, for example on a read-only disk, because that must not block a rollback.
   log("stopped, but could not be disabled: make sure that nobody starts it");
   return now;
+}
+
+/** For a resumed run. The backup leaves a file in the new `version-2`, which only the server's start removes. */
+async function hasLostPreparedFiles(context: Context): Promise<boolean> {
+  const { name, host, directories } = context.server;
+  if (context.params.note !== "its data is replaced" || !context.has(`back up ${name}`)) return false;
+  return !(await pathExists(host, getStartBlockingTxnLogPath(directories.log)));
 }

@@ -55,14 +55,9 @@ export const dataGuard = defineMoveStep({
   },
   async undo({ from, to, has, resultIfAny }): Promise<void> {
     const required = selectRequiredZxid([resultIfAny(dataGuard), resultIfAny(freeze)], resultIfAny(seed));
-    if (required === undefined) return;
-    const lacking = await listServersLackingData(from, required);
-    // If fewer than a quorum lack the data, every quorum includes a server that has it, and the highest zxid wins the
-    // election.
-    if (lacking.length < from.voters.quorum) return;
-    const loss =
-      `The ${from.side} has lost data since it was stopped: ${lacking.join(", ")}; expected transactions up to ` +
-      `${formatZxid(required)}. Its servers were not started.`;
+    const missing = await describeLoss(from, required);
+    if (missing === undefined) return;
+    const loss = `The ${from.side} has lost data since it was stopped: ${missing}. Its servers were not started.`;
     // Only a run whose destination is open already can continue without a serving `from`.
     if (has(String(undoGuard.id)))
       // @cause The stopped ensemble has lost data, so the move cannot be undone. Its destination has all the data.
@@ -80,6 +75,25 @@ export const dataGuard = defineMoveStep({
     );
   },
 });
+
+/** For a preview: describes the loss for which the guard would refuse to undo the run, if there is one. */
+export async function predictGuardedLoss(
+  { begunSteps, found: results }: Run,
+  from: Ensemble,
+): Promise<string | undefined> {
+  if (!begunSteps.some(({ kind }) => kind === dataGuard.kind)) return undefined;
+  const reported = [dataGuard.findResult({ results }), freeze.findResult({ results })];
+  return describeLoss(from, selectRequiredZxid(reported, seed.findResult({ results })));
+}
+
+async function describeLoss(from: Ensemble, required: bigint | undefined): Promise<string | undefined> {
+  if (required === undefined) return undefined;
+  const lacking = await listServersLackingData(from, required);
+  // If fewer than a quorum lack the data, every quorum includes a server that has it, and the highest zxid wins the
+  // election.
+  if (lacking.length < from.voters.quorum) return undefined;
+  return `${lacking.join(", ")}; expected transactions up to ${formatZxid(required)}`;
+}
 
 /**
  * The highest zxid that the abandoned ensemble of a move is known to have acknowledged before the fence.

@@ -14,6 +14,18 @@ const PAST_BUGS = {
     "default; up active=target; break zk-new1; up heap=512m; recover roll-back",
   "new host names blocked the rollback":
     "default; up active=target; up rename=zk-new1 rename=zk-new2 rename=zk-new3; recover roll-back",
+  "a rename during a standby left a replica running":
+    "default; up; standby; up rename=zk-new1; up active=target; reboot zk-new2",
+  "a rollback copied a target that was emptied after the checks":
+    "default; up active=target; up active=source @ intent stop zk-old3#1 @ wipe zk-new1 zk-new2 zk-new3",
+  "the preview missed that an undo would be refused":
+    "target=1; up active=target; up active=source; up active=target @ intent tail#1 @ kill; wipe zk-new1; up @ intent tail#2 @ wipe zk-old1 zk-old3; up active=source",
+  "a reinstalled target blocked a new consumer of the source":
+    "target=1 forwarding=false; up active=target; up active=source; destroy; wipe zk-new1; up consumer=true",
+  "the preview accepted an unreachable target host":
+    "strategy=snapshot consumer=true; up; power-off zk-new3; up active=target",
+  "a resumed move wrote into directories that were gone":
+    "strategy=snapshot consumer=true; up; up active=target @ intent seed#1 @ kill; wipe zk-new1 zk-new3; up",
   "a change during a standby let a rebooted replica accept writes":
     "default; up; standby; up heap=512m; reboot zk-new1",
   "a wiped replica accepted writes after a reboot": "default; up; standby; wipe zk-new3; reboot zk-new3",
