@@ -4,6 +4,7 @@ import { listHostNames } from "../arguments/hosts";
 import type { Problem } from "../engine/errors";
 import { Refusal } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
+import { advise, OR, restore, UP } from "../engine/remedy";
 import { readArguments } from "../arguments/read";
 import { checkOperation } from "../migration/state/allowed-operations";
 import { managedEnsembleSchema } from "../migration/state/args";
@@ -85,7 +86,10 @@ export const ensembleLifecycle: Lifecycle = withStoredState({
     const review = await reviewEnsemble(args, getChangeOptions(olds, news));
     if (review.problems.length > 0) {
       // With unchanged arguments, accept despite the problems, so that a broken ensemble does not block a rollback.
-      return same ? acceptInputs(news, { plan: olds["plan"] }) : refuseInputs(news, review.problems);
+      if (same) return acceptInputs(news, { plan: olds["plan"] });
+      const blocksRollback = wantsSource(olds, news) && (await isRollbackDue(args));
+      const edited = haveAddressesChanged(olds, news) ? "hosts" : "version";
+      return refuseInputs(news, blocksRollback ? offerRollback(review.problems, edited) : review.problems);
     }
     if (!review.plan) return acceptInputs(news, { unsettled: same || undefined });
     const { plan, diffs, actions } = review;
@@ -294,12 +298,24 @@ async function decideWork(
  */
 async function mayPostpone(olds: Properties, news: Properties): Promise<boolean> {
   return (
-    news["activeSide"] === "source" &&
-    getKnownInstallation(olds).wasInstalled === true &&
+    wantsSource(olds, news) &&
     readEnsembleArguments(olds)?.version === readEnsembleArguments(news)?.version &&
     (!haveAddressesChanged(olds, news) ||
       (await areMembersReplaced(await resolveEnsembleArgs(news), parseEnsembleArguments(olds).hosts)))
   );
+}
+
+function wantsSource(olds: Properties, news: Properties): boolean {
+  return news["activeSide"] === "source" && getKnownInstallation(olds).wasInstalled === true;
+}
+
+/** Adds to the refusal of a change that cannot be postponed that the rollback does not need that change. */
+function offerRollback(problems: readonly Problem[], edited: string): readonly Problem[] {
+  const last = problems.at(-1);
+  if (!last || last.remedies?.flat().some(({ kind }) => kind === "restore")) return problems;
+  const own = { fix: last.fix, remedies: last.remedies ?? [[]] };
+  const advice = advise`${own} ${OR}To roll back without this change, set ${restore(edited)} back, and run ${UP}.`;
+  return [...problems.slice(0, -1), { ...last, ...advice }];
 }
 
 /** Whether a new resource, as after the loss of the state, finds its ensemble damaged while a rollback is due. */

@@ -41,6 +41,7 @@ import { listEnsembleConsents, type KnownInstallation } from "./lost-data";
 import { checkRemovalLosesNoWrites } from "./removed-data";
 import { recordLostMembers, saveIdRecords } from "../preflight/former-members";
 import { findMigrationsOnHosts } from "../preflight/found-migrations";
+import { listBrokenLinks } from "../preflight/try-quorum-port";
 import { copyFinalizedMarks } from "../session/finalized";
 import { discoverRoster, selectReachable, withEnsembleRuntime, withRosterRuntime } from "../session/members";
 import { readSituation, requireAllowed } from "../state/allowed-operations";
@@ -278,8 +279,21 @@ async function reviewChange(
     lostData,
     leftToUp,
     actions: actions.flat(),
-    warnings: collectChangeWarnings(roster, wanted),
+    warnings: [
+      ...collectChangeWarnings(roster, wanted),
+      ...(leftDown ? [] : await warnOfPartition(runtime, wanted)),
+    ],
   };
+}
+
+/** No restart helps a member that is cut off from the others. Ports are probed only if an installed member does not serve. */
+async function warnOfPartition(runtime: RuntimeContext, members: readonly ServerState[]): Promise<string[]> {
+  if (!members.some((state) => state.voters?.length && !isServing(state))) return [];
+  const names = members.map(({ name }) => name);
+  const links = await listBrokenLinks(runtime.ensemble("target").selectServers(names));
+  if (links.length === 0) return [];
+  const found = `no answer on the election port from ${links.join(", ")}`;
+  return [`${found}. Unless the members can reach each other, pulumi up is expected to fail`];
 }
 
 /** Describes how the hosts differ from the arguments. */

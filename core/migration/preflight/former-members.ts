@@ -1,9 +1,9 @@
 /** Stores which hosts have had which server ids (`install/roster.ts`), and finds former members that run. */
 import { defineProblem, gatherOrRefuse, ifReachable, type Problem } from "../../engine/errors";
-import { advise, disableServerAt, SAME_COMMAND } from "../../engine/remedy";
+import { advise, disableServerAt, replaceHost, SAME_COMMAND, UP } from "../../engine/remedy";
 import { createMigrationDirectory } from "../../journal/state-directory";
 import { getEnsembleId, getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
-import { isProcessUp } from "../../zookeeper/protocol/srvr";
+import { hasLeader, isProcessUp } from "../../zookeeper/protocol/srvr";
 import { formatDisableCommand } from "../../zookeeper/server/disable";
 import { listServerNames, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
@@ -20,6 +20,8 @@ import type { Roster } from "../../zookeeper/steps/install/roster";
  * Finds the servers that run although they are no members: one that was removed while its host was unreachable, or one
  * whose addition was abandoned. Such a server has no vote, but a leader lets it follow and pass on its clients' writes
  * (`LearnerHandler.run`), even while the members are closed to clients.
+ *
+ * A new host that has taken over a member's id does vote before any member lists its address, so it must keep serving.
  */
 export async function checkFormerMembersStopped(
   { servers }: Ensemble,
@@ -39,22 +41,35 @@ export async function checkFormerMembersStopped(
     );
     return listed.length > 0 ? listed.some(({ address }) => address === record.address) : isDeclared(record);
   };
+  // A retired member's own list is never updated.
+  const peers = servers.flatMap(({ address }, index) =>
+    (installations[index]?.voters ?? []).filter((voter) => voter.address !== address),
+  );
   const checks = suspects
     .filter((record) => !isMember(record))
-    .map(async (record) =>
-      (await listServersThatReach(servers, record.address)).length > 0
-        ? [formerMemberRunsProblem(record, args)]
-        : [],
-    );
+    .map(async (record) => {
+      const answers = await askFromEachHost(servers, record.address);
+      if (!answers.some(isProcessUp)) return [];
+      const replaced = peers.find(({ id }) => record.isIssued && id === record.id);
+      if (!replaced || !answers.some(hasLeader)) return [formerMemberRunsProblem(record, args)];
+      const name = servers.find(({ address }) => address === replaced.address)?.name;
+      return [replacementUnfinishedProblem(record, name ?? replaced.address)];
+    });
   return (await Promise.all(checks)).flat();
 }
 
 /** Returns the names of the servers from whose hosts a running ZooKeeper answers at the address. */
 export async function listServersThatReach(servers: readonly Server[], address: string): Promise<string[]> {
-  const answers = await Promise.all(
-    servers.map((server) => ifReachable(server.status({ quick: true, from: server.host, address }))),
+  return (await askFromEachHost(servers, address)).filter(isProcessUp).map(({ name }) => name);
+}
+
+function askFromEachHost(servers: readonly Server[], address: string) {
+  return Promise.all(
+    servers.map(async (server) => ({
+      name: server.name,
+      answer: await ifReachable(server.status({ quick: true, from: server.host, address })),
+    })),
   );
-  return servers.filter((_, index) => isProcessUp({ answer: answers[index] })).map(({ name }) => name);
 }
 
 /** Records the ids of the new and the leaving members on every wanted host. */
@@ -89,6 +104,17 @@ export async function recordLostMembers(
   );
   await saveIdRecords(runtime, { args, wanted, lost, idRecords: mergeIdRecords([...records, ...updates]) });
 }
+
+const replacementUnfinishedProblem = defineProblem(
+  "replacement-unfinished",
+  ({ id, address }: IdRecord, replaced: string) => ({
+    where: address,
+    found: `a server that votes with id ${id} in place of ${replaced}, whose replacement was interrupted`,
+    expected: "every voter in the members' configuration",
+    ...advise`Keep it running, because the quorum may depend on it. Finish the replacement:
+      ${replaceHost(replaced, address)}, and run ${UP}.`,
+  }),
+);
 
 const formerMemberRunsProblem = defineProblem(
   "former-member-runs",

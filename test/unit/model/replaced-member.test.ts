@@ -135,3 +135,13 @@ test.each([
   expect(failures).toEqual([]);
   expect(visits.slice(-ends.length).map(({ end }) => end)).toEqual(ends);
 });
+
+test("a new member on which the quorum depends is to be kept, not disabled", async () => {
+  const replace = "up replace=zk-new1:zk-new4 @ intent configure zk-new3#2 @ break zk-new3";
+  const simulation = await createSimulator()(
+    parseSequence(`default; up active=target; break zk-new1; ${replace}`),
+  );
+  const { preview } = await simulation.perform({ name: "up", args: ["revert=1", "active=source"] });
+  expect(preview?.error).toContain("[replacement-unfinished]");
+  expect(preview?.error).not.toContain("[former-member-runs]");
+});

@@ -25,6 +25,8 @@ export interface Roster {
   readonly lost: readonly string[];
   /** What must be recorded on the hosts before any server is changed. Absent if there is nothing new. */
   readonly idRecords?: readonly IdRecord[];
+  /** Set if an earlier run has already given each new host the id of a leaving member, which cannot be taken back. */
+  readonly resumesReplacement?: true;
 }
 
 /** What was found on a reachable host. */
@@ -126,6 +128,11 @@ export function buildRoster(args: EnsembleArgs, { leaving, sightings, records }:
   });
   for (const { id, address } of toVoters(newcomers))
     updates.push({ id, address, wasLost: false, isIssued: true });
+  const heirs = toVoters(newcomers).filter(
+    ({ id, address }) =>
+      leavers.some((name) => ids.get(name) === id) &&
+      records.some((record) => record.isIssued && record.id === id && record.address === address),
+  );
 
   // A leaving host keeps the `files` that it has: their content for that host may be gone from the arguments.
   const files = Object.entries(args.files).map(([key, file]) => [key, { hosts: wanted, ...file }] as const);
@@ -135,6 +142,7 @@ export function buildRoster(args: EnsembleArgs, { leaving, sightings, records }:
     wanted,
     lost: leavers.filter((name) => !sightings.has(name)),
     ...(updates.length > 0 && { idRecords: mergeIdRecords([...records, ...updates]) }),
+    ...(heirs.length > 0 && heirs.length === newcomers.length && { resumesReplacement: true }),
   };
 }
 

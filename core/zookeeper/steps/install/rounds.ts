@@ -101,9 +101,13 @@ function simulateRounds(
     const [added, removed] = [subtract(members, before), subtract(before, members)];
     return { members, before, added, removed, restartsFollowers: true, restartsAny: true };
   });
-  // A stopped member rejoins with the current list, because the others may be no majority of a longer one.
-  const repairsFirst =
-    leader !== undefined && steps[0]?.removed.length === 0 && subtract(current, [...running]).length > 0;
+  // A stopped member rejoins with the current list, because the others may be no majority of the next one.
+  const [next] = steps;
+  const needsStopped =
+    next !== undefined &&
+    next.removed.every((name) => running.has(name)) &&
+    (next.removed.length === 0 || countVotes(next.members, running) <= next.members.length / 2);
+  const repairsFirst = leader !== undefined && needsStopped && subtract(current, [...running]).length > 0;
   if (behind.length > 0 || leftovers.length > 0 || changes.length === 0 || repairsFirst)
     steps.unshift({
       members: current,

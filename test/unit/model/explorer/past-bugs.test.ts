@@ -57,6 +57,22 @@ const PAST_BUGS = {
     "default; up active=target; break zk-new1 zk-new2 zk-new3; up readdress=zk-new2:zk-new4; up revert=1 active=source; recover finalize",
   "a migration enabled a member whose id had been passed on":
     "default; up active=target; break zk-new1 zk-new4; up replace=zk-new1:zk-new4; up revert=1 active=source; recover finalize",
+  "the advice disabled a new member on which the quorum depended":
+    "default; up active=target; break zk-new1; up replace=zk-new1:zk-new4 @ intent configure zk-new3#2 @ break zk-new3; up revert=1 active=source; recover roll-back",
+  "a refused replacement blocked the rollback":
+    "target=5; up active=target; break zk-new1; up readdress=zk-new1:zk-new8 @ begin#1 @ kill; fill-disk zk-new4; recover roll-back",
+  "a replacement that had only passed on an id could not be finished after a rollback":
+    "default; up active=target; break zk-new1; up readdress=zk-new1:zk-new4 @ begin#1 @ kill; up revert=1 active=source; recover finalize",
+  "the preview of a change missed that a member was cut off":
+    "default; up active=target; partition zk-new1; up heap=512m",
+  "a member could not be removed while two others hung":
+    "target=5; up active=target; up finalized=true; hang zk-new2 zk-new4; up remove=zk-new1",
+  "a member could not be added while two others hung":
+    "target=5; up active=target; up finalized=true; hang zk-new2 zk-new4; up add=zk-new6 @ intent start zk-new4#3 @ kill; recover finalize",
+  "an interrupted restart after an interrupted replacement blocked finalizing":
+    "consumer=true; up active=target; break zk-new2; break app1; up readdress=zk-new2:zk-new4 @ end#4 @ kill; repair zk-new2; up revert=1 heap=768m; up heap=640m @ intent stop zk-new1#2 @ kill zk-new3; recover finalize",
+  "the preview of a change after a rollback missed that the source was down":
+    "default; up active=target; up active=source; power-off zk-old1 zk-old2; up heap=768m",
   "the preview of a rollback missed a partition of the source":
     "default; up active=target; partition zk-old1 zk-old2; up active=source",
   "the preview of a replaced resource missed that its target was gone":
