@@ -42,7 +42,7 @@ export function selectShard(parts, shard) {
 
 const TIERS = {
   check: () => [UNIT, ...STATIC_CHECKS],
-  test: () => [UNIT, TYPES, ...toE2eParts(["round-trip"])],
+  test: () => [UNIT, TYPES, FIXED_SEQUENCES, ...toE2eParts(["round-trip"])],
   ci: () => [...CI_BASE, toModelPart(1), ...toE2eParts(CI_E2E)],
   release: () => [...CI_BASE, toModelPart(5), toExplorerPart(3), ...toE2eParts(GATE_GROUPS)],
   nightly: () => [...CI_BASE, toModelPart(40), toExplorerPart(30), ...NIGHTLY_SUITES, ...toE2eParts([])],
@@ -51,6 +51,7 @@ const TIERS = {
 const SET_UP = { name: "set-up", command: "nice npm run setup", minutes: 40, runs: "set-up", prepares: true };
 const UNIT = toQuickPart("unit", "test:unit");
 const TYPES = toQuickPart("types");
+const FIXED_SEQUENCES = { ...toQuickPart("sequences", "explore -- --seed 1 --sequences 40"), runs: "beside" };
 const DEMO = { ...toLabPart("demo", "npm run demo"), usesPulumi: true };
 
 /** The slowest come first, so that no slow check starts last. */
@@ -70,6 +71,7 @@ const CI_BASE = [
   ...STATIC_CHECKS,
   toQuickPart("shellcheck"),
   { name: "contract", command: "npm run test:contract", minutes: 25, runs: "alone" },
+  FIXED_SEQUENCES,
 ];
 
 /** A fixed list, because every end-to-end file imports all of core/, so any change may affect any of them. */

@@ -30,11 +30,11 @@ export function traceOnModel(args: readonly string[]): Trace[] {
   return stdout.split("\n").flatMap((line) => (line.startsWith("{") ? [JSON.parse(line) as Trace] : []));
 }
 
-export function canRunOnLab({ topology, steps }: Trace): boolean {
+export function canRunOnLab({ steps }: Trace): boolean {
   const events = steps.flatMap(({ command }) =>
     isEvent(command) ? [command] : (command.interruption?.event ?? []),
   );
-  return events.every(canInject) && ["auto", "live", "snapshot"].includes(topology.strategy);
+  return events.every(canInject);
 }
 
 /** Registers the hook that shuts each test's lab down, and returns the function that a test calls. */

@@ -5,10 +5,7 @@ import type { MigrationArgs } from "../../../core/migration/state/args";
 import { copyCluster, getLeader, getMembers, LAYOUTS, readJournal, type Cluster } from "./cluster";
 import { createPowerOffFault } from "./faults";
 import { countWrites, settleCluster } from "./invariants";
-import { TIME_LIMIT_MS } from "./sample";
 import { leaveQuorum, startServer } from "./zookeeper";
-
-jest.setTimeout(TIME_LIMIT_MS);
 
 const MISSING = "[acknowledged-writes-missing]";
 const CONSENT = { acceptDataLoss: true };

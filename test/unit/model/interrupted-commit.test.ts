@@ -8,9 +8,6 @@ import { copyCluster, getClientAddresses, readJournal, type Cluster } from "./cl
 import { applyEvent } from "./explorer/events";
 import { endAllFaults } from "./faults";
 import { listViolationsAfterSuccess } from "./invariants";
-import { TIME_LIMIT_MS } from "./sample";
-
-jest.setTimeout(TIME_LIMIT_MS);
 
 const OLD = ["zk-old1", "zk-old2", "zk-old3"];
 const NEW = ["zk-new1", "zk-new2", "zk-new3"];

@@ -1,0 +1,5 @@
+/** Runs the explorer's test files apart from the other model tests, so that two cores can share the model. */
+import "../operator";
+import { loadSuite } from "../../suites";
+
+loadSuite(__filename);
