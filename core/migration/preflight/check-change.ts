@@ -51,7 +51,7 @@ export function checkChange(facts: ChangeFacts): Problem[] {
 
 /** Whether only the files of a replacement remain to be written, because a rollback has stopped the servers during it. */
 function finishesAfterRollback({
-  roster: { args, wanted, resumesReplacement = false },
+  roster: { args, wanted, resumesReplacement },
   servers,
   rounds,
   situation,
@@ -62,7 +62,7 @@ function finishesAfterRollback({
     situation.state === "rolled back" &&
     rounds.length === 1 &&
     servers.every(({ mode }) => mode === "down") &&
-    (resumesReplacement || servers.some(listsWanted))
+    (resumesReplacement ?? servers.some(listsWanted))
   );
 }
 

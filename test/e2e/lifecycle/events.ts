@@ -13,6 +13,8 @@ type Effect = (host: LabHost, faults: LabFaults) => unknown;
 
 const DROP_IN = "etc/systemd/system/zookeeper.service.d/broken.conf";
 const SSH_RULE = "priority 5 ipproto tcp sport 22 blackhole";
+/** Matches a listener on port 3888 or 4181 in /proc/net/tcp. */
+const ELECTION_LISTENER = ":(0F30|1055) 0+:0000 0A";
 const UNUSED_MAC_ADDRESS = "02:77:00:00:ff:ff";
 
 /** The effects of an event follow each other, and each happens on all of its hosts at once. */
@@ -124,7 +126,7 @@ async function waitForStartAttempt(host: LabHost): Promise<void> {
   await pollUntil(`the server on ${host.name} joins an election or exits`, async () => {
     const isStarting = await run(
       host,
-      `sleep 0.3; [ ! -d /proc/${first} ] || ss -Hltn 'sport = 3888 or sport = 4181' | grep -q . || echo yes`,
+      `sleep 0.3; [ ! -d /proc/${first} ] || grep -qsE '${ELECTION_LISTENER}' /proc/net/tcp* || echo yes`,
     );
     return isStarting && !(await queryOwnMode(host)) ? "it is starting" : undefined;
   });
