@@ -153,6 +153,8 @@ export interface Plan {
    * by it, because a host may be renamed, or replaced under its name. Present only for a move.
    */
   readonly members?: Readonly<Record<string, string>>;
+  /** Like {@link members}, for the consumers' hosts. It tells a renamed host from a removed one. */
+  readonly consumerHosts?: Readonly<Record<string, string>>;
   /** Fingerprint of the user's arguments. A run is resumed only with the same arguments. */
   readonly choices?: string;
   /**

@@ -1,6 +1,6 @@
 /**
  * Previews a migration: the same actions that `up` will run, with details of the first. If an unfinished move must be
- * undone first, the rest cannot be planned until afterwards.
+ * undone or finished first, the rest cannot be planned until afterwards.
  */
 import { formatProblem, Refusal, type Problem } from "../../engine/errors";
 import { formatRun, type Run } from "../../engine/journal";
@@ -163,7 +163,7 @@ async function previewActions(
     }
     case "resume":
       checkResume(first.run, args);
-      return previewResumption(context, first.run);
+      return previewResumption(context, first.run, then);
     case "undo":
       return previewUndo(context, first.run, formatNextAction(then, args));
     case "finalize": {
@@ -330,9 +330,11 @@ async function warnOfPartition({ runtime, history, runsCheckSteps = true }: Prev
  * Previews the resumption of an unfinished run. A failing check is only a warning, because a refusal would block `up`,
  * which must run to undo the move and replan it.
  */
-async function previewResumption(context: PreviewContext, run: Run): Promise<Preview> {
+async function previewResumption(context: PreviewContext, run: Run, then?: Action): Promise<Preview> {
   const { problems, leftToUp } = await runCheckSteps(context, run.plan, { earlier: run });
-  return buildStepsPreview([["Resumes", `the ${formatRun(run)}`]], describeSteps(run.plan), [
+  const summary: Row[] = [["Resumes", `the ${formatRun(run)}`]];
+  if (then) summary.push(["Then", formatNextAction(then, context.args)]);
+  return buildStepsPreview(summary, describeSteps(run.plan), [
     ...formatProblemWarnings(context, "pulumi up is expected to fail at a check", problems),
     ...formatSkippedChecks(leftToUp),
   ]);

@@ -12,19 +12,29 @@ import { isStandbyOperation, type Operation } from "../../engine/operation";
 import { computeFingerprint } from "../../engine/plan-text";
 import type { Plan } from "../../engine/step";
 import { listSteps } from "../../engine/step";
+import { getHostAddress } from "../../zookeeper/config/args";
 import type { MigrationArgs } from "../state/args";
 import { toStepArguments } from "../state/args";
 import { planOperationOffline } from "./offline";
 
 const SIDES = ["source", "target"] as const;
 
-/** Adds the choices and places to the plan of a move or a repointing, for the journal. */
+/** Adds the choices, the places and the consumers' hosts to the plan of a move or a repointing, for the journal. */
 export function attachArgumentFingerprint(plan: Plan, args: MigrationArgs): Plan {
   return {
     ...plan,
     choices: fingerprintChoices(args, plan.operation),
     places: collectPathAndPortArguments(args, plan.operation),
+    consumerHosts: getConsumerHostAddresses(args),
   };
+}
+
+export function getConsumerHostAddresses({ consumers }: MigrationArgs): Record<string, string> {
+  const entries = consumers.flatMap((consumer) => {
+    const { hosts } = getConsumerDeclaration(consumer);
+    return Object.keys(hosts).map((name) => [name, getHostAddress(hosts, name)] as const);
+  });
+  return Object.fromEntries(entries);
 }
 
 export function matchesArgumentFingerprint({ choices, operation }: Plan, args: MigrationArgs): boolean {

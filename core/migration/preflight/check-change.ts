@@ -29,7 +29,12 @@ export function checkChange(facts: ChangeFacts): Problem[] {
   const { args } = roster;
   const [refusal] = listRequests(facts).flatMap((request) => checkOperation(situation, request));
   if (refusal) return [refusal];
-  if (!rounds.some(changesMembers)) return [];
+  const silent = servers.filter(({ mode }) => mode === "no answer").map(({ name }) => name);
+  if (!rounds.some(changesMembers)) {
+    // Starting the other members is worthwhile only if they can form a quorum.
+    const needsSilent = silent.length >= roster.wanted.length / 2;
+    return needsSilent && !leftDown ? [membersSilentProblem(silent)] : [];
+  }
 
   const added = rounds.flatMap((round) => round.added);
   const oldVersion = findOldVersion(servers);
@@ -40,7 +45,6 @@ export function checkChange(facts: ChangeFacts): Problem[] {
   const tooOld = [args.version, oldVersion ?? []]
     .flat()
     .find((version) => !hasReleaseTrait(version, "rollingChanges"));
-  const silent = servers.filter(({ mode }) => mode === "no answer").map(({ name }) => name);
   return [
     ...(silent.length > 0 ? [membersSilentProblem(silent)] : []),
     ...(leftDown && !finishesAfterRollback(facts) ? [membersFixedProblem(leftDown)] : []),
@@ -137,7 +141,7 @@ const membersFixedProblem = defineProblem("members-change-while-stopped", (reaso
 const membersSilentProblem = defineProblem("members-change-without-answer", (names: readonly string[]) => ({
   where: names.join(", "),
   found: "a server that runs but does not answer srvr, and no quorum among the others",
-  expected: "servers that answer or are stopped, before the members change",
+  expected: "servers that answer or are stopped, before the ensemble is changed or repaired",
   ...advise`Wait for a server that is loading its data, and ${repair(names, "kill or restart one that hangs")}. Then run ${SAME_COMMAND} again.`,
 }));
 

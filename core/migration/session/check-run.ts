@@ -25,7 +25,7 @@ import { getHostAddress } from "../../zookeeper/config/args";
 import { isUndoneExceptOnDestination } from "../state/history";
 import { listRenamedMembers } from "../state/recorded-members";
 import { handlers, isStepKindAllowed } from "./handlers";
-import { collectPathAndPortArguments } from "../plan/choices";
+import { collectPathAndPortArguments, getConsumerHostAddresses } from "../plan/choices";
 
 /**
  * Returns a function that derives a stored step's descriptions from the arguments, or undefined if the step does not
@@ -72,21 +72,23 @@ export function checkUndo(run: Run, args: MigrationArgs): { run: Run; skipped: r
 
 /**
  * Steps, their params and their results refer to servers by name. An undo would take a renamed host for a removed one,
- * and leave its replica running beside members that it has opened to clients.
+ * and leave its replica running beside members that it has opened to clients, or its consumer stopped.
  *
- * @throws Refusal if a server that the run still needs has another name now
+ * @throws Refusal if a host that the run still needs has another name now
  */
-export function requireHostNamesUnchanged(run: Run, { source, target }: MigrationArgs): void {
-  const addresses = [source, target].flatMap(({ hosts }) =>
+export function requireHostNamesUnchanged(run: Run, args: MigrationArgs): void {
+  const addresses = [args.source, args.target].flatMap(({ hosts }) =>
     Object.keys(hosts).map((name) => [name, getHostAddress(hosts, name)] as const),
   );
   const needsAll = run.outcome === undefined && !isUndoneExceptOnDestination(run);
-  const problems = listRenamedMembers(run.plan, Object.fromEntries(addresses))
-    .filter(
-      ({ recorded }) =>
-        needsAll || run.begunSteps.some(({ host, undo }) => host === recorded && undo !== undefined),
-    )
-    .map(({ recorded, name }) => hostRenamedProblem(run, recorded, name));
+  const hasStepToUndo = (name: string) =>
+    run.begunSteps.some(({ host, undo }) => host === name && undo !== undefined);
+  const servers = listRenamedMembers(run.plan, Object.fromEntries(addresses));
+  const consumers = listRenamedMembers({ members: run.plan.consumerHosts }, getConsumerHostAddresses(args));
+  const problems = [
+    ...servers.filter(({ recorded }) => needsAll || hasStepToUndo(recorded)),
+    ...consumers.filter(({ recorded }) => hasStepToUndo(recorded)),
+  ].map(({ recorded, name }) => hostRenamedProblem(run, recorded, name));
   if (problems.length > 0) throw new Refusal(problems);
 }
 
@@ -153,7 +155,7 @@ const placeChangedProblem = defineProblem(
   }),
 );
 
-// @cause A ZooKeeper host was renamed in the configuration during a standby or an unfinished move.
+// @cause A host was renamed in the configuration during a standby or an unfinished move.
 const hostRenamedProblem = defineProblem("run-host-renamed", (run: Run, recorded: string, name: string) => ({
   where: "hosts",
   found: `the name ${name}`,

@@ -5,13 +5,14 @@
  * Retired hosts also lose their votes for the journal and its lock, because the target alone is never a quorum
  * (`journal/quorum.ts`). The remaining hosts may then have missed a rollback, so nothing may answer at a retired address.
  */
-import { defineProblem, ifLoggedIn, Refusal } from "../../engine/errors";
+import { defineProblem, ifLoggedIn, ifObservable, Refusal, type Problem } from "../../engine/errors";
 import { advise, OR, repair, SAME_COMMAND, setting, UP } from "../../engine/remedy";
 import { pingScript } from "../../host/reachable";
 import { acceptsConnectionFromAny } from "../../zookeeper/server/stopped";
 import { listServerNames } from "../../zookeeper/server/ensemble";
+import { checkOperation, readSituation } from "../state/allowed-operations";
 import type { MigrationArgs } from "../state/args";
-import { withMigrationRuntime } from "./open";
+import { readMigrationHistory, withMigrationRuntime } from "./open";
 import { shortenConnectTimeouts } from "./runtime";
 
 /**
@@ -30,11 +31,23 @@ export async function excludeRetiredHosts(args: MigrationArgs): Promise<Migratio
       missing.map(({ address, endpoint: { port } }) => acceptsConnectionFromAny(probers, { address, port })),
     );
     const running = listServerNames({ servers: missing.filter((_, index) => answers[index]) });
-    if (running.length > 0) throw new Refusal([stillAnswersProblem(running)]);
     const retiredHosts = listServerNames({ servers: missing });
-    if (missing.length > 0 && !args.sourceRetired) throw new Refusal([unreachableProblem(retiredHosts)]);
+    const createRefusal = async (problem: Problem) =>
+      new Refusal([problem, ...(await checkStateAllowsFinalizing({ ...args, retiredHosts }))]);
+    if (running.length > 0) throw await createRefusal(stillAnswersProblem(running));
+    if (missing.length > 0 && !args.sourceRetired)
+      throw await createRefusal(unreachableProblem(retiredHosts));
     return { ...args, retiredHosts };
   });
+}
+
+/** Completes a refusal, so that nobody gives up an old host only to learn that it is too early to finalize. */
+async function checkStateAllowsFinalizing(args: MigrationArgs): Promise<Problem[]> {
+  const history = await ifObservable(
+    withMigrationRuntime(args, (runtime) => readMigrationHistory(runtime, args)),
+  );
+  const consumers = args.consumers.map(({ name }) => name);
+  return history ? checkOperation(readSituation(history, consumers), { operation: "finalize" }) : [];
 }
 
 const unreachableProblem = defineProblem("finalize-source-unreachable", (names: readonly string[]) => ({

@@ -17,9 +17,9 @@ export function toCurrentHosts(plan: Plan, steps: readonly Step[], current: read
   });
 }
 
-/** @param current the addresses of the members of both ensembles, by their current names */
+/** @param current the addresses of the same kind of hosts, by their current names */
 export function listRenamedMembers(
-  { members = {} }: Plan,
+  { members = {} }: Pick<Plan, "members">,
   current: Readonly<Record<string, string>>,
 ): { readonly recorded: string; readonly name: string }[] {
   return Object.entries(members).flatMap(([recorded, address]) => {

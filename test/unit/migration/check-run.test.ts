@@ -321,6 +321,14 @@ describe("after the user has changed", () => {
     expect(listResumeAndUndoRefusals(run, buildArgs({ consumers: [fewer, pg] }))[1]).toBe("");
   });
 
+  test("the name of a consumer's host, the run is refused if it has something to undo there", () => {
+    const renamed = { ...ck, hosts: buildHostArgs(["ck1", "ck2r"], "10.0.0.31") };
+    const now = buildArgs({ consumers: [renamed, pg] });
+    for (const refusal of listResumeAndUndoRefusals(run, now))
+      expect(refusal).toContain("[run-host-renamed]");
+    expect(listResumeAndUndoRefusals({ ...run, begunSteps: [] }, now)[1]).toBe("");
+  });
+
   test("the consumers, its writers must be resumed first; then the run is undone without its hosts", () => {
     const without = buildArgs({ consumers: [pg] });
     expect(listResumeAndUndoRefusals(run, without)[1]).toContain('{"consumer":"ck","list":"pause"');

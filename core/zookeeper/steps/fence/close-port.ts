@@ -7,6 +7,7 @@ import { closeServer, discardClosedState, isFullyClosed } from "../../server/clo
 import type { Server } from "../../server/ensemble";
 import { toPortObservation } from "../../server/port-rule";
 import { formatClientPorts } from "../../config/client-ports";
+import { hasSnapshotSince, seed } from "../seed/seed";
 
 export function closePortStep(server: Server): Step {
   return closePort.step({ server }, { id: `close ${server.name}`, params: {}, lasting: true });
@@ -20,7 +21,16 @@ export const closePort = defineServerStep({
     action: `refuse clients on port ${formatClientPorts(server.ensemble)} until the cutover (firewall)`,
     undo: "open the port",
   }),
-  observe: async ({ server }) => toPortObservation(await isFullyClosed(server), true),
+  async observe(context) {
+    const { server, step } = context;
+    // A run that was interrupted while it started the servers rechecks neither their stops nor their starts.
+    const isResumedBeforeStart =
+      context.has(step.id) && server.ensemble.servers.some(({ name }) => !context.has(`start ${name}`));
+    const seeded = isResumedBeforeStart ? context.resultIfAny(seed) : undefined;
+    if (seeded && !(await hasSnapshotSince(server, seeded.name)))
+      return { done: false, found: "the server has lost the copied data" };
+    return toPortObservation(await isFullyClosed(server), true);
+  },
   apply: ({ server }) => closeServer(server),
   async undo({ server, host }) {
     // The server should be stopped by now. If it still runs, opening the port would let clients write to it.

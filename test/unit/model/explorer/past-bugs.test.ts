@@ -81,6 +81,13 @@ const PAST_BUGS = {
     "default; up active=target; up finalized=true; hang zk-new1 zk-new2; up --replace=data",
   "the preview of an undo missed that the source hung":
     "strategy=live; up; standby; destroy @ undoing close zk-new3#2 @ kill; hang zk-old1 zk-old2 zk-old3; up version=3.9.4; up active=target; up active=source",
+  "finalizing was refused for one reason at a time":
+    "default; up active=target; up consumer=true @ intent still healthy app app1#2 @ kill; power-off zk-old1; recover finalize",
+  "the preview of a change missed that a majority hung": "default; up; hang zk-new2 zk-new3; up heap=640m",
+  "the preview of a resumed rollback hid the migration that follows it":
+    "default; up active=target; power-off zk-old1; up active=source @ intent commit#5 @ kill; up active=target",
+  "a resumed move started servers that had lost their copy":
+    "default; up; up active=target @ intent start zk-new3#1 @ kill; wipe zk-new1 zk-new3; up",
 };
 
 const simulate = createSimulator();
