@@ -29,7 +29,7 @@ export const awaitStopScript = defineScript<{ port: number }>(__dirname, "script
   (output) => ({ isStillRunning: output.has("running") }),
 );
 
-/** A process has outlived its stop command. */
+/** Thrown if the ZooKeeper process is still running after its stop command has returned. */
 export class ServerStillRuns extends MigrationError {}
 
 interface StopServerOptions {

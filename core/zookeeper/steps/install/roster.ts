@@ -23,7 +23,7 @@ export interface Roster {
   readonly wanted: readonly string[];
   /** The leaving members whose hosts cannot be reached, and whose servers do not run. */
   readonly lost: readonly string[];
-  /** What must be recorded on the hosts before any server is changed. Absent if there is nothing new. */
+  /** The server ids to record on the hosts before any server is changed. Absent if all are recorded already. */
   readonly idRecords?: readonly IdRecord[];
   /** Set if an earlier run has already given each new host the id of a leaving member, which cannot be taken back. */
   readonly resumesReplacement?: true;

@@ -49,7 +49,7 @@ export async function printTraces(options: {
   return 0;
 }
 
-/** Runs the commands of a finished simulation again. */
+/** Replays a finished simulation to observe the hosts after each command, including those that `recover` chose. */
 async function recordTrace(finished: Simulation): Promise<Trace> {
   const { topology, visits, failures } = finished;
   const simulation = new Simulation(topology);
