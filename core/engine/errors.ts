@@ -56,7 +56,7 @@ interface ErrorDetails {
  * lines to its cause shows both codes, while an error that only prefixes a location reuses the code of its cause.
  */
 export class MigrationError extends Error {
-  /** Empty, unless this is a {@link Refusal} or a step that was refused. */
+  /** Empty, unless this is a {@link Refusal}, a {@link LoginFailed} or a step that was refused. */
   readonly problems: readonly Problem[];
   /** Id of the step that failed. */
   readonly step?: string;
@@ -140,6 +140,20 @@ export class HostUnreachable extends MigrationError {
     super(code, `${host}: ${reason}.`, { advice: repair([host], fix) });
     this.reason = reason;
     this.fix = fix;
+  }
+}
+
+/**
+ * The host answers, but shows a wrong host key, or its sudo or login shell starts no command. It counts as unreachable,
+ * so that one such host does not block a rollback. A check that needs every host reports its `problems`.
+ */
+export class LoginFailed extends HostUnreachable {
+  override readonly problems: readonly Problem[];
+
+  constructor(host: string, problem: Problem) {
+    super(host, { ...problem, reason: `found ${problem.found}; expected ${problem.expected}` });
+    this.problems = [problem];
+    this.message = formatProblem(problem);
   }
 }
 
@@ -236,13 +250,13 @@ export function formatOutputTail(output: CommandOutput): string {
   return ends.filter(Boolean).join("\n") || "(no output)";
 }
 
-/** Like `Promise.all`, but waits for every promise and merges all refusals into a single {@link Refusal}. */
+/** Like `Promise.all`, but waits for every promise and merges all refusals and failed logins into one {@link Refusal}. */
 export async function gatherOrRefuse<T>(promises: readonly Promise<T>[]): Promise<T[]> {
   const settled = await Promise.allSettled(promises);
   const failures = settled.flatMap((outcome) =>
     outcome.status === "rejected" ? [outcome.reason as unknown] : [],
   );
-  const refusals = failures.filter((failure) => failure instanceof Refusal);
+  const refusals = failures.filter((failure) => failure instanceof Refusal || failure instanceof LoginFailed);
   if (refusals.length > 0) throw new Refusal(refusals.flatMap(({ problems }) => problems));
   if (failures.length > 0) throw failures[0];
   return settled.flatMap((outcome) => (outcome.status === "fulfilled" ? [outcome.value] : []));
@@ -293,17 +307,4 @@ export async function ifDeclared<T>(request: () => Promise<T>): Promise<T | unde
  */
 export function isRemovedHostError(failure: Error, host: string): boolean {
   return failure instanceof UnknownHost && failure.host === host;
-}
-
-/**
- * Like {@link ifReachable}, but also ignores a refused login. For queries that run before the check that reports both
- * failures.
- */
-export async function ifLoggedIn<T>(request: Promise<T>): Promise<T | undefined> {
-  try {
-    return await ifReachable(request);
-  } catch (error) {
-    if (error instanceof Refusal) return undefined;
-    throw error;
-  }
 }

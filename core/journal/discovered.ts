@@ -6,7 +6,7 @@
  * agree.
  */
 import type { z } from "zod";
-import { CommandFailed, ifLoggedIn, ifReachable } from "../engine/errors";
+import { CommandFailed, ifReachable } from "../engine/errors";
 import type { Host } from "../host/contract";
 import { getMigrationDirectory, createMigrationDirectory } from "./state-directory";
 
@@ -43,7 +43,7 @@ export async function readDiscovered<T>(
     const answers = groups.map(async (hosts) => {
       const texts: string[] = [];
       const readFromHost = async (host: Host) => {
-        const answer = await ifLoggedIn(
+        const answer = await ifReachable(
           host.readFile(getDiscoveredPath(id)).then((file) => String(file ?? "")),
         );
         if (answer !== undefined) texts.push(answer);

@@ -1,7 +1,7 @@
 /** Which host keys, login keys and connections are accepted, and what a refusal says, with a real sshd. */
 import { readFileSync, writeFileSync } from "node:fs";
 import type { PublicKeyAuthMethod } from "ssh2";
-import { HostUnreachable, Refusal } from "../../core/engine/errors";
+import { HostUnreachable, LoginFailed, Refusal } from "../../core/engine/errors";
 import { formatFingerprint, parseHostKey } from "../../core/host/ssh/host-key";
 import { listAuthMethods } from "../../core/host/ssh/auth-methods";
 import { captureRejection } from "./rejection";
@@ -37,7 +37,7 @@ describe("host keys and login keys", () => {
     const right = scene.sshd.connection.hostKey ?? "";
     const host = await open({ hostKey: wrong, dialErrorLimit: 10 });
     const error = await captureRejection(host.run(["true"]));
-    expect(error).toBeInstanceOf(Refusal);
+    expect(error).toBeInstanceOf(LoginFailed);
     for (const key of [wrong, right]) {
       expect(error.message).toContain(formatFingerprint(parseHostKey(key)?.blob ?? Buffer.alloc(0)));
     }

@@ -7,7 +7,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import type { Duplex } from "node:stream";
 import { Client } from "ssh2";
-import { HostUnreachable, Refusal } from "../../engine/errors";
+import { HostUnreachable, LoginFailed } from "../../engine/errors";
 import type { Connection } from "../contract";
 import { hostKeyMismatchProblem, parseHostKey } from "./host-key";
 import { buildLoginConfig } from "./login";
@@ -32,7 +32,7 @@ export interface DialContext {
   readonly signal: AbortSignal;
 }
 
-/** Connects and logs in. Rejects with {@link Refusal} (host key) or {@link HostUnreachable}. */
+/** Connects and logs in. Rejects with {@link LoginFailed} (host key) or {@link HostUnreachable}. */
 export async function dialSsh(connection: Connection, context: DialContext): Promise<SshConnection> {
   const limit = Math.max(1, connection.dialErrorLimit ?? 10);
   for (let attempt = 1; ; attempt++) {
@@ -107,7 +107,9 @@ function login(connection: Connection, context: DialContext, socket: Duplex | un
       })
       .on("error", (error: Error & { level?: string }) => {
         if (presentedKey)
-          destroyAndReject(new Refusal([hostKeyMismatchProblem(connection, context.where, presentedKey)]));
+          destroyAndReject(
+            new LoginFailed(context.name, hostKeyMismatchProblem(connection, context.where, presentedKey)),
+          );
         else if (error.level === "handshake")
           destroyAndReject(createAlgorithmError(connection, context, error));
         // Only remember an agent's error, because ssh2 continues with the next login method.

@@ -1,8 +1,8 @@
 /**
  * Opens a host over SSH. This is the {@link Host} that is used in production.
  *
- * The arguments are checked at once. The connection is opened at the first call. Errors: {@link Refusal} (arguments,
- * host key), {@link HostUnreachable} (no connection, connection lost, too late), {@link CommandFailed} (exit code),
+ * The arguments are checked at once. The connection is opened at the first call. Errors: {@link Refusal} (arguments),
+ * {@link HostUnreachable} (no connection, host key, sudo, connection lost, too late), {@link CommandFailed} (exit code),
  * {@link DialFailed}. The login shell must be like a POSIX shell (sh, bash, dash, ksh, zsh). It may print anything.
  */
 import { isIP } from "node:net";

@@ -1,5 +1,5 @@
 /** Explains why a host did not start a program, from what sudo or the login shell has printed. */
-import { Refusal, type ErrorCode, type Problem } from "../../engine/errors";
+import { LoginFailed, type ErrorCode, type Problem } from "../../engine/errors";
 
 export interface Login {
   /** The host's short name. */
@@ -9,10 +9,10 @@ export interface Login {
 
 type Reason = Omit<Problem, "where">;
 
-export function explainStartFailure(login: Login, code: number, output: string): Refusal {
+export function explainStartFailure(login: Login, code: number, output: string): LoginFailed {
   const sudo = SUDO_FAILURES.find(({ pattern }) => pattern.test(output));
   const reason = sudo ? explainSudoFailure(login.user, sudo) : explainShellFailure(login.user, code, output);
-  return new Refusal([{ where: login.name, ...reason }]);
+  return new LoginFailed(login.name, { where: login.name, ...reason });
 }
 
 function explainSudoFailure(user: string, { code, found, fix }: SudoFailure): Reason {

@@ -19,7 +19,7 @@ export const awaitBarrierScript = defineScript<{ directory: string; index: numbe
   "scripts/await-barrier.sh",
 ).returning((output) => output.has("met"));
 
-/** @throws Refusal with the problems of all hosts. Unreachable hosts are reported by other checks. */
+/** @throws Refusal with the problems of all hosts. Hosts that do not answer are reported by other checks. */
 export async function tryHostPrerequisites(
   runtime: Pick<RuntimeContext, "host" | "hostNames">,
 ): Promise<void> {
@@ -37,8 +37,7 @@ async function tryPrerequisitesOnHost(host: Host): Promise<readonly Problem[]> {
     const problems = await tryFileOperations(host, folder);
     return isRoot ? problems : [notRootProblem(host.name, user)];
   } catch (error) {
-    if (error instanceof HostUnreachable) return [];
-    if (error instanceof Refusal) return error.problems;
+    if (error instanceof HostUnreachable || error instanceof Refusal) return error.problems;
     if (error instanceof CommandFailed) return [toolFailedProblem(error)];
     throw error;
   }

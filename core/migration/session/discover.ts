@@ -7,7 +7,7 @@
  */
 import { z } from "zod";
 import { listHostNames } from "../../arguments/hosts";
-import { gatherOrRefuse, ifLoggedIn, MigrationError, Refusal } from "../../engine/errors";
+import { gatherOrRefuse, ifReachable, MigrationError, Refusal } from "../../engine/errors";
 import { reconstructRuns } from "../../engine/journal";
 import { readDiscovered, removeDiscovered, writeDiscovered } from "../../journal/discovered";
 import type { Connections, Host, Hosts } from "../../host/contract";
@@ -223,7 +223,7 @@ async function inspectEnsemble(runtime: Connections, written: WrittenEnsemble): 
   const hosts = getEnsembleHosts(runtime, written);
   const inspectAll = (connections: Connections) =>
     Promise.all(
-      getEnsembleHosts(connections, written).map((host) => ifLoggedIn(inspectInstallation(host, written))),
+      getEnsembleHosts(connections, written).map((host) => ifReachable(inspectInstallation(host, written))),
     );
   const saved = await readDiscovered([hosts], id, discoveredEnsembleSchema);
   // Any one host knows the ids of all members, so an installed ensemble does not wait for hosts that are down.

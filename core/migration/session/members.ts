@@ -1,6 +1,6 @@
 /** Finds the hosts that take part in a change of a managed ensemble, and opens them. */
 import { listHostNames } from "../../arguments/hosts";
-import { defineProblem, gatherOrRefuse, ifLoggedIn, Refusal } from "../../engine/errors";
+import { defineProblem, gatherOrRefuse, ifReachable, Refusal } from "../../engine/errors";
 import { advise, OR, restore, UP } from "../../engine/remedy";
 import type { Hosts } from "../../host/contract";
 import { getEnsembleId, getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
@@ -69,9 +69,9 @@ export async function discoverRoster(args: EnsembleArgs, previous: Hosts = {}): 
         getEnsembleId(args),
       );
       // The preflight refuses an installation unless it can log in to every host.
-      return buildFirstRoster(args, (await ifLoggedIn(earlier)) ?? []);
+      return buildFirstRoster(args, (await ifReachable(earlier)) ?? []);
     }
-    const found = await gatherOrRefuse(servers.map((server) => ifLoggedIn(sightServer(server, args))));
+    const found = await gatherOrRefuse(servers.map((server) => ifReachable(sightServer(server, args))));
     const reached = servers.filter((_, index) => found[index]);
     const sightings = new Map(
       servers.flatMap(({ name }, index) => (found[index] ? [[name, found[index]]] : [])),

@@ -5,7 +5,7 @@
  * Retired hosts also lose their votes for the journal and its lock, because the target alone is never a quorum
  * (`journal/quorum.ts`). The remaining hosts may then have missed a rollback, so nothing may answer at a retired address.
  */
-import { defineProblem, ifLoggedIn, ifObservable, Refusal, type Problem } from "../../engine/errors";
+import { defineProblem, ifObservable, ifReachable, Refusal, type Problem } from "../../engine/errors";
 import { advise, OR, repair, SAME_COMMAND, setting, UP } from "../../engine/remedy";
 import { pingScript } from "../../host/reachable";
 import { acceptsConnectionFromAny } from "../../zookeeper/server/stopped";
@@ -24,7 +24,7 @@ export async function excludeRetiredHosts(args: MigrationArgs): Promise<Migratio
   const source = { ...args.source, hosts: shortenConnectTimeouts(args.source.hosts) };
   return withMigrationRuntime({ ...args, source }, async (runtime) => {
     const { servers } = runtime.ensemble("source");
-    const pings = await Promise.all(servers.map(({ host }) => ifLoggedIn(host.query(pingScript, {}))));
+    const pings = await Promise.all(servers.map(({ host }) => ifReachable(host.query(pingScript, {}))));
     const missing = servers.filter((_, index) => !pings[index]);
     const probers = runtime.ensemble("target").servers.map(({ host }) => host);
     const answers = await Promise.all(

@@ -30,6 +30,7 @@ const EFFECTS: Partial<Record<Event["name"], readonly Effect[]>> = {
   ],
   partition: [(host, { partitioned }) => partitioned.add(host)],
   "cut-ssh": [cutSsh],
+  "break-login": [(host, { withoutLogin }) => withoutLogin.add(host), (host) => setLoginShell(host, "false")],
   elect: [],
   "reload-firewall": [(host) => run(host, "nft flush ruleset")],
   enable: [enableByHand],
@@ -47,6 +48,7 @@ export class LabFaults {
   readonly broken = new Set<LabHost>();
   readonly partitioned = new Set<LabHost>();
   readonly withoutSsh = new Set<LabHost>();
+  readonly withoutLogin = new Set<LabHost>();
 
   constructor(readonly lab: Lab) {}
 
@@ -149,6 +151,10 @@ async function cutSsh(host: LabHost, { withoutSsh }: LabFaults): Promise<void> {
   await runIp(host, [`rule add ${SSH_RULE}`]);
 }
 
+function setLoginShell(host: LabHost, program: string): Promise<string> {
+  return editDisk(host, `sed -i '/^root:/s|[^:]*$|/bin/${program}|' etc/passwd`);
+}
+
 async function restoreSsh(host: LabHost, { withoutSsh }: LabFaults): Promise<void> {
   if (withoutSsh.delete(host)) await runIp(host, [`rule delete ${SSH_RULE}`]);
 }
@@ -168,6 +174,7 @@ async function repair(host: LabHost, faults: LabFaults): Promise<void> {
   const hadFailed = faults.hung.has(host) || faults.broken.has(host);
   faults.partitioned.delete(host);
   await restoreSsh(host, faults);
+  if (faults.withoutLogin.delete(host)) await setLoginShell(host, "bash");
   if (faults.broken.delete(host)) await applyBreakage(host, faults);
   if (faults.hung.has(host)) await stopServer(host, faults);
   await boot(host);

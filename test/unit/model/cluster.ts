@@ -51,6 +51,8 @@ export interface Machine {
   readonly disk: Disk;
   /** `cut off`: unreachable for the operator only. `powered off`: unreachable for everyone. */
   outage?: "cut off" | "powered off";
+  /** Whether the operator's login shell exits without running its command. */
+  isLoginBroken?: boolean;
   /** Partitioned machines reach only each other. The operator's SSH is not affected. */
   isPartitioned?: boolean;
   /** A port whose packets the host's own firewall drops. */

@@ -13,6 +13,7 @@ import type {
   Script,
   WrittenFile,
 } from "../../../core/host/contract";
+import { explainStartFailure } from "../../../core/host/ssh/start-failure";
 import { crashHereIfRequested } from "../../../core/migration/session/crash-point";
 import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
 import { commitScript, freezeScript, pinScript } from "../../../core/zookeeper/server/fence/fence";
@@ -236,6 +237,7 @@ export class ModelHost implements Host {
   private async simulateRoundTrip(): Promise<void> {
     if (this.shared.isKilled) await new Promise(() => undefined);
     if (this.machine.outage) throw this.createUnreachableError();
+    if (this.machine.isLoginBroken) throw explainStartFailure({ name: this.name, user: "root" }, 1, "");
   }
 
   private createUnreachableError(): HostUnreachable {

@@ -24,6 +24,7 @@ const EFFECTS: Readonly<Record<Exclude<Event["name"], "kill">, readonly Effect[]
   "fill-disk": [(machine) => (machine.isDiskFull = true), stopServer],
   partition: [(machine) => (machine.isPartitioned = true)],
   "cut-ssh": [(machine) => (machine.outage ??= "cut off")],
+  "break-login": [(machine) => (machine.isLoginBroken = true)],
   elect: [onServer((server, cluster) => leaveQuorum(getLeader(cluster, server.side) ?? server))],
   // IPsec policies keep closed ports closed, and a keeper restores the forwarding.
   "reload-firewall": [
@@ -59,7 +60,7 @@ export function hasNetworkFault({ outage, isPartitioned }: Machine): boolean {
 }
 
 export function hasFault(machine: Machine): boolean {
-  return Boolean(machine.outage ?? machine.isPartitioned) || hasServerFault(machine);
+  return Boolean(machine.outage || machine.isPartitioned || machine.isLoginBroken) || hasServerFault(machine);
 }
 
 export function hasServerFault(machine: Machine): boolean {
@@ -93,7 +94,7 @@ function disableByHand(server: ServerMachine, cluster: Cluster): void {
 /** Ends all faults of a host. Its supervisor then restarts a server that had failed. */
 function repair(machine: Machine, cluster: Cluster): void {
   const hadFailed = hasServerFault(machine);
-  Object.assign(machine, { isPartitioned: false, isDiskFull: false, isBroken: false });
+  Object.assign(machine, { isPartitioned: false, isDiskFull: false, isBroken: false, isLoginBroken: false });
   boot(cluster, machine);
   machine.outage = undefined;
   if (!hadFailed || !isServer(machine)) return;

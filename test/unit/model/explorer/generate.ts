@@ -161,7 +161,8 @@ class Chooser {
       if (!isCandidate() || remaining-- > 0) return undefined;
       const event = random.chance(0.5) ? this.chooseEvent() : undefined;
       // No check could exclude that root enables a server right after it, so that happens only between commands.
-      if (event && event.name !== "enable") return event;
+      // A broken login would not affect the shells that a command has already started.
+      if (event && !["enable", "break-login"].includes(event.name)) return event;
       return { name: "kill", args: random.chance(0.2) ? this.chooseHosts().slice(0, 1) : [] };
     };
   }

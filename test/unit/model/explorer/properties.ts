@@ -110,7 +110,8 @@ async function checkStatus({ driver, configuration }: Step): Promise<Finding> {
 /** Whether SSH reaches too few hosts to judge: not the consumer's, or at most half of an ensemble. */
 function isOutOfSight({ cluster }: ModelDriver, configuration: Configuration): boolean {
   return [[cluster.consumer], ...SIDES.map((side) => listDeclaredServers(cluster, configuration, side))].some(
-    (machines: readonly Machine[]) => machines.filter(({ outage }) => outage).length >= machines.length / 2,
+    (machines: readonly Machine[]) =>
+      machines.filter(({ outage, isLoginBroken }) => outage ?? isLoginBroken).length >= machines.length / 2,
   );
 }
 

@@ -49,6 +49,7 @@ export const EVENTS = [
   "fill-disk",
   "partition",
   "cut-ssh",
+  "break-login",
   "elect",
   "reload-firewall",
   "enable",
