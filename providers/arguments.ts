@@ -53,6 +53,10 @@ export interface Connection {
    */
   readonly insecureIgnoreHostKey?: boolean;
   /**
+   * The password that sudo asks the user for. Always encrypted.
+   */
+  readonly sudoPassword?: string;
+  /**
    * The jump host, as a connection of its own. Example: `{ host: bastion.example.com }`.
    */
   readonly proxy?: Connection;

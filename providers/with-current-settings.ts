@@ -30,14 +30,16 @@ export function withCurrentSettings(
   };
   return {
     async check(olds, news) {
-      const { inputs, failures } = await lifecycle.check(addLogins(olds), addLogins(news));
+      const { inputs, failures } = await lifecycle.check(addLogins(olds, news), addLogins(news, news));
       return { inputs: restoreArguments(inputs, news), failures };
     },
-    diff: async (id, olds, news) => lifecycle.diff(id, addLogins(olds), addLogins(news)),
+    diff: async (id, olds, news) => lifecycle.diff(id, addLogins(olds, news), addLogins(news, news)),
     create: async (inputs) =>
-      mapResultProperties(lifecycle.create(addLogins(inputs)), (outs) => restoreArguments(outs, inputs)),
+      mapResultProperties(lifecycle.create(addLogins(inputs, inputs)), (outs) =>
+        restoreArguments(outs, inputs),
+      ),
     update: async (id, olds, news) =>
-      mapResultProperties(lifecycle.update(id, addLogins(olds), addLogins(news)), (outs) =>
+      mapResultProperties(lifecycle.update(id, addLogins(olds, news), addLogins(news, news)), (outs) =>
         restoreArguments(outs, news),
       ),
     async read(id, stored) {

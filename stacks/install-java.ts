@@ -46,6 +46,14 @@ export function installJava(hosts: Hosts): Record<string, Output<string>> {
 /** `@pulumi/command` accepts any host key if it is given none. So a missing one must be refused here. */
 function checkRemoteConnection(connection: Connection, where: string): Problem[] {
   const problems = checkConnection(connection, where);
+  if (connection.systemSsh?.().isRequired || connection.sudoPassword !== undefined)
+    problems.push({
+      code: "java-login-unsupported",
+      where,
+      found: "a login that needs the OpenSSH client or a password for sudo",
+      expected: "a key or a password, and sudo without one, which are the limits of @pulumi/command",
+      fix: "Install Java on this host yourself. The migration has no such limit.",
+    });
   if (!connection.proxy?.proxy) return problems;
   return [
     ...problems,

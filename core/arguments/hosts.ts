@@ -52,6 +52,14 @@ const baseConnectionSchema = z.strictObject({
     .describe("the host's public key, without the host's name")
     .meta({ examples: ["ssh-ed25519 AAAA…"] }),
   insecureIgnoreHostKey: z.boolean().optional().describe("whether any host key is accepted"),
+  sudoPassword: secretText.optional().describe("the password that sudo asks the user for"),
+  // See `Connection.systemSsh` in core/host/contract.ts.
+  systemSsh: z
+    .custom<() => { destination: string; configuredHost: string; configText: string; isRequired: boolean }>(
+      (value) => typeof value === "function",
+    )
+    .optional()
+    .meta({ internal: true }),
 });
 export const connectionSchema: z.ZodType<ConnectionArgs> = baseConnectionSchema
   .extend({
@@ -66,7 +74,7 @@ export const connectionSchema: z.ZodType<ConnectionArgs> = baseConnectionSchema
   .meta({ examples: ["{ host: 192.0.2.11 }"] });
 
 /** Settings that all connections of a stack share. Each connection may set them too. */
-export const loginSchema = baseConnectionSchema.omit({ host: true, hostKey: true }).extend({
+export const loginSchema = baseConnectionSchema.omit({ host: true, hostKey: true, systemSsh: true }).extend({
   configFile: z.string().min(1).optional().describe("the file to read instead of ~/.ssh/config, or none"),
   sudo: z.boolean().optional().describe("whether commands are run through sudo"),
   get proxy() {

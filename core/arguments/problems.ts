@@ -5,7 +5,14 @@
 import { z } from "zod";
 import { defineProblem, type Problem } from "../engine/errors";
 import { formatExpectedValue, formatFoundValue, formatAlternatives } from "./describe";
-import { getFieldMetadata, isMap, resolveSchema, findClosestOption, getChildSchema } from "./schema-lookup";
+import {
+  getFieldMetadata,
+  listPublicFields,
+  isMap,
+  resolveSchema,
+  findClosestOption,
+  getChildSchema,
+} from "./schema-lookup";
 import { findClosestName } from "./suggest";
 
 type Issue = z.core.$ZodIssue;
@@ -111,7 +118,7 @@ function suggestFix({ value, where }: ArgumentLocation, wanted: unknown): string
 
 function listFields({ schema, value }: ArgumentLocation): [string, unknown][] {
   const resolved = resolveSchema(schema, value);
-  return Object.entries<unknown>(resolved instanceof z.ZodObject ? resolved.shape : {});
+  return resolved instanceof z.ZodObject ? listPublicFields(resolved) : [];
 }
 
 function checkRemoved(location: ArgumentLocation, key: string): Problem | undefined {
@@ -150,7 +157,7 @@ const unknownArgumentProblem = defineProblem(
   "argument-unknown",
   (location: ArgumentLocation, key: string) => {
     const resolved = resolveSchema(location.schema, location.value);
-    const known = resolved instanceof z.ZodObject ? Object.keys(resolved.shape) : [];
+    const known = resolved instanceof z.ZodObject ? listPublicFields(resolved).map(([name]) => name) : [];
     // Also look for the key one level deeper, because it is often misplaced: `host` belongs inside `connection`.
     const deeper = known.find((parentKey) => {
       const inner =

@@ -17,6 +17,8 @@ export interface FieldMetadata {
   readonly renamedFrom?: { readonly key: string; readonly conversion?: string };
   /** A sibling of the field in an earlier release, which is refused, and what to do instead. */
   readonly supersedes?: { readonly key: string; readonly fix: string };
+  /** Whether only this package sets the field, which is then left out of messages and generated files. */
+  readonly internal?: boolean;
   /** The name of the field's type in the generated SDKs. */
   readonly title?: string;
   /**
@@ -44,6 +46,11 @@ export function getFieldMetadata(schema: unknown): FieldMetadata {
     ...(inner === schema ? {} : getFieldMetadata(inner)),
     ...(z.globalRegistry.get(schema) as FieldMetadata),
   };
+}
+
+/** Lists the fields that a user may set, with their schemas. */
+export function listPublicFields(schema: z.ZodObject): [key: string, schema: unknown][] {
+  return Object.entries<unknown>(schema.shape).filter(([, field]) => !getFieldMetadata(field).internal);
 }
 
 /** Strips the wrappers from a schema and, for a union, selects the option that best matches the value. */

@@ -42,6 +42,7 @@ export const stackSchema = z.strictObject({
   sshPrivateKey: secretText.optional().describe("the text of the private key for all hosts"),
   sshPrivateKeyPassword: secretText.optional().describe("the passphrase of that key"),
   sshPassword: secretText.optional().describe("the password for all hosts"),
+  sudoPassword: secretText.optional().describe("the password that sudo asks for on all hosts"),
   ...Object.fromEntries(
     consumerSecrets.map(({ key, description }) => [key, secretText.optional().describe(description)]),
   ),
@@ -78,6 +79,7 @@ export function readConfiguration(
     privateKey: stack["sshPrivateKey"],
     privateKeyPassword: stack["sshPrivateKeyPassword"],
     password: stack["sshPassword"],
+    sudoPassword: stack["sudoPassword"],
   };
   const shared = { ...omitUndefined(secrets), ...ssh };
   const connections = new ConnectionResolver(open(configFile as string | undefined), shared);

@@ -2,12 +2,13 @@
  * Completes the connections of a stack's hosts. Missing settings come from the stack's `ssh`, then from OpenSSH on this
  * machine. So if `ssh zk1` works for the user, `host: zk1` is enough.
  *
- * The key of a host comes only from its argument or from known_hosts.
+ * A connection also gets `systemSsh` if the OpenSSH client could make it alone. The key of a host comes only from its argument or from known_hosts.
  */
 import { existsSync } from "node:fs";
 import { userInfo } from "node:os";
 import { isMap } from "../arguments/schema-lookup";
 import { defineProblem, type Problem } from "../engine/errors";
+import type { SystemSsh } from "../host/contract";
 import { resolveLocalPath, toPortablePath } from "../host/local-path";
 import type { SshConfigLookup, SshEntry } from "./openssh";
 
@@ -60,24 +61,59 @@ export class ConnectionResolver {
       proxy: this.completeWithLogin({ ...by, jumps }, `${where}.proxy`, jump),
     });
     if (proxy !== undefined) return addJumpHost(proxy, { ...login, shared });
-    if (entry?.proxyCommand !== undefined) this.problems.push(proxyCommandProblem(where, entry.proxyCommand));
     const jump = jumps <= MAX_JUMP_HOSTS ? toProxyChain(entry?.jumps ?? [], given["host"]) : undefined;
-    if (jump === undefined) return connection;
+    // OpenSSH makes a whole connection or none of it, so it cannot stand in for a jump host alone.
+    const isRequired = login.jumps === 0 && entry !== undefined && this.requiresOpenSsh(entry, jump);
+    const systemSsh =
+      entry && toSystemSsh(connection, { destination: String(given["host"]), entry, isRequired });
+    if (systemSsh?.isRequired) return { ...connection, systemSsh: () => systemSsh };
+    if (entry?.hasProxyCommand) this.problems.push(proxyCommandProblem(where));
+    const fallback = systemSsh && { systemSsh: () => systemSsh };
+    if (jump === undefined) return { ...connection, ...fallback };
     // This jump host comes from OpenSSH's configuration, so its user does too.
     const { user = userInfo().username, ...others } = shared;
-    return addJumpHost(jump, { shared: others, otherwiseUser: user });
+    return { ...addJumpHost(jump, { shared: others, otherwiseUser: user }), ...fallback };
+  }
+
+  /** Whether the host or one of its jump hosts needs a feature that ssh2 lacks. */
+  private requiresOpenSsh(entry: SshEntry, jump: unknown): boolean {
+    if (entry.hasProxyCommand || entry.hasOpenSshLogin) return true;
+    const jumpEntry = isMap(jump) ? this.lookUpSshEntry(jump) : undefined;
+    if (!isMap(jump) || !jumpEntry) return false;
+    const hasOnlyCertificate = jumpEntry.hasHostAuthority === true && jumpEntry.hostKey === undefined;
+    return hasOnlyCertificate || this.requiresOpenSsh(jumpEntry, jump["proxy"]);
   }
 
   private lookUpSshEntry({ host, user, port }: PlainObject): SshEntry | undefined {
     // OpenSSH is not asked about a host that the schema refuses later.
-    if (typeof host !== "string" || !/^[\w.:][\w.:%-]*$/.test(host) || /^[^:]+:\d+$/.test(host))
-      return undefined;
+    if (!isPlainWord(host) || /^[^:]+:\d+$/.test(host) || host.includes("@")) return undefined;
     return this.ask({
       host,
-      ...(typeof user === "string" ? { user } : {}),
+      ...(isPlainWord(user) ? { user } : {}),
       ...(typeof port === "number" ? { port } : {}),
     });
   }
+}
+
+/** `ssh` pastes the host and the user into the operator's local commands (`%h`, `%r`), where a shell reads them. */
+export function isPlainWord(value: unknown): value is string {
+  return typeof value === "string" && /^[\w.:][\w.:%@-]*$/.test(value);
+}
+
+/** The secrets that `ssh` could get only through a file or a prompt. */
+const SSH2_ONLY_KEYS = ["privateKey", "privateKeyPassword", "password"];
+
+/** Returns undefined if the OpenSSH client must not be used for this connection. */
+function toSystemSsh(
+  connection: PlainObject,
+  {
+    entry: { host, configText },
+    ...others
+  }: Pick<SystemSsh, "destination" | "isRequired"> & { readonly entry: SshEntry },
+): SystemSsh | undefined {
+  const hasSecret = SSH2_ONLY_KEYS.some((key) => connection[key] !== undefined);
+  if (configText === undefined || hasSecret || !isPlainWord(connection["user"] ?? "root")) return undefined;
+  return { ...others, configuredHost: host, configText };
 }
 
 /** Leaves out the defaults, so that the stack's state does not depend on the user who runs Pulumi. */
@@ -123,9 +159,9 @@ function toProxyChain(jumps: readonly string[], host: unknown): PlainObject | un
   }, undefined);
 }
 
-const proxyCommandProblem = defineProblem("proxy-command-unsupported", (where: string, command: string) => ({
-  where: `${where}.proxy`,
-  found: `a ProxyCommand in the configuration of SSH, which is not supported: ${command}`,
-  expected: "a jump host",
-  fix: "Use ProxyJump there, or set ssh.proxy here.",
+const proxyCommandProblem = defineProblem("proxy-command-unsupported", (where: string) => ({
+  where,
+  found: "a ProxyCommand in the configuration of SSH, together with a login that cannot be passed to ssh",
+  expected: "a key file, a certificate or an SSH agent, and a user name without special characters",
+  fix: "Remove password, privateKey, privateKeyPassword and proxy from the settings. Add the key to an agent with `ssh-add FILE`, and any jump host to ~/.ssh/config.",
 }));

@@ -12,7 +12,7 @@ import type { ActiveSide } from "../engine/operation";
 import { getSelfUrn, type Properties } from "../resources/lifecycle";
 import { dropMissingKeyFiles, replaceOperatorSettings } from "../resources/operator-settings";
 import { resolveLocalPath } from "../host/local-path";
-import { readConfiguration, stackSchema } from "./configuration";
+import { readConfiguration, stackSchema, toPortableArguments } from "./configuration";
 import { createLoginCompleter } from "./portable-connections";
 import { runPulumi } from "./run-pulumi";
 
@@ -27,10 +27,13 @@ export type ResourceKind = "ensemble" | "migration" | "monitoring" | "repoint";
  */
 export function applyCurrentSettings(kind: ResourceKind, stored: Properties): Properties {
   const config = readStackConfig(stored, readDecryptedConfig);
-  const addLogins = createLoginCompleter();
-  const usable = addLogins(dropMissingKeyFiles(stored, (path) => existsSync(resolveLocalPath(path))));
-  if (!config) return usable;
-  const current = selectResourceArguments(kind, readConfiguration(config.texts).args, stored);
+  const configuration = config && readConfiguration(config.texts);
+  const usable = createLoginCompleter()(
+    dropMissingKeyFiles(stored, (path) => existsSync(resolveLocalPath(path))),
+    configuration ? toPortableArguments(configuration) : {},
+  );
+  if (!configuration) return usable;
+  const current = selectResourceArguments(kind, configuration.args, stored);
   return replaceOperatorSettings(usable, current, { keepsSecrets: config.lacksSecrets, pinsHosts: true });
 }
 

@@ -23,8 +23,14 @@ export interface SshEntry {
   readonly agent?: string;
   /** The jump hosts: `ops@bastion:2222`. The last one is next to the host. */
   readonly jumps: readonly string[];
-  /** A program that makes the connection. It is not supported. */
-  readonly proxyCommand?: string;
+  /** Whether a program makes the connection. The command itself is left to `ssh`, and is never copied or shown. */
+  readonly hasProxyCommand?: boolean;
+  /** Whether the login uses a certificate, or one particular key of an agent, neither of which ssh2 can do. */
+  readonly hasOpenSshLogin?: boolean;
+  /** Whether known_hosts trusts a certificate authority for the host. */
+  readonly hasHostAuthority?: boolean;
+  /** A configuration with which `ssh -F` reads the same files as this lookup. */
+  readonly configText?: string;
   /** From known_hosts: `ssh-ed25519 AAAA…` */
   readonly hostKey?: string;
 }
@@ -79,13 +85,21 @@ function resolveSshEntry(query: SshQuery, includes: string): SshEntry | undefine
   };
   const agent = getSetting("identityagent");
   const knownHosts = [...settings("userknownhostsfile"), ...settings("globalknownhostsfile")];
+  const keyFiles = settings("identityfile").map((file) => expandSshTokens(file, tokens));
+  const hasCertificate =
+    getSetting("certificatefile") !== undefined ||
+    keyFiles.some((file) => existsSync(resolveLocalPath(`${file}-cert.pub`)));
+  const selectsAgentKey =
+    getSetting("identitiesonly") === "yes" && keyFiles.some((file) => file.endsWith(".pub"));
   return {
     ...found,
     user: login === NO_USER ? undefined : login,
-    keyFiles: settings("identityfile").map((file) => expandSshTokens(file, tokens)),
+    keyFiles,
+    hasOpenSshLogin: hasCertificate || selectsAgentKey,
+    configText: includes,
     agent: agent === "SSH_AUTH_SOCK" ? undefined : agent,
     ...parseJumpHosts(getSetting("proxyjump"), getSetting("proxycommand")),
-    hostKey: findKnownHostKey(
+    ...lookUpKnownHost(
       found,
       getSetting("hostkeyalias"),
       knownHosts
@@ -138,11 +152,11 @@ const JUMP_COMMAND_PATTERN =
 function parseJumpHosts(
   jump: string | undefined,
   command: string | undefined,
-): Pick<SshEntry, "jumps" | "proxyCommand"> {
+): Pick<SshEntry, "jumps" | "hasProxyCommand"> {
   if (jump !== undefined) return { jumps: jump.split(",") };
   const [, behind, before] = JUMP_COMMAND_PATTERN.exec(command ?? "") ?? [];
   const host = behind ?? before;
-  return host === undefined ? { jumps: [], proxyCommand: command } : { jumps: [host] };
+  return host === undefined ? { jumps: [], hasProxyCommand: command !== undefined } : { jumps: [host] };
 }
 
 /**
@@ -151,11 +165,11 @@ function parseJumpHosts(
  */
 const PREFERRED_KEY_TYPES = ["ssh-ed25519 ", "ecdsa-", "ssh-rsa "];
 
-function findKnownHostKey(
+function lookUpKnownHost(
   { host, port }: Required<Pick<SshEntry, "host" | "port">>,
   alias: string | undefined,
   files: string[],
-) {
+): Pick<SshEntry, "hostKey" | "hasHostAuthority"> {
   const present = files.filter((file) => existsSync(file));
   // As in ssh: a key that is known without a port is valid for every port.
   const names = [
@@ -168,9 +182,10 @@ function findKnownHostKey(
     lines.map((found) => found.filter((line) => line.mark === mark).map(({ key }) => key));
   const revoked = new Set(listKeysWithMark("@revoked").flat());
   const usable = listKeysWithMark().map((keys) => keys.filter((key) => !revoked.has(key)));
-  return usable.flatMap((keys) =>
+  const [hostKey] = usable.flatMap((keys) =>
     PREFERRED_KEY_TYPES.flatMap((type) => keys.filter((key) => key.startsWith(type))),
-  )[0];
+  );
+  return { hostKey, hasHostAuthority: listKeysWithMark("@cert-authority").flat().length > 0 };
 }
 
 interface KnownLine {

@@ -7,7 +7,7 @@
  */
 import { isMap } from "../arguments/schema-lookup";
 import { MigrationError } from "../engine/errors";
-import { ConnectionResolver, type PlainObject } from "./connections";
+import { ConnectionResolver, isPlainWord, type PlainObject } from "./connections";
 import type { CompletedConnection } from "./logins";
 import { createSshConfigLookup, type SshConfigLookup } from "./openssh";
 
@@ -41,36 +41,50 @@ export function toPortableConnection(
 /**
  * Returns a function that adds the current operator's login to every portable connection in a resource's properties.
  * It asks OpenSSH about each host only once, because the lookup blocks the process, possibly while writes are paused.
+ *
+ * The function takes `ssh.configFile` from `current`, which must not be stored properties: that file can name local
+ * commands, so the state must not choose it.
  */
-export function createLoginCompleter(): (properties: PlainObject) => PlainObject {
+export function createLoginCompleter(): (properties: PlainObject, current: PlainObject) => PlainObject {
   const lookups = new Map<string | undefined, SshConfigLookup>();
-  const completeConnection = ({ openssh, ...pinned }: PlainObject): PlainObject => {
+  const completeConnection = (
+    { openssh, ...pinned }: PlainObject,
+    configFile: string | undefined,
+  ): PlainObject => {
     const { destination, shared } = openssh as LoginLookup;
-    const { configFile, ...login } = shared as PlainObject & { readonly configFile?: string };
+    const { configFile: _stored, ...login } = shared;
     const completeWith = (lookUp: SshConfigLookup) => {
       const completed = new ConnectionResolver(lookUp, login).complete("", { ...pinned, host: destination });
       // A connection without a port is pinned to the default one.
       const { port: _port, ...others } = completed as PlainObject;
       return { ...others, host: pinned["host"], ...("port" in pinned && { port: pinned["port"] }) };
     };
+    if (!isPlainWord(pinned["host"])) return completeWith(() => undefined);
     try {
       const lookUp = lookups.get(configFile) ?? createSshConfigLookup(configFile);
       lookups.set(configFile, lookUp);
       return completeWith(lookUp);
     } catch (error) {
-      // Stored properties may name another operator's file. An unusable file in the current configuration is reported
-      // when that configuration is read.
+      // An unusable file is reported when the configuration is read.
       if (error instanceof MigrationError) return completeWith(() => undefined);
       throw error;
     }
   };
-  const completeLogins = (properties: PlainObject): PlainObject =>
+  const completeLogins = (properties: PlainObject, configFile: string | undefined): PlainObject =>
     Object.fromEntries(
       Object.entries(properties).map(([key, value]) => {
         if (!isMap(value)) return [key, value];
         const isPortable = key === "connection" && "openssh" in value;
-        return [key, isPortable ? completeConnection(value) : completeLogins(value)];
+        return [key, isPortable ? completeConnection(value, configFile) : completeLogins(value, configFile)];
       }),
     );
-  return completeLogins;
+  return (properties, current) => completeLogins(properties, findConfigFile(current));
+}
+
+/** All portable connections of a stack name the same file. */
+function findConfigFile(value: unknown): string | undefined {
+  if (!isMap(value)) return undefined;
+  const lookup = value["openssh"];
+  if (isMap(lookup) && isMap(lookup["shared"])) return lookup["shared"]["configFile"] as string | undefined;
+  return Object.values(value).map(findConfigFile).find(Boolean);
 }

@@ -34,6 +34,26 @@ export interface Connection {
   readonly proxy?: Connection;
   /** Accept any host key. @default false */
   readonly insecureIgnoreHostKey?: boolean;
+  /** The answer if the host has `sudo`, and sudo asks for a password. */
+  readonly sudoPassword?: string;
+  /**
+   * Present if the system's OpenSSH client may log in instead of ssh2. That client runs local commands, such as a
+   * ProxyCommand. This is therefore a function, which no state, plan or journal can contain: it comes only from a
+   * lookup of the current operator's configuration.
+   */
+  readonly systemSsh?: () => SystemSsh;
+}
+
+/** How the system's OpenSSH client finds a host in the operator's configuration. */
+export interface SystemSsh {
+  /** The host as `ssh` is given it, which may be an alias. */
+  readonly destination: string;
+  /** The address that the configuration gives for it, which may differ from the pinned `Connection.host`. */
+  readonly configuredHost: string;
+  /** The text of a configuration file that includes the operator's files. */
+  readonly configText: string;
+  /** Whether the configuration uses a feature that ssh2 lacks, so that ssh2 is not tried first. */
+  readonly isRequired: boolean;
 }
 
 /** One host: how we reach it, and how other servers and clients reach it. */
@@ -41,7 +61,7 @@ export interface HostArgs {
   readonly connection: Connection;
   /** The address that other servers and clients use. @default connection.host */
   readonly address?: string;
-  /** Run commands on the host through `sudo -n`. @default false */
+  /** Run commands on the host through sudo. @default false */
   readonly sudo?: boolean;
 }
 

@@ -5,6 +5,7 @@
 # Do not write secrets into this file. These commands store them encrypted:
 #   pulumi config set --secret clickhousePassword
 #   pulumi config set --secret sshPassword
+#   pulumi config set --secret sudoPassword # if sudo asks for one
 #   pulumi config set --secret sshPrivateKey < ~/.ssh/id_ed25519 # if the machine that runs Pulumi has no key
 #   pulumi config set --secret sshPrivateKeyPassword # if the key has a passphrase
 #   pulumi config set --secret --path 'target.secretSettings["ssl.keyStore.password"]' # see docs/guides/secured-ensembles.md

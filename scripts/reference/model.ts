@@ -4,7 +4,7 @@
  */
 import { z } from "zod";
 import { connectionSchema, hostsSchema, userCommandSchema } from "../../core/arguments/hosts";
-import { getFieldMetadata } from "../../core/arguments/schema-lookup";
+import { getFieldMetadata, listPublicFields } from "../../core/arguments/schema-lookup";
 import { migrationSchema, repointSchema } from "../../core/migration/state/schema";
 import {
   monitoringOptionsSchema,
@@ -117,7 +117,7 @@ export class Model {
     this.names.set(schema.def.shape, name);
     // Register a placeholder first to stop the recursion, because a connection contains a connection (its jump host).
     this.types.set(name, { name, text: "", fields: [] });
-    const fields = Object.entries(schema.shape).map(([key, field]) => this.toField(key, field, name));
+    const fields = listPublicFields(schema).map(([key, field]) => this.toField(key, field, name));
     this.types.delete(name);
     this.types.set(name, { name, text: getFieldMetadata(schema).description ?? "", fields });
     return name;

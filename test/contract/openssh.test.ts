@@ -35,7 +35,7 @@ Host *
 `,
   );
   const resolveHost = createSshConfigLookup(config);
-  expect(resolveHost({ host: "zk1", user: "ops" })).toEqual({
+  expect(resolveHost({ host: "zk1", user: "ops" })).toMatchObject({
     host: "zk1.example.com",
     port: 2222,
     user: "ops",
@@ -47,7 +47,7 @@ Host *
     agent: "/run/agent.sock",
     jumps: ["bastion"],
   });
-  expect(resolveHost({ host: "older" })?.proxyCommand).toBe("corkscrew proxy 8080 %h %p");
+  expect(resolveHost({ host: "older" })?.hasProxyCommand).toBe(true);
   // If the configuration names no user, `user` stays undefined instead of defaulting to the local login name.
   expect(resolveHost({ host: "other" })).toMatchObject({
     host: "other",
@@ -77,7 +77,7 @@ test("finds a host's key, hashed or plain and with or without a port, but never 
   expect(resolveHost({ host: "10.0.0.1", port: 2222 })?.hostKey).toBe(other);
   expect(resolveHost({ host: "10.0.0.1", port: 2200 })?.hostKey).toBe(right);
   expect(resolveHost({ host: "10.0.0.2" })?.hostKey).toBeUndefined();
-  expect(resolveHost({ host: "10.0.0.3" })?.hostKey).toBeUndefined();
+  expect(resolveHost({ host: "10.0.0.3" })).toMatchObject({ hostKey: undefined, hasHostAuthority: true });
 });
 
 test("reports an invalid or missing configuration", () => {

@@ -62,7 +62,9 @@ describe("a host that dies", () => {
     sshd.signalSessions("SIGSTOP");
     const error = await running;
     expect(error).toBeInstanceOf(HostUnreachable);
-    expect(error.message).toMatch(/^zk2: the SSH connection was lost: Keepalive timeout/);
+    expect(error.message).toMatch(
+      /^zk2: the SSH connection was lost: (Keepalive timeout|Timeout, server .* not responding)/,
+    );
     expect((await broken)[0]).toBeInstanceOf(HostUnreachable);
     await host.close();
     await sshd.stop();

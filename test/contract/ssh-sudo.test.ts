@@ -1,23 +1,32 @@
 /** The reasons why a real sudo refuses a command. Each error contains the sudoers line that fixes the problem. */
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
+import type { Host } from "../../core/host/contract";
 import { openHost } from "../../core/host/ssh";
+import { pollUntil } from "../lab/wait";
 import { execInlineScript } from "./inline-script";
 import { captureRejection } from "./rejection";
-import { PLAIN_USER, startSshd } from "./sshd";
+import { PLAIN_USER, PLAIN_USER_PASSWORD, startSshd } from "./sshd";
 
-async function withSudoersRules<T>(
+async function withSudoHost<T>(
   sudoers: string,
-  action: (whoAmI: Promise<string>) => Promise<T>,
+  sudoPassword: string | undefined,
+  action: (host: Host, directory: string) => Promise<T>,
 ): Promise<T> {
   const sshd = await startSshd([], sudoers);
-  const connection = { ...sshd.connection, user: PLAIN_USER };
+  const connection = { ...sshd.connection, user: PLAIN_USER, sudoPassword };
   const host = await openHost("zk1", { connection, sudo: true });
   try {
-    return await action(execInlineScript(host, "id -un", [], { accept: "any" }).then(({ stdout }) => stdout));
+    return await action(host, sshd.directory);
   } finally {
     await host.close();
     await sshd.stop();
   }
+}
+
+function withSudoersRules<T>(sudoers: string, action: (whoAmI: Promise<string>) => Promise<T>): Promise<T> {
+  return withSudoHost(sudoers, undefined, (host) =>
+    action(execInlineScript(host, "id -un", [], { accept: "any" }).then(({ stdout }) => stdout)),
+  );
 }
 
 test.each([
@@ -41,4 +50,46 @@ test.each([
 test("the sudoers line in SECURITY.md is sufficient", async () => {
   const [, line = ""] = /^```\n\w+ (ALL=.*)\n```$/m.exec(readFileSync("SECURITY.md", "utf8")) ?? [];
   await expect(withSudoersRules(`${PLAIN_USER} ${line}\n`, (whoAmI) => whoAmI)).resolves.toBe("root\n");
+});
+
+describe("with a password", () => {
+  test.each([
+    ["asks for it", "Defaults timestamp_timeout=0\nops ALL=(root) /usr/bin/sh, /bin/sh\n"],
+    ["does not ask", "ops ALL=(root) NOPASSWD: /usr/bin/sh, /bin/sh\n"],
+  ])("programs get exactly their own input if sudo %s", (_, sudoers) =>
+    withSudoHost(sudoers, PLAIN_USER_PASSWORD, async (host, directory) => {
+      const echoed = await execInlineScript(host, "id -un; cat", [], { stdin: "input" });
+      expect(echoed).toEqual({ code: 0, stdout: "root\ninput", stderr: "" });
+      await expect(host.userCommand("id -un")).resolves.toMatchObject({ stdout: "root\n" });
+      await host.writeFile(`${directory}/file`, "first\n");
+      await host.append(`${directory}/file`, "second\n");
+      const chunks = await (await host.readStream(`${directory}/file`)).toArray();
+      expect(chunks.join("")).toBe("first\nsecond\n");
+    }),
+  );
+
+  test("a wrong password is tried only once, however many commands wait", () =>
+    withSudoHost(
+      "Defaults logfile=/root/sudo.log\nops ALL=(root) ALL\n",
+      "wrong horse",
+      async (host, directory) => {
+        const errors = await Promise.all([1, 2, 3].map(() => captureRejection(host.run(["true"]))));
+        for (const error of errors) expect(error).toMatchObject({ code: "sudo-password-rejected" });
+        expect(errors[0]?.message).not.toContain("horse");
+        const log = `${directory}/home/sudo.log`;
+        await pollUntil(
+          "sudo's log",
+          async () => (existsSync(log) && readFileSync(log).length > 0 ? undefined : "empty"),
+          20_000,
+        );
+        expect(readFileSync(log, "utf8").match(/incorrect password attempts?/g)).toEqual([
+          "incorrect password attempt",
+        ]);
+      },
+    ));
+
+  test("a command that sudoers does not allow is reported as such", () =>
+    withSudoHost("ops ALL=(root) /usr/bin/id\n", PLAIN_USER_PASSWORD, async (host) => {
+      await expect(host.run(["true"])).rejects.toMatchObject({ code: "sudo-not-allowed" });
+    }));
 });

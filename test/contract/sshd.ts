@@ -28,6 +28,18 @@ export interface Sshd {
   stop(): Promise<void>;
 }
 
+let usesOpenSshClient = false;
+
+/** Makes the connection of every sshd that this test file starts use the system's OpenSSH client instead of ssh2. */
+export function useOpenSshClient(): void {
+  usesOpenSshClient = true;
+}
+
+export const PLAIN_USER_PASSWORD = "correct horse";
+/** From `openssl passwd -6`. */
+const PLAIN_USER_HASH =
+  "$6$test$7lClUiWZJR27bc3oCT5L8HeS9RjqZtYRStTUvgBUt4u8BIn7IFq6gB7NDBk/boaDuJpPtqBKxVAZf74ACYTpq1";
+
 /** An unprivileged user with root's login key and dash as its shell. Each test supplies its own sudoers rules. */
 export const PLAIN_USER = "ops";
 
@@ -55,7 +67,12 @@ export async function startSshd(settings: readonly string[] = [], sudoers = ""):
     host: "127.0.0.1",
     port,
     user: "root",
-    privateKey: readFileSync(join(directory, "user"), "utf8"),
+    ...(usesOpenSshClient
+      ? {
+          privateKeyFile: join(directory, "user"),
+          systemSsh: () => ({ destination: "zk1", configuredHost: "zk1", configText: "", isRequired: true }),
+        }
+      : { privateKey: readFileSync(join(directory, "user"), "utf8") }),
     hostKey: readPublicKey(join(directory, "host.pub")),
     dialErrorLimit: 1,
     perDialTimeout: 5,
@@ -153,7 +170,7 @@ set -e
 cp /etc/passwd /etc/shadow /etc/hosts "$2/etc"
 grep -q "^sshd:" /etc/passwd || echo "sshd:x:901:65534::/run/sshd:/usr/sbin/nologin" >> "$2/etc/passwd"
 echo "${PLAIN_USER}:x:1900:65534::/tmp:/bin/dash" >> "$2/etc/passwd"
-echo "${PLAIN_USER}:*:19000:0:99999:7:::" >> "$2/etc/shadow"
+echo '${PLAIN_USER}:${PLAIN_USER_HASH}:19000:0:99999:7:::' >> "$2/etc/shadow"
 mount -t overlay -o "lowerdir=$1/usr:/usr" overlay /usr
 mount -t overlay -o "lowerdir=$2/etc:$1/etc:/etc" overlay /etc
 mount --bind "$2/home" /root

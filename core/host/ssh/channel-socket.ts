@@ -1,16 +1,16 @@
 /**
  * Makes a forwarded connection behave like other streams of Node.
  *
- * ssh2's channel does not report a lost connection as an error. It does not call back for a write after it was closed,
+ * An SSH channel does not report a lost connection as an error. It does not call back for a write after it was closed,
  * and its `destroy` waits for the other side. Protocol clients that use it directly would wait forever.
  */
 import { Duplex } from "node:stream";
-import type { ClientChannel } from "ssh2";
+import type { SshChannel } from "./transport";
 
 export class ChannelSocket extends Duplex {
   /** @param lost aborted when the SSH connection is lost. Its reason becomes this stream's error. */
   constructor(
-    private readonly channel: ClientChannel,
+    private readonly channel: SshChannel,
     private readonly lost: AbortSignal,
   ) {
     super({ highWaterMark: 256 * 1024, allowHalfOpen: true });
@@ -20,7 +20,7 @@ export class ChannelSocket extends Duplex {
       if (!this.push(chunk)) channel.pause();
     });
     channel.on("end", () => {
-      // Ignore the "end" that ssh2 emits for a lost SSH connection, so that readers get the error that follows.
+      // Ignore the "end" that the channel emits for a lost SSH connection, so that readers get the error that follows.
       if (!lost.aborted) this.push(null);
     });
     channel.on("close", () => {

@@ -10,9 +10,10 @@
  */
 import { HostUnreachable } from "../../engine/errors";
 import type { Connection } from "../contract";
-import { dialSsh, type DialContext } from "./dial";
+import { dialSsh } from "./dial";
 import { SshLink } from "./link";
 import { returnToPool, takeFromPool } from "./connection-pool";
+import type { DialContext } from "./transport";
 
 const UNREACHABLE_BACKOFF_MS = 30_000;
 
@@ -73,7 +74,12 @@ export class HostConnection {
   }
 
   private get key(): string {
-    return JSON.stringify([this.name, this.connection, this.options.deadAfterMs]);
+    return JSON.stringify([
+      this.name,
+      this.connection,
+      this.connection.systemSsh?.(),
+      this.options.deadAfterMs,
+    ]);
   }
 
   private async dial(): Promise<SshLink> {
@@ -84,10 +90,10 @@ export class HostConnection {
       ? { ...this.connection, dialErrorLimit: 1 }
       : this.connection;
     try {
-      const dialled = await dialSsh(connection, { ...this.options, name, signal: this.closing.signal });
+      const transport = await dialSsh(connection, { ...this.options, name, signal: this.closing.signal });
       this.lastFailure = undefined;
       unreachableAddresses.delete(address);
-      return new SshLink(dialled, name);
+      return new SshLink(transport, name);
     } catch (error) {
       if (error instanceof HostUnreachable && !this.closing.signal.aborted) {
         this.lastFailure = { error, at: performance.now() };

@@ -12,32 +12,40 @@ import type { Connection } from "../contract";
 import { hostKeyMismatchProblem, parseHostKey } from "./host-key";
 import { buildLoginConfig } from "./login";
 import { findAgentSocket, listAuthMethods } from "./auth-methods";
-
-export interface SshConnection {
-  readonly client: Client;
-  /**
-   * The connections to the jump hosts. The last jump host connects to the host itself. All are closed together with
-   * `client`.
-   */
-  readonly through: readonly Client[];
-}
-
-export interface DialContext {
-  /** The host's short name, for messages. */
-  readonly name: string;
-  /** The argument's path, for example `hosts.zk1.connection`. */
-  readonly where: string;
-  readonly deadAfterMs: number;
-  /** Stops the attempts, for example when the host was closed in the meantime. */
-  readonly signal: AbortSignal;
-}
+import { useSuitableClient } from "./choose-client";
+import { logInWithOpenSsh } from "./openssh/login";
+import { toSsh2Transport, type Ssh2Connection } from "./ssh2-transport";
+import {
+  ConnectFailed,
+  createLoginRefusedError,
+  formatAddress,
+  type DialContext,
+  type SshTransport,
+} from "./transport";
 
 /** Connects and logs in. Rejects with {@link LoginFailed} (host key) or {@link HostUnreachable}. */
-export async function dialSsh(connection: Connection, context: DialContext): Promise<SshConnection> {
+export function dialSsh(connection: Connection, context: DialContext): Promise<SshTransport> {
+  return useSuitableClient(connection, {
+    withSsh2: async () => toSsh2Transport(await dialWithSsh2(connection, context)),
+    withOpenSsh: (systemSsh) =>
+      retryLogin(connection, context, () => logInWithOpenSsh(connection, systemSsh, context)),
+  });
+}
+
+/** Like {@link dialSsh}, but never falls back to OpenSSH. */
+export function dialWithSsh2(connection: Connection, context: DialContext): Promise<Ssh2Connection> {
+  return retryLogin(connection, context, () => dialOnce(connection, context));
+}
+
+async function retryLogin<Result>(
+  connection: Connection,
+  context: DialContext,
+  logIn: () => Promise<Result>,
+): Promise<Result> {
   const limit = Math.max(1, connection.dialErrorLimit ?? 10);
   for (let attempt = 1; ; attempt++) {
     try {
-      return await dialOnce(connection, context);
+      return await logIn();
     } catch (error) {
       if (!(error instanceof ConnectFailed)) throw error;
       if (attempt >= limit || context.signal.aborted) {
@@ -51,13 +59,10 @@ export async function dialSsh(connection: Connection, context: DialContext): Pro
   }
 }
 
-/** The network failed, or the host did not answer. */
-class ConnectFailed extends Error {}
-
-async function dialOnce(connection: Connection, context: DialContext): Promise<SshConnection> {
+async function dialOnce(connection: Connection, context: DialContext): Promise<Ssh2Connection> {
   if (!connection.proxy) return { client: await login(connection, context, undefined), through: [] };
   const proxyContext = { ...context, where: `${context.where}.proxy` };
-  const jump = await dialSsh(connection.proxy, proxyContext);
+  const jump = await dialWithSsh2(connection.proxy, proxyContext);
   try {
     const socket = await openTunnel(jump.client, connection);
     return { client: await login(connection, context, socket), through: [...jump.through, jump.client] };
@@ -114,12 +119,12 @@ function login(connection: Connection, context: DialContext, socket: Duplex | un
           destroyAndReject(createAlgorithmError(connection, context, error));
         // Only remember an agent's error, because ssh2 continues with the next login method.
         else if (error.level === "agent") agentError = error;
-        else if (error.level !== "client-authentication") destroyAndReject(new ConnectFailed(error.message));
+        else if (!isLoginRefusal(error)) destroyAndReject(new ConnectFailed(error.message));
         else
           destroyAndReject(
             agentError
               ? createAgentError(connection, context, agentError)
-              : createLoginRefusedError(connection, context),
+              : createLoginRefusedError(connection, context, `tried ${formatAuthMethods(connection)}`),
           );
       })
       .on("close", () => destroyAndReject(new ConnectFailed("the connection was closed before the login")))
@@ -139,16 +144,15 @@ function login(connection: Connection, context: DialContext, socket: Duplex | un
   });
 }
 
-function createLoginRefusedError(connection: Connection, { name, where }: DialContext): HostUnreachable {
-  const user = connection.user ?? "root";
-  const tried = listAuthMethods(connection)
+/** After MaxAuthTries keys, sshd disconnects instead of refusing the next key. */
+function isLoginRefusal({ level, message }: Error & { level?: string }): boolean {
+  return level === "client-authentication" || message.includes("Too many authentication failures");
+}
+
+function formatAuthMethods(connection: Connection): string {
+  return listAuthMethods(connection)
     .map(({ description }) => description)
     .join(", ");
-  return new HostUnreachable(name, {
-    code: "ssh-login-refused",
-    reason: `${formatAddress(connection)} refuses the login of ${user} (tried ${tried})`,
-    fix: `Try \`ssh -p ${connection.port ?? 22} ${user}@${connection.host}\` by hand, then fix ${where}.`,
-  });
 }
 
 function createAlgorithmError(connection: Connection, { name }: DialContext, error: Error): HostUnreachable {
@@ -181,8 +185,4 @@ function createUnreachableError(
     reason: `cannot connect over SSH to ${formatAddress(connection)} ${detail}`,
     fix: `Check that the host is up and that its SSH port can be reached from here, or correct ${where}.`,
   });
-}
-
-function formatAddress(connection: Connection): string {
-  return `${connection.host}:${connection.port ?? 22}`;
 }

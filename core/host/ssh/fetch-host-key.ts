@@ -5,15 +5,24 @@
 import type { Duplex } from "node:stream";
 import { Client } from "ssh2";
 import type { Connection } from "../contract";
-import type { DialContext } from "./dial";
-import { dialSsh, openTunnel } from "./dial";
+import { useSuitableClient } from "./choose-client";
+import { dialWithSsh2, openTunnel } from "./dial";
 import { listHostKeyAlgorithms, formatHostKey } from "./host-key";
+import { fetchHostKeyWithOpenSsh } from "./openssh/login";
+import type { DialContext } from "./transport";
 
 /** @returns the key in the form of `connection.hostKey`: `ssh-ed25519 AAAA…` */
-export async function fetchPresentedHostKey(connection: Connection, context: DialContext): Promise<string> {
+export function fetchPresentedHostKey(connection: Connection, context: DialContext): Promise<string> {
+  return useSuitableClient(connection, {
+    withSsh2: () => fetchHostKeyWithSsh2(connection, context),
+    withOpenSsh: (systemSsh) => fetchHostKeyWithOpenSsh(connection, systemSsh, context),
+  });
+}
+
+async function fetchHostKeyWithSsh2(connection: Connection, context: DialContext): Promise<string> {
   const { proxy } = connection;
   if (!proxy) return readHandshakeKey(connection, undefined);
-  const jump = await dialSsh(proxy, { ...context, where: `${context.where}.proxy` });
+  const jump = await dialWithSsh2(proxy, { ...context, where: `${context.where}.proxy` });
   try {
     return await readHandshakeKey(connection, await openTunnel(jump.client, connection));
   } finally {

@@ -17,6 +17,7 @@ import type { ExecContext } from "./program";
 import { readFile, readStream } from "./read";
 import { spawnHeldProcess, runProgram, runUserCommand } from "./run";
 import { SshHostLock } from "./host-lock";
+import { findSudoPassword } from "./sudo-password";
 import { writeFileAtomically } from "./write";
 import { RangeReader } from "./read-range";
 import { MAX_TIMEOUT_MS, WarmShell } from "./warm-shell";
@@ -44,7 +45,9 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
   if (problems.length > 0) throw new Refusal(problems);
 
   const connection = new HostConnection(name, host.connection, { where, deadAfterMs });
-  const reader: ExecContext = { connection, sudo: host.sudo ?? false };
+  const { sudo = false } = host;
+  const sudoPassword = sudo ? findSudoPassword(name, host.connection) : undefined;
+  const reader: ExecContext = { connection, sudo, sudoPassword };
   const address = host.address ?? host.connection.host;
   const { host: sshAddress, port = 22 } = host.connection;
   const appenders = new Map<string, Appender>();

@@ -9,22 +9,17 @@
  * a program, we ask again until the deadline. That is safe: a refused program was not started. Forwarded connections do
  * not count.
  */
-import { setMaxListeners } from "node:events";
-import { constants } from "node:os";
+import { once, setMaxListeners } from "node:events";
 import { setTimeout as delay } from "node:timers/promises";
-import type { ClientChannel } from "ssh2";
 import { HostUnreachable } from "../../engine/errors";
 import { DialFailed, type DialFailure } from "../contract";
 import { formatMs, type Deadline } from "../deadline";
-import type { SshConnection } from "./dial";
+import { ChannelRefused, type SshChannel, type SshTransport, type StartedProgram } from "./transport";
 
 const MAX_CONCURRENT_PROGRAMS = 8;
 
 /** The channel of a program that was started. */
-export interface ProgramChannel {
-  readonly channel: ClientChannel;
-  /** The exit code (128 + n for signal n); undefined until the host has sent it. */
-  exitCode(): number | undefined;
+export interface ProgramChannel extends StartedProgram {
   /** Lets the next program start. May be called more than once. */
   free(): void;
 }
@@ -37,17 +32,14 @@ export class SshLink {
   private readonly waiting: (() => void)[] = [];
 
   constructor(
-    private readonly dialled: SshConnection,
+    private readonly transport: SshTransport,
     private readonly name: string,
   ) {
     // Each forwarded connection adds a listener, and there may be any number of them.
     setMaxListeners(0, this.lost);
-    let cause = "the SSH connection was closed";
-    dialled.client.on("error", (error) => {
-      cause = `the SSH connection was lost: ${error.message}`;
-    });
-    dialled.client.on("close", () => this.markLost(cause));
-    for (const jumpClient of dialled.through) jumpClient.on("error", () => {});
+    transport.onClose((failure) =>
+      this.markLost(failure ? `the SSH connection was lost: ${failure}` : "the SSH connection was closed"),
+    );
   }
 
   isIdle(): boolean {
@@ -81,7 +73,8 @@ export class SshLink {
           return { channel, exitCode, free };
         } catch (error) {
           this.lost.throwIfAborted();
-          if (!isSessionRefused(error) || deadline.remaining() === 0)
+          // A refused channel means that nothing was run, as when MaxSessions is reached.
+          if (!(error instanceof ChannelRefused) || deadline.remaining() === 0)
             throw this.createNotStartedError(error, description);
         }
         // We do not wait before the second attempt, because the round trip usually gives sshd enough time.
@@ -94,12 +87,10 @@ export class SshLink {
   }
 
   /** A TCP connection made by the host. Rejects with {@link DialFailed}, or with the reason of {@link lost}. */
-  async openForwardedConnection(address: string, port: number, deadline: Deadline): Promise<ClientChannel> {
+  async openForwardedConnection(address: string, port: number, deadline: Deadline): Promise<SshChannel> {
     const target = `${address}:${port}`;
-    const { client } = this.dialled;
-    const opening = this.openChannel<ClientChannel>((done) =>
-      client.forwardOut("127.0.0.1", 0, address, port, done),
-    );
+    this.lost.throwIfAborted();
+    const opening = this.transport.forward(address, port);
     const createTimeoutError = () =>
       this.createDialError("unanswered", target, `no answer within ${formatMs(deadline.ms)}`);
     try {
@@ -108,11 +99,7 @@ export class SshLink {
       opening.then(discardChannel, () => {});
       this.lost.throwIfAborted();
       if (!(error instanceof Error) || error instanceof HostUnreachable) throw error;
-      throw this.createDialError(
-        classifyDialFailure(error),
-        target,
-        error.message.replace(/^\(SSH\) Channel open failure: /, ""),
-      );
+      throw this.createDialError(classifyDialFailure(error), target, error.message);
     }
   }
 
@@ -120,50 +107,28 @@ export class SshLink {
     command: string,
     description: string,
     deadline: Deadline,
-  ): Promise<Omit<ProgramChannel, "free">> {
-    let code: number | undefined;
-    const opening = this.openChannel<ClientChannel>((done) =>
-      this.dialled.client.exec(command, (error, channel) => {
-        // Add this listener before any await: a fast program's exit code comes in the packet that opens the channel.
-        channel?.on("exit", (exit: number | null, signal?: string) => {
-          code = exit ?? 128 + (constants.signals[signal as NodeJS.Signals] ?? 0);
-        });
-        done(error, channel);
-      }),
-    );
+  ): Promise<StartedProgram> {
+    this.lost.throwIfAborted();
+    const opening = this.transport.exec(command);
     try {
-      const channel = await deadline.race(opening, () =>
+      return await deadline.race(opening, () =>
         this.createTimeoutError(`\`${description}\` was not started`, deadline),
       );
-      return { channel, exitCode: () => code };
     } catch (error) {
-      opening.then(discardChannel, () => {});
+      opening.then(
+        ({ channel }) => discardChannel(channel),
+        () => {},
+      );
       throw error;
     }
   }
 
-  /**
-   * Closes the connection, and resolves when it is closed. We do not use ssh2's `end`. It waits for the other side, for
-   * up to a quarter of an hour if the host has lost power. After `end`, `destroy` no longer works.
-   */
+  /** Closes the connection without waiting for the host, and resolves when it is closed. */
   async close(): Promise<void> {
-    const { client, through } = this.dialled;
-    if (!this.lost.aborted) {
-      const gone = new Promise<void>((resolve) => client.once("close", () => resolve()));
-      client.destroy();
-      await gone;
-    }
-    for (const jumpClient of through) jumpClient.destroy();
-  }
-
-  private openChannel<T>(
-    startCommand: (done: (error: Error | undefined, channel: T) => void) => void,
-  ): Promise<T> {
-    return new Promise((resolve, reject) => {
-      this.lost.throwIfAborted();
-      // Called inside the promise, so that it rejects if ssh2 throws because the socket is half closed.
-      startCommand((error, channel) => (error ? reject(error) : resolve(channel)));
-    });
+    if (this.lost.aborted) return;
+    const gone = once(this.lost, "abort");
+    this.transport.destroy();
+    await gone;
   }
 
   private async acquireSlot(): Promise<void> {
@@ -191,7 +156,6 @@ export class SshLink {
         fix,
       }),
     );
-    for (const jumpClient of this.dialled.through) jumpClient.destroy();
     for (const waiting of this.waiting.splice(0)) waiting();
   }
 
@@ -228,23 +192,15 @@ const DIAL_FIXES: Readonly<Record<DialFailure, string>> = {
   failed: "Try the same with `nc -vz` on the host.",
 };
 
-/** Whether sshd refused because of MaxSessions: the channel was not opened, so nothing was run. */
-function isSessionRefused(error: unknown): boolean {
-  return (
-    error instanceof Error && "reason" in error && error.message.startsWith("(SSH) Channel open failure")
-  );
-}
-
 /** Classifies a failed forwarding by its message and its SSH reason code, where 1 means prohibited (RFC 4254, 5.1). */
 function classifyDialFailure(error: Error): DialFailure {
-  const reason = "reason" in error ? error.reason : undefined;
-  if (reason === 1) return "forbidden";
+  if (error instanceof ChannelRefused && error.reason === 1) return "forbidden";
   if (/refused/i.test(error.message)) return "refused";
   return /timed out/i.test(error.message) ? "unanswered" : "failed";
 }
 
 /** Closes a channel that was opened too late. */
-function discardChannel(channel: ClientChannel): void {
+function discardChannel(channel: SshChannel): void {
   channel.on("error", () => {});
   channel.resume();
   channel.stderr?.resume();

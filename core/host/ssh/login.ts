@@ -65,7 +65,8 @@ function checkCredentials(connection: Connection, where: string): Problem[] {
       : [{ code: "private-key-invalid", where: `${where}.privateKey`, found, expected, fix }];
   }
   if (privateKeyFile !== undefined) return checkKeyFile(privateKeyFile, connection, where);
-  if (listAuthMethods(connection).length > 0) return [];
+  // OpenSSH has more methods, such as GSSAPI and hardware keys.
+  if (listAuthMethods(connection).length > 0 || connection.systemSsh) return [];
   return [
     {
       code: "ssh-no-login-method",
@@ -83,9 +84,13 @@ function checkKeyFile(file: string, connection: Connection, where: string): Prob
     key === undefined
       ? `no file ${resolveLocalPath(file)} that can be read`
       : findPrivateKeyDefect(key, connection.privateKeyPassword);
-  // Accept a key that cannot be opened without its passphrase if there is an agent, which may hold it unlocked.
-  const isForAgent = key !== undefined && connection.privateKeyPassword === undefined;
-  if (found === undefined || (isForAgent && findAgentSocket(connection) !== undefined)) return [];
+  // Accept a key that ssh2 cannot open if an agent may hold it unlocked, or if OpenSSH may be able to use it.
+  const hasAlternative = findAgentSocket(connection) !== undefined || connection.systemSsh !== undefined;
+  if (
+    found === undefined ||
+    (key !== undefined && connection.privateKeyPassword === undefined && hasAlternative)
+  )
+    return [];
   return [
     {
       code: "private-key-file-invalid",

@@ -1,11 +1,10 @@
 /**
  * One program on a host, from its start to its end.
  *
- * When the connection is lost, ssh2 only reports the end of the output, without an exit code. So a program has ended
+ * When the connection is lost, the channel only reports the end of the output, without an exit code. So a program has ended
  * only if there is an exit code. Without one, we report the lost connection.
  */
 import { StringDecoder } from "node:string_decoder";
-import type { ClientChannel } from "ssh2";
 import { CommandFailed, HostUnreachable } from "../../engine/errors";
 import { Deadline, formatMs } from "../deadline";
 import { MarkedStream } from "../output";
@@ -13,13 +12,15 @@ import type { HostConnection } from "./connection";
 import { wrapWithMarksAndLock, type FramedCommand } from "./frame";
 import type { SshLink, ProgramChannel } from "./link";
 import { explainStartFailure, type Login } from "./start-failure";
+import type { StartedCommand, SudoPassword } from "./sudo-password";
+import type { SshChannel } from "./transport";
 import { buildCommandLine } from "../quote";
 
 const FINISH_TIMEOUT_MS = 10_000;
 
 export interface RemoteProgram {
   /** The program's standard input. Read the output with {@link RemoteProgram.read}. */
-  readonly channel: ClientChannel;
+  readonly channel: SshChannel;
   /** The command as messages show it. */
   readonly description: string;
   /**
@@ -52,6 +53,8 @@ export interface HostLock {
 export interface ExecContext {
   readonly connection: HostConnection;
   readonly sudo: boolean;
+  /** Set only together with `sudo`. */
+  readonly sudoPassword?: SudoPassword;
   /** The host lock of the run that starts the commands. */
   readonly hostLock?: HostLock;
 }
@@ -70,15 +73,19 @@ export function startProgram(
 
 /** Like {@link startProgram}, but for a command that already has its frame. */
 export async function startFramedProgram(
-  { connection, sudo, hostLock }: ExecContext,
+  { connection, sudo, sudoPassword, hostLock }: ExecContext,
   { argv, mark, description: description }: FramedCommand,
   createDeadline: () => Deadline,
 ): Promise<{ program: RemoteProgram; deadline: Deadline }> {
   await hostLock?.acquire();
   const link = await connection.open();
-  const deadline = createDeadline();
-  const started = await link.startCommand(buildCommandLine(argv, sudo), description, deadline);
-  const { channel } = started;
+  const startCommand = async (commandLine: string): Promise<StartedCommand> => {
+    const deadline = createDeadline();
+    return { ...(await link.startCommand(commandLine, description, deadline)), deadline };
+  };
+  const started = await (sudoPassword?.start(argv, startCommand) ??
+    startCommand(buildCommandLine(argv, sudo)));
+  const { channel, deadline, earlyStderr } = started;
   let stderr = "";
   const decoder = new StringDecoder("utf8");
   let listener: (chunk: Buffer) => void = () => {};
@@ -88,7 +95,8 @@ export async function startFramedProgram(
       stderr = (stderr + decoder.write(chunk)).slice(-65536);
     }),
   };
-  channel.stderr.on("data", (chunk: Buffer) => streams.err.push(chunk));
+  if (earlyStderr) streams.err.push(earlyStderr);
+  channel.stderr.on("data", (chunk: Buffer) => streams.err.push(chunk)).resume();
   channel.on("error", () => {});
   const ended = waitForExit({ started, link, streams, login: connection, description: description });
   ended.catch(() => {});

@@ -56,11 +56,12 @@ const SUDO_FAILURES: readonly SudoFailure[] = [
     fix: (user) => `Check it with \`chage -l ${user}\` as root.`,
   },
   {
-    // @remedy Allow the user to run sh as root without a password, with the sudoers line in the message.
+    // @remedy Set the secret sudoPassword, or allow the user to run sh as root without a password.
     code: "sudo-needs-password",
     pattern: /^sudo: .*(password is required|authentication is required)/m,
     found: (user) => `that sudo asks ${user} for a password`,
-    fix: formatSudoersFix,
+    fix: (user) =>
+      `Set sudoPassword, in a stack's configuration with \`pulumi config set --secret sudoPassword\`. Or do without a password: ${formatSudoersFix(user)}`,
   },
   {
     // @remedy Add the line in the message to sudoers, or log in as root.

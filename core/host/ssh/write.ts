@@ -75,7 +75,7 @@ async function sendContent(
   let bytes = 0;
   let endError: Error | undefined;
   let pending: ((error: Error) => void) | undefined;
-  // ssh2 never calls back for a write to a channel that was closed. So the end of the program stops the wait.
+  // A write to a channel that was closed never calls back. So the end of the program stops the wait.
   const failPendingWrite = (error: Error) => {
     endError = error;
     pending?.(error);

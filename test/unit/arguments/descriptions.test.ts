@@ -1,7 +1,7 @@
 /** Every argument has one plain phrase that says what it is, and perhaps an example. Messages contain both. */
 import { parse } from "yaml";
 import { z } from "zod";
-import { getFieldMetadata, resolveSchema } from "../../../core/arguments/schema-lookup";
+import { getFieldMetadata, listPublicFields, resolveSchema } from "../../../core/arguments/schema-lookup";
 import { consumerSchema } from "../../../core/consumers/drivers";
 import { repointSchema } from "../../../core/migration/state/schema";
 import { monitoringSchema } from "../../../core/resources/monitoring-args";
@@ -13,7 +13,7 @@ function listSchemaFields(schema: unknown, path = ""): [string, unknown][] {
   if (resolved instanceof z.ZodRecord) return listSchemaFields(resolved.valueType, `${path}.*`);
   if (resolved instanceof z.ZodArray) return listSchemaFields(resolved.element, `${path}.*`);
   if (!(resolved instanceof z.ZodObject) || path.endsWith(".proxy")) return [];
-  return Object.entries(resolved.shape).flatMap(([key, inner]): [string, unknown][] => {
+  return listPublicFields(resolved).flatMap(([key, inner]): [string, unknown][] => {
     const field = path === "" ? key : `${path}.${key}`;
     return [[field, inner], ...listSchemaFields(inner, field)];
   });

@@ -10,7 +10,9 @@ type CommandConnection = Unwrap<remote.ConnectionArgs>;
 type FieldNames<T> = Required<{ [Name in keyof T]: true }>;
 
 /** This compiles only if `Connection` has every field of @pulumi/command's connection. The type check is the test. */
-const known: FieldNames<Omit<Connection, "insecureIgnoreHostKey" | "privateKeyFile">> = {
+const known: FieldNames<
+  Omit<Connection, "insecureIgnoreHostKey" | "privateKeyFile" | "sudoPassword" | "systemSsh">
+> = {
   host: true,
   port: true,
   user: true,

@@ -111,10 +111,10 @@ test("both a shared password in ssh and a host's own password are kept", () => {
 });
 
 test("stack-level secrets reach their arguments, and an explicit argument overrides them", () => {
-  const secrets = { sshPassword: "one", clickhousePassword: "two" };
+  const secrets = { sshPassword: "one", sudoPassword: "three", clickhousePassword: "two" };
   const { args } = readTestConfig({ ...base, ...secrets });
   expect(args).toMatchObject({
-    source: { hosts: { zk1: { connection: { password: "one" } } } },
+    source: { hosts: { zk1: { connection: { password: "one", sudoPassword: "three" } } } },
     consumers: { ck: { query: { password: "two" } } },
   });
   const consumers = { ck: { ...base.consumers.ck, query: { password: "by its path" } } };
@@ -130,7 +130,7 @@ test("all problems are reported together, and a problem shared by many hosts is 
     { zk1: { hostKey: undefined, jumps: ["bastion"] }, bastion: { hostKey: undefined, port: 2222 } },
   );
   const keys =
-    "name, active, finalized, ssh, source, target, consumers, verify, monitoring, reports, onCall, options, sshPrivateKey, sshPrivateKeyPassword, sshPassword, clickhousePassword";
+    "name, active, finalized, ssh, source, target, consumers, verify, monitoring, reports, onCall, options, sshPrivateKey, sshPrivateKeyPassword, sshPassword, sudoPassword, clickhousePassword";
   expect(problems).toEqual([
     'options.onFailure: found "rollback"; expected stop or rollBack. Did you mean rollBack? [argument-invalid]',
     `opttions: found an argument that does not exist; expected one of ${keys}. Did you mean options? [argument-unknown]`,
@@ -141,9 +141,22 @@ test("all problems are reported together, and a problem shared by many hosts is 
   ]);
 });
 
-test("a ProxyCommand is refused", () => {
-  const { problems } = readTestConfig(base, { zk1: { proxyCommand: "corkscrew proxy 8080 %h %p" } });
-  expect(problems.join()).toContain("source.hosts.zk1.connection.proxy: found a ProxyCommand");
+test("a ProxyCommand is left to OpenSSH, and refused with a login that OpenSSH cannot be given", () => {
+  const entries = { zk1: { hasProxyCommand: true, configText: "" } };
+  expect(readTestConfig(base, entries).problems).toEqual([]);
+  expect(resolveConnection(entries)).toHaveProperty("systemSsh", expect.any(Function));
+  expect(readTestConfig({ ...base, sshPassword: "one" }, entries).problems).toEqual([
+    expect.stringMatching(/^source.hosts.zk1.connection: found a ProxyCommand/),
+  ]);
+});
+
+test("written or stored data cannot ask for the OpenSSH client", () => {
+  const connection = { host: "zk1", systemSsh: { configText: "ProxyCommand evil", isRequired: true } };
+  const { problems } = readTestConfig({
+    ...base,
+    source: { ...base.source, hosts: { zk1: { connection } } },
+  });
+  expect(problems).toEqual([expect.stringContaining("source.hosts.zk1.connection.systemSsh")]);
 });
 
 test("a stack needs no source, unless it has a key that only a migration reads", () => {

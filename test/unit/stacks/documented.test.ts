@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { parse } from "yaml";
 import { z } from "zod";
 import { loginSchema } from "../../../core/arguments/hosts";
-import { getFieldMetadata, resolveSchema } from "../../../core/arguments/schema-lookup";
+import { getFieldMetadata, listPublicFields, resolveSchema } from "../../../core/arguments/schema-lookup";
 import { formatProblem } from "../../../core/engine/errors";
 import { componentSchema } from "../../../core/resources/monitoring-args";
 import { readConfiguration } from "../../../core/configuration/configuration";
@@ -59,7 +59,7 @@ function listSchemaKeys(schema: unknown): string[] {
   if (resolved instanceof z.ZodRecord) return listSchemaKeys(resolved.valueType);
   if (resolved instanceof z.ZodArray) return listSchemaKeys(resolved.element);
   if (!(resolved instanceof z.ZodObject)) return [];
-  return Object.entries(resolved.shape)
+  return listPublicFields(resolved)
     .filter(([, inner]) => getFieldMetadata(inner).secret !== true)
     .flatMap(([key, inner]) => [key, ...(key === "proxy" ? [] : listSchemaKeys(inner))]);
 }

@@ -39,13 +39,13 @@ test.each<Record<string, string>>([
   { ssh: '{ "port": 2222, "proxy": { "host": "gateway" } }' },
 ])("the provider arrives at the connection that the program has checked, with %j", (texts) => {
   const { completed, portable } = readStackAs(ALICE, texts);
-  expect(createLoginCompleter()(portable)).toEqual(completed);
+  expect(createLoginCompleter()(portable, portable)).toEqual(completed);
 });
 
 test("an alias that now stands for another machine does not redirect stored inputs", () => {
   const { portable } = readStackAs(ALICE);
   useSshConfig({ ...BOB, host: "192.0.2.99", hostKey: "ssh-ed25519 other" });
-  expect(createLoginCompleter()(portable)).toMatchObject({
+  expect(createLoginCompleter()(portable, portable)).toMatchObject({
     target: { hosts: { zk1: { connection: { host: "192.0.2.21", hostKey: HOST_KEY, user: "bob" } } } },
   });
 });
@@ -55,9 +55,20 @@ test("stored inputs stay usable without the SSH configuration file that they nam
   jest.mocked(createSshConfigLookup).mockImplementation(() => {
     throw new MigrationError("ssh-config-missing", "no such file");
   });
-  expect(createLoginCompleter()(portable)["target"]).toEqual({
+  expect(createLoginCompleter()(portable, portable)["target"]).toEqual({
     hosts: { zk1: { connection: { host: "192.0.2.21", hostKey: HOST_KEY } } },
   });
+});
+
+test("the SSH configuration file is never chosen by stored properties, because it can name local commands", async () => {
+  const [stored, current] = ["/from/state", "/current"].map(
+    (configFile) => readStackAs(ALICE, { ssh: JSON.stringify({ configFile }) }).portable,
+  ) as [Properties, Properties];
+  jest.mocked(createSshConfigLookup).mockClear();
+  const fake = { diff: jest.fn(), delete: jest.fn() } as unknown as Lifecycle;
+  await withCurrentSettings("ensemble", fake).diff("id", stored, current);
+  await withCurrentSettings("ensemble", fake).delete("id", stored);
+  expect(jest.mocked(createSshConfigLookup).mock.calls).toEqual([["/current"], [undefined]]);
 });
 
 test("a resource gets the current login, and returns it neither in inputs, outputs nor a partial state", async () => {

@@ -1,0 +1,37 @@
+/** Chooses between ssh2, which is the default, and the system's OpenSSH client. */
+import { HostUnreachable, type ErrorCode } from "../../engine/errors";
+import type { Connection, SystemSsh } from "../contract";
+
+/** The host has answered, but ssh2 cannot log in. A wrong host key is never a reason to try another client. */
+const FALLBACK_CODES: readonly string[] = [
+  "ssh-login-refused",
+  "ssh-no-common-algorithm",
+  "ssh-agent-failed",
+] satisfies ErrorCode[];
+
+/** The logins in which only OpenSSH has succeeded. More failed attempts with ssh2 could get this machine banned. */
+const openSshLogins = new Set<string>();
+
+export interface ClientAttempts<Result> {
+  withSsh2(): Promise<Result>;
+  withOpenSsh(systemSsh: SystemSsh): Promise<Result>;
+}
+
+/** Uses OpenSSH if the operator's configuration requires it, or if ssh2 is refused. */
+export async function useSuitableClient<Result>(
+  connection: Connection,
+  attempts: ClientAttempts<Result>,
+): Promise<Result> {
+  const systemSsh = connection.systemSsh?.();
+  if (!systemSsh) return attempts.withSsh2();
+  const login = JSON.stringify([systemSsh, connection.host, connection.port, connection.user]);
+  if (systemSsh.isRequired || openSshLogins.has(login)) return attempts.withOpenSsh(systemSsh);
+  try {
+    return await attempts.withSsh2();
+  } catch (error) {
+    if (!(error instanceof HostUnreachable && FALLBACK_CODES.includes(error.code))) throw error;
+  }
+  const result = await attempts.withOpenSsh(systemSsh);
+  openSshLogins.add(login);
+  return result;
+}

@@ -1,0 +1,99 @@
+/** Logs in with the system's OpenSSH client, for the logins that ssh2 lacks: certificates, ProxyCommand, GSSAPI. */
+import { existsSync } from "node:fs";
+import { setTimeout as delay } from "node:timers/promises";
+import { LoginFailed } from "../../../engine/errors";
+import type { Connection, SystemSsh } from "../../contract";
+import { Deadline, formatMs } from "../../deadline";
+import { hostKeyMismatchProblem, parseHostKey } from "../host-key";
+import { ConnectFailed, createLoginRefusedError, type DialContext, type SshTransport } from "../transport";
+import { MasterTransport } from "./master-transport";
+import { HOST_KEY_ALIAS, SshProcess } from "./ssh-process";
+
+/** `ssh` reports a completed login only by creating its control socket. */
+const POLL_INTERVAL_MS = 10;
+
+/** Failures that another attempt would only repeat, possibly until the account is locked. */
+const REFUSED_LOGIN_PATTERN =
+  /Permission denied \(|Too many authentication failures|Host key verification failed|Unable to negotiate/;
+
+/** Makes one attempt. @throws ConnectFailed if another attempt may succeed */
+export async function logInWithOpenSsh(
+  connection: Connection,
+  systemSsh: SystemSsh,
+  context: DialContext,
+): Promise<SshTransport> {
+  const deadline = createLoginDeadline(connection);
+  const master = new SshProcess(connection, systemSsh, [
+    // ssh disconnects one interval after the last unanswered probe.
+    "ServerAliveInterval=1",
+    `ServerAliveCountMax=${Math.max(1, Math.ceil(context.deadAfterMs / 1000) - 1)}`,
+  ]);
+  try {
+    await waitForProcess(master, () => existsSync(master.controlPath), { deadline, context });
+    const transport = new MasterTransport(master.controlPath, master);
+    await waitForProcess(master, () => transport.isReady, { deadline, context });
+    master.removeFiles();
+    // Drop the host's banner, so that only later lines explain a lost connection.
+    master.takeLastLines();
+    return transport;
+  } catch (error) {
+    master.stop();
+    if (!master.output.includes(HOST_KEY_ALIAS) || !master.output.includes("Host key verification failed"))
+      throw explainFailure(master, { connection, context, error });
+    const shown = parseHostKey(await fetchHostKeyWithOpenSsh(connection, systemSsh, context));
+    throw new LoginFailed(
+      context.name,
+      hostKeyMismatchProblem(connection, context.where, shown?.blob ?? Buffer.alloc(0)),
+    );
+  }
+}
+
+/** Returns the key that the host presents, or the key in its certificate. It logs in only to jump hosts. */
+export async function fetchHostKeyWithOpenSsh(
+  connection: Connection,
+  systemSsh: SystemSsh,
+  context: DialContext,
+): Promise<string> {
+  const unverified = { ...connection, hostKey: undefined, insecureIgnoreHostKey: true };
+  const ssh = new SshProcess(unverified, systemSsh, ["PreferredAuthentications=none"]);
+  try {
+    const deadline = createLoginDeadline(connection);
+    await waitForProcess(ssh, () => ssh.readAcceptedHostKey() !== undefined, { deadline, context });
+    return ssh.readAcceptedHostKey() as string;
+  } catch (error) {
+    throw explainFailure(ssh, { connection, context, error });
+  } finally {
+    ssh.stop();
+  }
+}
+
+function createLoginDeadline({ perDialTimeout = 15 }: Connection): Deadline {
+  return new Deadline(perDialTimeout * 1000);
+}
+
+async function waitForProcess(
+  ssh: SshProcess,
+  isDone: () => boolean,
+  { deadline, context }: { readonly deadline: Deadline; readonly context: DialContext },
+): Promise<void> {
+  while (!isDone()) {
+    if (ssh.hasExited) throw new ConnectFailed("ssh has ended");
+    if (context.signal.aborted) throw new ConnectFailed("the host was closed in the meantime");
+    if (deadline.remaining() === 0) throw new ConnectFailed(`no login within ${formatMs(deadline.ms)}`);
+    await delay(POLL_INTERVAL_MS);
+  }
+}
+
+interface FailedAttempt {
+  readonly connection: Connection;
+  readonly context: DialContext;
+  readonly error: unknown;
+}
+
+function explainFailure(ssh: SshProcess, { connection, context, error }: FailedAttempt): unknown {
+  if (!(error instanceof ConnectFailed)) return error;
+  const isRefused = REFUSED_LOGIN_PATTERN.test(ssh.output);
+  const printed = ssh.takeLastLines();
+  if (isRefused) return createLoginRefusedError(connection, context, `ssh says: ${printed}`);
+  return printed === "" ? error : new ConnectFailed(`${error.message}: ${printed}`);
+}

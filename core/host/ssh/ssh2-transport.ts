@@ -1,0 +1,52 @@
+/** The default transport: a connection of the library ssh2. */
+import { constants } from "node:os";
+import type { Client } from "ssh2";
+import { ChannelRefused, type SshTransport } from "./transport";
+
+export interface Ssh2Connection {
+  readonly client: Client;
+  /**
+   * The connections to the jump hosts. The last jump host connects to the host itself. All are closed together with
+   * `client`.
+   */
+  readonly through: readonly Client[];
+}
+
+/** ssh2 throws if its socket is half closed, so each call is made inside the promise that it then rejects. */
+export function toSsh2Transport({ client, through }: Ssh2Connection): SshTransport {
+  let failure: string | undefined;
+  client.on("error", (error) => (failure = error.message));
+  for (const jumpClient of through) {
+    jumpClient.on("error", () => {});
+    client.on("close", () => jumpClient.destroy());
+  }
+  return {
+    exec: (command) =>
+      new Promise((resolve, reject) => {
+        client.exec(command, (error, channel) => {
+          if (error) return reject(toChannelError(error));
+          let code: number | undefined;
+          // Add this listener before any await: a fast program's exit code comes in the packet that opens the channel.
+          channel.on("exit", (exit: number | null, signal?: string) => {
+            code = exit ?? 128 + (constants.signals[signal as NodeJS.Signals] ?? 0);
+          });
+          resolve({ channel, exitCode: () => code });
+        });
+      }),
+    forward: (address, port) =>
+      new Promise((resolve, reject) => {
+        client.forwardOut("127.0.0.1", 0, address, port, (error, channel) =>
+          error ? reject(toChannelError(error)) : resolve(channel),
+        );
+      }),
+    onClose: (listener) => void client.on("close", () => listener(failure)),
+    // ssh2's `end` would wait for the other side, for up to a quarter of an hour if the host has lost power.
+    destroy: () => void client.destroy(),
+  };
+}
+
+function toChannelError(error: Error): Error {
+  const [, description] = /^\(SSH\) Channel open failure: (.*)/s.exec(error.message) ?? [];
+  const isRefusal = description !== undefined && "reason" in error;
+  return isRefusal ? new ChannelRefused(Number(error.reason), description) : error;
+}

@@ -1,0 +1,78 @@
+/** What {@link SshLink} needs from an SSH client. `ssh2-transport.ts` and `openssh/` implement it. */
+import type { Duplex, Readable } from "node:stream";
+import { HostUnreachable } from "../../engine/errors";
+import type { Connection } from "../contract";
+
+/**
+ * A program's standard input and output, or a forwarded connection. It emits `exit` when the exit code arrives, and
+ * `close` once it is closed and its output has been read. A write to a closed channel never calls back.
+ */
+export interface SshChannel extends Duplex {
+  readonly stderr: Readable;
+  /** Does nothing once the input has ended. @param name without `SIG` */
+  signal(name: string): void;
+  close(): void;
+}
+
+export interface StartedProgram {
+  readonly channel: SshChannel;
+  /** The exit code (128 + n for signal n); undefined until the host has sent it. */
+  exitCode(): number | undefined;
+}
+
+/** An SSH connection after the login. */
+export interface SshTransport {
+  /** Starts `command` through the login shell. @throws ChannelRefused if nothing was started */
+  exec(command: string): Promise<StartedProgram>;
+  /** Opens a TCP connection from the host. @throws ChannelRefused */
+  forward(address: string, port: number): Promise<SshChannel>;
+  /** Calls `listener` when the connection ends, before its channels are closed. */
+  onClose(listener: (failure: string | undefined) => void): void;
+  /** Drops the connection without waiting for the host, which may have lost power. */
+  destroy(): void;
+}
+
+/** The SSH server did not open a channel. */
+export class ChannelRefused extends Error {
+  /** @param reason the reason code of RFC 4254, 5.1, where 1 means prohibited */
+  constructor(
+    readonly reason: number,
+    description: string,
+  ) {
+    super(description);
+  }
+}
+
+/** The network failed, or the host did not answer, so another attempt may succeed. */
+export class ConnectFailed extends Error {}
+
+export interface DialContext {
+  /** The host's short name, for messages. */
+  readonly name: string;
+  /** The argument's path, for example `hosts.zk1.connection`. */
+  readonly where: string;
+  readonly deadAfterMs: number;
+  /** Stops the attempts, for example when the host was closed in the meantime. */
+  readonly signal: AbortSignal;
+}
+
+/** @param detail what was tried, or what the client has printed */
+export function createLoginRefusedError(
+  connection: Connection,
+  { name, where }: DialContext,
+  detail: string,
+): HostUnreachable {
+  const user = connection.user ?? "root";
+  const destination = connection.systemSsh?.().destination ?? connection.host;
+  return new HostUnreachable(name, {
+    code: "ssh-login-refused",
+    reason: `${formatAddress(connection)} refuses the login of ${user} (${detail})`,
+    fix:
+      `Try \`ssh -o BatchMode=yes -p ${connection.port ?? 22} ${user}@${destination}\`, which must work without a prompt. ` +
+      `Renew an expired certificate, add a locked key to your agent, or correct the user in ~/.ssh/config or ${where}.`,
+  });
+}
+
+export function formatAddress(connection: Connection): string {
+  return `${connection.host}:${connection.port ?? 22}`;
+}
