@@ -1,22 +1,21 @@
 /** `pulumi-zookeeper init`: creates the Pulumi project, and a stack from what runs on the hosts. Changes no host. */
-import { Refusal } from "../../core/engine/errors";
+import { formatProblems, Refusal } from "../../core/engine/errors";
 import { closeConnectionPool } from "../../core/migration/session/runtime";
 import { toPortablePath } from "../../core/host/local-path";
-import { defineScript } from "../../core/host/script";
-import { ensembleSchema } from "../../core/zookeeper/config/args";
-import { parseHeapKiB } from "../../core/zookeeper/steps/install/check-preflight";
+import { listQuorumHosts } from "../../core/migration/preflight/quorum-network";
 import { mergeEqualCommands } from "../../core/zookeeper/discovery/complete";
 import { formatSupervisor } from "../../core/zookeeper/discovery/supervisor";
 import { setDefaultAtPath } from "../../core/configuration/configuration";
 import type { PlainObject } from "../../core/configuration/connections";
 import { findForwardingObstacle, proposeStrategyWithoutForwarding } from "./choose-strategy";
 import { groupConsumers, nameConsumerGroups } from "./group-consumers";
-import { MachineRegistry, withHosts, type Machine } from "./machines";
+import { MachineRegistry, withListenableAddress, type Machine } from "./machines";
 import { OperatorPrompt } from "./operator";
 import { ensureProject } from "./project";
 import { findRelease, verifyLocalArchive } from "./release";
 import { findSource, type Source } from "./source";
 import { openStackFile, writeStackFile } from "./stack-file";
+import { chooseTargetSettings } from "./target-settings";
 import { runPulumi } from "../../core/configuration/run-pulumi";
 
 /** The command-line options, which are documented in `cli/pulumi-zookeeper.ts`. */
@@ -35,13 +34,20 @@ export interface InitOptions {
 /** @throws MigrationError before the stack's file is written */
 export async function initStack(options: InitOptions): Promise<void> {
   const operator = new OperatorPrompt(options.set ?? [], options.acceptHostKeys === true);
-  await discoverAndWriteStackFile(options, operator).finally(closeConnectionPool);
+  const { sudoPassword } = await discoverAndWriteStackFile(options, operator).finally(closeConnectionPool);
   const select = ["stack", "select", "--create", options.stack];
   const isSelected = runPulumi(select, { stdio: "inherit" }).status === 0;
-  operator.log(`Next: ${isSelected ? "" : `pulumi ${select.join(" ")} && `}pulumi preview`);
+  const store = ["config", "set", "--secret", "sudoPassword"];
+  const isStored =
+    sudoPassword === undefined || (isSelected && runPulumi(store, { input: sudoPassword }).status === 0);
+  const commands = [...(isSelected ? [] : [select]), ...(isStored ? [] : [store]), ["preview"]];
+  operator.log(`Next: ${commands.map((args) => `pulumi ${args.join(" ")}`).join(" && ")}`);
 }
 
-async function discoverAndWriteStackFile(options: InitOptions, operator: OperatorPrompt): Promise<void> {
+async function discoverAndWriteStackFile(
+  options: InitOptions,
+  operator: OperatorPrompt,
+): Promise<Pick<MachineRegistry, "sudoPassword">> {
   const { sshUser: user, sshKey } = options;
   // The project comes first, because local paths are written relative to its directory.
   const project = ensureProject(process.cwd(), (line) => operator.log(line));
@@ -54,14 +60,17 @@ async function discoverAndWriteStackFile(options: InitOptions, operator: Operato
   const machines = new MachineRegistry(ssh, operator);
   const source = await findSource(options.source, machines, operator);
   const targetMachines: Machine[] = [];
-  for (const address of options.target.split(","))
-    targetMachines.push(await machines.logInAndRegister(address.trim(), "a new host"));
+  for (const address of options.target.split(",")) {
+    const machine = await machines.logInAndRegister(address.trim(), "a new host");
+    targetMachines.push(await withListenableAddress(machine, listQuorumHosts(source.facts)));
+  }
   const release = await findRelease(options, source.version);
   if (options.distribution !== undefined)
     operator.log(verifyLocalArchive(options.distribution, release.distribution.sha512));
+  const target = await chooseTargetSettings(source, targetMachines, release);
   const recognized = source.consumers.map((consumer) => consumer.recognized);
   const obstacle = recognized.some(({ withoutForwarding }) => withoutForwarding)
-    ? await findForwardingObstacle(source, targetMachines, release)
+    ? await findForwardingObstacle(source, targetMachines, { ...release, ...target.settings })
     : undefined;
   const proposal = obstacle && proposeStrategyWithoutForwarding(recognized, obstacle);
   const lostNames = Object.keys(source.lost);
@@ -77,7 +86,7 @@ async function discoverAndWriteStackFile(options: InitOptions, operator: Operato
     target: {
       hosts: toHostsConfig(targetMachines),
       ...release,
-      ...(await chooseHeapSettings(targetMachines)),
+      ...target.settings,
     },
     consumers: await buildConsumersConfig(source, operator, { forwards: !obstacle }),
     ...(proposal?.options && { options: proposal.options }),
@@ -91,18 +100,33 @@ async function discoverAndWriteStackFile(options: InitOptions, operator: Operato
   writeStackFile(file, values, {
     active: [ACTIVE_COMMENT],
     source: describeSource(source),
+    target: target.notes,
     consumers: notes,
   });
   const formatNames = (group: readonly Machine[]) => group.map(({ name }) => name).join(", ");
   for (const line of [
     `Source: ZooKeeper ${source.version ?? "without a leader"} on ${formatNames(source.machines)}${lostNames.length > 0 ? `; lost: ${lostNames.join(", ")}` : ""}`,
     `Target: ZooKeeper ${values.target.version} on ${formatNames(targetMachines)}`,
+    ...targetMachines.flatMap(({ name, host }) =>
+      host.address === undefined ? [] : `- ${name} serves at ${host.address}`,
+    ),
+    ...target.notes.map((note) => `- ${note}`),
     `Consumers: ${Object.keys(values.consumers).join(", ") || "none"}`,
-    ...notes,
+    ...(proposal?.notes ?? []),
+    ...others.slice(0, MAX_PRINTED_CLIENTS + 1),
+    ...(source.others.length > MAX_PRINTED_CLIENTS
+      ? [`- and ${source.others.length - MAX_PRINTED_CLIENTS} more, which the file lists`]
+      : []),
+    ...(target.problems.length > 0
+      ? ["To do before the preview:", ...formatProblems(target.problems).map((line) => `- ${line}`)]
+      : []),
     `Wrote ${file.path}. Read it: the commands in it will run as root, unless they use runuser.`,
   ])
     operator.log(line);
+  return machines;
 }
+
+const MAX_PRINTED_CLIENTS = 10;
 
 const ACTIVE_COMMENT =
   "pulumi up moves the data to this side. Set it to source to roll back, and commit every change.";
@@ -148,21 +172,6 @@ export async function resolveServiceCommands(
     return hosts.length === machines.length ? mergeEqualCommands(commands) : Object.fromEntries(commands);
   };
   return { start: await resolveCommand("start"), stop: await resolveCommand("stop") };
-}
-
-const readMemoryKibibytes = defineScript(__dirname, "read-memory.sh").returning((output) =>
-  Number(output.first("memory")),
-);
-
-/** If the smallest host has too little memory for the default heap, sets the heap to half of that host's memory. */
-async function chooseHeapSettings(machines: readonly Machine[]): Promise<PlainObject> {
-  const memorySizes = await withHosts(machines, (host) =>
-    Promise.all(machines.map(({ name }) => host(name).query(readMemoryKibibytes, {}))),
-  );
-  const kibibytes = Math.min(...memorySizes);
-  if (!(kibibytes < 1.2 * parseHeapKiB(ensembleSchema.shape.jvm.parse(undefined).maxHeap))) return {};
-  const heap = `${Math.floor(kibibytes / 2048)}m`;
-  return { jvm: { initialHeap: heap, maxHeap: heap } };
 }
 
 async function buildConsumersConfig(

@@ -1,11 +1,17 @@
 /** The hosts that `init` logs in to. Each has one short name, whatever its roles. */
-import { isIP } from "node:net";
+import { isIPv6 } from "node:net";
 import { hostSchema } from "../../core/arguments/hosts";
 import { readArguments } from "../../core/arguments/read";
-import { defineProblem, Refusal, getErrorText } from "../../core/engine/errors";
+import { defineProblem, MigrationError, Refusal, getErrorText } from "../../core/engine/errors";
 import { withRuntime } from "../../core/migration/session/runtime";
 import type { Connection, Host, Hosts } from "../../core/host/contract";
-import { isLoopback, readOwnAddresses } from "../../core/host/addresses";
+import {
+  findAddressesNear,
+  isLoopback,
+  readInterfaces,
+  readOwnAddresses,
+  resolveNames,
+} from "../../core/host/addresses";
 import { ConnectionResolver, type PlainObject } from "../../core/configuration/connections";
 import { fetchHostKey, formatKeyFingerprint } from "../../stacks/host-keys";
 import { createSshConfigLookup } from "../../core/configuration/openssh";
@@ -15,6 +21,8 @@ export interface Machine {
   readonly name: string;
   /** The addresses of the machine's network interfaces. */
   readonly addresses: ReadonlySet<string>;
+  /** The destination as it was given, or else its SSH address, if that is an address of the machine itself. */
+  readonly ownAddress?: string;
   /** The host's entry in the stack file. */
   readonly written: PlainObject;
   readonly host: Hosts[string];
@@ -24,6 +32,8 @@ export class MachineRegistry {
   private readonly known: Machine[] = [];
   private readonly connections: ConnectionResolver;
   private readonly sudo: unknown;
+  /** Set once a host has asked for it. */
+  sudoPassword: string | undefined;
 
   /** @param ssh the `ssh` section of the stack file */
   constructor(
@@ -38,9 +48,10 @@ export class MachineRegistry {
    * Logs in to a host once its key is known or accepted. A host already known under another address is not added again.
    * @param address a destination as `ssh` accepts it
    * @param role what the host is, for the question about its key: `a new host`
+   * @param options.isStranger whether the operator has not named the host or its ensemble
    * @throws MigrationError if the login fails
    */
-  async logInAndRegister(address: string, role: string): Promise<Machine> {
+  async logInAndRegister(address: string, role: string, { isStranger = false } = {}): Promise<Machine> {
     const earlier = this.known.find(
       (machine) => machine.addresses.has(address) || machine.host.connection.host === address,
     );
@@ -50,15 +61,27 @@ export class MachineRegistry {
       given.connection.hostKey === undefined
         ? await this.confirmHostKey(address, role, given.connection)
         : {};
-    const host = this.buildHostArgs(address, key);
-    const [hostname, addresses] = await withHosts([{ name: address, host }], async (getHost) => {
-      const opened = getHost(address);
-      return Promise.all([opened.run(["uname", "-n"]), readOwnAddresses(opened)]);
+    // Anyone who can connect to ZooKeeper could otherwise collect the password, if unknown keys are accepted.
+    const mayGetPassword = !isStranger || !("hostKey" in key) || !this.operator.acceptsKeys;
+    const { host, hostname, addresses, resolved } = await inspectMachine(
+      address,
+      this.buildHostArgs(address, key),
+    ).catch(async (error: unknown) => {
+      if (!(error instanceof MigrationError && error.code === "sudo-needs-password" && mayGetPassword))
+        throw error;
+      this.sudoPassword ??= await this.operator.askForSudoPassword(address);
+      return inspectMachine(
+        address,
+        this.buildHostArgs(address, { ...key, sudoPassword: this.sudoPassword }),
+      );
     });
     const own = new Set([...addresses].filter((ip) => !isLoopback(ip)));
+    // Only IPv4 addresses are listed, so an IPv6 address is taken to be the machine's own.
+    const isOwn = (ip: string) => own.has(ip) || (isIPv6(ip) && !isLoopback(ip));
     const machine = {
-      name: this.chooseShortName(hostname.stdout),
+      name: this.chooseShortName(hostname),
       addresses: own,
+      ownAddress: [address, host.connection.host].find((name) => resolved.get(name)?.some(isOwn)),
       host,
       // A key from known_hosts is written too, because a colleague or a CI job may not know it.
       written: {
@@ -66,15 +89,9 @@ export class MachineRegistry {
         ...(host.sudo && !this.sudo && { sudo: true }),
       },
     };
-    this.known.push(machine);
-    return machine;
-  }
-
-  /** Adds `address`, which peers and clients dial, if the machine's SSH address is an IP that is not its own (NAT). */
-  withDialAddress(machine: Machine, address: string): Machine {
-    const { host } = machine.host.connection;
-    if (isIP(host) === 0 || machine.addresses.has(host)) return machine;
-    return { ...machine, written: { ...machine.written, address }, host: { ...machine.host, address } };
+    const registered = withServiceAddress(machine, machine.ownAddress ?? host.connection.host);
+    this.known.push(registered);
+    return registered;
   }
 
   private buildHostArgs(address: string, key: PlainObject): Hosts[string] {
@@ -103,6 +120,43 @@ export class MachineRegistry {
     const short = /^[A-Za-z0-9][\w-]*/.exec(hostname)?.[0] ?? "host";
     return this.known.some(({ name }) => name === short) ? `${short}-${this.known.length + 1}` : short;
   }
+}
+
+function inspectMachine(address: string, host: Hosts[string]) {
+  return withHosts([{ name: address, host }], async (getHost) => {
+    const opened = getHost(address);
+    const [{ stdout: hostname }, addresses, resolved] = await Promise.all([
+      opened.run(["uname", "-n"]),
+      readOwnAddresses(opened),
+      resolveNames(opened, [address, host.connection.host]),
+    ]);
+    return { host, hostname, addresses, resolved };
+  });
+}
+
+/** Sets the address that peers and clients dial. It is written only if it differs from the address that SSH dials. */
+export function withServiceAddress(machine: Machine, address: string): Machine {
+  if (address === machine.host.connection.host) return machine;
+  return { ...machine, written: { ...machine.written, address }, host: { ...machine.host, address } };
+}
+
+/**
+ * Gives a new host an address on which a server can listen, if the operator has named it by another: a public address
+ * behind NAT, a tunnel, or an instance id. An address in the old quorum's network is preferred.
+ * @returns the machine unchanged if there is no obvious choice
+ */
+export async function withListenableAddress(
+  machine: Machine,
+  quorumHosts: readonly string[],
+): Promise<Machine> {
+  if (machine.ownAddress !== undefined) return machine;
+  const [near] = await withHosts([machine], async (getHost) => {
+    const host = getHost(machine.name);
+    const [interfaces, resolved] = await Promise.all([readInterfaces(host), resolveNames(host, quorumHosts)]);
+    return findAddressesNear(interfaces, [...resolved.values()].flat());
+  });
+  const address = near ?? (machine.addresses.size === 1 ? [...machine.addresses][0] : undefined);
+  return address === undefined ? machine : withServiceAddress(machine, address);
 }
 
 /** Connects to the machines for the duration of `action`. */

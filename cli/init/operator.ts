@@ -1,6 +1,7 @@
 /** Asks the operator the questions of `init`. Without a terminal, the answers come from the command line. */
 import { createInterface } from "node:readline/promises";
-import { defineProblem, type Problem } from "../../core/engine/errors";
+import { Writable } from "node:stream";
+import { defineProblem, Refusal, type Problem } from "../../core/engine/errors";
 
 export class OperatorPrompt {
   /** A problem for each question that got no answer. */
@@ -11,7 +12,7 @@ export class OperatorPrompt {
   /** @param answers the `--set` options of the command line, each as `key=value` */
   constructor(
     answers: readonly string[],
-    private readonly acceptsKeys: boolean,
+    readonly acceptsKeys: boolean,
   ) {
     this.answers = new Map(
       answers.map((answer) => [answer.split("=", 1).join(), answer.slice(answer.indexOf("=") + 1)]),
@@ -44,6 +45,15 @@ export class OperatorPrompt {
     return answer;
   }
 
+  /** A password must not be on the command line, so without a terminal it comes from the environment. */
+  async askForSudoPassword(host: string): Promise<string> {
+    const password =
+      process.env["PULUMI_ZOOKEEPER_SUDO_PASSWORD"] ??
+      (await promptUser(`The password for sudo on ${host}: `, { isSecret: true }));
+    if (password === "") throw new Refusal([sudoPasswordMissingProblem(host)]);
+    return password;
+  }
+
   get problems(): Problem[] {
     const unasked = [...this.answers.keys()].filter((key) => !this.asked.has(key));
     return [...this.unanswered, ...unasked.map((key) => answerUnusedProblem(key, [...this.asked]))];
@@ -51,16 +61,30 @@ export class OperatorPrompt {
 }
 
 /** Returns an empty string if stdin is not a terminal or is closed. */
-async function promptUser(question: string): Promise<string> {
+async function promptUser(question: string, { isSecret = false } = {}): Promise<string> {
   if (!process.stdin.isTTY) return "";
-  const lines = createInterface({ input: process.stdin, output: process.stdout });
+  const hidden = new Writable({ write: (_chunk, _encoding, done) => done() });
+  const lines = createInterface({
+    input: process.stdin,
+    ...(isSecret ? { output: hidden, terminal: true } : { output: process.stdout }),
+  });
+  if (isSecret) process.stdout.write(question);
   try {
     const closed = new Promise<string>((resolve) => lines.once("close", () => resolve("")));
-    return (await Promise.race([lines.question(question), closed])).trim();
+    const answer = await Promise.race([lines.question(question), closed]);
+    return isSecret ? answer : answer.trim();
   } finally {
     lines.close();
+    if (isSecret) process.stdout.write("\n");
   }
 }
+
+const sudoPasswordMissingProblem = defineProblem("init-sudo-password-missing", (where: string) => ({
+  where,
+  found: "that sudo asks for a password",
+  expected: "that password",
+  fix: "Run init again in a terminal, or with the password in the environment variable PULUMI_ZOOKEEPER_SUDO_PASSWORD.",
+}));
 
 const answerMissingProblem = defineProblem("init-answer-missing", (where: string, question: string) => ({
   where,

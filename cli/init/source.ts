@@ -17,9 +17,17 @@ import {
 import { parseMembers, normalizeServerId } from "../../core/zookeeper/config/members";
 import { isLoopback, resolveNames } from "../../core/host/addresses";
 import { observeEnsemble, type EnsembleFacts } from "../../core/zookeeper/observation/observe";
+import { observeSettings } from "../../core/zookeeper/observation/observe-settings";
+import type { EnsembleSettings } from "../../core/zookeeper/config/settings";
 import { isSilentHostError, offerLostMembers, type SilentMember } from "./lost-members";
 import type { OperatorPrompt } from "./operator";
-import { toHostsArgument, withHosts, type Machine, type MachineRegistry } from "./machines";
+import {
+  toHostsArgument,
+  withHosts,
+  withServiceAddress,
+  type Machine,
+  type MachineRegistry,
+} from "./machines";
 
 export interface Source {
   readonly machines: readonly Machine[];
@@ -27,6 +35,7 @@ export interface Source {
   readonly lost: Readonly<Record<string, string>>;
   readonly found: DiscoveredExisting;
   readonly facts: EnsembleFacts;
+  readonly settings: EnsembleSettings;
   readonly clients: readonly Client[];
   readonly version?: string;
   readonly consumers: readonly { readonly machine: Machine; readonly recognized: RecognizedConsumer }[];
@@ -59,7 +68,9 @@ export async function findSource(
   for (const { isOwn, dialled, name } of peers) {
     try {
       const machine = isOwn ? first : await registry.logInAndRegister(dialled, "an old server");
-      machines.push(isLoopback(dialled) ? machine : registry.withDialAddress(machine, dialled));
+      machines.push(
+        isLoopback(dialled) ? machine : withServiceAddress(machine, machine.ownAddress ?? dialled),
+      );
     } catch (error) {
       if (!isSilentHostError(error)) throw error;
       silent.push({ name, address: dialled, error });
@@ -70,7 +81,7 @@ export async function findSource(
   const seen = await observeSource(machines, server.clientPort, []);
   const logins = await logInToClients(seen.named, registry);
   const reached = [...logins.values()].filter((login) => typeof login !== "string");
-  const { found, facts, named, recognized, uncounted } = await observeSource(
+  const { found, facts, settings, named, recognized, uncounted } = await observeSource(
     machines,
     server.clientPort,
     reached,
@@ -92,6 +103,7 @@ export async function findSource(
     lost,
     found,
     facts,
+    settings,
     clients: named,
     version: facts.version,
     consumers,
@@ -145,7 +157,7 @@ function observeSource(servers: readonly Machine[], clientPort: number, clients:
         ? []
         : `${getKnownValue(more) ?? "perhaps"} more on ${name}, which cannot be seen`,
     );
-    return { found, facts, named, recognized, uncounted };
+    return { found, facts, settings: await observeSettings(ensemble, facts), named, recognized, uncounted };
   });
 }
 
@@ -160,7 +172,7 @@ async function logInToClients(
   const logins = new Map<string, Machine | string>();
   for (const address of [...new Set(addresses)].sort().slice(0, MAX_CLIENT_LOGINS)) {
     const login = await registry
-      .logInAndRegister(address, "a client of the old servers")
+      .logInAndRegister(address, "a client of the old servers", { isStranger: true })
       .catch((error: unknown) => {
         if (error instanceof MigrationError) return `not looked at: ${error.code}`;
         throw error;

@@ -201,9 +201,11 @@ export function formatProblem({ code, where, found, expected, fix }: Problem): s
 
 /**
  * Formats one line for each problem, but states a problem that several hosts or arguments have in common only once:
- * `zk1, zk2: found no java; expected …`. Where the texts differ by host, they have `<host>` and `<address>`.
+ * `zk1, zk2: found no java; expected …`. Where the texts differ by host, they have `<host>` and `<address>`. Long lists of
+ * places and findings are cut short with a count, unless `listsAll` is set.
  */
-export function formatProblems(problems: readonly Problem[]): string[] {
+export function formatProblems(problems: readonly Problem[], { listsAll = false } = {}): string[] {
+  const limit = listsAll ? Infinity : MAX_LISTED_ITEMS;
   const groups = groupBy(problems, (problem) => {
     const { code, expected, fix } = replaceHost(problem);
     return JSON.stringify([code, expected, fix]);
@@ -213,16 +215,17 @@ export function formatProblems(problems: readonly Problem[]): string[] {
     const findings = groupBy(isOneHost ? group : group.map(replaceHost), ({ found }) => found).map(
       (same) => ({
         ...same[0],
-        where: [...new Set(same.map(({ where }) => where))].join(", "),
+        where: formatTruncatedList([...new Set(same.map(({ where }) => where))], limit),
       }),
     );
-    return findings
-      .map((finding, index) =>
-        index < findings.length - 1 ? `${finding.where}: found ${finding.found}` : formatProblem(finding),
-      )
-      .join("; ");
+    const earlier = findings.slice(0, -1).map(({ where, found }) => `${where}: found ${found}`);
+    const omitted = earlier.splice(limit - 1).length;
+    const more = omitted > 0 ? [`${omitted} more like these`] : [];
+    return [...earlier, ...more, ...findings.slice(-1).map(formatProblem)].join("; ");
   });
 }
+
+const MAX_LISTED_ITEMS = 10;
 
 function replaceHost(problem: Problem): Problem {
   const replaceWord = (text: string, word: string | undefined, placeholder: string) =>

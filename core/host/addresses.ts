@@ -1,5 +1,5 @@
 /** Resolves the names of servers to addresses, on the host that uses the names. */
-import { isIP } from "node:net";
+import { BlockList, isIP, isIPv4 } from "node:net";
 import type { Host } from "./contract";
 import { defineScript } from "./script";
 
@@ -52,11 +52,42 @@ export async function resolveNames(
  * @param pid a process in a container, to read that container's addresses instead
  */
 export async function readOwnAddresses(host: Host, pid?: number): Promise<ReadonlySet<string>> {
+  return new Set((await readInterfaces(host, pid)).addresses);
+}
+
+/** A host's IPv4 addresses, and the networks to which it is directly connected. */
+export interface Interfaces {
+  readonly addresses: readonly string[];
+  readonly networks: readonly { readonly base: string; readonly bits: number }[];
+}
+
+/** @param pid as for {@link readOwnAddresses} */
+export async function readInterfaces(host: Host, pid?: number): Promise<Interfaces> {
   const routes =
     (await host.readFile(`/proc/${pid === undefined ? "" : `${pid}/`}net/fib_trie`))?.toString() ?? "";
-  return new Set(
-    [...routes.matchAll(/-- (\S+)\n\s+\/32 host LOCAL/g)].flatMap(([, address]) => address ?? []),
+  const addresses = [...routes.matchAll(/-- (\S+)\n\s+\/32 host LOCAL/g)].flatMap(
+    ([, address]) => address ?? [],
   );
+  const networks = [...routes.matchAll(/-- (\S+)((?:\n\s+\/.*)+)/g)].flatMap(([, base = "", lines = ""]) =>
+    [...lines.matchAll(/\/(\d+) link UNICAST/g)].map(([, bits]) => ({ base, bits: Number(bits) })),
+  );
+  return { addresses: [...new Set(addresses)], networks };
+}
+
+/** Lists the host's addresses that share a network with one of `others`. Of nested networks, the smallest counts. */
+export function findAddressesNear({ addresses, networks }: Interfaces, others: readonly string[]): string[] {
+  const smallestFirst = networks.toSorted((a, b) => b.bits - a.bits);
+  const findNetwork = (address: string) =>
+    smallestFirst.find(({ base, bits }) => {
+      const network = new BlockList();
+      network.addSubnet(base, bits);
+      return isIPv4(address) && network.check(address);
+    });
+  const wanted = new Set(others.flatMap((address) => findNetwork(address) ?? []));
+  return addresses.filter((address) => {
+    const network = findNetwork(address);
+    return network !== undefined && wanted.has(network);
+  });
 }
 
 /** Whether the address always refers to the local host: a loopback address or the wildcard. */

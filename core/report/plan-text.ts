@@ -27,7 +27,7 @@ export function formatPlanReview(review: PlanReview): string {
   ];
   return [
     formatSection(review.title, formatFacts(review.summary).split("\n")),
-    formatSection("Refused", formatProblems(review.refused)),
+    formatSection("Refused", formatProblems(review.refused, { listsAll: true })),
     formatSection("Warnings", review.warnings),
     formatSection("Accepted", review.accepted),
     formatSection("Details", formatFacts(review.facts).split("\n")),

@@ -12,6 +12,7 @@ import { getCustomSettings } from "../../zookeeper/config/config-files";
 import type { TreeSummary } from "../../zookeeper/protocol/files/tree-summary";
 import { getConfigEntries, type EnsembleFacts } from "../../zookeeper/observation/observe";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
+import { hasReleaseTrait } from "../../zookeeper/config/releases";
 import { isEnabled } from "../../zookeeper/config/setting-values";
 import { isAuthProviderKey } from "../../zookeeper/config/settings";
 
@@ -85,6 +86,31 @@ export function checkQuotaEnforcementMatches(source: EnsembleFacts, target: Targ
       found: "true, while the source does not enforce quotas",
       expected: "for strategy live, a target that takes every write of the source",
       fix: `${USE_SNAPSHOT_ADVICE} Or set enforceQuota after the move.`,
+    },
+  ];
+}
+
+/**
+ * Refuses local sessions (ZOOKEEPER-1147). Such a session is in no snapshot or log until it creates an ephemeral, so the
+ * destination would reject its relayed writes as those of an expired session. The target counts too, for the rollback.
+ */
+export function checkNoLocalSessions(source: EnsembleFacts, target: Target): Problem[] {
+  const isSupported = source.version === undefined || hasReleaseTrait(source.version, "localSessions");
+  const places = [
+    ...source.servers.flatMap(({ server, seen }) =>
+      isSupported && isEnabled(getConfigEntries(seen), "localSessionsEnabled") ? server.name : [],
+    ),
+    ...(isEnabled(getCustomSettings(target), "localSessionsEnabled") ? ["target.zooCfg"] : []),
+  ];
+  if (places.length === 0) return [];
+  return [
+    {
+      code: "live-local-sessions",
+      where: places.join(", "),
+      found:
+        "localSessionsEnabled=true, with which a session without ephemerals can be neither replicated nor kept",
+      expected: "for strategy live, that every session is in the transaction log",
+      fix: `${USE_SNAPSHOT_ADVICE} Or remove that setting, and restart the servers that have it one at a time.`,
     },
   ];
 }

@@ -54,12 +54,21 @@ export function checkSessionIdsFitExtendedTypes(
 /** A znode's heap overhead beyond its data: the node, its Stat, two copies of its path, and entries in two maps. */
 const BYTES_PER_ZNODE = 300;
 
+interface TreeSize {
+  readonly znodes: number;
+  readonly bytes: number;
+}
+
+export function estimateHeapMebibytes({ znodes, bytes }: TreeSize): number {
+  return Math.ceil((znodes * BYTES_PER_ZNODE + bytes) / 2 ** 20);
+}
+
 /** A server keeps the whole tree in its heap. */
 export function checkHeapFitsTree(
   { jvm: { maxHeap } }: MigrationArgs["target"],
-  { znodes, bytes }: { readonly znodes: number; readonly bytes: number },
+  { znodes, bytes }: TreeSize,
 ): Problem[] {
-  const mebibytes = Math.ceil((znodes * BYTES_PER_ZNODE + bytes) / 2 ** 20);
+  const mebibytes = estimateHeapMebibytes({ znodes, bytes });
   if (mebibytes * 1024 <= parseHeapKiB(maxHeap)) return [];
   return [
     {

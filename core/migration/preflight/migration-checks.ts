@@ -31,6 +31,7 @@ import { checkConnectionLimit, checkPortsForwarded, checkTopologyAllowsForwardin
 import {
   checkAclSchemesSupported,
   checkContainersCanBlockClients,
+  checkNoLocalSessions,
   checkQuotaEnforcementMatches,
   checkTargetNotStandalone,
   findReplicationBlocker,
@@ -119,6 +120,7 @@ const LIVE: readonly Check[] = [
   ({ ensemble, clients }) => checkContainersCanBlockClients(ensemble, clients.named),
   ({ args }) => checkTargetNotStandalone(args.target),
   ({ args, ensemble }) => checkQuotaEnforcementMatches(ensemble, args.target),
+  ({ args, ensemble }) => checkNoLocalSessions(ensemble, args.target),
 ];
 
 const FORWARDING: readonly Check[] = [

@@ -26,6 +26,7 @@ import { findReplicationBlocker } from "./check-live";
 import { warnOfConfigManagement } from "./config-management";
 import type { ObservedMigration } from "./facts";
 import { warnOfLostMembers } from "./lost-members";
+import { warnOfOtherNetwork } from "./quorum-network";
 import { warnOfScheduledJobs } from "./scheduled-jobs";
 import { warnOfShortSessions } from "./session-timeouts";
 import { scanLeaderSnapshot } from "./source-data";
@@ -56,6 +57,7 @@ const LIVE: readonly Warning[] = [
 const FORWARDING: readonly Warning[] = [({ source }) => collectRebootWarnings(source)];
 
 const EVERY_MOVE: readonly Warning[] = [
+  warnOfOtherNetwork,
   ({ settings }) => settings.warnings,
   ({ settings }) => settings.problems.map(({ found }) => `the old servers have ${found}`),
   async (move) => (await probeTargetPorts(move)).untried,

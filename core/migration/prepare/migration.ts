@@ -1,6 +1,6 @@
 /** Prepares the move to the target: observes both sides and the consumers, chooses the route, checks it, and plans. */
 import type { ConsumerState } from "../../consumers/driver";
-import { Refusal } from "../../engine/errors";
+import { Refusal, type Problem } from "../../engine/errors";
 import { movesWholeEnsemble, type Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
@@ -56,7 +56,9 @@ export async function prepareMigration(
   const requested = { ...context, ...facts, route, isPreview: purpose === "preview" };
   const ofRequested = await checkRequestedRoute(requested);
   const chosen = { ...requested, ...(await chooseMigrationRoute(requested, reviewed)) };
-  const problems = [...ofRequested, ...(await checkChosenRoute(chosen)), ...chosen.problems];
+  const ofChosen = (await checkChosenRoute(chosen)).map((problem) => explainForeignClients(problem, chosen));
+  // An obstacle to forwarding comes first, because it is why other clients would be cut off.
+  const problems = [...ofRequested, ...chosen.problems, ...ofChosen];
   if (problems.length > 0) return { ...chosen, problems };
 
   const planningFacts = {
@@ -68,6 +70,12 @@ export async function prepareMigration(
     isRehearsed: (purpose === "standby" || facts.standby !== undefined) && isRehearsed(context),
   };
   return { ...chosen, plan: planMigration(args, planningFacts, chosen.route) };
+}
+
+/** Names the reason why `auto` has not chosen a live move, which would have forwarded the other clients. */
+function explainForeignClients(problem: Problem, { instead }: RouteChoice): Problem {
+  if (problem.code !== "foreign-clients" || instead === undefined) return problem;
+  return { ...problem, expected: `${problem.expected}, and cannot be migrated live because of ${instead}` };
 }
 
 /** @throws Refusal if one of the slow checks fails, for example because the target could not load the data */

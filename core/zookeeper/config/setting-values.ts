@@ -58,6 +58,7 @@ const createExactWordMatcher = (word: string) => (text: string | undefined) => t
 
 const SWITCHES = {
   // Read by ZooKeeper's QuorumPeerConfig class.
+  localSessionsEnabled: parseBooleanDefaultFalse,
   sslQuorum: parseBooleanDefaultFalse,
   portUnification: parseBooleanDefaultFalse,
   "quorum.auth.enableSasl": parseBooleanDefaultFalse,

@@ -185,7 +185,7 @@ function readSessionTimeout(
 /** ZooKeeper reads these keys only from zoo.cfg. Every other key of that file becomes the property `zookeeper.KEY`. */
 const ONLY_IN_FILE = [
   /^(data(Log)?Dir|(secure)?[cC]lientPort(Address)?|server\.\d+|peerType|dynamicConfigFile)$/,
-  /^(tickTime|maxClientCnxns|m(in|ax)SessionTimeout|(init|sync)Limit)$/,
+  /^(tickTime|maxClientCnxns|m(in|ax)SessionTimeout|(init|sync)Limit|localSessionsEnabled)$/,
   /^(sslQuorum|portUnification|quorum\.auth\.(\w+Sasl|\w+\.saslLoginContext|kerberos\.servicePrincipal))$/,
 ];
 

@@ -63,6 +63,15 @@ describe("problems that several hosts have in common", () => {
     ]);
   });
 
+  test("are cut short with a count, unless all are asked for", () => {
+    const same = Array.from({ length: 30 }, (_, index) => javaMissingProblem(`zk${index + 1}`));
+    expect(formatProblems(same).join()).toMatch(/^zk1, .*, zk10 and 20 more: found no java; expected/);
+    const different = same.map((problem) => ({ ...problem, found: `no java on ${problem.where}` }));
+    expect(formatProblems(different).join()).toMatch(/on zk9; 20 more like these; zk30: .* Install it/);
+    for (const problems of [same, different])
+      expect(formatProblems(problems, { listsAll: true }).join()).toContain("zk20");
+  });
+
   test("have placeholders for each host's name and address, unless there is only one host", () => {
     const loginProblem = defineProblem("login-refused", (name: string, address: string) => ({
       where: name,

@@ -1,6 +1,7 @@
 /** The preflight refuses a live move between ensembles that cannot replicate, before anything is changed. */
 import type { Sample, TreeSummary } from "../../../core/zookeeper/protocol/files/tree-summary";
 import {
+  checkNoLocalSessions,
   checkTargetNotStandalone,
   checkQuotaEnforcementMatches,
   checkAclSchemesSupported,
@@ -65,6 +66,18 @@ test("quotas that the target alone enforces are refused", () => {
   const target = buildEnsembleArgs({ zooCfg: { enforceQuota: "true" } });
   expect(checkQuotaEnforcementMatches(buildSourceFacts(), target)).toHaveLength(1);
   expect(checkQuotaEnforcementMatches(buildSourceFacts({ enforceQuota: "true" }), target)).toEqual([]);
+});
+
+test("local sessions are refused on either side, unless the release ignores the setting", () => {
+  const enabled = { localSessionsEnabled: "True" };
+  const listPlaces = (config: Record<string, string>, version: string, zooCfg = {}) =>
+    checkNoLocalSessions({ ...buildSourceFacts(config), version }, buildEnsembleArgs({ zooCfg })).map(
+      ({ where }) => where,
+    );
+  expect(listPlaces({}, "3.7.1")).toEqual([]);
+  expect(listPlaces(enabled, "3.7.1")).toEqual(["zk-old1"]);
+  expect(listPlaces(enabled, "3.4.14")).toEqual([]);
+  expect(listPlaces({}, "3.4.14", enabled)).toEqual(["target.zooCfg"]);
 });
 
 test.each<[string, Partial<EnsembleInput>, number]>([

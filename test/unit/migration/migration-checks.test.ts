@@ -4,6 +4,7 @@ import { Readable } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { listenOnPortsScript } from "../../../core/host/listen";
 import { inspectMigration, prepareMigration } from "../../../core/migration/prepare/migration";
+import { warnOfOtherNetwork } from "../../../core/migration/preflight/quorum-network";
 import { toStepArguments } from "../../../core/migration/state/args";
 import { readHistory } from "../../../core/migration/state/history";
 import { listStoredFilesScript } from "../../../core/zookeeper/observation/observe";
@@ -34,6 +35,43 @@ describe("a problem that only rules out a live move", () => {
     expect(problems.map(({ code }) => code)).toEqual(["live-quotas-differ"]);
     expect(plan).toBeUndefined();
   });
+});
+
+test("a refusal of other clients names the local sessions that rule out their forwarding", async () => {
+  setServerState(OLD, "serving", { client: true });
+  const target = { ...buildEnsembleInput(), zooCfg: { localSessionsEnabled: "true" } };
+  expect((await prepare("preview", { target })).problems).toMatchObject([
+    { code: "foreign-clients", expected: expect.stringContaining("localSessionsEnabled") },
+  ]);
+});
+
+test("an obstacle to forwarding is listed before the clients that it would cut off", async () => {
+  setServerState(OLD, "serving", { client: true });
+  const target = { ...buildEnsembleInput(), zooCfg: { maxClientCnxns: "1" } };
+  const { problems } = await prepare("preview", { target });
+  expect([...new Set(problems.map(({ code }) => code))]).toEqual([
+    "forwarding-too-many-connections",
+    "foreign-clients",
+  ]);
+});
+
+test("the preview warns of a new host that has an address in the old quorum's network, but uses another", async () => {
+  const listWarnings = async (secondAddress: string, bits: number) => {
+    const routes = [
+      ["10.0.0.0", "/24 link UNICAST"],
+      ["10.0.0.0", `/${bits} link UNICAST`],
+      ["10.0.0.21", "/32 host LOCAL"],
+      [secondAddress, "/32 host LOCAL"],
+    ].map(([address, route]) => `  |-- ${address}\n     ${route}\n`);
+    fake.runtime.host("zk-new1").files.set("/proc/net/fib_trie", Buffer.from(routes.join("")));
+    return warnOfOtherNetwork(await prepare("preview"));
+  };
+  // The old servers have 10.0.0.11 to 10.0.0.13.
+  expect(await listWarnings("10.0.0.5", 28)).toEqual([
+    expect.stringContaining("zk-new1 uses 10.0.0.21 instead of 10.0.0.5."),
+  ]);
+  expect(await listWarnings("10.0.0.5", 27)).toEqual([]);
+  expect(await listWarnings("192.0.2.5", 28)).toEqual([]);
 });
 
 test("auto does not forward to a host that could not answer the trial once its server is stopped", async () => {

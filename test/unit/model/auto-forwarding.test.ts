@@ -90,7 +90,7 @@ test.each([
 
 test("auto names the obstacle to forwarding if other clients would be cut off", async () => {
   const { failure } = await move(await createCluster("source"), "target", { consumers: [] });
-  expect(failure).toMatch(/\[foreign-clients].*\[forwarding-not-possible]/s);
+  expect(failure).toMatch(/\[forwarding-not-possible].*\[foreign-clients]/s);
 });
 
 test("after a forwarded migration, false is refused on the target and accepted for the rollback", async () => {

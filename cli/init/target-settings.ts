@@ -1,0 +1,230 @@
+/**
+ * Chooses the target's settings so that the first preview passes. A setting is written only if it differs from the
+ * resource's default, which stays that of the published procedure.
+ */
+import type { PlainObject } from "../../core/configuration/connections";
+import type { Problem } from "../../core/engine/errors";
+import { findPortListeners } from "../../core/host/sockets";
+import { estimateHeapMebibytes } from "../../core/migration/preflight/check-move";
+import { compareSettings } from "../../core/migration/preflight/compare-settings";
+import { withRuntime } from "../../core/migration/session/runtime";
+import { ensembleSchema, type EnsembleArgs } from "../../core/zookeeper/config/args";
+import { getConfiguredSettings } from "../../core/zookeeper/config/config-files";
+import { parseMembers } from "../../core/zookeeper/config/members";
+import { hasReleaseTrait } from "../../core/zookeeper/config/releases";
+import { isEnabled, readInteger } from "../../core/zookeeper/config/setting-values";
+import { selectInheritedSettings } from "../../core/zookeeper/config/settings";
+import { completeEnsembleArgs } from "../../core/zookeeper/discovery/complete";
+import { countZnodes, getConfigEntries } from "../../core/zookeeper/observation/observe";
+import { buildInstallArguments } from "../../core/zookeeper/steps/definition/arguments";
+import { checkPreflight, parseHeapKiB } from "../../core/zookeeper/steps/install/check-preflight";
+import { inspectHosts, type HostFacts } from "../../core/zookeeper/steps/install/preflight";
+import { toHostsArgument, withHosts, type Machine } from "./machines";
+import type { Source } from "./source";
+
+/** Settings for `target`, and a line that explains each. */
+export interface TargetChoice {
+  readonly settings: PlainObject;
+  readonly notes: readonly string[];
+}
+
+const NO_CHOICE: TargetChoice = { settings: {}, notes: [] };
+
+type SourceFacts = Pick<Source, "facts" | "clients">;
+
+/**
+ * @param release the target's `version` and `distribution`
+ * @returns also the problems that no setting can solve, such as a missing Java
+ */
+export async function chooseTargetSettings(
+  source: Source,
+  machines: readonly Machine[],
+  release: PlainObject,
+): Promise<TargetChoice & { readonly problems: readonly Problem[] }> {
+  const hosts = toHostsArgument(machines);
+  const { inherited } = selectInheritedSettings(source.settings);
+  const toArgs = (...choices: TargetChoice[]) =>
+    completeEnsembleArgs(ensembleSchema.parse({ hosts, ...release, ...mergeChoices(choices).settings }), {
+      inherited,
+    });
+  const inspect = (args: EnsembleArgs) =>
+    withRuntime({ migration: "", hosts: [hosts], args: buildInstallArguments(args) }, (runtime) =>
+      inspectHosts(runtime, args),
+    );
+  const defaults = toArgs();
+  const ports = choosePorts(source, defaults, await findTakenPorts(source, machines, defaults));
+  const atDefaults = await inspect(toArgs(ports));
+  const elsewhere = areDirectoriesUsable(atDefaults)
+    ? undefined
+    : await inspect(toArgs(ports, OTHER_DIRECTORIES));
+  const isMoved = elsewhere !== undefined && areDirectoriesUsable(elsewhere);
+  const facts = isMoved ? elsewhere : atDefaults;
+  const choice = mergeChoices([
+    ports,
+    isMoved ? OTHER_DIRECTORIES : NO_CHOICE,
+    chooseService(facts),
+    chooseHeap(source, defaults, facts),
+    chooseZooCfg(source, defaults),
+  ]);
+  const args = toArgs(choice);
+  return {
+    ...choice,
+    problems: [...checkPreflight(args, facts), ...compareSettings(source.settings, args).problems],
+  };
+}
+
+function mergeChoices(choices: readonly TargetChoice[]): TargetChoice {
+  return {
+    settings: Object.fromEntries(choices.flatMap(({ settings }) => Object.entries(settings))),
+    notes: choices.flatMap(({ notes }) => notes),
+  };
+}
+
+/** How many consecutive ports are considered for each argument. */
+const PORT_CANDIDATES = 10;
+
+/** The source's quorum ports are preferred, because the firewalls and security groups of a site usually allow them. */
+function listPortCandidates({ facts }: SourceFacts, defaults: EnsembleArgs) {
+  const [member] = facts.servers.flatMap(({ seen }) => parseMembers(getConfigEntries(seen)));
+  const [peerPort = defaults.peerPort, electionPort = defaults.electionPort] = member?.ports ?? [];
+  const listFrom = (first: number) => Array.from({ length: PORT_CANDIDATES }, (_, index) => first + index);
+  return {
+    clientPort: listFrom(defaults.clientPort),
+    peerPort: listFrom(peerPort),
+    electionPort: listFrom(electionPort),
+    metrics: defaults.metrics ? listFrom(defaults.metrics.port) : [],
+  };
+}
+
+/** Another ZooKeeper on the client port may mean that the sides are swapped, so that is left for the preview to refuse. */
+async function findTakenPorts(
+  source: Source,
+  machines: readonly Machine[],
+  defaults: EnsembleArgs,
+): Promise<Set<number>> {
+  const candidates = Object.values(listPortCandidates(source, defaults)).flat();
+  const taken = await withHosts(machines, (host) =>
+    Promise.all(
+      machines.map(async ({ name }) => {
+        const isShared = source.machines.some((machine) => machine.name === name);
+        const listeners = await findPortListeners(host(name), candidates);
+        const ports = listeners.flatMap(({ port, args }) => {
+          const isZooKeeper = args.some((arg) => arg.startsWith("org.apache.zookeeper.server."));
+          return port === defaults.clientPort && isZooKeeper && !isShared ? [] : port;
+        });
+        // An old server listens on its quorum port only while it leads.
+        const members = source.facts.servers.flatMap(({ seen }) => parseMembers(getConfigEntries(seen)));
+        return isShared ? [...ports, ...members.flatMap((member) => member.ports)] : ports;
+      }),
+    ),
+  );
+  return new Set(taken.flat());
+}
+
+/** Pure. @param taken the ports that are in use on any new host */
+export function choosePorts(
+  source: SourceFacts,
+  defaults: EnsembleArgs,
+  taken: ReadonlySet<number>,
+): TargetChoice {
+  const used = new Set([...taken, Number(defaults.zooCfg["secureClientPort"])]);
+  const choices = Object.entries(listPortCandidates(source, defaults)).map(([key, candidates]) => {
+    const [preferred] = candidates;
+    const port = candidates.find((candidate) => !used.has(candidate));
+    if (port === undefined) return NO_CHOICE;
+    used.add(port);
+    const isMetrics = key === "metrics";
+    const standard = isMetrics ? preferred : defaults[key as "clientPort" | "peerPort" | "electionPort"];
+    if (port === standard) return NO_CHOICE;
+    const reason = port === preferred ? "as on the old servers" : `because ${preferred} is in use`;
+    return {
+      settings: { [key]: isMetrics ? { port } : port },
+      notes: [`${isMetrics ? "metrics.port" : key} ${port}, ${reason}`],
+    };
+  });
+  return mergeChoices(choices);
+}
+
+const OTHER_ROOT = "/srv/pulumi-zookeeper";
+
+const OTHER_DIRECTORIES: TargetChoice = {
+  settings: {
+    installDir: OTHER_ROOT,
+    dataDir: `${OTHER_ROOT}/data`,
+    dataLogDir: `${OTHER_ROOT}/txnlog`,
+    logDir: `${OTHER_ROOT}/logs`,
+  },
+  notes: [
+    `directories in ${OTHER_ROOT}, because the default ones are in use or unfit. Check that its disk suits you`,
+  ],
+};
+
+function areDirectoriesUsable(hosts: readonly HostFacts[]): boolean {
+  return hosts.every(
+    ({ seen }) =>
+      !seen ||
+      (!seen.directories?.length &&
+        !seen.dataUsers?.length &&
+        seen.foreignFiles.size === 0 &&
+        seen.otherVersion === undefined),
+  );
+}
+
+function chooseService(hosts: readonly HostFacts[]): TargetChoice {
+  const other = hosts.find(({ seen }) => seen?.otherUnit !== undefined);
+  if (!other || !hosts.every(({ seen }) => seen?.runsSystemd)) return NO_CHOICE;
+  return {
+    settings: { service: "zkServer" },
+    notes: [
+      `service zkServer, because ${other.name} has another ${other.seen?.otherUnit}. WARNING: the new servers will not start after a reboot. To get a unit, remove that file and this setting`,
+    ],
+  };
+}
+
+/** Pure. Uses half of a small host's memory. A large tree gets twice its size, up to four fifths of the memory. */
+export function chooseHeap(
+  { facts }: SourceFacts,
+  defaults: EnsembleArgs,
+  hosts: readonly HostFacts[],
+): TargetChoice {
+  const memoryMiB = Math.min(...hosts.map(({ seen }) => seen?.memoryKiB ?? Infinity)) / 1024;
+  const defaultMiB = parseHeapKiB(defaults.jvm.maxHeap) / 1024;
+  const snapshots = facts.servers.flatMap(({ seen }) => seen?.snapshots ?? []);
+  const bytes = Math.max(0, ...snapshots.map((snapshot) => snapshot.bytes));
+  const treeMiB = estimateHeapMebibytes({ znodes: countZnodes(facts), bytes });
+  const usualMiB = memoryMiB < 1.2 * defaultMiB ? memoryMiB / 2 : defaultMiB;
+  const heapMiB = Math.floor(Math.max(usualMiB, Math.min(2 * treeMiB, 0.8 * memoryMiB)));
+  if (heapMiB === defaultMiB) return NO_CHOICE;
+  return {
+    settings: { jvm: { initialHeap: `${heapMiB}m`, maxHeap: `${heapMiB}m` } },
+    notes: [
+      `a heap of ${heapMiB} MiB, for a tree of about ${treeMiB} MiB and ${Math.floor(memoryMiB)} MiB of memory`,
+    ],
+  };
+}
+
+/** Pure. */
+export function chooseZooCfg({ facts, clients }: SourceFacts, defaults: EnsembleArgs): TargetChoice {
+  const settings = getConfiguredSettings(defaults);
+  const limit = readInteger(settings, "maxClientCnxns");
+  const choices: TargetChoice[] = [];
+  // Leave room for the connections that are made between now and the preview.
+  if (limit > 0 && 2 * clients.length > limit)
+    choices.push({
+      settings: { maxClientCnxns: 2 * clients.length },
+      notes: [
+        `maxClientCnxns ${2 * clients.length}, because all ${clients.length} connections may be forwarded by one old host`,
+      ],
+    });
+  const gainsFips =
+    hasReleaseTrait(defaults.version, "fipsByDefault") &&
+    facts.version !== undefined &&
+    !hasReleaseTrait(facts.version, "fipsByDefault");
+  if (gainsFips && isEnabled(settings, "quorum.auth.enableSasl") && !settings.has("fips-mode"))
+    choices.push({
+      settings: { "fips-mode": false },
+      notes: ["fips-mode false, as on the old servers, because that mode forbids DIGEST-MD5 between servers"],
+    });
+  const { settings: zooCfg, notes } = mergeChoices(choices);
+  return notes.length === 0 ? NO_CHOICE : { settings: { zooCfg }, notes };
+}
