@@ -143,13 +143,19 @@ function formatFailedDials(failedDials: FailedDials): string {
   return `no connection to ${failedDials.map(({ to }) => to).join(", ")}: ${reasons}`;
 }
 
+/** Both commands store the rule. Without that, a reboot would close the port of a server that is in use by then. */
+const OPEN_PORT_ADVICE =
+  "On the new hosts, that is `ufw allow proto tcp from ADDRESS to any port PORT`, or " +
+  "`firewall-cmd --permanent --add-rich-rule='rule family=ipv4 source address=ADDRESS port port=PORT protocol=tcp accept' && firewall-cmd --reload`. " +
+  "Any other rule must be saved too, so that it survives a reboot.";
+
 const consumerCannotReachProblem = defineProblem(
   "consumer-cannot-reach-target",
   (where: string, failedDials: FailedDials) => ({
     where,
     found: formatFailedDials(failedDials),
     expected: "a connection to every server of the target: the consumer will use these names or addresses",
-    fix: "Open the port for this host (firewall, security group), or correct the target's hosts.*.address.",
+    fix: `Correct the target's hosts.*.address, or open the port for this host (firewall, security group). ${OPEN_PORT_ADVICE}`,
   }),
 );
 
@@ -159,7 +165,7 @@ const peerPortsClosedProblem = defineProblem(
     where,
     found: formatFailedDials(failedDials),
     expected: "peerPort and electionPort open between all new hosts, or they cannot keep a quorum",
-    fix: "Open both for the other new hosts (firewall, security group), or correct hosts.*.address.",
+    fix: `Correct hosts.*.address, or open both for the other new hosts (firewall, security group). ${OPEN_PORT_ADVICE}`,
   }),
 );
 
