@@ -251,6 +251,14 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
     title: "needs consent to resume",
   },
   {
+    name: "a rollback that accepts a loss ignores a target that still runs",
+    file: "core/zookeeper/steps/fence/unfenced-quorum.ts",
+    text: "running.length < from.quorum ?",
+    instead: "running.length >= 0 ?",
+    caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
+    title: "a rollback that accepted a loss",
+  },
+  {
     name: "a consent outlasts the donor that it was given for",
     file: "core/migration/session/open.ts",
     text: '[...record.spent, "acceptDataLoss"]',

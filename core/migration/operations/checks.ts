@@ -5,6 +5,7 @@
  * `move.ts`: the preview would then pass where `up` fails.
  */
 import { Refusal } from "../../engine/errors";
+import { advise, unset, UP_WITH_REFRESH } from "../../engine/remedy";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import { checkQuorumServes } from "../../zookeeper/observation/donor";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
@@ -19,6 +20,10 @@ import { requirePausedConsumersDeclared } from "../preflight/check-consumers";
 import { refuseChangedForwarding } from "../preflight/forwarding";
 import { requireHostNamesUnchanged } from "../session/check-run";
 import { refuseConflictingMigration } from "../session/other-migrations";
+
+/** A refused preview also blocks the repair that the same `up` would have begun with. */
+export const REPAIR_FIRST = advise`Fix the cause, and run the preview again. To have stopped servers started, remove
+  ${unset("finalized")}, run ${UP_WITH_REFRESH}, and finalize afterwards.`;
 
 /** @throws Refusal if the arguments contradict what the journals say about these hosts */
 export async function checkMigration({ runtime, args, history }: MigrationContext): Promise<void> {
@@ -47,9 +52,10 @@ export async function checkBeforeActions(
   const moves = actions.some(({ kind }) => kind === "move" || kind === "resume");
   if (!finalizes && (!moves || getRequestedRoute(args, args.active).strategy === "none")) return;
   const ensemble = getRecordedEnsemble(runtime, history.runs, active);
+  // Without a leader, nothing shows which data the ensemble will serve.
+  const outages = finalizes ? checkQuorumServes(await observeEnsemble(ensemble)) : [];
   const problems = [
-    // Without a leader, nothing shows which data the ensemble will serve.
-    ...(finalizes ? checkQuorumServes(await observeEnsemble(ensemble)) : []),
+    ...outages.map((problem) => ({ ...problem, ...REPAIR_FIRST })),
     ...(await checkDataIntact(ensemble, await ensemble.status(), findDataBaseline(history, active))),
   ];
   if (problems.length > 0) throw new Refusal(problems);

@@ -3,13 +3,13 @@
  * undone or finished first, the rest cannot be planned until afterwards.
  */
 import { formatProblem, Refusal, type Problem } from "../../engine/errors";
+import { isPastPointOfNoReturn } from "../../engine/execute";
 import { formatRun, type Run } from "../../engine/journal";
-import type { ActiveSide } from "../../engine/operation";
+import type { ActiveSide, Move } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
 import { describeSteps, describeUndo } from "../../engine/plan-text";
-import { advise, unset, UP_WITH_REFRESH } from "../../engine/remedy";
 import { movesWholeEnsemble } from "../../engine/route";
-import type { Plan } from "../../engine/step";
+import { listSteps, type Plan } from "../../engine/step";
 import { findReachable } from "../../host/reachable";
 import type { Row } from "../../report/model";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
@@ -26,7 +26,7 @@ import {
 } from "../session/open";
 import { ConsentRecord, explainSpentConsents, listConfiguredConsents } from "../session/consent";
 import { findCommitToWithdraw } from "../preflight/interrupted-commit";
-import { readHistory, type History } from "../state/history";
+import { hasFenced, readHistory, type History, type OperationRun } from "../state/history";
 import { findOtherOwner, formatTakeoverNotice } from "../session/owner";
 import { excludeRetiredHosts } from "../session/retired-source";
 import type { Caller } from "../session/progress";
@@ -34,7 +34,7 @@ import { tryHostPrerequisites } from "../preflight/try-hosts";
 import { listBrokenLinks } from "../preflight/try-quorum-port";
 import { getRecordedEnsemble } from "../state/sides";
 import { checkSourceStopped } from "../preflight/abandoned-side";
-import { checkBeforeActions, checkBeforeFinalize, checkMigration } from "./checks";
+import { checkBeforeActions, checkBeforeFinalize, checkMigration, REPAIR_FIRST } from "./checks";
 import { resumesEnsembleChange, reviewEnsemble } from "./install";
 import {
   formatSkippedChecks,
@@ -65,7 +65,7 @@ import { planMaintenance } from "../prepare/maintenance";
 import { concealSecrets } from "../../report/conceal";
 import { collectMigrationSecrets } from "../session/secrets";
 import { formatStandbyRow, observeStandby, standbyDivergedProblem } from "./standby-status";
-import { isOriginDown } from "./verification";
+import { isOriginDown, isQuorumLost } from "./verification";
 import { planFinalize } from "../plan/finalize";
 import { inspectMigration, prepareMigration } from "../prepare/migration";
 
@@ -87,10 +87,6 @@ type PreviewContext = MigrationContext & PreviewOptions;
 
 /** The ensemble's resource tolerates these for a rollback's sake, but a migration would start the replaced member again. */
 const REVERTED_REPLACEMENT = /^(member-id-passed-on|new-member-has-data)$/;
-
-/** A refused preview also blocks the repair that the same `up` would have begun with. */
-const REPAIR_FIRST = advise`Fix the cause, and run the preview again. To have stopped servers started, remove
-  ${unset("finalized")}, run ${UP_WITH_REFRESH}, and finalize afterwards.`;
 
 /** @throws Refusal if the migration is refused before anything is planned */
 export async function previewMigration(
@@ -306,13 +302,28 @@ async function previewRollback(context: PreviewContext, progress: Caller): Promi
     { args, chosen, route, migrationRoute, plan, consumers, leftToUp },
     progress,
   );
-  const warnings = movesWholeEnsemble(route) ? await warnOfPartition(context) : [];
+  const warnings = movesWholeEnsemble(route)
+    ? [...(await warnOfUnfencedQuorum(context)), ...(await warnOfPartition(context))]
+    : [];
   return {
     plan: { moves: plan.title, steps: describeSteps(plan) },
     chosen,
     ...shown,
     summary: [...shown.summary, ...warnings],
   };
+}
+
+/** Nothing can fence hosts that are off. Such a rollback lacks their disks too, so it has needed `acceptDataLoss`. */
+async function warnOfUnfencedQuorum({ runtime, args }: PreviewContext): Promise<Row[]> {
+  if (!args.acceptDataLoss) return [];
+  const { servers, quorum } = runtime.ensemble("target");
+  const reachable = await findReachable(servers.map(({ host }) => host));
+  const missing = servers.map(({ name }) => name).filter((name) => !reachable.has(name));
+  if (missing.length < quorum) return [];
+  const found = `${missing.join(", ")} cannot be disabled, and would accept writes beside the source if they returned`;
+  return [
+    ["Warning", `${found}. Keep clients away from these hosts until another pulumi up has stopped them`],
+  ];
 }
 
 /** Only a warning, because the old servers may use another network between them than that of their declared addresses. */
@@ -330,14 +341,51 @@ async function warnOfPartition({ runtime, history, runsCheckSteps = true }: Prev
  * Previews the resumption of an unfinished run. A failing check is only a warning, because a refusal would block `up`,
  * which must run to undo the move and replan it.
  */
-async function previewResumption(context: PreviewContext, run: Run, then?: Action): Promise<Preview> {
+async function previewResumption(
+  context: PreviewContext,
+  run: OperationRun<Move>,
+  then?: Action,
+): Promise<Preview> {
   const { problems, leftToUp } = await runCheckSteps(context, run.plan, { earlier: run });
   const summary: Row[] = [["Resumes", `the ${formatRun(run)}`]];
   if (then) summary.push(["Then", formatNextAction(then, context.args)]);
   return buildStepsPreview(summary, describeSteps(run.plan), [
     ...formatProblemWarnings(context, "pulumi up is expected to fail at a check", problems),
+    ...(await warnOfUnreachableHosts(context, run)),
+    ...(await warnOfFailedDestination(context, run)),
     ...formatSkippedChecks(leftToUp),
   ]);
+}
+
+/** Once the commit is done, no step starts the destination again, so it must already pass the final verification. */
+async function warnOfFailedDestination(context: PreviewContext, run: OperationRun<Move>): Promise<Row[]> {
+  if (context.runsCheckSteps === false) return [];
+  const { to } = run.plan.operation;
+  const isCommitted = run.begunSteps.some(
+    ({ id, pointOfNoReturn }) => pointOfNoReturn && run.results.has(id),
+  );
+  if (isCommitted)
+    return (await previewVerification(context)).filter(([label]) => /^(Critical|Warning)$/.test(label));
+  return (await isQuorumLost(context.runtime, run, to)) ? [formatOutageWarning(to)] : [];
+}
+
+/** Only a stage with a quorum can do without a host. */
+async function warnOfUnreachableHosts(
+  { runtime, runsCheckSteps = true }: PreviewContext,
+  run: Run,
+): Promise<Row[]> {
+  if (!runsCheckSteps || isPastPointOfNoReturn(run)) return [];
+  const steps = listSteps({ stages: run.plan.stages.filter(({ quorum }) => !quorum) });
+  const needed = runtime.hostNames.filter((name) =>
+    steps.some(({ id, host }) => host === name && !run.results.has(id)),
+  );
+  const reachable = await findReachable(needed.map((name) => runtime.host(name)));
+  const missing = needed.filter((name) => !reachable.has(name)).join(", ");
+  return missing ? [["Warning", `pulumi up is expected to fail while it cannot log in to ${missing}`]] : [];
+}
+
+function formatOutageWarning(side: ActiveSide): Row {
+  return ["Warning", `the ${side} does not serve, and pulumi up is expected to fail until it does`];
 }
 
 function formatProblemWarnings(
@@ -369,14 +417,14 @@ async function warnOfLostData(
 }
 
 async function previewUndo(context: PreviewContext, read: Run, then: string): Promise<Preview> {
-  const { runtime, args, history } = context;
+  const { runtime, args, history, runsCheckSteps = true } = context;
   const { run } = checkUndo(read, args);
   const summary = [["Undoes", `the ${formatRun(run)}`] as const, ["Then", then] as const];
   // A rollback can follow a failed undo, and work from the target's files.
   const needsOrigin = history.active === "source" || args.active === "target";
-  const warning = `the ${history.active} does not serve, and pulumi up is expected to fail until it does`;
-  const fails = needsOrigin && (await isOriginDown(runtime, read, history.active));
-  const notes: Row[] = fails ? [["Warning", warning]] : await warnOfLostData(context, run);
+  const isDown = hasFenced(read) ? isQuorumLost : isOriginDown;
+  const fails = needsOrigin && runsCheckSteps && (await isDown(runtime, read, history.active));
+  const notes = fails ? [formatOutageWarning(history.active)] : await warnOfLostData(context, run);
   return buildStepsPreview(summary, describeUndo(run), notes);
 }
 

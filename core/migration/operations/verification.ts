@@ -139,6 +139,18 @@ export async function isOriginDown(runtime: RuntimeContext, move: Run, origin: A
   return (await voters.status()).filter((status) => !status.answer || hasLeader(status)).length < quorum;
 }
 
+/** Whether too many servers are unreachable or hung for the move or its undo to make that side serve. */
+export async function isQuorumLost(runtime: RuntimeContext, move: Run, side: ActiveSide): Promise<boolean> {
+  const { voters, quorum } = getRecordedEnsemble(runtime, [move], side);
+  const canReturn = async ({ server, answer }: ServerStatus) => {
+    if (answer?.kind !== "late") return answer !== undefined;
+    const state = (await ifReachable(readFence(server.endpoint)))?.state ?? "armed";
+    return state !== "armed";
+  };
+  const statuses = await voters.status({ quick: true });
+  return (await Promise.all(statuses.map(canReturn))).filter(Boolean).length < quorum;
+}
+
 /** Makes what the serving side has now the baseline, so that this loss is no longer reported, but a later one is. */
 async function acceptMissingWrites(session: Session): Promise<void> {
   const history = readHistory(await session.runs());

@@ -94,7 +94,7 @@ function listRequests(facts: ChangeFacts): OperationRequest[] {
 }
 
 function classifyMemberChange({
-  roster: { args, wanted },
+  roster: { args, wanted, admitted = [] },
   servers,
   rounds,
   previousHosts,
@@ -112,6 +112,7 @@ function classifyMemberChange({
   // A dead member that returns during its replacement must not keep that change from being finished.
   const survivors = servers.filter(({ name }) => wanted.includes(name) && !added.includes(name));
   const isDropped = (name: string) =>
+    admitted.some((heir) => args.myIds?.[heir] === args.myIds?.[name]) ||
     survivors.some(
       ({ voters }) =>
         voters?.length && voters.every(({ address }) => address !== getHostAddress(args.hosts, name)),

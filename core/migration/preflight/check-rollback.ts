@@ -2,6 +2,7 @@
 import type { Problem } from "../../engine/errors";
 import { advise, OR, setting, UP } from "../../engine/remedy";
 import { checkMajorityHasData } from "../../zookeeper/server/member-data";
+import { checkNoUnfencedQuorum } from "../../zookeeper/steps/fence/unfenced-quorum";
 import { tail } from "../../zookeeper/steps/tail/tail";
 import { findLastCopiedZxid } from "./abandoned-writes";
 import { checkDisconnectedClients, classifyClients } from "./clients";
@@ -30,6 +31,15 @@ export function checkDataLoss({ donor, args, history }: ObservedRollback): reado
         unfinished rollback has already copied it.`,
     },
   ];
+}
+
+/** Refuses to open the source beside a target that still runs on hosts which SSH does not reach. */
+export function checkTargetCanBeFenced({ runtime, source, ensembles }: ObservedRollback): Promise<Problem[]> {
+  const reachable = ensembles.target.servers.flatMap(({ server, seen }) => (seen ? server.name : []));
+  return checkNoUnfencedQuorum(
+    { from: runtime.ensemble("target"), to: source.withHosts(runtime) },
+    reachable,
+  );
 }
 
 /** Without a donor, the source restarts on its own files, which a majority must still have. */

@@ -44,6 +44,7 @@ import {
   checkDataLoss,
   checkSourceCanRestart,
   checkSourceClients,
+  checkTargetCanBeFenced,
 } from "./check-rollback";
 import { checkServiceCommands } from "./check-service";
 import { checkConfigsKnown, checkServerProcessesVisible } from "./check-visible";
@@ -172,6 +173,7 @@ const ROLLBACK: readonly Check<ChosenRollback>[] = [
 
 /** A rollback must work on damaged ensembles, so nothing here requires them to be healthy. */
 const WHOLE_ENSEMBLE_ROLLBACK: readonly Check<ObservedRollback>[] = [
+  checkTargetCanBeFenced,
   checkDataLoss,
   checkSourceCanRestart,
   ({ source, reachable }) => checkQuorumReachable(source, reachable),

@@ -9,6 +9,7 @@ import type { Run } from "../../engine/journal";
 import { movesWholeEnsemble } from "../../engine/route";
 import { listSteps } from "../../engine/step";
 import { getMigrationDirectory } from "../../journal/state-directory";
+import { toCurrentHosts } from "../state/recorded-members";
 import { listServerNames } from "../../zookeeper/server/ensemble";
 import { parseFileZxid } from "../../zookeeper/protocol/files/file-name";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
@@ -73,7 +74,9 @@ async function findHistories({ runtime, args, history }: MigrationContext): Prom
   const { hosts } = args.target;
   const isMoveToTheseHosts = (run: Run) =>
     isMoveToTarget(run) &&
-    listSteps(run.plan).some(({ kind, host }) => kind === awaitQuorum.kind && host in hosts);
+    toCurrentHosts(run.plan, listSteps(run.plan), runtime.ensemble("target").servers).some(
+      ({ kind, host }) => (kind === awaitQuorum.kind || kind === start.kind) && host in hosts,
+    );
   const others = (await findMigrationsOnHosts(runtime, listHostNames(hosts)))
     .filter(({ folder }) => folder !== getMigrationDirectory(runtime.migration))
     .map((migration) => migration.history)

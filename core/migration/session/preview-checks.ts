@@ -5,6 +5,7 @@
  * apart. Each kind of step declares whether it is safe to run: see {@link PreviewCheck}.
  */
 import { defineProblem, HostUnreachable, MigrationError, type Problem } from "../../engine/errors";
+import type { Advice } from "../../engine/remedy";
 import type { Run } from "../../engine/journal";
 import type { HandlerContext, Plan, Stage, Step } from "../../engine/step";
 import type { Row } from "../../report/model";
@@ -126,16 +127,19 @@ async function runCheck(
     if (!(error instanceof MigrationError)) throw error;
     // `up` decides whether the stage reaches its quorum without that host.
     if (error instanceof HostUnreachable && stage.quorum) return [];
-    return error.problems.length > 0 ? error.problems : [checkFailedProblem(step, error.message)];
+    return error.problems.length > 0
+      ? error.problems
+      : [checkFailedProblem(step, error.message, error.advice)];
   }
 }
 
 const checkFailedProblem = defineProblem(
   "check-step-failed",
-  ({ host, description }: Step, reason: string) => ({
+  ({ host, description }: Step, reason: string, advice: readonly Advice[] = []) => ({
     where: host,
     found: `that the step "${description}" fails: ${reason}`,
     expected: "it to pass, because pulumi up would stop there",
     fix: "Fix the cause, and run the preview again.",
+    remedies: advice.at(-1)?.remedies,
   }),
 );

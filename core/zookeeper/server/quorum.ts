@@ -1,9 +1,10 @@
 /** Checks whether enough servers of an ensemble work together to accept writes, and waits until they do. */
 import { MigrationError } from "../../engine/errors";
+import { repair } from "../../engine/remedy";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { hasLeader, isProcessUp, formatServerAnswers, type NamedSrvrAnswer } from "../protocol/srvr";
-import type { Ensemble } from "./ensemble";
+import { listServerNames, type Ensemble } from "./ensemble";
 import { type Mode, parseMntr } from "../protocol/four-letter-words";
 
 /**
@@ -64,7 +65,9 @@ export async function awaitAllServersJoined(ensemble: Ensemble, timeoutMs: numbe
   const { done, found } = await waitFor(() => observeAllServersJoined(ensemble), { timeoutMs });
   if (!done)
     // @cause Not every server joined the leader in time.
-    throw new MigrationError("server-not-joined", `${found}. Check the servers' logs for the reason.`);
+    throw new MigrationError("server-not-joined", `${found}.`, {
+      advice: repair(listServerNames(ensemble), "Check the servers' logs for the reason."),
+    });
 }
 
 /**

@@ -3,6 +3,7 @@
  * the same time.
  */
 import { CommandFailed, formatOutputTail, MigrationError } from "../../engine/errors";
+import { advise, repair, SAME_COMMAND } from "../../engine/remedy";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { defineScript } from "../../host/script";
@@ -99,8 +100,11 @@ async function rethrowUnlessStarted(
   if (isRunning || (await isListening(endpoint))) return;
   throw new MigrationError(
     "server-start-failed",
-    `${host.name}: "${start}" ended with exit code ${failure.exitCode}, and no server runs. Check the server's log. The command printed: ${formatOutputTail(failure.output)}`,
-    { cause: failure },
+    `${host.name}: "${start}" ended with exit code ${failure.exitCode}, and no server runs. The command printed: ${formatOutputTail(failure.output)}`,
+    {
+      cause: failure,
+      advice: advise`${"\n"}Check the server's log, ${repair([name], "fix the cause")}, and run ${SAME_COMMAND} again.`,
+    },
   );
 }
 

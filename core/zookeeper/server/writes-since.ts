@@ -76,7 +76,10 @@ export function formatWriteList(writes: readonly string[]): string {
 }
 
 async function findSeedZxid({ host, ensemble }: Server): Promise<string> {
-  const [oldest] = (await listServerFiles(host, ensemble)).snapshots;
+  const { snapshots, logs } = await listServerFiles(host, ensemble);
   // Without a snapshot, read from zxid 0: the server may still have been started, on an empty tree.
-  return oldest ? String(parseFileZxid(oldest.name)) : "0";
+  const [oldest = 0n, next = oldest] = snapshots.map(({ name }) => parseFileZxid(name));
+  // A replica that has lost its files writes an empty snapshot, and then receives its leader's.
+  const wasRefilled = oldest === 0n && logs.every(({ name }) => parseFileZxid(name) > next);
+  return String(wasRefilled ? next : oldest);
 }

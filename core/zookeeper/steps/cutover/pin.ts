@@ -3,6 +3,7 @@
  * the commit or an undo.
  */
 import { z } from "zod";
+import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { armedFenceSchema } from "../../server/fence/fence";
 import { createAlwaysApplyObserver, defineMoveStep, nameParam } from "../definition/define-step";
@@ -10,6 +11,7 @@ import type { MoveArgs, MoveFacts } from "../definition/move";
 import { namesParam } from "../definition/params";
 import { getArmedFence } from "../fence/arm";
 import { freeze } from "../fence/freeze";
+import { checkNoUnfencedQuorum } from "../fence/unfenced-quorum";
 import { tail } from "../tail/tail";
 
 /** What the commit needs to know, from this step or from a live cutover. */
@@ -41,6 +43,8 @@ export const pin = defineMoveStep({
     const pinnedAt = new Date().toISOString();
     const drained = result(tail).drained ?? [];
     const pinned = params.acceptsLoss ? await fence.pinAsManyAsPossible(drained) : await fence.pin(drained);
+    const problems = params.acceptsLoss ? await checkNoUnfencedQuorum(context, pinned) : [];
+    if (problems.length > 0) throw new Refusal(problems);
     return { fences: fence.fences, pinned, frozenAt: result(freeze).frozenAt, pinnedAt };
   },
 });

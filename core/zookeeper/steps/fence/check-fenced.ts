@@ -8,8 +8,10 @@ import type { Step } from "../../../engine/step";
 import { findHighestZxid } from "../../protocol/srvr";
 import { defineEnsembleStep } from "../definition/define-step";
 import { formatDisableCommand } from "../../server/disable";
-import { type Ensemble, formatServers } from "../../server/ensemble";
+import { type Ensemble, type Server, formatServers } from "../../server/ensemble";
 import { formatZxid } from "../../protocol/files/file-name";
+import { isFullyClosed } from "../../server/closed";
+import type { RuntimeContext } from "../definition/runtime";
 import { probeAllAddresses } from "../../server/stopped";
 import { buildSupervisorCommands, formatSupervisor, findSupervisor } from "../../discovery/supervisor";
 import { ifReachable } from "../../../engine/errors";
@@ -33,13 +35,8 @@ export const checkFenced = defineEnsembleStep({
     action: `the ${ensemble.side === "source" ? "old" : "new"} ensemble does not serve`,
   }),
   async observe({ runtime, ensemble }) {
-    // Other hosts probe too, because a server may still serve clients although its own host is unreachable or cannot
-    // connect to it.
-    const [own, ...replies] = await Promise.all([
-      ensemble.status().then(findHighestZxid),
-      ...ensemble.servers.map(({ endpoint }) => probeAllAddresses(runtime, endpoint)),
-    ]);
-    const zxid = own ?? replies.flat().find((reply) => reply.zxid !== undefined)?.zxid;
+    const zxids = await Promise.all(ensemble.servers.map((server) => findServedZxid(runtime, server)));
+    const zxid = zxids.find((served) => served !== undefined);
     const found = zxid === undefined ? "does not serve" : `serves, at zxid ${formatZxid(zxid)}`;
     return { done: zxid === undefined, found };
   },
@@ -56,6 +53,21 @@ export const checkFenced = defineEnsembleStep({
     );
   },
 });
+
+/**
+ * Other hosts probe too, because a server may still serve clients although its own host is unreachable or cannot connect
+ * to it. The closed servers of a standby answer only this tool, and do not count.
+ */
+async function findServedZxid(runtime: RuntimeContext, server: Server): Promise<bigint | undefined> {
+  const [answer, replies] = await Promise.all([
+    ifReachable(server.status()),
+    probeAllAddresses(runtime, server.endpoint),
+  ]);
+  const zxid =
+    findHighestZxid([{ name: server.name, answer }]) ??
+    replies.find((reply) => reply.zxid !== undefined)?.zxid;
+  return zxid === undefined || (await ifReachable(isFullyClosed(server))) ? undefined : zxid;
+}
 
 /** Returns the instructions for stopping an abandoned ensemble that is serving again. */
 export function formatStopInstructions({ servers, getCommands, dataLogDir }: Ensemble): string {

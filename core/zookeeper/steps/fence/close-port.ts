@@ -32,8 +32,12 @@ export const closePort = defineServerStep({
     return toPortObservation(await isFullyClosed(server), true);
   },
   apply: ({ server }) => closeServer(server),
-  async undo({ server, host }) {
-    // The server should be stopped by now. If it still runs, opening the port would let clients write to it.
+  async undo(context) {
+    const { server, host } = context;
+    // The undo of its start has stopped the server, unless somebody else has started it.
+    if (!context.has(`start ${server.name}`) && !(await server.observeStopped()).done)
+      await server.stop({ disable: true });
+    // Opening the port of a server that still runs would let clients write to it.
     if (!(await server.observeStopped()).done)
       // @cause A client port was not reopened, because a replicating server still runs behind it.
       // @remedy Stop that server, and run the same command again.

@@ -1,5 +1,6 @@
 /** Checks the observed facts of each host against the requirements for installing ZooKeeper. Contacts no host. */
 import { defineProblem, type Problem } from "../../../engine/errors";
+import { advise, repair } from "../../../engine/remedy";
 import type { Listener } from "../../../host/sockets";
 import type { EnsembleArgs } from "../../config/args";
 import { findDirectoriesInRelease, getReleaseDirectory } from "../../config/args";
@@ -92,7 +93,7 @@ const unreachableHostProblem = defineProblem(
     host: { name, address: hosts[name]?.connection.host },
     found: `no SSH connection: ${reason}`,
     expected: "every host of the ensemble reachable over SSH",
-    fix: `Check hosts.${name}.connection for a typo, and the host itself. If a member is dead, replace it in hosts with a new host.`,
+    ...advise`Check hosts.${name}.connection for a typo, and ${repair([name], "the host itself")}. If a member is dead, replace it in hosts with a new host.`,
   }),
 );
 
@@ -209,7 +210,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
         code: "install-disk-full",
         found: `${Math.floor(free / 1024)} MiB free`,
         expected: `at least ${MIN_FREE_DISK_KIB / 1024} MiB`,
-        fix: "Free some space, or choose another directory.",
+        ...advise`${repair([name], "Free some space")}, or choose another directory.`,
         where: `${name}:${dir}`,
       });
     }

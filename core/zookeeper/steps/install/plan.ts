@@ -60,6 +60,7 @@ export function planEnsemble(
       selectMembers(roster, [...round.members, ...listNames(late ? [late] : [])]),
     ),
     members,
+    leaveDown,
     leftDown,
     late,
     restartsTogether: round.restartsTogether,
@@ -124,6 +125,7 @@ interface Planning {
   readonly ensemble: Ensemble;
   /** The members that are not dead. */
   readonly members: readonly ServerState[];
+  readonly leaveDown: boolean;
   readonly leftDown: readonly ServerState[];
   /** See {@link Round.stopsLate}. */
   readonly late?: ServerState;
@@ -155,7 +157,7 @@ function planRetirements(
 }
 
 function planRestarts(context: Planning): Stage[] {
-  const { args, ensemble, members, leftDown, late, restartsTogether } = context;
+  const { args, ensemble, members, leaveDown, leftDown, late, restartsTogether } = context;
   const voters = [...members, ...(late ? [late] : [])];
   const order = computeStartOrder(
     voters.filter((state) => !leftDown.includes(state)).map(({ data }) => data),
@@ -213,7 +215,10 @@ function planRestarts(context: Planning): Stage[] {
     planJoin(context, peers, { id: `joined after ${state.name}`, via: state }),
     ...planConfirmations(context, [state]),
   ];
-  const isSettled = !late && describeDrift(args, { servers: members }).length === 0;
+  // The servers that a move has started are that move's to repair.
+  const isSettled =
+    !late &&
+    (leaveDown ? idle.length + rolling.length : describeDrift(args, { servers: members }).length) === 0;
   return [
     ...repairs,
     ...(isSettled ? [] : [planJoin(context, voters)]),

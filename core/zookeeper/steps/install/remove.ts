@@ -81,10 +81,13 @@ export const remove = defineInstallStep({
     const remaining = (await host.query(findRemainingScript, { args: paths })).join(", ");
     return { done: remaining === "", found: remaining === "" ? "nothing is left" : `${remaining} left` };
   },
-  async apply({ host, installed }) {
+  async apply({ runtime, host, installed }) {
     const { paths, directories } = await listOwnedRemovals(host, installed);
     const unit = paths.includes(UNIT_PATH);
     if (unit) await host.exec(disableUnitScript, { unitPath: UNIT_PATH });
+    // A supervisor or a reboot may have started the server since its stop, and its scripts are about to be removed.
+    const server = runtime.ensemble("target").server(host.name);
+    if (!(await server.observeStopped()).done) await server.stop();
     await host.exec(
       removePathsScript,
       { args: await expandRemovalPaths(host, { paths, directories }) },

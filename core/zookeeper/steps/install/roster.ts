@@ -25,6 +25,8 @@ export interface Roster {
   readonly lost: readonly string[];
   /** The server ids to record on the hosts before any server is changed. Absent if all are recorded already. */
   readonly idRecords?: readonly IdRecord[];
+  /** The new hosts that an earlier run has found empty and given their ids. @default none */
+  readonly admitted?: readonly string[];
   /** Set if an earlier run has already given each new host the id of a leaving member, which cannot be taken back. */
   readonly resumesReplacement?: true;
 }
@@ -128,10 +130,13 @@ export function buildRoster(args: EnsembleArgs, { leaving, sightings, records }:
   });
   for (const { id, address } of toVoters(newcomers))
     updates.push({ id, address, wasLost: false, isIssued: true });
+  const isAdmitted = ({ id, address }: Voter) =>
+    records.some((record) => record.isIssued && record.id === id && record.address === address);
+  const admitted = toVoters(wanted)
+    .filter(isAdmitted)
+    .map(({ name }) => name);
   const heirs = toVoters(newcomers).filter(
-    ({ id, address }) =>
-      leavers.some((name) => ids.get(name) === id) &&
-      records.some((record) => record.isIssued && record.id === id && record.address === address),
+    (voter) => leavers.some((name) => ids.get(name) === voter.id) && isAdmitted(voter),
   );
 
   // A leaving host keeps the `files` that it has: their content for that host may be gone from the arguments.
@@ -142,6 +147,7 @@ export function buildRoster(args: EnsembleArgs, { leaving, sightings, records }:
     wanted,
     lost: leavers.filter((name) => !sightings.has(name)),
     ...(updates.length > 0 && { idRecords: mergeIdRecords([...records, ...updates]) }),
+    ...(admitted.length > 0 && { admitted }),
     ...(heirs.length > 0 && heirs.length === newcomers.length && { resumesReplacement: true }),
   };
 }

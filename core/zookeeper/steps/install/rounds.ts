@@ -71,7 +71,7 @@ function simulateRounds(
 ): PlannedRounds {
   const { wanted } = roster;
   const ids = assignServerIds(roster.args);
-  const { current, lists } = readMemberLists(roster, servers);
+  const { current: newest, lists } = readMemberLists(roster, servers);
   const leader = servers.find(({ mode }) => mode === "leader")?.name;
   const running = new Set(servers.filter((state) => !isDead(state)).map(({ name }) => name));
   const startable = servers.filter(({ isDisabled }) => startsLeavers && !isDisabled).map(({ name }) => name);
@@ -81,13 +81,20 @@ function simulateRounds(
   const canSpareOne = (list: readonly string[], voters: readonly string[]) =>
     countVotes(list, voters) - 1 > list.length / 2;
 
+  const serving = servers.filter(isJoined).map(({ name }) => name);
+  // A server that has the newer list cannot join a leader without a majority of that list, so the change first goes back.
+  const leaderList = lists.get(leader ?? "");
+  const isStuck = leaderList !== undefined && countVotes(newest, serving) <= newest.length / 2;
+  const current = isStuck ? leaderList : newest;
+
   const changes = listMemberChanges(current, wanted, { ids, isLive, leader });
   const listed = [...new Set([...lists.values()].flat())];
   const leftovers = listHostNames(roster.args.hosts).filter(
     (name) =>
       !current.includes(name) &&
       !wanted.includes(name) &&
-      (listed.includes(name) || servers.some((state) => state.name === name && !isRetired(state))),
+      (current.some((member) => lists.get(member)?.includes(name)) ||
+        servers.some((state) => state.name === name && !isRetired(state))),
   );
   const behind = [...lists].filter(([name, list]) => current.includes(name) && !isSameSet(list, current));
   const rounds: Round[] = [];
@@ -106,7 +113,8 @@ function simulateRounds(
   const needsStopped =
     next !== undefined &&
     next.removed.every((name) => running.has(name)) &&
-    (next.removed.length === 0 || countVotes(next.members, running) <= next.members.length / 2);
+    (next.removed.length === 0 ||
+      countVotes(next.members, subtract([...running], next.removed)) <= next.members.length / 2);
   const repairsFirst = leader !== undefined && needsStopped && subtract(current, [...running]).length > 0;
   if (behind.length > 0 || leftovers.length > 0 || changes.length === 0 || repairsFirst)
     steps.unshift({
@@ -140,6 +148,10 @@ function simulateRounds(
   return { rounds: problems.length > 0 ? [] : rounds, problems };
 }
 
+function isJoined({ mode }: ServerState): boolean {
+  return mode === "leader" || mode === "follower";
+}
+
 /** Whether a removed member needs no more work. */
 export function isRetired({ mode, isDisabled, hasUnit }: ServerState): boolean {
   return mode === "down" && isDisabled === true && !hasUnit;
@@ -151,10 +163,16 @@ export function isRetired({ mode, isDisabled, hasUnit }: ServerState): boolean {
  */
 function readMemberLists({ args, wanted }: Roster, servers: readonly ServerState[]) {
   const names = new Map(listHostNames(args.hosts).map((name) => [getHostAddress(args.hosts, name), name]));
-  const sightings = servers.map(({ name, mode, voters = [] }) => ({
-    name,
-    voters,
-    isRunning: mode !== "down",
+  // A new server that nobody lists and that has not joined is reconfigured in its own round, like a stopped one.
+  const hasLeader = servers.some(({ mode }) => mode === "leader");
+  const isListedByOthers = (name: string) =>
+    servers.some(
+      (other) => other.name !== name && other.voters?.some(({ address }) => names.get(address) === name),
+    );
+  const sightings = servers.map((state) => ({
+    name: state.name,
+    voters: state.voters ?? [],
+    isRunning: state.mode !== "down" && (!hasLeader || isJoined(state) || isListedByOthers(state.name)),
   }));
   const all = selectAuthoritative(sightings).map(
     ({ name, voters }) => [name, voters.flatMap(({ address }) => names.get(address) ?? [])] as const,
@@ -202,19 +220,28 @@ function listMemberChanges(
 
 /** A host that no other member lists must be empty, unless an interrupted run has already joined it to the ensemble. */
 function checkNewcomersEmpty(
-  { args, wanted }: Roster,
+  { args, wanted, admitted = [] }: Roster,
   servers: readonly ServerState[],
   lists: ReadonlyMap<string, readonly string[]>,
 ): Problem[] {
   const ids = assignServerIds(args);
-  const listIds = (names: readonly string[] = []) => names.map((name) => String(ids.get(name)));
-  return servers.flatMap(({ name, mode, data }) => {
+  const listIds = (names: readonly string[]) => names.map((name) => String(ids.get(name)));
+  // With a leader, `checkNoMemberAheadOfLeader` keeps an outdated copy from winning an election.
+  const hasLeader = servers.some(({ mode }) => mode === "leader");
+  return servers.flatMap(({ name, mode, data, voters = [] }) => {
     const otherLists = [...lists].filter(([other]) => other !== name).map(([, list]) => list);
     const isNew = wanted.includes(name) && otherLists.length > 0 && !otherLists.flat().includes(name);
     // A replaced member that has come back follows the leader too, but does not list its replacement.
     const hasJoined =
-      mode !== "down" &&
-      otherLists.some((list) => subtract(listIds(list), listIds(lists.get(name))).length === 0);
+      (hasLeader && admitted.includes(name)) ||
+      (mode !== "down" &&
+        otherLists.some(
+          (list) =>
+            subtract(
+              listIds(list),
+              voters.map(({ id }) => String(id)),
+            ).length === 0,
+        ));
     const isUsed = hasTransactions(data) || mode !== "down";
     if (!isNew || !isUsed || hasJoined) return [];
     const [member] = subtract(otherLists.flat(), wanted);

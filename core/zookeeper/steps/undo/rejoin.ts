@@ -7,6 +7,7 @@
  */
 import { z } from "zod";
 import { defineProblem, Refusal } from "../../../engine/errors";
+import { advise, repair, SAME_COMMAND } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { defineServerStep, createAlwaysApplyObserver } from "../definition/define-step";
@@ -75,6 +76,6 @@ const tooFewServingProblem = defineProblem(
     where: names.join(", "),
     found,
     expected: `at least ${needed} of them serving, so that a server without data can sync`,
-    fix: "Check the logs of these servers, start those that are down, and run the same command again.",
+    ...advise`Check the logs of these servers, ${repair(names, "start those that are down")}, and run ${SAME_COMMAND} again.`,
   }),
 );

@@ -63,7 +63,7 @@ export function hasFault(machine: Machine): boolean {
   return Boolean(machine.outage || machine.isPartitioned || machine.isLoginBroken) || hasServerFault(machine);
 }
 
-export function hasServerFault(machine: Machine): boolean {
+function hasServerFault(machine: Machine): boolean {
   return Boolean(machine.isDiskFull || (isServer(machine) && (machine.isBroken || machine.process?.isHung)));
 }
 

@@ -27,9 +27,12 @@ export class Ledger {
   isConsentSpent = false;
   /** Whether events have left the last write on less than a majority, which ZooKeeper itself does not survive. */
   hasLostMajority = false;
+  /** Whether the user has accepted an ensemble that has none of the clients' znodes. */
+  hasAcceptedEmptyTree = false;
   /** The first violation. What happens afterwards has no meaning. */
   violation?: Violation;
   private latestStored = 0;
+  private isInEvent = false;
   private openSides: readonly ActiveSide[] = [];
 
   constructor(private readonly cluster: Cluster) {}
@@ -59,13 +62,19 @@ export class Ledger {
 
   /** Applies an event. The product is not to blame for the data that the event itself destroys. */
   excuse({ name, args }: Event, apply: () => void): void {
-    if (name !== "wipe") return apply();
+    this.isInEvent = true;
+    if (name === "wipe") this.excuseLoss(args, apply);
+    else apply();
+    this.isInEvent = false;
+  }
+
+  private excuseLoss(wiped: readonly string[], apply: () => void): void {
     const { cluster } = this;
     this.checkCopies();
     const holders = getMembers(cluster, this.side).filter(
       (server) => server.launch && countWrites(server) === cluster.acknowledged,
     );
-    const remaining = holders.filter((server) => !args.includes(server.name));
+    const remaining = holders.filter((server) => !wiped.includes(server.name));
     this.hasLostMajority ||= !remaining.some((server) => isMajorityFor(server, remaining));
     apply();
     this.latestStored = findLatestStoredWrite(cluster);
@@ -90,12 +99,22 @@ export class Ledger {
     if (hazard) this.violation ??= { property: "one writer", summary: hazard };
   }
 
+  /** A quorum that is switched off cannot be fenced. The user has accepted that, so its return counts as a start by hand. */
+  private excuseUnfencedTarget(): void {
+    const off = getMembers(this.cluster, "target").filter(
+      ({ launch, outage }) => launch && outage === "powered off",
+    );
+    if (off.some((server) => isMajorityFor(server, off)))
+      for (const server of off) server.isEnabledByHand = true;
+  }
+
   private checkOpening(side: ActiveSide): void {
     const { cluster } = this;
     const isOpenedByHand = (some: ActiveSide) =>
       getMembers(cluster, some).some((server) => server.isEnabledByHand && isServing(server));
     const other = getOppositeSide(side);
-    if (isOpenedByHand(side) || (side === this.side && isOpenedByHand(other))) return;
+    if (isOpenedByHand(side) || ((side === this.side || this.isInEvent) && isOpenedByHand(other))) return;
+    if (side === "source" && this.hasConsent) this.excuseUnfencedTarget();
     if (this.openSides.includes(other)) {
       const summary = `the ${side} opens while the ${other} accepts writes${isOpenedByHand(other) ? " after a start by hand" : ""}`;
       this.violation ??= { property: "one writer", summary };

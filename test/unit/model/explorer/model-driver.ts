@@ -16,7 +16,7 @@ import { applyEvent } from "./events";
 import { Ledger } from "./ledger";
 import { buildProgram } from "./program";
 import type { Event, Topology } from "./sequence";
-import { listDeclaredServers, listRestartedServers, snapshotProcesses } from "./truth";
+import { findOpenServer, listDeclaredServers, listRestartedServers, snapshotProcesses } from "./truth";
 
 const SPARE_HOSTS = 3;
 
@@ -70,8 +70,11 @@ export class ModelDriver implements Driver {
     const { ledger } = this;
     ledger.hasConsent = request.configuration.acceptDataLoss === true && !ledger.isConsentSpent;
     const outcome = await this.runProcess((engine) => this.runProgram(engine, request, false), interrupt);
-    ledger.isConsentSpent ||=
+    const spendsConsent =
       ledger.hasConsent && outcome.end === "succeeded" && outcome.changed.includes("data");
+    ledger.isConsentSpent ||= spendsConsent;
+    const open = findOpenServer(this.cluster, request.configuration.active);
+    ledger.hasAcceptedEmptyTree ||= spendsConsent && open !== undefined && !open.process!.tree.counter;
     return outcome;
   }
 

@@ -90,6 +90,36 @@ const PAST_BUGS = {
     "default; up active=target; power-off zk-old1; up active=source @ intent commit#5 @ kill; up active=target",
   "a resumed move started servers that had lost their copy":
     "default; up; up active=target @ intent start zk-new3#1 @ kill; wipe zk-new1 zk-new3; up",
+  "a rollback that accepted a loss opened the source beside a target that SSH did not reach":
+    "default; up active=target; cut-ssh zk-new1 zk-new2 zk-new3; up active=source acceptDataLoss=true",
+  "a rollback that accepted a loss left a majority of the target running":
+    "default; up active=target; cut-ssh zk-new1 zk-new2; up active=source acceptDataLoss=true",
+  "a standby's closed servers kept a new consumer from being repointed":
+    "default; up active=target; standby; up consumer=true",
+  "members with the new list could not join after an interrupted addition":
+    "default; up active=target; up finalized=true; up add=zk-new4 @ intent confirm zk-new1#2 @ break zk-new1 zk-new2 zk-new3; recover finalize",
+  "a new member that had stopped before anybody listed it was refused for its data":
+    "default; up active=target; up finalized=true; up add=zk-new4 @ intent stop zk-new1#1 @ fill-disk zk-new3; disable zk-new4; recover finalize",
+  "the list of an unfinished new member kept a replacement from ending":
+    "default; up active=target; up finalized=true; up add=zk-new5 @ intent start zk-new5a#2 @ hang zk-new1 zk-new2 zk-new3; repair zk-new1 zk-new2; up readdress=zk-new3:zk-new6",
+  "the replacement of two members could not be finished after their return":
+    "default; up active=target; break zk-new3; up replace=zk-new3:zk-new5 @ intent unpack zk-new5a#2 @ kill; break zk-new1; up replace=zk-new1:zk-new6; recover finalize",
+  "destroy removed the scripts of a server that had restarted":
+    "default; up; break zk-new1; destroy @ intent stop zk-new3#2 @ repair zk-new1; up active=target",
+  "an undo left a replica running that it had not started":
+    "default; up active=target @ intent close zk-new3#2 @ kill; enable zk-new3; up active=source",
+  "wiped replicas blocked the undo of their move for good":
+    "default; up; standby; wipe zk-new1; wipe zk-new1 zk-new2; discard-standby; up active=target",
+  "a damaged standby blocked every command after the state was lost":
+    "default; up; standby; partition zk-new3; lose-state; up",
+  "a migration refused the data that it had left on a target whose member was replaced":
+    "default; up active=target; break zk-new1; up replace=zk-new1:zk-new4; up active=source; destroy; up active=target",
+  "the preview of an undo missed that the fenced ensemble was gone":
+    "target=1; up active=target; up active=source @ intent data guard#1 @ power-off zk-new1; up active=target",
+  "the preview of a resumed move missed that its destination hung":
+    "default; up; up active=target @ intent keep forwarding zk-old3#2 @ kill; hang zk-new1 zk-new2 zk-new3; up",
+  "the preview of a resumed move missed an unreachable host":
+    "default; up active=target @ intent close zk-new3#2 @ kill; break-login zk-new3; up",
 };
 
 const simulate = createSimulator();

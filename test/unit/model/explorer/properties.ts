@@ -2,10 +2,10 @@
  * The properties that are checked after a command. `ledger.ts` has those that hold at every moment, and `way-out.ts` the
  * last one. docs/internals/fault-testing.md lists every exemption.
  */
-import { getMachines, isServer, isServing, SIDES, type Machine } from "../cluster";
+import { getLeader, getMachines, getMembers, isServer, isServing, SIDES, type Machine } from "../cluster";
 import type { Configuration } from "./configuration";
 import { listErrorCodes, type CommandResult } from "./driver";
-import { hasServerFault } from "./events";
+import { hasFault } from "./events";
 import type { Violation } from "./ledger";
 import type { ModelDriver } from "./model-driver";
 import type { Command } from "./sequence";
@@ -108,11 +108,22 @@ async function checkStatus({ driver, configuration }: Step): Promise<Finding> {
 }
 
 /** Whether SSH reaches too few hosts to judge: not the consumer's, or at most half of an ensemble. */
-function isOutOfSight({ cluster }: ModelDriver, configuration: Configuration): boolean {
-  return [[cluster.consumer], ...SIDES.map((side) => listDeclaredServers(cluster, configuration, side))].some(
-    (machines: readonly Machine[]) =>
-      machines.filter(({ outage, isLoginBroken }) => outage ?? isLoginBroken).length >= machines.length / 2,
-  );
+function isOutOfSight({ cluster, stack }: ModelDriver, configuration: Configuration): boolean {
+  // After a failed change, the state still has the earlier members.
+  const stored = stack.resources.map(({ outs }) => JSON.stringify(outs["target"] ?? outs["hosts"] ?? {}));
+  const groups = [
+    [cluster.consumer],
+    ...SIDES.map((side) => listDeclaredServers(cluster, configuration, side)),
+    ...stored.map((text) =>
+      getMembers(cluster, "target").filter(({ address }) => text.includes(`"${address}"`)),
+    ),
+  ];
+  return groups
+    .filter(({ length }) => length > 0)
+    .some(
+      (machines: readonly Machine[]) =>
+        machines.filter(({ outage, isLoginBroken }) => outage ?? isLoginBroken).length >= machines.length / 2,
+    );
 }
 
 function describeDegradation(
@@ -127,7 +138,11 @@ function describeDegradation(
   );
   if (undeclared.some((server) => isServing(server) && isFormerMemberRunning(cluster, server)))
     return "a former member serves";
-  const members = listDeclaredServers(cluster, configuration, ledger.side).filter(({ launch }) => launch);
+  // A new host becomes a member once the leader lists it.
+  const voterIds = getLeader(cluster, ledger.side)?.launch?.voterIds;
+  const members = listDeclaredServers(cluster, configuration, ledger.side).filter(
+    ({ launch, isObserver }) => launch && (isObserver ?? voterIds?.includes(launch.id) ?? true),
+  );
   return members.every(isServing) ? undefined : "a member does not serve";
 }
 
@@ -141,11 +156,12 @@ async function checkSecondUp({ driver, command, configuration, outcome }: Step):
     return undefined;
   const { end, error, changed, output } = await driver.copy().up({ configuration });
   if (end === "failed") return { summary: `a second up fails ${summarizeError(error)}`, details: error };
-  // Work that was postponed for a rollback is now due, and deferred work is tried again while its server is broken.
+  // Work that was postponed for a rollback is now due, and deferred work is tried again while a fault lasts.
   const isExpected = (name: string) =>
     name === "ensemble"
       ? outcome.output[name]?.includes("postponed: ") && outcome.changed.some((other) => other !== name)
-      : output[name]?.includes('  deferred "') && driver.cluster.servers.some(hasServerFault);
+      : / {2}deferred "|left for the next run/.test(output[name] ?? "") &&
+        driver.cluster.servers.some(hasFault);
   const first = changed.find((name) => !isExpected(name));
   return first === undefined
     ? undefined

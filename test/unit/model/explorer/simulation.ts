@@ -71,10 +71,10 @@ export class Simulation {
     return Object.assign(new Simulation(this.topology), this, { driver: this.driver.copy() });
   }
 
-  /** A source that has lost its data while clients used it ends the sequence too: nothing is left to migrate. */
+  /** The sequence also ends when no data is left to migrate. */
   get hasEnded(): boolean {
-    const { violation, hasLostMajority, hasUsedTarget } = this.driver.ledger;
-    return violation !== undefined || (hasLostMajority && !hasUsedTarget);
+    const { violation, hasAcceptedEmptyTree, hasLostMajority, hasUsedTarget } = this.driver.ledger;
+    return violation !== undefined || hasAcceptedEmptyTree || (hasLostMajority && !hasUsedTarget);
   }
 
   get state(): State {

@@ -17,6 +17,14 @@ export function listDeclaredServers(
   return getMembers(cluster, side).filter(({ name }) => side === "source" || name in members);
 }
 
+/** For each running server, returns the servers that have the ids in its list. */
+export function listVoterSets(cluster: Cluster, side: ActiveSide): ServerMachine[][] {
+  const launched = getMembers(cluster, side).filter(({ launch }) => launch);
+  return launched
+    .filter(({ process }) => process)
+    .map(({ launch }) => launched.filter((server) => launch!.voterIds.includes(server.launch!.id)));
+}
+
 /** Returns a server through which some client can write to the ensemble, whatever data it has. */
 export function findOpenServer(cluster: Cluster, side: ActiveSide): ServerMachine | undefined {
   const leader = getLeader(cluster, side);

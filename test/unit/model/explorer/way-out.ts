@@ -2,12 +2,13 @@
  * The property "a way out". Once faults stop, an operator who follows the advice gets a serving ensemble, and can then
  * roll back or finalize. Each of these may take three commands.
  *
- * The network heals, but a failed minority of an ensemble is repaired only when the data is to stay on that ensemble.
- * The operator knows only the remedies of the errors and of `status`, and never consents to a loss.
+ * The network heals, and a failed majority is repaired. Other hosts are repaired only if the data is to stay on them, or
+ * if the advice names them. A rollback must do without any such repair of the target. The operator knows only the
+ * remedies of the errors and of `status`, and never consents to a loss.
  */
 import type { ActiveSide } from "../../../../core/engine/operation";
 import type { OperatorAction, Remedy } from "../../../../core/engine/remedy";
-import { getMachines, isVoter, SIDES, type Machine } from "../cluster";
+import { getMachines, isServer, isVoter, SIDES, type Machine } from "../cluster";
 import { EDITS, type Configuration } from "./configuration";
 import type { CommandResult } from "./driver";
 import { hasFault, hasNetworkFault } from "./events";
@@ -15,7 +16,7 @@ import type { Violation } from "./ledger";
 import type { ModelDriver } from "./model-driver";
 import { describeOutage, summarizeError } from "./properties";
 import type { Command } from "./sequence";
-import { isFormerMemberRunning, listDeclaredServers } from "./truth";
+import { isFormerMemberRunning, listDeclaredServers, listVoterSets } from "./truth";
 
 const MAX_COMMANDS = 3;
 const REVERT = "revert=applied";
@@ -23,6 +24,8 @@ const REVERT = "revert=applied";
 const DISCARD = "discard-standby";
 /** Precedes the name of a server that is disabled before the next `up`. */
 const DISABLE = "disable ";
+/** Precedes the name of a machine that is repaired before the next `up`. */
+const REPAIR = "repair ";
 const CONSENTS_TO_LOSS = ["acceptDataLoss", "source.acceptEmptyMajority", "target.acceptEmptyMajority"];
 
 interface Stack {
@@ -58,6 +61,7 @@ export async function findWayOut(stack: Stack, goal: string | undefined): Promis
   await repair(stack, listServers(stack, "target"));
   if (isFinal || stack.state === "migrated") return reach("finalize", "target", "finalized=true");
   await repair(stack, listServers(stack, "source"));
+  if (!stack.configuration.hasSource) await stack.perform({ name: "up", args: ["source=true"] });
   return (await reach("migrate", "target", "active=target")) ?? reach("finalize", "target", "finalized=true");
 }
 
@@ -66,7 +70,8 @@ async function stopFaults(stack: Stack): Promise<void> {
   await stack.driver.stopStandby();
   const strays = cluster.servers.filter(
     (server) =>
-      (server.isEnabledByHand && server.side !== ledger.side) || isFormerMemberRunning(cluster, server),
+      (server.isEnabledByHand && server.side !== ledger.side) ||
+      (isFormerMemberRunning(cluster, server) && !(server.name in stack.configuration.members)),
   );
   if (strays.length > 0) await stack.perform({ name: "disable", args: strays.map(({ name }) => name) });
   await repair(stack, [cluster.consumer, ...getMachines(cluster).filter(hasNetworkFault)]);
@@ -76,6 +81,9 @@ async function stopFaults(stack: Stack): Promise<void> {
     // A new member that has never run lacks the writes that its predecessor has acknowledged, so it cannot vote for them.
     const failed = voters.filter((voter) => hasFault(voter) || (side === ledger.side && !voter.launch));
     if (failed.length >= voters.length / 2) await repair(stack, voters);
+    // After an interrupted change, the servers list other members than the configuration does.
+    for (const listed of listVoterSets(cluster, side))
+      if (listed.filter(hasFault).length >= listed.length / 2) await repair(stack, listed);
   }
 }
 
@@ -101,15 +109,15 @@ async function followAdvice(
     if ((!isDetour && isReached(result)) || stack.driver.ledger.violation) return undefined;
     const last = (result.outcome ?? result.preview)!;
     error = last.error;
-    // The edits are in the configuration now, unless the preview has refused them.
-    if (result.outcome) advised = [];
+    // The edits are in the configuration now, unless the preview has refused them. A detour that has failed is repeated.
+    if (result.outcome) advised = last.end === "succeeded" ? [] : advised.filter(contradictsGoal);
     if (isDetour && last.end === "succeeded") continue;
 
     const { findings } = await stack.driver.copy().status();
     const chosen = [...(last.advice ?? []), ...findings.filter(({ level }) => level === "critical")].flatMap(
       ({ remedies = [] }) => {
         const possible = remedies
-          .map((remedy) => toArguments(stack, remedy))
+          .map((remedy) => toArguments(stack, remedy, goal))
           .filter((edits) => edits !== undefined);
         return [...possible.filter((edits) => !edits.some(contradictsGoal)), ...possible].slice(0, 1);
       },
@@ -119,12 +127,20 @@ async function followAdvice(
     for (const arg of new Set(chosen.flat()))
       if (arg.startsWith(DISABLE))
         await stack.perform({ name: "disable", args: [arg.slice(DISABLE.length)] });
+    const faulty = getMachines(stack.driver.cluster).filter(({ name }) =>
+      chosen.flat().includes(REPAIR + name),
+    );
+    await repair(stack, faulty);
+    // The commands count from the last repair, because only then have the faults stopped.
+    if (faulty.length > 0) count = 0;
     // A host that the advice puts back is repaired like the other members of the ensemble that is to serve.
     const returning = stack.driver.cluster.servers.filter(({ name }) =>
       chosen.flat().some((arg) => arg.endsWith(`:${name}`)),
     );
     if (goal !== "active=source") await repair(stack, returning);
-    advised.push(...chosen.flat().filter((arg) => !arg.startsWith(DISABLE) && arg !== DISCARD));
+    advised.push(
+      ...chosen.flat().filter((arg) => ![DISABLE, REPAIR, DISCARD].some((prefix) => arg.startsWith(prefix))),
+    );
   }
   return {
     property: "a way out",
@@ -134,12 +150,34 @@ async function followAdvice(
 }
 
 /** Returns the arguments of the `up` that applies a remedy, or undefined if the operator cannot or will not apply it. */
-function toArguments(stack: Stack, remedy: Remedy): string[] | undefined {
-  const args = remedy.map((action) => translateAction(stack, action));
+function toArguments(stack: Stack, remedy: Remedy, goal: string | undefined): string[] | undefined {
+  const args = remedy.map((action) =>
+    action.kind === "repair" ? translateRepair(stack, action.hosts, goal) : translateAction(stack, action),
+  );
   return args.length > 0 && args.every((arg) => arg !== undefined) ? args.flat() : undefined;
 }
 
-function translateAction(stack: Stack, action: OperatorAction): string[] | undefined {
+/** The remedy holds if any of the hosts works afterwards. */
+function translateRepair(
+  { driver: { cluster, ledger }, configuration }: Stack,
+  hosts: readonly string[],
+  goal: string | undefined,
+): string[] | undefined {
+  const isNamed = ({ name }: Machine) =>
+    hosts.some((host) => [name, configuration.members[name]].includes(host.replace(/-replaced$/, "")));
+  const faulty = getMachines(cluster).filter(isNamed).filter(hasFault);
+  const isLeavingTarget = goal === "active=source" && ledger.side === "target";
+  const repaired = faulty.filter(
+    (machine) => !isLeavingTarget || !isServer(machine) || machine.side === "source",
+  );
+  if (faulty.length - repaired.length === hosts.length && hosts.length > 0) return undefined;
+  return repaired.map(({ name }) => REPAIR + name);
+}
+
+function translateAction(
+  stack: Stack,
+  action: Exclude<OperatorAction, { kind: "repair" }>,
+): string[] | undefined {
   switch (action.kind) {
     case "disable":
       return stack.driver.cluster.servers
@@ -157,13 +195,6 @@ function translateAction(stack: Stack, action: OperatorAction): string[] | undef
       if (action.command === "pulumi up --refresh") return ["--refresh"];
       if (action.command === "pulumi-zookeeper standby --discard") return [DISCARD];
       return action.command === "pulumi up" ? [] : undefined;
-    case "repair": {
-      // Whatever the product may insist on was repaired beforehand. So this holds if any of the hosts works by now.
-      const faulty = getMachines(stack.driver.cluster)
-        .filter(hasFault)
-        .map(({ name }) => stack.configuration.members[name] ?? name);
-      return action.hosts.every((host) => faulty.includes(host)) ? undefined : [];
-    }
     case "restore":
       if (action.setting.startsWith("consumers.")) return ["consumer=true"];
       return [action.setting === "source" ? "source=true" : REVERT];

@@ -95,7 +95,7 @@ test.each([
   if (comesUp) await expect(started).resolves.toBeUndefined();
   else
     await expect(started).rejects.toThrow(
-      /^zk1: "zkServer.sh start" ended with exit code 1, and no server runs.*already running/,
+      /^zk1: "zkServer.sh start" ended with exit code 1, and no server runs.*already running/s,
     );
 });
 
