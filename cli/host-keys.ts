@@ -1,16 +1,55 @@
 /** Implements `pulumi-zookeeper host-keys`, which prints the keys of a stack's hosts as lines for known_hosts. */
-import { printHostKeys } from "../stacks/host-keys";
+import { isMap } from "../core/arguments/schema-lookup";
+import { readConfiguration } from "../core/configuration/configuration";
+import { ConnectionResolver } from "../core/configuration/connections";
+import { createSshConfigLookup } from "../core/configuration/openssh";
+import { createLoginCompleter } from "../core/configuration/portable-connections";
+import { runsPackagedProgram } from "../core/configuration/project";
+import { MigrationError } from "../core/engine/errors";
+import { printHostKeys, type NamedConnection } from "../stacks/host-keys";
 import { queryPulumi } from "./query-pulumi";
+import { loadStackInputs } from "./stack-state";
 
 /**
  * @param stack the stack's name; defaults to the selected stack
+ * @param hosts are asked instead of the stack's hosts, unless the list is empty
  * @returns the exit code
  */
-export async function printStackHostKeys(stack: string | undefined): Promise<number> {
+export async function printStackHostKeys(
+  stack: string | undefined,
+  hosts: readonly string[],
+): Promise<number> {
+  return (await printHostKeys(selectConnections(stack, hosts), console.log)) ? 0 : 1;
+}
+
+function selectConnections(stack: string | undefined, hosts: readonly string[]): readonly NamedConnection[] {
+  if (hosts.length > 0) {
+    const resolver = new ConnectionResolver(createSshConfigLookup(), {});
+    return hosts.map((host) => ({ where: host, connection: resolver.complete(host, { host }) }));
+  }
+  if (runsPackagedProgram()) return readConfiguration(readConfigTexts(stack)).connections;
+  const addLogins = createLoginCompleter();
+  const stored = loadStackInputs(stack).flatMap((inputs) => listConnections(addLogins(inputs, {}), []));
+  if (stored.length > 0) return stored;
+  throw new MigrationError(
+    "stack-without-hosts",
+    "the stack: found no hosts in its state, which has those of your own program only after pulumi up. " +
+      "Name them instead: pulumi-zookeeper host-keys HOST…",
+  );
+}
+
+function readConfigTexts(stack: string | undefined): Record<string, string> {
   const config = JSON.parse(queryPulumi(["config", "--json", "--show-secrets"], stack)) as Record<
     string,
     { readonly value: string }
   >;
-  const texts = Object.entries(config).map(([key, { value }]) => [key.replace(/^.*:/, ""), value] as const);
-  return (await printHostKeys(Object.fromEntries(texts), console.log)) ? 0 : 1;
+  return Object.fromEntries(
+    Object.entries(config).map(([key, { value }]) => [key.replace(/^.*:/, ""), value]),
+  );
+}
+
+function listConnections(value: unknown, path: readonly string[]): NamedConnection[] {
+  if (typeof value !== "object" || value === null) return [];
+  if (path.at(-1) === "connection" && isMap(value)) return [{ where: path.join("."), connection: value }];
+  return Object.entries(value).flatMap(([key, inner]) => listConnections(inner, [...path, key]));
 }

@@ -4,13 +4,19 @@ import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { Command, Option } from "commander";
 import { MigrationError } from "../core/engine/errors";
+import { adviseForOwnProgram } from "../core/engine/remedy";
 import { readPackageVersion } from "../core/report/package-version";
 import type { PlanReview } from "../core/report/page/plan-page";
 import { formatPlanReview } from "../core/report/plan-text";
 import { resolveReportsDirectory } from "../core/migration/review/report-files";
 import type { InitOptions } from "./init/init";
+import type { StackSelection } from "./stack-state";
 
 const program = new Command("pulumi-zookeeper").version(readPackageVersion());
+program.hook("preAction", async (_, command) => {
+  const { runsPackagedProgram } = await import("../core/configuration/project");
+  adviseForOwnProgram(command.name() !== "init" && !runsPackagedProgram());
+});
 program
   .command("init")
   .description("create the Pulumi project and a stack by inspecting the old ensemble; changes no host")
@@ -42,9 +48,10 @@ program
     "check which ensemble serves, whether the source has restarted, and consumers' files for drift",
   )
   .option("--stack <name>", "the stack of the migration; otherwise the selected one")
+  .option("--resource <name>", "the migration or ensemble, if the stack has several")
   .option("--json", "print it as JSON")
   .addHelpText("after", "\nExit code: 0 ok, 1 warning, 2 critical, 3 unknown.")
-  .action(async (options: { stack?: string; json?: boolean }) => {
+  .action(async (options: StackSelection & { json?: boolean }) => {
     const { printStatus } = await import("./status");
     process.exitCode = await printStatus(options);
   });
@@ -77,6 +84,7 @@ program
     "keep the inactive ensemble replicating, so that the next migration or rollback is only the cutover",
   )
   .option("--stack <name>", "the stack of the migration; otherwise the selected one")
+  .option("--resource <name>", "the migration, if the stack has several")
   .addOption(
     new Option("--to <side>", "the side that replicates; does nothing if the data is already there").choices([
       "target",
@@ -84,17 +92,18 @@ program
     ]),
   )
   .addOption(new Option("--discard", "end the standby and discard its copy of the data").conflicts("to"))
-  .action(async (options: { stack?: string; to?: "target" | "source"; discard?: boolean }) => {
+  .action(async (options: StackSelection & { to?: "target" | "source"; discard?: boolean }) => {
     const { runStandbyCommand } = await import("./standby");
     await runStandbyCommand(options);
   });
 program
   .command("host-keys")
   .description("print the public keys of the stack's hosts, as lines for known_hosts")
+  .argument("[hosts...]", "the hosts to ask instead, as ssh would name them")
   .option("--stack <name>", "the stack that names the hosts; otherwise the selected one")
-  .action(async ({ stack }: { stack?: string }) => {
+  .action(async (hosts: string[], { stack }: { stack?: string }) => {
     const { printStackHostKeys } = await import("./host-keys");
-    process.exitCode = await printStackHostKeys(stack);
+    process.exitCode = await printStackHostKeys(stack, hosts);
   });
 program.parseAsync().catch((error: unknown) => {
   if (error instanceof MigrationError) program.error(error.message);

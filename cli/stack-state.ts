@@ -4,10 +4,11 @@
 import { MigrationError } from "../core/engine/errors";
 import { groupBy } from "../core/engine/group-by";
 import type { ActiveSide } from "../core/engine/operation";
+import { activate } from "../core/engine/remedy";
 import type { MigrationArgs } from "../core/migration/state/args";
 import { migrationSchema } from "../core/migration/state/schema";
 import { discoverEnsemble, discoverMigration } from "../core/migration/session/discover";
-import { parseResourceArgs } from "../core/resources/lifecycle";
+import { getResourceName, parseResourceArgs } from "../core/resources/lifecycle";
 import { discoverFinalized } from "../core/migration/session/finalized";
 import { ensembleSchema, type EnsembleArgs } from "../core/zookeeper/config/args";
 import { applyCurrentSettings, readConfiguredActiveSide } from "../core/configuration/current-settings";
@@ -21,22 +22,34 @@ interface Resource {
   readonly delete?: boolean;
 }
 
-/** @param stack the stack's name; defaults to the selected stack */
-export function loadStackMigration(stack: string | undefined): Promise<MigrationArgs> {
-  return loadMigration(findMigrationInputs(exportStack(stack)));
+/** The options of a command that reads a stack. */
+export interface StackSelection {
+  /** @default the selected stack */
+  readonly stack?: string;
+  /** The name of a migration or an ensemble in the program. @default the stack's only one */
+  readonly resource?: string;
+}
+
+export function loadStackMigration({ stack, resource }: StackSelection): Promise<MigrationArgs> {
+  return loadMigration(findMigrationInputs(exportStack(stack), resource));
 }
 
 /** Returns the stack's migration and the side that its file asks for or, if it has no migration, its only ensemble. */
-export async function loadStackSubject(
-  stack: string | undefined,
-): Promise<
+export async function loadStackSubject({
+  stack,
+  resource,
+}: StackSelection): Promise<
   | { readonly migration: MigrationArgs; readonly configured?: ActiveSide }
   | { readonly ensemble: EnsembleArgs; readonly lacksMigration: boolean }
 > {
   const state = exportStack(stack);
-  const [ensemble, ...others] = listResources(state, "ZooKeeperEnsemble");
-  if (!ensemble?.inputs || others.length > 0 || listResources(state, "ZkDataMigration").length > 0) {
-    const migrationInputs = findMigrationInputs(state);
+  const [ensemble, ...others] = listResources(state, "ZooKeeperEnsemble", resource);
+  if (
+    !ensemble?.inputs ||
+    others.length > 0 ||
+    listResources(state, "ZkDataMigration", resource).length > 0
+  ) {
+    const migrationInputs = findMigrationInputs(state, resource);
     return {
       migration: await loadMigration(migrationInputs),
       configured: readConfiguredActiveSide(migrationInputs),
@@ -65,34 +78,49 @@ function exportStack(stack: string | undefined): string {
  * The inputs of the stack's migration.
  * @param state as `pulumi stack export --show-secrets` prints it
  */
-export function findMigrationInputs(state: string): Readonly<Record<string, unknown>> {
-  const found = listResources(state, "ZkDataMigration");
-  const [migration] = found;
-  if (migration?.inputs && found.length === 1) return migration.inputs;
-  const names = found.map(({ urn }) => urn).join(", ") || "none";
+export function findMigrationInputs(state: string, resource?: string): Readonly<Record<string, unknown>> {
+  const [migration, ...others] = listResources(state, "ZkDataMigration", resource);
+  if (migration?.inputs && others.length === 0) return migration.inputs;
+  const [migrations = [], ensembles = []] = ["ZkDataMigration", "ZooKeeperEnsemble"].map((type) =>
+    listResources(state, type).map(({ urn }) => getResourceName(urn)),
+  );
+  if (migrations.length > 0 || ensembles.length > 1)
+    throw new MigrationError(
+      "stack-resource-ambiguous",
+      `the stack: found the migrations [${migrations.join(", ")}] and the ensembles [${ensembles.join(", ")}], expected one. ` +
+        "Name it with --resource. Only status accepts an ensemble.",
+    );
   throw new MigrationError(
     "stack-without-one-migration",
-    `the stack: found ${found.length} migrations (${names}), expected one. Run pulumi up first, or name another stack with --stack. ` +
-      "To install the target without moving the data, as standby needs before a migration: pulumi config set active source && pulumi up",
+    "the stack: found no migration, expected one. Run pulumi up first, or name another stack with --stack. " +
+      `To install the target without moving the data, as standby needs before a migration: ${activate("source").fix}`,
   );
+}
+
+/** Returns the inputs of every ensemble and migration in the stack's state. */
+export function loadStackInputs(stack: string | undefined): Readonly<Record<string, unknown>>[] {
+  const state = exportStack(stack);
+  const resources = ["ZooKeeperEnsemble", "ZkDataMigration"].flatMap((type) => listResources(state, type));
+  return resources.flatMap(({ inputs }) => (inputs ? [inputs] : []));
 }
 
 /**
  * Lists the resources of a type or, if there are none, those whose creation has begun. A running or killed `up` has
  * those only among the pending operations, where Pulumi keeps them for good, the latest first.
  */
-function listResources(state: string, typeName: string): Resource[] {
+function listResources(state: string, typeName: string, name?: string): Resource[] {
   const { deployment } = JSON.parse(state, reviveSecret) as {
     deployment: {
       resources?: readonly Resource[];
       pending_operations?: readonly { readonly resource: Resource }[];
     };
   };
-  const hasType = ({ type }: Resource) => type.endsWith(`:${typeName}`);
+  const isWanted = ({ type, urn }: Resource) =>
+    type.endsWith(`:${typeName}`) && (name === undefined || getResourceName(urn) === name);
   const current = (deployment.resources ?? []).filter((resource) => !resource.delete);
-  const recorded = current.filter(hasType);
+  const recorded = current.filter(isWanted);
   if (recorded.length > 0 || current.some(({ inputs }) => inputs?.["standsAlone"] === true)) return recorded;
-  const pending = (deployment.pending_operations ?? []).map(({ resource }) => resource).filter(hasType);
+  const pending = (deployment.pending_operations ?? []).map(({ resource }) => resource).filter(isWanted);
   return groupBy(pending, ({ urn }) => urn).map(([latest]) => latest);
 }
 

@@ -2,18 +2,18 @@
 import { discardStandby, runStandby, type StandbyOptions } from "../core/migration/operations/standby";
 import { createCaller, formatTimeOfDay } from "../core/migration/session/progress";
 import { closeConnectionPool } from "../core/migration/session/runtime";
-import { loadStackMigration } from "./stack-state";
+import { loadStackMigration, type StackSelection } from "./stack-state";
 
 export async function runStandbyCommand({
-  stack,
   to,
   discard,
-}: StandbyOptions & { readonly stack?: string; readonly discard?: boolean }): Promise<void> {
+  ...selection
+}: StandbyOptions & StackSelection & { readonly discard?: boolean }): Promise<void> {
   const log = (line: string) => console.log(`${formatTimeOfDay()}  ${line}`);
   const caller = { ...createCaller(undefined), log, show: log };
   try {
-    if (discard) await discardStandby(await loadStackMigration(stack), caller);
-    else await runStandby(() => loadStackMigration(stack), caller, { to });
+    if (discard) await discardStandby(await loadStackMigration(selection), caller);
+    else await runStandby(() => loadStackMigration(selection), caller, { to });
   } finally {
     await closeConnectionPool();
   }

@@ -13,20 +13,17 @@ import {
 import { createFinding, type Level } from "../core/zookeeper/observation/verify-serving";
 import type { Row } from "../core/report/model";
 import { formatFacts } from "../core/report/plan-text";
-import { loadStackSubject } from "./stack-state";
+import { loadStackSubject, type StackSelection } from "./stack-state";
 
 /** The exit codes that Nagios and Icinga expect from a check. */
 const EXIT_CODES: Readonly<Record<Level, number>> = { ok: 0, warning: 1, critical: 2, unknown: 3 };
 
 /** @returns the exit code */
 export async function printStatus({
-  stack,
   json,
-}: {
-  readonly stack?: string;
-  readonly json?: boolean;
-}): Promise<number> {
-  const status = await queryStatus(stack);
+  ...selection
+}: StackSelection & { readonly json?: boolean }): Promise<number> {
+  const status = await queryStatus(selection);
   const { level } = status;
   console.log(
     json
@@ -71,9 +68,9 @@ function formatStackFileMismatch({
   ];
 }
 
-export async function queryStatus(stack: string | undefined): Promise<StatusResult> {
+export async function queryStatus(selection: StackSelection): Promise<StatusResult> {
   try {
-    const subject = await loadStackSubject(stack);
+    const subject = await loadStackSubject(selection);
     if ("migration" in subject)
       return { ...(await observeStatus(subject.migration)), configured: subject.configured };
     const { lacksMigration } = subject;

@@ -1,7 +1,5 @@
 /** `ZooKeeperMigration` is the whole migration as one component: the new ensemble, the data, and every consumer. */
 import * as pulumi from "@pulumi/pulumi";
-import { mustTargetStartWithData } from "../core/migration/state/args";
-import { sortForRepointing } from "../core/consumers/order";
 import { COMPONENT_TYPE } from "../core/migration/session/component-type";
 import type { ZooKeeperMonitoringArgs } from "../providers/zookeeper-monitoring";
 import { ZooKeeperMonitoring } from "../providers/zookeeper-monitoring";
@@ -72,34 +70,21 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
   constructor(name: string, args: ZooKeeperMigrationArgs, options?: pulumi.ComponentResourceOptions) {
     super(COMPONENT_TYPE, name, {}, options);
     const { target, consumers = {}, verify = {}, monitoring, ...move } = args;
-    const startsWithData = pulumi.output(move.strategy).apply(mustTargetStartWithData);
-    // If all new hosts are rebuilt after finalizing, the old ones must not be asked for their settings again.
-    const inheritFrom = move.finalized === true ? undefined : getSourceLocation(move.source);
-    // Once finalized, the repointings touch no host, and the ensemble repoints the consumers when its members change.
-    const followers = move.finalized === true && Object.keys(consumers).length > 0 ? consumers : undefined;
-    this.ensemble = new ZooKeeperEnsemble(
-      `${name}-ensemble`,
-      { startsWithData, inheritFrom, ...target, consumers: followers },
-      { parent: this, activeSide: move.active },
-    );
+    // The ensemble learns from its own `dependsOn` whether other resources have yet to prepare its hosts.
+    this.ensemble = new ZooKeeperEnsemble(`${name}-ensemble`, target, {
+      parent: this,
+      dependsOn: options?.dependsOn,
+    });
     this.migration = new ZkDataMigration(
       `${name}-data`,
       { ...move, target: this.ensemble, consumers, verify },
       { parent: this },
     );
-    const repoints: Record<string, ConsumerRepoint> = {};
-    const declared = Object.entries(consumers).map(([key, consumer]) => ({
-      name: key,
-      after: listKnownDependencies(consumer),
-      consumer: withDefaultName(key, consumer),
-    }));
-    for (const { name: key, after, consumer } of sortForRepointing(declared))
-      repoints[key] = new ConsumerRepoint(
-        `${name}-${key}`,
-        { consumer, migration: this.migration, verify: verify[key] },
-        { parent: this, dependsOn: after.flatMap((dependency) => repoints[dependency] ?? []) },
-      );
-    this.repoints = repoints;
+    const repoints = Object.entries(consumers).map(([key, consumer]) => {
+      const repointArgs = { consumer, migration: this.migration, verify: verify[key] };
+      return [key, new ConsumerRepoint(`${name}-${key}`, repointArgs, { parent: this })] as const;
+    });
+    this.repoints = Object.fromEntries(repoints);
     this.monitoring = monitoring && this.createMonitoring(name, monitoring);
     // Each resource may have written a report, and the latest report includes all earlier results.
     this.report = pulumi
@@ -140,26 +125,4 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
       { parent: this, dependsOn: Object.values(this.repoints) },
     );
   }
-}
-
-/**
- * Uses the consumer's key as its default name. A plain object is not converted to an output, because Pulumi would then
- * hide the whole object if it contained a secret.
- */
-function withDefaultName(name: string, consumer: DeepInput<Consumer>): DeepInput<Consumer> {
-  if (pulumi.Output.isInstance(consumer) || consumer instanceof Promise)
-    return pulumi.output(consumer).apply((known) => ({ name, ...known }));
-  return { name, ...(consumer as object) } as DeepInput<Consumer>;
-}
-
-/** Dependencies that are outputs cannot order Pulumi's resources. The provider then repoints them first by itself. */
-function listKnownDependencies(consumer: DeepInput<Consumer>): string[] {
-  const after: unknown = (consumer as { readonly after?: unknown } | undefined)?.after;
-  return Array.isArray(after) ? after.filter((dependency) => typeof dependency === "string") : [];
-}
-
-/** The source's hosts and port. The schema refuses a source that is missing. */
-function getSourceLocation(source: ZooKeeperMigrationArgs["source"]): ZooKeeperEnsembleArgs["inheritFrom"] {
-  const args = source instanceof ZooKeeperEnsemble ? source.args : source;
-  return args && { hosts: args.hosts, clientPort: args.clientPort };
 }

@@ -1,17 +1,21 @@
 /** `ConsumerRepoint`: points a consumer at the migration's active side. */
 import * as pulumi from "@pulumi/pulumi";
+import { sortForRepointing } from "../core/consumers/order";
 import { repointSchema } from "../core/migration/state/schema";
+import { PREPARED_BY_PROPERTY } from "../core/resources/lifecycle";
 import type { ConsumerRepoint as Repoint, Migration } from "./arguments";
 import type { DeepInput } from "./inputs";
 import { buildResourceProperties } from "./inputs";
 import { getModuleName, OwnResource } from "./own-resource";
+import { findConsumer, type Consumers, type Repointing } from "./repointings";
 import { thinProvider } from "./thin-provider";
+import { checkIgnoredChanges, throwIfProblems } from "./wiring";
 import type { TimelineSpan } from "./zk-data-migration";
 import type { ZkDataMigration } from "./zk-data-migration";
 
 export interface ConsumerRepointArgs {
-  /** One of the migration's consumers. */
-  readonly consumer: DeepInput<Repoint["consumer"]>;
+  /** The name of one of the migration's consumers, or that consumer itself. */
+  readonly consumer: string | DeepInput<Repoint["consumer"]>;
   readonly migration: ZkDataMigration;
   /** Your own checks. They run before writes continue. */
   readonly verify?: DeepInput<NonNullable<Repoint["verify"]>>;
@@ -23,7 +27,7 @@ export interface ConsumerRepointArgs {
  * @example
  * new ConsumerRepoint("events", {
  *   migration, // a ZkDataMigration
- *   consumer: events, // the same object as in its `consumers`
+ *   consumer: "events", // a key of its `consumers`
  *   verify: [{ run: "clickhouse-client -q 'SELECT count() FROM events'", on: "ck1" }],
  * });
  */
@@ -39,21 +43,40 @@ export class ConsumerRepoint extends OwnResource {
   /** The path of the HTML report of the last `up`. */
   declare readonly report: pulumi.Output<string | undefined>;
 
+  /** @throws RunError for an unknown consumer or `ignoreChanges`, or if the migration was constructed before an `await` */
   constructor(name: string, args: ConsumerRepointArgs, options?: pulumi.CustomResourceOptions) {
+    const { migration, verify } = args;
+    if (migration.args.finalized !== true) throwIfProblems(checkIgnoredChanges(name, options?.ignoreChanges));
+    const declared = findConsumer(name, migration.args.consumers as Consumers, args.consumer);
+    const { repointings, preparedBy } = migration.wiring;
+    const dependsOn = repointings.all.then((all) => [migration, ...listEarlierResources(all, declared.name)]);
     const outputs = ["plan", "report", "rollbackPlan", "timeline", "writePauseSeconds"];
     const resource = { name, type: "ConsumerRepoint", parent: options?.parent, outputs };
-    const inputs = {
-      consumer: args.consumer,
-      migration: args.migration.args as DeepInput<Migration>,
-      verify: args.verify,
-    };
+    const inputs = { consumer: declared.consumer, migration: migration.args as DeepInput<Migration>, verify };
     super(
       thinProvider("repoint"),
       name,
-      buildResourceProperties<Repoint>(repointSchema, inputs, resource),
-      pulumi.mergeOptions({ dependsOn: [args.migration] }, options),
+      {
+        ...buildResourceProperties<Repoint>(repointSchema, inputs, resource),
+        [PREPARED_BY_PROPERTY]: preparedBy,
+      },
+      pulumi.mergeOptions({ dependsOn }, options),
       getModuleName(resource.type),
       resource.type,
     );
+    repointings.add(name, { ...declared, resource: this });
   }
+}
+
+/** Lists the repointings that the consumer's `after` names. A cycle, which the migration reports, is cut. */
+function listEarlierResources(
+  repointings: readonly Repointing[],
+  consumer: string | undefined,
+): pulumi.Resource[] {
+  const sorted = sortForRepointing(
+    repointings.flatMap(({ name, ...rest }) => (name ? [{ name, ...rest }] : [])),
+  );
+  const position = sorted.findIndex(({ name }) => name === consumer);
+  const after = sorted[position]?.after ?? [];
+  return sorted.slice(0, position).flatMap(({ name, resource }) => (after.includes(name) ? [resource] : []));
 }

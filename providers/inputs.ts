@@ -2,8 +2,9 @@
 import * as pulumi from "@pulumi/pulumi";
 import { REVIEWING_PROPERTY } from "../core/resources/lifecycle";
 import type { ConsumerRepoint } from "./arguments";
-import { getTypeToken } from "./own-resource";
-import { markSecrets } from "./secrets";
+import { getTypeToken, isPlugin } from "./own-resource";
+import { checkSecretsStayHidden, markSecrets } from "./secrets";
+import { throwIfProblems } from "./wiring";
 
 /** `T`, but every part may also be an output. */
 export type DeepInput<T> = pulumi.Input<
@@ -26,6 +27,8 @@ export interface ResourceToCreate {
   readonly parent: pulumi.Resource | undefined;
   /** Names of its outputs. */
   readonly outputs: readonly string[];
+  /** Holds the registration back, without recording a dependency. @default nothing */
+  readonly waitsFor?: Promise<unknown>;
 }
 
 /**
@@ -38,10 +41,14 @@ export function buildResourceProperties<T extends object>(
   args: Arguments<T>,
   resource: ResourceToCreate,
 ): pulumi.Inputs {
+  // The plugin gets its arguments as a few large outputs, in which one password makes every other value secret too.
+  const secretsChecked = isPlugin
+    ? undefined
+    : checkSecretsStayHidden(schema, args, [resource.name]).then(throwIfProblems);
   return {
     ...Object.fromEntries(resource.outputs.map((key) => [key, undefined])),
     ...(markSecrets(schema, args) as object),
-    selfUrn: computeUrn(resource),
+    selfUrn: Promise.all([computeUrn(resource), secretsChecked, resource.waitsFor]).then(([urn]) => urn),
     ...(pulumi.runtime.isDryRun() ? { [REVIEWING_PROPERTY]: true } : {}),
   };
 }

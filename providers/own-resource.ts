@@ -8,7 +8,7 @@ import { PLUGIN_MARKER } from "./plugin-mark";
 
 type Dynamic = typeof pulumi.dynamic.Resource;
 
-const isPlugin = PLUGIN_MARKER in globalThis;
+export const isPlugin = PLUGIN_MARKER in globalThis;
 
 class PluginResource extends pulumi.CustomResource {
   constructor(...[, name, props, options, , type = ""]: ConstructorParameters<Dynamic>) {
@@ -20,7 +20,7 @@ const BaseResource: Dynamic = isPlugin ? PluginResource : pulumi.dynamic.Resourc
 
 export abstract class OwnResource extends BaseResource {
   constructor(...[provider, name, props, options, module, type]: ConstructorParameters<Dynamic>) {
-    // A provider cannot tell a deletion before a replacement from `pulumi destroy`, and would roll production back.
+    // Creating first keeps the old resource in the state if its replacement fails. See also `keepIfDeclared`.
     super(provider, name, props, { ...options, deleteBeforeReplace: false }, module, type);
   }
 }

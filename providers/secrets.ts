@@ -7,6 +7,9 @@
  */
 import * as pulumi from "@pulumi/pulumi";
 import { getFieldMetadata, isMap, getChildSchema } from "../core/arguments/schema-lookup";
+import { defineProblem, type Problem } from "../core/engine/errors";
+import { collectSecrets } from "../core/report/conceal";
+import { readOutput } from "./wiring";
 
 /**
  * Returns the value with every part that `schema` declares secret marked as a Pulumi secret, including inside outputs.
@@ -26,3 +29,42 @@ export function markSecrets(schema: unknown, value: unknown): unknown {
     ]),
   );
 }
+
+/**
+ * Finds secret outputs in arguments that are not kept secret. Pulumi would encrypt such an input, but a provider cannot
+ * tell, and copies it into plans, journals and outputs. An output is secret as a whole if any part is, so one that holds a
+ * password or a login is accepted.
+ */
+export async function checkSecretsStayHidden(
+  schema: unknown,
+  input: unknown,
+  path: readonly string[],
+): Promise<Problem[]> {
+  const value: unknown = await input;
+  if (getFieldMetadata(schema).secret || (path.at(-2) === "connection" && path.at(-1) !== "host")) return [];
+  if (pulumi.Output.isInstance(value)) {
+    if (path.at(-1) === "connection" || !(await pulumi.isSecret(value))) return [];
+    const known = await readOutput(value);
+    const isExposed =
+      !pulumi.containsUnknowns(known) && hasText(known) && collectSecrets(schema, known).length === 0;
+    return isExposed ? [secretExposedProblem(path.join("."))] : [];
+  }
+  if (!isMap(value) && !Array.isArray(value)) return [];
+  const checks = Object.entries(value).map(([key, inner]) =>
+    checkSecretsStayHidden(getChildSchema(schema, value, key), inner, [...path, key]),
+  );
+  return (await Promise.all(checks)).flat();
+}
+
+function hasText(value: unknown): boolean {
+  return typeof value === "object" && value !== null
+    ? Object.values(value).some(hasText)
+    : typeof value === "string";
+}
+
+const secretExposedProblem = defineProblem("secret-would-be-shown", (where: string) => ({
+  where,
+  found: "a secret in an argument that appears in plans, reports and the hosts' journals",
+  expected: "secrets only in the arguments for them, such as password, privateKey, secretSettings and files",
+  fix: "Use one of those, or let a command read its secret from a file on the host. If the value may be shown, pass it through pulumi.unsecret.",
+}));

@@ -9,12 +9,14 @@ import * as monitorings from "../core/resources/monitoring";
 import * as repointings from "../core/resources/repoint";
 import { setProgressSink } from "../core/migration/session/progress";
 import type { ResourceKind } from "../core/configuration/current-settings";
-import { createLoginCompleter } from "../core/configuration/portable-connections";
+import { runsPackagedProgram } from "../core/configuration/project";
+import { adviseForOwnProgram } from "../core/engine/remedy";
+import { keepIfDeclared, refuseOverlaps } from "../core/resources/declared";
 import { logToEngineAndExit, logToTerminalAndExit } from "./exit-message";
 import { watchForEngineExit } from "./engine-watchdog";
 import { getEngineAddress, createEngineLog } from "./engine-log";
 import { createErrorDeduplicator, filterEchoedErrors } from "./report-once";
-import { withCurrentSettings } from "./with-current-settings";
+import { createSshLookups, withCurrentSettings } from "./with-current-settings";
 import { getEngineTerminalColumns, wrapLines } from "./wrap";
 import { MigrationError } from "../core/engine/errors";
 
@@ -25,12 +27,14 @@ const deduplicateError = createErrorDeduplicator();
 const suppressEcho = filterEchoedErrors(console);
 setProgressSink((line) => log.write(line.passing ? line : { ...line, text: wrapToTerminal(line.text) }));
 
-const addLogins = createLoginCompleter();
+adviseForOwnProgram(!runsPackagedProgram());
+
+const sshLookups = createSshLookups();
 const serveLifecycle = (kind: ResourceKind, lifecycle: Lifecycle) =>
-  withLogFlush(withCurrentSettings(kind, lifecycle, addLogins));
+  withLogFlush(keepIfDeclared(withCurrentSettings(kind, lifecycle, sshLookups)));
 
 export const ensemble = serveLifecycle("ensemble", ensembles.ensembleLifecycle);
-export const migration = serveLifecycle("migration", migrations.migrationLifecycle);
+export const migration = serveLifecycle("migration", refuseOverlaps(migrations.migrationLifecycle));
 export const monitoring = serveLifecycle("monitoring", monitorings.monitoringLifecycle);
 export const repoint = serveLifecycle("repoint", repointings.repointLifecycle);
 

@@ -10,13 +10,17 @@ import {
   type Properties,
 } from "../core/resources/lifecycle";
 import type { ResourceKind } from "../core/configuration/current-settings";
-import { createLoginCompleter } from "../core/configuration/portable-connections";
+import { createConnectionPinner, createLoginCompleter } from "../core/configuration/portable-connections";
 
-/** @param addLogins share it between the resources, so that OpenSSH is not asked again during a write pause */
+/** Share the result between the resources, so that OpenSSH is not asked again during a write pause. */
+export function createSshLookups() {
+  return { addLogins: createLoginCompleter(), pinConnections: createConnectionPinner() };
+}
+
 export function withCurrentSettings(
   kind: ResourceKind,
   lifecycle: Lifecycle,
-  addLogins = createLoginCompleter(),
+  { addLogins, pinConnections } = createSshLookups(),
 ): Lifecycle {
   // `read` and `delete` get only stored properties, because `refresh` and `destroy` do not run the program.
   const applySettings = async (stored: Properties) => {
@@ -29,7 +33,8 @@ export function withCurrentSettings(
     }
   };
   return {
-    async check(olds, news) {
+    async check(olds, written) {
+      const news = pinConnections(written);
       const { inputs, failures } = await lifecycle.check(addLogins(olds, news), addLogins(news, news));
       return { inputs: restoreArguments(inputs, news), failures };
     },

@@ -1,12 +1,16 @@
 /** `ZkDataMigration`: moves the data of one ensemble to another, and back. */
 import * as pulumi from "@pulumi/pulumi";
+import { mustTargetStartWithData } from "../core/migration/state/args";
 import { migrationSchema } from "../core/migration/state/schema";
+import { PREPARED_BY_PROPERTY } from "../core/resources/lifecycle";
 import type { Ensemble, ExistingEnsemble, Migration } from "./arguments";
 import type { Arguments, Consumer, DeepInput } from "./inputs";
 import { buildResourceProperties } from "./inputs";
 import { getModuleName, OwnResource } from "./own-resource";
+import { checkAllRepointed, checkMovedTogether, takeTurn, type Repointing } from "./repointings";
 import { thinProvider } from "./thin-provider";
-import { ZooKeeperEnsemble } from "./zookeeper-ensemble";
+import { checkIgnoredChanges, Dependents, mapInput, throwIfProblems } from "./wiring";
+import { ZooKeeperEnsemble, type MigrationNeeds } from "./zookeeper-ensemble";
 
 export interface ZkDataMigrationArgs extends Arguments<Omit<Migration, "source" | "target" | "consumers">> {
   /** The ensemble that has the data: an existing one, or one that Pulumi manages. It may be left out once finalized. */
@@ -26,22 +30,16 @@ export interface TimelineSpan {
 
 /**
  * The data of one ensemble, moved to another and back. It pauses its consumers, and each needs a `ConsumerRepoint` to resume.
+ * Construct the target, the migration and the repointings without an `await` in between.
  *
  * @example
- * const events = {
- *   kind: "clickhouse",
- *   name: "events",
- *   hosts: { ck1: { connection: { host: "192.0.2.31", hostKey: "ssh-ed25519 AAAA…" } } },
- * } as const;
  * const migration = new ZkDataMigration("data", {
- *   source: {
- *     hosts: { "zk-old1": { connection: { host: "192.0.2.11", hostKey: "ssh-ed25519 AAAA…" } } },
- *     dataDir: "/opt/zookeeper/data",
- *     start: "systemctl start zookeeper",
- *     stop: "systemctl stop zookeeper",
- *   },
+ *   source: { hosts: { "zk-old1": { connection: { host: "192.0.2.11" } } } },
  *   target: ensemble, // a ZooKeeperEnsemble
- *   consumers: { events },
+ *   consumers: {
+ *     events: { kind: "clickhouse", hosts: { ck1: { connection: { host: "192.0.2.31" } } } },
+ *   },
+ *   active: "target", // "source" rolls back
  * });
  */
 export class ZkDataMigration extends OwnResource {
@@ -62,25 +60,72 @@ export class ZkDataMigration extends OwnResource {
   declare readonly planPage: pulumi.Output<string | undefined>;
   /** The arguments. A {@link ConsumerRepoint} needs them, and they are known already in the first preview. */
   readonly args: Arguments<Migration>;
+  /** @internal What a {@link ConsumerRepoint} needs of its migration. */
+  readonly wiring: {
+    readonly repointings: Dependents<Repointing>;
+    readonly preparedBy: unknown;
+    /** Resolves once Pulumi is done with the migration and its repointings. Rejects if a preview would separate them. */
+    readonly finished: Promise<void>;
+  };
 
+  /** @throws RunError for `ignoreChanges`, or if the target was constructed before an `await` */
   constructor(name: string, args: ZkDataMigrationArgs, options?: pulumi.CustomResourceOptions) {
     const ensembles = [args.source, args.target].filter((side) => side instanceof ZooKeeperEnsemble);
+    const isFinalized = args.finalized === true;
+    if (!isFinalized)
+      throwIfProblems([
+        ...checkIgnoredChanges(name, options?.ignoreChanges),
+        ...ensembles.flatMap(({ wiring }) => checkIgnoredChanges(wiring.name, wiring.ignoreChanges)),
+      ]);
     const inputs = {
       ...args,
       source: args.source instanceof ZooKeeperEnsemble ? args.source.args : args.source,
       target: args.target.args as DeepInput<Ensemble>,
       consumers: args.consumers ?? {},
+      // Present even if it is undefined, so that the resource has it as an output.
+      active: args.active,
     } as unknown as Arguments<Migration>;
+    const { migrations, preparedBy } = args.target.wiring;
+    migrations.add(name, { ...describeNeeds(args), isFinalized });
+    const repointings = new Dependents<Repointing>(name);
+    const turn = takeTurn();
+    const waitsFor = repointings.all
+      .then((all) => throwIfProblems(isFinalized ? [] : checkAllRepointed(name, args.consumers ?? {}, all)))
+      .then(() => turn.begun);
     const outputs = ["activeSide", "plan", "planPage", "report", "rollbackPlan", "timeline"];
-    const resource = { name, type: "ZkDataMigration", parent: options?.parent, outputs };
+    const resource = { name, type: "ZkDataMigration", parent: options?.parent, outputs, waitsFor };
     super(
       thinProvider("migration"),
       name,
-      buildResourceProperties(migrationSchema, inputs, resource),
+      { ...buildResourceProperties(migrationSchema, inputs, resource), [PREPARED_BY_PROPERTY]: preparedBy },
       pulumi.mergeOptions({ dependsOn: ensembles }, options),
       getModuleName(resource.type),
       resource.type,
     );
     this.args = inputs;
+    const finished = repointings.all.then(async (all) => {
+      const problems = await checkMovedTogether(this, all);
+      turn.end();
+      if (!isFinalized) throwIfProblems(problems);
+    });
+    this.wiring = { repointings, preparedBy, finished };
   }
+}
+
+function describeNeeds(args: ZkDataMigrationArgs): Omit<MigrationNeeds, "isFinalized"> {
+  const { strategy, finalized, consumers = {} } = args;
+  const source = args.source instanceof ZooKeeperEnsemble ? args.source.args : args.source;
+  const location = source && { hosts: source.hosts, clientPort: source.clientPort };
+  return {
+    activeSide: mapInput(args.active, (active) => active ?? "target"),
+    startsWithData: mapInput<unknown, true | undefined>(strategy, mustTargetStartWithData),
+    // If all new hosts are rebuilt after finalizing, the old ones must not be asked for their settings again.
+    inheritFrom: mapInput(finalized, (isFinal) =>
+      isFinal ? undefined : location,
+    ) as MigrationNeeds["inheritFrom"],
+    // Once finalized, the repointings touch no host, and the ensemble repoints the consumers when its members change.
+    consumers: mapInput(finalized, (isFinal) =>
+      isFinal && Object.keys(consumers).length > 0 ? consumers : undefined,
+    ),
+  };
 }

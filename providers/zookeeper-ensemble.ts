@@ -1,11 +1,14 @@
 /** `ZooKeeperEnsemble`: installs, configures and runs an ensemble. */
-import type * as pulumi from "@pulumi/pulumi";
+import * as pulumi from "@pulumi/pulumi";
+import { isMap } from "../core/arguments/schema-lookup";
 import { managedEnsembleSchema } from "../core/migration/state/args";
+import { PREPARED_BY_PROPERTY } from "../core/resources/lifecycle";
 import type { Ensemble } from "./arguments";
 import type { Arguments, Consumer, DeepInput } from "./inputs";
 import { buildResourceProperties } from "./inputs";
 import { getModuleName, OwnResource } from "./own-resource";
 import { thinProvider } from "./thin-provider";
+import { Dependents, isDeferred } from "./wiring";
 
 /** What to install, and on which hosts. */
 export type ZooKeeperEnsembleArgs = Arguments<Ensemble>;
@@ -14,15 +17,22 @@ interface FollowingConsumers {
   /**
    * The consumers by name, which are repointed one host at a time when `hosts` changes. Leave them out while a
    * `ConsumerRepoint` of a migration that is not finalized manages them.
+   * @default the consumers of the migration to this ensemble, once it is finalized
    */
   readonly consumers?: Readonly<Record<string, DeepInput<Consumer>>>;
 }
 
 interface ZooKeeperEnsembleOptions extends pulumi.CustomResourceOptions {
-  /** `active` of the migration to this ensemble. With `source`, changes and repairs wait until the rollback is done. */
-  readonly activeSide?: pulumi.Input<"source" | "target" | undefined>;
   /** Set by a stack without a source. Refuses to drop a migration to this ensemble that is not finalized. */
   readonly standsAlone?: true;
+}
+
+/** What a migration contributes to its target. The ensemble's own arguments take precedence. */
+export interface MigrationNeeds extends Pick<ZooKeeperEnsembleArgs, "startsWithData" | "inheritFrom"> {
+  /** With `source`, changes and repairs wait until the rollback is done. */
+  readonly activeSide: pulumi.Input<"source" | "target">;
+  readonly consumers: pulumi.Input<object | undefined>;
+  readonly isFinalized: boolean;
 }
 
 export interface EnsembleServer {
@@ -33,7 +43,9 @@ export interface EnsembleServer {
 
 /**
  * An ensemble that is installed, configured and run on your hosts. Changes of its settings, `version` and `hosts` are
- * rolled out one server at a time.
+ * rolled out one server at a time. As the target of a `ZkDataMigration`, it inherits the source's settings.
+ *
+ * Put the resources that prepare its hosts into `dependsOn`. Until those exist, a preview only warns of what the hosts lack.
  *
  * @example
  * const ensemble = new ZooKeeperEnsemble("new", {
@@ -43,7 +55,6 @@ export interface EnsembleServer {
  *     "zk-new3": { connection: { host: "192.0.2.23", hostKey: "ssh-ed25519 AAAA…" } },
  *   },
  *   distribution: { url: "https://mirror.example.com/apache-zookeeper-3.7.1-bin.tar.gz", sha512: "…" },
- *   startsWithData: true, // a ZkDataMigration brings the data, and starts the servers
  * });
  */
 export class ZooKeeperEnsemble extends OwnResource {
@@ -58,26 +69,70 @@ export class ZooKeeperEnsemble extends OwnResource {
   declare readonly drift: pulumi.Output<string[]>;
   /** The arguments. A migration needs them, and they are known already in the first preview. */
   readonly args: ZooKeeperEnsembleArgs;
+  /** @internal What a {@link ZkDataMigration} needs of its target. */
+  readonly wiring: {
+    readonly name: string;
+    readonly migrations: Dependents<MigrationNeeds>;
+    readonly preparedBy: unknown;
+    readonly ignoreChanges: readonly string[] | undefined;
+  };
 
   constructor(
     name: string,
-    { consumers, ...args }: ZooKeeperEnsembleArgs & FollowingConsumers,
-    { activeSide, standsAlone, ...options }: ZooKeeperEnsembleOptions = {},
+    { consumers, ...written }: ZooKeeperEnsembleArgs & FollowingConsumers,
+    { standsAlone, ...options }: ZooKeeperEnsembleOptions = {},
   ) {
+    const migrations = new Dependents<MigrationNeeds>(name);
+    const migration = migrations.all.then(
+      (all) => all.findLast(({ isFinalized }) => !isFinalized) ?? all.at(-1),
+    );
+    const getNeed = (key: keyof MigrationNeeds) => migration.then((needs) => needs?.[key]);
+    const args = {
+      ...written,
+      startsWithData: written.startsWithData ?? getNeed("startsWithData"),
+      inheritFrom: written.inheritFrom ?? getNeed("inheritFrom"),
+    } as ZooKeeperEnsembleArgs;
+    const preparedBy = listPreparations(written.hosts, options.dependsOn);
     const outputs = ["connectString", "servers", "plan", "rollbackPlan", "timeline", "drift"];
     const resource = { name, type: "ZooKeeperEnsemble", parent: options.parent, outputs };
+    const inputs = { ...args, consumers: consumers ?? getNeed("consumers") };
     super(
       thinProvider("ensemble"),
       name,
       {
-        ...buildResourceProperties(managedEnsembleSchema, { ...args, consumers }, resource),
-        activeSide,
+        ...buildResourceProperties<object>(managedEnsembleSchema, inputs, resource),
+        activeSide: getNeed("activeSide"),
         standsAlone,
+        [PREPARED_BY_PROPERTY]: preparedBy,
       },
       options,
       getModuleName(resource.type),
       resource.type,
     );
     this.args = args;
+    // The plan is unknown if the preview could not check the hosts.
+    const isChecked = options.dependsOn && this.plan.apply(() => true);
+    this.wiring = { name, migrations, preparedBy: isChecked, ignoreChanges: options.ignoreChanges };
   }
+}
+
+/** Returns the value of {@link PREPARED_BY_PROPERTY}. A component in `dependsOn` has no id, and so does not count. */
+function listPreparations(hosts: unknown, dependsOn: pulumi.ResourceOptions["dependsOn"]): unknown {
+  if (dependsOn === undefined) return hasDeferredPart(hosts, ["*", "connection", "host"]) ? [] : undefined;
+  return pulumi
+    .output(dependsOn)
+    .apply((resources) =>
+      pulumi.all(
+        [resources]
+          .flat()
+          .flatMap((resource) => (pulumi.CustomResource.isInstance(resource) ? [resource.id] : [])),
+      ),
+    );
+}
+
+/** @param path in which `*` stands for every key */
+function hasDeferredPart(value: unknown, [key, ...rest]: readonly string[]): boolean {
+  if (isDeferred(value)) return true;
+  if (key === undefined || !isMap(value)) return false;
+  return (key === "*" ? Object.values(value) : [value[key]]).some((inner) => hasDeferredPart(inner, rest));
 }

@@ -7,13 +7,14 @@ import { connectionSchema } from "../core/arguments/hosts";
 import type { Connection } from "../core/host/contract";
 import { formatFingerprint, parseHostKey } from "../core/host/ssh/host-key";
 import { fetchPresentedHostKey } from "../core/host/ssh/fetch-host-key";
-import { readConfiguration } from "../core/configuration/configuration";
 import type { CompletedConnection } from "../core/configuration/logins";
 
 const HEADER = `# Compare each fingerprint with what the host's own console prints:
 #   ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub
 # Then add the lines to ~/.ssh/known_hosts, or set each key as hostKey of its connection.
 `;
+
+export type NamedConnection = Omit<CompletedConnection, "written">;
 
 interface HostAddress {
   /** Short names of the hosts at this address, or behind it. */
@@ -22,10 +23,10 @@ interface HostAddress {
 }
 
 /** @returns false when a host did not answer, or has another key than the known one */
-export async function printHostKeys(texts: Readonly<Record<string, string>>, log: (line: string) => void) {
+export async function printHostKeys(connections: readonly NamedConnection[], log: (line: string) => void) {
   log(HEADER);
   const all: boolean[] = [];
-  for (const [place, asked] of groupByAddress(readConfiguration(texts).connections)) {
+  for (const [place, asked] of groupByAddress(connections)) {
     const { isRight, lines } = await fetchAndDescribeHostKey(place, asked);
     for (const line of lines) log(line);
     all.push(isRight);
@@ -63,7 +64,7 @@ async function fetchAndDescribeHostKey(place: string, { names, connection }: Hos
 }
 
 /** Groups the connections by their name in known_hosts. Jump hosts come before the hosts behind them. */
-function groupByAddress(all: readonly CompletedConnection[]): Map<string, HostAddress> {
+function groupByAddress(all: readonly NamedConnection[]): Map<string, HostAddress> {
   const places = new Map<string, HostAddress>();
   const addConnection = (name: string, connection: Connection) => {
     if (connection.proxy) addConnection(`jump host of ${name}`, connection.proxy);

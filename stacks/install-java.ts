@@ -8,7 +8,7 @@ import { buildCommandLine } from "../core/host/quote";
 import { readShellText } from "../core/host/script";
 import { checkConnection } from "../core/host/ssh/login";
 import { selectCredentials } from "../core/host/ssh/auth-methods";
-import { throwIfProblems } from "./stack-configuration";
+import { throwIfProblems } from "../providers/wiring";
 
 /**
  * One `remote.Command` for each host. It runs again if the host's connection changes. Deleting it removes nothing.

@@ -1,9 +1,9 @@
 /** Reads the configuration of the stack that Pulumi runs, and ends the program if it has mistakes. */
 import * as pulumi from "@pulumi/pulumi";
-import type { Problem } from "../core/engine/errors";
-import { formatProblems, MigrationError } from "../core/engine/errors";
+import { MigrationError } from "../core/engine/errors";
 import type { StackConfiguration } from "../core/configuration/configuration";
 import { readConfiguration } from "../core/configuration/configuration";
+import { throwIfProblems } from "../providers/wiring";
 import { checkMisplacedKeys } from "./misplaced-keys";
 
 /**
@@ -17,11 +17,6 @@ export function loadValidConfiguration(namespace: string): StackConfiguration {
     ...configuration.problems,
   ]);
   return configuration;
-}
-
-/** @throws RunError, which Pulumi prints without a stack trace, unless the list is empty */
-export function throwIfProblems(problems: readonly Problem[]): void {
-  if (problems.length > 0) throw new pulumi.RunError(formatProblems(problems).join("\n"));
 }
 
 function readStackConfiguration(namespace: string): StackConfiguration {

@@ -5,6 +5,7 @@ import type { ZooKeeperMigrationArgs } from "../../components/zookeeper-migratio
 import { ZooKeeperMigration } from "../../components/zookeeper-migration";
 import { isMap } from "../../core/arguments/schema-lookup";
 import { COMPONENT_TYPE } from "../../core/migration/session/component-type";
+import { readOutput } from "../../providers/wiring";
 
 /** The arguments whose keys the component must read, for example to create a resource for each consumer. */
 const INSPECTED_ARGUMENTS = ["target", "consumers", "monitoring", "verify"];
@@ -23,6 +24,7 @@ export async function construct(
     options,
   );
   const { ensemble, migration, report, onDestroy, urn } = component;
+  await migration.wiring.finished;
   const { activeSide, rollbackPlan, planPage } = migration;
   return {
     urn,
@@ -36,13 +38,16 @@ export async function construct(
  */
 async function toMapOfOutputs(key: string, value: unknown): Promise<unknown> {
   if (!pulumi.Output.isInstance<unknown>(value)) return value;
-  // Use the internal `promise()`, because `apply` never calls back for a value that is not known yet.
-  const all = await (value as unknown as { promise(): Promise<unknown> }).promise();
-  if (!isMap(all))
+  const all = await readOutput(value);
+  if (!isMap(all) || pulumi.isUnknown(all))
     throw new pulumi.RunError(
       `${key}: not known before other resources are created; expected a map. Write it out.`,
     );
   return Object.fromEntries(
-    Object.keys(all).map((entryKey) => [entryKey, value.apply((known) => (known as typeof all)[entryKey])]),
+    // Unlike `apply`, a lifted property keeps the known entries of a map that has unknown ones.
+    Object.keys(all).map((entryKey) => [
+      entryKey,
+      (value as pulumi.Output<Record<string, unknown>>)[entryKey],
+    ]),
   );
 }

@@ -51,7 +51,7 @@ export function createPluginProvider(lifecycles: Lifecycles, { version, schema }
   };
   return {
     version,
-    schema: JSON.stringify({ ...(JSON.parse(schema) as object), version }),
+    schema,
     construct,
 
     async check(urn, olds: Properties, news: Properties) {

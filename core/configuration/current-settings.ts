@@ -20,8 +20,7 @@ export type ResourceKind = "ensemble" | "migration" | "monitoring" | "repoint";
 
 /**
  * Returns the stored properties of a resource with the current operator's settings. A user's own program has no known
- * configuration, so a stored key file that does not exist is only dropped, in favour of the SSH agent and the default
- * keys.
+ * configuration, so a stored key file that does not exist is only dropped, in favour of what OpenSSH would use.
  *
  * @throws MigrationError if OpenSSH's configuration cannot be read
  */

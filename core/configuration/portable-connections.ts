@@ -3,9 +3,12 @@
  *
  * `pulumi up --plan` refuses inputs that differ from those of the preview, so the inputs must be the same for everyone
  * who has the same stack file. The program therefore passes only what identifies a host and what the stack file says.
- * The provider looks up the user, key, agent and jump hosts on the machine where it runs.
+ * The provider looks up the user, key, agent and jump hosts on the machine where it runs. A user's own program passes
+ * its connections as they are written, and `check` pins them in the same way.
  */
+import { isDeepStrictEqual } from "node:util";
 import { isMap } from "../arguments/schema-lookup";
+import { hasUnknownValue } from "../arguments/unknown-values";
 import { MigrationError } from "../engine/errors";
 import { ConnectionResolver, isPlainWord, type PlainObject } from "./connections";
 import type { CompletedConnection } from "./logins";
@@ -24,7 +27,7 @@ interface LoginLookup {
  * machine.
  */
 export function toPortableConnection(
-  { written, connection }: CompletedConnection,
+  { written, connection }: Omit<CompletedConnection, "where">,
   shared: PlainObject,
 ): PlainObject {
   const { host, port, hostKey } = connection as PlainObject;
@@ -39,7 +42,23 @@ export function toPortableConnection(
 }
 
 /**
- * Returns a function that adds the current operator's login to every portable connection in a resource's properties.
+ * Returns a function that makes the connections of a user's own program portable. A connection to whose address, port
+ * and host key OpenSSH adds nothing stays as it is, so that a plan saved before its address was known still applies.
+ */
+export function createConnectionPinner(): (properties: PlainObject) => PlainObject {
+  let resolver: ConnectionResolver | undefined;
+  return (properties) =>
+    mapConnections(properties, (written) => {
+      if ("openssh" in written) return written;
+      resolver ??= new ConnectionResolver(createSshConfigLookup(), {});
+      const connection = resolver.complete("", written);
+      const { openssh, ...pinned } = toPortableConnection({ written, connection }, {});
+      return isDeepStrictEqual(pinned, written) ? written : { ...pinned, openssh };
+    });
+}
+
+/**
+ * Returns a function that adds the current operator's login to every connection in a resource's properties.
  * It asks OpenSSH about each host only once, because the lookup blocks the process, possibly while writes are paused.
  *
  * The function takes `ssh.configFile` from `current`, which must not be stored properties: that file can name local
@@ -51,7 +70,7 @@ export function createLoginCompleter(): (properties: PlainObject, current: Plain
     { openssh, ...pinned }: PlainObject,
     configFile: string | undefined,
   ): PlainObject => {
-    const { destination, shared } = openssh as LoginLookup;
+    const { destination, shared } = (openssh ?? { destination: pinned["host"], shared: {} }) as LoginLookup;
     const { configFile: _stored, ...login } = shared;
     const completeWith = (lookUp: SshConfigLookup) => {
       const completed = new ConnectionResolver(lookUp, login).complete("", { ...pinned, host: destination });
@@ -70,15 +89,10 @@ export function createLoginCompleter(): (properties: PlainObject, current: Plain
       throw error;
     }
   };
-  const completeLogins = (properties: PlainObject, configFile: string | undefined): PlainObject =>
-    Object.fromEntries(
-      Object.entries(properties).map(([key, value]) => {
-        if (!isMap(value)) return [key, value];
-        const isPortable = key === "connection" && "openssh" in value;
-        return [key, isPortable ? completeConnection(value, configFile) : completeLogins(value, configFile)];
-      }),
-    );
-  return (properties, current) => completeLogins(properties, findConfigFile(current));
+  return (properties, current) => {
+    const configFile = findConfigFile(current);
+    return mapConnections(properties, (connection) => completeConnection(connection, configFile));
+  };
 }
 
 /** All portable connections of a stack name the same file. */
@@ -87,4 +101,19 @@ function findConfigFile(value: unknown): string | undefined {
   const lookup = value["openssh"];
   if (isMap(lookup) && isMap(lookup["shared"])) return lookup["shared"]["configFile"] as string | undefined;
   return Object.values(value).map(findConfigFile).find(Boolean);
+}
+
+/** Leaves out a connection that is malformed or not known yet, which the resource reports. */
+function mapConnections(
+  properties: PlainObject,
+  change: (connection: PlainObject) => PlainObject,
+): PlainObject {
+  const mapValue = (value: unknown, key?: string): unknown => {
+    if (Array.isArray(value)) return value.map((element) => mapValue(element));
+    if (!isMap(value)) return value;
+    const isConnection = key === "connection" && typeof value["host"] === "string";
+    if (!isConnection) return mapConnections(value, change);
+    return hasUnknownValue(value) ? value : change(value);
+  };
+  return Object.fromEntries(Object.entries(properties).map(([key, value]) => [key, mapValue(value, key)]));
 }

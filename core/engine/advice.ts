@@ -34,7 +34,7 @@ export function getOppositeSide(side: ActiveSide): ActiveSide {
   return side === "target" ? "source" : "target";
 }
 
-/** Returns the shell command that makes `side` active, regardless of the current configuration. */
+/** Returns the text of {@link activate}. */
 export function formatActivateCommand(side: ActiveSide): string {
   return activate(side).fix;
 }

@@ -13,7 +13,7 @@
  */
 import { runUntilEnough } from "../engine/enough";
 import { MigrationError } from "../engine/errors";
-import { advise, OR, repair, SAME_COMMAND, setting, UP } from "../engine/remedy";
+import { advise, moveOption, OR, repair, SAME_COMMAND, setting, UP, type Advice } from "../engine/remedy";
 import type { AppendOptions, Entry, JournalStore } from "../engine/journal";
 import { parseJournalEntry } from "../engine/read-entry";
 import type { Host } from "../host/contract";
@@ -27,8 +27,10 @@ import { requireSupportedMoves } from "./previous-format";
 /** How long an urgent append waits for the other hosts once a majority has synced it. They still get it, in order. */
 const URGENT_GRACE_MS = 5;
 
-const RETIRED_SOURCE_ADVICE = advise` ${OR}If they were retired after the migration, set ${setting("sourceRetired", true)}
-  under options and ${setting("finalized", true)}, and run ${UP}.`;
+function adviseRetiredSource(): Advice {
+  return advise` ${OR}If they were retired after the migration, set ${moveOption("sourceRetired", true)}
+    and ${setting("finalized", true)}, and run ${UP}.`;
+}
 
 export class RemoteJournal implements JournalStore {
   private readonly directory: string;
@@ -142,7 +144,7 @@ export class RemoteJournal implements JournalStore {
       `cannot ${verb} the journal on a majority of ${this.hosts.map((host) => host.name).join(", ")}: ` +
         `${reasons.join("; ")}.`,
       {
-        advice: advise`Bring ${repair(failed, "the hosts")} back and run ${SAME_COMMAND} again.${mayBeRetired ? RETIRED_SOURCE_ADVICE : ""}`,
+        advice: advise`Bring ${repair(failed, "the hosts")} back and run ${SAME_COMMAND} again.${mayBeRetired ? adviseRetiredSource() : ""}`,
       },
     );
   }

@@ -6,6 +6,7 @@ import { Refusal } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
 import { advise, OR, restore, UP } from "../engine/remedy";
 import { readArguments } from "../arguments/read";
+import { hasUnknownValue } from "../arguments/unknown-values";
 import { checkOperation } from "../migration/state/allowed-operations";
 import { managedEnsembleSchema } from "../migration/state/args";
 import {
@@ -34,8 +35,8 @@ import {
   acceptInputs,
   areArgumentsEqual,
   extractArguments,
-  hasUnknownValue,
   isPreviewCheck,
+  PREPARED_BY_PROPERTY,
   toPartialFailure,
   toResourceOutputs,
   fingerprintPlanParts,
@@ -53,6 +54,8 @@ import { listLeavingHosts } from "../zookeeper/steps/install/roster";
 import { resolveLocalPath } from "../host/local-path";
 import type { Hosts } from "../host/contract";
 import { replaceOperatorSettings } from "./operator-settings";
+import { checkEnsembleHosts, checkKnownInputs } from "./unknown-inputs";
+import { waitForSshd } from "../migration/operations/known-hosts";
 import { completeEnsembleArgs } from "../zookeeper/discovery/complete";
 import { toEnsemble } from "../zookeeper/server/build-ensemble";
 
@@ -61,9 +64,16 @@ const POSTPONED_MESSAGE =
 
 export const ensembleLifecycle: Lifecycle = withStoredState({
   async check(olds, news) {
+    const checkPartly = (deferred?: readonly Problem[]) =>
+      checkKnownInputs(managedEnsembleSchema, { olds, news }, { checkHosts: checkEnsembleHosts, deferred });
+    const { [PREPARED_BY_PROPERTY]: preparedBy, ...others } = news;
+    if (hasUnknownValue(others)) return checkPartly();
     const read = parseArgsForCheck(managedEnsembleSchema, news);
     if ("answer" in read) return read.answer;
     const old = readEnsembleArguments(olds);
+    // The same update may have created the hosts that join a moment ago.
+    if (preparedBy !== undefined && !isPreviewCheck(news))
+      await waitForSshd(listLeavingHosts(old?.hosts ?? {}, read.args.hosts), toCaller(news));
     const stranded = await checkMayStandAlone(olds, news);
     if (stranded.length > 0) return refuseInputs(news, stranded);
     const same = old !== undefined && areHostArgumentsUnchanged(olds, news);
@@ -87,6 +97,7 @@ export const ensembleLifecycle: Lifecycle = withStoredState({
     if (review.problems.length > 0) {
       // With unchanged arguments, accept despite the problems, so that a broken ensemble does not block a rollback.
       if (same) return acceptInputs(news, { plan: olds["plan"] });
+      if (hasUnknownValue(preparedBy)) return checkPartly(review.problems);
       const blocksRollback = wantsSource(olds, news) && (await isRollbackDue(args));
       const edited = haveAddressesChanged(olds, news) ? "hosts" : "version";
       return refuseInputs(news, blocksRollback ? offerRollback(review.problems, edited) : review.problems);

@@ -43,9 +43,17 @@ export interface Lifecycle {
 /** The input that marks a preview. `check` removes it again, so that it never reaches the state or a saved plan. */
 export const REVIEWING_PROPERTY = "reviewing";
 
+/**
+ * An input that is unknown in a preview while the target's hosts may not be ready. An ensemble has it if other resources
+ * provide or prepare its hosts, with the ids of those in `dependsOn`. Its dependents get it as unknown if the ensemble
+ * could not be checked. `check` removes it too.
+ */
+export const PREPARED_BY_PROPERTY = "preparedBy";
+
 /** Properties that the engine or we keep beside the user's arguments. */
 const NON_ARGUMENT_PROPERTIES = new Set([
   REVIEWING_PROPERTY,
+  PREPARED_BY_PROPERTY,
   "__provider",
   "__defaults",
   "selfUrn",
@@ -87,6 +95,11 @@ export function getSelfUrn(properties: Properties): string | undefined {
   return typeof urn === "string" ? urn : undefined;
 }
 
+/** Returns the name that the program has given to a resource. */
+export function getResourceName(urn: string): string {
+  return urn.split("::").slice(3).join("::") || urn;
+}
+
 /** Identifies the resource to an operation that records or checks ownership. */
 export function toCaller(properties: Properties, olds: Properties = {}): Caller {
   const { instance } = properties;
@@ -103,18 +116,11 @@ export function parseResourceArgs<T extends z.ZodType>(schema: T, properties: Pr
   throw new Refusal(result.problems);
 }
 
-/**
- * Parses the arguments at the start of `check`. If they are invalid or still unknown, returns the result for `check`
- * instead.
- */
+/** Parses the arguments at the start of `check`. If they are invalid, returns the result for `check` instead. */
 export function parseArgsForCheck<T extends z.ZodType>(
   schema: T,
   news: Properties,
 ): { readonly args: z.output<T> } | { readonly answer: CheckResult } {
-  if (hasUnknownValue(news)) {
-    const plan = "not known yet: it needs values that are known only after other resources are created";
-    return { answer: acceptInputs(news, { plan }) };
-  }
   const read = readArguments(schema, extractArguments(news));
   if ("args" in read) return read;
   return { answer: refuseInputs(news, read.problems) };
@@ -122,7 +128,8 @@ export function parseArgsForCheck<T extends z.ZodType>(
 
 /** Accepts the arguments and adds what was found. Leaves out `undefined`, since the engine has no such value. */
 export function acceptInputs(news: Properties, shown: Readonly<Record<string, unknown>>): CheckResult {
-  return { inputs: omitUndefined({ ...news, ...shown, [REVIEWING_PROPERTY]: undefined }), failures: [] };
+  const removed = { [REVIEWING_PROPERTY]: undefined, [PREPARED_BY_PROPERTY]: undefined };
+  return { inputs: omitUndefined({ ...news, ...shown, ...removed }), failures: [] };
 }
 
 /** Whether this is the `check` of a preview. `up` checks the same arguments again. */
@@ -143,15 +150,6 @@ export function fingerprintPlanParts(plan: object): Readonly<Record<string, stri
 export function refuseInputs(news: Properties, problems: readonly Problem[]): CheckResult {
   const failures = formatProblems(problems).map((reason) => ({ property: "", reason }));
   return { inputs: news, failures, advice: listAdvice(problems) };
-}
-
-/** Pulumi passes this text to `check` for a value that is not known yet. */
-const UNKNOWN_VALUE_SENTINEL = "04da6b54-80e4-46f7-96ec-b56ff0331ba9";
-
-export function hasUnknownValue(value: unknown): boolean {
-  if (typeof value === "string") return value === UNKNOWN_VALUE_SENTINEL;
-  if (typeof value !== "object" || value === null) return false;
-  return Object.entries(value).some(([key, inner]) => key !== "__provider" && hasUnknownValue(inner));
 }
 
 /** Logs the drift found on the hosts, because not every version of the Pulumi CLI shows changed outputs. */

@@ -5,6 +5,7 @@ import { checkConsumerNames } from "../migration/preflight/check-consumers";
 import { listOfflineConsumers } from "../migration/state/consumers";
 import type { WrittenMigration } from "../migration/state/args";
 import { readArguments } from "../arguments/read";
+import { hasUnknownValue } from "../arguments/unknown-values";
 import { getMigrationId } from "../migration/state/args";
 import { listHostNames } from "../arguments/hosts";
 import { listLeavingHosts } from "../zookeeper/steps/install/roster";
@@ -49,11 +50,16 @@ import {
   toCaller,
   withStoredState,
 } from "./lifecycle";
+import { checkKnownInputs, checkMigrationHosts } from "./unknown-inputs";
 import { discoverMigration } from "../migration/session/discover";
 import { collectMigrationSecrets } from "../migration/session/secrets";
 
 export const migrationLifecycle: Lifecycle = withStoredState({
   async check(olds, news) {
+    if (hasUnknownValue(news)) {
+      const partial = { checkHosts: checkMigrationHosts, selectMigration: extractArguments };
+      return checkKnownInputs(migrationSchema, { olds, news }, partial);
+    }
     const read = parseArgsForCheck(migrationSchema, news);
     if ("answer" in read) return read.answer;
     const problems = checkConsumerNames(read.args);

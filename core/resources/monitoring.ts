@@ -1,4 +1,5 @@
 /** The Pulumi lifecycle of `ZooKeeperMonitoring`, which delegates to `deliver-monitoring.ts`. */
+import { hasUnknownValue } from "../arguments/unknown-values";
 import { Refusal } from "../engine/errors";
 import { monitoringSchema } from "./monitoring-args";
 import type { Caller } from "../migration/session/progress";
@@ -15,12 +16,14 @@ import {
   toCaller,
   withStoredState,
 } from "./lifecycle";
+import { acceptKnownInputs } from "./unknown-inputs";
 
 /** Imported lazily, because Grafana's SDK is a fifth of the provider's files and most programs have no monitoring. */
 const importDelivery = () => import("./deliver-monitoring");
 
 export const monitoringLifecycle: Lifecycle = withStoredState({
   async check(_olds, news) {
+    if (hasUnknownValue(news)) return acceptKnownInputs(monitoringSchema, news);
     const read = parseArgsForCheck(monitoringSchema, news);
     if ("answer" in read) return read.answer;
     try {

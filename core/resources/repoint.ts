@@ -1,6 +1,7 @@
 /** The Pulumi lifecycle of `ConsumerRepoint`, which delegates to `operations/repoint.ts`. */
 import { Refusal, MigrationError } from "../engine/errors";
 import { readArguments } from "../arguments/read";
+import { hasUnknownValue } from "../arguments/unknown-values";
 import { checkConsumerNames, checkConsumerDeclared } from "../migration/preflight/check-consumers";
 import type { RepointArgs } from "../migration/state/args";
 import { getMigrationId } from "../migration/state/args";
@@ -32,11 +33,13 @@ import {
   getSelfUrn,
   withStoredState,
 } from "./lifecycle";
+import { acceptKnownInputs, checkKnownInputs } from "./unknown-inputs";
 import { discoverMigration } from "../migration/session/discover";
 import type { z } from "zod";
 
 export const repointLifecycle: Lifecycle = withStoredState({
   async check(olds, news) {
+    if (hasUnknownValue(news)) return checkUnknownRepoint(olds, news);
     const read = parseArgsForCheck(repointSchema, news);
     if ("answer" in read) return read.answer;
     const problems = [...checkConsumerNames(read.args.migration), ...checkConsumerDeclared(read.args)];
@@ -116,6 +119,14 @@ export const repointLifecycle: Lifecycle = withStoredState({
 });
 
 type WrittenRepoint = z.output<typeof repointSchema>;
+
+/** The migration has reported on all other inputs. It does not know `verify`, which runs during the write pause. */
+async function checkUnknownRepoint(olds: Properties, news: Properties): Promise<CheckResult> {
+  if (!hasUnknownValue(news["verify"]) || hasUnknownValue(news["migration"]))
+    return acceptKnownInputs(repointSchema, news);
+  const selectMigration = ({ migration = {} }: Properties) => migration as Properties;
+  return checkKnownInputs(repointSchema, { olds, news }, { selectMigration });
+}
 
 async function discoverRepointArgs(written: WrittenRepoint): Promise<RepointArgs> {
   return { ...written, migration: await discoverMigration(written.migration) };

@@ -20,6 +20,7 @@ func main() {
 			Source:    pulumi.ToMap(source),
 			Target:    pulumi.ToOutput(target).(zookeeper.EnsembleOutput),
 			Consumers: pulumi.ToMap(consumers),
+			Finalized: pulumi.Bool(stack.GetBool("finalized")),
 		}
 		if active := stack.Get("active"); active != "" {
 			args.Active = pulumi.String(active)

@@ -15,6 +15,7 @@ migration = zookeeper.ZooKeeperMigration(
     ),
     consumers=config.get_object("consumers"),
     active=config.get("active"),
+    finalized=config.get_bool("finalized"),
 )
 pulumi.export("connectString", migration.connect_string)
 pulumi.export("activeSide", migration.active_side)

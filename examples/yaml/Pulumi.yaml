@@ -10,6 +10,9 @@ config:
   active:
     type: string
     default: target
+  finalized:
+    type: boolean
+    default: false
   source:
     type: object
   target:
@@ -24,6 +27,7 @@ resources:
       target: ${target}
       consumers: ${consumers}
       active: ${active}
+      finalized: ${finalized}
 outputs:
   connectString: ${zookeeper.connectString}
   activeSide: ${zookeeper.activeSide}

@@ -77,9 +77,12 @@ function findAdvice(node: ts.Node): ts.Expression | undefined {
 /** Renders a constant or a call of core/engine/remedy.ts as the product does. */
 function renderAction(node: ts.Expression): string | undefined {
   const actions: Readonly<Record<string, unknown>> = remedies;
+  if (ts.isPropertyAccessExpression(node) && node.name.text === "fix") return renderAction(node.expression);
   if (!ts.isCallExpression(node)) return (actions[node.getText()] as remedies.Advice | undefined)?.fix;
-  const create = actions[node.expression.getText()] as ((...args: string[]) => remedies.Advice) | undefined;
-  return create?.(...node.arguments.map(renderPart)).fix;
+  const create = actions[node.expression.getText()] as
+    ((...args: string[]) => remedies.Advice | string) | undefined;
+  const action = create?.(...node.arguments.map(renderPart));
+  return typeof action === "object" ? action.fix : action;
 }
 
 /** The start of a sentence that tells the user what to do. */

@@ -1,4 +1,5 @@
 /** `cli/plugin/schema.json`: the package for Pulumi's other languages. Pulumi generates typed SDKs from it. */
+import { readPackageVersion } from "../../core/report/package-version";
 import type { Field, Model, Shape } from "./model";
 import type { Output, Resource } from "./resources";
 import { OUTPUT_TYPES, RESOURCES } from "./resources";
@@ -12,6 +13,8 @@ export function buildPackageSchema(model: Model): Json {
   const inputs = [...model.types.values()].filter(({ name }) => !resourceNames.has(name));
   return {
     name: "zookeeper",
+    // `pulumi package add` reads this file, and refuses it without a version.
+    version: readPackageVersion(),
     displayName: "ZooKeeper",
     description: "Moves ZooKeeper from one set of hosts to another, and back.",
     keywords: ["zookeeper", "migration", "clickhouse", "pegasus"],

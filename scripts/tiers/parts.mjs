@@ -82,6 +82,7 @@ const CI_E2E = [
   "pegasus-pulumi",
   "chaos",
   "init-forwarding",
+  "example-clickhouse",
   "preflight",
 ];
 
@@ -103,6 +104,7 @@ const E2E_LONGEST_FIRST = [
   "live",
   "forward-back-forward",
   "pegasus-pulumi",
+  "example-clickhouse",
   "linearizability",
   "source-data-files",
   "layout-cloudera",

@@ -104,10 +104,13 @@ describe.each(Object.entries(entryPoints))("%s", (_, { program, secret }) => {
     return answer.getChanges() === messages.DiffResponse.DiffChanges.DIFF_SOME;
   }
 
-  test("reports an unknown input in the plan, and returns a secret unchanged", async () => {
-    const { inputs, failures } = await callProviderCheck({}, { ...written, version: runtime.unknownValue });
+  test("leaves the plan unknown while an input is, and returns a secret unchanged", async () => {
+    const { inputs, failures } = await callProviderCheck(written, {
+      ...written,
+      version: runtime.unknownValue,
+    });
     expect(failures).toEqual([]);
-    expect(inputs["plan"]).toMatch(/^not known yet/);
+    expect(inputs["plan"]).toBe(runtime.unknownValue);
     expect(inputs["hosts"]).toEqual(hosts);
   });
 

@@ -1,4 +1,5 @@
-/** The `@example` of each public resource, and examples/typescript, compile against the package's types. */
+/** The `@example` of each public resource, the README's program and the TypeScript examples compile against the package's types. */
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import ts from "typescript";
 import * as api from "../../components";
@@ -14,11 +15,21 @@ const options: ts.CompilerOptions = {
   types: ["node"],
   paths: { "pulumi-zookeeper": [entry] },
 };
-const exampleFile = join(getCheckoutDir(), "examples/typescript/index.ts");
-const program = ts.createProgram([exampleFile], options);
+const exampleFiles = readdirSync(join(getCheckoutDir(), "examples"))
+  .map((name) => join(getCheckoutDir(), "examples", name, "index.ts"))
+  .filter((file) => existsSync(file));
+const program = ts.createProgram(exampleFiles, options);
 
-test("examples/typescript compiles", () => {
-  expect(listCompileErrors(program, exampleFile)).toEqual([]);
+test("the TypeScript examples compile", () => {
+  expect(exampleFiles).not.toEqual([]);
+  expect(exampleFiles.flatMap((file) => listCompileErrors(program, file))).toEqual([]);
+});
+
+test("the README's program compiles", () => {
+  const [, text = ""] =
+    /^```ts\n(.*?)^```/ms.exec(readFileSync(join(getCheckoutDir(), "README.md"), "utf8")) ?? [];
+  expect(text).toContain("new ConsumerRepoint(");
+  expect(compileText(text)).toEqual([]);
 });
 
 test("the resources' examples compile as one program", () => {
@@ -37,13 +48,16 @@ test("the resources' examples compile as one program", () => {
     return example;
   });
   const text = [`import { ${resources.join(", ")} } from "pulumi-zookeeper";`, ...examples].join("\n");
+  expect(compileText(text)).toEqual([]);
+});
 
+function compileText(text: string): string[] {
   const file = join(getCheckoutDir(), "examples/of-the-resources.ts");
   const host = ts.createCompilerHost(options);
   host.getSourceFile = (name, version) =>
     name === file ? ts.createSourceFile(name, text, version) : program.getSourceFile(name);
-  expect(listCompileErrors(ts.createProgram([file], options, host), file)).toEqual([]);
-});
+  return listCompileErrors(ts.createProgram([file], options, host), file);
+}
 
 function readExample(name: string): string {
   const checker = program.getTypeChecker();

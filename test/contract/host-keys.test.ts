@@ -1,6 +1,7 @@
 /** `pulumi-zookeeper host-keys` against a real sshd, which is also its own jump host. */
 import { writeFileSync } from "node:fs";
 import { formatFingerprint, parseHostKey } from "../../core/host/ssh/host-key";
+import { readConfiguration } from "../../core/configuration/configuration";
 import { printHostKeys } from "../../stacks/host-keys";
 import { setUpSshFixture } from "./ssh-fixture";
 
@@ -15,7 +16,9 @@ async function runHostKeys(connection: object, known = ""): Promise<{ lines: str
   const source = { hosts: { zk1: { connection } } };
   const lines: string[] = [];
   const texts = { ssh: JSON.stringify(ssh), source: JSON.stringify(source) };
-  const isWell = await printHostKeys(texts, (...words) => lines.push(words.join(" ")));
+  const isWell = await printHostKeys(readConfiguration(texts).connections, (...words) =>
+    lines.push(words.join(" ")),
+  );
   return { isWell, lines: lines.slice(1) };
 }
 

@@ -1,4 +1,5 @@
 /** Reads the state of a server's replicated tables, and explains their problems. */
+import { chooseWording } from "../../engine/remedy";
 import type { Problem, MigrationError } from "../../engine/errors";
 import { HostUnreachable } from "../../engine/errors";
 import { DialFailed } from "../../host/contract";
@@ -127,7 +128,7 @@ export function explainQueryFailure(
 ): QueryProblem {
   if (error instanceof QueryFailed) {
     const fix = error.is("UNKNOWN_USER", "WRONG_PASSWORD", "REQUIRED_PASSWORD", "AUTHENTICATION_FAILED")
-      ? "Correct query.user, and set its password: `pulumi config set --secret clickhousePassword`, or query.password."
+      ? `Correct query.user, and set its password: ${chooseWording("`pulumi config set --secret clickhousePassword`, or query.password", "query.password")}.`
       : `Run GRANT SELECT ON system.* TO ${user}; GRANT SHOW ON *.* TO ${user}; or name another query.user.`;
     return {
       // @cause ClickHouse rejected the login of query.user, or its queries on system tables.

@@ -75,6 +75,7 @@ const pausedConsumerRemovedProblem = defineProblem("paused-consumer-removed", (n
     ${OR}If it is gone for good, list it in abandonedConsumers.`,
 }));
 
+/** Returns the property as JSON has it, because each connection has its own function `systemSsh`. */
 function getProperty(consumer: object, key: string): unknown {
-  return (consumer as Readonly<Record<string, unknown>>)[key];
+  return JSON.parse(JSON.stringify((consumer as Readonly<Record<string, unknown>>)[key] ?? null));
 }

@@ -1,5 +1,6 @@
 /** Compares the old ensemble's settings with the settings that the new ensemble will get. Pure. */
 import { defineProblem, type Problem } from "../../engine/errors";
+import { chooseWording } from "../../engine/remedy";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import { getConfiguredSettings } from "../../zookeeper/config/config-files";
 import { pinDefaultTlsProtocol } from "../../zookeeper/config/releases";
@@ -141,7 +142,10 @@ const missingSettingProblem = defineProblem(
     const isClass = kind === "site" && /^(authProvider|serverCnxn)|class$/.test(key);
     const how = isClass ? "Put its jar on the class path of each new host, and" : "To keep it,";
     const add = /superDigest$/.test(key)
-      ? `It is a secret, so run: pulumi config set --secret --path 'target.secretSettings["${name}"]'`
+      ? chooseWording(
+          `It is a secret, so run: pulumi config set --secret --path 'target.secretSettings["${name}"]'`,
+          `It is a secret, so add ${name} to the target's secretSettings`,
+        )
       : `${how} ${formatAddAdvice(name, isInherited(kind) ? value : undefined)}`;
     return {
       where,

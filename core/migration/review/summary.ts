@@ -2,6 +2,8 @@
  * What a reviewer reads first, in the terminal and on the plan's page, in the order in which a reviewer asks: what
  * moves, who is affected, how long writes pause, what is changed, and how to roll back. Pure.
  */
+import { formatActivateCommand, getOppositeSide } from "../../engine/advice";
+import { applySetting } from "../../engine/remedy";
 import { userCommand } from "../../consumers/steps/command";
 import { findLastEdits, type ConsumerState } from "../../consumers/driver";
 import type { Run } from "../../engine/journal";
@@ -235,7 +237,7 @@ export function formatOutcomeRows(
     ["DONE", `the ${active} is active${formatMeasuredPause(report)}`],
     ...(finalized || destroys ? [] : [formatRollbackRow(active)]),
     ["Report", page],
-    ...(active === "target" && !finalized ? [["Next", FINALIZE_HINT] as const] : []),
+    ...(active === "target" && !finalized ? [["Next", formatFinalizeHint()] as const] : []),
   ];
 }
 
@@ -252,15 +254,11 @@ function formatMeasuredPause({ writePause, clientPause }: Report): string {
   return `; writes were paused for ${format(writePause.seconds)}${details.length > 0 ? ` (${details.join(", ")})` : ""}`;
 }
 
-const FINALIZE_HINT =
-  "pulumi-zookeeper status; once you no longer need the rollback: pulumi config set finalized true && pulumi up";
+function formatFinalizeHint(): string {
+  return `pulumi-zookeeper status; once you no longer need the rollback: ${applySetting("finalized", true).fix}`;
+}
 
 /** Once the source is active, the row shows how to migrate again instead. */
 function formatRollbackRow(active: ActiveSide): Row {
-  return [active === "target" ? "Rollback" : "Move again", formatReverseCommand(active)];
-}
-
-function formatReverseCommand(active: ActiveSide): string {
-  const other = active === "target" ? "source" : "target";
-  return `pulumi config set active ${other} && pulumi up`;
+  return [active === "target" ? "Rollback" : "Move again", formatActivateCommand(getOppositeSide(active))];
 }

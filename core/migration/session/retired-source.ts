@@ -6,7 +6,7 @@
  * (`journal/quorum.ts`). The remaining hosts may then have missed a rollback, so nothing may answer at a retired address.
  */
 import { defineProblem, ifObservable, ifReachable, Refusal, type Problem } from "../../engine/errors";
-import { advise, OR, repair, SAME_COMMAND, setting, UP } from "../../engine/remedy";
+import { advise, moveOption, OR, repair, SAME_COMMAND, UP } from "../../engine/remedy";
 import { pingScript } from "../../host/reachable";
 import { acceptsConnectionFromAny } from "../../zookeeper/server/stopped";
 import { listServerNames } from "../../zookeeper/server/ensemble";
@@ -55,7 +55,7 @@ const unreachableProblem = defineProblem("finalize-source-unreachable", (names: 
   found: "an old host that we cannot log in to",
   expected: "to clean it up now, because it is never contacted after finalizing",
   ...advise`Bring ${repair(names, "it")} back, and run ${SAME_COMMAND} again.
-    ${OR}If it is gone for good, set ${setting("sourceRetired", true)} under options, and run ${UP}.`,
+    ${OR}If it is gone for good, set ${moveOption("sourceRetired", true)}, and run ${UP}.`,
 }));
 
 const stillAnswersProblem = defineProblem("retired-host-answers", (names: readonly string[]) => ({

@@ -7,9 +7,10 @@ import { formatOperation, type ActiveSide } from "../../engine/operation";
 import {
   activate,
   advise,
-  configSet,
+  applySetting,
   DESTROY,
   DISCARD_STANDBY,
+  moveOption,
   OR,
   restore,
   SAME_COMMAND,
@@ -111,7 +112,7 @@ const finalizedRemoved = defineProblem("finalized-removed", ({ where }: Refused)
   where,
   found: "false, in a migration that is finalized",
   expected: "true: finalizing closed the rollback for good",
-  ...advise`Run ${configSet("finalized", true)}. To migrate these servers again, use a new stack.`,
+  ...advise`Run ${applySetting("finalized", true)}. To migrate these servers again, use a new stack.`,
 }));
 
 const finalizedTooEarly = defineProblem("finalized-too-early", ({ where, description }: Refused) => ({
@@ -167,7 +168,7 @@ const sourceRemovedEarly = defineProblem("source-removed-early", ({ where }: Ref
   found: "nothing, in a stack whose migration is not finalized",
   expected: "the old ensemble, because removing the migration would roll it back",
   ...advise`Put ${restore("source")} back, and run ${UP} with ${setting("finalized", true)}. It can be removed afterwards.
-    If the old hosts are gone for good, also set sourceRetired: true under options.`,
+    If the old hosts are gone for good, also set ${moveOption("sourceRetired", true).fix}.`,
 }));
 
 const ensembleInMigration = defineProblem(

@@ -102,18 +102,12 @@ async function installExample(language: string): Promise<(...args: string[]) => 
   return pulumi;
 }
 
-/** Imitates `pulumi package add`: fetches the plugin's schema and passes it to Pulumi's SDK generator. */
+/** Imitates `pulumi package add`: passes the package's schema to Pulumi's SDK generator. */
 async function generateSdk(program: string, language: string): Promise<void> {
   const generator = getLastLine(
     await runOrThrow([process.execPath, join(getCheckoutDir(), "scripts/setup/sdk-generator.mjs")]),
   );
-  const schema = join(directory, "schema.json");
-  const environment = Object.entries(stage.pulumi.env).map(([name, value]) => `${name}=${value}`);
-  const binary = join(program, "node_modules/.bin/pulumi-resource-zookeeper");
-  writeFileSync(
-    schema,
-    await runOrThrow(["env", "-C", directory, ...environment, "pulumi", "package", "get-schema", binary]),
-  );
+  const schema = join(program, "node_modules/pulumi-zookeeper/cli/plugin/schema.json");
   await runOrThrow([generator, language, schema, join(program, SDK)]);
 }
 

@@ -7,6 +7,7 @@ import type { Readable, Writable } from "node:stream";
 import { quote } from "../../../core/host/quote";
 import { killProcessSession } from "../../lab/processes";
 import type { PulumiResult } from "../../lab/pulumi";
+import { runOrThrow } from "../../lab/shell";
 
 const EXIT_MARKER = "operator-shell-exit-code=";
 
@@ -65,4 +66,18 @@ export class OperatorShell {
   close(): void {
     if (this.bash.pid !== undefined) killProcessSession(this.bash.pid);
   }
+}
+
+/** Lets npm keep this machine's cache, registry and certificates in a shell with another home. */
+export async function readNpmEnvironment(): Promise<Record<string, string | undefined>> {
+  const readSetting = async (name: string) => (await runOrThrow(["npm", "config", "get", name])).trim();
+  const network = Object.entries(process.env).filter(([name]) => /_proxy$|^NODE_EXTRA_CA_CERTS$/i.test(name));
+  return {
+    ...Object.fromEntries(network),
+    npm_config_cache: await readSetting("cache"),
+    npm_config_userconfig: await readSetting("userconfig"),
+    npm_config_registry: await readSetting("registry"),
+    npm_config_prefer_offline: "true",
+    npm_config_audit: "false",
+  };
 }

@@ -24,7 +24,7 @@ import { findAssets } from "../../lab/assets";
 import { getCheckoutDir } from "../../lab/layout";
 import { toFileBackendUrl } from "../../lab/pulumi";
 import { runOrThrow } from "../../lab/shell";
-import { OperatorShell } from "../harness/operator-shell";
+import { OperatorShell, readNpmEnvironment } from "../harness/operator-shell";
 import { useStage } from "../harness/stage";
 
 const README = "README.md";
@@ -195,18 +195,4 @@ async function shareBackendWithBob(): Promise<void> {
 function expectNothingPersonal(text: string): void {
   const { user } = stage.lab.inventory.hosts["ck1"]!.plainUser;
   expect([root, "key-of-", `"user": "${user}"`].filter((personal) => text.includes(personal))).toEqual([]);
-}
-
-/** Lets npm keep this machine's cache, registry and certificates in a shell with another home. */
-async function readNpmEnvironment(): Promise<Record<string, string | undefined>> {
-  const readSetting = async (name: string) => (await runOrThrow(["npm", "config", "get", name])).trim();
-  const network = Object.entries(process.env).filter(([name]) => /_proxy$|^NODE_EXTRA_CA_CERTS$/i.test(name));
-  return {
-    ...Object.fromEntries(network),
-    npm_config_cache: await readSetting("cache"),
-    npm_config_userconfig: await readSetting("userconfig"),
-    npm_config_registry: await readSetting("registry"),
-    npm_config_prefer_offline: "true",
-    npm_config_audit: "false",
-  };
 }

@@ -34,7 +34,8 @@ export function canRunOnLab({ steps }: Trace): boolean {
   const events = steps.flatMap(({ command }) =>
     isEvent(command) ? [command] : (command.interruption?.event ?? []),
   );
-  return events.every(canInject);
+  // The lab's stack runs the packaged program, whose addresses are always known.
+  return events.every(canInject) && !steps.some(({ command }) => command.args.includes("--unknown"));
 }
 
 /** Registers the hook that shuts each test's lab down, and returns the function that a test calls. */

@@ -17,3 +17,11 @@ test("no message or document makes npm fetch the package by name, which anyone c
   const { status, stdout } = spawnSync("git", ["grep", "-nE", pattern], { encoding: "utf8" });
   expect({ status, stdout }).toEqual({ status: 1, stdout: "" });
 });
+
+test("no documented command makes Pulumi look for the plugin in a registry", () => {
+  const commands = listDocumentedCommands("docs/guides/pulumi-programs.md");
+  // Adding the plugin's program records it by name, and `pulumi install` downloads every plugin that an SDK names.
+  expect(commands.filter((command) => /^pulumi (package|install|plugin)/.test(command))).toEqual([
+    "pulumi package add ./node_modules/pulumi-zookeeper/cli/plugin/schema.json",
+  ]);
+});

@@ -28,12 +28,16 @@ test("returns the inputs of the migration with their secrets revealed", () => {
   });
 });
 
-test("a stack without a migration, or with two, is refused", () => {
-  expect(() => findMigrationInputs(buildStackExport())).toThrow(
-    /found 0 migrations \(none\).*pulumi up first/,
-  );
-  expect(() => findMigrationInputs(buildStackExport("a", "b"))).toThrow(/found 2 migrations .*::a, .*::b/);
-  expect(() => findMigrationInputs('{"version":3,"deployment":{}}')).toThrow(/found 0 migrations/);
+test("a stack without a migration is refused", () => {
+  for (const state of [buildStackExport(), '{"version":3,"deployment":{}}'])
+    expect(() => findMigrationInputs(state)).toThrow(/found no migration.*pulumi up first/);
+});
+
+test("one of two migrations must be named", () => {
+  const state = buildStackExport("a", "b");
+  for (const name of [undefined, "c"])
+    expect(() => findMigrationInputs(state, name)).toThrow(/the migrations \[a, b\].*--resource/);
+  expect(findMigrationInputs(state, "b")).toHaveProperty("active");
 });
 
 describe("a migration whose creation was interrupted", () => {
@@ -55,7 +59,7 @@ describe("a migration whose creation was interrupted", () => {
   });
 
   test("is ignored once the ensemble stands alone", () => {
-    const ensemble = { type: "zookeeper:index:ZooKeeperEnsemble", inputs: { standsAlone: true } };
+    const ensemble = { type: "zookeeper:index:ZooKeeperEnsemble", urn: "zk", inputs: { standsAlone: true } };
     expect(() => findBeside(ensemble)).toThrow("[stack-without-one-migration]");
   });
 });

@@ -1,4 +1,5 @@
 /** Consumer names must be unique, and only consumers that the migration has fenced can be repointed. */
+import { consumerSchema } from "../../../core/consumers/drivers";
 import { formatProblem } from "../../../core/engine/errors";
 import { checkConsumerNames, checkConsumerDeclared } from "../../../core/migration/preflight/check-consumers";
 import type { ConsumerInput } from "../inputs";
@@ -41,4 +42,15 @@ test("repointing is refused for a consumer that the migration does not declare, 
   expect(listUndeclaredConsumerProblems(buildClickHouseConsumer("ck3", "events"))).toEqual([
     expect.stringContaining("other values than the migration has for the same consumer: hosts"),
   ]);
+});
+
+test("a repointing has its migration's consumer although OpenSSH has completed each copy separately", () => {
+  const buildConsumer = () =>
+    consumerSchema.parse({
+      kind: "clickhouse",
+      hosts: { ck1: { connection: { host: "ck1", systemSsh: () => ({}) } } },
+    });
+  expect(
+    checkConsumerDeclared({ consumer: buildConsumer(), migration: { consumers: [buildConsumer()] } }),
+  ).toEqual([]);
 });

@@ -43,6 +43,7 @@ export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => o
       current.passCrashPoint();
     },
   }),
+  "core/configuration/openssh.ts": () => ({ createSshConfigLookup: () => () => undefined }),
   "cli/query-pulumi.ts": () => ({ queryPulumi: () => current.exportStack!() }),
 
   // Each process has its own queues, so that a stuck or killed command cannot block the next command.

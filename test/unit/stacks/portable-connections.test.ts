@@ -93,3 +93,28 @@ test("a resource gets the current login, and returns it neither in inputs, outpu
     portable["target"],
   );
 });
+
+describe("a connection of a user's own program", () => {
+  async function checkAs(operator: Partial<SshEntry>, connection: object) {
+    useSshConfig(operator);
+    const check = jest.fn(async (_olds: Properties, inputs: Properties) => ({ inputs, failures: [] }));
+    const lifecycle = withCurrentSettings("migration", { check } as unknown as Lifecycle);
+    const { inputs } = await lifecycle.check({}, { consumers: [{ hosts: { zk1: { connection } } }] });
+    const [stored, used] = [inputs, check.mock.calls[0]![1]].map(
+      ({ consumers }) => (consumers as { hosts: { zk1: Properties } }[])[0]!.hosts.zk1["connection"],
+    );
+    return { stored, used };
+  }
+
+  test("is completed by OpenSSH, and only its address and host key are stored", async () => {
+    const [alice, bob] = [await checkAs(ALICE, { host: "zk1" }), await checkAs(BOB, { host: "zk1" })];
+    expect(bob.used).toEqual({ host: "192.0.2.21", hostKey: HOST_KEY, user: "bob" });
+    expect(bob.stored).toMatchObject({ host: "192.0.2.21", hostKey: HOST_KEY });
+    expect(alice.stored).toEqual(bob.stored);
+  });
+
+  test("is stored as it is written if it has both", async () => {
+    const connection = { host: "192.0.2.22", hostKey: HOST_KEY };
+    expect((await checkAs(ALICE, connection)).stored).toEqual(connection);
+  });
+});

@@ -152,7 +152,9 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
       code: "java-missing",
       found: `no java on the PATH${args.service === "systemd" ? " of systemd's units" : ""}`,
       expected: "a Java 8, 11 or 17 runtime",
-      fix: "Install one, for example openjdk-17-jre-headless. The stack in stacks/prepare-hosts does that: see docs/guides/preparing-hosts.md.",
+      fix:
+        "Install one, for example openjdk-17-jre-headless. If a resource of the same stack does that, put it into the " +
+        "ensemble's dependsOn, as examples/new-machines does, or apply it first with pulumi up --target.",
     });
   } else if (seen.java.major < 8) {
     addProblem({

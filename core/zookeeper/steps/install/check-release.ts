@@ -29,13 +29,16 @@ export const downloadHeadScript = defineScript<{ url: string; bytes: number }>(
  * @param hosts the hosts that do not have the release yet
  */
 export async function checkRelease(release: Release, hosts: readonly Host[]): Promise<Problem[]> {
-  const { url, path = "" } = release.distribution;
+  const { url } = release.distribution;
   if (hosts.length === 0) return [];
-  if (url === undefined) return checkLocalArchive(release, resolveLocalPath(path));
+  if (url === undefined) return checkLocalArchive(release);
   return (await Promise.all(hosts.map((host) => checkArchiveUrl(release, url, host)))).flat();
 }
 
-async function checkLocalArchive(release: Release, path: string): Promise<Problem[]> {
+/** Checks the file in `distribution.path`, if the release is given as one. */
+export async function checkLocalArchive(release: Release): Promise<Problem[]> {
+  if (release.distribution.path === undefined) return [];
+  const path = resolveLocalPath(release.distribution.path);
   const wanted = release.distribution.sha512.toLowerCase();
   const archive = await readFile(path).catch(() => undefined);
   const sum = archive && createHash("sha512").update(archive).digest("hex");

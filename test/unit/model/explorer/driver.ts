@@ -24,6 +24,8 @@ export interface UpRequest {
   readonly configuration: Configuration;
   readonly refresh?: boolean;
   readonly replace?: string;
+  /** Whether the preview does not know the target's addresses, as when the same update changes its machines. */
+  readonly hasUnknownAddresses?: boolean;
 }
 
 export interface Driver {
@@ -60,6 +62,7 @@ export async function performCommand(
     const request = {
       configuration: applyEdits(configuration, args),
       refresh: args.includes("--refresh"),
+      hasUnknownAddresses: args.includes("--unknown"),
       replace: args.find((arg) => arg.startsWith("--replace="))?.split("=")[1],
     };
     const preview = await driver.preview(request);

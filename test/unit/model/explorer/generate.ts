@@ -124,7 +124,7 @@ class Chooser {
     const lastKey = lastUp?.command.args.at(-1)?.split("=")[0];
     return random.pickWeighted([
       [20, `up ${this.chooseEdit()}`],
-      [1, `preview ${this.chooseEdit()}`],
+      [1, `${visits.length % 3 === 0 ? "preview" : "up --unknown"} ${this.chooseEdit()}`],
       [isUnfinished ? 6 : 1, "up"],
       [isUnfinished ? 6 : 1, `up revert=${random.chance(0.7) ? 1 : 2 + random.below(4)}`],
       // The operator abandons a change for a similar one, such as the same with another host.

@@ -14,7 +14,7 @@ import type { Configuration } from "./configuration";
 import { listErrorCodes, type Driver, type Interrupter, type Outcome, type UpRequest } from "./driver";
 import { applyEvent } from "./events";
 import { Ledger } from "./ledger";
-import { buildProgram } from "./program";
+import { buildProgram, hideTargetAddresses } from "./program";
 import type { Event, Topology } from "./sequence";
 import { findOpenServer, listDeclaredServers, listRestartedServers, snapshotProcesses } from "./truth";
 
@@ -96,7 +96,7 @@ export class ModelDriver implements Driver {
         this.runningStandby ??= /^ready: the (\w+)/.exec(line)?.[1] as ActiveSide | undefined;
         if (this.runningStandby || /^paused: |will try again$/.test(line)) operator.kill();
       };
-      return runStandby(() => loadStackMigration(undefined), { ...caller, log }, { to });
+      return runStandby(() => loadStackMigration({}), { ...caller, log }, { to });
     }, interrupt);
     return this.runningStandby ? { ...outcome, end: "succeeded" } : outcome;
   }
@@ -104,7 +104,7 @@ export class ModelDriver implements Driver {
   discardStandby(interrupt?: Interrupter): Promise<Outcome> {
     this.runningStandby = undefined;
     return this.runProcess(
-      async () => discardStandby(await loadStackMigration(undefined), createCaller("standby")),
+      async () => discardStandby(await loadStackMigration({}), createCaller("standby")),
       interrupt,
     );
   }
@@ -114,7 +114,7 @@ export class ModelDriver implements Driver {
   }
 
   async status() {
-    const status = await this.createProcess().run(() => queryStatus(undefined));
+    const status = await this.createProcess().run(() => queryStatus({}));
     return { ...status, text: status.findings.map(({ text }) => text).join("\n") };
   }
 
@@ -137,7 +137,9 @@ export class ModelDriver implements Driver {
     const { configuration, refresh, replace } = request;
     if (configuration.hasConsumer) this.deployConsumer(configuration);
     if (refresh) await engine.refresh();
-    await engine.up(buildProgram(this.cluster, this.topology, configuration), { isPreview, replace });
+    const program = buildProgram(this.cluster, this.topology, configuration);
+    const hides = isPreview && request.hasUnknownAddresses;
+    await engine.up(hides ? hideTargetAddresses(this.cluster, program) : program, { isPreview, replace });
   }
 
   /** The application starts when it is first declared, and keeps running if the declaration is removed. */

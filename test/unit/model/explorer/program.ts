@@ -1,4 +1,5 @@
-/** Builds the resources of a stack on the fake hosts, as `stacks/migration.ts` and `ZooKeeperMigration` do. */
+/** Builds the resources of a stack on the fake hosts, as `stacks/migration.ts` and the classes in `providers/` do. */
+import { UNKNOWN_VALUE } from "../../../../core/arguments/unknown-values";
 import { mustTargetStartWithData } from "../../../../core/migration/state/args";
 import type { Properties } from "../../../../core/resources/lifecycle";
 import type { Resource } from "../../../chaos/fake-engine";
@@ -64,6 +65,13 @@ export function buildProgram(cluster: Cluster, topology: Topology, configuration
     toResource("data", "ZkDataMigration", migration),
     ...(hasConsumer ? [toResource("app", "ConsumerRepoint", { consumer: CONSUMER, migration })] : []),
   ];
+}
+
+/** Returns the program as a preview sees it if the target's addresses are outputs that are not known yet. */
+export function hideTargetAddresses(cluster: Cluster, program: readonly Resource[]): Resource[] {
+  const addresses: unknown[] = getMembers(cluster, "target").map(({ address }) => address);
+  const hide = (_key: string, value: unknown) => (addresses.includes(value) ? UNKNOWN_VALUE : value);
+  return JSON.parse(JSON.stringify(program, hide)) as Resource[];
 }
 
 /** The URN names no stack, so the product looks for no stack file. Like Pulumi, this drops undefined values. */

@@ -57,6 +57,10 @@ function checkPreview({ driver, command, configuration, preview, outcome }: Step
   if (!preview || command.interruption) return undefined;
   if (!outcome)
     return driver.restarters.length > 0 ? { summary: "a preview stops or starts a server" } : undefined;
+  if (command.args.includes("--unknown"))
+    return outcome.output["data"]?.includes("WRITES PAUSED")
+      ? { summary: "up cuts over after a green preview that could not check it" }
+      : undefined;
   const unannounced = driver.restarters.find(
     (name) => !preview.changed.includes(name) || preview.output[name]?.includes("nothing to do"),
   );

@@ -21,6 +21,7 @@ export type Topology = { readonly [Key in keyof typeof TOPOLOGIES]: (typeof TOPO
 
 /**
  * - `up` and `preview` take edits of the configuration (`configuration.ts`), `--refresh` and `--replace=RESOURCE`.
+ *   With `--unknown`, their preview does not know the target's addresses.
  * - `standby` is stopped once it is ready, unless it has `--keep`.
  * - `recover` takes `roll-back` or `finalize`, and stands for the commands that `way-out.ts` chooses.
  */
@@ -122,7 +123,7 @@ export function parseCommand(text: string): Command {
   const command = parseWords(main, [...OPERATIONS, ...EVENTS]);
   if (command.name === "up" || command.name === "preview")
     for (const arg of command.args)
-      requireOneOf(arg.split("=")[0]!, [...Object.keys(EDITS), "--refresh", "--replace"]);
+      requireOneOf(arg.split("=")[0]!, [...Object.keys(EDITS), "--refresh", "--replace", "--unknown"]);
   return point === undefined
     ? command
     : { ...command, interruption: { point, event: parseWords(event, EVENTS) } };

@@ -59,7 +59,7 @@ test.each<[string, Partial<ObservedHost>]>([
     { missingTools: ["tar", "flock"] },
   ],
   [
-    "zk1: found no java on the PATH; expected a Java 8, 11 or 17 runtime. Install one, for example openjdk-17-jre-headless. The stack in stacks/prepare-hosts does that: see docs/guides/preparing-hosts.md. [java-missing]",
+    "zk1: found no java on the PATH; expected a Java 8, 11 or 17 runtime. Install one, for example openjdk-17-jre-headless. If a resource of the same stack does that, put it into the ensemble's dependsOn, as examples/new-machines does, or apply it first with pulumi up --target. [java-missing]",
     { java: undefined },
   ],
   [

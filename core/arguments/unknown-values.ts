@@ -1,0 +1,45 @@
+/** Arguments that are outputs of other resources, and have no value yet in a preview. Pure. */
+import type { z } from "zod";
+import { formatProblem, type Problem } from "../engine/errors";
+import { readArguments } from "./read";
+import { isMap } from "./schema-lookup";
+
+/** Pulumi passes this text for a value that is not known yet, and takes it back with the same meaning. */
+export const UNKNOWN_VALUE = "04da6b54-80e4-46f7-96ec-b56ff0331ba9";
+
+export function hasUnknownValue(value: unknown): boolean {
+  return listUnknownPaths(value).length > 0;
+}
+
+/** @returns paths as in problems, such as `hosts.zk1.connection.host` */
+export function listUnknownPaths(value: unknown, path: readonly string[] = []): string[] {
+  if (value === UNKNOWN_VALUE) return [path.join(".")];
+  if (typeof value !== "object" || value === null) return [];
+  return Object.entries(value).flatMap(([key, inner]) =>
+    key === "__provider" ? [] : listUnknownPaths(inner, [...path, key]),
+  );
+}
+
+/** The problems that an argument has whatever its value. */
+const ABOUT_A_KEY = /^argument-(unknown|removed|renamed|name-invalid)$/;
+
+/** Returns the schema's problems that no unknown value can be the cause of. */
+export function validateKnownValues(schema: z.ZodType, args: unknown): Problem[] {
+  const read = readArguments(schema, args);
+  const unknown = listUnknownPaths(args);
+  const contains = (outer: string, inner: string) => `${inner}.`.startsWith(`${outer}.`);
+  const isCertain = (problem: Problem) =>
+    ABOUT_A_KEY.test(problem.code) ||
+    (!formatProblem(problem).includes(UNKNOWN_VALUE) &&
+      !unknown.some((path) => contains(path, problem.where) || contains(problem.where, path)));
+  return "problems" in read ? read.problems.filter(isCertain) : [];
+}
+
+/** Replaces each unknown value with the one that `earlier` has in the same place, if it has one. */
+export function fillUnknownValues(value: unknown, earlier: unknown): unknown {
+  if (value === UNKNOWN_VALUE) return earlier ?? value;
+  if (!isMap(value) || !isMap(earlier)) return value;
+  return Object.fromEntries(
+    Object.entries(value).map(([key, inner]) => [key, fillUnknownValues(inner, earlier[key])]),
+  );
+}

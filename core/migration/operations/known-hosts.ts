@@ -1,0 +1,129 @@
+/** Checks of single hosts, for a program whose other hosts do not exist yet. They change nothing. */
+import { listHostNames } from "../../arguments/hosts";
+import { defineProblem, HostUnreachable, ifObservable, Refusal, type Problem } from "../../engine/errors";
+import { waitFor } from "../../engine/wait";
+import type { Host, Hosts } from "../../host/contract";
+import { pingScript } from "../../host/reachable";
+import type { WrittenEnsemble, WrittenExisting } from "../../zookeeper/config/args";
+import { completeExistingArgs } from "../../zookeeper/discovery/complete";
+import { buildReadOnlyEnsemble, discoverExistingEnsemble } from "../../zookeeper/observation/discover";
+import { checkQuorumServes } from "../../zookeeper/observation/donor";
+import { observeEnsemble } from "../../zookeeper/observation/observe";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { checkPreflight } from "../../zookeeper/steps/install/check-preflight";
+import { checkLocalArchive, checkRelease } from "../../zookeeper/steps/install/check-release";
+import { inspectHosts } from "../../zookeeper/steps/install/preflight";
+import { findMigrationsOnHosts } from "../preflight/found-migrations";
+import { tryHostPrerequisites } from "../preflight/try-hosts";
+import { discoverEnsemble } from "../session/discover";
+import { withEnsembleRuntime } from "../session/members";
+import type { Caller } from "../session/progress";
+import { shortenConnectTimeouts, withRuntime } from "../session/runtime";
+import type { History } from "../state/history";
+
+/** How long a machine may take from its creation until its sshd answers. */
+const BOOT_TIMEOUT_MS = 300_000;
+const BOOT_POLL_MS = 2_000;
+
+/** Checks the login, the privileges and the tools of each host. */
+export function checkKnownHosts(hosts: Hosts): Promise<Problem[]> {
+  return collectProblems(() =>
+    withHosts(hosts, async (runtime, opened) => {
+      const failures = (await Promise.all(opened.map(findConnectFailure))).filter(
+        (error) => error !== undefined,
+      );
+      if (failures.length === 0) await tryHostPrerequisites(runtime);
+      return failures.map(knownHostUnreachableProblem);
+    }),
+  );
+}
+
+/** Checks the release, and that it can be installed on these members, of which there may be none. */
+export function checkKnownMembers(written: WrittenEnsemble): Promise<Problem[]> {
+  return collectProblems(async () => {
+    if (listHostNames(written.hosts).length === 0) return checkLocalArchive(written);
+    const args = await discoverEnsemble(written);
+    return withEnsembleRuntime(args, async (runtime) => {
+      const facts = await inspectHosts(runtime, args);
+      const without = facts.flatMap(({ name, seen }) => (seen?.unpacked === false ? runtime.host(name) : []));
+      return [...(await checkRelease(args, without)), ...checkPreflight(args, facts)];
+    });
+  });
+}
+
+/** Checks that the source serves, and that its directories and commands are given or can be discovered. */
+export function checkKnownSource(source: WrittenExisting): Promise<Problem[]> {
+  return collectProblems(() =>
+    withHosts(source.hosts, async (runtime, opened) => {
+      const args = completeExistingArgs(source, await discoverExistingEnsemble(opened, source));
+      return checkQuorumServes(await observeEnsemble(buildReadOnlyEnsemble(source, args).withHosts(runtime)));
+    }),
+  );
+}
+
+/** Reads the migrations that are not finalized from the journals on those hosts that answer quickly. */
+export async function readOpenHistories(hosts: Hosts): Promise<History[]> {
+  const found = await ifObservable(
+    withHosts(shortenConnectTimeouts(hosts), (runtime) => findMigrationsOnHosts(runtime, runtime.hostNames)),
+  );
+  return (found ?? []).map(({ history }) => history).filter(({ finalized }) => !finalized);
+}
+
+/** Waits until new machines answer on their SSH port. Whatever is still wrong then is left to the usual checks. */
+export async function waitForSshd(hosts: Hosts, caller: Caller): Promise<void> {
+  const observe = async () => {
+    const failures = await ifObservable(
+      withHosts(shortenConnectTimeouts(hosts), (_, opened) => Promise.all(opened.map(findConnectFailure))),
+    );
+    const found = (failures ?? [])
+      .flatMap((error) => (error?.code === "ssh-unreachable" ? error.host : []))
+      .join(", ");
+    if (found !== "") caller.show?.(`waiting for sshd on ${found}`);
+    return { done: found === "", found };
+  };
+  await waitFor(observe, { timeoutMs: BOOT_TIMEOUT_MS, everyMs: BOOT_POLL_MS });
+}
+
+function withHosts<T>(
+  hosts: Hosts,
+  act: (runtime: RuntimeContext, opened: Host[]) => Promise<T>,
+): Promise<T> {
+  return withRuntime({ migration: "", hosts: [hosts] }, (runtime) =>
+    act(
+      runtime,
+      listHostNames(hosts).map((name) => runtime.host(name)),
+    ),
+  );
+}
+
+async function findConnectFailure(host: Host): Promise<HostUnreachable | undefined> {
+  try {
+    await host.exec(pingScript, {});
+    return undefined;
+  } catch (error) {
+    if (error instanceof HostUnreachable) return error;
+    throw error;
+  }
+}
+
+async function collectProblems(check: () => Promise<readonly Problem[]>): Promise<Problem[]> {
+  try {
+    return [...(await check())];
+  } catch (error) {
+    if (error instanceof Refusal) return [...error.problems];
+    throw error;
+  }
+}
+
+// @cause A host whose address is known cannot be reached, in a preview in which other inputs are not known yet.
+// @remedy Correct its connection. If the same update creates a host of the target, put that resource into the
+// ensemble's dependsOn.
+const knownHostUnreachableProblem = defineProblem(
+  "known-host-unreachable",
+  ({ host, reason, fix }: HostUnreachable) => ({
+    where: host,
+    found: `no SSH connection: ${reason}`,
+    expected: "every host with a known address reachable over SSH",
+    fix,
+  }),
+);

@@ -1,0 +1,195 @@
+/**
+ * The `check` of a preview in which some inputs are not known yet, typically the addresses of machines that the same
+ * update creates. It checks the values and hosts that are known, lists the rest, and refuses to pass a cutover.
+ */
+import type { z } from "zod";
+import { connectionSchema, hostSchema } from "../arguments/hosts";
+import { isMap } from "../arguments/schema-lookup";
+import {
+  fillUnknownValues,
+  hasUnknownValue,
+  listUnknownPaths,
+  UNKNOWN_VALUE,
+  validateKnownValues,
+} from "../arguments/unknown-values";
+import { defineProblem, formatTruncatedList, type Problem } from "../engine/errors";
+import type { Hosts } from "../host/contract";
+import { checkConnection } from "../host/ssh/login";
+import {
+  checkKnownHosts,
+  checkKnownMembers,
+  checkKnownSource,
+  readOpenHistories,
+} from "../migration/operations/known-hosts";
+import { createCaller } from "../migration/session/progress";
+import type { Row } from "../report/model";
+import { formatFacts } from "../report/plan-text";
+import { ensembleSchema, existingEnsembleSchema } from "../zookeeper/config/args";
+import type { CheckResult, Properties } from "./lifecycle";
+import { acceptInputs, extractArguments, getSelfUrn, PREPARED_BY_PROPERTY, refuseInputs } from "./lifecycle";
+
+const MAX_LISTED_PATHS = 9;
+
+interface PartialCheck {
+  /** Observes the hosts that are known. @default no host is contacted */
+  readonly checkHosts?: (olds: Properties, news: Properties) => Promise<HostFindings>;
+  /** Problems that other resources may resolve before this one is created or updated. @default none */
+  readonly deferred?: readonly Problem[];
+  /** Returns the arguments of the migration whose cutover must not pass unchecked. @default none */
+  readonly selectMigration?: (properties: Properties) => Properties;
+}
+
+interface HostFindings {
+  readonly checked: readonly string[];
+  readonly problems: readonly Problem[];
+}
+
+/**
+ * What is wrong on the hosts refuses only a new resource. For an existing one it is a warning, because the unknown
+ * value may be the repair, as when a machine is replaced.
+ */
+export async function checkKnownInputs(
+  schema: z.ZodType,
+  { olds, news }: { readonly olds: Properties; readonly news: Properties },
+  { checkHosts, deferred = [], selectMigration }: PartialCheck,
+): Promise<CheckResult> {
+  const accepted = acceptKnownInputs(schema, news);
+  if (accepted.failures.length > 0) return accepted;
+
+  const { checked = [], problems = [] } = (await checkHosts?.(olds, news)) ?? {};
+  const isNew = Object.keys(olds).length === 0;
+  const unknown = describeUnknownInputs(news);
+  const rows: Row[] = [
+    ["PREVIEW", "incomplete; pulumi up checks the rest before it changes this resource"],
+    ["Checked", ["the known arguments", ...checked].join(", ")],
+    ["Not checked", `whatever depends on ${unknown}`],
+    ...[...deferred, ...(isNew ? [] : problems)].map(({ where, found }): Row => [
+      "Warning",
+      `${where}: found ${found}`,
+    ]),
+  ];
+  createCaller(getSelfUrn(news)).log(formatFacts(rows));
+  const cutover = selectMigration && (await findDueCutover(selectMigration(olds), selectMigration(news)));
+  const refusals = [
+    ...(isNew ? problems : []),
+    ...(cutover ? [cutoverUncheckedProblem(cutover, unknown)] : []),
+  ];
+  return refusals.length > 0 ? refuseInputs(news, refusals) : accepted;
+}
+
+/** Validates the known values without contacting a host. */
+export function acceptKnownInputs(schema: z.ZodType, news: Properties): CheckResult {
+  const args = extractArguments(news);
+  const invalid = validateKnownValues(schema, args);
+  const problems = invalid.length > 0 ? invalid : checkLoginsOfUnknownHosts(args);
+  // An unknown `plan` lets `pulumi up --plan` accept whichever plan is made once the values are known.
+  return problems.length > 0 ? refuseInputs(news, problems) : acceptInputs(news, { plan: UNKNOWN_VALUE });
+}
+
+/** Checks the members of an ensemble whose connections are known, unless other resources have yet to prepare them. */
+export async function checkEnsembleHosts(olds: Properties, news: Properties): Promise<HostFindings> {
+  const hosts = hasUnknownValue(news[PREPARED_BY_PROPERTY]) ? {} : selectKnownHosts(news["hosts"]);
+  const {
+    consumers: _consumers,
+    inheritFrom: _inheritFrom,
+    myIds: _myIds,
+    ...settings
+  } = extractArguments(news);
+  const ensemble = hasUnknownValue({ ...settings, hosts })
+    ? undefined
+    : ensembleSchema.safeParse({ ...settings, hosts: PLACEHOLDER_HOSTS }).data;
+  const problems = await checkKnownHosts(hosts);
+  // The release of an installed ensemble need not be on this machine.
+  if (problems.length === 0 && ensemble && Object.keys(olds).length === 0)
+    problems.push(...(await checkKnownMembers({ ...ensemble, hosts })));
+  return { checked: Object.keys(hosts), problems };
+}
+
+/** Stands in for the hosts while the other arguments are parsed, because the schema demands at least one. */
+const PLACEHOLDER_HOSTS = { placeholder: { connection: { host: "placeholder.invalid" } } };
+
+/** Checks the source and the consumers. The ensemble's own resource checks the target. */
+export async function checkMigrationHosts(olds: Properties, news: Properties): Promise<HostFindings> {
+  if (news["finalized"] === true) return { checked: [], problems: [] };
+  const consumers = Object.values(news["consumers"] ?? {}).flatMap((consumer) =>
+    isMap(consumer) ? Object.values(consumer) : [],
+  );
+  const hosts = Object.assign({}, ...[getHosts(news["source"]), ...consumers].map(selectKnownHosts)) as Hosts;
+  const source = hasUnknownValue(news["source"])
+    ? undefined
+    : existingEnsembleSchema.safeParse(news["source"]).data;
+  const problems = await checkKnownHosts(hosts);
+  // The source of an existing migration may have been stopped by it.
+  if (problems.length === 0 && source && Object.keys(olds).length === 0)
+    problems.push(...(await checkKnownSource(source)));
+  return { checked: Object.keys(hosts), problems };
+}
+
+/** Names the irreversible or disruptive operation that `up` may run. A new migration starts on its source. */
+async function findDueCutover(olds: Properties, news: Properties): Promise<string | undefined> {
+  const { active = "target", finalized = false } = news;
+  if (hasUnknownValue([active, finalized])) return "a move in either direction";
+  if (finalized === true) return olds["finalized"] === true ? undefined : "finalizing";
+  const move = active === "target" ? "a migration" : "a rollback";
+  const side = Object.keys(olds).length === 0 ? "source" : (olds["active"] ?? "target");
+  if (active !== side) return move;
+  // Pulumi's state is stale after a killed move, and says nothing after it was lost.
+  const { source, target } = fillUnknownValues(news, olds) as Properties;
+  const histories = await readOpenHistories({
+    ...selectKnownHosts(getHosts(source)),
+    ...selectKnownHosts(getHosts(target)),
+  });
+  const isSettled =
+    active === "target"
+      ? histories.some(({ isSettledOn }) => isSettledOn("target"))
+      : histories.every(({ isSettledOn }) => isSettledOn("source"));
+  return isSettled ? undefined : move;
+}
+
+const cutoverUncheckedProblem = defineProblem("cutover-unchecked", (operation: string, unknown: string) => ({
+  where: "active",
+  found: `${operation} that the preview cannot check, because it depends on ${unknown}`,
+  expected: "a cutover that has been checked and reviewed",
+  fix:
+    'Use two updates. In a new stack, run pulumi up with active: "source", which creates the machines and installs the ' +
+    'ensemble, and then with active: "target". Otherwise, first apply the other resources alone with pulumi up ' +
+    "--target URN. To go without a review, use pulumi up --skip-preview.",
+}));
+
+function describeUnknownInputs(news: Properties): string {
+  const paths = listUnknownPaths(extractArguments(news));
+  return [
+    ...(paths.length > 0
+      ? [`values that are not known yet: ${formatTruncatedList(paths, MAX_LISTED_PATHS)}`]
+      : []),
+    ...(hasUnknownValue(news[PREPARED_BY_PROPERTY])
+      ? ["the target's hosts, which other resources have yet to prepare"]
+      : []),
+  ].join(", and on ");
+}
+
+/** The host key and the credentials of a connection can be judged without its address. */
+function checkLoginsOfUnknownHosts(value: unknown, path: readonly string[] = []): Problem[] {
+  if (typeof value !== "object" || value === null) return [];
+  const connection = path.at(-1) === "connection" ? connectionSchema.safeParse(value).data : undefined;
+  if (!connection)
+    return Object.entries(value).flatMap(([key, inner]) => checkLoginsOfUnknownHosts(inner, [...path, key]));
+  if (listUnknownPaths(connection).join() !== "host") return [];
+  // A missing key or login may still come from OpenSSH, once the address is known.
+  return checkConnection({ ...connection, host: "HOST" }, path.join(".")).filter(({ where }) =>
+    Object.keys(connection).some((key) => key !== "proxy" && where.endsWith(`.connection.${key}`)),
+  );
+}
+
+function getHosts(ensemble: unknown): unknown {
+  return isMap(ensemble) ? ensemble["hosts"] : undefined;
+}
+
+/** Returns the entries that are hosts, and fully known. */
+function selectKnownHosts(hosts: unknown): Hosts {
+  const entries = Object.entries(isMap(hosts) ? hosts : {}).flatMap(([name, host]) => {
+    const known = hasUnknownValue(host) ? undefined : hostSchema.safeParse(host).data;
+    return known ? [[name, known] as const] : [];
+  });
+  return Object.fromEntries(entries);
+}

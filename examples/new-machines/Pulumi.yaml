@@ -1,0 +1,3 @@
+name: move-zookeeper
+description: Moves ZooKeeper to new hosts, and rolls back.
+runtime: nodejs

@@ -1,0 +1,42 @@
+/** Pegasus's published procedure with a copy: stop the meta servers, copy their metadata, and edit hosts_list. */
+import * as pulumi from "@pulumi/pulumi";
+import { ConsumerRepoint, ZkDataMigration, ZooKeeperEnsemble } from "pulumi-zookeeper";
+
+const sha512 = new pulumi.Config().require("sha512");
+
+/** Each name is one that `ssh NAME` logs in to as root, with ~/.ssh/config and known_hosts. */
+const hosts = (...names: string[]) =>
+  Object.fromEntries(names.map((host) => [host, { connection: { host } }]));
+
+const ensemble = new ZooKeeperEnsemble("new", {
+  hosts: hosts("zk-new1", "zk-new2", "zk-new3"),
+  distribution: { path: "apache-zookeeper-3.7.1-bin.tar.gz", sha512 },
+});
+
+const migration = new ZkDataMigration("data", {
+  source: {
+    hosts: hosts("zk-old1", "zk-old2", "zk-old3"),
+    start: "/opt/zookeeper/bin/zkServer.sh start",
+    stop: "/opt/zookeeper/bin/zkServer.sh stop",
+  },
+  target: ensemble,
+  strategy: { kind: "tree", roots: ["/pegasus/onebox"] }, // the source keeps serving its other clients
+  consumers: {
+    pegasus: {
+      kind: "pegasus",
+      metas: hosts("pg-meta1", "pg-meta2"),
+      configPath: "/pegasus/bin/config.ini",
+      start: "/usr/local/bin/start-meta",
+      stop: "/usr/local/bin/stop-meta",
+      shell: "/pegasus/run.sh shell --cluster pg-meta1:34601,pg-meta2:34601",
+      method: "copy",
+    },
+  },
+  active: "target", // "source" rolls back
+  finalized: false, // true closes the rollback for good
+});
+
+new ConsumerRepoint("pegasus", { migration, consumer: "pegasus" });
+
+export const connectString = ensemble.connectString;
+export const activeSide = migration.activeSide;

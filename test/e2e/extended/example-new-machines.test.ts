@@ -1,0 +1,61 @@
+/**
+ * Runs examples/new-machines. The lab's hosts stand in for new machines, and a fake apt-get gives them their Java back.
+ * A fake also stands in for the plugin of `@pulumi/command`, unless `pulumi-resource-command` is on the PATH.
+ */
+import { appendFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { useExamples, type Example } from "../harness/example";
+import { expectRefusal } from "../harness/expect";
+import { useStage } from "../harness/stage";
+
+const stage = useStage({ scenario: "zookeeper" });
+const installExample = useExamples(stage);
+let example: Example;
+
+beforeAll(async () => {
+  example = await installExample("new-machines");
+  const { directory, shell } = example;
+  for (const { name } of stage.new) {
+    const { address, hostKey, keyPath } = stage.lab.inventory.hosts[name]!;
+    writeFileSync(join(directory, name), `${address} ${hostKey}\n`);
+    appendFileSync(join(directory, "../.ssh/config"), `Host ${address}\n  IdentityFile ${keyPath}\n`);
+    await shell.runOrThrow(`pulumi config set --secret privateKey < ${keyPath}`);
+    await shell.runOrThrow(`ssh root@${name} '${REMOVE_JAVA}'`);
+  }
+  await shell.runOrThrow(
+    `pulumi config set createMachine 'cat "$NAME"' && pulumi config set deleteMachine true`,
+  );
+  const fake = `#!/bin/sh\nexec node ${require.resolve("../programs/fake-command-plugin.cjs")} "$@"\n`;
+  writeFileSync(join(directory, "node_modules/.bin/pulumi-resource-command"), fake, { mode: 0o755 });
+  console.log(await shell.runOrThrow("pulumi version && command -v pulumi-resource-command"));
+});
+
+const REMOVE_JAVA = `mv /usr/bin/java /usr/bin/java.absent &&
+  printf "#!/bin/sh\\n[ \\$1 = update ] || mv /usr/bin/java.absent /usr/bin/java\\n" > /usr/local/bin/apt-get &&
+  chmod +x /usr/local/bin/apt-get`;
+
+test("the preview refuses to migrate to machines that do not exist yet", async () => {
+  const { program } = example;
+  example.edit({ 'active: "source"': 'active: "target"' });
+  const output = expectRefusal(await example.run("preview"));
+  example.program = program;
+  expect(output).toMatch(/Not checked .*hosts\.zk-new1\.connection\.host/);
+  expect(output).toMatch(/Checked +the known arguments, zk-old1, zk-old2, zk-old3/);
+  expect(output).toContain("[cutover-unchecked]");
+});
+
+test("a first update follows its saved plan, and installs Java and the ensemble", async () => {
+  await example.succeed("preview --save-plan=plan.json");
+  await example.succeed("up --yes --skip-preview --plan=plan.json");
+  expect(await example.shell.runOrThrow("pulumi-zookeeper status")).toMatch(/^OK +the source is active/m);
+});
+
+test("a second update migrates", async () => {
+  example.edit({ 'active: "source"': 'active: "target"' });
+  await example.runRoundTrips(async (side) => {
+    for (const spec of stage.lab.specs) {
+      const { code } = await stage.lab.host(spec.name).exec(["pgrep", "java"]);
+      expect([spec.name, code]).toEqual([spec.name, spec.role === `${side}-zookeeper` ? 0 : 1]);
+    }
+  });
+});

@@ -1,0 +1,25 @@
+/** Runs examples/pegasus-copy and examples/pegasus-recover against the fake Pegasus. */
+import { PEGASUS_ROOT } from "../../lab/pegasus-hosts";
+import { PegasusCluster } from "../direct/pegasus";
+import { useExamples } from "../harness/example";
+import { useStage } from "../harness/stage";
+
+const stage = useStage({ znodes: 300, scenario: "pegasus" });
+const installExample = useExamples(stage);
+
+test.each(["recover", "copy"])("the example for %s migrates and rolls back", async (method) => {
+  const example = await installExample(`pegasus-${method}`);
+  const { start, stop, shell } = (stage.buildConfig()["consumers"] as Record<string, Record<string, string>>)[
+    "pegasus"
+  ]!;
+  example.edit({
+    "/usr/local/bin/start-meta": start!,
+    "/usr/local/bin/stop-meta": stop!,
+    "/pegasus/run.sh shell --cluster pg-meta1:34601,pg-meta2:34601": shell!,
+    ...(method === "copy" && { "/pegasus/onebox": PEGASUS_ROOT }),
+  });
+  const pegasus = new PegasusCluster(stage.lab);
+  const before = await pegasus.readStateOnceHealthy();
+
+  await example.runRoundTrips((side) => pegasus.expectHealthyOnEnsemble(side, before));
+});

@@ -1,0 +1,160 @@
+/**
+ * One of the TypeScript examples, installed from the packed tarball and run by an operator whose ~/.ssh/config and
+ * known_hosts have the lab's hosts under the names that the examples use.
+ *
+ * `PULUMI_ZOOKEEPER_EXAMPLES_PATH` comes first on that operator's PATH, for another Pulumi CLI or a plugin.
+ */
+import { copyFileSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { getCheckoutDir, type HostSpec } from "../../lab/layout";
+import { buildPulumiEnvironment, getPulumiDirectories, type PulumiResult } from "../../lab/pulumi";
+import { runOrThrow } from "../../lab/shell";
+import { expectSuccess } from "./expect";
+import { OperatorShell, readNpmEnvironment } from "./operator-shell";
+import type { Stage } from "./stage";
+
+const PLAIN_OUTPUT = "--non-interactive --color never --suppress-progress";
+
+/** Registers the hook that cleans up, and returns a function that installs an example. Call it at the top of a file. */
+export function useExamples(stage: Stage): (name: string) => Promise<Example> {
+  const root = mkdtempSync(join(tmpdir(), "examples-"));
+  const shells: OperatorShell[] = [];
+  afterAll(() => {
+    for (const shell of shells) shell.close();
+    rmSync(root, { recursive: true, force: true });
+  });
+  return async (name) => {
+    const home = mkdtempSync(join(root, "operator-"));
+    const shell = await logIn(stage, home);
+    shells.push(shell);
+    const example = new Example(join(home, "move-zookeeper"), shell);
+    cpSync(join(getCheckoutDir(), "examples", name), example.directory, { recursive: true });
+    await install(stage, example);
+    return example;
+  };
+}
+
+export class Example {
+  constructor(
+    readonly directory: string,
+    readonly shell: OperatorShell,
+  ) {}
+
+  get program(): string {
+    return readFileSync(join(this.directory, "index.ts"), "utf8");
+  }
+
+  set program(text: string) {
+    writeFileSync(join(this.directory, "index.ts"), text);
+  }
+
+  /** Replaces each key in index.ts with its value. */
+  edit(replacements: Readonly<Record<string, string>>): void {
+    for (const [text, replacement] of Object.entries(replacements)) {
+      expect(this.program).toContain(text);
+      this.program = this.program.replace(text, () => replacement);
+    }
+  }
+
+  /** @param command `preview`, `up`, `refresh` or `destroy`, with its options */
+  run(command: string): Promise<PulumiResult> {
+    return this.shell.run(`pulumi ${command} ${PLAIN_OUTPUT}`);
+  }
+
+  /** @returns the output */
+  async succeed(command: string): Promise<string> {
+    return expectSuccess(await this.run(command));
+  }
+
+  /**
+   * Previews, migrates, rolls back by reverting the program, migrates again and destroys.
+   * @param expectOn checks that the clients work with that ensemble
+   * @param earlier the program before the migration. @default the same with `active: "source"`
+   * @returns the output of the preview
+   */
+  async runRoundTrips(
+    expectOn: (side: "old" | "new") => Promise<void>,
+    earlier = this.program.replace('active: "target"', 'active: "source"'),
+  ): Promise<string> {
+    const { program } = this;
+    const preview = await this.succeed("preview");
+    expect(preview).toMatch(/PREVIEW +checks passed/);
+    expect(preview).toMatch(/Rollback +pulumi up with active: "source" in the migration's arguments/);
+    // The preview has checked the program's types, which takes most of its time.
+    await this.shell.runOrThrow("export PULUMI_NODEJS_TRANSPILE_ONLY=true");
+    for (const [text, side] of [
+      [program, "new"],
+      [earlier, "old"],
+      [program, "new"],
+    ] as const) {
+      this.program = text;
+      const output = await this.succeed("up --yes --skip-preview");
+      expect(output).toMatch(side === "new" ? /DONE +the target is active/ : /DONE +the source is active/);
+      expect(output).not.toContain("pulumi config set");
+      await expectOn(side);
+    }
+    expect(await this.shell.runOrThrow("pulumi-zookeeper status")).toMatch(/^OK +the target is active/m);
+    await this.succeed("destroy --yes --skip-preview");
+    await expectOn("old");
+    return preview;
+  }
+}
+
+/** Gives an example the commands of the lab's ClickHouse, and declares the load as its writers. */
+export function useLabClickHouse(stage: Stage, example: Example): void {
+  const { consumers } = stage.buildConfig({ withLoad: true });
+  const { restart, stop, writers } = (consumers as Record<string, Record<string, unknown>>)["clickhouse"]!;
+  example.program = example.program.replace(/writers: \{\n.*?\n *\},\n/s, "");
+  const hosts = formatNames(stage.clickhouse);
+  example.edit({
+    'hosts("ck1", "ck2"),': `hosts(${hosts}), ...${JSON.stringify({ restart, stop, writers })},`,
+  });
+}
+
+async function logIn({ lab }: Stage, home: string): Promise<OperatorShell> {
+  for (const directory of [join(home, ".ssh"), ...Object.values(getPulumiDirectories(home))])
+    mkdirSync(directory);
+  const hosts = Object.entries(lab.inventory.hosts);
+  const aliases = hosts.map(
+    ([name, { address, keyPath }]) => `Host ${name}\n  HostName ${address}\n  IdentityFile ${keyPath}\n`,
+  );
+  writeFileSync(join(home, ".ssh/config"), aliases.join(""));
+  const knownHosts = hosts.map(([, { address, hostKey }]) => `${address} ${hostKey}\n`);
+  writeFileSync(join(home, ".ssh/known_hosts"), knownHosts.join(""));
+  const path = process.env.PULUMI_ZOOKEEPER_EXAMPLES_PATH?.split(":");
+  const env = { ...buildPulumiEnvironment(home, path), ...(await readNpmEnvironment()) };
+  return new OperatorShell({ id: 0, home, env });
+}
+
+/** Installs the package, and replaces what is specific to a site: the hosts, the source's commands and the heap. */
+async function install(stage: Stage, example: Example): Promise<void> {
+  const { directory, shell } = example;
+  const { path, sha512 } = stage.lab.inventory.distribution;
+  // The stage has built the package.
+  await runOrThrow([
+    "npm",
+    "pack",
+    "--silent",
+    "--ignore-scripts",
+    "--pack-destination",
+    directory,
+    getCheckoutDir(),
+  ]);
+  copyFileSync(path, join(directory, "apache-zookeeper-3.7.1-bin.tar.gz"));
+  await shell.runOrThrow(`cd ${directory} && npm install --prefix . ./pulumi-zookeeper-*.tgz`);
+  await shell.runOrThrow('export PATH="$PATH:$PWD/node_modules/.bin"');
+  await shell.runOrThrow(`pulumi stack init production && pulumi config set sha512 ${sha512}`);
+  const { source, target } = stage.buildConfig() as unknown as Record<string, Record<string, unknown>>;
+  example.edit({
+    '"zk-old1", "zk-old2", "zk-old3"': formatNames(stage.old),
+    '"zk-new1", "zk-new2", "zk-new3"': formatNames(stage.new),
+    '"/opt/zookeeper/bin/zkServer.sh start"': JSON.stringify(source!["start"]),
+    '"/opt/zookeeper/bin/zkServer.sh stop"': JSON.stringify(source!["stop"]),
+    "distribution: {": `jvm: ${JSON.stringify(target!["jvm"])}, metrics: false, distribution: {`,
+  });
+}
+
+function formatNames(hosts: readonly HostSpec[]): string {
+  return hosts.map(({ name }) => JSON.stringify(name)).join(", ");
+}

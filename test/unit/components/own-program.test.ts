@@ -1,0 +1,157 @@
+/**
+ * The three resources in a user's own program. Pulumi's mocks replace its engine, so this shows what is requested, and what
+ * is refused before that. test/e2e/extended/conventions.test.ts has the options that only the engine implements.
+ */
+import * as pulumi from "@pulumi/pulumi";
+import { ConsumerRepoint, ZkDataMigration, ZooKeeperEnsemble, ZooKeeperMigration } from "../../../components";
+import type { ZkDataMigrationArgs, ZooKeeperEnsembleArgs } from "../../../components";
+import type { Properties } from "../../../core/resources/lifecycle";
+import { migrationSchema } from "../../../core/migration/state/schema";
+import { checkAllRepointed } from "../../../providers/repointings";
+import { checkSecretsStayHidden } from "../../../providers/secrets";
+import { buildEnsembleInput, buildHostArgs, EXISTING_ENSEMBLE, OLD_HOSTS } from "../zookeeper/samples";
+
+const TARGET = buildEnsembleInput() as ZooKeeperEnsembleArgs;
+const EVENTS = { kind: "clickhouse", hosts: buildHostArgs(["ck1"], "10.0.0.31") } as const;
+
+let registered: Map<string, Properties>;
+
+beforeEach(() => useEngine());
+
+/** @param stored the outputs of resources that a preview leaves out, as with `--target` */
+async function useEngine(stored?: Readonly<Record<string, Properties>>): Promise<void> {
+  registered = new Map();
+  const newResource = ({ name, inputs }: pulumi.runtime.MockResourceArgs) => {
+    const { selfUrn: _urn, __provider, ...others } = inputs as Properties;
+    registered.set(name, others);
+    return { id: name, state: stored?.[name] ?? (inputs as Properties) };
+  };
+  await pulumi.runtime.setMocks({ newResource, call: () => ({}) }, "project", "stack", stored !== undefined);
+}
+
+function construct(prefix: string, args: Partial<ZkDataMigrationArgs> = {}): ZkDataMigration {
+  const target = new ZooKeeperEnsemble(`${prefix}-ensemble`, TARGET);
+  const consumers = { events: EVENTS };
+  const migration = new ZkDataMigration(`${prefix}-data`, {
+    source: EXISTING_ENSEMBLE,
+    target,
+    consumers,
+    ...args,
+  });
+  for (const consumer of Object.keys(args.consumers ?? consumers))
+    new ConsumerRepoint(`${prefix}-${consumer}`, { migration, consumer });
+  return migration;
+}
+
+test.each([{}, { strategy: "live", active: "source" }, { finalized: true }] as const)(
+  "with %j, the three resources get the same inputs as the component's",
+  async (args) => {
+    const consumers = { events: EVENTS };
+    const { migration } = new ZooKeeperMigration("zk", {
+      source: EXISTING_ENSEMBLE,
+      target: TARGET,
+      consumers,
+      ...args,
+    });
+    await Promise.all([migration, construct("own", args)].map(({ wiring }) => wiring.finished));
+    const omitEmptyChecks = (name: string) =>
+      JSON.stringify(registered.get(name)).replace(',"verify":{}', "");
+    for (const part of ["ensemble", "data", "events"])
+      expect(JSON.parse(omitEmptyChecks(`own-${part}`))).toEqual(JSON.parse(omitEmptyChecks(`zk-${part}`)));
+  },
+);
+
+test("the ensemble inherits from its migration's source, and knows the active side", async () => {
+  await construct("own", { strategy: "live" }).wiring.finished;
+  const needs = { inheritFrom: { hosts: OLD_HOSTS }, startsWithData: true };
+  expect(registered.get("own-ensemble")).toMatchObject({ ...needs, activeSide: "target" });
+  expect(registered.get("own-data")).toMatchObject({ target: needs });
+});
+
+test("the ensemble of a finalized migration takes over the consumers, and forgets the source", async () => {
+  await construct("own", { finalized: pulumi.output(true) }).wiring.finished;
+  expect(registered.get("own-ensemble")).toMatchObject({ consumers: { events: EVENTS } });
+  expect(registered.get("own-ensemble")).not.toHaveProperty("inheritFrom");
+});
+
+test("repointings follow their consumers' after, and a second migration follows them", async () => {
+  const first = construct("first", { consumers: { late: { ...EVENTS, after: ["events"] }, events: EVENTS } });
+  await Promise.all([first, construct("second")].map(({ wiring }) => wiring.finished));
+  expect([...registered.keys()].filter((name) => /^(first|second)-(?!ensemble)/.test(name))).toEqual([
+    "first-data",
+    "first-events",
+    "first-late",
+    "second-data",
+    "second-events",
+  ]);
+});
+
+test("a consumer without a repointing is reported, unless one whose name is an output may stand for it", () => {
+  const check = (...names: (string | undefined)[]) =>
+    checkAllRepointed(
+      "data",
+      { events: EVENTS, billing: EVENTS },
+      names.map((name) => ({ name, after: [], consumer: EVENTS })),
+    );
+  expect(check("events")).toMatchObject([
+    { code: "repoint-missing", found: expect.stringContaining("billing") },
+  ]);
+  expect([...check("events", "billing"), ...check("events", undefined)]).toEqual([]);
+});
+
+test("a repointing of an unknown consumer, or after an await, is refused", async () => {
+  const migration = construct("own");
+  expect(() => new ConsumerRepoint("x", { migration, consumer: "evnts" })).toThrow(
+    "[repoint-names-no-consumer]",
+  );
+  await migration.wiring.finished;
+  expect(() => new ConsumerRepoint("x", { migration, consumer: "events" })).toThrow(
+    "[resource-constructed-late]",
+  );
+});
+
+test("ignoreChanges is refused on each resource of a migration", async () => {
+  const options = { ignoreChanges: ["jvm"] };
+  const migration = construct("own");
+  const [plain, ignoring] = [new ZooKeeperEnsemble("a", TARGET), new ZooKeeperEnsemble("b", TARGET, options)];
+  for (const constructResource of [
+    () => new ZkDataMigration("x", { source: EXISTING_ENSEMBLE, target: ignoring }),
+    () => new ZkDataMigration("x", { source: EXISTING_ENSEMBLE, target: plain }, options),
+    () => new ConsumerRepoint("x", { migration, consumer: "events" }, options),
+  ])
+    expect(constructResource).toThrow("[ignore-changes-unsupported]");
+  await migration.wiring.finished;
+});
+
+describe("a preview with --target", () => {
+  test.each([
+    ["has never been created", {}, "target"],
+    ["stays on the target", { migration: {} }, "source"],
+  ] as const)("is refused if a repointing %s", async (_, outputs, active) => {
+    await useEngine({ "own-events": outputs });
+    await expect(construct("own", { active }).wiring.finished).rejects.toThrow("[repoint-left-out]");
+  });
+
+  test("passes if the migration is left out too", async () => {
+    await useEngine({ "own-data": {}, "own-events": {} });
+    await expect(construct("own").wiring.finished).resolves.toBeUndefined();
+  });
+});
+
+test("a secret is refused where it would be shown, but not in a login or beside a password", async () => {
+  const { secret } = pulumi;
+  const problems = await checkSecretsStayHidden(
+    migrationSchema,
+    {
+      source: {
+        hosts: {
+          zk1: { connection: { host: secret("zk1"), user: secret("ops"), password: secret("word") } },
+        },
+      },
+      target: { hosts: secret({ zk2: { connection: { host: "zk2", password: "word" } } }) },
+      verify: { events: [pulumi.interpolate`check --password ${secret("word")}`] },
+    },
+    [],
+  );
+  expect(problems.map(({ where }) => where)).toEqual(["source.hosts.zk1.connection.host", "verify.events.0"]);
+});

@@ -1,0 +1,48 @@
+/** The rules that depend on which resources a program declares, around a fake resource. */
+import { keepIfDeclared, refuseOverlaps } from "../../../core/resources/declared";
+import type { Lifecycle, Properties } from "../../../core/resources/lifecycle";
+import { buildEnsembleInput, buildHostArgs, EXISTING_ENSEMBLE } from "../zookeeper/samples";
+
+function createFakeLifecycle() {
+  const remove = jest.fn();
+  const check = async (_olds: Properties, inputs: Properties) => ({ inputs, failures: [] });
+  return { remove, lifecycle: { check, create: jest.fn(), delete: remove } as unknown as Lifecycle };
+}
+
+test.each([
+  ["before its replacement", ["check"], 0],
+  ["after its replacement", ["check", "create"], 1],
+  ["by destroy", [], 1],
+])("deleting a resource %s, after the calls %j, reaches it %d times", async (_, calls, deletions) => {
+  const { remove, lifecycle: fake } = createFakeLifecycle();
+  const [lifecycle, properties] = [keepIfDeclared(fake), { selfUrn: "data" }];
+  await lifecycle.check({}, { selfUrn: "another" });
+  if (calls.includes("check")) await lifecycle.check({}, properties);
+  if (calls.includes("create")) await lifecycle.create(properties);
+  await lifecycle.delete("id", properties);
+  expect(remove).toHaveBeenCalledTimes(deletions);
+});
+
+describe("a second migration", () => {
+  const TREE = { strategy: { kind: "tree", roots: ["/pegasus"] } };
+  const FIRST = { source: EXISTING_ENSEMBLE, target: buildEnsembleInput() };
+  const SECOND = {
+    source: { hosts: buildHostArgs(["old"], "10.0.1.11") },
+    target: buildEnsembleInput({ hosts: buildHostArgs(["new"], "10.0.1.21") }),
+  };
+
+  test.each([
+    ["between other ensembles", {}, {}, false],
+    ["to the same target", {}, { target: FIRST.target }, true],
+    ["from the same source", {}, { source: FIRST.source }, true],
+    ["from the first one's target", {}, { source: FIRST.target }, true],
+    ["from the target of a finalized one", { finalized: true }, { source: FIRST.target }, false],
+    ["of another part of the same source", TREE, { ...TREE, source: FIRST.source }, false],
+    ["that rolls back", {}, { target: FIRST.target, active: "source" }, false],
+  ])("%s", async (_, first, second, isRefused) => {
+    const lifecycle = refuseOverlaps(createFakeLifecycle().lifecycle);
+    await lifecycle.check({}, { ...FIRST, ...first, selfUrn: "first" });
+    const { failures } = await lifecycle.check({}, { ...SECOND, ...second, selfUrn: "second" });
+    expect(JSON.stringify(failures).includes("[migrations-overlap]")).toBe(isRefused);
+  });
+});

@@ -1,0 +1,109 @@
+/** Previews with unknown inputs, on hosts that are down. The lifecycle explorer runs them on hosts that work. */
+import { UNKNOWN_VALUE } from "../../../core/arguments/unknown-values";
+import { HostUnreachable } from "../../../core/engine/errors";
+import { pingScript } from "../../../core/host/reachable";
+import { waitForSshd } from "../../../core/migration/operations/known-hosts";
+import { createCaller, setProgressSink } from "../../../core/migration/session/progress";
+import { ensembleLifecycle } from "../../../core/resources/ensemble";
+import type { Lifecycle, Properties } from "../../../core/resources/lifecycle";
+import { migrationLifecycle } from "../../../core/resources/migration";
+import { FakeHost } from "../fake-host";
+import { buildEnsembleInput, EXISTING_ENSEMBLE, NEW_HOSTS, SHA512 } from "../zookeeper/samples";
+
+const mockOpenHost = jest.fn<FakeHost, [string]>();
+jest.mock("../../../core/host/ssh", () => ({ openHost: async (name: string) => mockOpenHost(name) }));
+jest.mock("node:timers/promises", () => ({ setTimeout: async () => undefined }));
+
+const distribution = { url: "https://example.com/zookeeper.tar.gz", sha512: SHA512 };
+const buildTarget = (connection: object = {}) => ({
+  hosts: { "zk-new1": { connection: { host: UNKNOWN_VALUE, ...connection } } },
+  distribution,
+});
+
+beforeEach(() =>
+  mockOpenHost
+    .mockReset()
+    .mockImplementation((name) => Object.assign(new FakeHost(name), { down: "no route" })),
+);
+
+async function preview(lifecycle: Lifecycle, news: Properties, olds: Properties = {}) {
+  const lines: string[] = [];
+  setProgressSink(({ text }) => lines.push(text));
+  const { inputs, failures } = await lifecycle.check(olds, { ...news, reviewing: true });
+  return { inputs, shown: lines.join("\n"), refusal: failures.map(({ reason }) => reason).join("\n") };
+}
+
+test("an ensemble on new machines passes, with an unknown plan and a list of what was not checked", async () => {
+  const { inputs, shown, refusal } = await preview(ensembleLifecycle, {
+    ...buildTarget(),
+    clientPort: UNKNOWN_VALUE,
+  });
+  expect(refusal).toBe("");
+  expect(inputs["plan"]).toBe(UNKNOWN_VALUE);
+  expect(shown).toMatch(/Not checked .*hosts\.zk-new1\.connection\.host, clientPort/);
+});
+
+test.each([
+  ["distribution.sha512", { ...buildTarget(), distribution: { ...distribution, sha512: "wrong" } }],
+  ["[release-file-invalid]", { ...buildTarget(), distribution: { path: "/no/such/file", sha512: SHA512 } }],
+  ["[host-key-invalid]", buildTarget({ hostKey: `ssh-ed25519 ${"A".repeat(68)}` })],
+  ["Did you mean clientPort", { ...buildTarget(), clientPorts: UNKNOWN_VALUE }],
+])("a mistake beside an unknown value is refused: %s", async (text, news) => {
+  expect((await preview(ensembleLifecycle, news)).refusal).toContain(text);
+});
+
+test("while dependsOn has yet to prepare the hosts, their problems are only warnings", async () => {
+  const news = buildEnsembleInput({ distribution });
+  const { inputs, shown, refusal } = await preview(ensembleLifecycle, {
+    ...news,
+    preparedBy: [UNKNOWN_VALUE],
+  });
+  expect([refusal, inputs["plan"], inputs["preparedBy"]]).toEqual(["", UNKNOWN_VALUE, undefined]);
+  expect(shown).toMatch(/Not checked .*yet to prepare.*Warning +zk-new1: found no SSH connection/s);
+  expect((await preview(ensembleLifecycle, { ...news, preparedBy: ["id"] })).refusal).toContain(
+    "[install-host-unreachable]",
+  );
+});
+
+test("a source that does not exist refuses a new migration, and is a warning for an existing one", async () => {
+  const news = { source: EXISTING_ENSEMBLE, target: buildTarget(), active: "source" };
+  expect((await preview(migrationLifecycle, news)).refusal).toMatch(/zk-old1.*\[known-host-unreachable\]/s);
+  const existing = await preview(migrationLifecycle, news, { ...news, target: buildEnsembleInput() });
+  expect(existing.refusal).toBe("");
+  expect(existing.shown).toMatch(/Warning +zk-old1: found no SSH connection/);
+});
+
+test.each([
+  ["a migration", undefined, {}],
+  ["a migration", { active: "source" }, {}],
+  ["a rollback", {}, { active: "source" }],
+  ["finalizing", {}, { finalized: true }],
+  ["a move in either direction", {}, { active: UNKNOWN_VALUE }],
+  // No host confirms that the last move was finished.
+  ["a migration", {}, {}],
+])("%s is refused, from %j to %j", async (operation, before, after) => {
+  const olds = before && { source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), ...before };
+  const { refusal } = await preview(
+    migrationLifecycle,
+    { source: EXISTING_ENSEMBLE, target: buildTarget(), ...after },
+    olds,
+  );
+  expect(refusal).toMatch(
+    new RegExp(`found ${operation} that the preview cannot check.*\\[cutover-unchecked\\]`),
+  );
+});
+
+test.each([
+  ["ssh-unreachable", 3],
+  ["ssh-login-refused", 1],
+] as const)("a new machine that answers with %s twice is tried %d times", async (code, attempts) => {
+  mockOpenHost.mockImplementation((name) =>
+    new FakeHost(name).on(pingScript, () => {
+      if (mockOpenHost.mock.calls.length < 3)
+        throw new HostUnreachable(name, { code, reason: "booting", fix: "Wait." });
+      return true;
+    }),
+  );
+  await waitForSshd({ "zk-new1": NEW_HOSTS["zk-new1"]! }, createCaller(undefined));
+  expect(mockOpenHost).toHaveBeenCalledTimes(attempts);
+});
