@@ -12,12 +12,13 @@ import { fakeDataDirectory } from "../../data-files";
 const side = toEnsemble("target", buildEnsembleArgs());
 const server = side.servers[0]!;
 
-/** Undoes the step, and returns whether the firewall rules were removed. */
+/** Undoes the step of a move that has started the server, and returns whether the firewall rules were removed. */
 async function doesUndoOpenPort(step: Step, listener?: number): Promise<boolean> {
   const runtime = new FakeRuntime([server.name]).withArguments({ ensemble: () => side });
   const host = fakeDataDirectory(fakeEmptyFirewall(runtime.host(server.name)));
   fakeSockets(host, { listener });
-  await closePort.handler.undo?.(createTestContext(step, runtime));
+  const has = (id: string) => id === `start ${server.name}`;
+  await closePort.handler.undo?.({ ...createTestContext(step, runtime), has });
   return host.getCalls(removeRulesScript).length > 0;
 }
 
