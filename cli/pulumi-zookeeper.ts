@@ -56,6 +56,15 @@ program
     process.exitCode = await printStatus(options);
   });
 program
+  .command("recover")
+  .description("resume writes after an interrupted cutover: finish its commit, or else undo the move")
+  .option("--stack <name>", "the stack of the migration; otherwise the selected one")
+  .option("--resource <name>", "the migration, if the stack has several")
+  .action(async (options: StackSelection) => {
+    const { runRecoverCommand } = await import("./recover");
+    await runRecoverCommand(options);
+  });
+program
   .command("plan")
   .description("print the plan of the last preview: every step, and every diff")
   .option("--reports <directory>", "the directory of plan pages, as in the stack's configuration", "reports")

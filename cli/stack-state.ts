@@ -5,6 +5,7 @@ import { MigrationError } from "../core/engine/errors";
 import { groupBy } from "../core/engine/group-by";
 import type { ActiveSide } from "../core/engine/operation";
 import { activate } from "../core/engine/remedy";
+import { withShortConnectTimeouts } from "../core/migration/operations/recover";
 import type { MigrationArgs } from "../core/migration/state/args";
 import { migrationSchema } from "../core/migration/state/schema";
 import { discoverEnsemble, discoverMigration } from "../core/migration/session/discover";
@@ -32,6 +33,26 @@ export interface StackSelection {
 
 export function loadStackMigration({ stack, resource }: StackSelection): Promise<MigrationArgs> {
   return loadMigration(findMigrationInputs(exportStack(stack), resource));
+}
+
+/**
+ * Returns the arguments of the last `up`, even if that was killed before Pulumi had stored them as the resource's inputs.
+ * @returns undefined if the migration is finalized
+ */
+export async function loadInterruptedMigration({
+  stack,
+  resource,
+}: StackSelection): Promise<MigrationArgs | undefined> {
+  const state = exportStack(stack);
+  const recorded = findMigrationInputs(state, resource);
+  if (recorded["finalized"] === true) return undefined;
+  const [{ urn } = {}] = listResources(state, "ZkDataMigration", resource);
+  const update = parseDeployment(state).pending_operations?.find(
+    (operation) => operation.type === "updating" && operation.resource.urn === urn,
+  )?.resource.inputs;
+  const inputs = update && update["finalized"] !== true ? update : recorded;
+  const written = parseResourceArgs(migrationSchema, applyCurrentSettings("migration", inputs));
+  return discoverMigration(withShortConnectTimeouts(written));
 }
 
 /** Returns the stack's migration and the side that its file asks for or, if it has no migration, its only ensemble. */
@@ -109,12 +130,7 @@ export function loadStackInputs(stack: string | undefined): Readonly<Record<stri
  * those only among the pending operations, where Pulumi keeps them for good, the latest first.
  */
 function listResources(state: string, typeName: string, name?: string): Resource[] {
-  const { deployment } = JSON.parse(state, reviveSecret) as {
-    deployment: {
-      resources?: readonly Resource[];
-      pending_operations?: readonly { readonly resource: Resource }[];
-    };
-  };
+  const deployment = parseDeployment(state);
   const isWanted = ({ type, urn }: Resource) =>
     type.endsWith(`:${typeName}`) && (name === undefined || getResourceName(urn) === name);
   const current = (deployment.resources ?? []).filter((resource) => !resource.delete);
@@ -122,6 +138,15 @@ function listResources(state: string, typeName: string, name?: string): Resource
   if (recorded.length > 0 || current.some(({ inputs }) => inputs?.["standsAlone"] === true)) return recorded;
   const pending = (deployment.pending_operations ?? []).map(({ resource }) => resource).filter(isWanted);
   return groupBy(pending, ({ urn }) => urn).map(([latest]) => latest);
+}
+
+interface Deployment {
+  readonly resources?: readonly Resource[];
+  readonly pending_operations?: readonly { readonly type: string; readonly resource: Resource }[];
+}
+
+function parseDeployment(state: string): Deployment {
+  return (JSON.parse(state, reviveSecret) as { deployment: Deployment }).deployment;
 }
 
 /** Pulumi exports a secret as an object that has this key and holds the value as JSON. */

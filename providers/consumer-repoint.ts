@@ -37,7 +37,7 @@ export class ConsumerRepoint extends OwnResource {
   /** What destroy would do. */
   declare readonly rollbackPlan: pulumi.Output<string>;
   declare readonly timeline: pulumi.Output<TimelineSpan[]>;
-  /** From the fence until the last writer is resumed. */
+  /** From the fence until the consumer could write again. For a forwarded ClickHouse, one replica's reload is added. */
   declare readonly writePauseSeconds: pulumi.Output<number | undefined>;
 
   /** The path of the HTML report of the last `up`. */

@@ -2,23 +2,31 @@
  * The code that runs in the provider process: the methods of all resources. It also sends their progress to Pulumi's
  * engine, ends when the engine has ended, and keeps running when its output can no longer be written.
  */
+import { join } from "node:path";
 import * as ensembles from "../core/resources/ensemble";
 import { getSelfUrn, type Lifecycle, type Properties } from "../core/resources/lifecycle";
 import * as migrations from "../core/resources/migration";
 import * as monitorings from "../core/resources/monitoring";
 import * as repointings from "../core/resources/repoint";
-import { setProgressSink } from "../core/migration/session/progress";
+import { commandCancellation, setProgressSink } from "../core/migration/session/progress";
+import { enableRecoveryProcess } from "../core/migration/session/recovery-process";
+import { isBusy } from "../core/migration/session/session";
 import type { ResourceKind } from "../core/configuration/current-settings";
 import { runsPackagedProgram } from "../core/configuration/project";
 import { adviseForOwnProgram } from "../core/engine/remedy";
 import { keepIfDeclared, refuseOverlaps } from "../core/resources/declared";
 import { logToEngineAndExit, logToTerminalAndExit } from "./exit-message";
+import { watchForEngineCancel } from "./engine-cancel";
 import { watchForEngineExit } from "./engine-watchdog";
 import { getEngineAddress, createEngineLog } from "./engine-log";
 import { createErrorDeduplicator, filterEchoedErrors } from "./report-once";
 import { createSshLookups, withCurrentSettings } from "./with-current-settings";
 import { getEngineTerminalColumns, wrapLines } from "./wrap";
 import { MigrationError } from "../core/engine/errors";
+
+const CANCEL_NOTICE =
+  "cancelling: a move that has not begun its cutover is undone after the current step, and other work is finished. " +
+  "A second ^C stops at once, and loses no data.";
 
 const engine = getEngineAddress();
 const log = createEngineLog(engine);
@@ -39,7 +47,13 @@ export const monitoring = serveLifecycle("monitoring", monitorings.monitoringLif
 export const repoint = serveLifecycle("repoint", repointings.repointLifecycle);
 
 if (engine !== undefined) {
+  enableRecoveryProcess(join(__dirname, "recovery-main.js"));
   watchForEngineExit(engine, () => void logToTerminalAndExit(1));
+  watchForEngineCancel(() => {
+    // The engine also cancels its providers at the end of every command.
+    if (isBusy() && !commandCancellation.signal.aborted) log.write({ text: wrapToTerminal(CANCEL_NOTICE) });
+    commandCancellation.abort();
+  });
   process.once("SIGHUP", () => void logToTerminalAndExit(129));
   for (const signal of ["SIGINT", "SIGTERM"] as const)
     process.once(signal, () => void logToEngineAndExit(log, 130));

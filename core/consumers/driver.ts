@@ -73,6 +73,11 @@ export interface ConsumerDriver<Args extends ConsumerArgs, Facts extends object>
    * @default no process is recognised
    */
   recognize?(program: Program, host: Host): Promise<RecognizedConsumer | undefined>;
+  /**
+   * Plans the steps that run right after the commit if the consumer is forwarded, and return when it could write again
+   * (`writableSchema`). They must be brief, and must not fail. @default its pause ends with ZooKeeper's
+   */
+  planResumeChecks?(move: ConsumerMove<Args, Facts>): Step[];
   /** Describes the consumer and the expected impact, for the preview. @default no description */
   describe?(move: ConsumerMove<Args, Facts>): ConsumerDescription;
   /**
@@ -175,6 +180,8 @@ export interface ConsumerDescription {
   readonly found?: readonly string[];
   /** Lines that describe what the consumer's clients will notice. */
   readonly impact?: readonly string[];
+  /** How much longer than ZooKeeper the consumer pauses, such as `about 9 s more`. It may change between previews. */
+  readonly pause?: string;
 }
 
 /** What the journal records about one consumer. */

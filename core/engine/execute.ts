@@ -13,6 +13,7 @@
  * is unreachable or broken. The step is then journaled as deferred, as are the host's steps in later stages with a
  * quorum, which keeps them in order.
  */
+import { isCancellableBefore, throwIfCancelled } from "./cancellation";
 import { CommandFailed, getFailureReason, HostUnreachable, MigrationError } from "./errors";
 import type { Execution } from "./execution";
 import { toError, createHandlerContext, getHandler, getSecondsSince } from "./execution";
@@ -52,6 +53,7 @@ interface PlanPass<Runtime> extends Execution<Runtime> {
  * The last "done" entry of a stage is written together with the intents of the next stage. Nothing happens between the
  * two, and combining them saves a write to every journal host.
  * @throws StepFailed for the first step that failed, when all other steps of its stage have ended.
+ * @throws Cancelled
  */
 export async function execute<Runtime>(execution: Execution<Runtime>): Promise<Map<string, JsonObject>> {
   const { plan, journal, earlier } = execution;
@@ -69,14 +71,26 @@ export async function execute<Runtime>(execution: Execution<Runtime>): Promise<M
     deferredHosts: new Set(deferred.map(({ host }) => host)),
   };
   for (const { phase, stages } of groupStagesByPhase(plan.stages.slice(from))) {
+    // Checked before the phase is announced, which may say that writes are paused.
+    throwIfCancelledBefore(stages[0] as Stage, execution);
     const steps = listSteps({ stages });
     const hosts = steps.map(({ host }) => host);
     const blocksWrites = steps.some(({ role }) => role === "fence");
     execution.progress.begin?.({ phase, operation: plan.operation, hosts, blocksWrites });
-    for (const stage of stages) await runStage(pass, stage);
+    for (const stage of stages) {
+      throwIfCancelledBefore(stage, execution);
+      await runStage(pass, stage);
+    }
   }
   await journal.write(isStandbyOperation(plan.operation) ? [] : [{ event: "end", outcome: "done" }]);
   return results;
+}
+
+function throwIfCancelledBefore(
+  stage: Stage,
+  { plan, cancelled }: Pick<Execution<never>, "plan" | "cancelled">,
+): void {
+  if (isCancellableBefore(stage, plan)) throwIfCancelled(cancelled);
 }
 
 /** Groups consecutive stages, so a phase may occur several times. */

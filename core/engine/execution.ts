@@ -14,10 +14,12 @@ export interface Execution<Runtime> {
   readonly progress: Progress;
   /** Whether an undo continues even if a guard objects. @default false */
   readonly acceptDataLoss?: boolean;
+  /** See `cancellation.ts`. @default never */
+  readonly cancelled?: AbortSignal;
 }
 
 export function createHandlerContext<Runtime>(
-  execution: Pick<Execution<Runtime>, "plan" | "runtime" | "journal" | "progress">,
+  execution: Pick<Execution<Runtime>, "plan" | "runtime" | "journal" | "progress" | "cancelled">,
   step: Step,
   results: ReadonlyMap<string, JsonObject>,
 ): HandlerContext<Runtime> {
@@ -27,6 +29,7 @@ export function createHandlerContext<Runtime>(
     sourceTraits: execution.plan.sourceTraits,
     run: execution.journal.run,
     applied: false,
+    cancelled: execution.cancelled,
     result(stepId) {
       const result = results.get(stepId);
       if (!result) throw new Error(`step "${step.id}" needs the result of "${stepId}", which has none`);

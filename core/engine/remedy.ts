@@ -20,7 +20,8 @@ export type OperatorAction =
   | { readonly kind: "repair"; readonly hosts: readonly string[] };
 
 type OperatorCommand =
-  `pulumi ${"up" | "up --refresh" | "destroy"}` | `pulumi-zookeeper ${"standby" | "standby --discard"}`;
+  | `pulumi ${"up" | "up --refresh" | "destroy"}`
+  | `pulumi-zookeeper ${"standby" | "standby --discard" | "recover"}`;
 type SettingValue = string | boolean;
 
 /** One way to resolve a problem: all of these actions, in order. */
@@ -60,6 +61,7 @@ export const UP_WITH_REFRESH = nameCommand("pulumi up --refresh");
 export const DESTROY = nameCommand("pulumi destroy");
 export const STANDBY = nameCommand("pulumi-zookeeper standby");
 export const DISCARD_STANDBY = nameCommand("pulumi-zookeeper standby --discard");
+export const RECOVER = nameCommand("pulumi-zookeeper recover");
 export const SAME_COMMAND = nameAction("the same command", { kind: "retry" });
 
 /** Renders as `name: value`. */

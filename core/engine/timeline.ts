@@ -2,7 +2,7 @@
 import { z } from "zod";
 import type { Interval } from "./interval";
 import { createInterval } from "./interval";
-import type { Run } from "./journal";
+import type { Entry, Run } from "./journal";
 import { listSteps, type Phase } from "./step";
 
 export interface PhaseSpan extends Interval {
@@ -37,7 +37,10 @@ export function buildTimeline(run: Run): PhaseSpan[] {
 /** When ZooKeeper was unavailable during a move. The step that ends this pause returns it as `clientPause`. */
 export const clientPauseSchema = z.object({
   from: z.iso.datetime(),
+  /** When the destination confirmed a write. */
   to: z.iso.datetime(),
+  /** Set if it had confirmed none by `to`, so that the pause was longer. */
+  isUnconfirmed: z.literal(true).optional(),
   /** The pauses of earlier attempts that were aborted, in milliseconds. */
   abortedMs: z.array(z.number()),
 });
@@ -69,9 +72,57 @@ export function findWritesPausedTime(run: Run, consumer?: string): string | unde
   return first?.at ?? frozenAt;
 }
 
+/** The result of a step that has observed whether a consumer can write. */
+export const writableSchema = z.object({ writableAt: z.iso.datetime().optional() });
+
+function readWritableTime(entry: Entry): string | undefined {
+  return entry.event === "done" ? writableSchema.safeParse(entry.result).data?.writableAt : undefined;
+}
+
+function listWritableTimes(entries: readonly Entry[]): string[] {
+  return entries.flatMap((entry) => readWritableTime(entry) ?? []).sort();
+}
+
 /**
- * Returns when writes worked again: when the run resumed the writers, opened ZooKeeper to its clients, or restarted the
- * last server of a consumer. The health checks and the canary that follow do not count. Undefined before the first step.
+ * Returns when a forwarded consumer could write again after the cutover. If that took longer than the move has waited, it
+ * is when the repointing first found so. A consumer that its driver cannot observe resumes together with ZooKeeper.
+ */
+export function findForwardedResumeTime(move: Run, consumer: string, repointing: Run): string | undefined {
+  const checks = move.plan.stages
+    .flatMap(({ phase, steps }) => (phase === "clean up" ? steps : []))
+    .filter(({ params }) => params["consumer"] === consumer);
+  const times = listWritableTimes(
+    move.entries.filter((entry) => "step" in entry && checks.some(({ id }) => id === entry.step)),
+  );
+  const observed = times.length >= checks.length ? times.at(-1) : listWritableTimes(repointing.entries)[0];
+  return observed ?? findWritesResumedTime(move);
+}
+
+/**
+ * Returns the longest time in seconds for which a rolling change kept one server from writing: from the edit of its files
+ * until it was found writable. Zero if the driver does not observe that.
+ */
+export function measureRollingPause({ plan, entries }: Run): number {
+  const steps = new Map(listSteps(plan).map((step) => [step.id, step]));
+  const edits = new Map<string, Entry>();
+  let longest = 0;
+  for (const entry of entries) {
+    const step = "step" in entry ? steps.get(entry.step) : undefined;
+    if (!step) continue;
+    if (entry.event === "intent" && step.role === "edit") edits.set(step.host, entry);
+    const [edit, writableAt] = [edits.get(step.host), readWritableTime(entry)];
+    if (!edit || writableAt === undefined) continue;
+    edits.delete(step.host);
+    // The server does not wait for an interrupted run to be resumed.
+    if (edit.writer?.id === entry.writer?.id)
+      longest = Math.max(longest, createInterval(edit.at, writableAt).seconds);
+  }
+  return longest;
+}
+
+/**
+ * Returns when writes worked again: when the run resumed the writers, ZooKeeper confirmed a write, or a consumer's last
+ * server was found writable or, failing that, restarted. The canary does not count. Undefined before the first step.
  */
 export function findWritesResumedTime(run: Run): string | undefined {
   const spans = buildTimeline(run).filter(({ phase }) => phase !== "clean up");
@@ -81,6 +132,7 @@ export function findWritesResumedTime(run: Run): string | undefined {
   return (
     spans.find(({ phase }) => phase === "release")?.to ??
     findClientPause(run)?.to ??
+    listWritableTimes(run.entries).at(-1) ??
     run.entries.findLast((entry) => entry.event === "done" && restarts.some(({ id }) => id === entry.step))
       ?.at ??
     spans

@@ -16,6 +16,8 @@ import {
   isConsumerForwarded,
   buildTimeline,
   findClientPause,
+  findForwardedResumeTime,
+  measureRollingPause,
   findWritesPausedTime,
   findWritesResumedTime,
 } from "../engine/timeline";
@@ -103,8 +105,15 @@ export interface Report extends ReportContext {
   readonly whole: Interval;
   /** From the first fence until the last writer was resumed. Absent if no writer was fenced. */
   readonly writePause?: Interval;
+  /** The longest time for which one server of a forwarded consumer could not write while it was repointed. */
+  readonly rollingPauseSeconds?: number;
   /** How long ZooKeeper itself was unavailable, and for how long each aborted cutover before that. */
-  readonly clientPause?: { readonly seconds: number; readonly abortedSeconds: readonly number[] };
+  readonly clientPause?: {
+    readonly seconds: number;
+    readonly abortedSeconds: readonly number[];
+    /** Set if no write had been confirmed after these seconds. */
+    readonly isUnconfirmed?: true;
+  };
   /** What was found on the hosts when the plans were made. */
   readonly found: readonly Row[];
   readonly runs: readonly ReportedRun[];
@@ -133,6 +142,9 @@ export function buildReport(
     outcome: context.error !== undefined && outcome === "done" ? "not finished" : outcome,
     whole: toEnclosingInterval(entries.map(({ at }) => at)),
     writePause: computeWritePause(runGroup),
+    rollingPauseSeconds:
+      Math.max(0, ...listForwardedRepointings(runGroup).map(({ run }) => measureRollingPause(run))) ||
+      undefined,
     clientPause: measureClientPause(findMoveRun(runGroup)),
     found: runGroup.flatMap(({ plan }) => Object.entries(plan.found ?? {})),
     runs,
@@ -261,7 +273,20 @@ function computeWritePause(runGroup: readonly Run[]): Interval | undefined {
     .flatMap((run) =>
       run.outcome === "done" ? (findWritesResumedTime(run) ?? []) : run.entries.map(({ at }) => at),
     );
-  return toEnclosingInterval([first, ...ends.filter((at) => at >= first)]);
+  const forwardedEnds = listForwardedRepointings(runGroup).flatMap(
+    ({ run, consumer }) => findForwardedResumeTime(findMoveRun(runGroup), consumer, run) ?? [],
+  );
+  return toEnclosingInterval([first, ...[...ends, ...forwardedEnds].filter((at) => at >= first)]);
+}
+
+/** Lists the first repointing of each forwarded consumer. */
+function listForwardedRepointings(runGroup: readonly Run[]): { run: Run; consumer: string }[] {
+  return runGroup
+    .flatMap((run) =>
+      run.plan.operation.kind === "repoint" ? [{ run, consumer: run.plan.operation.consumer }] : [],
+    )
+    .filter(({ consumer }, index, all) => all.findIndex((other) => other.consumer === consumer) === index)
+    .filter(({ consumer }) => isConsumerForwarded(findMoveRun(runGroup), consumer));
 }
 
 function measureClientPause(move: Run): Report["clientPause"] {
@@ -270,6 +295,7 @@ function measureClientPause(move: Run): Report["clientPause"] {
   return {
     seconds: createInterval(pause.from, pause.to).seconds,
     abortedSeconds: pause.abortedMs.map((ms) => ms / 1000),
+    isUnconfirmed: pause.isUnconfirmed,
   };
 }
 

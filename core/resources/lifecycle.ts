@@ -13,7 +13,7 @@ import { MigrationError, Refusal, formatProblems, listAdvice } from "../engine/e
 import { computeFingerprint } from "../engine/plan-text";
 import { unsupportedFormatProblem } from "../engine/unsupported-format";
 import { readArguments } from "../arguments/read";
-import { createCaller, type Caller } from "../migration/session/progress";
+import { commandCancellation, createCaller, type Caller } from "../migration/session/progress";
 import { formatStatus } from "../migration/session/status";
 import { isDeepStrictEqual } from "node:util";
 import { isMap } from "../arguments/schema-lookup";
@@ -105,6 +105,7 @@ export function toCaller(properties: Properties, olds: Properties = {}): Caller 
   const { instance } = properties;
   return {
     ...createCaller(getSelfUrn(properties), getSelfUrn(olds)),
+    cancelled: commandCancellation.signal,
     instance: typeof instance === "string" ? instance : undefined,
   };
 }

@@ -77,7 +77,7 @@ export const RESOURCES: readonly Resource[] = [
     outputs: {
       rollbackPlan: { text: "what destroy would do", shape: text },
       writePauseSeconds: {
-        text: "the seconds from the fence until the last writer was resumed, or until the end of the cutover for a consumer that was forwarded",
+        text: "the seconds from the fence until the consumer could write again; for a forwarded ClickHouse, plus the longest pause of one replica at its reload",
         shape: { kind: "number", isWhole: false },
         isOptional: true,
       },

@@ -90,6 +90,7 @@ const CI_E2E = [
 const E2E_LONGEST_FIRST = [
   "cutover-faults",
   "round-trip-faults",
+  "interrupted-up",
   "lifecycle",
   "documented-commands",
   "lost-hosts",

@@ -311,7 +311,7 @@ const CUTOVER_MUTANTS: readonly Mutant[] = [
   {
     name: "rule 3: a pin is accepted after the lease has expired",
     file: "core/zookeeper/server/fence/pin.sh",
-    text: 'has_time_left || refuse "the lease has expired"',
+    text: " || ! has_time_left",
     instead: "",
     caughtBy: FENCE_TESTS,
   },
@@ -618,7 +618,23 @@ export const MUTANTS: readonly Mutant[] = [
     text: "lock_fence && is_watched && ! has_time_left",
     instead: "lock_fence",
     caughtBy: FENCE_TESTS,
-    title: "while it is in progress",
+    title: "waiting for the lock",
+  },
+  {
+    name: "a pin that ends after its lease leaves the serving member disabled",
+    file: "core/zookeeper/server/fence/fence.sh",
+    text: "lock_changes && is_releasing",
+    instead: "is_releasing",
+    caughtBy: FENCE_TESTS,
+    title: "waits for the disk, and",
+  },
+  {
+    name: "a pin keeps the watchdogs' lock while it waits for the disk",
+    file: "core/zookeeper/server/fence/pin.sh",
+    text: "unlock_fence\n\nsh",
+    instead: "\nsh",
+    caughtBy: FENCE_TESTS,
+    title: "waits for the disk, and",
   },
   {
     name: "a fence is removed without killing the frozen server",

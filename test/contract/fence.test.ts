@@ -2,14 +2,19 @@
  * The fence's scripts and watchdogs on a real kernel, with the safety rules of docs/internals/cutover.md that the hosts keep. The host is
  * a set of namespaces. The server is a fake: a process that listens on ZooKeeper's ports and keeps appending to a log.
  */
+import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
+import { renderCommand } from "../../core/host/script";
 import {
   armFence,
   commitFence,
   freezeServer,
+  measureFlushScript,
+  pinScript,
   pinServer,
   readFence,
   releaseFence,
+  releaseScript,
   removeFence,
 } from "../../core/zookeeper/server/fence/fence";
 import type { Server } from "../../core/zookeeper/server/ensemble";
@@ -91,8 +96,8 @@ test("rule 1: a server with a thread that does not stop is not read, and its lea
   const { fallback } = machine.host;
   machine.host.fallback = (script, params, options) => {
     const render = (values: unknown) => {
-      const { text, args } = script.render(values as never);
-      return { text: `kill() { :; }\n${text}`, args };
+      const rendered = script.render(values as never);
+      return { ...rendered, text: `kill() { :; }\n${rendered.text}` };
     };
     return fallback({ ...script, render }, params, options);
   };
@@ -172,15 +177,86 @@ test("rule 4: a pin is refused if the server cannot be disabled", async () => {
   await expect(pinServer(server, attempt)).rejects.toThrow("could not be disabled");
 });
 
-test("rule 4: a pin holds if the lease expires while it is in progress", async () => {
+test("rule 4: a pin holds if it ends while a watchdog is waiting for the lock", async () => {
   await startServer();
-  const { attempt } = await armFence(server);
-  // The pin continues only once a watchdog is waiting for its lock.
-  run(`sed -i '1i timeout 30 sh -c "until pgrep -x flock; do sleep 0.1; done" >/dev/null' ${FENCE}/block`);
-  await freezeServer(server, attempt, { leaseMs: 3_000 });
-  await pinServer(server, attempt);
+  const attempt = await armAndFreeze({ leaseMs: 2_000 });
+  // This stands for the last line of pin.sh, which holds the lock too briefly to be caught there.
+  const awaitWatchdog = 'timeout 30 sh -c "until pgrep -xf \\"flock 8\\"; do sleep 0.1; done"';
+  run(`flock ${FENCE}.lock sh -c '${awaitWatchdog}; printf pinned 1<>${FENCE}/state'`);
   await waitForWatchdogsToExit();
   expect([isStopped(), await readFence(server.endpoint)]).toEqual([true, { state: "pinned", attempt }]);
+});
+
+describe("the lease ends", () => {
+  const HOLD = "/run/hold";
+
+  /** Freezes the server, and begins a pin whose stored script waits until the file {@link HOLD} is removed. */
+  async function beginStalledPin(script: string): Promise<{ readonly output: Promise<string> }> {
+    await startServer();
+    const { attempt } = await armFence(server);
+    run(
+      `touch ${HOLD}; sed -i '1i : >/run/stalled; while [ -e ${HOLD} ]; do sleep 0.05; done' ${FENCE}/${script}`,
+    );
+    await freezeServer(server, attempt, { leaseMs: 3_000 });
+    const pin = machine.start(renderCommand(pinScript, { port: 2181, attempt, dataLogDir: DATA }));
+    const output = text(pin.stdout!);
+    await waitUntil("the pin has stalled", () => run("ls /run/stalled") !== "");
+    return { output };
+  }
+
+  test.each([
+    ["the disk", "disable"],
+    ["the firewall", "block"],
+  ])("while the pin waits for %s, and what the pin does afterwards is reverted", async (_, script) => {
+    const { output } = await beginStalledPin(script);
+    await waitUntil("the server serves", () => !isStopped() && [2181, 2888, 3888].every(isReachable));
+    expect(await readFence(server.endpoint)).toMatchObject({ state: "releasing" });
+    await expect(armFence(server)).rejects.toThrow("still releasing");
+
+    run(`rm ${HOLD}`);
+    expect(await output).toBe("refused=the lease has expired\n");
+    await waitForThaw();
+    expect([await server.isDisabled(), run(`cat ${DATA}/myid`), run("nft list tables")]).toEqual([
+      false,
+      "1",
+      "",
+    ]);
+  });
+
+  test("although another user locks whatever it can open", async () => {
+    await startServer();
+    const { attempt } = await armFence(server);
+    const paths = ["/run/pulumi-zookeeper", `${FENCE}.lock`, FENCE];
+    const lock = (path: string) => `runuser -u nobody -- flock -n ${path}`;
+    expect(paths.filter((path) => machine.run(`${lock(path)} true`).status === 0)).toEqual([paths[0]]);
+    machine.start(`${lock(paths[0]!)} sleep 600`);
+    await waitUntil("the directory is locked", () => machine.run(`flock -n ${paths[0]} true`).status !== 0);
+    await freezeServer(server, attempt, SHORT_LEASE);
+    await waitForThaw();
+  });
+});
+
+test("releasing a pin thaws the server before it waits for the disk", async () => {
+  await startServer();
+  const attempt = await armAndFreeze();
+  await pinServer(server, attempt);
+  run(`sed -i '1i until [ -e /run/continue ]; do sleep 0.05; done' ${FENCE}/enable`);
+  machine.start(renderCommand(releaseScript, { port: 2181, attempt }));
+  await waitUntil("the server serves", () => !isStopped() && isReachable(2181));
+  expect(await server.isDisabled()).toBe(true);
+  run("touch /run/continue");
+  await waitForThaw();
+  expect(await server.isDisabled()).toBe(false);
+});
+
+test("the time of a slow fsync is measured, without changing the directory's mtime", async () => {
+  await startServer();
+  const slowDd = `#!/bin/sh\n[ /proc/$$/fd/1 -ef ${DATA} ] && sleep 0.5\ntrue`;
+  run(`printf '%s\\n' '${slowDd}' >/run/dd && chmod +x /run/dd && mount --bind /run/dd "$(command -v dd)"`);
+  const before = run(`stat -c %y ${DATA}`);
+  const params = { dataDir: DATA, dataLogDir: DATA, journalDir: "/var/lib/missing" };
+  const { dataMs, journalMs } = await machine.host.query(measureFlushScript, params);
+  expect([dataMs >= 490, journalMs >= 0, run(`stat -c %y ${DATA}`)]).toEqual([true, true, before]);
 });
 
 test("removing a fence kills a server that the commit has missed", async () => {

@@ -52,9 +52,15 @@ export function readParentAndChildren(pid: number): {
   readonly parent: string;
   readonly children: readonly string[];
 } {
-  const readParentPid = (processId: number) => Number(readStatFields(processId)?.[1]);
-  const children = listAllPids().filter((processId) => readParentPid(processId) === pid);
-  return { parent: readCommandLine(readParentPid(pid)), children: children.map(readCommandLine) };
+  return { parent: readCommandLine(readParentPid(pid)), children: listChildPids(pid).map(readCommandLine) };
+}
+
+export function listChildPids(parent: number): number[] {
+  return listAllPids().filter((pid) => readParentPid(pid) === parent);
+}
+
+function readParentPid(pid: number): number {
+  return Number(readStatFields(pid)?.[1]);
 }
 
 /** Returns an identifier such as `pid:[4026532201]`, or undefined if the process is gone. */

@@ -13,7 +13,7 @@ import { parse, stringify } from "yaml";
 import { MigrationError } from "../../core/engine/errors";
 import { findAssets } from "./assets";
 import { getCheckoutDir } from "./layout";
-import { killProcessSession } from "./processes";
+import { killProcessSession, listChildPids, listSessionPids, readCommandLine } from "./processes";
 import { runOrThrow } from "./shell";
 import { STACK_CONFIG, STACK_NAME } from "./stack-config";
 
@@ -210,6 +210,13 @@ export class PulumiRun {
   /** Kills the CLI, its language host, the program and the provider. */
   end(): void {
     killProcessSession(this.pid);
+  }
+
+  /** Like {@link end}, but first kills the recovery process, which is in a session of its own. */
+  loseMachine(): void {
+    for (const pid of listSessionPids(this.pid).flatMap(listChildPids))
+      if (readCommandLine(pid).includes("recovery-main")) killProcessSession(pid);
+    this.end();
   }
 
   /** Kills only the CLI. The processes that it started keep running. */

@@ -10,6 +10,7 @@
  * Nothing is undone once clients may have written to the destination.
  */
 import { adviseDataLoss, RunFailedError, requiresDecision, getOppositeSide } from "../../engine/advice";
+import { Cancelled } from "../../engine/cancellation";
 import { getErrorText, Refusal, MigrationError } from "../../engine/errors";
 import { activate, advise, OR, SAME_COMMAND, setting, UP } from "../../engine/remedy";
 import { isPastPointOfNoReturn, StepFailed } from "../../engine/execute";
@@ -76,6 +77,8 @@ export async function withMoveRecovery(
         .filter((name) => awaitsRepointing(name) && !isReleased(name)),
       hadFenced: hasFenced(failed),
     };
+    const wasCancelled = error instanceof Cancelled || error.cause instanceof Cancelled;
+    if (wasCancelled && undone.fenced.length === 0) throw createCancelledError(undone, to);
     throw to === "source" ? new RollbackRefused(undone) : createMoveUndoneError(undone);
   }
 }
@@ -149,6 +152,16 @@ export function createMoveUndoneError({ cause, leftOvers, fenced }: UndoOutcome)
   return new RunFailedError("move-undone", {
     facts: `${cause.message}\nNo consumer was repointed: the source serves again, untouched, and its consumers ${consumers}.`,
     advice: advise`${advice}${formatPendingCleanUp(leftOvers)}`,
+    cause,
+  });
+}
+
+function createCancelledError({ cause, leftOvers }: UndoOutcome, to: ActiveSide): RunFailedError {
+  // @cause The command was interrupted before the cutover, and the move was undone.
+  // @remedy Run the same command again to begin a new move.
+  return new RunFailedError("cancelled-move-undone", {
+    facts: `The move was cancelled before its cutover, and undone. The ${getOppositeSide(to)} still serves.`,
+    advice: advise`To move after all, run ${SAME_COMMAND} again.${formatPendingCleanUp(leftOvers)}`,
     cause,
   });
 }

@@ -183,11 +183,7 @@ async function activateSide(
     args,
     history: readHistory(await session.runs()),
   });
-  const withdrawn = await findCommitToWithdraw(await readContext());
-  if (withdrawn) {
-    session.progress.log("the interrupted commit has not opened its destination, and is withdrawn");
-    await session.withdrawStep(withdrawn.run, withdrawn.step);
-  }
+  await withdrawUnsafeCommit(session, args);
   const actions = decideNextActions(readHistory(await session.runs()), { ...toGoal(args), ...goal });
   if (actions.length > 0) await runPlanIfDue(session, args, planDeferred);
   let last: Run | undefined;
@@ -208,6 +204,15 @@ async function activateSide(
   if (timeline.length > 0) showProgress(session.progress, formatTimeline(timeline));
   // Writes may be paused, so the whole journal is read only if nothing was moved.
   return { active: args.active, timeline, history: readHistory(last ? [last] : await session.runs()) };
+}
+
+/** Takes back an interrupted commit that must not be resumed, so that its move can be undone. */
+export async function withdrawUnsafeCommit(session: Session, args: MigrationArgs): Promise<void> {
+  const history = readHistory(await session.runs());
+  const withdrawn = await findCommitToWithdraw({ runtime: session.runtime, args, history });
+  if (!withdrawn) return;
+  session.progress.log("the interrupted commit has not opened its destination, and is withdrawn");
+  await session.withdrawStep(withdrawn.run, withdrawn.step);
 }
 
 /** @returns the run that was executed, or undefined after an undo */

@@ -19,6 +19,8 @@ import {
   buildTimeline,
   findWritesPausedTime,
   findWritesResumedTime,
+  findForwardedResumeTime,
+  measureRollingPause,
 } from "../../engine/timeline";
 import type { Row } from "../../report/model";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
@@ -40,8 +42,8 @@ import type { ReviewedChoices } from "../state/route";
 export interface RepointResult {
   readonly timeline: readonly PhaseSpan[];
   /**
-   * Seconds from the fence of the move until the last writer resumed, by the operator's clock. For a consumer
-   * that was forwarded, that is the end of the cutover.
+   * Seconds from the fence of the move until the consumer could write again, by the operator's clock. For a consumer
+   * that was forwarded, the longest pause of one server during the repointing is added.
    */
   readonly writePauseSeconds?: number;
 }
@@ -233,8 +235,12 @@ export function findWritePause(
   const pausedAt = move && findWritesPausedTime(move, consumer);
   if (!move || pausedAt === undefined) return undefined;
   const isForwarded = isConsumerForwarded(move, consumer);
-  const end = findWritesResumedTime(isForwarded ? move : repointing);
+  const end = isForwarded
+    ? findForwardedResumeTime(move, consumer, repointing)
+    : findWritesResumedTime(repointing);
   if (end === undefined) return undefined;
   const until = new Date(end);
-  return { until, seconds: (until.getTime() - Date.parse(pausedAt)) / 1000, isForwarded };
+  // An insert that is being retried may wait through both of a replica's pauses.
+  const rollingMs = isForwarded ? Math.round(measureRollingPause(repointing) * 1000) : 0;
+  return { until, seconds: (until.getTime() - Date.parse(pausedAt) + rollingMs) / 1000, isForwarded };
 }

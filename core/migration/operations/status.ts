@@ -1,6 +1,6 @@
 /** `pulumi-zookeeper status`: the verification of the ensembles, plus the state of the forwarding and the consumers. */
 import { ifReachable } from "../../engine/errors";
-import { advise, restore, UP } from "../../engine/remedy";
+import { advise, OR, RECOVER, restore, UP } from "../../engine/remedy";
 import { formatOperation, type ActiveSide } from "../../engine/operation";
 import type { Row } from "../../report/model";
 import { createFinding, LEVELS, type Finding, type Level } from "../../zookeeper/observation/verify-serving";
@@ -16,7 +16,7 @@ import { readConsumerDrift } from "./consumer-drift";
 import { verifyMigration, type Verification } from "./verification";
 import { toHistory, readMigrationHistory, withMigrationRuntime } from "../session/open";
 import { findWritePauseInJournal } from "../session/status";
-import { listFencedConsumers, type History } from "../state/history";
+import { hasArmed, listFencedConsumers, type History } from "../state/history";
 import { getRecordedEnsemble } from "../state/sides";
 import { readFence } from "../../zookeeper/server/fence/fence";
 import { readJournal } from "../session/session";
@@ -136,7 +136,10 @@ export async function observeWritePause(context: MigrationContext): Promise<Find
   );
   const condition =
     undeclared === undefined ? "" : advise`, with ${restore(`consumers.${undeclared}`)} declared`;
-  return createFinding("critical", `${headline}.`, advise`Run ${UP}${condition}.`);
+  const { pendingMove } = history;
+  const quickest =
+    pendingMove && hasArmed(pendingMove) ? advise`${RECOVER} to end the cutover at once, ${OR}or ` : "";
+  return createFinding("critical", `${headline}.`, advise`Run ${quickest}${UP}${condition}.`);
 }
 
 /** Whether too many servers of the active side are pinned for the others to form a quorum. */

@@ -5,7 +5,7 @@
 import { listHostNames } from "../../arguments/hosts";
 import { getOppositeSide } from "../../engine/advice";
 import { ifReachable, MigrationError } from "../../engine/errors";
-import { activate, advise, repair, SAME_COMMAND, UP } from "../../engine/remedy";
+import { activate, advise, OR, RECOVER, repair, SAME_COMMAND, UP } from "../../engine/remedy";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
@@ -251,6 +251,13 @@ async function describeFences({ servers }: Ensemble): Promise<Finding[]> {
   return servers.flatMap(({ name }, index): Finding[] => {
     const state = fences[index]?.state ?? "armed";
     if (state === "armed") return [];
+    if (state === "releasing")
+      return [
+        {
+          level: "warning",
+          text: `${name}: thawed, but its disk or firewall has not finished lifting a pin`,
+        },
+      ];
     if (state === "frozen" || state === "pinning")
       return [
         { level: "warning", text: `${name}: frozen by a cutover; it thaws by itself when its lease expires` },
@@ -259,7 +266,7 @@ async function describeFences({ servers }: Ensemble): Promise<Finding[]> {
       createFinding(
         "warning",
         `${name}: pinned by an interrupted cutover;`,
-        advise`it stays frozen until you run ${UP}`,
+        advise`it stays frozen until you run ${RECOVER} ${OR}or ${UP}`,
       ),
     ];
   });

@@ -13,7 +13,7 @@ import type { DataMove } from "./data-move";
 
 /** Adds the consumers' fence stages and excluded paths to a move. */
 export function addConsumerFence(
-  move: Omit<DataMove, "consumerFence" | "excluded" | "forwardedConsumers">,
+  move: Omit<DataMove, "consumerFence" | "excluded" | "forwardedConsumers" | "resumeChecks">,
   consumers: readonly ConsumerState[],
 ): DataMove {
   const { args, route } = move;
@@ -25,6 +25,7 @@ export function addConsumerFence(
       ? stripUndo(planConsumerFence(consumerMove))
       : planConsumerFence(consumerMove),
   );
+  const forwarded = moves.filter(isForwardedDuringMove);
   return {
     ...move,
     consumerFence: {
@@ -32,7 +33,10 @@ export function addConsumerFence(
       stop: stages.filter(({ phase }) => phase === "fence"),
     },
     excluded: consumers.flatMap(({ facts }) => facts?.excludedPaths ?? []),
-    forwardedConsumers: moves.filter(isForwardedDuringMove).map(({ consumer }) => consumer.name),
+    forwardedConsumers: forwarded.map(({ consumer }) => consumer.name),
+    resumeChecks: forwarded.flatMap(
+      (consumerMove) => getConsumerDriver(consumerMove.consumer).planResumeChecks?.(consumerMove) ?? [],
+    ),
   };
 }
 

@@ -1,6 +1,6 @@
 /** What the planners of all strategies are given, in either direction. */
 import type { Route } from "../../engine/route";
-import type { Stage } from "../../engine/step";
+import type { Stage, Step } from "../../engine/step";
 import type { EnsemblePair } from "../../zookeeper/server/ensemble";
 import type { MigrationFacts } from "../preflight/facts";
 import type { MigrationArgs } from "../state/args";
@@ -11,6 +11,8 @@ export interface DataMove extends EnsemblePair {
   readonly consumerFence: { readonly check: readonly Stage[]; readonly stop: readonly Stage[] };
   /** The names of the consumers that keep working through the forwarded addresses. */
   readonly forwardedConsumers: readonly string[];
+  /** The steps that observe when those consumers can write again. */
+  readonly resumeChecks: readonly Step[];
   /** Znodes of the consumers that are never copied. */
   readonly excluded: readonly string[];
   /** See {@link MigrationFacts.clients}. Missing for an offline plan. */

@@ -53,6 +53,7 @@ export function toMoveArgs(move: DataMove): MoveArgs {
     to,
     consumerFence: [...consumerFence.check, ...consumerFence.stop],
     forwardedConsumers: move.forwardedConsumers,
+    resumeChecks: move.resumeChecks,
     hasForwardedClients: hasForwardedClients || undefined,
     acceptDataLoss: args.acceptDataLoss,
     consumerAddresses:

@@ -3,12 +3,14 @@ import { getConsumerDriver } from "../../consumers/drivers";
 import { formatMs } from "../../host/deadline";
 import type { TreeSummary } from "../../zookeeper/protocol/files/tree-summary";
 import { formatSessionLossWarnings } from "../../zookeeper/steps/cutover/keep-sessions";
+import { EnsembleFence } from "../../zookeeper/steps/fence/ensemble-fence";
+import { estimatePause } from "../../zookeeper/steps/fence/estimate-pause";
 import { getServerLimits, listUnsupportedZnodeKinds } from "../../zookeeper/steps/seed/server-limits";
 import { formatBytesUpperBound, formatCountUpperBound, roundUpToBound } from "../plan/bounds";
-import type { MigrationFacts, ObservedMigration } from "../preflight/facts";
+import type { ObservedMigration } from "../preflight/facts";
 import { estimatePreparationTime } from "../preflight/load";
 import { estimateZnodes, scanLeaderSnapshot, surveyRoots } from "../preflight/source-data";
-import { buildConsumerMove, isForwardedDuringMove } from "../state/consumers";
+import { buildConsumerMove, describeConsumer, isForwardedDuringMove } from "../state/consumers";
 
 /** The preview's description of the data. */
 export interface DataReview {
@@ -29,6 +31,16 @@ export interface DataReview {
 }
 
 export async function describeData(facts: ObservedMigration): Promise<DataReview> {
+  const review = await describeStrategy(facts);
+  const ofConsumers = facts.consumers.flatMap((state) => {
+    const { pause } = describeConsumer(buildConsumerMove(facts.args, state, facts.route));
+    return pause === undefined ? [] : [`${state.consumer.name}: ${pause}`];
+  });
+  if (ofConsumers.length === 0) return review;
+  return { ...review, measuredPause: `${review.measuredPause ?? review.pause} (${ofConsumers.join("; ")})` };
+}
+
+async function describeStrategy(facts: ObservedMigration): Promise<DataReview> {
   switch (facts.route.strategy) {
     case "live":
       return describeLiveMove(facts);
@@ -129,25 +141,18 @@ function formatPauseEstimate(znodes: number): Pick<DataReview, "pause" | "pauseP
   };
 }
 
-/** The round trips of a live cutover: freeze and drain, replay, pin, journal, end sessions, open, and kill. */
-const CUTOVER_ROUND_TRIPS = 7;
-
-/** The time that the hosts spend on their part of these round trips, rounded up from `npm run bench -- live`. */
-const CUTOVER_WORK_MS = 200;
-
-/** Estimates the pause of a live cutover from the measured distance to the source's leader, such as `about 300 ms`. */
+/** Estimates the pause of a live cutover, such as `about 300 ms`. */
 async function estimateCutoverPause({
+  args,
   source,
-  ensemble: { leader },
-}: MigrationFacts): Promise<string | undefined> {
-  if (!leader) return undefined;
-  const roundTrips: number[] = [];
-  while (roundTrips.length < 3) {
-    const began = performance.now();
-    await source.server(leader.name).status();
-    // `srvr` takes two round trips: one to connect, and one to ask.
-    roundTrips.push((performance.now() - began) / 2);
-  }
-  const pauseMs = CUTOVER_WORK_MS + CUTOVER_ROUND_TRIPS * Math.min(...roundTrips);
-  return `about ${formatMs(Math.ceil(pauseMs / 100) * 100)}`;
+  ensemble,
+}: ObservedMigration): Promise<string | undefined> {
+  if (!ensemble.leader) return undefined;
+  const limitMs = args.maxPauseSeconds * 1000;
+  const { isEnough } = new EnsembleFence(source, {});
+  const sample = () => estimatePause(source, { isEnough, timeoutMs: limitMs });
+  const [first, second] = [await sample(), await sample()];
+  const best = first.ms < second.ms ? first : second;
+  if (best.ms <= limitMs) return `about ${formatMs(Math.ceil(best.ms / 100) * 100)}`;
+  return `MORE THAN maxPauseSeconds at present, so the cutover would not begin (${best.found})`;
 }

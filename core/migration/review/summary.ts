@@ -242,7 +242,7 @@ export function formatOutcomeRows(
 }
 
 /** Formats the pause as `; writes were paused for 4.1 s (ZooKeeper: 0.2 s)`, where consumers waited longer than it. */
-function formatMeasuredPause({ writePause, clientPause }: Report): string {
+function formatMeasuredPause({ writePause, clientPause, rollingPauseSeconds }: Report): string {
   if (!writePause) return "";
   const format = (seconds: number) => `${seconds.toFixed(1)} s`;
   const details = [
@@ -250,8 +250,9 @@ function formatMeasuredPause({ writePause, clientPause }: Report): string {
       ? [`ZooKeeper: ${format(clientPause.seconds)}`]
       : []),
     ...(clientPause?.abortedSeconds.map((seconds) => `aborted attempt: ${format(seconds)}`) ?? []),
+    ...(rollingPauseSeconds ? [`each replica again for up to ${format(rollingPauseSeconds)}`] : []),
   ];
-  return `; writes were paused for ${format(writePause.seconds)}${details.length > 0 ? ` (${details.join(", ")})` : ""}`;
+  return `; writes were paused for ${clientPause?.isUnconfirmed ? "at least " : ""}${format(writePause.seconds)}${details.length > 0 ? ` (${details.join(", ")})` : ""}`;
 }
 
 function formatFinalizeHint(): string {

@@ -27,6 +27,7 @@ import {
   listConfiguredConsents,
 } from "./consent";
 import type { Caller } from "./progress";
+import { withRecoveryProcess } from "./recovery-process";
 import type { Session, RunValidator } from "./session";
 import { openJournal, withSession } from "./session";
 import { trackJournal } from "./status";
@@ -121,7 +122,11 @@ export function withMigrationSession<T>(
   caller: Caller,
   act: (session: Session, args: MigrationArgs) => Promise<T>,
 ): Promise<T> {
-  return withValidConsents(configured, (args) => runSession(args, caller, (session) => act(session, args)));
+  return withValidConsents(configured, (args) =>
+    withRecoveryProcess(args, caller, (watched) =>
+      runSession(args, watched, (session) => act(session, args)),
+    ),
+  );
 }
 
 /** Like {@link withMigrationSession}, for an operation that spends the configured consents if it succeeds. */

@@ -13,7 +13,12 @@ export interface Caller extends Progress, LockOptions {
   readonly urns?: readonly string[];
   /** See `owner.ts`. Unknown in `check`, which Pulumi gives no outputs. */
   readonly instance?: string;
+  /** Stops a move that has not begun its cutover. An automatic rollback has none, because writers wait for it. */
+  readonly cancelled?: AbortSignal;
 }
+
+/** Aborted by the provider process when the operator cancels the Pulumi command. */
+export const commandCancellation = new AbortController();
 
 export interface ProgressLine {
   readonly text: string;
@@ -54,7 +59,7 @@ export function formatWritesResumed(
 /** With forwarding, the commit ends the pause. Consumers that were fenced announce their own, once they are repointed. */
 function formatForwardedResume({ plan, result }: StepEvent): string | undefined {
   const pause = clientPauseSchema.safeParse(result?.["clientPause"]).data;
-  if (!pause || !plan.route?.forwards) return undefined;
+  if (!pause || pause.isUnconfirmed || !plan.route?.forwards) return undefined;
   const { seconds } = createInterval(pause.from, pause.to);
   return formatWritesResumed("forwarded clients", { until: new Date(pause.to), seconds });
 }

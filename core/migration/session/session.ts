@@ -231,6 +231,7 @@ function openSession({
       runtime,
       progress,
       acceptDataLoss,
+      cancelled: caller.cancelled,
     });
     return rereadRun(run.id);
   };
@@ -251,6 +252,7 @@ function openSession({
         handlers: getOperationHandlers(plan.operation),
         runtime,
         progress,
+        cancelled: caller.cancelled,
       });
       return rereadRun(run);
     },

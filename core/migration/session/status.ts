@@ -117,7 +117,7 @@ function describeUnfinishedPause(
     return { headline: `WRITES ARE PAUSED: everything that uses ZooKeeper cannot write, ${cause}`, to };
   const headline =
     `WRITES MAY BE PAUSED, ${cause}. Frozen servers thaw by themselves, unless they were already pinned: ` +
-    "pulumi-zookeeper status shows which";
+    "pulumi-zookeeper recover resumes writes in either case";
   return { headline, to, isUncertain: true };
 }
 

@@ -8,9 +8,10 @@
  * Only one session is open at a time, because servers before 3.4.6 that begin to serve in the same millisecond issue
  * the same session ids (ZOOKEEPER-1622), and closing one such session would end the others too.
  */
-import { MigrationError } from "../../engine/errors";
+import { setTimeout as sleep } from "node:timers/promises";
+import { ifObservable, MigrationError } from "../../engine/errors";
 import { observeToleratingErrors, waitFor } from "../../engine/wait";
-import { Code, ConnectionLost, KeeperError } from "../protocol/client";
+import { Code, ConnectionLost, KeeperError, type ZooKeeperClient } from "../protocol/client";
 import { formatAnswer } from "../protocol/srvr";
 import type { Server } from "./ensemble";
 
@@ -29,6 +30,44 @@ const APPLY_TIMEOUT_MS = 10_000;
 /** @throws MigrationError naming the server on which the write was not seen, or which does not stay connected */
 export async function probeWrite(servers: readonly Server[]): Promise<void> {
   await retryOnConnectionLoss(() => sendAndVerifyTestWrite(servers));
+}
+
+const CONFIRM_RETRY_MS = 50;
+
+/**
+ * Waits until an ensemble acknowledges a write, which is what ends a pause. Unlike the other probes, it tries all servers
+ * at once, because any of them may be frozen or unreachable. Closing one of these sessions may end the others.
+ *
+ * @returns the time of the first acknowledgement, or undefined if there was none within `timeoutMs`
+ */
+export function awaitConfirmedWrite(
+  servers: readonly Server[],
+  timeoutMs: number,
+): Promise<Date | undefined> {
+  let timer: NodeJS.Timeout | undefined;
+  let isWaiting = true;
+  return new Promise<Date | undefined>((resolve, reject) => {
+    const tryWrite = async (server: Server) => {
+      const writer = await server.connect();
+      try {
+        await writeToProbePath(writer);
+        resolve(new Date());
+      } finally {
+        await writer.close();
+      }
+    };
+    const keepTrying = async (server: Server) => {
+      do {
+        await ifObservable(tryWrite(server));
+        await sleep(CONFIRM_RETRY_MS);
+      } while (isWaiting);
+    };
+    timer = setTimeout(() => resolve(undefined), timeoutMs);
+    for (const server of servers) keepTrying(server).catch(reject);
+  }).finally(() => {
+    isWaiting = false;
+    clearTimeout(timer);
+  });
 }
 
 /**
@@ -72,14 +111,18 @@ async function sendAndVerifyTestWrite([first, ...others]: readonly Server[]): Pr
 async function sendTestWrite(server: Server): Promise<bigint> {
   const writer = await server.connect(PAST_PORT_RULE);
   try {
-    // No znode has version -2, so the write fails even if the probe's path has been created.
-    await writer.setData(PROBE_PATH, null, -2).catch((error: unknown) => {
-      if (!(error instanceof KeeperError && EXPECTED_ERROR_CODES.includes(error.keeperCode))) throw error;
-    });
+    await writeToProbePath(writer);
     return await readLastZxid(server);
   } finally {
     await writer.close();
   }
+}
+
+async function writeToProbePath(writer: ZooKeeperClient): Promise<void> {
+  // No znode has version -2, so the write fails even if the probe's path has been created.
+  await writer.setData(PROBE_PATH, null, -2).catch((error: unknown) => {
+    if (!(error instanceof KeeperError && EXPECTED_ERROR_CODES.includes(error.keeperCode))) throw error;
+  });
 }
 
 /**

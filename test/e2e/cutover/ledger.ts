@@ -23,6 +23,9 @@ interface Write {
 /** After this time without an answer, a client assumes that its server has lost power. */
 const REQUEST_TIMEOUT_MS = 4_000;
 const SESSION_TIMEOUT_MS = 40_000;
+const PROBE_INTERVAL_MS = 300;
+/** How long these clients may take to write again once a server accepts writes: the next probe, on a busy machine. */
+export const RECONNECT_DELAY_MS = PROBE_INTERVAL_MS + 1_000;
 
 export class Ledger {
   private readonly writes: Write[] = [];
@@ -36,6 +39,7 @@ export class Ledger {
   constructor(
     private readonly parent: string,
     addresses: readonly string[],
+    private readonly sessionTimeoutMs = SESSION_TIMEOUT_MS,
   ) {
     this.clients = [this.writeInOneSession(addresses), ...addresses.map((address) => this.probe(address))];
   }
@@ -50,9 +54,15 @@ export class Ledger {
 
   /** The longest time between two acknowledgements so far, in milliseconds. */
   get longestGapMs(): number {
-    const gaps = this.writes
-      .slice(1)
-      .map(({ answeredAt }, index) => answeredAt - this.writes[index]!.answeredAt);
+    return this.measureLongestGap(-Infinity, Infinity);
+  }
+
+  /** Like {@link longestGapMs}, for the gaps that overlap an interval of `performance.now()`. */
+  measureLongestGap(from: number, to: number): number {
+    const gaps = this.writes.slice(1).map(({ answeredAt: end }, index) => {
+      const start = this.writes[index]!.answeredAt;
+      return end > from && start < to ? end - start : 0;
+    });
     return Math.round(Math.max(0, ...gaps));
   }
 
@@ -85,11 +95,15 @@ export class Ledger {
   }
 
   private async writeInOneSession(addresses: readonly string[]): Promise<void> {
+    const { sessionTimeoutMs } = this;
     let options: ConnectOptions = {};
     for (let attempt = 0; !this.isStopping; attempt++, await sleep(10)) {
       let client: ZooKeeperClient | undefined;
       try {
-        client = await connectToServer(addresses[attempt % addresses.length]!, options);
+        client = await connectToServer(addresses[attempt % addresses.length]!, {
+          ...options,
+          sessionTimeoutMs,
+        });
         for (; !this.isStopping; await sleep(20)) await this.write(client);
         await withTimeout(client.close());
       } catch (error) {
@@ -103,7 +117,7 @@ export class Ledger {
   }
 
   private async probe(address: string): Promise<void> {
-    for (; !this.isStopping; await sleep(300)) {
+    for (; !this.isStopping; await sleep(PROBE_INTERVAL_MS)) {
       let client: ZooKeeperClient | undefined;
       try {
         client = await connectToServer(address);

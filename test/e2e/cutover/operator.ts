@@ -1,6 +1,7 @@
 /**
  * Usage: `operator.ts ARGS.json STEP`. Moves the data in a process of its own. The first time that it reaches a step of the
- * cutover's protocol, it prints `at step` and blocks until a line arrives on standard input.
+ * cutover's protocol, it prints `at step` and blocks until a line arrives on standard input. It prints `freezing`
+ * before each freeze.
  */
 import { readFileSync, readSync, writeSync } from "node:fs";
 import type { Script } from "../../../core/host/contract";
@@ -38,6 +39,14 @@ Object.assign(script, {
       readSync(0, Buffer.alloc(1));
     }
     return original(value);
+  },
+});
+
+const renderFreeze = freezeScript.render.bind(freezeScript);
+Object.assign(freezeScript, {
+  render(params: Parameters<typeof renderFreeze>[0]) {
+    writeSync(1, "freezing\n");
+    return renderFreeze(params);
   },
 });
 

@@ -8,7 +8,9 @@
  */
 import { queryClickHouse, waitForWritableTables } from "../../lab/clickhouse";
 import { ENSEMBLE_FILES } from "../../lab/clickhouse-config";
+import { countInClickHouseLog } from "../../lab/clickhouse-log";
 import { CLICKHOUSE_HTTP_PORT, ZK_CLIENT_PORT, type HostSpec } from "../../lab/layout";
+import type { Load } from "../../lab/load/process";
 import { queryServerMode } from "../../lab/old-zookeeper";
 import { runOrThrow } from "../../lab/shell";
 import { pollUntil } from "../../lab/wait";
@@ -28,6 +30,7 @@ const readReplicaFiles = (path: string) =>
 const queryAuxiliarySessions = () =>
   queryAllReplicas("SELECT host, client_id FROM system.zookeeper_connection WHERE name = 'other'");
 
+let load: Load;
 let before: { readonly sessions: string[]; readonly main: unknown; readonly auxiliary: unknown };
 beforeAll(async () => {
   await addAuxiliaryEnsemble();
@@ -41,12 +44,29 @@ beforeAll(async () => {
     main: readReplicaFiles(ENSEMBLE_FILES["config.d"]),
     auxiliary: readReplicaFiles(AUXILIARY_XML),
   };
-  await stage.startUnpausedLoad();
+  load = await stage.startUnpausedLoad();
 });
 
-test("up migrates every feature without disturbing clients", async () => {
-  expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
+test("up migrates every feature without disturbing clients, and reports the pause that they feel", async () => {
+  expect(expectSuccess(await stage.pulumi.preview())).toMatch(
+    /about \d+ s more to activate its 3\d\d tables/,
+  );
+  const output = expectSuccess(await stage.pulumi.up());
+  expect(output).toMatch(/DONE +the target is active/);
+  await load.waitForWrites();
+  const slowest = load.getStatementStats().slowestInsertMs / 1000;
   await expectClickHouseWorksOnEnsemble("new");
+
+  const { clickhouse: reported } = (await stage.pulumi.outputs())["writePauseSeconds"] as {
+    clickhouse: number;
+  };
+  console.log(
+    `slowest insert ${slowest} s; reported ${reported} s; ${/writes were paused.*/.exec(output)?.[0]}`,
+  );
+  // The back-off between an insert's retries can double its wait.
+  expect(slowest).toBeLessThanOrEqual(2 * reported + 2);
+  for (const { name } of stage.clickhouse)
+    expect(countInClickHouseLog(name, "Couldn't start replication")).toBe(0);
 });
 
 test("a rollback restores the configuration file exactly", async () => {

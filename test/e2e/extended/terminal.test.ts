@@ -231,11 +231,11 @@ test("the preview of destroy warns of the rollback", async () => {
   expectScreensMatch([preview], [/onDestroy +: "ROLLS BACK and PAUSES WRITES/]);
 });
 
-test("destroy continues after the first ^C and stops at the second, and the next destroy finishes", async () => {
+test("after the freeze, destroy continues at the first ^C and stops at the second, and the next destroy finishes", async () => {
   const hold = await holdOn("ck2");
   const since = new Date();
   const destroy = stage.pulumi.start(["destroy", "--yes", "--skip-preview"]);
-  await waitForRunPoint(stage.lab, afterStep("zk.backUpData"), since);
+  await waitForRunPoint(stage.lab, afterStep("zk.freeze"), since);
   destroy.interrupt();
   await waitForRunPoint(stage.lab, afterStep("zk.verifyTree"), since);
   destroy.interrupt();

@@ -7,6 +7,7 @@ import { once } from "node:events";
 import { mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { getOppositeSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
@@ -16,8 +17,9 @@ import { bundlePrograms } from "../../lab/bundle";
 import { getCheckoutDir } from "../../lab/layout";
 import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import { pollUntil } from "../../lab/wait";
-import { Ledger } from "../cutover/ledger";
+import { Ledger, RECONNECT_DELAY_MS } from "../cutover/ledger";
 import type { ProtocolStep } from "../cutover/operator";
+import { listReportedPauses } from "../cutover/reported-pauses";
 import { Scene } from "../direct/scene";
 import { createZnodes, readChildren } from "../direct/tree";
 
@@ -157,6 +159,13 @@ describe.each(Object.entries(FAULTS))("%s", (title, fault) => {
     else if (pinnedFor) expect(status.level).toBe("critical");
     else await ledger.waitForWrite(ELECTION_MS);
 
+    // An operator that is killed before the end of the commit, or that never froze a server, reports no pause.
+    const reportedMs = Math.max(0, ...listReportedPauses(run.output));
+    const feltMs = ledger.measureLongestGap(run.frozenAt, run.reportedAt);
+    if (fault.resumesWrites(step) && run.frozenAt < Infinity && operator?.signalCode !== "SIGKILL")
+      expect(reportedMs).toBeGreaterThan(0);
+    if (reportedMs > 0) expect(feltMs - RECONNECT_DELAY_MS).toBeLessThanOrEqual(reportedMs);
+
     await startAllHosts();
     // Servers that were already open start at boot. Before the commit has opened them, only the next run starts them.
     if (step === "clean up") await waitForLabQuorum(listServers(to));
@@ -172,7 +181,8 @@ describe.each(Object.entries(FAULTS))("%s", (title, fault) => {
 
     const outcome = pinnedFor ? `committed, pinned for ${pinnedFor}` : "not committed";
     const gap = fault.resumesWrites(step) ? `longest gap ${longestGapMs} ms` : "not bounded";
-    process.stdout.write(`${title}, at ${step}, moving to the ${to}: ${outcome}; ${gap}\n`);
+    const pauses = reportedMs > 0 ? `; reported ${reportedMs} ms, felt ${feltMs} ms` : "";
+    process.stdout.write(`${title}, at ${step}, moving to the ${to}: ${outcome}; ${gap}${pauses}\n`);
   });
 });
 
@@ -181,8 +191,13 @@ function startOperator(args: MigrationArgs, step: ProtocolStep) {
   writeFileSync(argsFile, JSON.stringify(args));
   const child = spawn(process.execPath, [join(PROGRAMS, "operator.cjs"), argsFile, step]);
   operator = child;
-  const run = { output: "", exited: once(child, "exit") };
+  // The times are those of the first freeze, and of the last line that has reported a pause.
+  const run = { output: "", exited: once(child, "close"), frozenAt: Infinity, reportedAt: -Infinity };
   for (const stream of [child.stdout, child.stderr])
-    stream.on("data", (chunk: Buffer) => (run.output += String(chunk)));
+    createInterface({ input: stream }).on("line", (line) => {
+      run.output += `${line}\n`;
+      if (line === "freezing") run.frozenAt = Math.min(run.frozenAt, performance.now());
+      if (listReportedPauses(line).length > 0) run.reportedAt = performance.now();
+    });
   return run;
 }

@@ -93,6 +93,11 @@ export class LabDriver implements Driver {
     });
   }
 
+  async recoverWrites(): Promise<Outcome> {
+    const { code, stdout, stderr } = await this.stage.runCli("recover");
+    return { end: code === 0 ? "succeeded" : "failed", error: stderr, changed: [], output: { all: stdout } };
+  }
+
   async stopStandby(): Promise<void> {
     await this.standby?.kill();
   }
@@ -121,7 +126,8 @@ export class LabDriver implements Driver {
       const run = pulumi.start(args, { env });
       return {
         result: run.done.then(({ code, output }) => ({ hasSucceeded: code === 0, output })),
-        kill: () => run.end(),
+        // The model has no recovery process.
+        kill: () => run.loseMachine(),
       };
     });
     if (outcome.end === "killed") await pulumi.run(["cancel", "--yes"]);

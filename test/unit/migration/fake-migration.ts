@@ -24,7 +24,7 @@ import { listScheduledJobsScript } from "../../../core/migration/preflight/sched
 import { inspectInstallationScript } from "../../../core/zookeeper/steps/install/installation";
 import { handlers } from "../../../core/migration/session/handlers";
 import { toStepArguments } from "../../../core/migration/state/args";
-import { readFenceScript } from "../../../core/zookeeper/server/fence/fence";
+import { measureFlushScript, readFenceScript } from "../../../core/zookeeper/server/fence/fence";
 import { inspectJavaScript } from "../../../core/zookeeper/steps/install/java";
 import { inspectHostScript } from "../../../core/zookeeper/steps/install/preflight";
 import { buildFakeRun } from "../engine/fake-execution";
@@ -112,6 +112,7 @@ function fakePreflightScripts(host: FakeHost): void {
     .on(inspectInstallationScript, () => inspectInstallationScript.parse(noOutput))
     .on(readJournalsScript, () => [])
     .on(readFenceScript, () => undefined)
+    .on(measureFlushScript, () => ({ dataMs: 0, journalMs: 0 }))
     .on(checkUnitsScript, () => ({ isOutside: false }))
     .on(listAffectedServicesScript, () => [])
     .on(compareConfigScript, () => undefined)

@@ -53,6 +53,53 @@ test.each([
   expect(buildReport([move, repointing], [], context).writePause?.seconds).toBe(seconds);
 });
 
+describe("a forwarded consumer whose driver observes its writes", () => {
+  const toTime = (seconds: number) =>
+    new Date(Date.parse("2026-11-28T01:00:00.000Z") + seconds * 1000).toISOString();
+  const clientPause = { from: toTime(0), to: toTime(0.5), abortedMs: [] };
+  const buildObservedMove = (...writableSeconds: (number | undefined)[]) =>
+    buildSampleRun(
+      { title: "move", operation: createMoveOperation("target"), route: { ...LIVE, forwards: true } },
+      [
+        { phase: "cutover", host: "zk-new1", description: "commit", takes: 0.5, result: { clientPause } },
+        ...writableSeconds.map((seconds, index) => ({
+          ...{ phase: "clean up" as const, host: `ck${index}`, description: "record", takes: 1 },
+          ...{ params: { consumer: "ck" }, result: { writableAt: seconds && toTime(seconds) } },
+        })),
+      ],
+      toTime(0),
+    );
+  const repointing = buildSampleRun(
+    { title: "repoint", operation: { kind: "repoint", consumer: "ck", to: "target" } },
+    [
+      { phase: "repoint", host: "ck0", description: "ready", takes: 7, result: { writableAt: toTime(17) } },
+      { phase: "repoint", host: "ck0", description: "edit", role: "edit", takes: 1 },
+      {
+        phase: "repoint",
+        host: "ck0",
+        description: "writable",
+        takes: 5,
+        result: { writableAt: toTime(23) },
+      },
+      { phase: "repoint", host: "ck0", description: "healthy", takes: 9, result: { writableAt: toTime(32) } },
+    ],
+    toTime(10),
+  );
+
+  test.each([
+    ["the move has found every server writable", [1, 2], 2],
+    ["the repointing has found the last one writable", [1, undefined], 17],
+  ])("is paused until %s, and again for one reload", (_, writableSeconds, seconds) => {
+    const move = buildObservedMove(...writableSeconds);
+    expect(findWritePause(readHistory([move]), "ck", repointing)?.seconds).toBe(seconds + 6);
+    expect(buildReport([move, repointing], [], context)).toMatchObject({
+      clientPause: { seconds: 0.5 },
+      writePause: { seconds },
+      rollingPauseSeconds: 6,
+    });
+  });
+});
+
 test("a later repair of a consumer's files does not lengthen the reported pause", () => {
   const runs = [FORWARDED_MOVE, buildRepointRun("paused"), buildRepointRun("paused", { minute: 9 })];
   expect(buildReport(runs, [], context).writePause?.seconds).toBe(150);

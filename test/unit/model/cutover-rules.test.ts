@@ -10,7 +10,13 @@ import type { Script } from "../../../core/host/contract";
 import { removeRulesScript } from "../../../core/host/firewall";
 import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
 import { LogTail, measureLogScript } from "../../../core/zookeeper/relay/log-tail";
-import { freezeScript, pinScript } from "../../../core/zookeeper/server/fence/fence";
+import {
+  armScript,
+  freezeScript,
+  measureFlushScript,
+  pinScript,
+  releaseScript,
+} from "../../../core/zookeeper/server/fence/fence";
 import { writeAsUndeclaredClient } from "./clients";
 import {
   copyCluster,
@@ -33,8 +39,8 @@ afterEach(() => jest.restoreAllMocks());
 const findScenario = (title: string) => SCENARIOS.find((scenario) => scenario.title === title)!;
 const LIVE = findScenario("migration (live)");
 
-/** Runs before a script reaches its host. It may change the cluster, or throw to make the script fail. */
-type Interceptor = (script: Script<never, unknown>, host: string) => void;
+/** Runs before a script reaches its host. It may change the cluster, throw to make the script fail, or return a delay. */
+type Interceptor = (script: Script<never, unknown>, host: string) => unknown;
 
 async function setUp(scenario: Scenario = LIVE) {
   const before = await prepareCluster(scenario);
@@ -44,7 +50,8 @@ async function setUp(scenario: Scenario = LIVE) {
   for (const method of ["exec", "query"] as const) {
     const original = Reflect.get(ModelHost.prototype, method) as (...args: unknown[]) => Promise<never>;
     jest.spyOn(ModelHost.prototype, method).mockImplementation(async function (this: ModelHost, ...args) {
-      interceptor?.(args[0], this.name);
+      const delay = interceptor?.(args[0], this.name);
+      if (delay instanceof Promise) await delay;
       return original.apply(this, args);
     });
   }
@@ -86,6 +93,49 @@ test("an aborted cutover leaves the same leader serving, and the next attempt su
   expect(failure ?? listUnfinished("target")).toEqual([]);
   expect(lines).toContainEqual(expect.stringContaining("cutover aborted (attempt 1 of 3)"));
   expect(epochs.size).toBe(1);
+});
+
+describe("slow disks", () => {
+  const delay = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
+
+  test("on a majority prevent the freeze", async () => {
+    const { up, listViolations } = await setUp();
+    const scripts = new Set<unknown>();
+    const failure = await up((script, host) => {
+      scripts.add(script);
+      return script === measureFlushScript && host !== "zk-old1" && delay(4_000);
+    });
+    expect(failure).toMatch(/zk-old2: a round trip with fsync takes over 3 s.*\[cutover-too-slow\]/s);
+    expect([scripts.has(freezeScript), listViolations("source")]).toEqual([false, []]);
+  });
+
+  test.each([
+    ["on a minority", (host: string) => host === "zk-old1"],
+    ["for ten seconds", (_: string, elapsedMs: number) => elapsedMs < 10_000],
+  ])("%s do not prevent the cutover", async (_, isSlow) => {
+    const { up, listUnfinished } = await setUp();
+    let armedAt = Infinity;
+    const failure = await up((script, host) => {
+      if (script === armScript) armedAt = performance.now();
+      return script === measureFlushScript && isSlow(host, performance.now() - armedAt) && delay(4_000);
+    });
+    expect(failure ?? listUnfinished("target")).toEqual([]);
+  });
+
+  test("during a release make the reported pauses as long as they were", async () => {
+    const { cluster, up } = await setUp();
+    // Every server has to be pinned, so the attempt fails while two of them have given up their leases.
+    for (const { disk } of getMembers(cluster, "source"))
+      disk.write(SERVER_CONFIG, `${String(disk.read(SERVER_CONFIG))}\nweight.1=1`);
+    let isPinning = false;
+    const failure = await up((script, host) => {
+      isPinning ||= script === pinScript;
+      if (script === pinScript && host === "zk-old3") loseMessage(host);
+      return script === releaseScript && isPinning && delay(6_000);
+    });
+    const seconds = /paused writes for (.*) s\. The last/.exec(String(failure))?.[1]?.split(" s, ");
+    expect(seconds?.map((length) => Number(length) >= 6)).toEqual([true, true, true]);
+  });
 });
 
 test("writes during the freeze of the other servers are drained from whichever logs have them", async () => {

@@ -8,6 +8,7 @@ import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { moveData, repointOrRollBack } from "../../../core/migration/operations/move";
 import { isMigrationUpToDate, previewMigration } from "../../../core/migration/operations/preview";
+import { recoverWrites } from "../../../core/migration/operations/recover";
 import { observeStatus, type MigrationStatus } from "../../../core/migration/operations/status";
 import { parseMigration } from "../inputs";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
@@ -41,6 +42,8 @@ export interface Command extends Setup {
   readonly configure?: (args: MigrationArgs) => MigrationArgs;
   /** Called before and after each write to the journal. It may change the cluster, and begin or end outages. */
   readonly atCrashPoint?: () => void;
+  /** Stands for the first Ctrl-C. @default never */
+  readonly cancelled?: AbortSignal;
   /** Receives the lines that the user sees. */
   readonly log?: (line: string) => void;
 }
@@ -56,7 +59,11 @@ export async function runPulumiUp(cluster: Cluster, command: Command): Promise<s
   const caller = { log: command.log ?? (() => undefined) };
   try {
     await runInVirtualTime(cluster, command.atCrashPoint, async () => {
-      await moveData(migration, command.active, { ...caller, reviewed: command.reviewed });
+      await moveData(migration, command.active, {
+        ...caller,
+        reviewed: command.reviewed,
+        cancelled: command.cancelled,
+      });
       for (const consumer of migration.consumers) await repointOrRollBack({ consumer, migration }, caller);
     });
     return undefined;
@@ -99,6 +106,20 @@ export async function runPulumiPreview(cluster: Cluster, command: Command): Prom
     return "problems" in preview ? new Refusal(preview.problems).message : undefined;
   } catch (error) {
     if (error instanceof Refusal) return error.message;
+    throw error;
+  }
+}
+
+/** @returns the message of the error that the user sees, if it has failed */
+export async function runRecover(cluster: Cluster, command: Command): Promise<string | undefined> {
+  const caller = { log: command.log ?? (() => undefined) };
+  try {
+    await runInVirtualTime(cluster, command.atCrashPoint, () =>
+      recoverWrites(buildCommandArgs(command), caller),
+    );
+    return undefined;
+  } catch (error) {
+    if (error instanceof MigrationError) return error.message;
     throw error;
   }
 }

@@ -18,6 +18,8 @@ export type ReplicaProgram = (typeof REPLICA_PROGRAMS)[number];
 export const CLICKHOUSE_HTTP_PORT = 8123;
 export const RESTART_COMMAND = "replica restart";
 const STARTUP_MS = 5_000;
+/** How long ClickHouse's tables are read-only after every new session, as if there were hundreds. */
+const ACTIVATION_MS = 20_000;
 const CLICKHOUSE_CONFIG = "/etc/clickhouse-server/config.xml";
 const CLICKHOUSE_DATA_DIR = "/var/lib/clickhouse/";
 const KAFKA_CONFIG = "/etc/kafka/server.properties";
@@ -112,8 +114,14 @@ export function settleReplicas(cluster: Cluster): void {
       // Every version merges a changed file at once, but only a modern one acts on its ZooKeeper section.
       const merged = `<!--\n${CLICKHOUSE_CONFIG} -->\n${String(disk.read(CLICKHOUSE_CONFIG))}`;
       disk.write(`${CLICKHOUSE_DATA_DIR}preprocessed_configs/config.xml`, merged);
-      if (program === "ClickHouse 25.8" && readConfiguredServers(replica).join() !== process!.servers.join())
+      if (
+        program === "ClickHouse 25.8" &&
+        readConfiguredServers(replica).join() !== process!.servers.join()
+      ) {
+        if (process!.connection && !cluster.replicas.every(isReady))
+          cluster.violations.add(`${replica.name} was reloaded while tables were being activated`);
         loadConfiguration(cluster, replica, process!.pid);
+      }
     }
     if (isAwaitingAnswer(cluster, replica)) {
       replica.process = { ...replica.process!, connection: undefined };
@@ -129,6 +137,8 @@ export function settleReplicas(cluster: Cluster): void {
       server: server.name,
       dialled: connection!.dialled,
     };
+    if (lastSession && lastSession.id !== session && isClickHouse(program))
+      replica.readyAt = Math.max(replica.readyAt, performance.now() + ACTIVATION_MS);
     if (!lastSession || lastSession.id === session || !server.process!.tree.sessions.has(lastSession.id))
       continue;
     // A session that is abandoned on its own ensemble expires there, which is not the cutover's concern.

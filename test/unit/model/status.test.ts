@@ -30,7 +30,7 @@ describe("after the first up was killed in the pause", () => {
     expect([level, active]).toEqual(["critical", "source"]);
     expect(findings[0]).toMatchObject({
       text: expect.stringMatching(/^WRITES ARE PAUSED/),
-      remedies: [[RUN_UP]],
+      remedies: [[{ kind: "run", command: "pulumi-zookeeper recover" }], [RUN_UP]],
     });
     expect((await driver.preview({ configuration })).output["data"]).toContain(findings[0]!.text);
   });

@@ -4,7 +4,7 @@
 . ./fence.sh
 : "${attempt?}" "${armed_seconds?}" "${watchdog?}" "${disable?}" "${is_disabled?}" "${enable?}" "${block?}" "${unblock?}"
 
-mkdir -p "$fences" && lock_fence || exit 1
+mkdir -p "$fences" && (umask 077 && : >>"$fence.lock") && lock_fence || exit 1
 if load_state "" && [ "$state" != armed ]; then refuse "the server is still $state by an earlier attempt"; fi
 
 processes='' ancestors=''

@@ -6,5 +6,6 @@
 if ! lock_fence || ! load_state "$attempt"; then exit 0; fi
 previous=$state
 save_state committed || exit 1
-[ "$previous" = pinned ] || sh "$fence/disable"
+unlock_fence
+[ "$previous" = pinned ] || { lock_changes && sh "$fence/disable"; }
 kill_server

@@ -8,6 +8,9 @@
 # - `watchdogs`: their pids. `logs`: the list of the transaction logs when the server froze.
 # - `disable`, `is-disabled`, `enable`, `block` and `unblock`: scripts that arm.sh has stored.
 #
+# The state lock (`lock_fence`) orders the transitions. A thaw needs it, so nothing may touch a disk or the firewall while
+# holding it. That work is ordered by a second lock (`lock_changes`), which is taken first. Only the login can open either.
+#
 # These functions run during the write pause, so they avoid starting programs.
 : "${port?}"
 
@@ -16,8 +19,10 @@ if [ -w /run ]; then fences=/run/pulumi-zookeeper; else fences=/var/lib/pulumi-z
 fence=$fences/fence-$port
 
 refuse() { echo "refused=$1"; exit 0; }
-lock_fence() { [ -d "$fences" ] && exec 8<"$fences" && flock 8; }
+lock_fence() { [ -e "$fence.lock" ] && exec 8<"$fence.lock" && flock 8; }
 unlock_fence() { exec 8<&-; }
+# Children inherit this lock, so it is held until a stalled command has ended, even if its script was killed.
+lock_changes() { { command exec 7<"$fence"; } 2>/dev/null && flock 7; }
 read_uptime() { read -r uptime _ </proc/uptime; now=$((${uptime%.*} * 100 + 1${uptime#*.} - 100)); }
 has_time_left() { read_uptime; [ "$now" -lt "$deadline" ]; }
 
@@ -50,13 +55,20 @@ signal_processes() { for process in $2; do ! is_same_process "$process" || kill 
 continue_ancestors() { read -r ancestors <"$fence/ancestors"; signal_processes CONT "$ancestors"; }
 kill_server() { signal_processes KILL "$processes"; continue_ancestors; }
 
-# Lifts the pin, if one was begun, and lets the server continue. A server that was not running stays disabled.
+# Lets the server continue, and then lifts the pin, if one was begun. Call it with the state lock, which it gives up.
 release_fence() {
-  case $state in
-    pinning | pinned | committed)
-      sh "$fence/unblock" >/dev/null 2>&1
-      [ -z "$processes" ] || sh "$fence/enable" ;;
-  esac
   [ "$state" = armed ] || { signal_processes CONT "$processes"; continue_ancestors; }
-  rm -rf "$fence"
+  case $state in armed | frozen) rm -rf "$fence"; unlock_fence; return ;; esac
+  save_state releasing
+  unlock_fence
+  sh "$fence/unblock" >/dev/null 2>&1
+
+  # A pin that is still in progress may yet disable the server or block its ports, so it has to end first.
+  lock_changes && is_releasing || return 0
+  sh "$fence/unblock" >/dev/null 2>&1
+  # A server that was not running stays disabled.
+  [ -z "$processes" ] || sh "$fence/enable"
+  if lock_fence && is_releasing; then rm -rf "$fence"; fi
+  unlock_fence
 }
+is_releasing() { load_state "$current_attempt" && [ "$state" = releasing ]; }

@@ -11,6 +11,9 @@
  * disabled, which survives a reboot, and its ports are blocked, which makes a stray SIGCONT harmless (`systemctl stop` and
  * `sv down` both send one).
  *
+ * A pin and its release wait for the disk and the firewall, in the states `pinning` and `releasing`. The thaw waits for
+ * neither: it comes first, and the lease applies until the pin is complete.
+ *
  * Every message names its attempt, so a message that arrives after the attempt has ended does nothing. All transitions
  * take one lock on the host. `steps/fence/ensemble-fence.ts` combines the fences of an ensemble.
  */
@@ -27,6 +30,7 @@ import {
 } from "../../../host/firewall";
 import type { Ruleset } from "../../../host/firewall/ruleset";
 import { defineScript, renderCommand, type ScriptOutput } from "../../../host/script";
+import { STATE_DIRECTORY } from "../../../journal/state-directory";
 import { listClientPorts } from "../../config/client-ports";
 import { parseMembers } from "../../config/members";
 import { isEnabled } from "../../config/setting-values";
@@ -38,7 +42,7 @@ import type { LogPosition } from "../data/walk-logs";
 import { disableServerScript, enableServerScript, isDisabledScript } from "../disable";
 import type { Server } from "../ensemble";
 
-export type FenceState = "armed" | "frozen" | "pinning" | "pinned" | "committed";
+export type FenceState = "armed" | "frozen" | "pinning" | "pinned" | "releasing" | "committed";
 
 /** A server's fence for one attempt, in the form in which it is journaled. */
 export const armedFenceSchema = z.object({
@@ -140,7 +144,7 @@ export function commitFence({ host, port }: Endpoint<Host>, attempt: string): Pr
 }
 
 /**
- * Unpins and thaws the server. Does nothing if it has no fence.
+ * Thaws and unpins the server. It serves long before this resolves if its disk is slow. Does nothing if it has no fence.
  * @param attempt releases only the fence of this attempt. Leave it out only if no later attempt can begin meanwhile.
  * @returns `hasExited` if the process that was frozen is gone, so that the server has to be started
  */
@@ -165,6 +169,26 @@ export function readFence({
   port,
 }: Endpoint<Host>): Promise<{ state: FenceState; attempt: string } | undefined> {
   return host.query(readFenceScript, { port });
+}
+
+/** How long a host takes to answer, and to flush what a cutover writes there. In milliseconds. */
+export interface HostLatency {
+  readonly roundTripMs: number;
+  /** The server's data directories, which the pin changes. */
+  readonly dataMs: number;
+  readonly journalMs: number;
+}
+
+/** Changes nothing but the directories' ctime. */
+export async function measureHostLatency(server: Server, timeoutMs: number): Promise<HostLatency> {
+  const { host, directories } = server;
+  const began = performance.now();
+  await server.status({ quick: true });
+  // `srvr` takes two round trips: one to connect, and one to ask.
+  const roundTripMs = (performance.now() - began) / 2;
+  const params = { dataDir: directories.data, dataLogDir: directories.log, journalDir: STATE_DIRECTORY };
+  // With an option, the script stays out of the warmed-up shell, which a slow disk must not occupy.
+  return { roundTripMs, ...(await host.query(measureFlushScript, params, { timeoutMs })) };
 }
 
 /**
@@ -251,6 +275,14 @@ export const pinScript = defineScript<FenceParams & { containedWith?: string; da
   __dirname,
   "pin.sh",
 ).returning(parseRefusal);
+
+export const measureFlushScript = defineScript<{ dataDir: string; dataLogDir: string; journalDir: string }>(
+  __dirname,
+  "measure-flush.sh",
+).returning((output) => ({
+  dataMs: Number(output.first("data_ms")),
+  journalMs: Number(output.first("journal_ms")),
+}));
 
 export const commitScript = defineScript<FenceParams>(__dirname, "commit.sh");
 

@@ -5,8 +5,12 @@
 
 if ! lock_fence || ! load_state ""; then exit 0; fi
 if [ "$state" != armed ]; then
+  save_state committed || exit 1
   kill_server
+  unlock_fence
+  lock_changes || exit 0
   sh "$fence/unblock" || exit
   echo fenced=yes
+  if ! lock_fence || ! load_state "$current_attempt"; then exit 0; fi
 fi
 rm -rf "$fence"

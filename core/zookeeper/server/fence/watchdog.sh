@@ -18,7 +18,7 @@ watch() {
       delay=$((deadline - now < POLL_CENTISECONDS ? deadline - now : POLL_CENTISECONDS))
       sleep "0.$((delay / 10))$((delay % 10))"
     else
-      # Check again under the lock, because a pin may have been in progress.
+      # Check again under the lock, because a pin may have ended in the meantime.
       if lock_fence && is_watched && ! has_time_left; then release_fence; fi
       unlock_fence
     fi

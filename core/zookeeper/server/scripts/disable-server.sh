@@ -10,8 +10,14 @@
   enter_dir "$data_dir"
   mv -fT myid "$RENAMED_MYID"
 )
+# The pin waits for this script, and the two directories are often on different disks.
+flush_paths "$data_dir" &
 (
-  [ -d "$logs" ] || { enter_dir "$data_log_dir"; create_version_dir "$(find_server_owner "$data_dir" "$data_log_dir")"; }
+  if ! [ -d "$logs" ]; then
+    enter_dir "$data_log_dir"
+    create_version_dir "$(find_server_owner "$data_dir" "$data_log_dir")"
+    flush_paths .
+  fi
   enter_dir "$logs"
   if is_real "$NO_LOG" && is_real "$NO_LOG_DIR"; then exit; fi
   rm -rf .no-log
@@ -28,5 +34,5 @@ EOF
   is_real "../$NO_LOG_DIR" || { rm -f "../$NO_LOG_DIR"; mv -T twin "../$NO_LOG_DIR"; }
   cd -P .. && rm -rf .no-log
 )
-flush_paths "$data_dir" "$data_log_dir" "$logs"
-true
+flush_paths "$logs"
+wait

@@ -19,6 +19,7 @@ import { commitFence } from "../../server/fence/fence";
 import { buildForwardingSpec } from "../../server/forwarding-pairs";
 import { beginForwarding, stopForwarding } from "../../server/forwarding-rules";
 import { isPortClosed, resetClientConnections } from "../../server/port-rule";
+import { awaitConfirmedWrite } from "../../server/probe";
 import {
   createAlwaysApplyObserver,
   defineMoveStep,
@@ -48,6 +49,9 @@ const params = relayParams.extend({
   isClosed: z.boolean(),
   forwards: z.boolean(),
 });
+
+/** The steps after the commit repair a destination that does not accept writes, so they must not wait much longer. */
+const CONFIRM_TIMEOUT_MS = 10_000;
 
 type Context = StepContextFor<typeof params, EnsemblePair>;
 
@@ -108,13 +112,19 @@ export const commit = defineMoveStep({
     const fence = new EnsembleFence(from, fences);
     await fence.run(fence.names, (server, attempt) => sendClientsOn(context, server, attempt));
     closePinWindow();
+    const pinnedMs = new Date().getTime() - Date.parse(pinnedAt);
 
-    const resumedAt = new Date();
-    const [pausedMs = 0, pinnedMs = 0] = [frozenAt, pinnedAt].map(
-      (at) => resumedAt.getTime() - Date.parse(at),
-    );
-    log(`ZooKeeper was unavailable for ${formatMs(pausedMs)}, and pinned for ${formatMs(pinnedMs)} of them`);
-    return { zxid, clientPause: { from: frozenAt, to: resumedAt.toISOString(), abortedMs }, pinnedMs };
+    const confirmedAt = await awaitConfirmedWrite(to.selectServers(servers).servers, CONFIRM_TIMEOUT_MS);
+    const clientPause = {
+      from: frozenAt,
+      to: (confirmedAt ?? new Date()).toISOString(),
+      abortedMs,
+      ...(!confirmedAt && { isUnconfirmed: true as const }),
+    };
+    const paused = formatMs(Date.parse(clientPause.to) - Date.parse(frozenAt));
+    const length = confirmedAt ? paused : `more than ${paused}, without a confirmed write since`;
+    log(`ZooKeeper was unavailable for ${length}, and pinned for ${formatMs(pinnedMs)} of them`);
+    return { zxid, clientPause, pinnedMs };
   },
 });
 

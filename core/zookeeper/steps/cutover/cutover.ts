@@ -7,9 +7,11 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
+import { throwIfCancelled } from "../../../engine/cancellation";
 import { runUntilEnough } from "../../../engine/enough";
 import { MigrationError, Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
+import { waitFor } from "../../../engine/wait";
 import { Deadline, formatMs } from "../../../host/deadline";
 import { formatZxid } from "../../protocol/files/file-name";
 import { getEpoch, getZxidCounter } from "../../protocol/files/zxid-order";
@@ -18,10 +20,12 @@ import type { Checkpoint } from "../../relay/log-tailer";
 import type { Relay } from "../../relay/relay";
 import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
 import type { FrozenFiles } from "../../server/fence/fence";
+import { awaitConfirmedWrite } from "../../server/probe";
 import { createAlwaysApplyObserver, defineMoveStep } from "../definition/define-step";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import { getArmedFence } from "../fence/arm";
 import { STRAGGLER_TIMEOUT_MS, type EnsembleFence } from "../fence/ensemble-fence";
+import { estimatePause } from "../fence/estimate-pause";
 import { tail, tailResultSchema } from "../tail/tail";
 import { pinResultSchema } from "./pin";
 import { ensureRelay, relayParams } from "./running-relay";
@@ -32,6 +36,9 @@ export const MAX_CUTOVER_ATTEMPTS = 3;
 const READY_TIMEOUT_MS = 45_000;
 /** The least time between attempts. Clients' pings must reach the leader, which collects them once per half tick. */
 const RECOVERY_MS = 3_000;
+/** How long to wait for the hosts to become fast enough. A snapshot that is being written keeps a disk busy for a while. */
+const SLOW_HOSTS_TIMEOUT_MS = 20_000;
+const SLOW_HOSTS_POLL_MS = 500;
 
 export function cutoverStep(move: MoveArgs, { donor }: MoveFacts): Step {
   return cutover.step(move, {
@@ -47,7 +54,7 @@ export const cutover = defineMoveStep({
   params: relayParams,
   result: tailResultSchema.extend({
     ...pinResultSchema.shape,
-    /** How long each aborted attempt paused writes, in milliseconds. */
+    /** How long each aborted attempt paused writes, from its freeze to a confirmed write, in milliseconds. */
     abortedMs: z.array(z.number()),
   }),
   describe: ({ from }) => ({
@@ -62,18 +69,22 @@ export const cutover = defineMoveStep({
     const abortedMs: number[] = [];
     let fence = getArmedFence(from, context);
     for (;;) {
-      const prepared = await prepareAttempt(fence, relay, to);
+      const prepared = await prepareAttempt({ fence, relay, to, limitMs, abortedMs });
+      throwIfCancelled(context.cancelled);
       const [frozenAt, deadline] = [new Date(), new Deadline(limitMs)];
       try {
         const pinned = await freezeDrainAndPin(prepared, deadline);
         return { ...pinned, frozenAt: frozenAt.toISOString(), abortedMs };
       } catch (error) {
-        abortedMs.push(Math.round(limitMs - Math.max(0, deadline.remaining())));
-        await fence.release(prepared.checkpoint.leader);
+        const resumedAt = await abortAttempt(prepared);
+        const pausedMs = (resumedAt ?? new Date()).getTime() - frozenAt.getTime();
+        abortedMs.push(pausedMs);
         // A refusal means that the ensembles have diverged, which another attempt cannot repair.
         if (!(error instanceof MigrationError) || error instanceof Refusal) throw error;
-        if (abortedMs.length === MAX_CUTOVER_ATTEMPTS) throw createAbortedError(error, limitMs);
-        log(`cutover aborted (attempt ${abortedMs.length} of ${MAX_CUTOVER_ATTEMPTS}): ${error.text}`);
+        if (!resumedAt) throw createNotResumedError(error, from, pausedMs);
+        if (abortedMs.length === MAX_CUTOVER_ATTEMPTS) throw createAbortedError(error, abortedMs);
+        const attempt = `attempt ${abortedMs.length} of ${MAX_CUTOVER_ATTEMPTS}`;
+        log(`cutover aborted (${attempt}) after a pause of ${formatMs(pausedMs)}: ${error.text}`);
       }
       await sleep(RECOVERY_MS);
       fence = await fence.rearm();
@@ -90,8 +101,16 @@ interface PreparedAttempt {
   readonly tails: ReadonlyMap<string, LogTail>;
 }
 
+interface AttemptOptions extends Pick<PreparedAttempt, "fence" | "relay"> {
+  readonly to: Ensemble;
+  readonly limitMs: number;
+  /** The pauses of the earlier attempts. */
+  readonly abortedMs: readonly number[];
+}
+
 /** Does everything that can be done while `from` serves, and makes sure that the destination commits. */
-async function prepareAttempt(fence: EnsembleFence, relay: Relay, to: Ensemble): Promise<PreparedAttempt> {
+async function prepareAttempt(options: AttemptOptions): Promise<PreparedAttempt> {
+  const { fence, relay, to, abortedMs } = options;
   const patience = { graceMs: STRAGGLER_TIMEOUT_MS.serving };
   const warmUpAndLocate = async (server: Server) => {
     await server.host.warmUp();
@@ -102,19 +121,55 @@ async function prepareAttempt(fence: EnsembleFence, relay: Relay, to: Ensemble):
     runUntilEnough(to.servers, ({ host }) => host.warmUp(), { ...patience, isEnough: () => true }),
   ]);
   const tails = fence.requireEnough("readable", located);
+  await requireLimitWithinReach(options);
 
   const deadline = new Deadline(READY_TIMEOUT_MS);
-  const giveUp = (found: string) => () => createNotReadyError(found);
+  const giveUp = (found: string) => () => createNotReadyError(found, abortedMs);
   await deadline.race(
     relay.confirmCommitted(),
     giveUp(`the ${to.side} (${formatServers(to)}) commits no transactions`),
   );
   const checkpoint = await relay.catchUp(deadline);
   if (!checkpoint)
-    throw createNotReadyError(`the ${fence.ensemble.side} has no leader whose log can be followed`);
+    throw createNotReadyError(
+      `the ${fence.ensemble.side} has no leader whose log can be followed`,
+      abortedMs,
+    );
   const skipReplayed = async ({ name }: Server) => tails.get(name)?.skipTo(relay.lastSubmitted);
   await fence.run([...tails.keys()], skipReplayed, patience);
   return { fence, relay, checkpoint, tails };
+}
+
+/** One sample within the limit is enough, so that a busy machine delays the cutover but does not prevent it. */
+async function requireLimitWithinReach({ fence, limitMs, abortedMs }: AttemptOptions): Promise<void> {
+  const armed = fence.ensemble.selectServers(fence.names);
+  const { done, found } = await waitFor(
+    async () => {
+      const estimate = await estimatePause(armed, { isEnough: fence.isEnough, timeoutMs: limitMs });
+      return { done: estimate.ms <= limitMs, found: estimate.found };
+    },
+    { timeoutMs: SLOW_HOSTS_TIMEOUT_MS, everyMs: SLOW_HOSTS_POLL_MS },
+  );
+  if (done) return;
+  // @cause For 20 s, the hosts' round trips and fsync times were too long for a cutover within maxPauseSeconds.
+  // @remedy Raise maxPauseSeconds, wait until the disks are less busy, or run Pulumi nearer to the hosts.
+  throw new MigrationError(
+    "cutover-too-slow",
+    `the cutover did not begin, because it would pause writes for more than ${formatMs(limitMs)}. ${found}.` +
+      `${formatEarlierPauses(abortedMs)}\nRaise maxPauseSeconds, wait until the disks are less busy, or run Pulumi nearer to the hosts.`,
+  );
+}
+
+/**
+ * The servers thaw before their release has ended, so the pause is measured meanwhile.
+ * @returns when `from` confirmed a write again, if it did
+ */
+async function abortAttempt({ fence, checkpoint }: PreparedAttempt): Promise<Date | undefined> {
+  const [resumedAt] = await Promise.all([
+    awaitConfirmedWrite(fence.ensemble.voters.servers, READY_TIMEOUT_MS),
+    fence.release(checkpoint.leader),
+  ]);
+  return resumedAt;
 }
 
 /** The write pause begins here. @throws MigrationError if the attempt has to be aborted */
@@ -188,19 +243,35 @@ function requireCheckpointLogged(
   );
 }
 
-function createNotReadyError(found: string): MigrationError {
+function formatEarlierPauses(abortedMs: readonly number[]): string {
+  return abortedMs.length > 0
+    ? ` Aborted attempts paused writes for ${abortedMs.map(formatMs).join(", ")}.`
+    : "";
+}
+
+function createNotResumedError(cause: MigrationError, from: Ensemble, waitedMs: number): MigrationError {
+  // @cause An attempt at the cutover was aborted, and the thawed ensemble did not confirm a test write afterwards.
+  // @remedy Check that a majority of its hosts is up and reachable, read the servers' logs, and run the same command again.
   return new MigrationError(
-    "cutover-not-ready",
-    `the cutover did not begin, because ${found}. Waited ${formatMs(READY_TIMEOUT_MS)}. Check that the hosts are up, and the servers' logs.`,
+    "cutover-not-resumed",
+    `the cutover was aborted, and the ${from.side} had confirmed no write ${formatMs(waitedMs)} after the freeze. The attempt: ${cause.text}`,
+    { cause },
   );
 }
 
-function createAbortedError(cause: MigrationError, limitMs: number): MigrationError {
+function createNotReadyError(found: string, abortedMs: readonly number[]): MigrationError {
+  return new MigrationError(
+    "cutover-not-ready",
+    `the cutover did not begin, because ${found}. Waited ${formatMs(READY_TIMEOUT_MS)}. Check that the hosts are up, and the servers' logs.${formatEarlierPauses(abortedMs)}`,
+  );
+}
+
+function createAbortedError(cause: MigrationError, abortedMs: readonly number[]): MigrationError {
   // @cause Three attempts at the cutover failed or exceeded maxPauseSeconds. The active ensemble still serves.
   // @remedy Look for a slow disk or an unreachable host. If the hosts are healthy but far away, raise maxPauseSeconds.
   return new MigrationError(
     "cutover-aborted",
-    `the cutover was aborted ${MAX_CUTOVER_ATTEMPTS} times, and paused writes for at most ${formatMs(limitMs)} each time. ` +
+    `the cutover was aborted ${MAX_CUTOVER_ATTEMPTS} times, and paused writes for ${abortedMs.map(formatMs).join(", ")}. ` +
       `The last attempt: ${cause.text}\nIf the hosts are healthy but slow or far away, raise maxPauseSeconds.`,
     { cause },
   );

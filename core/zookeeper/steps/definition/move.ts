@@ -11,6 +11,8 @@ export interface MoveArgs extends EnsemblePair {
   readonly consumerFence: readonly Stage[];
   /** The names of the consumers that keep working through the forwarded addresses. @default none */
   readonly forwardedConsumers?: readonly string[];
+  /** The steps that observe when those consumers can write again. @default none */
+  readonly resumeChecks?: readonly Step[];
   /** Whether clients that know only the source's addresses reach `to` after the move, which therefore keeps their sessions. */
   readonly hasForwardedClients?: true;
   readonly acceptDataLoss: boolean;

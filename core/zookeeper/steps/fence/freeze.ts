@@ -3,6 +3,7 @@
  * that of a live cutover, which freezes the servers itself (`cutover/cutover.ts`).
  */
 import { z } from "zod";
+import { throwIfCancelled } from "../../../engine/cancellation";
 import type { Step } from "../../../engine/step";
 import { findHighestZxid } from "../../protocol/srvr";
 import {
@@ -50,6 +51,7 @@ export const freeze = defineMoveStep({
     const { donor, leaseSeconds } = context.params;
     const fence = getArmedFence(context.from, context);
     const zxid = findHighestZxid(await context.from.selectServers(fence.names).status({ quick: true }));
+    throwIfCancelled(context.cancelled);
     const frozenAt = new Date();
     const leaseMs = leaseSeconds * 1000;
     const frozen = await fence.freeze({

@@ -36,6 +36,7 @@ export interface Driver {
   startStandby(interrupt?: Interrupter): Promise<Outcome>;
   stopStandby(): Promise<void>;
   discardStandby(interrupt?: Interrupter): Promise<Outcome>;
+  recoverWrites(interrupt?: Interrupter): Promise<Outcome>;
   status(): Promise<{ readonly level: Level; readonly text: string }>;
   /** Returns the stack's output `activeSide`. */
   readActiveSide(): Promise<ActiveSide | undefined>;
@@ -78,6 +79,7 @@ export async function performCommand(
     return { configuration, outcome };
   }
   if (name === "discard-standby") return { configuration, outcome: await driver.discardStandby(interrupt) };
+  if (name === "recover-writes") return { configuration, outcome: await driver.recoverWrites(interrupt) };
   if (name === "stop-standby") await driver.stopStandby();
   if (name === "lose-state") await driver.loseState();
   if (isEvent(command)) await driver.inject(command);

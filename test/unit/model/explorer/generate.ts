@@ -135,6 +135,7 @@ class Chooser {
       [state === "new" || state === "finalized" ? 0.2 : 2, random.pick(["standby", "standby --keep"])],
       [state === "standby" ? 1 : 0, "stop-standby"],
       [state === "standby" ? 2 : 0.2, "discard-standby"],
+      [state === "moving" ? 6 : 0, "recover-writes"],
       [0.5, "lose-state"],
     ]);
   }

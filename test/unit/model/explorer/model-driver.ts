@@ -1,4 +1,5 @@
 /** Runs commands on the fake hosts, through the resources' lifecycle and the entry points of the CLI. */
+import { recoverStack } from "../../../../cli/recover";
 import { loadStackMigration } from "../../../../cli/stack-state";
 import { queryStatus } from "../../../../cli/status";
 import type { ActiveSide } from "../../../../core/engine/operation";
@@ -107,6 +108,11 @@ export class ModelDriver implements Driver {
       async () => discardStandby(await loadStackMigration({}), createCaller("standby")),
       interrupt,
     );
+  }
+
+  recoverWrites(interrupt?: Interrupter): Promise<Outcome> {
+    this.ledger.hasConsent = false;
+    return this.runProcess(() => recoverStack({}, createCaller("recover")), interrupt);
   }
 
   async stopStandby(): Promise<void> {

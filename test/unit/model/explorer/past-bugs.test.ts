@@ -43,6 +43,8 @@ const PAST_BUGS = {
     "default; up active=target; up finalized=true; up add=zk-new4 @ intent start zk-new4a#2 @ kill; up revert=1 add=zk-new5",
   "a replaced member could form a second quorum":
     "default; up active=target; power-off zk-new3; up replace=zk-new3:zk-new4; repair zk-new3",
+  "only up could end the pause of an interrupted commit":
+    "default; up active=target @ intent commit#1 @ kill; recover-writes; recover roll-back",
   "status missed the outage after the first up was killed":
     "default; up active=target @ intent commit#1 @ kill",
   "an interrupted restart blocked finalizing":

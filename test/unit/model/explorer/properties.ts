@@ -27,6 +27,7 @@ export const CHECKS: readonly (readonly [
   ["true preview", checkPreview],
   ["true status", checkOutputs],
   ["true status", checkStatus],
+  ["true status", checkRecovery],
   ["idempotence", checkSecondUp],
 ];
 
@@ -92,6 +93,13 @@ async function checkOutputs({ driver, command, outcome }: Step): Promise<Finding
   const side = await driver.readActiveSide();
   if (side === undefined || side === driver.ledger.side) return undefined;
   return { summary: `activeSide is ${side} while the ${driver.ledger.side} serves` };
+}
+
+function checkRecovery({ driver: { cluster, ledger }, command, configuration, outcome }: Step): Finding {
+  if (command.name !== "recover-writes" || outcome?.end !== "succeeded") return undefined;
+  if (command.interruption || configuration.finalized) return undefined;
+  const isResumed = SIDES.some((side) => findOpenServer(cluster, side)) && !cluster.consumer.areWritersPaused;
+  return isResumed ? undefined : { summary: `recover succeeds although the ${ledger.side} is paused` };
 }
 
 async function checkStatus({ driver, configuration }: Step): Promise<Finding> {

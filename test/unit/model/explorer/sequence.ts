@@ -23,6 +23,7 @@ export type Topology = { readonly [Key in keyof typeof TOPOLOGIES]: (typeof TOPO
  * - `up` and `preview` take edits of the configuration (`configuration.ts`), `--refresh` and `--replace=RESOURCE`.
  *   With `--unknown`, their preview does not know the target's addresses.
  * - `standby` is stopped once it is ready, unless it has `--keep`.
+ * - `recover-writes` is `pulumi-zookeeper recover`.
  * - `recover` takes `roll-back` or `finalize`, and stands for the commands that `way-out.ts` chooses.
  */
 const OPERATIONS = [
@@ -32,6 +33,7 @@ const OPERATIONS = [
   "standby",
   "stop-standby",
   "discard-standby",
+  "recover-writes",
   "lose-state",
   "recover",
 ] as const;

@@ -135,6 +135,7 @@ export class Simulation {
       if (outcome?.end === "succeeded" && this.pending === "standby") this.pending = undefined;
     } else if (
       outcome &&
+      command.name !== "recover-writes" &&
       (wantedSide !== sideBefore || this.pending === "moving" || command.name === "destroy")
     )
       this.pending = outcome.end === "succeeded" ? undefined : "moving";

@@ -5,6 +5,7 @@ import {
   armScript,
   commitScript,
   freezeScript,
+  measureFlushScript,
   pinScript,
   readFenceScript,
   releaseScript,
@@ -72,6 +73,7 @@ modelScript(
   readFenceScript,
   ({ server: { fence } }) => fence && { state: fence.state, attempt: fence.attempt },
 );
+modelScript(measureFlushScript, () => ({ dataMs: 0, journalMs: 0 }));
 modelScript(measureLogScript, ({ disk }, { path }) => disk.read(path)?.length ?? 0);
 
 /** Does what the watchdogs do in the time between two commands. */

@@ -1,0 +1,23 @@
+/** Implements `pulumi-zookeeper recover`, which ends the write pause of an interrupted cutover. */
+import { recoverWrites } from "../core/migration/operations/recover";
+import { createCaller, formatTimeOfDay, type Caller } from "../core/migration/session/progress";
+import { closeConnectionPool } from "../core/migration/session/runtime";
+import { loadInterruptedMigration, type StackSelection } from "./stack-state";
+
+export async function runRecoverCommand(selection: StackSelection): Promise<void> {
+  const log = (line: string) => console.log(`${formatTimeOfDay()}  ${line}`);
+  try {
+    await recoverStack(selection, { ...createCaller(undefined), log, show: log });
+  } finally {
+    await closeConnectionPool();
+  }
+}
+
+export async function recoverStack(selection: StackSelection, caller: Caller): Promise<void> {
+  const args = await loadInterruptedMigration(selection);
+  if (args) await recoverWrites(args, caller);
+  else
+    caller.log(
+      "the migration is finalized, so no cutover can be interrupted. To check it, run pulumi-zookeeper status",
+    );
+}

@@ -1,0 +1,26 @@
+/** Lets the operator stop a move for as long as that costs no more than undoing its preparation. */
+import { MigrationError } from "./errors";
+import type { Plan, Stage } from "./step";
+
+export class Cancelled extends MigrationError {
+  constructor() {
+    // @cause The command was interrupted, for example with Ctrl-C, before the move had frozen a server.
+    // @remedy Run the same command again to begin a new move.
+    super("move-cancelled", "cancelled before the cutover.");
+  }
+}
+
+/** @throws Cancelled */
+export function throwIfCancelled(cancelled: AbortSignal | undefined): void {
+  if (cancelled?.aborted) throw new Cancelled();
+}
+
+/**
+ * Whether a run may be cancelled before this stage. Once a move has begun its fence, only its steps can tell whether
+ * stopping is quicker than finishing.
+ */
+export function isCancellableBefore(stage: Stage, { operation, stages }: Plan): boolean {
+  return (
+    operation.kind === "move" && stages.indexOf(stage) <= stages.findIndex(({ phase }) => phase === "fence")
+  );
+}

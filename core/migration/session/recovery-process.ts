@@ -1,0 +1,78 @@
+/**
+ * Keeps a detached process beside every move, which runs `recover` if this process dies during the write pause. A pin has
+ * no lease, so nothing on the hosts would end that pause.
+ *
+ * The process is started with the move, so that it has loaded its code in time. It gets the arguments on its standard
+ * input shortly before the pause, and acts when that pipe closes. They contain secrets, and are never written to a file.
+ */
+import { spawn, type ChildProcess } from "node:child_process";
+import { isMap } from "../../arguments/schema-lookup";
+import type { MigrationArgs } from "../state/args";
+import type { Caller } from "./progress";
+
+/** Marks the result of a function in the serialized arguments. No schema accepts such a key in a connection. */
+const FUNCTION_KEY = "()";
+
+let program: string | undefined;
+
+/** Called by the provider process. Without it, as in tests of the operations, no process is started. */
+export function enableRecoveryProcess(path: string): void {
+  program = path;
+}
+
+/** @param act must report its progress to the caller that it is given */
+export async function withRecoveryProcess<T>(
+  args: MigrationArgs,
+  caller: Caller,
+  act: (caller: Caller) => Promise<T>,
+): Promise<T> {
+  const path = program;
+  if (path === undefined) return act(caller);
+  let child: ChildProcess | undefined;
+  let hasArguments = false;
+  try {
+    return await act({
+      ...caller,
+      begin(event) {
+        if (event.operation.kind === "move") child ??= startProcess(path, caller);
+        if (
+          child &&
+          !hasArguments &&
+          (event.phase === "fence" || event.phase === "cutover" || event.phase === "undo")
+        ) {
+          child.stdin?.write(serializeArguments(args));
+          hasArguments = true;
+        }
+        caller.begin?.(event);
+      },
+    });
+  } finally {
+    child?.removeAllListeners("exit").kill("SIGKILL");
+  }
+}
+
+/** A connection holds what only this operator may choose as a function, which stored JSON cannot contain. This pipe may. */
+export function serializeArguments(args: MigrationArgs): string {
+  return JSON.stringify(args, (_key, value: unknown) =>
+    typeof value === "function" ? { [FUNCTION_KEY]: (value as () => unknown)() } : value,
+  );
+}
+
+export function parseArguments(text: string): MigrationArgs {
+  return JSON.parse(text, (_key, value: unknown) =>
+    isMap(value) && FUNCTION_KEY in value ? () => value[FUNCTION_KEY] : value,
+  ) as MigrationArgs;
+}
+
+function startProcess(path: string, caller: Caller): ChildProcess {
+  // The crash points are meant for the run itself.
+  const { PULUMI_ZOOKEEPER_CRASH_AT: _crashAt, ...env } = process.env;
+  const child = spawn(process.execPath, [path], { detached: true, stdio: ["pipe", "ignore", "ignore"], env });
+  const warn = () =>
+    caller.log(
+      "warning: the recovery process is not running. If this command dies, run pulumi-zookeeper recover",
+    );
+  child.on("error", warn).on("exit", warn);
+  child.stdin.on("error", () => undefined);
+  return child;
+}

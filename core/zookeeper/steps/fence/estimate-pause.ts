@@ -1,0 +1,70 @@
+/** Estimates the pause of a live cutover from measurements on the hosts. The preview and the cutover both use it. */
+import { runUntilEnough } from "../../../engine/enough";
+import { MigrationError } from "../../../engine/errors";
+import { Deadline, formatMs } from "../../../host/deadline";
+import type { Ensemble, Server } from "../../server/ensemble";
+import { measureHostLatency, type HostLatency } from "../../server/fence/fence";
+import { STRAGGLER_TIMEOUT_MS } from "./ensemble-fence";
+
+/** The round trips of a live cutover: freeze and drain, replay, pin, journal, end sessions, open, and kill. */
+const CUTOVER_ROUND_TRIPS = 7;
+
+/** The time that the hosts spend on their part of these round trips, rounded up from `npm run bench -- live`. */
+const CUTOVER_WORK_MS = 200;
+
+export interface PauseEstimate {
+  /** Infinite if too few hosts have answered in time. */
+  readonly ms: number;
+  /** What was measured on each host, for a message. */
+  readonly found: string;
+}
+
+interface EstimateOptions {
+  /** Whether a cutover can do with the named servers. It does not wait for the others, so they do not count. */
+  readonly isEnough: (names: readonly string[]) => boolean;
+  readonly timeoutMs: number;
+}
+
+/** Takes one sample. Load on any machine inflates it, so judge by the lowest of several. */
+export async function estimatePause(
+  from: Ensemble,
+  { isEnough, timeoutMs }: EstimateOptions,
+): Promise<PauseEstimate> {
+  const deadline = new Deadline(timeoutMs);
+  const measure = (server: Server) =>
+    deadline.race(measureHostLatency(server, timeoutMs), () =>
+      createMeasurementTimeoutError(server, timeoutMs),
+    );
+  const { results, failures } = await runUntilEnough(from.servers, measure, {
+    isEnough: (servers) => isEnough(servers.map(({ name }) => name)),
+    graceMs: STRAGGLER_TIMEOUT_MS.paused,
+  });
+  const ranked = [...results]
+    .map(([{ name }, latency]) => ({ name, latency, ms: computePauseMs(latency) }))
+    .sort((first, second) => first.ms - second.ms);
+  const slowestNeeded = ranked.find((_, index) =>
+    isEnough(ranked.slice(0, index + 1).map(({ name }) => name)),
+  );
+  const found = [
+    ...ranked.map(({ name, latency }) => `${name}: ${formatLatency(latency)}`),
+    ...[...failures.values()].map(({ text }) => text),
+  ];
+  return { ms: slowestNeeded?.ms ?? Infinity, found: found.join("; ") };
+}
+
+function computePauseMs({ roundTripMs, dataMs, journalMs }: HostLatency): number {
+  return CUTOVER_WORK_MS + CUTOVER_ROUND_TRIPS * roundTripMs + dataMs + journalMs;
+}
+
+function formatLatency({ roundTripMs, dataMs, journalMs }: HostLatency): string {
+  return `a round trip takes ${formatMs(Math.round(roundTripMs))}, and fsync ${formatMs(dataMs + journalMs)}`;
+}
+
+function createMeasurementTimeoutError({ name }: Server, timeoutMs: number): MigrationError {
+  // @cause A host did not flush its directories within maxPauseSeconds, when that was tried before the pause.
+  // @remedy See cutover-too-slow.
+  return new MigrationError(
+    "fsync-timeout",
+    `${name}: a round trip with fsync takes over ${formatMs(timeoutMs)}`,
+  );
+}

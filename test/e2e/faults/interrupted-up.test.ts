@@ -1,0 +1,157 @@
+/**
+ * Tests the write pause through the real Pulumi CLI, as a client with a session of 10 s feels it: after Ctrl-C, on slow
+ * disks, and when Pulumi is killed at each step of the cutover. After a commit, the direction changes.
+ */
+import { existsSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { getOppositeSide } from "../../../core/engine/advice";
+import type { ActiveSide } from "../../../core/engine/operation";
+import { waitFor } from "../../../core/engine/wait";
+import type { PulumiRun } from "../../lab/pulumi";
+import { pollUntil } from "../../lab/wait";
+import { Ledger, RECONNECT_DELAY_MS } from "../cutover/ledger";
+import { listReportedPauses } from "../cutover/reported-pauses";
+import { createZnodes, readChildren } from "../direct/tree";
+import { expectSuccess } from "../harness/expect";
+import { useStage } from "../harness/stage";
+
+const SESSION_TIMEOUT_MS = 10_000;
+const RUN_TIMEOUT_MS = 240_000;
+const UP = ["up", "--yes", "--skip-preview"];
+
+const stage = useStage({ scenario: "zookeeper", znodes: 200 });
+let active: ActiveSide = "source";
+let ledger: Ledger;
+let parent: string;
+
+const getConnectString = () => stage.lab.inventory[active === "source" ? "old" : "new"];
+const getLogPath = () => join(stage.pulumi.reports, "progress.log");
+const readLog = () => (existsSync(getLogPath()) ? readFileSync(getLogPath(), "utf8") : "");
+const waitForLog = (pattern: RegExp) =>
+  pollUntil(String(pattern), async () => (pattern.test(readLog()) ? undefined : readLog()), RUN_TIMEOUT_MS);
+const runOnSource = (script: string) =>
+  Promise.all(stage.old.map(({ name }) => stage.lab.host(name).exec(["sh", "-c", script])));
+
+beforeEach(async () => {
+  stage.configure((config) => {
+    config["active"] = getOppositeSide(active);
+    Object.assign(config.options, { acceptForeignClients: true, rehearseRollback: false });
+  });
+  rmSync(getLogPath(), { force: true });
+  parent = `/ledger-${Date.now()}`;
+  await createZnodes(getConnectString(), parent, 0);
+});
+afterEach(() => ledger.stop());
+
+/** The clients start after the installation, because they would write to the empty target while it is open. */
+async function startUp(env: Record<string, string> = {}): Promise<PulumiRun> {
+  const run = stage.pulumi.start(UP, { env });
+  await waitForLog(/copy the data as one snapshot/);
+  const servers = active === "source" ? stage.old : [...stage.new, ...stage.old];
+  ledger = new Ledger(
+    parent,
+    servers.map(({ address }) => address),
+    SESSION_TIMEOUT_MS,
+  );
+  return run;
+}
+
+async function expectClientsUnharmed(): Promise<void> {
+  await ledger.waitForWrite(SESSION_TIMEOUT_MS);
+  await ledger.stop();
+  const lost = await ledger.listLost(() => readChildren(getConnectString(), parent));
+  expect([lost, ledger.listOutOfOrder()]).toEqual([[], []]);
+}
+
+async function expectStatusOk(): Promise<void> {
+  const { stdout } = await stage.runCli("status", "--json");
+  expect(JSON.parse(stdout)).toMatchObject({ active, level: "ok" });
+}
+
+test("one Ctrl-C during the copy prevents the cutover", async () => {
+  const run = await startUp();
+  run.interrupt();
+  const { code, output } = await run.done;
+  expect([code !== 0, output]).toEqual([true, expect.stringContaining("[cancelled-move-undone]")]);
+  expect(readLog()).not.toContain("WRITES PAUSED");
+  await expectClientsUnharmed();
+});
+
+describe("if an fsync of the source's dataDir takes 4 s", () => {
+  /** Fakes the slow disk with a wrapper around dd, which is slow while the fence is in one of these states. */
+  const slowDownFsync = (states: string) =>
+    runOnSource(`cat >/usr/local/bin/dd <<'EOF' && chmod +x /usr/local/bin/dd
+#!/bin/sh
+grep -qsE '^(${states}) ' /run/pulumi-zookeeper/fence-*/state && [ /proc/$$/fd/1 -ef /opt/zookeeper/data ] && sleep 4
+exec /usr/bin/dd "$@"
+EOF`);
+  afterEach(() => runOnSource("rm /usr/local/bin/dd"));
+
+  test("before the cutover, no server is frozen", async () => {
+    await slowDownFsync("armed");
+    const { output } = await (await startUp()).done;
+    expect(output).toMatch(/fsync takes over 3 s[^]*\[cutover-too-slow\]/);
+    expect(listReportedPauses(readLog())).toEqual([]);
+    await expectClientsUnharmed();
+  });
+
+  test("from the pin on, the lease ends each pause, and the error has their lengths", async () => {
+    await slowDownFsync("pinning|releasing");
+    const { output } = await (await startUp()).done;
+    expect(output).toMatch(/paused writes for [\d.]+ s, [\d.]+ s, [\d.]+ s\.[^]*\[cutover-aborted\]/);
+    const reportedMs = Math.max(...listReportedPauses(readLog()));
+    console.log(`reported ${reportedMs} ms, felt ${ledger.longestGapMs} ms`);
+    expect(ledger.longestGapMs - RECONNECT_DELAY_MS).toBeLessThanOrEqual(reportedMs);
+    // A thaw that waited for the pin's fsync and then for its own would come after 8 s.
+    expect([reportedMs < 8_000, ledger.expiredSessions]).toEqual([true, 0]);
+    await expectClientsUnharmed();
+  });
+});
+
+/** Returns a run that is blocked at a step of `block-provider.cjs`. */
+async function runUpUntil(step: string): Promise<PulumiRun> {
+  const file = join(stage.pulumi.folder, `reached-${Date.now()}`);
+  const run = await startUp({
+    NODE_OPTIONS: `${process.env.NODE_OPTIONS} --require "${require.resolve("../cutover/block-provider.cjs")}"`,
+    CUTOVER_STEP: step,
+    CUTOVER_STEP_FILE: file,
+  });
+  const observeStep = async () => ({ done: existsSync(file), found: run.output });
+  expect(await waitFor(observeStep, { timeoutMs: RUN_TIMEOUT_MS, everyMs: 10 })).toMatchObject({
+    done: true,
+  });
+  return run;
+}
+
+test.each([
+  ["frozen", "undone"],
+  ["drained", "undone"],
+  ["pinned", "undone"],
+  ["journaled", "finished"],
+  ["opened", "finished"],
+])("if Pulumi is killed once the cutover has %s, the move is %s without a command", async (step, outcome) => {
+  (await runUpUntil(step)).end();
+  await waitForLog(/recovery: (done|failed|stopped|no server)/);
+  expect(readLog()).toContain("recovery: done");
+  if (outcome === "finished") active = getOppositeSide(active);
+  expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
+  await expectClientsUnharmed();
+  await expectStatusOk();
+  console.log(`killed once ${step}: no write for ${ledger.longestGapMs} ms`);
+  expect(ledger.expiredSessions).toBe(0);
+});
+
+test("if the operator's machine is lost after the pin, recover resumes writes while Pulumi's lock is held", async () => {
+  (await runUpUntil("pinned")).loseMachine();
+  expect(await stage.runCli("recover")).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining(`the ${active} accepts writes`),
+  });
+  await expectClientsUnharmed();
+  await expectStatusOk();
+  console.log(`recovered by hand: no write for ${ledger.longestGapMs} ms`);
+
+  expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
+  active = getOppositeSide(active);
+  expect(expectSuccess(await stage.pulumi.up())).toMatch(new RegExp(`DONE +the ${active} is active`));
+});
