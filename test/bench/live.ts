@@ -208,7 +208,7 @@ async function findLeader(servers: readonly HostSpec[]): Promise<HostSpec> {
   return servers[modes.indexOf("leader")] as HostSpec;
 }
 
-async function restartLeader(lab: Lab): Promise<void> {
+export async function restartLeader(lab: Lab): Promise<void> {
   const { name } = await findLeader(lab.oldEnsemble);
   await runOrThrow(
     lab.host(name).buildNsenterCommand([`${lab.inventory.source.home}/bin/zkServer.sh`, "restart"]),

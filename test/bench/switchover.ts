@@ -11,18 +11,23 @@
  *
  * If the clients are not paused and the move is live, the limits apply to a run with forwarding. Two more runs, with and
  * without forwarding, also send quorum inserts and ON CLUSTER statements, which fail when a session ends.
+ *
+ * With `--tables`, the baseline is a restart of ZooKeeper's leader, after which ClickHouse activates all its tables too.
  */
 import { Command, Option } from "commander";
 import { mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ensureEnsemble } from "../../core/migration/operations/install";
+import { queryClickHouse, waitForWritableTables } from "../lab/clickhouse";
 import { CLICKHOUSE_VERSIONS } from "../lab/clickhouse-config";
 import { bootLab, type Lab } from "../lab/lab";
 import { findLongestPause } from "../lab/load/ledger";
 import { Load, NEVER_PAUSED, type LoadOptions } from "../lab/load/process";
 import { runOrThrow } from "../lab/shell";
 import { pollUntil } from "../lab/wait";
+import { restartLeader } from "./live";
+import { median } from "./measurements";
 import { writeUntilAllServersSnapshot } from "./switchover/age";
 import { buildSwitchoverArgs, mustPauseWriters, runOurProcedure, type Choices } from "./switchover/ours";
 import { runPublishedProcedure } from "./switchover/published";
@@ -31,6 +36,7 @@ import { formatInsertsTable, formatPhasesTable } from "./switchover/table";
 
 interface Options extends Choices {
   readonly znodes: string;
+  readonly tables?: string;
   readonly only?: "published" | "ours";
   readonly keep?: boolean;
 }
@@ -50,6 +56,7 @@ export function createSwitchoverCommand(): Command {
       "failed and slow inserts of a switchover and of its rollback, against the published procedure",
     )
     .option("--znodes <count>", "znodes in the old ensemble", "300000")
+    .option("--tables <count>", "add replicated tables, and compare with a restart of the leader instead")
     .addOption(new Option("--only <which>", "run only this procedure").choices(["published", "ours"]))
     .addOption(new Option("--clickhouse-version <version>").choices(CLICKHOUSE_VERSIONS).default("25.8"))
     .addOption(
@@ -84,6 +91,7 @@ async function benchSwitchover(options: Options): Promise<void> {
     await writeUntilAllServersSnapshot(lab);
     await ensureEnsemble(forward.target, { log: () => undefined });
     log("the new ensemble is installed");
+    if (options.tables !== undefined) return await compareWithLeaderRestart(lab, options, log);
     await lab.save(SAVED_LAB_NAME);
     const runPublishedSwitchover: Switchover = (to) => runPublishedProcedure(forward, lab.inventory, to);
     const isPaused = mustPauseWriters(options);
@@ -127,37 +135,84 @@ interface Bench {
   readonly log: (line: string) => void;
 }
 
-async function measureProcedure(
+function measureProcedure(bench: Bench, name: string, switchover: Switchover): Promise<Measurements> {
+  return withLoad(bench, async (measure) => ({
+    forward: await measure(`${name} forward`, () => switchover("target")),
+    back: await measure(`${name} back`, () => switchover("source")),
+  }));
+}
+
+type Measure = (title: string, disturb: () => Promise<Phases>) => Promise<SwitchoverMeasurement>;
+
+async function withLoad<Result>(
   { lab, rates, log }: Bench,
-  name: string,
-  switchover: Switchover,
-): Promise<Measurements> {
+  act: (measure: Measure) => Promise<Result>,
+): Promise<Result> {
   const replicas = lab.clickhouse.map((host) => host.name);
   const load = await Load.start(mkdtempSync(join(tmpdir(), "bench-")), rates);
-  const measureSwitchover = async (
-    direction: Direction,
-    to: "target" | "source",
-  ): Promise<SwitchoverMeasurement> => {
+  const measure: Measure = async (title, disturb) => {
     const from = Date.now();
     await waitForInserts(load, replicas, from);
-    const phases = await switchover(to);
+    const phases = await disturb();
     await waitForInserts(load, replicas, Date.now());
     const pause = measurePauseSeconds(load, from, Date.now());
     const { inserts, quorumInserts, onCluster, failures, slowestInsertMs } = load.getStatementStats(from);
-    log(
-      `${name} ${direction}: no insert for ${pause.toFixed(1)} s; ${inserts.failed} of ${inserts.sent} failed`,
-    );
+    log(`${title}: no insert for ${pause.toFixed(1)} s; ${inserts.failed} of ${inserts.sent} failed`);
     if (failures[0] !== undefined) log(`the first failure: ${failures[0]}`);
     return { phases, pause, inserts, quorumInserts, onCluster, slowestInsert: slowestInsertMs / 1000 };
   };
   try {
-    return {
-      forward: await measureSwitchover("forward", "target"),
-      back: await measureSwitchover("back", "source"),
-    };
+    return await act(measure);
   } finally {
     await load.end();
   }
+}
+
+const LEADER_RESTARTS = 3;
+const TABLE_BATCH_SIZE = 10;
+
+async function compareWithLeaderRestart(lab: Lab, options: Options, log: Bench["log"]): Promise<void> {
+  await createReplicatedTables(lab, Number(options.tables));
+  const bench = { lab, log, rates: { ...RATES, ...NEVER_PAUSED } };
+  const waitForTables = async (phases: Phases) => {
+    await waitForWritableTables(lab.clickhouse);
+    return phases;
+  };
+  const restarts = await withLoad(bench, async (measure) => {
+    const pauses: number[] = [];
+    while (pauses.length < LEADER_RESTARTS)
+      pauses.push(
+        (await measure("leader restart", () => restartLeader(lab).then(() => waitForTables([])))).pause,
+      );
+    return pauses;
+  });
+  const ours = await measureProcedure(bench, "ours", (to) =>
+    runOurProcedure(buildSwitchoverArgs(lab.inventory, to, { ...options, forwards: true }), log).then(
+      waitForTables,
+    ),
+  );
+  console.log(formatInsertsTable(DIRECTIONS.map((title) => ({ title, ...ours[title] }))));
+  const ratio = Math.max(ours.forward.pause, ours.back.pause) / median(restarts);
+  const isWithin = ratio <= 1 && DIRECTIONS.every((direction) => ours[direction].inserts.failed === 0);
+  console.log(`a restart of the leader: no insert for ${median(restarts).toFixed(1)} s`);
+  console.log(`${isWithin ? "within" : "NOT within"} the limits: ratio 1, failed 0`);
+  console.log(`worst ratio ${ratio.toFixed(2)}`);
+  if (!isWithin) process.exitCode = 1;
+}
+
+async function createReplicatedTables({ clickhouse }: Lab, count: number): Promise<void> {
+  const createTable = async (index: number) => {
+    const engine = `ReplicatedMergeTree('/clickhouse/tables/t${index}', '{replica}') ORDER BY id`;
+    for (const host of clickhouse)
+      await queryClickHouse(host, `CREATE TABLE lab.t${index} (id UInt64) ENGINE = ${engine}`);
+  };
+  for (let first = 0; first < count; first += TABLE_BATCH_SIZE)
+    await Promise.all(
+      Array.from({ length: Math.min(TABLE_BATCH_SIZE, count - first) }, (_, index) =>
+        createTable(first + index),
+      ),
+    );
+  await waitForWritableTables(clickhouse);
 }
 
 /**
