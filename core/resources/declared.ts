@@ -3,12 +3,20 @@
  * calls `check` for each resource of the program, but not in `pulumi destroy`.
  */
 import { readArguments } from "../arguments/read";
+import { isMap } from "../arguments/schema-lookup";
 import { checkOverlap } from "../migration/preflight/check-overlap";
-import { createCaller } from "../migration/session/progress";
 import type { WrittenMigration } from "../migration/state/args";
 import { migrationSchema } from "../migration/state/schema";
 import { hasUnknownValue } from "../arguments/unknown-values";
-import { extractArguments, getResourceName, getSelfUrn, refuseInputs, type Lifecycle } from "./lifecycle";
+import {
+  extractArguments,
+  getResourceName,
+  getSelfUrn,
+  refuseInputs,
+  toCaller,
+  type Lifecycle,
+  type Properties,
+} from "./lifecycle";
 
 /**
  * Keeps `delete` from touching the hosts of a resource that the program still declares, and whose replacement is yet to be
@@ -16,25 +24,45 @@ import { extractArguments, getResourceName, getSelfUrn, refuseInputs, type Lifec
  * otherwise roll production back. After a create, the journal's owner decides instead (`session/owner.ts`).
  */
 export function keepIfDeclared(lifecycle: Lifecycle): Lifecycle {
-  const declared = new Set<string | undefined>();
+  const declared = new Set<string>();
   return {
     ...lifecycle,
     async check(olds, news) {
-      declared.add(getSelfUrn(olds)).add(getSelfUrn(news));
-      return lifecycle.check(olds, news);
+      const result = await lifecycle.check(olds, news);
+      for (const identity of listIdentities(result.inputs)) declared.add(identity);
+      return result;
     },
     async create(inputs) {
-      declared.delete(getSelfUrn(inputs));
+      for (const identity of listIdentities(inputs)) declared.delete(identity);
       return lifecycle.create(inputs);
     },
     async delete(id, props) {
-      const urn = getSelfUrn(props);
-      if (urn === undefined || !declared.has(urn)) return lifecycle.delete(id, props);
-      createCaller(urn).log(
+      if (!listIdentities(props).some((identity) => declared.has(identity)))
+        return lifecycle.delete(id, props);
+      toCaller(props).log(
         "no host is touched: the program still has this resource, and its replacement takes over",
       );
     },
   };
+}
+
+/** A resource is also recognized by its servers, because its outputs keep its old URN after a rename with an alias. */
+function listIdentities(properties: Properties): string[] {
+  const servers = listServers(properties, "");
+  return [getSelfUrn(properties) ?? [], servers.length > 0 ? servers.sort().join() : []].flat();
+}
+
+/** Lists the hosts of the ensembles and of the monitoring, each with its argument and client port. */
+function listServers(args: unknown, where: string): string[] {
+  if (!isMap(args)) return [];
+  const hosts = args["hosts"] ?? args["host"];
+  const addresses = Object.values(isMap(hosts) ? hosts : {}).map((host) =>
+    isMap(host) && isMap(host["connection"]) ? host["connection"]["host"] : undefined,
+  );
+  return [
+    ...addresses.map((address) => JSON.stringify([where, address, args["clientPort"]])),
+    ...["source", "target", "migration"].flatMap((key) => listServers(args[key], key)),
+  ];
 }
 
 /** Refuses a migration that overlaps with an earlier one of the same program, before either has a journal. */

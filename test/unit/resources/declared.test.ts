@@ -23,6 +23,17 @@ test.each([
   expect(remove).toHaveBeenCalledTimes(deletions);
 });
 
+test.each([
+  ["the same ensembles", EXISTING_ENSEMBLE, 0],
+  ["another source", { hosts: buildHostArgs(["old"], "10.0.1.11") }, 1],
+])("a stored URN that differs, as after a rename, with %s", async (_, source, deletions) => {
+  const { remove, lifecycle: fake } = createFakeLifecycle();
+  const lifecycle = keepIfDeclared(fake);
+  await lifecycle.check({}, { selfUrn: "new", source: EXISTING_ENSEMBLE, target: buildEnsembleInput() });
+  await lifecycle.delete("id", { selfUrn: "old", source, target: buildEnsembleInput() });
+  expect(remove).toHaveBeenCalledTimes(deletions);
+});
+
 describe("a second migration", () => {
   const TREE = { strategy: { kind: "tree", roots: ["/pegasus"] } };
   const FIRST = { source: EXISTING_ENSEMBLE, target: buildEnsembleInput() };
