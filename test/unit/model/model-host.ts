@@ -164,7 +164,8 @@ export class ModelHost implements Host {
   }
 
   async dial(port: number, address = this.address): Promise<Duplex> {
-    await this.simulateRoundTrip();
+    // sshd forwards a port without starting the login shell.
+    await this.simulateRoundTrip({ usesShell: false });
     const socket = this.connectToFakePort(port, address);
     if (typeof socket === "string") {
       if (socket === "unanswered") await new Promise((resolve) => setTimeout(resolve, DIAL_TIMEOUT_MS));
@@ -234,10 +235,11 @@ export class ModelHost implements Host {
       throw new CommandFailed(this.name, `write ${path}`, { code: 1, output: "No space left on device" });
   }
 
-  private async simulateRoundTrip(): Promise<void> {
+  private async simulateRoundTrip({ usesShell = true } = {}): Promise<void> {
     if (this.shared.isKilled) await new Promise(() => undefined);
     if (this.machine.outage) throw this.createUnreachableError();
-    if (this.machine.isLoginBroken) throw explainStartFailure({ name: this.name, user: "root" }, 1, "");
+    if (usesShell && this.machine.isLoginBroken)
+      throw explainStartFailure({ name: this.name, user: "root" }, 1, "");
   }
 
   private createUnreachableError(): HostUnreachable {

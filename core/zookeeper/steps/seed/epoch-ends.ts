@@ -2,7 +2,7 @@
  * Detects a transaction log that is missing at the end of an epoch. A new epoch starts counting at 1, so the donor's own
  * files look the same whether or not the previous epoch had more transactions. The other voters' logs can tell.
  */
-import { defineProblem, Refusal } from "../../../engine/errors";
+import { defineProblem, ifReachable, Refusal } from "../../../engine/errors";
 import { formatZxid, parseFileZxid } from "../../protocol/files/file-name";
 import { readTxnZxid } from "../../protocol/files/txn";
 import { listServerFiles } from "../../server/data/data-directory";
@@ -22,7 +22,7 @@ export async function requireEpochsComplete(donor: Server, epochEnds: readonly b
   for (const { server, answer } of await donor.ensemble.voters.status()) {
     if (server.name === donor.name || answer?.kind !== "serving") continue;
     for (const end of epochEnds)
-      if (await hasLogged(server, end + 1n))
+      if (await ifReachable(hasLogged(server, end + 1n)))
         throw new Refusal([logMissingProblem(donor.name, server.name, end)]);
   }
 }

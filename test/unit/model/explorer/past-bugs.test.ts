@@ -14,6 +14,8 @@ const PAST_BUGS = {
     "default; up active=target; break zk-new1; up heap=512m; recover roll-back",
   "a target host with a broken login blocked the rollback":
     "default; up active=target; break-login zk-new1; recover roll-back",
+  "a rollback read the logs of a voter that served, but whose login was broken":
+    "default; up active=target; elect zk-new1; break-login zk-new1; up active=source",
   "new host names blocked the rollback":
     "default; up active=target; up rename=zk-new1 rename=zk-new2 rename=zk-new3; recover roll-back",
   "a rename during a standby left a replica running":
