@@ -43,11 +43,8 @@ export async function findForwardingObstacle(
       from: buildReadOnlyEnsemble(place, found).withHosts(hosts),
       to: toEnsemble("target", target).withHosts(hosts),
     };
-    const [problem] = [
-      ...checkTargetNotStandalone(target),
-      ...checkTopologyAllowsForwarding(facts, move.to, clients),
-    ];
-    return problem ?? (await testPortForwarding(move))[0];
+    const [problem] = [...checkTargetNotStandalone(target), ...checkTopologyAllowsForwarding(facts, move.to)];
+    return problem ?? (await testPortForwarding(move, clients))[0];
   });
 }
 

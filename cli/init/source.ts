@@ -140,11 +140,9 @@ function observeSource(servers: readonly Machine[], clientPort: number, clients:
       hostNames: Object.keys(toHostsArgument(all)),
     });
     const facts = await observeEnsemble(ensemble);
-    const { named, unnamed } = await observeClients(
-      ensemble,
-      facts,
-      clients.map(({ name }) => host(name)),
-    );
+    const { named, unnamed } = await observeClients(ensemble, facts, {
+      hosts: clients.map(({ name }) => host(name)),
+    });
     const recognized = await Promise.all(
       named.map(async ({ program, own }) => {
         const consumer = program && (await recognizeConsumer(program, host(program.host)));

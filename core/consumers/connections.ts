@@ -92,8 +92,13 @@ async function listOwnConnections(
   servers: readonly string[],
   owner: number | SelectPrograms | undefined,
 ): Promise<Program["connections"]> {
-  if (typeof owner !== "function")
-    return (await listTcpConnections(host)).filter(({ uid }) => owner === undefined || uid === owner);
-  const ports = new Set(servers.map((server) => Number(splitHostAndPort(server)[1])));
-  return owner(await findConnectedPrograms(host, [...ports])).flatMap(({ connections }) => connections);
+  const ports = [...new Set(servers.map((server) => Number(splitHostAndPort(server)[1])))];
+  const listByProgram = async (select: SelectPrograms) =>
+    select(await findConnectedPrograms(host, ports)).flatMap(({ connections }) => connections);
+  if (typeof owner === "function") return listByProgram(owner);
+  const ofUser = (await listTcpConnections(host)).filter(({ uid }) => owner === undefined || uid === owner);
+  // A host that accepts clients may run the forwarding proxy, whose connections only the slower scan leaves out.
+  if (!ofUser.some(({ own }) => ports.includes(own.port))) return ofUser;
+  const ownPorts = new Set((await listByProgram((programs) => programs)).map(({ own }) => own.port));
+  return ofUser.filter(({ own }) => ownPorts.has(own.port));
 }

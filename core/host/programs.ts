@@ -1,6 +1,7 @@
 /** Finds the processes of a host that are connected to some ports, also those in containers. */
 import { posix } from "node:path";
 import type { Host } from "./contract";
+import { isProxyCommand } from "./firewall/forwarding";
 import { readSockets, type SocketAddress } from "./sockets";
 
 export interface Program {
@@ -17,7 +18,7 @@ export interface Program {
   readonly connections: readonly { readonly own: SocketAddress; readonly peer: SocketAddress }[];
 }
 
-/** The processes with an established connection to one of these ports, at any address. */
+/** The processes with an established connection to one of these ports, at any address, except the forwarding proxy. */
 export async function findConnectedPrograms(host: Host, ports: readonly number[]): Promise<Program[]> {
   const { sockets, processes } = await readSockets(host, {
     states: ["established", "listening"],
@@ -32,7 +33,7 @@ export async function findConnectedPrograms(host: Host, ports: readonly number[]
       .map(({ own, peer }) => ({ own, peer }));
     const listening = sockets.filter(({ isListening, pids }) => isListening && pids.includes(pid));
     const listens = [...new Set(listening.map(({ own }) => own.port))];
-    return connections.length > 0
+    return connections.length > 0 && !isProxyCommand(args)
       ? { pid, name: getProgramName(args), user, args, units, listens, connections }
       : [];
   });

@@ -36,6 +36,8 @@ const OPTIONAL_PACKAGES = {
   supervisors: ["supervisor", "runit"],
   zookeeperd: ["zookeeperd"],
   docker: ["docker.io"],
+  ufw: ["ufw"],
+  firewalld: ["firewalld"],
 };
 /** Since Debian 12 these directories are symlinks into /usr, which a real directory in an overlay layer would hide. */
 const MERGED_INTO_USR = ["bin", "sbin", "lib", "lib64"];

@@ -2,6 +2,7 @@
 import { Command } from "commander";
 import { MigrationError } from "../../core/engine/errors";
 import { createReplicationCommand } from "./replication";
+import { createForwardingCommand } from "./forwarding";
 import { createLiveCommand } from "./live";
 import { createPegasusCommand } from "./pegasus";
 import { createStandbyCommand } from "./standby";
@@ -16,6 +17,7 @@ const program = new Command("bench")
   .showHelpAfterError()
   .addCommand(createSwitchoverCommand())
   .addCommand(createLiveCommand())
+  .addCommand(createForwardingCommand())
   .addCommand(createStandbyCommand())
   .addCommand(createReplicationCommand())
   .addCommand(createTreeCommand())

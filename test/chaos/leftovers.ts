@@ -17,7 +17,7 @@ const CLEANUP_TIMEOUT_MS = 20_000;
 
 /**
  * Waits until no host has a stray process, a held lock or a temporary file.
- * @param forwarding hosts that forward their client port, where a background shell is expected
+ * @param forwarding hosts that forward their client port, where a background shell and a proxy are expected
  * @throws Error that lists the leftovers, on timeout
  */
 export async function waitForNoLeftovers(lab: Lab, forwarding: readonly HostSpec[] = []): Promise<void> {
@@ -30,7 +30,9 @@ export async function waitForNoLeftovers(lab: Lab, forwarding: readonly HostSpec
           const host = lab.host(name);
           const all = running.get(host.getPidNamespace() ?? "") ?? [];
           const processes = all.filter(
-            ({ line }) => line.trim() !== "sh" || !forwarding.some((keeperHost) => keeperHost.name === name),
+            ({ line }) =>
+              !FORWARDING_PROCESSES.test(line.trim()) ||
+              !forwarding.some((keeperHost) => keeperHost.name === name),
           );
           const left = [
             ...processes.filter(({ line }) => !EXPECTED_PROCESSES.test(line)).map(formatRunningProcess),
@@ -52,6 +54,8 @@ export async function waitForNoLeftovers(lab: Lab, forwarding: readonly HostSpec
  */
 const EXPECTED_PROCESSES =
   /^(sh \/etc\/lab\/init\.sh|sleep |sshd: \/usr\/sbin\/sshd|\/usr\/sbin\/sshd|.*QuorumPeerMain \/opt\/\S*zoo\.cfg|.*clickhouse-(server|service)|.*pegasus)/;
+
+const FORWARDING_PROCESSES = /^sh$|forwarding-proxy\.py serve/;
 
 function formatRunningProcess({ pid, line }: RunningProcess): string {
   const { parent, children } = readParentAndChildren(pid);

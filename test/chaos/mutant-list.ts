@@ -653,12 +653,12 @@ export const MUTANTS: readonly Mutant[] = [
     title: "logs that end before",
   },
   {
-    name: "route_localnet is enabled without the filter that protects 127.0.0.0/8",
-    file: "core/host/firewall/forwarding/routing.sh",
-    text: 'load_rules "$routes" "$localnet"',
-    instead: 'load_rules "$routes" ""',
+    name: "the forwarding marks packets that the proxy does not receive",
+    file: "core/host/firewall/forwarding/nft.sh",
+    text: "meta mark 0 socket transparent 1",
+    instead: "meta mark 0",
     caughtBy: "test/contract/forwarding.test.ts",
-    title: "with nftables a neighbour",
+    title: "with nftables no client reaches the closed server",
   },
   {
     name: "standby restarts a rebooted replica as an open server",

@@ -1,9 +1,13 @@
 /**
  * The tests of the forwarding scripts, which must pass with every firewall tool. The servers are fakes that greet each
- * client with their own name and the client's address.
+ * client with their own name and the client's address, and then echo its data.
  */
 import { once } from "node:events";
-import { tryForwardingScript } from "../../core/host/firewall/forwarding";
+import { findBridgedPeersScript, tryForwardingScript } from "../../core/host/firewall/forwarding";
+import { observeEnsembleConnections } from "../../core/consumers/connections";
+import { findConnectedPrograms } from "../../core/host/programs";
+import { resetConnections } from "../../core/host/firewall";
+import { isPortFiltered } from "../../core/host/firewall/port-filter";
 import { renderTextfileScript } from "../../core/monitoring/textfile";
 import { RESERVED_ADDRESS } from "../../core/zookeeper/protocol/srvr";
 import {
@@ -11,33 +15,51 @@ import {
   prepareForwarding,
   readForwardedClients,
   readForwardingState,
+  redirectForwarding,
   removeForwarding,
+  startForwardingKeeper,
   stopForwarding,
   toBeginForwardingParams,
   type Forwarding,
 } from "../../core/zookeeper/server/forwarding-rules";
-import { closeClientPort, openClientPort } from "../../core/zookeeper/server/port-rule";
+import { closeClientPort, isPortClosed, openClientPort } from "../../core/zookeeper/server/port-rule";
 import { pollUntil } from "../lab/wait";
 import { connectHosts, startNamespaceHost, type NamespaceHost, type Toolset } from "./namespace-host";
 
 const [CLIENT, OLD, NEW] = ["192.0.2.1", "192.0.2.2", "192.0.2.3"];
+const [STRANGER, SECOND_OLD] = ["192.0.2.66", "192.0.2.22"];
+/** The server listens on this port only during the preparation. */
+const STOPPED_PORT = 2281;
 const FORWARDED = `new sees ${OLD}`;
 
-const buildServer = (name: string, ports: readonly number[]) => `
+const buildServer = (name: string, ports: readonly number[], address = "::") => `
   for (const port of ${JSON.stringify(ports)})
     require("node:net")
-      .createServer((socket) => socket.on("error", () => {}).resume().write("${name} sees " + socket.remoteAddress + "\\n"))
-      .listen(port, "0.0.0.0", () => console.log("ready"))`;
+      .createServer((socket) => {
+        socket.on("error", () => {}).write("${name} sees " + socket.remoteAddress.replace("::ffff:", "") + "\\n");
+        socket.pipe(socket).on("data", (data) => String(data).startsWith("srvr") && socket.end());
+      })
+      .listen(port, "${address}", () => console.log("ready"))`;
 
 const DESCRIBE_HOST = `
   ! command -v nft >/dev/null || nft list tables | grep pulumi
   ! command -v iptables >/dev/null || for table in nat mangle; do iptables -t $table -S | grep pulumi; done
   ip rule; grep . /proc/sys/net/ipv4/conf/*/forwarding /proc/sys/net/ipv4/conf/*/route_localnet
+  ip xfrm policy; pgrep -f 'forwarding-prox[y]'
   find /run /var/lib -name 'forward-*'`;
 
 function readGreeting(machine: NamespaceHost, address: string, port = 2181): string {
   return machine.run(`timeout 1 bash -c 'head -n 1 </dev/tcp/${address}/${port}'`).stdout.trim();
 }
+
+function run(machine: NamespaceHost, command: string): string {
+  const { status, stdout, stderr } = machine.run(command);
+  expect({ status, stderr }).toMatchObject({ status: 0 });
+  return stdout.trim();
+}
+
+const RUN_DIRECTORY = "/run/pulumi-zookeeper/forward-2181";
+const PROXY_PID = `$(cut -d ' ' -f 1 ${RUN_DIRECTORY}/proxy)`;
 
 export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): void {
   let toolset: Toolset;
@@ -49,138 +71,292 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
     toolset = await getToolset();
     [client, old, destination] = await Promise.all([
       startNamespaceHost("client", toolset, buildServer("client", [2181])),
-      startNamespaceHost("old", toolset, buildServer("old", [2181])),
+      startNamespaceHost(
+        "old",
+        toolset,
+        `${buildServer("old", [2181])}; ${buildServer("old", [2381], "127.0.0.5")}`,
+      ),
       startNamespaceHost("new", toolset, buildServer("new", [2182, 2282])),
     ]);
     connectHosts(client, old, destination);
-    const pairs = [[2181, 2182] as const, [2281, 2282] as const];
+    const pairs = [[2181, 2182] as const, [STOPPED_PORT, 2282] as const, [2381, 2182] as const];
+    run(client, `ip address add ${STRANGER}/24 dev eth0 && ip address add 2001:db8::1/64 dev eth0 nodad`);
+    run(old, `ip address add ${SECOND_OLD}/24 dev eth0 && ip address add 2001:db8::2/64 dev eth0 nodad`);
     forwarding = { host: old.host, port: 2181, toAddress: NEW, pairs };
     untouched = old.run(DESCRIBE_HOST).stdout;
   }, 120_000);
   afterAll(() => [client, old, destination].forEach((machine) => machine.stop()));
 
-  test("a trial leaves nothing behind", async () => {
+  const usesNft = () => !("iptables" in toolset.programs);
+  const waitUntilForwarded = () =>
+    pollUntil(
+      "the port is forwarded",
+      async () => {
+        const found = `${await readForwardingState(forwarding)}: ${readGreeting(client, OLD)}`;
+        return found === `kept: ${FORWARDED}` ? undefined : found;
+      },
+      20_000,
+    );
+
+  /** Returns a connection that has sent these bytes. `isOpen` sends a line, and waits for its echo. */
+  async function connect(bytes: string, port = 2181) {
+    const session = client.start(
+      `bash -c 'exec 3<>/dev/tcp/${OLD}/${port}; printf "${bytes}\\n" >&3; read -r <&3; read -r <&3; echo ready
+        while read -r; do if (echo >&3) && read -r <&3; then echo open; else echo closed; fi; done'`,
+    );
+    await once(session.stdout!, "data");
+    return {
+      async isOpen() {
+        session.stdin!.write("\n");
+        return String((await once(session.stdout!, "data"))[0]) === "open\n";
+      },
+      async close() {
+        session.stdin!.end();
+        await once(session, "exit");
+      },
+    };
+  }
+
+  /** Holds the keeper's lock, so that it repairs nothing meanwhile. */
+  async function withoutKeeper(act: () => void | Promise<void>): Promise<void> {
+    const holder = old.start(`flock ${RUN_DIRECTORY}/lock sh -c 'echo held; cat'`);
+    await once(holder.stdout!, "data");
+    try {
+      await act();
+    } finally {
+      holder.stdin!.end();
+      await once(holder, "exit");
+    }
+  }
+
+  test.each([
+    [2182, "ready\n"],
+    [2183, "blocked Connection refused\n"],
+  ])("a trial towards port %d leaves nothing behind", async (toPort, outcome) => {
     const trial = { ...tryForwardingScript, parse: ({ stdout }: { stdout: string }) => stdout };
-    expect(await old.host.exec(trial, toBeginForwardingParams(forwarding))).toBe("ready\n");
+    const params = toBeginForwardingParams({ ...forwarding, pairs: [[2181, toPort]] });
+    expect(await old.host.exec(trial, params)).toBe(outcome);
     expect(old.run(DESCRIBE_HOST).stdout).toBe(untouched);
   });
 
   test("after the preparation, even if repeated, clients still reach the host's own server", async () => {
+    const server = old.start(
+      `${process.execPath} -e '${buildServer("old", [STOPPED_PORT])}; process.stdin.resume().on("end", process.exit)'`,
+    );
+    await once(server.stdout!, "data");
     await prepareForwarding(forwarding);
-    const prepared = old.run("ip rule").stdout;
     await prepareForwarding(forwarding);
-    expect(old.run("ip rule").stdout).toBe(prepared);
+    server.stdin!.end();
+    await once(server, "exit");
     expect([readGreeting(client, OLD), await readForwardingState(forwarding)]).toEqual([
       `old sees ${CLIENT}`,
       "left",
     ]);
-  });
-
-  test("a neighbour cannot reach the host's loopback addresses", async () => {
-    await prepareForwarding(forwarding);
-    const route = `ip route add 127.0.0.5 via ${OLD} src ${CLIENT} table local`;
-    expect(client.run(`echo 1 >/proc/sys/net/ipv4/conf/eth0/route_localnet && ${route}`)).toMatchObject({
-      status: 0,
-    });
-    expect([readGreeting(client, OLD), readGreeting(client, "127.0.0.5")]).toEqual([
-      `old sees ${CLIENT}`,
-      "",
-    ]);
+    expect(run(old, `ps -o user= -p ${PROXY_PID}`)).toBe("nobody");
   });
 
   test("remote and local clients are forwarded past a closed port, except at the reserved address", async () => {
     await closeClientPort(old.host, { port: 2181 });
     await beginForwarding(forwarding);
     await beginForwarding(forwarding);
-    const listRules = "iptables -t nat -S | grep to-destination || nft list ruleset | grep 'dnat to'";
-    expect(old.run(listRules).stdout.trim().split("\n")).toHaveLength(forwarding.pairs.length);
     expect([
       readGreeting(client, OLD),
-      readGreeting(client, OLD, 2281),
+      readGreeting(client, OLD, STOPPED_PORT),
+      readGreeting(client, "2001:db8::2"),
       readGreeting(old, OLD),
       readGreeting(old, "127.0.0.1"),
+      readGreeting(old, "::1"),
+    ]).toEqual(Array(6).fill(FORWARDED));
+    expect([
       readGreeting(old, RESERVED_ADDRESS),
       readGreeting(old, CLIENT),
       await readForwardingState(forwarding),
-    ]).toEqual([
+    ]).toEqual(["old sees 127.0.0.1", `client sees ${OLD}`, "kept"]);
+  });
+
+  test("an address on which the server has not listened is not forwarded, and neither is the proxy's own port", () => {
+    const proxyPort = Number(run(old, `cut -d ' ' -f 2 ${RUN_DIRECTORY}/proxy`));
+    expect([
+      readGreeting(old, "127.0.0.5", 2381),
+      readGreeting(client, OLD, 2381),
+      readGreeting(client, SECOND_OLD),
+      readGreeting(old, "127.80.90.76", proxyPort),
+    ]).toEqual([FORWARDED, "", FORWARDED, ""]);
+  });
+
+  test("the host's own rules still lock a stranger out, and need not allow routing", async () => {
+    const greetAs = (address: string) => {
+      run(client, `ip route replace ${OLD} dev eth0 src ${address}`);
+      return readGreeting(client, OLD);
+    };
+    expect([greetAs(STRANGER), await isPortFiltered(old.host, 2181)]).toEqual([FORWARDED, false]);
+    run(
+      old,
+      usesNft()
+        ? `nft 'table inet owner { chain input { type filter hook input priority 0; ip saddr ${STRANGER} tcp dport 2181 reject; }
+            chain forward { type filter hook forward priority 0; policy drop; }; }'`
+        : `iptables -A INPUT -p tcp -s ${STRANGER} --dport 2181 -j REJECT && iptables -P FORWARD DROP`,
+    );
+    expect([greetAs(STRANGER), greetAs(CLIENT), await isPortFiltered(old.host, 2181)]).toEqual([
+      "",
       FORWARDED,
-      FORWARDED,
-      FORWARDED,
-      FORWARDED,
-      "old sees 127.0.0.1",
-      `client sees ${OLD}`,
-      "kept",
+      true,
     ]);
   });
 
   test("the monitoring script asks the host's own server, and not the destination", () => {
     const command = `bash -xs ${OLD} 2181 /run <<"SCRIPT"\n${renderTextfileScript()}SCRIPT`;
     const { stderr: trace } = old.run(command);
-    expect(trace).toContain("answer='old sees 127.0.0.1'");
+    expect(trace).toContain("answer='old sees 127.0.0.1");
   });
 
-  test("the host does not become a router", () => {
-    destination.run("ip address add 198.51.100.3 dev lo");
-    old.run(`ip route add 198.51.100.3 via ${NEW}`);
-    client.run(`ip route add 198.51.100.3 via ${OLD}; ip route add ${NEW} via ${OLD}`);
-    old.run("echo 0 | tee /proc/sys/net/ipv4/conf/*/send_redirects");
-    expect([
-      readGreeting(old, "198.51.100.3", 2182),
-      readGreeting(client, "198.51.100.3", 2182),
-      readGreeting(client, NEW, 2182),
-    ]).toEqual([FORWARDED, "", ""]);
+  test("a slow reader gets all of a large answer, even after it has ended its own direction", () => {
+    const program = `
+      const data = require("node:crypto").randomBytes(32 << 20).fill(1, 0, 1), chunks = [];
+      const socket = require("node:net").connect(2181, "${OLD}").end(data);
+      setTimeout(() => socket.on("data", (chunk) => chunks.push(chunk)), 200);
+      socket.on("end", () => console.log(Buffer.concat(chunks).subarray(-data.length).equals(data)))`;
+    expect(run(client, `${process.execPath} -e '${program}'`)).toBe("true");
   });
 
   test("a client is listed once it has sent a request, but not for a four-letter word", async () => {
-    const connectAndSend = async (bytes: string) => {
-      const session = client.start(
-        `bash -c 'exec 3<>/dev/tcp/${OLD}/2181; printf "${bytes}" >&3; head -n 1 <&3; cat'`,
-      );
-      await once(session.stdout!, "data");
-      const listed = await readForwardedClients(forwarding);
-      session.stdin!.end();
-      await once(session, "exit");
-      return listed
-        .filter(({ secondsAgo }) => secondsAgo < 30)
-        .map(({ address, port }) => [address, typeof port]);
-    };
-    expect((await connectAndSend("srvr")).filter(([, port]) => port === "undefined")).toEqual([]);
-    expect(await connectAndSend("\\0\\0\\0\\10")).toEqual(
-      expect.arrayContaining([
-        [CLIENT, "number"],
-        [CLIENT, "undefined"],
-      ]),
+    await (await connect("ruok")).close();
+    expect((await readForwardedClients(forwarding)).addresses).toEqual([]);
+    const session = await connect("\\0\\0\\0\\10");
+    expect((await readForwardedClients(forwarding)).connections).toContainEqual({
+      client: { address: CLIENT, port: expect.any(Number) },
+      dialled: { address: OLD, port: 2181 },
+      upstream: { address: OLD, port: expect.any(Number) },
+      secondsAgo: expect.any(Number),
+    });
+    expect(await findConnectedPrograms(old.host, [2182])).toEqual([]);
+    const sides = { from: { addresses: [`${OLD}:2181`] }, to: { addresses: [`${NEW}:2182`] } };
+    expect(await observeEnsembleConnections(old.host, sides)).toMatchObject({ isTo: false, isFrom: false });
+    await session.close();
+    expect((await readForwardedClients(forwarding)).addresses).toMatchObject([{ address: CLIENT }]);
+  });
+
+  test("the host's own server can start while connections to its port are forwarded", async () => {
+    const session = await connect("", STOPPED_PORT);
+    const listen = `require("node:net").createServer().listen(${STOPPED_PORT}, () => process.exit())`;
+    run(old, `${process.execPath} -e '${listen}'`);
+    await session.close();
+  });
+
+  test("resetting the server's connections spares the forwarded ones", async () => {
+    const session = await connect("");
+    const direct = old.start(`bash -c 'exec 3<>/dev/tcp/${RESERVED_ADDRESS}/2181; cat <&3'`);
+    await once(direct.stdout!, "data");
+    await Promise.all([once(direct, "exit"), resetConnections(old.host, [2181], "connected")]);
+    expect(await session.isOpen()).toBe(true);
+    await session.close();
+  });
+
+  test("no client reaches the closed server while the proxy is gone, and the keeper restarts the proxy", async () => {
+    await withoutKeeper(async () => {
+      run(old, `kill -s KILL ${PROXY_PID} && flock ${RUN_DIRECTORY}/proxy.lock true`);
+      expect([readGreeting(client, OLD), await readForwardingState(forwarding)]).toEqual(["", "unkept"]);
+    });
+    await waitUntilForwarded();
+  });
+
+  test("a client behind a bridge whose frames pass the firewall is recognized, and reaches no closed server", async () => {
+    run(
+      old,
+      `ip link add docker0 up type bridge && ip address add 198.51.100.1/24 dev docker0 &&
+       echo 1 >/proc/sys/net/bridge/bridge-nf-call-iptables && ip netns add guest &&
+       ip link add guest up master docker0 type veth peer eth0 netns guest &&
+       ip -n guest address add 198.51.100.2/24 dev eth0 && ip -n guest link set eth0 up`,
     );
+    const greet = () =>
+      old.run("ip netns exec guest timeout 1 bash -c 'head -n 1 </dev/tcp/198.51.100.1/2181'").stdout.trim();
+    const findBridged = () => old.host.query(findBridgedPeersScript, { args: [CLIENT, "198.51.100.2"] });
+    expect([greet(), await findBridged()]).toEqual(["", [{ peer: "198.51.100.2", bridge: "docker0" }]]);
+    run(old, "echo 0 >/proc/sys/net/bridge/bridge-nf-call-iptables");
+    expect([greet(), await findBridged()]).toEqual([FORWARDED, []]);
+    run(old, "ip link delete guest && ip link delete docker0");
   });
 
   test("after a reload of the firewall, no client reaches the closed server, and the forwarding returns", async () => {
-    expect(old.run(toolset.flush).status).toBe(0);
-    const greetings = new Set<string>();
-    await pollUntil(
-      "the port is forwarded again",
-      async () => {
-        const latest = [readGreeting(old, "127.0.0.1"), readGreeting(client, OLD)];
-        for (const greeting of latest) greetings.add(greeting);
-        return latest.every((greeting) => greeting === FORWARDED) ? undefined : latest.join();
-      },
-      20_000,
+    await withoutKeeper(async () => {
+      run(old, toolset.flush);
+      expect([
+        readGreeting(old, "127.0.0.1"),
+        readGreeting(client, OLD),
+        await readForwardingState(forwarding),
+      ]).toEqual(["", "", "unkept"]);
+    });
+    await waitUntilForwarded();
+  });
+
+  test("the forwarding returns after a single chain has been flushed", async () => {
+    run(
+      old,
+      usesNft()
+        ? "nft flush chain inet pulumi_zookeeper_forward_2181 to_proxy"
+        : "iptables -t mangle -F PREROUTING",
     );
-    expect([...greetings].filter((greeting) => greeting.startsWith("old"))).toEqual([]);
+    await waitUntilForwarded();
   });
 
-  test("once stopped, the host's own server has its clients back, and removal restores the host", async () => {
+  test("a redirection reaches the new destination", async () => {
+    await redirectForwarding({ ...forwarding, toAddress: CLIENT, pairs: [[2181, 2181]] });
+    expect(readGreeting(client, OLD)).toBe(`client sees ${OLD}`);
+    await redirectForwarding(forwarding);
+    await startForwardingKeeper(forwarding);
+    await waitUntilForwarded();
+  });
+
+  test("a failing firewall tool does not pass for a firewall without rules", async () => {
+    const tools = Object.keys(toolset.programs).filter((name) => name !== "sh");
+    const directory = run(old, 'echo "${PATH%%:*}"');
+    await closeClientPort(old.host, { port: 2181 });
+    await withoutKeeper(() => {
+      for (const tool of tools)
+        run(old, `cd ${directory} && mv ${tool} ${tool}.real && ln -s /bin/false ${tool}`);
+    });
+    try {
+      await expect(removeForwarding(forwarding)).rejects.toThrow("exit code 1");
+      expect(await readForwardingState(forwarding)).toBe("left");
+      if (usesNft()) {
+        await expect(openClientPort(old.host, { port: 2181 })).rejects.toThrow("exit code 1");
+        expect(await isPortClosed(forwarding)).toBe(true);
+      }
+    } finally {
+      for (const tool of tools) run(old, `cd ${directory} && mv ${tool}.real ${tool}`);
+    }
     await openClientPort(old.host, { port: 2181 });
-    await stopForwarding(forwarding);
-    expect(readGreeting(client, OLD)).toBe(`old sees ${CLIENT}`);
     await removeForwarding(forwarding);
-    expect([old.run(DESCRIBE_HOST).stdout, await readForwardingState(forwarding)]).toEqual([
-      untouched,
-      "none",
-    ]);
+    expect(old.run(DESCRIBE_HOST).stdout).toBe(untouched);
   });
 
-  test("forwarding can begin without the preparation", async () => {
+  test("forwarding can begin without the preparation, for the declared address alone", async () => {
     await beginForwarding(forwarding);
-    expect([readGreeting(client, OLD), await readForwardingState(forwarding)]).toEqual([FORWARDED, "unkept"]);
+    expect([
+      readGreeting(client, OLD),
+      readGreeting(client, SECOND_OLD),
+      await readForwardingState(forwarding),
+    ]).toEqual([FORWARDED, `old sees ${CLIENT}`, "unkept"]);
+  });
+
+  test("once stopped, the host's own server has its clients back, and the forwarded connections end", async () => {
+    const session = await connect("");
+    await stopForwarding(forwarding, { keepsConnections: true });
+    expect([readGreeting(client, OLD), await session.isOpen()]).toEqual([`old sees ${CLIENT}`, true]);
+    await stopForwarding(forwarding);
+    expect(await session.isOpen()).toBe(false);
+    await session.close();
+  });
+
+  test("rules that outlive our files, as saved ones do, are found by name and removed", async () => {
+    await beginForwarding(forwarding);
+    run(old, `kill -s KILL ${PROXY_PID} && rm -r ${RUN_DIRECTORY} /var/lib/pulumi-zookeeper/forward-2181`);
+    expect(await readForwardingState(forwarding)).toBe("unkept");
+    await removeForwarding(forwarding);
+    expect([
+      readGreeting(client, OLD),
+      old.run(DESCRIBE_HOST).stdout,
+      await readForwardingState(forwarding),
+    ]).toEqual([`old sees ${CLIENT}`, untouched, "none"]);
   });
 }

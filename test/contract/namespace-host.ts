@@ -101,6 +101,8 @@ export function connectHosts(first: NamespaceHost, ...others: NamespaceHost[]): 
     const pair = `eth0 netns ${other.pid} type veth peer port${index} netns ${first.pid}`;
     execFileSync("ip", ["link", "add", ...pair.split(" ")]);
     configure(first, `ip link set port${index} master eth0 up`);
-    configure(other, `ip address add 192.0.2.${index + 2}/24 dev eth0 && ip link set eth0 up`);
+    const address = `192.0.2.${index + 2}`;
+    configure(other, `ip address add ${address}/24 dev eth0 && ip link set eth0 up`);
+    Object.assign(other.host, { address });
   });
 }

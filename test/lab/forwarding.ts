@@ -1,5 +1,5 @@
 /**
- * Finds firewall tables, routing rules, sysctls and files that client port forwarding left on the lab's hosts. A
+ * Finds firewall rules, proxies, routing settings and files that client port forwarding left on the lab's hosts. A
  * freshly booted host has none.
  */
 import type { Lab } from "./lab";
@@ -9,6 +9,7 @@ const LIST_LEFTOVERS_SCRIPT = `
 ! command -v iptables >/dev/null || for table in filter nat mangle; do iptables -t $table -S | grep pulumi; done
 ip rule | grep iif
 ip xfrm policy
+pgrep -af 'forwarding-prox[y]'
 grep -l 1 /proc/sys/net/ipv4/conf/*/forwarding /proc/sys/net/ipv4/conf/*/route_localnet
 ls -d /var/lib/pulumi-zookeeper/forward-* /var/lib/pulumi-zookeeper/closed-* /run/pulumi-zookeeper/forward-* /etc/systemd/system/pulumi-* /etc/systemd/system/*/pulumi-*`;
 

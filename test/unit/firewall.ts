@@ -7,10 +7,12 @@ import {
   resetConnectionsScript,
 } from "../../core/host/firewall";
 import {
+  findBridgedPeersScript,
   hasSystemdScript,
   listForwardedClientsScript,
   readForwardingStateScript,
 } from "../../core/host/firewall/forwarding";
+import { listRulesScript } from "../../core/host/firewall/port-filter";
 import type { FakeHost } from "./fake-host";
 
 /** Gives the host a working firewall that has no rules and forwards nothing. */
@@ -22,6 +24,8 @@ export function fakeEmptyFirewall(host: FakeHost): FakeHost {
     .on(removeRulesScript, () => undefined)
     .on(resetConnectionsScript, () => undefined)
     .on(readForwardingStateScript, () => "none" as const)
-    .on(listForwardedClientsScript, () => [])
+    .on(listForwardedClientsScript, () => ({ connections: [], addresses: [] }))
+    .on(findBridgedPeersScript, () => [])
+    .on(listRulesScript, () => "")
     .on(hasSystemdScript, () => false);
 }

@@ -5,7 +5,7 @@
  * iptables has no transactions. The last IPv4 command therefore serves as the marker that the whole ruleset is in place.
  */
 import { isIPv6 } from "node:net";
-import type { Hook, Rule, Ruleset } from "./ruleset";
+import { PROXIED_MARK, type Hook, type Rule, type Ruleset } from "./ruleset";
 
 type Tool = "iptables" | "ip6tables";
 
@@ -71,6 +71,7 @@ function renderRule(rule: Rule, tool: Tool): string[] {
       sourceAddress && `-s ${sourceAddress}`,
       exceptAddress && tool === "iptables" && `! -d ${exceptAddress}`,
       `--dport ${port}`,
+      rule.exceptProxied && `-m mark ! --mark ${PROXIED_MARK}`,
       rule.onlyDnat && "-m conntrack --ctstate DNAT",
       rule.verdict === "reject" ? "-j REJECT --reject-with tcp-reset" : "-j DROP",
     ]

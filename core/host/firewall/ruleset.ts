@@ -1,5 +1,11 @@
 /** Firewall rules as data. `nft.ts` and `iptables.ts` render them, and `index.ts` applies them to a host. */
 
+/**
+ * The mark of the forwarding proxy's packets (`forwarding/index.ts`). Rules compare all 32 bits, so that a mark of other
+ * software cannot pass for it.
+ */
+export const PROXIED_MARK = "0x10100000";
+
 export type Hook = "input" | "output" | "forward";
 
 /** Matches the TCP packets that meet all given conditions. The order of rules is not significant. */
@@ -13,6 +19,8 @@ export interface Rule {
   readonly sourceAddress?: string;
   /** An IPv4 destination that is exempt from the rule. */
   readonly exceptAddress?: string;
+  /** Exempts the packets that the forwarding proxy receives in place of the host's own server. */
+  readonly exceptProxied?: boolean;
   /** Matches only connections whose destination a NAT rule has rewritten. */
   readonly onlyDnat?: boolean;
 }

@@ -23,8 +23,7 @@ import { readJournal } from "../session/session";
 import { listHostNames } from "../../arguments/hosts";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { formatForwardedClient, type ForwardedClient } from "../../zookeeper/observation/forwarded-clients";
-import { readForwardingState } from "../../zookeeper/server/forwarding-rules";
-import { listForwardedClients, isForwarding } from "../preflight/forwarding";
+import { listForwardedClients } from "../preflight/forwarding";
 import { formatStandbyRow, observeStandby, type StandbyStatus } from "./standby-status";
 
 /** `pulumi-zookeeper status --json` prints this. */
@@ -89,10 +88,9 @@ export async function readFinalizedHistory(runtime: RuntimeContext, args: Migrat
 }
 
 export async function observeServers(context: MigrationContext): Promise<ServersStatus> {
-  const [{ servers, findings }, forwarded, unforwarded, ofStandby, former] = await Promise.all([
+  const [{ servers, findings }, forwarded, ofStandby, former] = await Promise.all([
     verifyMigration(context),
     listForwardedClients(context),
-    checkPortForwardingActive(context),
     observeStandby(context),
     describeFormerMembers(context.runtime.ensemble("target"), context.args.target),
   ]);
@@ -100,26 +98,8 @@ export async function observeServers(context: MigrationContext): Promise<Servers
     servers,
     forwarded,
     ...ofStandby,
-    findings: [...findings, ...unforwarded, ...ofStandby.findings, ...former],
+    findings: [...findings, ...ofStandby.findings, ...former],
   };
-}
-
-async function checkPortForwardingActive({ runtime, history }: MigrationContext): Promise<Finding[]> {
-  const { servers } = runtime.ensemble("source");
-  const states = await Promise.all(
-    isForwarding(history) ? servers.map(({ endpoint }) => ifReachable(readForwardingState(endpoint))) : [],
-  );
-  return states.flatMap((state, index): Finding[] =>
-    state && state !== "kept"
-      ? [
-          createFinding(
-            "warning",
-            `${servers[index]?.name}: nothing keeps its client port forwarded.`,
-            UP_REPAIRS_IT,
-          ),
-        ]
-      : [],
-  );
 }
 
 /** Reports a write pause that an unfinished operation has left. Asks no server, because a frozen one never answers. */

@@ -39,6 +39,7 @@ import { listDeferredSteps } from "../prepare/deferred";
 import { checkAbandonedSide, findAbandonedSide } from "../preflight/abandoned-side";
 import type { Session } from "../session/session";
 import { recordOutage } from "../session/status";
+import { verifyForwarding } from "./verify-forwarding";
 
 export interface Verification {
   /** The side that should accept writes. */
@@ -76,12 +77,16 @@ export async function verifyMigration(
   const { zxid, seed } = findDataBaseline(history, side);
   // Paused consumers do not wait for the files to be listed. The operation that repoints the last one does that.
   const isUrgent = awaitsElection && args.consumers.some(({ name }) => history.fencedBy(name));
-  const losses = await checkDataIntact(ensemble, serving.servers, isUrgent ? { zxid } : { zxid, seed });
+  const open = serving.servers.filter(({ isOpen }) => isOpen);
+  const [losses, ofForwarding] = await Promise.all([
+    checkDataIntact(ensemble, serving.servers, isUrgent ? { zxid } : { zxid, seed }),
+    isUrgent ? [] : verifyForwarding(context, open),
+  ]);
   const bySide = { [side]: serving.servers, [other]: inactive?.servers };
   return {
     side,
     acceptsWrites: serving.acceptsWrites,
-    open: serving.servers.filter(({ isOpen }) => isOpen),
+    open,
     servers: Object.fromEntries(
       (["source", "target"] as const).flatMap((name) =>
         bySide[name] ? [[name, formatModes(bySide[name])]] : [],
@@ -92,6 +97,7 @@ export async function verifyMigration(
       ...serving.findings,
       ...losses.map((loss) => toFinding("critical", loss)),
       ...(inactive?.findings ?? []),
+      ...ofForwarding,
       ...describeDeferredSteps(context),
     ],
   };

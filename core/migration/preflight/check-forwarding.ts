@@ -2,7 +2,6 @@
  * Checks the limitations of a forwarded port, where the server sees the old host as the client, and the client believes
  * that it talks to the old host. Pure.
  */
-import { isIPv4 } from "node:net";
 import { defineProblem, type Problem } from "../../engine/errors";
 import { getKnownValue } from "../../engine/fact";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
@@ -25,13 +24,9 @@ export function checkConnectionLimit(clients: readonly Client[], limit: number):
   ];
 }
 
-/** Checks where the old servers run and how their clients connect, which no setting of the target can change. */
-export function checkTopologyAllowsForwarding(
-  source: EnsembleFacts,
-  target: Ensemble,
-  clients: readonly Client[],
-): Problem[] {
-  const ofServers = source.servers.flatMap(({ server: { name, address }, seen }) => [
+/** Checks where the old servers run, which no setting of the target can change. */
+export function checkTopologyAllowsForwarding(source: EnsembleFacts, target: Ensemble): Problem[] {
+  return source.servers.flatMap(({ server: { name, address }, seen }) => [
     ...(getKnownValue(seen?.config)?.container
       ? [cannotForwardProblem(name, "a server in a container with its own network")]
       : []),
@@ -39,21 +34,12 @@ export function checkTopologyAllowsForwarding(
       ? [cannotForwardProblem(name, "a host of both ensembles")]
       : []),
   ]);
-  return [...ofServers, ...checkClientsUseIpv4(clients)];
-}
-
-export function checkClientsUseIpv4(clients: readonly Client[]): Problem[] {
-  const others = clients.filter(({ own }) => !isIPv4(own.address)).map(formatClient);
-  return [...new Set(others)].map((client) =>
-    cannotForwardProblem(client, "a client that connects over IPv6"),
-  );
 }
 
 const cannotForwardProblem = defineProblem("forwarding-unsupported", (where: string, found: string) => ({
   where,
   found,
-  expected:
-    "for forwardClientPort, clients over IPv4, and old servers in their hosts' own network, apart from the new ones",
+  expected: "for forwardClientPort, old servers in their hosts' own network, apart from the new ones",
   fix: "Change that, or repoint every client as a consumer.",
 }));
 

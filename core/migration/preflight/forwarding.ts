@@ -9,6 +9,9 @@ import {
   observeForwardedClients,
   type ForwardedClient,
 } from "../../zookeeper/observation/forwarded-clients";
+import { isPortFiltered } from "../../host/firewall/port-filter";
+import { formatServers, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
+import { forwardsElsewhere, readForwardingState } from "../../zookeeper/server/forwarding-rules";
 import { formatSessionLossWarnings } from "../../zookeeper/steps/cutover/keep-sessions";
 import { type MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
@@ -101,6 +104,51 @@ export function isForwarding(history: History): boolean {
   return (
     history.isSettledOn("target") && !history.finalized && findMigrationRoute(history)?.forwards === true
   );
+}
+
+export interface ForwardingDrift {
+  /** The old servers whose hosts forward as they should, as far as those hosts can tell. */
+  readonly kept: readonly Server[];
+  /** The old servers whose hosts lack some part of the forwarding, or forward to a former member. */
+  readonly missing: readonly Server[];
+  readonly unwanted: readonly Server[];
+}
+
+/**
+ * Compares the reachable hosts with a settled migration, in which only the old hosts forward, and only while the target
+ * is active. Never contacts the hosts of a finalized migration.
+ */
+export async function findForwardingDrift({ runtime, history }: MigrationContext): Promise<ForwardingDrift> {
+  const hasForwarded = !history.finalized && history.runs.some(({ plan }) => plan.route?.forwards);
+  if (!hasForwarded) return { kept: [], missing: [], unwanted: [] };
+  const [source, target] = [runtime.ensemble("source"), runtime.ensemble("target")];
+  const members = target.servers.map(({ address }) => address);
+  const classify = async (server: Server): Promise<keyof ForwardingDrift | undefined> => {
+    const state = await readForwardingState(server.endpoint);
+    if (!isForwarding(history) || !source.servers.includes(server))
+      return state === "none" ? undefined : "unwanted";
+    return state === "kept" && !(await forwardsElsewhere(server.endpoint, members)) ? "kept" : "missing";
+  };
+  const servers = [...source.servers, ...target.servers];
+  const kinds = await Promise.all(servers.map((server) => ifReachable(classify(server))));
+  const select = (kind: keyof ForwardingDrift) => servers.filter((_, index) => kinds[index] === kind);
+  return { kept: select("kept"), missing: select("missing"), unwanted: select("unwanted") };
+}
+
+/** Warns if a firewall limits who may use the source, while anyone may use a server of the target. */
+export async function warnOfUnfilteredTarget({ source, target }: ObservedMigration): Promise<string[]> {
+  const selectByFilter = async ({ servers, clientPort }: Ensemble, wanted: boolean) => {
+    const filtered = await Promise.all(
+      servers.map(({ host }) => ifReachable(isPortFiltered(host, clientPort))),
+    );
+    return { servers: servers.filter((_, index) => filtered[index] === wanted) };
+  };
+  const [filtered, open] = await Promise.all([selectByFilter(source, true), selectByFilter(target, false)]);
+  if (filtered.servers.length === 0 || open.servers.length === 0) return [];
+  return [
+    `the firewall of ${formatServers(filtered)} seems to limit who may use port ${source.clientPort}, but that of ` +
+      `${formatServers(open)} admits anyone to port ${target.clientPort}. Add the same rules there, and admit the old hosts too`,
+  ];
 }
 
 /** Returns undefined unless the old hosts are forwarding. */

@@ -126,7 +126,7 @@ const LIVE: readonly Check[] = [
 
 const FORWARDING: readonly Check[] = [
   withSnapshot(({ source }, tree) => checkNoIpAcls(formatServers(source), tree)),
-  ({ ensemble, target, clients }) => checkTopologyAllowsForwarding(ensemble, target, clients.named),
+  ({ ensemble, target }) => checkTopologyAllowsForwarding(ensemble, target),
   ({ source, target, clients }) => checkPortsForwarded({ from: source, to: target }, clients.named),
   ({ args, clients }) =>
     checkConnectionLimit(clients.named, readInteger(getConfiguredSettings(args.target), "maxClientCnxns")),
@@ -220,7 +220,7 @@ export async function checkMigrationForwarding(
   const problems = await runChecks(FORWARDING, move);
   return problems.length > 0 || !tries
     ? problems
-    : testPortForwarding({ from: move.source, to: move.target });
+    : testPortForwarding({ from: move.source, to: move.target }, move.clients.named);
 }
 
 export function checkChosenRoute(move: ObservedMigration): Promise<Problem[]> {

@@ -25,6 +25,7 @@ import { type ReviewedChoices, mayFallBack, type RouteChoice } from "../state/ro
 import { findReplicationBlocker } from "./check-live";
 import { warnOfConfigManagement } from "./config-management";
 import type { ObservedMigration } from "./facts";
+import { warnOfUnfilteredTarget } from "./forwarding";
 import { warnOfLostMembers } from "./lost-members";
 import { warnOfOtherNetwork } from "./quorum-network";
 import { warnOfScheduledJobs } from "./scheduled-jobs";
@@ -61,6 +62,7 @@ const EVERY_MOVE: readonly Warning[] = [
   ({ settings }) => settings.warnings,
   ({ settings }) => settings.problems.map(({ found }) => `the old servers have ${found}`),
   async (move) => (await probeTargetPorts(move)).untried,
+  warnOfUnfilteredTarget,
   ({ source, target }) =>
     source.servers.length === 1 && target.servers.length > 1 ? [SINGLE_HOST_WARNING] : [],
   (move) => warnOfConfigManagement(move.runtime, move, movesWholeEnsemble(move.route)),

@@ -2,10 +2,8 @@
  * Plans the work that remains after a move. This work starts once every consumer is repointed, so no writer waits for
  * it. Maintenance runs are never resumed: what is due is derived from the hosts each time.
  */
-import { ifReachable } from "../../engine/errors";
 import { BEST_EFFORT, buildStages, tolerateBrokenMinority, type Plan, type Step } from "../../engine/step";
-import { hasContainerSupport, listServerNames, type Server } from "../../zookeeper/server/ensemble";
-import { forwardsElsewhere, readForwardingState } from "../../zookeeper/server/forwarding-rules";
+import { hasContainerSupport, listServerNames } from "../../zookeeper/server/ensemble";
 import {
   forwardStep,
   keepForwardingStep,
@@ -14,7 +12,7 @@ import {
 import { listServersWithExpiryMode } from "../../zookeeper/server/expiry";
 import { findReachable } from "../../host/reachable";
 import type { MigrationContext } from "../state/context";
-import { isForwarding } from "../preflight/forwarding";
+import { findForwardingDrift, isForwarding } from "../preflight/forwarding";
 import { resumeExpiry, resumeExpiryStep } from "../../zookeeper/steps/service/resume-expiry";
 
 /** @returns undefined if there is nothing to do, or not yet */
@@ -38,28 +36,13 @@ export async function planMaintenance(context: MigrationContext): Promise<Plan |
     : undefined;
 }
 
-/**
- * Plans the steps that add missing port forwarding, redirect it from a replaced member, and remove leftover forwarding. The old hosts should forward until
- * the migration is finalized, and the new hosts only during a rollback.
- */
-async function planForwardingRepair({ runtime, history }: MigrationContext): Promise<Step[][]> {
-  if (history.finalized || !history.runs.some(({ plan }) => plan.route?.forwards)) return [];
+/** Plans the steps that add missing port forwarding, redirect it from a replaced member, and remove leftover forwarding. */
+async function planForwardingRepair(context: MigrationContext): Promise<Step[][]> {
+  const { runtime } = context;
+  const { missing, unwanted } = await findForwardingDrift(context);
   const move = { from: runtime.ensemble("source"), to: runtime.ensemble("target") };
-  const wanted: readonly Server[] = isForwarding(history) ? move.from.servers : [];
-  const servers = [...move.from.servers, ...move.to.servers];
-  const states = await Promise.all(servers.map(({ endpoint }) => ifReachable(readForwardingState(endpoint))));
-  const wrong = servers.filter(
-    (server, index) => states[index] && states[index] !== (wanted.includes(server) ? "kept" : "none"),
-  );
-  const members = move.to.servers.map(({ address }) => address);
-  const isStale = await Promise.all(
-    wanted.map(({ endpoint }) => ifReachable(forwardsElsewhere(endpoint, members))),
-  );
-  const stale = wanted.filter((_, index) => isStale[index]);
-  const missing = wanted.filter((server) => wrong.includes(server) || stale.includes(server));
-  const unwanted = wrong.filter((server) => !wanted.includes(server));
   return [
-    [...unwanted, ...stale].map(removeForwardingStep),
+    unwanted.map(removeForwardingStep),
     missing.map((server) => forwardStep(move, server)),
     missing.map(keepForwardingStep),
   ];

@@ -97,15 +97,14 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
 
 /** Says what the forwarding leaves on the hosts and until when. */
 function describeForwarding(to: ActiveSide): string {
-  const left =
-    "firewall rules, routing rules, the sysctls forwarding and route_localnet, and a service that restores them";
+  const left = "a proxy, firewall rules that lead to it, and a service that restores both";
   return to === "source"
     ? `the new hosts forward their client port until the consumers are repointed. Until then they have ${left}`
     : `the old hosts forward their client port until finalized or a rollback. Until then they have ${left}`;
 }
 
 const FORWARDED_ACCESS =
-  "the old hosts' INPUT rules no longer limit who may connect, the new servers see the old hosts' addresses instead " +
+  "the old hosts' firewalls still decide who may use the old addresses, the new servers see the old hosts' addresses instead " +
   "of the clients', and monitors of the old addresses stay green";
 
 /**

@@ -1,9 +1,9 @@
 /**
  * Finds the process behind each connection that a server sees, by matching it with the sockets of the clients' hosts.
  *
- * An address alone does not identify a client: one host runs several clients, and every client that is forwarded
- * through a host appears with that host's address. NAT changes a client's address but seldom its port, so a connection
- * is matched by its source port first, and then by the addresses that NAT has left unchanged.
+ * An address alone does not identify a client, because one host runs several. NAT changes a client's address but seldom
+ * its port, so a connection is matched by its source port first, and then by the addresses that NAT has left unchanged.
+ * A forwarded connection is matched as the proxy has accepted it.
  */
 import { ifReachable } from "../../engine/errors";
 import { tryObserve, getKnownValue, knownFact, type Fact } from "../../engine/fact";
@@ -20,6 +20,8 @@ export interface ServerConnection {
   /** The server's end. `cons` does not report its port. */
   readonly own: { readonly address: string; readonly port?: number };
   readonly peer: SocketAddress;
+  /** If `peer` is a forwarding proxy: the client's connection to that proxy, whose host is its `server`. */
+  readonly forwarded?: ServerConnection;
 }
 
 type ClientProcess = Program & { readonly host: string };
@@ -68,15 +70,17 @@ export function matchConnectionsToProcesses<Connection extends ServerConnection>
   scans: readonly HostScan[],
 ): (Connection & ClientIdentity)[] {
   const byPort = new Map<number, Connection[]>();
-  for (const connection of connections)
-    byPort.set(connection.peer.port, [...(byPort.get(connection.peer.port) ?? []), connection]);
+  for (const connection of connections) {
+    const { port } = getFirstLeg(connection).peer;
+    byPort.set(port, [...(byPort.get(port) ?? []), connection]);
+  }
 
   const matched = new Map<Connection, ClientSocket>();
   const unmatched = new Set(scans.flatMap(listSockets));
-  for (const matches of [isSameSocket, isSameSocketBehindNat, isSameSocketForwarded]) {
+  for (const matches of [isSameSocket, isSameSocketBehindNat]) {
     for (const socket of unmatched) {
       const [connection, ...others] = (byPort.get(socket.own.port) ?? []).filter(
-        (candidate) => !matched.has(candidate) && matches(candidate, socket),
+        (candidate) => !matched.has(candidate) && matches(getFirstLeg(candidate), socket),
       );
       if (!connection || others.length > 0) continue;
       matched.set(connection, socket);
@@ -87,7 +91,7 @@ export function matchConnectionsToProcesses<Connection extends ServerConnection>
     ...connection,
     program: matched.get(connection)?.program,
     dialled: matched.get(connection)?.peer.address,
-    origin: scans.find((scan) => isFromHost(connection, scan))?.host,
+    origin: scans.find((scan) => isFromHost(getFirstLeg(connection), scan))?.host,
   }));
 }
 
@@ -123,6 +127,10 @@ function listSockets(scan: HostScan): ClientSocket[] {
   });
 }
 
+function getFirstLeg(connection: ServerConnection): ServerConnection {
+  return connection.forwarded ?? connection;
+}
+
 function isFromHost({ peer, server }: ServerConnection, { host, addresses }: HostScan): boolean {
   return isLoopback(peer.address) ? server === host : addresses.has(peer.address);
 }
@@ -143,14 +151,6 @@ function isSameSocketBehindNat(connection: ServerConnection, socket: ClientSocke
   return (
     isFromHost(connection, socket.scan) || (!isLoopback(peer.address) && socket.own.address === peer.address)
   );
-}
-
-/**
- * A connection is forwarded if the address that the process dialled is the address that the server sees as the
- * client's.
- */
-function isSameSocketForwarded({ peer }: ServerConnection, socket: ClientSocket): boolean {
-  return !isLoopback(peer.address) && socket.peer.address === peer.address;
 }
 
 /** One host of one consumer. */

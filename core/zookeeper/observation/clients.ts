@@ -4,7 +4,7 @@
  * Clients are identified from the sockets of each server's process, because `cons` is not allowed everywhere and covers
  * only one port. The server's own connection count then shows whether the list is complete.
  */
-import { ifReachable } from "../../engine/errors";
+import { ifReachable, ifWorking } from "../../engine/errors";
 import { ABSENT, tryObserve, getKnownValue, knownFact, unknownFact, type Fact } from "../../engine/fact";
 import type { Host } from "../../host/contract";
 import { listTcpConnections, type TcpConnection } from "../../host/sockets";
@@ -13,15 +13,19 @@ import {
   scanHostsForClients,
   type HostScan,
   type ClientIdentity,
+  type ServerConnection,
 } from "./client-processes";
+import { traceForwardedConnections } from "./forwarded-clients";
 import type { Ensemble, Server } from "../server/ensemble";
+import { readForwardedClients } from "../server/forwarding-rules";
 import { isLoopback } from "../../host/addresses";
 import type { EnsembleFacts, ObservedServer } from "./observe";
 import { formatAnswer, RESERVED_ADDRESS } from "../protocol/srvr";
 import { listClientPorts, parseClientPorts } from "../config/client-ports";
 
 /** A client's connection. `own` is the server's end. */
-export interface Client extends Pick<TcpConnection, "own" | "peer">, ClientIdentity {
+export interface Client
+  extends Pick<TcpConnection, "own" | "peer">, Pick<ServerConnection, "forwarded">, ClientIdentity {
   /** Short name of the server. */
   readonly server: string;
 }
@@ -40,11 +44,17 @@ interface ObservedClients extends Clients {
   readonly unreachable: readonly string[];
 }
 
-/** @param hosts hosts to scan for client processes, in addition to the ensemble's own */
+/**
+ * @param options.hosts hosts to scan for client processes, in addition to the ensemble's own
+ * @param options.forwarders the servers whose hosts may forward their clients to this ensemble
+ */
 export async function observeClients(
   ensemble: Ensemble,
   facts: EnsembleFacts,
-  hosts: readonly Host[] = [],
+  {
+    hosts = [],
+    forwarders = [],
+  }: { readonly hosts?: readonly Host[]; readonly forwarders?: readonly Server[] } = {},
 ): Promise<ObservedClients> {
   const running = facts.servers.flatMap(({ server, seen }) =>
     seen?.process.state === "known" ? [{ server: ensemble.server(server.name), seen }] : [],
@@ -57,8 +67,10 @@ export async function observeClients(
   );
   const connected = countsByServer.flatMap(({ counted }) => getKnownValue(counted)?.named ?? []);
   const scanned = connected.length > 0 ? [...running.map(({ server }) => server.host), ...hosts] : [];
-  const scans = await scanHostsForClients(scanned, [...new Set(connected.map(({ own }) => own.port))]);
-  const identified = matchConnectionsToProcesses(connected, scans);
+  const traced = await traceForwardedConnections(connected, forwarders);
+  const dialledPorts = new Set(traced.map(({ own, forwarded }) => forwarded?.own.port ?? own.port));
+  const scans = await scanHostsForClients(scanned, [...dialledPorts]);
+  const identified = matchConnectionsToProcesses(traced, scans);
   const closed = await Promise.all(
     running.map(({ server, seen }) => findClosedConnections(server, seen, identified)),
   );
@@ -145,8 +157,15 @@ async function readTcpConnectionsByKey(
   seen: ObservedServer,
 ): Promise<Map<string, TcpConnection>> {
   const pid = getKnownValue(seen.process)?.pid;
-  const connections = await listTcpConnections(server.host, { own: listConfiguredPorts(server, seen) }, pid);
-  return new Map(connections.map((connection) => [toConnectionKey(connection), connection]));
+  const { host, endpoint, ensemble } = server;
+  const connections = await listTcpConnections(host, { own: listConfiguredPorts(server, seen) }, pid);
+  const byKey = new Map(connections.map((connection) => [toConnectionKey(connection), connection]));
+  // The connections that a proxy on this host has accepted have the server's port too.
+  const proxy =
+    ensemble.mayForward && byKey.size > 0 ? await ifWorking(readForwardedClients(endpoint)) : undefined;
+  for (const { client, dialled } of proxy?.connections ?? [])
+    byKey.delete(toConnectionKey({ own: dialled, peer: client }));
+  return byKey;
 }
 
 function toConnectionKey({ own, peer }: Pick<TcpConnection, "own" | "peer">): string {

@@ -2,8 +2,9 @@
  * Lists the clients that still connect through the old addresses. The forwarding hosts record the clients' addresses,
  * and the new servers know their sessions.
  */
-import { ifReachable } from "../../engine/errors";
-import { listTcpConnections } from "../../host/sockets";
+import { ifReachable, ifWorking } from "../../engine/errors";
+import { listTcpConnections, type SocketAddress } from "../../host/sockets";
+import type { ServerConnection } from "./client-processes";
 import { parseCons } from "../protocol/four-letter-words";
 import type { Server, EnsemblePair } from "../server/ensemble";
 import { formatZxid } from "../protocol/files/file-name";
@@ -55,42 +56,64 @@ export async function listHostAddresses({ host, address }: Server, seenFrom: Ser
 }
 
 /**
- * Lists the clients that one old host forwards. Connections are matched by source port, which masquerading keeps unless
- * the port is taken. In that case the client is listed without a session.
+ * Adds `forwarded` to the connections of an ensemble that come from the proxy on one of these hosts. A host that cannot
+ * be asked is skipped.
  */
+export async function traceForwardedConnections<Connection extends ServerConnection>(
+  connections: readonly Connection[],
+  forwarders: readonly Server[],
+): Promise<Connection[]> {
+  const byUpstream = new Map<string, ServerConnection>();
+  const toKey = ({ address, port }: SocketAddress) => `${address} ${port}`;
+  await Promise.all(
+    (connections.length > 0 ? forwarders : []).map(async ({ name, endpoint }) => {
+      const proxied = (await ifWorking(readForwardedClients(endpoint)))?.connections ?? [];
+      for (const { client, dialled, upstream } of proxied)
+        byUpstream.set(toKey(upstream), { server: name, own: dialled, peer: client });
+    }),
+  );
+  return connections.map((connection) => {
+    const forwarded = byUpstream.get(toKey(connection.peer));
+    return forwarded ? { ...connection, forwarded } : connection;
+  });
+}
+
 async function listClientsForwardedByHost(old: Server, partner: Server): Promise<ForwardedClient[]> {
-  const [seen, addresses, connections, cons] = await Promise.all([
-    ifReachable(readForwardedClients(old.endpoint)),
+  const [proxy, addresses, cons] = await Promise.all([
+    ifWorking(readForwardedClients(old.endpoint)),
     listHostAddresses(old, partner),
-    ifReachable(listTcpConnections(partner.host, { own: listClientPorts(partner.ensemble) })),
     ifReachable(partner.sendFourLetterWord("cons")),
   ]);
   const through = old.name;
-  const ports = (connections ?? []).flatMap(({ peer }) =>
-    addresses.includes(peer.address) ? peer.port : [],
+  const sessions = new Map(
+    (cons?.kind === "answered" ? parseCons(cons.text) : []).flatMap(({ address, port, sessionId }) =>
+      sessionId && addresses.includes(address) ? [[port, formatZxid(BigInt.asUintN(64, sessionId))]] : [],
+    ),
   );
-  const sessions = (cons?.kind === "answered" ? parseCons(cons.text) : []).filter((connection) =>
-    addresses.includes(connection.address),
-  );
-  const findSession = (port?: number) => {
-    const id = sessions.find((connection) => connection.port === port)?.sessionId;
-    return id ? formatZxid(BigInt.asUintN(64, id)) : undefined;
-  };
-  if (!seen)
-    return ports.map((port) => ({ through, session: findSession(port), isConnected: true, isCurrent: true }));
-  const open = seen.filter(({ port }) => port !== undefined && ports.includes(port));
-  const others = seen.filter(
-    ({ address, port }) => port === undefined && !open.some((client) => client.address === address),
-  );
+  const connected = { through, isConnected: true, isCurrent: true };
+  if (!proxy) {
+    const own = listClientPorts(partner.ensemble);
+    return ((await ifReachable(listTcpConnections(partner.host, { own }))) ?? [])
+      .filter(({ peer }) => addresses.includes(peer.address))
+      .map(({ peer }) => ({ ...connected, session: sessions.get(peer.port) }));
+  }
   const now = new Date().getTime();
-  return [...open, ...others].map(({ address, port, secondsAgo }) => ({
-    through,
-    address,
-    session: findSession(port),
-    lastSeen: new Date(now - 1000 * secondsAgo).toISOString().replace(/\.\d+/, ""),
-    isConnected: port !== undefined,
-    isCurrent: port !== undefined || secondsAgo < RECENT_REQUEST_SECONDS,
-  }));
+  const toTime = (secondsAgo: number) => new Date(now - 1000 * secondsAgo).toISOString().replace(/\.\d+/, "");
+  const open = proxy.connections.flatMap(({ client: { address }, upstream, secondsAgo }) =>
+    secondsAgo === undefined
+      ? []
+      : { ...connected, address, session: sessions.get(upstream.port), lastSeen: toTime(secondsAgo) },
+  );
+  const earlier = proxy.addresses
+    .filter(({ address }) => !open.some((client) => client.address === address))
+    .map(({ address, secondsAgo }) => ({
+      through,
+      address,
+      lastSeen: toTime(secondsAgo),
+      isConnected: false,
+      isCurrent: secondsAgo < RECENT_REQUEST_SECONDS,
+    }));
+  return [...open, ...earlier];
 }
 
 /** Formats a client as `192.0.2.7 through zk-old1, session 0x1000a3f20000001, last seen 2026-01-31T01:10:22Z`. */

@@ -70,6 +70,8 @@ export interface StatusOptions {
   readonly from?: Host;
   /** Overrides the address to connect to. */
   readonly address?: string;
+  /** Overrides the port to connect to, for an address that forwards to this server. */
+  readonly port?: number;
 }
 
 export interface StartOptions {

@@ -1,5 +1,5 @@
 /**
- * Decides to which server each old host forwards its clients. If that server is down, the clients are refused and try
+ * Decides to which server each old host forwards its clients. If that server is down, the clients are disconnected and try
  * their next address.
  */
 import { UnknownHost } from "../../engine/errors";

@@ -8,7 +8,7 @@ import { STATE_DIRECTORY } from "../../journal/state-directory";
 import type { Endpoint, HeldProcess, Host } from "../../host/contract";
 import {
   beginForwardingScript,
-  CLIENT_TTLS,
+  getProxyParams,
   listForwardedClientsScript,
   prepareForwardingScript,
   readForwardingStateScript,
@@ -20,9 +20,10 @@ import {
   type DestinationParams,
   type ForwardingParams,
   type ForwardingState,
-  type RecentClient,
+  type ProxyClients,
 } from "../../host/firewall/forwarding";
 import { resolveNames } from "../../host/addresses";
+import { readSockets } from "../../host/sockets";
 import { RESERVED_ADDRESS } from "../protocol/srvr";
 
 /** The forwarded ports of a host and their destination. `port` identifies the forwarding on that host. */
@@ -31,20 +32,41 @@ export interface Forwarding extends Endpoint<Host> {
   readonly pairs: readonly (readonly [from: number, to: number])[];
 }
 
-/** Sets up the routing and all rules that forward nothing yet, and starts the keeper. Clients notice no change. */
+/**
+ * Starts the keeper and the proxy, and loads the rules that forward nothing yet. Clients notice no change.
+ *
+ * Only the addresses on which the server listens now will be forwarded, because `clientPortAddress` or an IPv4-only
+ * socket may be what keeps strangers out.
+ */
 export async function prepareForwarding(forwarding: Forwarding): Promise<void> {
-  await forwarding.host.exec(prepareForwardingScript, toBeginForwardingParams(forwarding));
+  const { host, pairs } = forwarding;
+  const ownPorts = pairs.map(([port]) => port);
+  const { sockets } = await readSockets(host, { states: ["listening"], ownPorts });
+  const endpoints = sockets.flatMap(({ own: { address, port } }) =>
+    // Java's wildcard socket accepts both families.
+    (address === "::" ? ["0.0.0.0", "::"] : [address]).map((bound) => `${bound}/${port}`),
+  );
+  await host.exec(prepareForwardingScript, {
+    ...toBeginForwardingParams(forwarding),
+    listeningOn: [...new Set(endpoints)].join(" "),
+  });
   await startForwardingKeeper(forwarding);
 }
 
-/** Forwards new connections from now on. After {@link prepareForwarding}, this only adds the DNAT rules. */
+/** Forwards new connections from now on. After {@link prepareForwarding}, this only adds one rule. */
 export async function beginForwarding(forwarding: Forwarding): Promise<void> {
+  const params = { ...toBeginForwardingParams(forwarding), keepsDestination: true };
+  await forwarding.host.exec(beginForwardingScript, params);
+}
+
+/** Like {@link beginForwarding}, but replaces a recorded destination that differs, which ends its connections. */
+export async function redirectForwarding(forwarding: Forwarding): Promise<void> {
   await forwarding.host.exec(beginForwardingScript, toBeginForwardingParams(forwarding));
 }
 
 /**
- * Starts the keeper, a process that reinstalls the rules after a firewall reload. The forwarding must have been prepared
- * or begun.
+ * Starts the keeper, a process that restores the proxy and the rules, and replaces a proxy that hangs. The forwarding
+ * must have been prepared or begun.
  */
 export async function startForwardingKeeper({ host, port }: Endpoint<Host>): Promise<void> {
   await host.exec(startKeeperScript, toForwardingScriptParams(port), {
@@ -52,9 +74,15 @@ export async function startForwardingKeeper({ host, port }: Endpoint<Host>): Pro
   });
 }
 
-/** Stops forwarding new connections. Established connections stay forwarded, so they can still be reset. */
-export async function stopForwarding({ host, port }: Endpoint<Host>): Promise<void> {
-  await host.exec(stopForwardingScript, toForwardingScriptParams(port));
+/**
+ * Stops forwarding new connections, and ends the established ones.
+ * @param options.keepsConnections leaves them open, so that no client reconnects before a server can accept it
+ */
+export async function stopForwarding(
+  { host, port }: Endpoint<Host>,
+  options: { readonly keepsConnections?: boolean } = {},
+): Promise<void> {
+  await host.exec(stopForwardingScript, { ...toForwardingScriptParams(port), ...options });
 }
 
 /** Removes the forwarding together with its keeper and its state files. */
@@ -71,7 +99,7 @@ export async function forwardsElsewhere(
   { host, port }: Endpoint<Host>,
   addresses: readonly string[],
 ): Promise<boolean> {
-  // `routing.sh` writes this file, with the destination resolved to an IP address.
+  // `forwarding.sh` writes this file, with the destination resolved to an IP address.
   const destination = await host.readFile(`${STATE_DIRECTORY}/forward-${port}/destination`);
   if (!destination) return false;
   const [address = ""] = String(destination).split(" ");
@@ -82,24 +110,29 @@ export function isForwardingActive(state: ForwardingState): boolean {
   return state === "kept" || state === "unkept";
 }
 
-/** Forwards a port for a trial. The forwarding is removed when the handle is released or this process dies. */
+/** Forwards one port of 127.0.0.1 for a trial, until the handle is released or this process dies. */
 export function forwardTemporarily(forwarding: Forwarding): Promise<HeldProcess> {
-  return forwarding.host.spawn(tryForwardingScript, toBeginForwardingParams(forwarding));
+  return forwarding.host.spawn(tryForwardingScript, {
+    ...toBeginForwardingParams(forwarding),
+    stateFolder: "/run/pulumi-zookeeper",
+    ownAddress: "127.0.0.1",
+  });
 }
 
-/** Lists the clients that the host has forwarded. The list is cleared by a reboot or a firewall reload. */
-export function readForwardedClients({ host, port }: Endpoint<Host>): Promise<RecentClient[]> {
+/** Lists the clients that the host has forwarded. The list is cleared when the proxy restarts. */
+export function readForwardedClients({ host, port }: Endpoint<Host>): Promise<ProxyClients> {
   return host.query(listForwardedClientsScript, toForwardingScriptParams(port));
 }
 
 function toForwardingScriptParams(port: number): ForwardingParams {
-  return { port, stateFolder: STATE_DIRECTORY, reservedAddress: RESERVED_ADDRESS, ...CLIENT_TTLS };
+  return { port, stateFolder: STATE_DIRECTORY, reservedAddress: RESERVED_ADDRESS, ...getProxyParams() };
 }
 
-export function toBeginForwardingParams({ port, toAddress, pairs }: Forwarding): DestinationParams {
+export function toBeginForwardingParams({ host, port, toAddress, pairs }: Forwarding): DestinationParams {
   return {
     ...toForwardingScriptParams(port),
     toAddress,
     portPairs: pairs.map((pair) => pair.join(":")).join(" "),
+    ownAddress: host.address,
   };
 }

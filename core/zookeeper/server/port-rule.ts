@@ -124,7 +124,13 @@ function toRuleset(rule: PortRule): Ruleset {
 
 function buildFirewallRules(rule: PortRule): Rule[] {
   const ports = listPorts(rule);
-  const reject: Rule = { hook: "input", ports, exceptAddress: RESERVED_ADDRESS, verdict: "reject" };
+  const reject: Rule = {
+    hook: "input",
+    ports,
+    exceptAddress: RESERVED_ADDRESS,
+    exceptProxied: true,
+    verdict: "reject",
+  };
   if (!rule.published) return [reject];
   return [
     reject,

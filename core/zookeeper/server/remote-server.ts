@@ -64,10 +64,11 @@ class RemoteServer implements Server {
     return { data: this.ensemble.dataDir, log: this.ensemble.dataLogDir };
   }
 
-  status({ quick, from, address }: StatusOptions = {}): Promise<SrvrAnswer> {
+  status({ quick, from, address, port = this.ensemble.clientPort }: StatusOptions = {}): Promise<SrvrAnswer> {
     const endpoint = {
       ...this.endpoint,
       host: from ?? this.host,
+      port,
       address: address ?? (from ? this.address : this.endpoint.address),
     };
     return this.#queryPastFirewall(endpoint, quick ? querySrvrQuickly : querySrvr);

@@ -43,12 +43,6 @@ const isServing = async (name: string) =>
 const waitUntilServing = (name: string) =>
   pollUntil(`${name} answers`, async () => ((await isServing(name)) ? undefined : "not yet"));
 
-/** Whether app1 can reach sshd on the host `to` when it routes through the host `router`. */
-async function canRouteThroughHost(router: string, to: string): Promise<boolean> {
-  const dial = `ip route add "$1" via "$2"; timeout 1 bash -c 'exec 3<>"/dev/tcp/$0/22"' "$1" >/dev/null 2>&1 && echo yes; ip route del "$1"`;
-  return (await scene.runOnHost("app1", dial, getAddress(to), getAddress(router))) === "yes";
-}
-
 describe("the preview refuses", () => {
   afterEach(() => expectNoForwardingLeftovers(scene));
 
@@ -65,13 +59,13 @@ describe("the preview refuses", () => {
       ).toContain("[forwarding-too-many-connections]");
     }));
 
-  test("a firewall that drops forwarded packets", async () => {
+  test("a firewall that rejects the proxy's connections", async () => {
     await scene.runOnHost(
       "zk-old2",
-      "nft 'table ip docker { chain forward { type filter hook forward priority 0; policy drop; }; }'",
+      "nft 'table ip egress { chain output { type filter hook output priority 0; meta skuid nobody reject; }; }'",
     );
     const refused = await getPreviewRefusalText().finally(() =>
-      scene.runOnHost("zk-old2", "nft delete table ip docker"),
+      scene.runOnHost("zk-old2", "nft delete table ip egress"),
     );
     expect(refused).toMatch(/^zk-old2: [^\n]*\[forwarding-blocked\]$/);
   });
@@ -145,25 +139,10 @@ describe("after the move", () => {
     );
   });
 
-  test("a source host does not route other traffic, even while its firewall is flushed", async () => {
-    const setting = "/proc/sys/net/ipv4/conf/eth0/forwarding";
-    await scene.runOnHost("app2", `echo 1 >${setting}`);
-    expect(await canRouteThroughHost("app2", "zk-new2")).toBe(true);
-    await scene.runOnHost("app2", `echo 0 >${setting}`);
-    for (const name of ["app2", "zk-new1"]) expect(await canRouteThroughHost("zk-old1", name)).toBe(false);
-    const keeper = "/run/pulumi-zookeeper/forward-2181/lock";
-    await scene.runOnHost(
-      "zk-old1",
-      `setsid flock ${keeper} sh -c 'nft flush ruleset; touch /tmp/flushed; while [ -e /tmp/flushed ]; do sleep 0.1; done' >/dev/null 2>&1 & until [ -e /tmp/flushed ]; do sleep 0.05; done`,
-    );
-    expect([await isServing("zk-old1"), await canRouteThroughHost("zk-old1", "app2")]).toEqual([
-      false,
-      false,
-    ]);
-    await scene.runOnHost("zk-old1", "rm /tmp/flushed");
+  test("the keeper process restores flushed rules", async () => {
+    await scene.runOnHost("zk-old1", "nft flush ruleset");
+    await waitUntilServing("zk-old1");
   });
-
-  test("the keeper process restores the flushed rules", () => waitUntilServing("zk-old1"));
 
   test("status reports forwarding that a reboot has removed, and up restores it", async () => {
     await scene.lab.host("zk-old3").kill();
@@ -180,7 +159,7 @@ describe("after the move", () => {
     expect(await isServing("zk-old3")).toBe(true);
   });
 
-  test("while a target server is down, its forwarded address refuses connections and clients use the others", async () => {
+  test("while a target server is down, its forwarded address closes connections and clients use the others", async () => {
     const args = await discoverMigrationArgs(buildForwardingArgs());
     await scene.runOnHost("zk-new2", formatServiceCommand(args.target, "stop"));
     await waitUntilServing("zk-old1");

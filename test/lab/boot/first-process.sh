@@ -78,7 +78,6 @@ done
 ip xfrm policy flush
 echo 1 >/proc/sys/net/ipv4/conf/lo/disable_policy
 for setting in /proc/sys/net/ipv4/conf/*/forwarding /proc/sys/net/ipv4/conf/*/route_localnet; do echo 0 >"$setting"; done
-while ip rule del iif eth0 2>/dev/null; do :; done
 [ "$init" != systemd ] || exec sh /etc/lab/systemd.sh </dev/null
 exec env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root USER=root LANG=C.UTF-8 \
   sh /etc/lab/init.sh </dev/null

@@ -56,8 +56,8 @@ test("cleanUpSource is refused where the source has taken writes, whatever is ac
 });
 
 describe("with forwardClientPort", () => {
-  /** @param expires the time left on the client's entry in zk-old2's list of forwarded clients, which keeps entries for 7 days */
-  function checkFinalizeWithForwardedClient(expires: string, repointedSecondsAgo?: number) {
+  /** @param requestSecondsAgo the time since the client's last request through zk-old2 */
+  function checkFinalizeWithForwardedClient(requestSecondsAgo: number, repointedSecondsAgo?: number) {
     const consumer = { ...CLICKHOUSE, hosts: { ck1: { connection: { host: "192.0.2.7" } } } };
     const args = buildMigrationArgs({ finalized: true, consumers: [consumer] });
     const buildRepointing = (secondsAgo: number) =>
@@ -83,7 +83,7 @@ describe("with forwardClientPort", () => {
     fake.runtime.host("zk-old2").on(listForwardedClientsScript, () =>
       listForwardedClientsScript.parse({
         code: 0,
-        stdout: `client=192.0.2.7 timeout 7d expires ${expires}\n`,
+        stdout: `address=${requestSecondsAgo} 192.0.2.7\n`,
         stderr: "",
       }),
     );
@@ -91,18 +91,18 @@ describe("with forwardClientPort", () => {
   }
 
   test("a repointed consumer's host delays finalizing only with a request after the repointing", async () => {
-    expect(await checkFinalizeWithForwardedClient("6d23h59m30s", 10)).toEqual([]);
-    expect(await checkFinalizeWithForwardedClient("6d23h59m55s", 30)).toHaveLength(1);
+    expect(await checkFinalizeWithForwardedClient(30, 10)).toEqual([]);
+    expect(await checkFinalizeWithForwardedClient(5, 30)).toHaveLength(1);
   });
 
   test("finalizing is refused while a client still uses an old address", async () => {
-    expect(await checkFinalizeWithForwardedClient("6d23h59m55s")).toMatchObject([
+    expect(await checkFinalizeWithForwardedClient(5)).toMatchObject([
       { code: "old-addresses-in-use", found: expect.stringContaining("192.0.2.7 through zk-old2") },
     ]);
   });
 
   test("finalizing is accepted once the last client has been gone for over a minute", async () => {
-    expect(await checkFinalizeWithForwardedClient("6d23h58m")).toEqual([]);
+    expect(await checkFinalizeWithForwardedClient(120)).toEqual([]);
   });
 });
 

@@ -53,8 +53,8 @@ test("a preview of two consumers fits on a screen, and shows the steps of the wr
   expect(text).toMatchInlineSnapshot(`
     "PREVIEW       checks passed; no changes were made
     Plan          move zk-old1, zk-old2, zk-old3 to zk-new1, zk-new2, zk-new3
-    Forwarding    the old hosts forward their client port until finalized or a rollback. Until then they have firewall rules, routing rules, the sysctls forwarding and route_localnet, and a service that restores them
-    Access        the old hosts' INPUT rules no longer limit who may connect, the new servers see the old hosts' addresses instead of the clients', and monitors of the old addresses stay green
+    Forwarding    the old hosts forward their client port until finalized or a rollback. Until then they have a proxy, firewall rules that lead to it, and a service that restores both
+    Access        the old hosts' firewalls still decide who may use the old addresses, the new servers see the old hosts' addresses instead of the clients', and monitors of the old addresses stay green
     WRITES PAUSE  aborted after 3 s (3 attempts), from step 22 to step 27
     clickhouse    reconnects through the old addresses, and is then restarted one replica at a time
     clickhouse    a replica answers no query while it restarts

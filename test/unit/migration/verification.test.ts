@@ -6,6 +6,7 @@ import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { requireOutcomeVerified, verifyMigration } from "../../../core/migration/operations/verification";
 import type { Session } from "../../../core/migration/session/session";
 import { DialFailed } from "../../../core/host/contract";
+import { readForwardingStateScript } from "../../../core/host/firewall/forwarding";
 import { parseSrvr } from "../../../core/zookeeper/protocol/four-letter-words";
 import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
 import { buildFakeRun } from "../engine/fake-execution";
@@ -22,7 +23,17 @@ beforeEach(() => {
   for (const host of fake.runtime.hosts.values()) host.network = network;
   setServerState(OLD, "stopped");
   setServerState(NEW, "serving");
+  fake.runtime.expectForwarding();
+  for (const name of OLD) fakeForwarding(name, "follower");
 });
+
+/** Makes an old host report an intact forwarding. Its own server is stopped, and its address answers as given. */
+function fakeForwarding(name: string, answer: FakeServerState): void {
+  fake.runtime.host(name).on(readForwardingStateScript, () => "kept" as const).dial = async (
+    _port,
+    address,
+  ) => createFakeServerSocket(address === RESERVED_ADDRESS ? "stopped" : answer);
+}
 
 async function listVerificationFindings(
   history: History = buildHistoryAfterMove(buildMigrationArgs()),
@@ -57,6 +68,24 @@ function disconnectHostFromOperator(name: string, state: FakeServerState): void 
 
 test("finds nothing when only the target serves", async () => {
   expect(await listVerificationFindings()).toEqual([]);
+});
+
+test("an old address that does not lead to the target is reported, although its host finds nothing missing", async () => {
+  fakeForwarding("zk-old2", "stopped");
+  expect(await listVerificationFindings()).toEqual([
+    expect.stringMatching(
+      /^warning: zk-old2: the target does not answer at 10.0.0.12 from zk-old1, .*10.0.0.22:2181/,
+    ),
+  ]);
+});
+
+test("a forwarding that is incomplete, or left on a new host, is reported", async () => {
+  fake.runtime.host("zk-old1").on(readForwardingStateScript, () => "unkept" as const);
+  fake.runtime.host("zk-new3").on(readForwardingStateScript, () => "left" as const);
+  expect(await listVerificationFindings()).toEqual([
+    expect.stringMatching(/^warning: zk-old1: nothing keeps .*pulumi up/),
+    expect.stringMatching(/^warning: zk-new3: a forwarding .* is left.*pulumi up/),
+  ]);
 });
 
 test("an operation reports success only after the verification, and fails on a critical finding", async () => {
@@ -168,6 +197,7 @@ test("a target below the zxid of the cutover has lost acknowledged writes", asyn
 });
 
 test("after an undo, the source must have reached the zxid of the fence, unless its loss was accepted", async () => {
+  for (const name of OLD) fake.runtime.host(name).on(readForwardingStateScript, () => "none" as const);
   setServerState(OLD, "serving");
   setServerState(NEW, "stopped");
   const undone = buildFakeRun({

@@ -10,10 +10,10 @@ const SCENARIO = SCENARIOS.find(
   ({ forwards, hasConsumer, to }) => forwards && hasConsumer && to === "target",
 )!;
 
-/** @param sideWithoutNat the side on which one host cannot forward */
-async function createCluster(sideWithoutNat?: ActiveSide): Promise<Cluster> {
+/** @param sideWithoutTproxy the side on which one host cannot forward */
+async function createCluster(sideWithoutTproxy?: ActiveSide): Promise<Cluster> {
   const cluster = await prepareCluster(SCENARIO);
-  if (sideWithoutNat) getMembers(cluster, sideWithoutNat)[1]!.lacksNat = true;
+  if (sideWithoutTproxy) getMembers(cluster, sideWithoutTproxy)[1]!.lacksTproxy = true;
   return cluster;
 }
 
@@ -40,15 +40,18 @@ test.each([
   ["no host", undefined, true, true],
   ["an old host", "source", false, false],
   ["a new host", "target", true, false],
-] as const)("auto migrates and rolls back if %s lacks NAT", async (_, side, forwards, rollbackForwards) => {
-  const cluster = await createCluster(side);
-  const before = await createCluster();
-  const expected = { hasConsumer: true, forwards };
-  expect(await move(cluster, "target")).toEqual({ hasForwarded: forwards });
-  expect(listViolationsAfterFinish(cluster, { ...expected, active: "target" }, before)).toEqual([]);
-  expect(await move(cluster, "source")).toEqual({ hasForwarded: rollbackForwards });
-  expect(listViolationsAfterFinish(cluster, { ...expected, active: "source" }, before)).toEqual([]);
-});
+] as const)(
+  "auto migrates and rolls back if %s lacks TPROXY",
+  async (_, side, forwards, rollbackForwards) => {
+    const cluster = await createCluster(side);
+    const before = await createCluster();
+    const expected = { hasConsumer: true, forwards };
+    expect(await move(cluster, "target")).toEqual({ hasForwarded: forwards });
+    expect(listViolationsAfterFinish(cluster, { ...expected, active: "target" }, before)).toEqual([]);
+    expect(await move(cluster, "source")).toEqual({ hasForwarded: rollbackForwards });
+    expect(listViolationsAfterFinish(cluster, { ...expected, active: "source" }, before)).toEqual([]);
+  },
+);
 
 test("a migration that was undone leaves no preparation behind", async () => {
   const cluster = await createCluster();

@@ -37,10 +37,10 @@ export function routeToClientPort(cluster: Cluster, from: Machine, address: stri
     return { failure: "unanswered" };
   if (!server || !isServer(server) || port !== LAYOUTS[server.side].clientPort) return { failure: "refused" };
   if (address !== RESERVED_ADDRESS) {
-    // Check forwarding before the port rule, because the kernel applies NAT before filtering. `forwarding.to` is unset
+    // Check forwarding before the port rule, which exempts the proxy's packets. `forwarding.to` is unset
     // once forwarding has been stopped.
     const { forwarding, portRule } = server;
-    if (forwarding?.hasRule && forwarding.to && address !== "::1") {
+    if (forwarding?.hasRule && forwarding.to) {
       const isLoop = isServer(from) && from.forwarding?.hasRule && from.forwarding.to?.address === address;
       if (isLoop && forwarding.to.address === from.address) return { failure: "unanswered" };
       return routeToClientPort(cluster, server, forwarding.to.address, forwarding.to.port);
@@ -113,10 +113,11 @@ export function reconnectConsumer(cluster: Cluster, consumer = cluster.consumer)
     const session = isKnown && !consumer.neverResumes ? process.session : openSession(cluster, server.side);
     if (session === undefined) continue;
     const localPort = 40_000 + cluster.nextId++;
+    const seenPort = seenAs === consumer.address ? localPort : localPort - 20_000;
     consumer.process = {
       ...process,
       session,
-      connection: { localPort, dialled, server: server.name, seenAs },
+      connection: { localPort, dialled, server: server.name, seenAs, seenPort },
     };
     return;
   }

@@ -82,7 +82,7 @@ export interface ServerMachine extends Machine {
   isDiskStalled?: boolean;
   forwarding?: Forwarding;
   /** Whether the kernel is unable to forward a port. */
-  lacksNat?: boolean;
+  lacksTproxy?: boolean;
 }
 
 export interface ServerProcess {
@@ -111,7 +111,7 @@ export interface Forwarding {
    * stopped.
    */
   readonly to?: { readonly address: string; readonly port: number };
-  /** Whether the NAT rule is in the kernel. */
+  /** Whether the TPROXY rule is in the kernel. */
   readonly hasRule: boolean;
   readonly hasKeeper: boolean;
 }
@@ -160,8 +160,9 @@ export interface Connection {
   readonly dialled: string;
   /** The name of the server that the connection has reached. */
   readonly server: string;
-  /** The client's address as that server sees it, after masquerading. */
+  /** The client's address and port as that server sees them, which are the proxy's if it is forwarded. */
   readonly seenAs: string;
+  readonly seenPort: number;
 }
 
 export interface Cluster {

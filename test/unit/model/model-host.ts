@@ -54,11 +54,8 @@ const CUTOVER_SCRIPTS: readonly unknown[] = [freezeScript, pinScript, commitScri
 
 /** What the connections of one operator's process have in common. */
 export interface SharedHostState {
-  /**
-   * The `address:port` pairs that a preflight connectivity check has temporarily opened. The value is the address that
-   * the port is forwarded to, or undefined if the host itself listens.
-   */
-  readonly trialPorts: Map<string, string | undefined>;
+  /** The `address:port` pairs that a preflight connectivity check has temporarily opened. */
+  readonly trialPorts: Set<string>;
   /** Once the process is killed, no call reaches a host or returns. */
   isKilled?: boolean;
   /** The host that still receives the journal entry which the process was writing when it was killed. */
@@ -117,8 +114,8 @@ export class ModelHost implements Host {
 
   async spawn<Params>(script: Script<Params, unknown>, params: Params): Promise<HeldProcess> {
     await this.simulateRoundTrip();
-    const { firstLine, ports = [], leadsTo } = getScriptModel(script)(this.context, params) as HeldModel;
-    for (const port of ports) this.shared.trialPorts.set(`${this.address}:${port}`, leadsTo);
+    const { firstLine, ports = [] } = getScriptModel(script)(this.context, params) as HeldModel;
+    for (const port of ports) this.shared.trialPorts.add(`${this.address}:${port}`);
     const release = async () =>
       ports.forEach((port) => this.shared.trialPorts.delete(`${this.address}:${port}`));
     return { firstLine, lost: this.connection.signal, release };
@@ -202,14 +199,10 @@ export class ModelHost implements Host {
       !isStandalone(peer)
     )
       return acceptLearner(cluster, peer);
-    const trialPort = `${peer?.address}:${port}`;
-    if (trialPorts.has(trialPort)) {
-      const listener = findMachineByAddress(cluster, machine, trialPorts.get(trialPort) ?? address)!;
-      if (listener.outage === "powered off") return "unanswered";
-      const isClientPort =
-        isServer(listener) &&
-        (trialPorts.get(trialPort) !== undefined || port === LAYOUTS[listener.side].clientPort);
-      return isClientPort && listener.portRule && address !== RESERVED_ADDRESS
+    if (peer && trialPorts.has(`${peer.address}:${port}`)) {
+      if (peer.outage === "powered off") return "unanswered";
+      const isClientPort = isServer(peer) && port === LAYOUTS[peer.side].clientPort;
+      return isClientPort && peer.portRule && address !== RESERVED_ADDRESS
         ? "refused"
         : createFakeSocket(() => undefined);
     }

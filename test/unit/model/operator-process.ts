@@ -35,7 +35,7 @@ interface ProcessOptions {
 }
 
 export class OperatorProcess {
-  readonly state: SharedHostState = { trialPorts: new Map() };
+  readonly state: SharedHostState = { trialPorts: new Set() };
   private readonly hosts: ModelHost[] = [];
 
   constructor(

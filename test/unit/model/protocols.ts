@@ -141,8 +141,8 @@ function answerWord(cluster: Cluster, server: ServerMachine, word: string): stri
       return [
         " /127.0.0.1:46770[0](queued=0,recved=1,sent=0)\n",
         ...clients.map(
-          ({ seenAs, localPort }) =>
-            ` /${seenAs}:${localPort}[1](queued=0,recved=1,sent=1,sid=0x${session!.toString(16)},to=${CLIENT_TIMEOUT_MS})\n`,
+          ({ seenAs, seenPort }) =>
+            ` /${seenAs}:${seenPort}[1](queued=0,recved=1,sent=1,sid=0x${session!.toString(16)},to=${CLIENT_TIMEOUT_MS})\n`,
         ),
       ].join("");
     case "conf":

@@ -33,8 +33,6 @@ export interface HeldModel {
   readonly firstLine: string;
   /** The ports on which it accepts connections. @default none */
   readonly ports?: readonly number[];
-  /** The address to which the script forwards `ports`. If absent, the script listens on the ports itself. */
-  readonly leadsTo?: string;
 }
 
 /** Like {@link modelScript}, for a script that is started with `spawn`. */

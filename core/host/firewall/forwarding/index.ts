@@ -1,22 +1,28 @@
 /**
- * The scripts that forward a port to another host, with DNAT and masquerading, in nftables or iptables.
+ * The scripts that forward a port to another host through a local proxy.
  *
- * Forwarding requires the kernel to route. An interface that did not route before must route nothing else, so both the
- * firewall and routing rules drop other packets. The routing rules stay in effect even if the firewall is flushed.
+ * ```
+ * client ──► PREROUTING: TPROXY ──► the host's own INPUT rules ──► proxy, unprivileged ──► destination
+ * ```
  *
- * Everything slow is prepared before the write pause, so that beginning to forward only adds the DNAT rules.
+ * TPROXY hands a packet to the proxy's socket without rewriting it. The host's own rules therefore see the real client
+ * and port, no routing is needed, and the host's server can keep listening on the port, as it must during a rollback.
  *
- * A keeper process restores everything within a second after a firewall reload and, with systemd, after a reboot.
+ * A second rule gives {@link PROXIED_MARK} to the packets that are about to reach the proxy's socket, so that they pass
+ * our rules that close the port. It never changes a mark that the host has set.
+ *
+ * The proxy starts before the write pause, so that beginning to forward only adds a rule. A keeper process restores the
+ * proxy and the rules within a second after a crash or a firewall reload and, with systemd, after a reboot.
  */
-import { defineScript, renderCommand } from "../../script";
+import { join } from "node:path";
+import { defineScript, readShellText, renderCommand, splitFirstWord, type ScriptOutput } from "../../script";
+import type { SocketAddress } from "../../sockets";
+import { PROXIED_MARK } from "../ruleset";
 
-/** How long a host remembers a connection, and an address, after its last request. */
-export const CLIENT_TTLS = { connectionTtlSeconds: 600, addressTtlSeconds: 7 * 86_400 };
-
-export type ForwardingParams = typeof CLIENT_TTLS & {
+export type ForwardingParams = ReturnType<typeof getProxyParams> & {
   /** Identifies the forwarding on its host. */
   readonly port: number;
-  /** A directory that survives a reboot. */
+  /** The directory for the files that must survive a reboot. */
   readonly stateFolder: string;
   /** A local address that is not forwarded. */
   readonly reservedAddress: string;
@@ -26,31 +32,48 @@ export type DestinationParams = ForwardingParams & {
   readonly toAddress: string;
   /** The forwarded ports as `local:destination` pairs, such as `2181:2181 2281:2281`. */
   readonly portPairs: string;
+  /** The address that is forwarded, besides 127.0.0.1, if it is unknown where the server has listened. */
+  readonly ownAddress: string;
 };
 
 /**
- * - `kept`: the port is forwarded, and a keeper runs.
- * - `unkept`: the port should be forwarded, but the keeper or the rules are missing.
- * - `left`: the forwarding is set up, but new connections are not forwarded, either not yet or no longer.
+ * - `kept`: the rules lead to a proxy that answers, and a keeper runs.
+ * - `unkept`: the files or the rules say that the port is forwarded, but some other part is missing.
+ * - `left`: new connections are not forwarded, but something is set up, or the firewall cannot be listed.
  */
 export type ForwardingState = "kept" | "unkept" | "left" | "none";
 
-/**
- * A client that has sent a request through the host. Without a port, the entry stands for all connections of that
- * address.
- */
-export interface RecentClient {
-  readonly address: string;
-  readonly port?: number;
-  readonly secondsAgo: number;
+export interface ProxiedConnection {
+  readonly client: SocketAddress;
+  readonly dialled: SocketAddress;
+  /** The proxy's end of its own connection, which the destination sees as the client. */
+  readonly upstream: SocketAddress;
+  /** The time since the last request. Absent if there was none; a four-letter word does not count. */
+  readonly secondsAgo?: number;
 }
 
-export const prepareForwardingScript = defineScript<DestinationParams>(__dirname, "prepare-forwarding.sh");
-export const beginForwardingScript = defineScript<DestinationParams>(__dirname, "begin-forwarding.sh");
+export interface ProxyClients {
+  readonly connections: readonly ProxiedConnection[];
+  /** The addresses that have sent a request in the last week, and since the proxy started. */
+  readonly addresses: readonly { readonly address: string; readonly secondsAgo: number }[];
+}
+
+/** `listeningOn` lists the server's endpoints, such as `0.0.0.0/2181 ::/2181`. */
+export const prepareForwardingScript = defineScript<DestinationParams & { listeningOn: string }>(
+  __dirname,
+  "prepare-forwarding.sh",
+);
+export const beginForwardingScript = defineScript<DestinationParams & { keepsDestination?: boolean }>(
+  __dirname,
+  "begin-forwarding.sh",
+);
 export const tryForwardingScript = defineScript<DestinationParams>(__dirname, "try-forwarding.sh");
 /** Expects {@link renderKeeper} on standard input. */
 export const startKeeperScript = defineScript<ForwardingParams>(__dirname, "start-keeper.sh");
-export const stopForwardingScript = defineScript<ForwardingParams>(__dirname, "stop-forwarding.sh");
+export const stopForwardingScript = defineScript<ForwardingParams & { keepsConnections?: boolean }>(
+  __dirname,
+  "stop-forwarding.sh",
+);
 export const removeForwardingScript = defineScript<ForwardingParams>(__dirname, "remove-forwarding.sh");
 
 export const readForwardingStateScript = defineScript<ForwardingParams>(
@@ -61,7 +84,17 @@ export const readForwardingStateScript = defineScript<ForwardingParams>(
 export const listForwardedClientsScript = defineScript<ForwardingParams>(
   __dirname,
   "list-forwarded-clients.sh",
-).returning((output) => output.all("client").map(parseRecentClient));
+).returning(parseProxyClients);
+
+export const findBridgedPeersScript = defineScript<{ args: readonly string[] }>(
+  __dirname,
+  "find-bridged-peers.sh",
+).returning((output) =>
+  output
+    .all("bridged")
+    .map(splitFirstWord)
+    .map(([peer, bridge]) => ({ peer, bridge })),
+);
 
 export const hasSystemdScript = defineScript(__dirname, "has-systemd.sh").returning((output) =>
   output.has("systemd"),
@@ -74,16 +107,30 @@ export function renderKeeper(params: ForwardingParams): string {
   return `${renderCommand(keeperScript, params)}\n`;
 }
 
-const SECONDS_PER_UNIT: Readonly<Record<string, number>> = { d: 86_400, h: 3_600, m: 60, s: 1, ms: 0.001 };
+export function getProxyParams() {
+  return { proxyProgram: readShellText(join(__dirname, "forwarding-proxy.py")), mark: PROXIED_MARK };
+}
 
-/** @param element of an nftables set, such as `192.0.2.7 . 43210 timeout 10m expires 9m58s12ms` */
-export function parseRecentClient(element: string): RecentClient {
-  const [, address = "", port, expires = ""] = /^([\d.]+)(?: \. (\d+))?.* expires (\w+)/.exec(element) ?? [];
-  const secondsLeft = [...expires.matchAll(/(\d+)(ms|[dhms]?)/g)].reduce(
-    (sum, [, count, unit = ""]) => sum + Number(count) * (SECONDS_PER_UNIT[unit] ?? 1),
-    0,
-  );
-  return port === undefined
-    ? { address, secondsAgo: CLIENT_TTLS.addressTtlSeconds - secondsLeft }
-    : { address, port: Number(port), secondsAgo: CLIENT_TTLS.connectionTtlSeconds - secondsLeft };
+/** Whether this is the command line of the proxy, whose connections are really those of its clients. */
+export function isProxyCommand(args: readonly string[]): boolean {
+  return args[3] === "forwarding-proxy.py";
+}
+
+function parseProxyClients(output: ScriptOutput): ProxyClients {
+  return {
+    connections: output.all("connection").map((line) => {
+      const [seconds, ...fields] = line.split(" ");
+      const toSocket = (index: number) => ({
+        // Python appends the interface to a link-local address.
+        address: fields[index]?.split("%")[0] ?? "",
+        port: Number(fields[index + 1]),
+      });
+      const secondsAgo = seconds === "-" ? undefined : Number(seconds);
+      return { client: toSocket(0), dialled: toSocket(2), upstream: toSocket(4), secondsAgo };
+    }),
+    addresses: output
+      .all("address")
+      .map(splitFirstWord)
+      .map(([seconds, address]) => ({ address, secondsAgo: Number(seconds) })),
+  };
 }

@@ -1,14 +1,8 @@
 #!/bin/sh
-# Stays on the host, and restores the forwarding within a second after a firewall reload or a reboot. Exits with 3 once
-# the forwarding is being removed, or if another keeper runs.
-. ./routing.sh
+# Stays on the host, and restores the proxy and the rules within a second after a crash, a firewall reload or a reboot.
+# Exits with 3 once the forwarding is being removed, or if another keeper runs.
+. ./forwarding.sh
 
-# shellcheck disable=SC2317 # called through with_lock
-reconcile() {
-  read_destination || return
-  { firewall has_rules && [ -z "$(list_non_routing_interfaces)" ]; } || set_up_forwarding
-  [ ! -e "$state/on" ] || firewall has_dnat || firewall add_dnat
-}
 [ -e "$state/destination" ] && make_run_directory && exec 7>>"$run/keeper" && flock -w 5 7 || exit 3
 is_flushed=
 while [ -e "$state/destination" ]; do

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Prints `client=ELEMENT` for each connection and each address that recently sent a request through the forwarding.
-. ./routing.sh
+# Prints the proxy's connections and recent clients, or nothing if no proxy runs. Fails if the proxy does not answer.
+. ./forwarding.sh
 
-! { read_destination && firewall has_rules; } || firewall list_clients
+! has_proxy || run_proxy_program clients

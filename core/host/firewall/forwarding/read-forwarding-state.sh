@@ -1,8 +1,16 @@
 #!/bin/sh
 # Prints `state=` and one of the values of `ForwardingState`.
-. ./routing.sh
+. ./forwarding.sh
 
-if [ -e "$state/on" ]; then if has_keeper && firewall has_rules && firewall has_dnat; then echo state=kept; else echo state=unkept; fi
-elif [ -e "$state" ] || [ -e "$unit_file" ] || firewall has_rules; then echo state=left
+statuses=$(for_each_tool print_status 2>/dev/null) || statuses="$statuses unknown"
+is_kept() { has_keeper && read_destination && is_proxy_answering && firewall is_intact && [ -e "$state/on" ]; }
+
+case $statuses in
+  *diverting*) if is_kept; then echo state=kept; else echo state=unkept; fi; exit ;;
+  *idle* | *unknown*) has_leftovers=yes ;;
+  *) has_leftovers= ;;
+esac
+if [ -e "$state/on" ]; then echo state=unkept
+elif [ -n "$has_leftovers" ] || [ -e "$state" ] || [ -e "$unit_file" ] || has_proxy; then echo state=left
 else echo state=none
 fi

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Removes the keeper, the rules, the routing and the files of a forwarding. Prints nothing.
-. ./routing.sh
+# Removes the keeper, the proxy, the rules and the files of a forwarding. Prints nothing.
+. ./forwarding.sh
 
 with_lock stop_forwarding && rm -f "$state/destination" || exit 1
 if [ -e "$unit_file" ]; then

@@ -1,9 +1,13 @@
 #!/bin/sh
-# Installs the keeper, whose text is on standard input, starts it, and waits up to 10 s for it. Prints nothing.
-. ./routing.sh
+# Installs the keeper, whose text is on standard input, starts it, and waits up to 10 s for it and its proxy.
+# Prints nothing.
+. ./forwarding.sh
 
 set -e
+# shellcheck disable=SC2317 # called through with_lock
+stop_hung_proxy() { is_proxy_answering || stop_proxy; }
 cat >"$state/.keeper" && mv "$state/.keeper" "$state/keeper"
+with_lock stop_hung_proxy
 if [ -d /run/systemd/system ]; then
   cat >"$unit_file" <<EOF
 [Unit]
@@ -29,4 +33,7 @@ else
   setsid sh <"$state/keeper" >/dev/null 2>&1 &
 fi
 flush_paths "$state"/* "$state" "$state_folder"
-for _ in $(seq 200); do ! has_keeper || exit 0; sleep 0.05; done
+for _ in $(seq 200); do ! { has_keeper && has_proxy; } || break; sleep 0.05; done
+has_keeper || { echo "the keeper of the forwarding has not started" >&2; exit 1; }
+# The keeper's errors are lost, so its work is repeated here.
+with_lock reconcile

@@ -1,12 +1,13 @@
 #!/bin/sh
-# Forwards until standard input ends or is silent for 30 s. The first line of output is `ready`, or the failure.
-. ./routing.sh
-: "${to_address?}" "${port_pairs?}"
+# Forwards one port of 127.0.0.1 until standard input ends or is silent for 30 s. The first line of output is `ready`,
+# `blocked REASON` if the rules are in place but the proxy cannot connect to the destination, or another failure.
+. ./forwarding.sh
+: "${to_address?}" "${port_pairs?}" "${own_address?}"
 
 trap '' HUP PIPE TERM
-pairs=$port_pairs
-if failure=$({ address=$(resolve_ipv4 "$to_address") && with_lock set_up_forwarding && firewall add_dnat; } 2>&1)
-then echo ready
+begin() { write_destination "$to_address" "$port_pairs" "$own_address" && touch "$state/on" && reconcile; }
+if failure=$(with_lock begin 2>&1) && read_destination && failure=$(run_proxy_program dial "$address" "${port_pairs#*:}" 2>&1)
+then if [ -z "$failure" ]; then echo ready; else echo "blocked $failure"; fi
 else echo "${failure:-no reason given}"
 fi
 while [ -n "$(timeout 30 head -c 1)" ]; do :; done

@@ -210,7 +210,7 @@ function buildPinRuleset(
     rules: [
       { hook: "input", ports: peerPorts, verdict: "drop" },
       { hook: "output", ports: peerPorts, verdict: "drop" },
-      { hook: "input", ports: listClientPorts(ensemble), verdict: "reject" },
+      { hook: "input", ports: listClientPorts(ensemble), exceptProxied: true, verdict: "reject" },
     ],
   };
 }

@@ -166,7 +166,10 @@ async function isAnyServerOpen(ensemble: Ensemble): Promise<boolean> {
 
 /** In a rollback, the destination's host may still forward its client port to `from`. Takes one round trip. */
 async function openServer({ to, params: { isClosed } }: Context, server: Server): Promise<void> {
-  await Promise.all([to.mayForward && stopForwarding(server.endpoint), isClosed && openToClients(server)]);
+  await Promise.all([
+    to.mayForward && stopForwarding(server.endpoint, { keepsConnections: true }),
+    isClosed && openToClients(server),
+  ]);
 }
 
 /**

@@ -26,6 +26,7 @@ import {
   type ConsumerHost,
   type ServerConnection,
 } from "../../observation/client-processes";
+import { traceForwardedConnections } from "../../observation/forwarded-clients";
 import { parseCons } from "../../protocol/four-letter-words";
 import {
   defineServerStep,
@@ -284,12 +285,16 @@ async function matchSessionsToConsumers(
 
   const consumerHosts = runtime.consumerHosts();
   const hosts = consumerHosts.map(({ host }) => runtime.host(host));
-  const scans = await scanHostsForClients(hosts, listDialledPorts(runtime, ensemble));
+  const isForwardedTo = ensemble.mayForward && ensemble.side === "target" && hosts.length > 0;
+  const [scans, traced] = await Promise.all([
+    scanHostsForClients(hosts, listDialledPorts(runtime, ensemble)),
+    traceForwardedConnections(clients, isForwardedTo ? runtime.ensemble("source").servers : []),
+  ]);
   for (const { host, programs } of scans) {
     const failure = programs ? getUnknownReason(programs) : "no answer";
     if (failure) log(`${host}: found ${failure}, so its consumers' old sessions are left to expire`);
   }
-  const identified = matchConnectionsToProcesses(clients, scans);
+  const identified = matchConnectionsToProcesses(traced, scans);
   const owned = consumerHosts.flatMap((consumerHost) =>
     selectConsumerClients(runtime, consumerHost, identified).map(
       ({ session, program: { pid, name, user } }) => ({

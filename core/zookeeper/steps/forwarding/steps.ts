@@ -11,9 +11,9 @@ import {
 import { formatServers, type Server, type EnsemblePair } from "../../server/ensemble";
 import { buildForwardingSpec, getForwardingDestination, listPortPairs } from "../../server/forwarding-pairs";
 import {
-  beginForwarding,
   prepareForwarding,
   readForwardingState,
+  redirectForwarding,
   startForwardingKeeper,
   removeForwarding,
   stopForwarding,
@@ -34,7 +34,7 @@ export const prepareForwardingDefinition = defineMoveStep({
   role: "prepare",
   params,
   describe: ({ from }) => ({
-    action: `try the forwarding from ${formatServers(from)} on a spare port, and prepare it (firewall, routing)`,
+    action: `try the forwarding from ${formatServers(from)} on a spare port, and prepare it (firewall, proxy)`,
     undo: "remove the preparation",
   }),
   observe: createAlwaysApplyObserver("prepared", "not prepared yet"),
@@ -51,7 +51,7 @@ export const prepareForwardingDefinition = defineMoveStep({
   },
 });
 
-/** Starts forwarding the client port of a host that the commit has not reached, or that has lost its forwarding. */
+/** Starts forwarding the client port of a host that the commit has not reached, or that has lost its forwarding or its destination. */
 export function forwardStep(move: EnsemblePair, { name }: Server): Step {
   return forward.step(move, { id: `forward ${name}`, host: name, params: {} });
 }
@@ -66,7 +66,7 @@ const forward = defineMoveStep({
       .join(" and ")} to ${getForwardingDestination(move, hostName).name} (firewall)`,
   }),
   observe: createAlwaysApplyObserver("forwarded", "not forwarded yet"),
-  apply: (context) => beginForwarding(buildForwardingSpec(context, context.step.host)),
+  apply: (context) => redirectForwarding(buildForwardingSpec(context, context.step.host)),
 });
 
 export function keepForwardingStep(server: Server): Step {

@@ -1,13 +1,15 @@
 /**
- * Tests the forwarding on a spare port of each host, by connecting from another host. Forwarded packets traverse
- * firewall chains that other packets do not, and Docker and firewalld drop them in those chains.
+ * Tests the forwarding on a spare port of each host. Its two legs are tried separately, and the first one over loopback,
+ * because the host's firewall need not admit anyone to the spare port.
  */
 import { defineProblem, ifReachable, type Problem } from "../../../engine/errors";
 import { openTemporaryListeners } from "../../../host/listen";
+import { splitFirstWord } from "../../../host/script";
 import { findFreePort } from "../../../host/sockets";
+import type { Client } from "../../observation/clients";
 import { probePort } from "../../protocol/try-port";
 import { formatServers, type Ensemble, type Server, type EnsemblePair } from "../../server/ensemble";
-import { hasSystemdScript } from "../../../host/firewall/forwarding";
+import { findBridgedPeersScript, hasSystemdScript } from "../../../host/firewall/forwarding";
 import { buildForwardingSpec, getForwardingDestination, listPortPairs } from "../../server/forwarding-pairs";
 import { forwardTemporarily } from "../../server/forwarding-rules";
 import { isPortClosed } from "../../server/port-rule";
@@ -15,8 +17,14 @@ import { listClientPorts } from "../../config/client-ports";
 
 const SPARE_PORT = 21810;
 
-/** Listens temporarily on the client ports of `to` where no server runs. */
-export async function testPortForwarding(move: EnsemblePair): Promise<Problem[]> {
+/**
+ * Listens temporarily on the client ports of `to` where no server runs.
+ * @param clients the current clients of `from`
+ */
+export async function testPortForwarding(
+  move: EnsemblePair,
+  clients: readonly Client[] = [],
+): Promise<Problem[]> {
   const { from, to } = move;
   const listening = await Promise.all(
     to.servers.map(({ host }) => openTemporaryListeners(host, listClientPorts(to))),
@@ -26,7 +34,7 @@ export async function testPortForwarding(move: EnsemblePair): Promise<Problem[]>
     const unfit = to.servers.filter((_, index) => listening[index]?.lacksInterpreter);
     if (unfit.length > 0) return unfit.map(({ name }) => cannotListenProblem(name));
     const testIfReachable = async (server: Server) =>
-      (await ifReachable(testServerForwarding(move, server))) ?? [
+      (await ifReachable(testServerForwarding(move, server, clients))) ?? [
         cannotForwardProblem(server.name, "it cannot be reached"),
       ];
     return (await Promise.all(from.servers.map(testIfReachable))).flat();
@@ -35,40 +43,63 @@ export async function testPortForwarding(move: EnsemblePair): Promise<Problem[]>
   }
 }
 
-async function testServerForwarding(move: EnsemblePair, server: Server): Promise<Problem[]> {
-  const problems: Problem[] = [];
-  // The trials run one at a time, because each changes the host's routing and then restores it.
+async function testServerForwarding(
+  move: EnsemblePair,
+  server: Server,
+  clients: readonly Client[],
+): Promise<Problem[]> {
+  const problems = await checkNoBridgedPeers(move, server, clients);
+  // The trials run one at a time, because they use the same spare port.
   for (const [, toPort] of listPortPairs(move))
     if (problems.length === 0) problems.push(...(await testForwardedPort(move, server, toPort)));
   return problems;
 }
 
+/** The other servers stand for the clients on other hosts. */
+async function checkNoBridgedPeers(
+  { from, to }: EnsemblePair,
+  { name, host }: Server,
+  clients: readonly Client[],
+): Promise<Problem[]> {
+  const peers = [
+    ...[...from.servers, ...to.servers].map(({ address }) => address),
+    ...clients.filter(({ server }) => server === name).map(({ peer }) => peer.address),
+  ];
+  const bridged = await host.query(findBridgedPeersScript, { args: [...new Set(peers)] });
+  return bridged.slice(0, 1).map(({ peer, bridge }) => ({
+    code: "forwarding-through-bridge",
+    where: name,
+    found: `that ${peer} reaches it through the bridge ${bridge}, whose frames pass the IP firewall`,
+    expected: "for forwardClientPort, no such client, because the kernel cannot hand its packets to a proxy",
+    fix: "Give a container on that host only the other hosts' addresses, or the host's network. Or set the sysctl net.bridge.bridge-nf-call-iptables=0, if nothing there needs it.",
+  }));
+}
+
 async function testForwardedPort(
   move: EnsemblePair,
-  { name, host, address }: Server,
+  { name, host }: Server,
   toPort: number,
 ): Promise<Problem[]> {
   const port = await findFreePort(host, SPARE_PORT);
   const forwarding = { ...buildForwardingSpec(move, name), port, pairs: [[port, toPort] as const] };
   const held = await forwardTemporarily(forwarding);
   try {
-    if (held.firstLine !== "ready") return [cannotForwardProblem(name, held.firstLine)];
-    const other = [...move.from.servers, ...move.to.servers].find(
-      (candidate) => candidate.name !== name,
-    ) as Server;
-    const { kind, reason } = await probePort({ host: other.host, port, address });
-    if (kind === "open") return [];
-    // A destination whose port an earlier move has closed answers with a reset, which has been forwarded too.
-    if (kind === "refused" && (await isPortClosed(getForwardingDestination(move, name).endpoint))) return [];
+    const [outcome, reason] = splitFirstWord(held.firstLine);
+    if (outcome !== "ready" && outcome !== "blocked") return [cannotForwardProblem(name, held.firstLine)];
+    const toProxy = await probePort({ host, port, address: "127.0.0.1" });
+    if (toProxy.kind !== "open")
+      return [cannotForwardProblem(name, `no connection to 127.0.0.1:${port}: ${toProxy.reason}`)];
+    if (outcome === "ready") return [];
+    // A destination whose port an earlier move has closed answers with a reset, so it can be reached.
+    const destination = getForwardingDestination(move, name);
+    if (/refused/i.test(reason) && (await isPortClosed(destination.endpoint))) return [];
     return [
       {
         code: "forwarding-blocked",
         where: name,
-        found: `no connection from ${other.name} through its port ${port} to ${forwarding.toAddress}:${toPort}: ${reason}`,
-        expected: "for forwardClientPort, that it can forward connections there",
-        fix:
-          `Let its firewall forward them: ufw route allow proto tcp to ${forwarding.toAddress} port ${toPort}, a policy or direct rule of firewalld, iptables -I FORWARD -m conntrack --ctstate DNAT -j ACCEPT, or the same rule in Docker's chain DOCKER-USER. ` +
-          `The other host must take connections from ${name}. Port ${port} is needed only for this trial.`,
+        found: `no connection to ${forwarding.toAddress}:${toPort}: ${reason}`,
+        expected: "for forwardClientPort, that its proxy can connect there, as the user nobody",
+        fix: `Let the firewall of ${forwarding.toAddress} admit ${name} to port ${toPort}, and allow that connection in the outgoing rules of ${name}.`,
       },
     ];
   } finally {
@@ -79,8 +110,9 @@ async function testForwardedPort(
 const cannotForwardProblem = defineProblem("forwarding-not-possible", (where: string, reason: string) => ({
   where,
   found: `that it cannot forward a port: ${reason}`,
-  expected: "for forwardClientPort, nftables or iptables, iproute2, and a kernel with NAT",
-  fix: "Install them. Or repoint every client as a consumer.",
+  expected:
+    "for forwardClientPort, Python, nftables or iptables, a kernel with TPROXY, and a firewall that accepts loopback connections",
+  fix: "Provide what is missing. Or repoint every client as a consumer.",
 }));
 
 const cannotListenProblem = defineProblem("forwarding-not-testable", (where: string) => ({

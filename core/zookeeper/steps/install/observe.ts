@@ -100,7 +100,8 @@ async function observeServer(
     ...wanted.map(({ path }) => host.readFile(path)),
   ]);
   // After a migration away from this ensemble, its hosts may forward the client port, and another server then answers.
-  const isForwarded = response.kind === "serving" && !(await isListening(server.endpoint));
+  // If that server is down, the proxy closes the connection without an answer.
+  const isForwarded = ["serving", "silent"].includes(response.kind) && !(await isListening(server.endpoint));
   const answer: SrvrAnswer = isForwarded ? { kind: "refused" } : response;
   const mode = toServerMode(answer);
   const files = new Map<string, string>();

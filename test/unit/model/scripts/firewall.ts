@@ -10,6 +10,7 @@ import {
 } from "../../../../core/host/firewall";
 import {
   beginForwardingScript,
+  findBridgedPeersScript,
   hasSystemdScript,
   listForwardedClientsScript,
   prepareForwardingScript,
@@ -19,6 +20,10 @@ import {
   stopForwardingScript,
   tryForwardingScript,
 } from "../../../../core/host/firewall/forwarding";
+import { splitHostAndPort } from "../../../../core/host/addresses";
+import { listRulesScript } from "../../../../core/host/firewall/port-filter";
+import { findMachineByAddress } from "../clients";
+import { areConnected, isServer } from "../cluster";
 import { modelHeldScript, modelScript } from "../script-models";
 
 modelScript(applyRulesScript, ({ server }, { nftInput }) => {
@@ -58,10 +63,27 @@ modelScript(readForwardingStateScript, ({ server: { forwarding } }) => {
   if (!forwarding?.to) return forwarding ? "left" : "none";
   return forwarding.hasKeeper && forwarding.hasRule ? "kept" : "unkept";
 });
-modelScript(listForwardedClientsScript, () => []);
+// The model records no requests, so no client blocks finalizing: the way out of that refusal is work by hand.
+modelScript(listForwardedClientsScript, ({ cluster, server }) => ({
+  connections: [cluster.consumer, ...cluster.replicas].flatMap(({ address, process }) => {
+    if (process?.connection?.seenAs !== server.address) return [];
+    const { localPort, seenPort, dialled } = process.connection;
+    return {
+      client: { address, port: localPort },
+      dialled: { address: server.address, port: Number(splitHostAndPort(dialled)[1]) },
+      upstream: { address: server.address, port: seenPort },
+    };
+  }),
+  addresses: [],
+}));
 modelScript(hasSystemdScript, () => true);
-modelHeldScript(tryForwardingScript, ({ server }, { port, toAddress }) =>
-  server.lacksNat
-    ? { firstLine: "Operation not supported" }
-    : { firstLine: "ready", ports: [port], leadsTo: toAddress },
-);
+modelScript(findBridgedPeersScript, () => []);
+modelScript(listRulesScript, () => "");
+modelHeldScript(tryForwardingScript, ({ cluster, server }, { port, toAddress }) => {
+  if (server.lacksTproxy) return { firstLine: "Operation not supported" };
+  const destination = findMachineByAddress(cluster, server, toAddress)!;
+  if (destination.outage === "powered off" || !areConnected(server, destination))
+    return { firstLine: "blocked Connection timed out", ports: [port] };
+  const isClosed = isServer(destination) && destination.portRule !== undefined;
+  return { firstLine: isClosed ? "blocked Connection refused" : "ready", ports: [port] };
+});

@@ -63,9 +63,9 @@ function listSockets({ cluster, machine }: ScriptContext): Sockets {
     ports: [clientPort, machine.launch?.quorumPort ?? QUORUM_PORT],
     args: ["java", "QuorumPeerMain", machine.launch?.config ?? SERVER_CONFIG],
     connections: [cluster.consumer, ...cluster.replicas].flatMap(({ process }) => {
-      const { server, seenAs, localPort } = process?.connection ?? {};
+      const { server, seenAs, seenPort } = process?.connection ?? {};
       return server === machine.name
-        ? [[`${machine.address}:${clientPort}`, `${seenAs}:${localPort}`] as const]
+        ? [[`${machine.address}:${clientPort}`, `${seenAs}:${seenPort}`] as const]
         : [];
     }),
   };

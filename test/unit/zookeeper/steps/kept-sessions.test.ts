@@ -17,6 +17,8 @@ import { CONS_DENIED, formatConsResponse } from "../fake-cons";
 import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs, NEW_HOSTS, OLD_HOSTS } from "../samples";
 import { fakeClickHouse } from "../../clickhouse/fake-server";
 import { FakeHost } from "../../fake-host";
+import { fakeEmptyFirewall } from "../../firewall";
+import { listForwardedClientsScript } from "../../../../core/host/firewall/forwarding";
 
 const CLICKHOUSE = { kind: "clickhouse", name: "ck", hosts: buildHostArgs(["ck1"], "10.0.0.31") };
 const APP = {
@@ -39,7 +41,7 @@ function setUpMove(options: object, side: ActiveSide = "target", sourceVersion =
   const runtime = new FakeRuntime([]).withArguments(toStepArguments(args));
   const all = { ...OLD_HOSTS, ...NEW_HOSTS, ...CLICKHOUSE.hosts, ...APP.hosts };
   for (const [name, { connection }] of Object.entries(all))
-    runtime.hosts.set(name, fakeIdleHost(new FakeHost(name, connection.host)));
+    runtime.hosts.set(name, fakeEmptyFirewall(fakeIdleHost(new FakeHost(name, connection.host))));
   const source = runtime.ensemble("source").withTraits({ version: sourceVersion });
   const [from, to] =
     side === "target" ? [source, runtime.ensemble("target")] : [runtime.ensemble("target"), source];
@@ -190,7 +192,18 @@ describe("with forwarding", () => {
 
   test("ends the session of a consumer that is itself still forwarded", async () => {
     const move = setUpMove({ consumers: [CLICKHOUSE] }, "source");
-    move.setConsResponse("zk-new1", formatConsResponse({ 1: "10.0.0.11:40001", 2: "10.0.0.11:40002" }));
+    move.runtime.expectForwarding();
+    // The proxy's port for the other client happens to equal ClickHouse's own.
+    move.setConsResponse("zk-new1", formatConsResponse({ 1: "10.0.0.11:50001", 2: "10.0.0.11:40001" }));
+    const toProxied = (address: string, port: number, upstreamPort: number) => ({
+      client: { address, port },
+      dialled: { address: "10.0.0.11", port: 2181 },
+      upstream: { address: "10.0.0.11", port: upstreamPort },
+    });
+    move.runtime.host("zk-old1").on(listForwardedClientsScript, () => ({
+      connections: [toProxied("10.0.0.31", 40001, 50001), toProxied("10.0.0.99", 40002, 40001)],
+      addresses: [],
+    }));
     move.setProcesses("ck1", makeClickHouseProcess("10.0.0.31:40001", "10.0.0.11:2181"));
     await move.applyKeepSessionsStep();
     expect(move.selectKeptSessions(1, 2)).toEqual([2]);

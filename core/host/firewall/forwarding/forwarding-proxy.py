@@ -1,0 +1,308 @@
+# A TCP proxy for Python 2.7 and 3, which accepts the connections that a TPROXY rule diverts to it. See index.ts.
+#
+# - `serve ADDRESS MARK PAIRS...` prints `PID IPV4_PORT [IPV6_PORT]` once it listens, and continues in the background.
+# - `clients` prints what the proxy in the working directory knows of its clients; see Proxy.describe_clients.
+# - `dial ADDRESS PORT` connects as the proxy would, and prints the error if that fails.
+import errno, os, pwd, resource, select, socket, struct, sys, time
+
+# Older versions of Python lack these constants.
+SO_MARK, IP_TRANSPARENT, IPV6_TRANSPARENT = 36, 19, 75
+
+LISTEN_ADDRESS = "127.80.90.76"
+CONTROL_SOCKET = "control"
+LOCK_DESCRIPTOR = 9
+READ_BYTES = 65536
+MAX_DESCRIPTORS = 131072
+HISTORY_SECONDS = 7 * 86400
+MAX_HISTORY_ADDRESSES = 65536
+# In a rollback, two hosts may forward to each other for a moment. This limit ends the resulting chain of connections.
+MAX_UNANSWERED_FROM_DESTINATION = 512
+WOULD_BLOCK = (errno.EAGAIN, errno.EINTR)
+# A request begins with a zero byte, or with 22 in TLS, and a four-letter word does not.
+FIRST_BYTES_OF_REQUEST = (b"\x00", b"\x16")
+
+
+# One of the two sockets of a proxied connection. `unsent` is the data that waits to be written to it.
+class End(object):
+    __slots__ = ("socket", "peer", "unsent", "has_ended", "events", "client", "last_read", "has_requests")
+
+    def __init__(self, connection, client=None):
+        self.socket, self.client = connection, client
+        self.unsent, self.has_ended, self.events = b"", False, 0
+        self.last_read, self.has_requests = None, False
+        connection.setblocking(False)
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+
+
+class Proxy(object):
+    def __init__(self, address, ports, listeners, control):
+        self.address, self.ports, self.control = address, ports, control
+        self.listeners = dict((listener.fileno(), listener) for listener in listeners)
+        self.ends, self.history, self.unanswered = {}, {}, set()
+        self.now = time.time()
+        self.spare_descriptor = os.dup(0)
+        self.poller = select.epoll()
+        for listener in listeners + [control]:
+            listener.setblocking(False)
+            self.poller.register(listener.fileno(), select.EPOLLIN)
+
+    def run(self):
+        while True:
+            try:
+                ready = self.poller.poll()
+            except EnvironmentError as error:
+                if error.errno != errno.EINTR:
+                    raise
+                continue
+            self.now = time.time()
+            # Accepting comes last, because a new socket may reuse a descriptor that has an event in this batch.
+            accepting = []
+            for descriptor, events in ready:
+                end = self.ends.get(descriptor)
+                if end:
+                    self.transfer(end, events)
+                else:
+                    accepting.append(descriptor)
+            for descriptor in accepting:
+                if descriptor in self.listeners:
+                    self.accept_clients(self.listeners[descriptor])
+                elif descriptor == self.control.fileno():
+                    self.answer_query()
+
+    # Accepts a batch, so that the established connections are served while thousands of clients reconnect.
+    def accept_clients(self, listener):
+        for _ in range(64):
+            accepted = self.accept(listener)
+            if not accepted:
+                return
+            self.connect(*accepted)
+
+    def accept(self, listener):
+        try:
+            return listener.accept()
+        except EnvironmentError as error:
+            if error.errno in (errno.EMFILE, errno.ENFILE):
+                self.reject(listener)
+
+    # Without a free descriptor, a connection would stay in the queue and keep the listener readable.
+    def reject(self, listener):
+        os.close(self.spare_descriptor)
+        try:
+            reset(listener.accept()[0])
+        except EnvironmentError:
+            pass
+        self.spare_descriptor = os.dup(0)
+
+    def connect(self, connection, client):
+        upstream = None
+        is_from_destination = client[0] == self.address
+        try:
+            # A diverted connection keeps the port that was dialled. Any other has bypassed the host's rules for it.
+            port = self.ports.get(connection.getsockname()[1])
+            if not port or (is_from_destination and len(self.unanswered) >= MAX_UNANSWERED_FROM_DESTINATION):
+                return reset(connection)
+            upstream = create_upstream_socket(self.address)
+            near, far = End(connection, client), End(upstream)
+            if upstream.connect_ex((self.address, port)) not in (0, errno.EINPROGRESS):
+                raise socket.error()
+        except EnvironmentError:
+            if upstream:
+                upstream.close()
+            return reset(connection)
+        near.peer, far.peer = far, near
+        if is_from_destination:
+            self.unanswered.add(far)
+        for end in near, far:
+            self.ends[end.socket.fileno()] = end
+            self.watch(end)
+
+    def transfer(self, end, events):
+        try:
+            if end.unsent:
+                self.write(end)
+            if end.events & select.EPOLLIN and events != select.EPOLLOUT:
+                self.read(end)
+        except EnvironmentError:
+            return self.close(end, reset)
+        if end.has_ended and end.peer.has_ended:
+            return self.close(end, lambda connection: connection.close())
+        self.watch(end)
+        self.watch(end.peer)
+
+    def read(self, end):
+        try:
+            data = end.socket.recv(READ_BYTES)
+        except EnvironmentError as error:
+            if error.errno in WOULD_BLOCK:
+                return
+            raise
+        if not data:
+            # Only one direction ends, because `echo srvr | nc` still waits for its answer.
+            end.has_ended = True
+            return end.peer.socket.shutdown(socket.SHUT_WR)
+        if end.last_read is None:
+            end.has_requests = bool(end.client) and data[:1] in FIRST_BYTES_OF_REQUEST
+            self.unanswered.discard(end)
+        end.last_read = self.now
+        end.peer.unsent = data
+        self.write(end.peer)
+
+    def write(self, end):
+        try:
+            end.unsent = end.unsent[end.socket.send(end.unsent):]
+        except EnvironmentError as error:
+            if error.errno not in WOULD_BLOCK:
+                raise
+
+    # A socket is not read while its peer has unsent data, which limits the memory that a slow reader can occupy.
+    def watch(self, end):
+        events = (0 if end.has_ended or end.peer.unsent else select.EPOLLIN) | (select.EPOLLOUT if end.unsent else 0)
+        if events == end.events:
+            return
+        if not events:
+            self.poller.unregister(end.socket.fileno())
+        elif end.events:
+            self.poller.modify(end.socket.fileno(), events)
+        else:
+            self.poller.register(end.socket.fileno(), events)
+        end.events = events
+
+    def close(self, first, close_socket):
+        for end in first, first.peer:
+            self.remember(end)
+            self.unanswered.discard(end)
+            del self.ends[end.socket.fileno()]
+            close_socket(end.socket)
+
+    def remember(self, end):
+        if end.has_requests and (end.client[0] in self.history or len(self.history) < MAX_HISTORY_ADDRESSES):
+            self.history[end.client[0]] = max(end.last_read, self.history.get(end.client[0], 0))
+
+    def answer_query(self):
+        accepted = self.accept(self.control)
+        if not accepted:
+            return
+        try:
+            accepted[0].settimeout(1)
+            accepted[0].sendall("".join(self.describe_clients()).encode())
+        except EnvironmentError:
+            pass
+        accepted[0].close()
+
+    # Yields these lines. SECONDS is the time since the last request, or `-` for a connection that has sent none.
+    # - `connection=SECONDS CLIENT_ADDRESS PORT DIALLED_ADDRESS PORT UPSTREAM_ADDRESS PORT` for each open connection.
+    # - `address=SECONDS ADDRESS` for each address that has sent a request in the last week.
+    def describe_clients(self):
+        for end in self.ends.values():
+            if end.client:
+                self.remember(end)
+                seconds = "%.1f" % (self.now - end.last_read) if end.has_requests else "-"
+                sockets = end.client[:2] + end.socket.getsockname()[:2] + end.peer.socket.getsockname()[:2]
+                yield "connection=%s %s %d %s %d %s %d\n" % ((seconds,) + sockets)
+        for address, last_read in list(self.history.items()):
+            if self.now - last_read > HISTORY_SECONDS:
+                del self.history[address]
+            else:
+                yield "address=%.1f %s\n" % (self.now - last_read, address)
+        yield "complete=yes\n"
+
+
+def reset(connection):
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    connection.close()
+
+
+def create_upstream_socket(address):
+    upstream = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET)
+    # Gives up on a dead host after about 7 s instead of two minutes.
+    upstream.setsockopt(socket.IPPROTO_TCP, socket.TCP_SYNCNT, 2)
+    return upstream
+
+
+# The kernel chooses the port, so it cannot conflict with another service. Accepted sockets inherit the mark.
+def listen_transparently(family, address, option, mark):
+    listener = socket.socket(family)
+    listener.setsockopt(option[0], option[1], 1)
+    # Accepted sockets have the server's port. Without this option, they would keep the server from starting in a rollback.
+    listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    listener.setsockopt(socket.SOL_SOCKET, SO_MARK, mark)
+    listener.bind((address, 0))
+    listener.listen(4096)
+    return listener
+
+
+def has_ipv6():
+    if not os.path.exists("/proc/net/if_inet6"):
+        return False
+    with open("/proc/net/if_inet6") as addresses:
+        return bool(addresses.read())
+
+
+def raise_descriptor_limit():
+    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    try:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (MAX_DESCRIPTORS, MAX_DESCRIPTORS))
+    except (ValueError, resource.error):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
+
+
+def drop_privileges():
+    try:
+        user, group = pwd.getpwnam("nobody")[2:4]
+    except KeyError:
+        user = group = 65534
+    # A user namespace may map no user but root.
+    with open("/proc/self/uid_map" if os.path.exists("/proc/self/uid_map") else os.devnull) as mapping:
+        if mapping.read().split()[2:] == ["1"]:
+            return
+    os.setgroups([])
+    os.setgid(group)
+    os.setuid(user)
+
+
+def serve(address, mark, *pairs):
+    # The caller's locks must not stay held.
+    os.closerange(3, LOCK_DESCRIPTOR)
+    raise_descriptor_limit()
+    listeners = [listen_transparently(socket.AF_INET, LISTEN_ADDRESS, (socket.IPPROTO_IP, IP_TRANSPARENT), int(mark, 0))]
+    if has_ipv6():
+        listeners.append(listen_transparently(socket.AF_INET6, "::1", (socket.IPPROTO_IPV6, IPV6_TRANSPARENT), int(mark, 0)))
+    control = socket.socket(socket.AF_UNIX)
+    control.bind(CONTROL_SOCKET)
+    control.listen(16)
+    os.chdir("/")
+    drop_privileges()
+    child = os.fork()
+    if child:
+        print(" ".join(str(number) for number in [child] + [listener.getsockname()[1] for listener in listeners]))
+        return
+    os.setsid()
+    for descriptor in 0, 1, 2:
+        null = os.open(os.devnull, os.O_RDWR)
+        os.dup2(null, descriptor)
+        os.close(null)
+    Proxy(address, dict(map(int, pair.split(":")) for pair in pairs), listeners, control).run()
+
+
+def print_clients():
+    control = socket.socket(socket.AF_UNIX)
+    control.settimeout(5)
+    control.connect(CONTROL_SOCKET)
+    text = b"".join(iter(lambda: control.recv(READ_BYTES), b"")).decode()
+    if not text.endswith("complete=yes\n"):
+        sys.exit("the proxy's list of clients is incomplete")
+    sys.stdout.write(text)
+
+
+def dial(address, port):
+    drop_privileges()
+    failure = create_upstream_socket(address).connect_ex((address, int(port)))
+    if failure:
+        print(os.strerror(failure))
+
+
+try:
+    {"serve": serve, "clients": print_clients, "dial": dial}[sys.argv[1]](*sys.argv[2:])
+except EnvironmentError as failure:
+    sys.exit("the proxy: %s" % failure)

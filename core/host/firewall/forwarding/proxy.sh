@@ -1,0 +1,27 @@
+# shellcheck shell=sh disable=SC2154 # forwarding.sh sets `run`, `address` and `pairs`
+# Starts, queries and stops forwarding-proxy.py. It holds `$run/proxy.lock` while it runs, and `$run/proxy` has its pid
+# and the ports on which it listens.
+: "${proxy_program?}" "${mark?}"
+
+# The path is relative, so that the proxy has no arguments for `pkill -f zookeeper` to match.
+run_proxy_program() {
+  for python in python3 /usr/libexec/platform-python python python2; do
+    command -v "$python" >/dev/null || continue
+    (cd "$run" && exec "$python" -E -S forwarding-proxy.py "$@")
+    return
+  done
+  echo "neither python3 nor python" >&2
+  return 1
+}
+# shellcheck disable=SC2034 # nft.sh and iptables.sh use the ports
+has_proxy() { is_locked "$run/proxy.lock" && [ -s "$run/proxy" ] && read -r proxy_pid proxy_port proxy_port6 <"$run/proxy"; }
+is_proxy_answering() { has_proxy && run_proxy_program clients >/dev/null 2>&1; }
+
+start_proxy() {
+  ! has_proxy || return 0
+  printf '%s\n' "$proxy_program" >"$run/forwarding-proxy.py" && rm -f "$run/control" "$run/proxy" || return 1
+  # shellcheck disable=SC2086 # the pairs are a list of words
+  { flock -w 5 9 && run_proxy_program serve "$address" "$mark" $pairs >"$run/proxy"; } 9>>"$run/proxy.lock" && has_proxy
+}
+# Ends the proxy's connections with it.
+stop_proxy() { ! has_proxy || { kill -s KILL "$proxy_pid"; flock -w 5 "$run/proxy.lock" true; }; }

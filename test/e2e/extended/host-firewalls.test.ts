@@ -1,0 +1,113 @@
+/**
+ * Migrates and rolls back on old hosts that admit only some clients: zk-old1 with ufw and an unrelated Docker container,
+ * zk-old2 with firewalld, and zk-old3 with plain nftables. Each test continues from the state that the previous test left.
+ */
+import { findForwardingLeftovers } from "../../lab/forwarding";
+import { BRIDGE_ADDRESS, ZK_CLIENT_PORT } from "../../lab/layout";
+import { SessionWriter } from "../../lab/load/session-writer";
+import { queryServerMode } from "../../lab/old-zookeeper";
+import { pollUntil } from "../../lab/wait";
+import { expectSuccess } from "../harness/expect";
+import { installDocker, installFirewalld, installUfw, runOnHost, WEB_PORT } from "../harness/host-firewalls";
+import { useStage } from "../harness/stage";
+
+const stage = useStage({ scenario: "apps", systemd: true, layout: "unit", znodes: 50 });
+
+const STRANGER = "app2";
+/** Sorted, because ufw and Docker add their rules in either order at boot. */
+const DESCRIBE_NETWORK = `nft -s list ruleset | sort; ip -4 rule; ip -4 route; ip xfrm policy
+  grep . /proc/sys/net/ipv4/conf/{all,eth0,lo}/{forwarding,route_localnet,disable_policy}`;
+
+const run = (name: string, script: string) => runOnHost(stage.lab.host(name), script);
+const describeNetworks = () => Promise.all(stage.old.map(({ name }) => run(name, DESCRIBE_NETWORK)));
+
+let writer: SessionWriter;
+let original: string[];
+
+beforeAll(async () => {
+  const { lab } = stage;
+  const allowed = [BRIDGE_ADDRESS, ...[...stage.old, ...stage.new].map(({ address }) => address)];
+  await Promise.all([
+    installUfw(lab.host("zk-old1"), allowed).then(() => installDocker(lab.host("zk-old1"))),
+    installFirewalld(lab.host("zk-old2"), allowed),
+    run(
+      "zk-old3",
+      `nft 'table inet owner { chain input { type filter hook input priority 0; iif lo accept
+        tcp dport ${ZK_CLIENT_PORT} ip saddr != { ${allowed.join(", ")} } reject; }; }'`,
+    ),
+  ]);
+  original = await describeNetworks();
+  writer = await SessionWriter.start(lab.inventory.old);
+}, 900_000);
+
+/** Waits until every old address serves an allowed client and the container answers, and then tries the stranger. */
+async function expectAccessUnchanged(): Promise<void> {
+  const connect = async (address: string, port: number) =>
+    run(
+      STRANGER,
+      `timeout 2 bash --norc -c ': </dev/tcp/${address}/${port}' 2>/dev/null && echo open || echo blocked`,
+    );
+  for (const spec of stage.old)
+    await pollUntil(`${spec.name} serves`, async () => {
+      const mode = await queryServerMode(spec);
+      return /leader|follower/.test(mode) ? undefined : mode;
+    });
+  await pollUntil("the container answers", async () => {
+    const outcome = await connect(stage.lab.host("zk-old1").spec.address, WEB_PORT);
+    return outcome === "open" ? undefined : outcome;
+  });
+  const outcomes = await Promise.all(stage.old.map(({ address }) => connect(address, ZK_CLIENT_PORT)));
+  expect(outcomes).toEqual(["blocked", "blocked", "blocked"]);
+}
+
+test("before the migration, the stranger is locked out", expectAccessUnchanged);
+
+test("the migration forwards without a change to any firewall, and warns that the target admits anyone", async () => {
+  const output = expectSuccess(await stage.pulumi.up()).replace(/\s+/g, " ");
+  expect(output).toContain("DONE the target is active");
+  expect(await stage.readPlan()).toMatch(/firewall of zk-old1, zk-old2, zk-old3 seems to limit/);
+  await expectAccessUnchanged();
+});
+
+test("the forwarding survives a reload of the firewalls", async () => {
+  await Promise.all([run("zk-old1", "ufw reload"), run("zk-old2", "firewall-cmd --reload")]);
+  await expectAccessUnchanged();
+});
+
+test("killed proxies return", async () => {
+  const kill = "kill -s KILL $(cut -d ' ' -f 1 /run/pulumi-zookeeper/forward-2181/proxy)";
+  await Promise.all(stage.old.map(({ name }) => run(name, kill)));
+  await expectAccessUnchanged();
+});
+
+test("after a reboot, the host forwards again and its container is reachable", async () => {
+  await stage.lab.host("zk-old1").kill();
+  await stage.lab.host("zk-old1").start();
+  await expectAccessUnchanged();
+  expect(await stage.runCli("status")).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(new RegExp(`Forwarded +${BRIDGE_ADDRESS} through zk-old\\d, session 0x`)),
+  });
+});
+
+test("status reports an old address whose proxy cannot reach the target, although its rules are in place", async () => {
+  await run(
+    "zk-old3",
+    "nft 'table inet egress { chain output { type filter hook output priority 0; meta skuid nobody ct state new reject; }; }'",
+  );
+  const { stdout } = await stage
+    .runCli("status")
+    .finally(() => run("zk-old3", "nft delete table inet egress"));
+  expect(stdout).toMatch(/Warning +zk-old3: the target does not answer at/);
+});
+
+test("the rollback keeps the client's session and writes, and restores the hosts", async () => {
+  expectSuccess(await stage.pulumi.destroy());
+  expect(await writer.end()).toMatchObject({ missing: [], lost: "" });
+  await expectAccessUnchanged();
+  expect(await describeNetworks()).toEqual(original);
+  // Docker enables routing for its own sake.
+  expect((await findForwardingLeftovers(stage.lab)).filter((line) => !/^zk-old1: \/proc/.test(line))).toEqual(
+    [],
+  );
+});

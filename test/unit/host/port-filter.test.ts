@@ -1,0 +1,24 @@
+/** Tests the estimate of whether a host's own firewall admits only some clients to port 2181. */
+import { restrictsPort } from "../../../core/host/firewall/port-filter";
+
+const formatChain = (rules: string, chain = "input", table = "owner") =>
+  `table inet ${table} {\n\tchain ${chain} {\n\t\t${rules}\n\t}\n}\n`;
+const UFW = "-P INPUT DROP\n-A ufw-before-input -i lo -j ACCEPT\n-A ufw-user-input";
+const FIREWALLD = formatChain("reject with icmpx admin-prohibited", "filter_INPUT");
+
+test.each([
+  ["a rejection of other addresses", formatChain("tcp dport 2181 ip saddr != { 192.0.2.7 } reject")],
+  ["ufw with an allow-list", `${UFW} -s 192.0.2.7/32 -p tcp -m tcp --dport 2181 -j ACCEPT`],
+  ["ufw that admits a network to every port", `${UFW} -s 192.0.2.0/24 -j ACCEPT`],
+  ["a chain for the port", "-P INPUT ACCEPT\n-A INPUT -p tcp -m tcp --dport 2181 -j ZOOKEEPER"],
+  ["a zone of firewalld", FIREWALLD + formatChain("tcp dport 2181 accept", "filter_IN_internal_allow")],
+])("%s restricts the port", (_, listing) => expect(restrictsPort(listing, 2181)).toBe(true));
+
+test.each([
+  ["an empty firewall", ""],
+  ["ufw with an open range", `${UFW} -p tcp -m multiport --dports 22,2000:3000 -j ACCEPT`],
+  ["firewalld's default zone", FIREWALLD + formatChain("tcp dport 2181 accept", "filter_IN_public_allow")],
+  ["a rule for another port", formatChain("tcp dport { 12181, 21810 } drop")],
+  ["Docker", "-P INPUT ACCEPT\n-P FORWARD DROP\n-A DOCKER-ISOLATION-STAGE-2 -o docker0 -j DROP"],
+  ["our own rule", formatChain("tcp dport 2181 reject", "input", "pulumi_zookeeper_2181")],
+])("%s does not restrict the port", (_, listing) => expect(restrictsPort(listing, 2181)).toBe(false));
