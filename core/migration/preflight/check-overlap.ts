@@ -8,21 +8,34 @@ import { requestsWholeEnsemble } from "../state/route";
 
 const SIDES = ["source", "target"] as const;
 
-/** Only partial moves may share an ensemble, and only their source. A rollback is never refused for this. */
+/**
+ * Only partial moves may share an ensemble, and only their source. A migration that stays on its source is accepted,
+ * unless both have the same two ensembles: they would share one journal, so it would roll the other one back.
+ */
 export function checkOverlap(
   args: WrittenMigration,
   other: { readonly name: string; readonly args: WrittenMigration },
 ): Problem[] {
   const both = [args, other.args];
-  if (both.some(({ active, finalized }) => active === "source" || finalized)) return [];
+  if (both.some(({ finalized }) => finalized) || both.every(({ active }) => active === "source")) return [];
+  if (SIDES.every((side) => haveCommonServer(args[side], other.args[side])))
+    return [duplicateProblem(other.name)];
+  if (both.some(({ active }) => active === "source")) return [];
   return SIDES.flatMap((side) =>
     SIDES.flatMap((otherSide) => {
-      const others = listEndpoints(other.args[otherSide]);
-      const isShared = listEndpoints(args[side]).some((endpoint) => others.includes(endpoint));
+      const isShared = haveCommonServer(args[side], other.args[otherSide]);
       const mayShare = side === "source" && otherSide === "source" && !both.some(requestsWholeEnsemble);
       return isShared && !mayShare ? [overlapProblem(side, otherSide, other.name)] : [];
     }),
   );
+}
+
+function haveCommonServer(
+  first: WrittenMigration[ActiveSide],
+  second: WrittenMigration[ActiveSide],
+): boolean {
+  const endpoints = listEndpoints(second);
+  return listEndpoints(first).some((endpoint) => endpoints.includes(endpoint));
 }
 
 function listEndpoints({ hosts, clientPort = DEFAULT_CLIENT_PORT }: WrittenMigration[ActiveSide]): string[] {
@@ -39,3 +52,10 @@ const overlapProblem = defineProblem(
     fix: 'Give one of the two migrations active: "source" until the other is finalized.',
   }),
 );
+
+const duplicateProblem = defineProblem("migration-declared-twice", (other: string) => ({
+  where: "target",
+  found: `the same source and target as in the migration ${other}`,
+  expected: "one migration between two ensembles, because each would move or roll back the other's data",
+  fix: "Keep only the migration that was applied first, and declare all consumers in it.",
+}));

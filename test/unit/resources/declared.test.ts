@@ -56,4 +56,16 @@ describe("a second migration", () => {
     const { failures } = await lifecycle.check({}, { ...SECOND, ...second, selfUrn: "second" });
     expect(JSON.stringify(failures).includes("[migrations-overlap]")).toBe(isRefused);
   });
+
+  test.each([
+    ["target", "target", true],
+    ["target", "source", true],
+    ["source", "target", true],
+    ["source", "source", false],
+  ])("between the same ensembles, with active: %s and %s", async (first, second, isRefused) => {
+    const lifecycle = refuseOverlaps(createFakeLifecycle().lifecycle);
+    await lifecycle.check({}, { ...FIRST, active: first, selfUrn: "first" });
+    const { failures } = await lifecycle.check({}, { ...FIRST, active: second, selfUrn: "second" });
+    expect(JSON.stringify(failures).includes("[migration-declared-twice]")).toBe(isRefused);
+  });
 });
