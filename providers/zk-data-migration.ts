@@ -72,11 +72,16 @@ export class ZkDataMigration extends OwnResource {
   constructor(name: string, args: ZkDataMigrationArgs, options?: pulumi.CustomResourceOptions) {
     const ensembles = [args.source, args.target].filter((side) => side instanceof ZooKeeperEnsemble);
     const isFinalized = args.finalized === true;
-    if (!isFinalized)
-      throwIfProblems([
-        ...checkIgnoredChanges(name, options?.ignoreChanges),
-        ...ensembles.flatMap(({ wiring }) => checkIgnoredChanges(wiring.name, wiring.ignoreChanges)),
-      ]);
+    // Ignoring `finalized` itself would keep the migration open, although the program says otherwise.
+    const ignored = options?.ignoreChanges?.filter(
+      (path) => !isFinalized || /^\W*(\*|finalized)\W*$/.test(path),
+    );
+    throwIfProblems([
+      ...checkIgnoredChanges(name, ignored),
+      ...(isFinalized ? [] : ensembles).flatMap(({ wiring }) =>
+        checkIgnoredChanges(wiring.name, wiring.ignoreChanges),
+      ),
+    ]);
     const inputs = {
       ...args,
       source: args.source instanceof ZooKeeperEnsemble ? args.source.args : args.source,

@@ -131,14 +131,14 @@ async function findDueCutover(olds: Properties, news: Properties): Promise<strin
   if (hasUnknownValue([active, finalized])) return "a move in either direction";
   if (finalized === true) return olds["finalized"] === true ? undefined : "finalizing";
   const move = active === "target" ? "a migration" : "a rollback";
-  const side = Object.keys(olds).length === 0 ? "source" : (olds["active"] ?? "target");
+  const isNew = Object.keys(olds).length === 0;
+  const side = isNew ? "source" : (olds["active"] ?? "target");
   if (active !== side) return move;
   // Pulumi's state is stale after a killed move, and says nothing after it was lost.
   const { source, target } = fillUnknownValues(news, olds) as Properties;
-  const histories = await readOpenHistories({
-    ...selectKnownHosts(getHosts(source)),
-    ...selectKnownHosts(getHosts(target)),
-  });
+  const sourceHosts = selectKnownHosts(getHosts(source));
+  if (isNew && Object.keys(sourceHosts).length === 0) return "a possible rollback";
+  const histories = await readOpenHistories({ ...sourceHosts, ...selectKnownHosts(getHosts(target)) });
   const isSettled =
     active === "target"
       ? histories.some(({ isSettledOn }) => isSettledOn("target"))

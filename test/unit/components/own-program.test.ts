@@ -118,6 +118,12 @@ test("ignoreChanges is refused on each resource of a migration", async () => {
     () => new ZkDataMigration("x", { source: EXISTING_ENSEMBLE, target: ignoring }),
     () => new ZkDataMigration("x", { source: EXISTING_ENSEMBLE, target: plain }, options),
     () => new ConsumerRepoint("x", { migration, consumer: "events" }, options),
+    () =>
+      new ZkDataMigration(
+        "x",
+        { source: EXISTING_ENSEMBLE, target: plain, finalized: true },
+        { ignoreChanges: ["finalized"] },
+      ),
   ])
     expect(constructResource).toThrow("[ignore-changes-unsupported]");
   await migration.wiring.finished;

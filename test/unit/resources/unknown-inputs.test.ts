@@ -81,6 +81,8 @@ test.each([
   ["a move in either direction", {}, { active: UNKNOWN_VALUE }],
   // No host confirms that the last move was finished.
   ["a migration", {}, {}],
+  // The state may have been lost, and no journal can be read.
+  ["a possible rollback", undefined, { active: "source", source: { hosts: buildTarget().hosts } }],
 ])("%s is refused, from %j to %j", async (operation, before, after) => {
   const olds = before && { source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), ...before };
   const { refusal } = await preview(
