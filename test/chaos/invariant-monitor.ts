@@ -4,7 +4,8 @@
  * - Split brain: consumers or their writers are connected to servers of both ensembles at once. A server that does not
  *   serve closes the connections that it accepts. So if we see a connection twice in a row, the server serves it.
  *   A connection that sshd forwards does not count: it is our own, for example to test that a server can be reached.
- *   Nor does a connection to a frozen server, which keeps its sockets without answering.
+ *   Nor does a connection to a frozen server, which keeps its sockets without answering, or one to the forwarding
+ *   proxy, whose sockets have the server's port too.
  * - Half written: a configuration file has a text that is not one of the intended texts.
  */
 import type { ChaosFinding } from "./finding";
@@ -13,6 +14,7 @@ import type { LabSocketAddress } from "../lab/connections";
 import { groupProcessesByNamespace, isProcessStopped } from "../lab/processes";
 
 const POLL_INTERVAL_MS = 100;
+const SERVER_PROCESS = /QuorumPeerMain/;
 const NO_FILE = Buffer.from("no such file").toString("base64");
 
 export class InvariantMonitor {
@@ -79,11 +81,9 @@ export class InvariantMonitor {
 
   private checkForSplitBrain(): void {
     let [source, target] = [this.listClients("source"), this.listClients("target")];
-    // Listing the processes is slow, so frozen servers are looked for only when it matters.
-    if (source.length > 0 && target.length > 0) {
-      const frozen = this.listFrozenHosts();
-      [source, target] = [this.listClients("source", frozen), this.listClients("target", frozen)];
-    }
+    // Listing the processes is slow, so frozen servers and proxies are looked for only when it matters.
+    if (source.length > 0 && target.length > 0)
+      [source, target] = [this.listServedClients("source"), this.listServedClients("target")];
     const [onSource, onTarget] = [this.formatClientsSeenTwice(source), this.formatClientsSeenTwice(target)];
     if (onSource !== "" && onTarget !== "") {
       const what = `${onSource} served by the source while ${onTarget} by the target`;
@@ -93,20 +93,25 @@ export class InvariantMonitor {
       source.length > 0 && target.length > 0 ? this.excludeSshTunnels([...source, ...target]) : [];
   }
 
-  private listClients(side: Side, excludedHosts: readonly string[] = []): LabSocketAddress[] {
-    return listSideServers(this.subject.lab, side)
-      .filter(({ name }) => !excludedHosts.includes(name))
-      .flatMap((server) => listClientConnections(this.subject, server));
+  private listClients(side: Side): LabSocketAddress[] {
+    return listSideServers(this.subject.lab, side).flatMap((server) =>
+      listClientConnections(this.subject, server),
+    );
   }
 
-  private listFrozenHosts(): string[] {
+  private listServedClients(side: Side): LabSocketAddress[] {
     const { lab } = this.subject;
     const running = groupProcessesByNamespace();
-    const hasFrozenServer = (name: string) =>
-      running
-        .get(lab.host(name).getPidNamespace() ?? "")
-        ?.some(({ pid, line }) => line.includes("QuorumPeerMain") && isProcessStopped(pid));
-    return lab.specs.map(({ name }) => name).filter(hasFrozenServer);
+    return listSideServers(lab, side).flatMap((server) => {
+      const host = lab.host(server.name);
+      const processes = running.get(host.getPidNamespace() ?? "") ?? [];
+      if (processes.some(({ pid, line }) => SERVER_PROCESS.test(line) && isProcessStopped(pid))) return [];
+      const clients = listClientConnections(this.subject, server);
+      if (clients.length === 0 || !processes.some(({ line }) => line.includes("forwarding-proxy.py")))
+        return clients;
+      const accepted = host.listConnectionsHeldBy(SERVER_PROCESS).map(({ remote }) => remote);
+      return clients.filter((client) => includesSocketAddress(accepted, client));
+    });
   }
 
   /** Lists the addresses of the connections that were already suspects at the previous poll. */

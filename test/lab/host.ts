@@ -158,12 +158,16 @@ export class LabHost {
    * operator.
    */
   listSshdLocalAddresses(): LabSocketAddress[] {
+    return this.listConnectionsHeldBy(/^sshd/).map(({ local }) => local);
+  }
+
+  /** Lists the connections that are open in the processes whose command line matches. */
+  listConnectionsHeldBy(commandLine: RegExp): { local: LabSocketAddress; remote: LabSocketAddress }[] {
     const processes = groupProcessesByNamespace().get(this.getPidNamespace() ?? "") ?? [];
     const sockets = processes
-      .filter(({ line }) => line.startsWith("sshd"))
+      .filter(({ line }) => commandLine.test(line))
       .flatMap(({ pid }) => listProcessSockets(pid));
-    const connections = readNamespaceTcpConnections(this.findInitPid());
-    return connections.filter(({ socket }) => sockets.includes(socket)).map(({ local }) => local);
+    return readNamespaceTcpConnections(this.findInitPid()).filter(({ socket }) => sockets.includes(socket));
   }
 
   private findInitPid(): number | undefined {
