@@ -124,7 +124,8 @@ export async function repointOrRollBack(args: RepointArgs, caller: Caller): Prom
   const wanted = toRepointRequest(args);
   // The move before this repointing has spent the consents.
   const migration = ignoreConsents(wanted.migration);
-  return withMigrationSession(migration, caller, async (session) => {
+  // Ctrl-C must not cancel the automatic rollback, because the consumer would stay fenced.
+  return withMigrationSession(migration, { ...caller, cancelled: undefined }, async (session) => {
     const repointed = await repointInOrder(session, wanted).catch(async (error: unknown) => {
       const chosen = migration.onFailure === "rollBack" && migration.active === "target";
       if (!(error instanceof RepointFailed) || !chosen) throw error;
