@@ -68,6 +68,7 @@ import { checkTargetReplaceable } from "./target-data";
 import { checkTargetReachable } from "./target-hosts";
 import { probeTargetPorts } from "./target-ports";
 import { tryQuorumPort } from "./try-quorum-port";
+import { checkUnitsDoNotFilter } from "./unit-address-filter";
 
 type Check<Input = ObservedMigration> = (input: Input) => readonly Problem[] | Promise<readonly Problem[]>;
 
@@ -127,6 +128,7 @@ const LIVE: readonly Check[] = [
 const FORWARDING: readonly Check[] = [
   withSnapshot(({ source }, tree) => checkNoIpAcls(formatServers(source), tree)),
   ({ ensemble, target }) => checkTopologyAllowsForwarding(ensemble, target),
+  ({ source, ensemble }) => checkUnitsDoNotFilter(source, ensemble),
   ({ source, target, clients }) => checkPortsForwarded({ from: source, to: target }, clients.named),
   ({ args, clients }) =>
     checkConnectionLimit(clients.named, readInteger(getConfiguredSettings(args.target), "maxClientCnxns")),

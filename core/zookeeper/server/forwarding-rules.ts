@@ -23,7 +23,8 @@ import {
   type ProxyClients,
 } from "../../host/firewall/forwarding";
 import { resolveNames } from "../../host/addresses";
-import { readSockets } from "../../host/sockets";
+import { findPortListeners, readSockets } from "../../host/sockets";
+import { canBeZooKeeper } from "../discovery/process";
 import { RESERVED_ADDRESS } from "../protocol/srvr";
 
 /** The forwarded ports of a host and their destination. `port` identifies the forwarding on that host. */
@@ -41,7 +42,11 @@ export interface Forwarding extends Endpoint<Host> {
 export async function prepareForwarding(forwarding: Forwarding): Promise<void> {
   const { host, pairs } = forwarding;
   const ownPorts = pairs.map(([port]) => port);
-  const { sockets } = await readSockets(host, { states: ["listening"], ownPorts });
+  // A proxy such as stunnel may guard the same port on another address, which must stay with that proxy.
+  const listeners = await findPortListeners(host, ownPorts);
+  const servers = listeners.filter(canBeZooKeeper).map(({ pid }) => pid);
+  const owners = servers.length > 0 && servers.length < listeners.length ? servers : undefined;
+  const { sockets } = await readSockets(host, { states: ["listening"], ownPorts, owners });
   const endpoints = sockets.flatMap(({ own: { address, port } }) =>
     // Java's wildcard socket accepts both families.
     (address === "::" ? ["0.0.0.0", "::"] : [address]).map((bound) => `${bound}/${port}`),

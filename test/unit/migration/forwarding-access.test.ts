@@ -1,0 +1,49 @@
+/** Forwarding must not take a client past whatever else guards the old server's port. */
+import { knownFact } from "../../../core/engine/fact";
+import { prepareForwardingScript, startKeeperScript } from "../../../core/host/firewall/forwarding";
+import { findListenersScript, readSocketsScript } from "../../../core/host/sockets";
+import { checkUnitsDoNotFilter } from "../../../core/migration/preflight/unit-address-filter";
+import type { EnsembleFacts } from "../../../core/zookeeper/observation/observe";
+import type { Ensemble } from "../../../core/zookeeper/server/ensemble";
+import { prepareForwarding } from "../../../core/zookeeper/server/forwarding-rules";
+import { FakeHost } from "../fake-host";
+
+test("an address on which another program guards the port is not forwarded", async () => {
+  const listeners = [
+    { pid: 7, port: 2181, args: ["/usr/bin/java"], address: "192.0.2.11" },
+    { pid: 8, port: 2181, args: ["/usr/bin/stunnel"], address: "192.0.2.111" },
+  ];
+  const forwarded: unknown[] = [];
+  const host = new FakeHost("zk-old1")
+    .on(findListenersScript, () => listeners)
+    .on(readSocketsScript, ({ owners }) => ({
+      processes: [],
+      sockets: listeners
+        .filter(({ pid }) => owners?.split(" ").includes(String(pid)) ?? true)
+        .map(({ pid, address, port }) => ({
+          own: { address, port },
+          peer: { address: "0.0.0.0", port: 0 },
+          uid: 0,
+          isListening: true,
+          pids: [pid],
+        })),
+    }))
+    .on(prepareForwardingScript, ({ listeningOn }) => void forwarded.push(listeningOn))
+    .on(startKeeperScript, () => undefined);
+  await prepareForwarding({ host, port: 2181, toAddress: "192.0.2.21", pairs: [[2181, 2181]] });
+  expect(forwarded).toEqual(["192.0.2.11/2181"]);
+});
+
+test.each([
+  ["IPAddressDeny=0.0.0.0/0 ::/0\n", ["forwarding-past-unit-filter"]],
+  ["IPAddressDeny=\n", []],
+  ["", []],
+])("a unit that shows %j has the problems %j", async (stdout, codes) => {
+  const host = { run: async () => ({ code: 0, stdout, stderr: "" }) };
+  const source = { server: () => ({ host }) } as unknown as Ensemble;
+  const supervisor = knownFact({ kind: "systemd", unit: "zookeeper.service" });
+  const facts = {
+    servers: [{ server: { name: "zk-old1" }, seen: { supervisor } }],
+  } as unknown as EnsembleFacts;
+  expect((await checkUnitsDoNotFilter(source, facts)).map(({ code }) => code)).toEqual(codes);
+});
