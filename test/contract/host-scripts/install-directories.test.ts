@@ -33,6 +33,7 @@ const SCRIPTS = [
   "inspect-host.sh",
   "inspect-installation.sh",
   "list-directory.sh",
+  "read-sockets.sh",
   "remove-empty-directories.sh",
   "remove-paths.sh",
   "resolve-directories.sh",

@@ -20,6 +20,7 @@ const SCRIPTS = [
   "find-matching.sh",
   "find-remaining.sh",
   "inspect-installation.sh",
+  "read-sockets.sh",
   "remove-empty-directories.sh",
   "remove-paths.sh",
   "unpack.sh",

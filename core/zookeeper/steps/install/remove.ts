@@ -14,6 +14,7 @@ import { findForeignFiles } from "../../security/check-security";
 import { inspectInstallation } from "./installation";
 import { getPreviousPath } from "./previous-files";
 import { defineScript } from "../../../host/script";
+import { isListening } from "../../../host/sockets";
 
 const findMatchingScript = defineScript<{ args: readonly string[] }>(
   __dirname,
@@ -86,8 +87,8 @@ export const remove = defineInstallStep({
     const unit = paths.includes(UNIT_PATH);
     if (unit) await host.exec(disableUnitScript, { unitPath: UNIT_PATH });
     // A supervisor or a reboot may have started the server since its stop, and its scripts are about to be removed.
-    const server = runtime.ensemble("target").server(host.name);
-    if (!(await server.observeStopped()).done) await server.stop();
+    if (await isListening({ host, port: installed.clientPort }))
+      await runtime.ensemble("target").server(host.name).stop();
     await host.exec(
       removePathsScript,
       { args: await expandRemovalPaths(host, { paths, directories }) },
