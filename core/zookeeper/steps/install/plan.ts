@@ -125,6 +125,7 @@ interface Planning {
   readonly ensemble: Ensemble;
   /** The members that are not dead. */
   readonly members: readonly ServerState[];
+  /** Whether servers that are down are only prepared, and not started. */
   readonly leaveDown: boolean;
   readonly leftDown: readonly ServerState[];
   /** See {@link Round.stopsLate}. */

@@ -148,6 +148,10 @@ function simulateRounds(
   return { rounds: problems.length > 0 ? [] : rounds, problems };
 }
 
+function includesLeader(servers: readonly ServerState[]): boolean {
+  return servers.some(({ mode }) => mode === "leader");
+}
+
 function isJoined({ mode }: ServerState): boolean {
   return mode === "leader" || mode === "follower";
 }
@@ -164,7 +168,7 @@ export function isRetired({ mode, isDisabled, hasUnit }: ServerState): boolean {
 function readMemberLists({ args, wanted }: Roster, servers: readonly ServerState[]) {
   const names = new Map(listHostNames(args.hosts).map((name) => [getHostAddress(args.hosts, name), name]));
   // A new server that nobody lists and that has not joined is reconfigured in its own round, like a stopped one.
-  const hasLeader = servers.some(({ mode }) => mode === "leader");
+  const hasLeader = includesLeader(servers);
   const isListedByOthers = (name: string) =>
     servers.some(
       (other) => other.name !== name && other.voters?.some(({ address }) => names.get(address) === name),
@@ -225,25 +229,16 @@ function checkNewcomersEmpty(
   lists: ReadonlyMap<string, readonly string[]>,
 ): Problem[] {
   const ids = assignServerIds(args);
-  const listIds = (names: readonly string[]) => names.map((name) => String(ids.get(name)));
-  // With a leader, `checkNoMemberAheadOfLeader` keeps an outdated copy from winning an election.
-  const hasLeader = servers.some(({ mode }) => mode === "leader");
   return servers.flatMap(({ name, mode, data, voters = [] }) => {
     const otherLists = [...lists].filter(([other]) => other !== name).map(([, list]) => list);
     const isNew = wanted.includes(name) && otherLists.length > 0 && !otherLists.flat().includes(name);
+    // With a leader, `checkNoMemberAheadOfLeader` keeps an outdated copy from winning an election.
+    const mayRejoin = admitted.includes(name) && includesLeader(servers);
     // A replaced member that has come back follows the leader too, but does not list its replacement.
-    const hasJoined =
-      (hasLeader && admitted.includes(name)) ||
-      (mode !== "down" &&
-        otherLists.some(
-          (list) =>
-            subtract(
-              listIds(list),
-              voters.map(({ id }) => String(id)),
-            ).length === 0,
-        ));
+    const listsId = (member: string) => voters.some(({ id }) => id === ids.get(member));
+    const hasJoined = mode !== "down" && otherLists.some((list) => list.every(listsId));
     const isUsed = hasTransactions(data) || mode !== "down";
-    if (!isNew || !isUsed || hasJoined) return [];
+    if (!isNew || !isUsed || mayRejoin || hasJoined) return [];
     const [member] = subtract(otherLists.flat(), wanted);
     return [
       newcomerHasDataProblem(name, listVersionDirs(args), member && getHostAddress(args.hosts, member)),
