@@ -227,9 +227,10 @@ describe("the lease ends", () => {
     await startServer();
     const { attempt } = await armFence(server);
     const paths = ["/run/pulumi-zookeeper", `${FENCE}.lock`, FENCE];
-    const lock = (path: string) => `runuser -u nobody -- flock -n ${path}`;
-    expect(paths.filter((path) => machine.run(`${lock(path)} true`).status === 0)).toEqual([paths[0]]);
-    machine.start(`${lock(paths[0]!)} sleep 600`);
+    const flock = "runuser -u nobody -- flock";
+    expect(paths.filter((path) => machine.run(`${flock} -n ${path} true`).status === 0)).toEqual([paths[0]]);
+    // This `flock` must block, because the check below holds the lock for a moment each time it runs.
+    machine.start(`${flock} ${paths[0]} sleep 600`);
     await waitUntil("the directory is locked", () => machine.run(`flock -n ${paths[0]} true`).status !== 0);
     await freezeServer(server, attempt, SHORT_LEASE);
     await waitForThaw();

@@ -25,8 +25,10 @@ export interface PegasusFixture {
 export async function openPegasusFixture(): Promise<PegasusFixture> {
   const zookeeper = await startZooKeeper("3.7.1", { settings: ["minSessionTimeout=400"] });
   const hosts = `127.0.0.1:${zookeeper.port}`;
-  const session = await MetaSession.open(hosts, 5000, () => undefined);
-  if (session === undefined) throw new Error(`no session with ${hosts}`);
+  // The npm binding never reconnects if its first attempt fails at once (`yield` in node-zk.cpp), so that takes a new client.
+  const session = await waitForValue(`a session with ${hosts}`, () =>
+    MetaSession.open(hosts, 5000, () => undefined),
+  );
   const cluster = await PegasusCluster.create();
   const close = async () => {
     await cluster.remove();
