@@ -222,6 +222,7 @@ function getChangeOptions(olds: Properties, news: Properties): ChangeOptions {
   const keepsLogDir = news["logDir"] === undefined && olds["logDir"] === undefined;
   return {
     ...known,
+    isTarget: news["activeSide"] !== undefined,
     consumers,
     keepsLogDir,
     previousHosts: previous && replaceMissingKeyFiles(previous.hosts, hosts),
@@ -350,6 +351,7 @@ function getKnownInstallation(olds: Properties): KnownInstallation {
   return {
     wasInstalled: Object.keys(olds).length > 0 && olds["neverRan"] !== true,
     awaitsMigration: olds["activeSide"] === "source",
+    isTarget: olds["activeSide"] !== undefined,
     hadConsent: olds["acceptEmptyMajority"] === true && olds["incomplete"] !== true,
   };
 }
@@ -412,7 +414,7 @@ function checkImmutableArguments(old: EnsembleArgs, wanted: EnsembleArgs): Probl
       expected: `at least one of ${listHostNames(old.hosts)
         .map((name) => getHostAddress(old.hosts, name))
         .join(", ")}`,
-      fix: "Replace the members in two updates. Or migrate the data to the new hosts in a new stack.",
+      ...advise`Set ${restore("hosts")} back. Then replace the members in two updates, or migrate the data to the new hosts in a new stack.`,
     });
   }
   for (const key of [

@@ -4,9 +4,10 @@
  * Add a check here, to `preflight/migration-checks.ts` or as a step of the plan, and never to
  * `move.ts`: the preview would then pass where `up` fails.
  */
-import { Refusal } from "../../engine/errors";
-import { advise, unset, UP_WITH_REFRESH } from "../../engine/remedy";
+import { defineProblem, Refusal } from "../../engine/errors";
+import { advise, OR, repair, SAME_COMMAND, unset, UP_WITH_REFRESH } from "../../engine/remedy";
 import { isPastPointOfNoReturn } from "../../engine/execute";
+import { findReachable } from "../../host/reachable";
 import { checkQuorumServes } from "../../zookeeper/observation/donor";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { checkDataIntact, findDataBaseline } from "../preflight/data-intact";
@@ -61,8 +62,20 @@ export async function checkBeforeActions(
   if (problems.length > 0) throw new Refusal(problems);
 }
 
-/** @throws Refusal if finalizing would cut off a client or delete data */
+/** @throws Refusal if finalizing would cut off a client or delete data, or cannot log in to a host of the target */
 export async function checkBeforeFinalize(context: MigrationContext): Promise<void> {
-  const problems = await checkFinalize(context);
+  // Every host of the target gets a mark, and the first one closes the rollback.
+  const { servers } = context.runtime.ensemble("target");
+  const reachable = await findReachable(servers.map(({ host }) => host));
+  const missing = servers.map(({ name }) => name).filter((name) => !reachable.has(name));
+  const problems = missing.length > 0 ? [targetUnreachableProblem(missing)] : await checkFinalize(context);
   if (problems.length > 0) throw new Refusal(problems);
 }
+
+const targetUnreachableProblem = defineProblem("finalize-target-unreachable", (names: readonly string[]) => ({
+  where: names.join(", "),
+  found: "a host of the target that we cannot log in to",
+  expected: "every host of the target reachable, because each records that the rollback is closed",
+  ...advise`Bring ${repair(names, "it")} back, and run ${SAME_COMMAND} again.
+    ${OR}If it is gone for good, remove ${unset("finalized")}, replace it in target.hosts, and finalize afterwards.`,
+}));

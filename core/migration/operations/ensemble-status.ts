@@ -51,7 +51,7 @@ export function observeEnsembleStatus(
   return withEnsembleRuntime({ ...args, hosts: shortenConnectTimeouts(args.hosts) }, async (runtime) => {
     const ensemble = runtime.ensemble("target");
     const [{ drift, leftDown, unchecked }, serving] = await Promise.all([
-      observeDriftIfPossible(runtime, args),
+      observeDriftIfPossible(runtime, args, isTarget),
       verifyServing(ensemble),
     ]);
     // The servers are asked again, so that writes during the observation do not count as lag.
@@ -70,10 +70,13 @@ export function observeEnsembleStatus(
       ),
       drift,
     };
+    const isIdle = recorded.isUnused && statuses.every(({ answer }) => answer?.kind === "refused");
+    const whyStopped =
+      leftDown ?? (isIdle ? "the migration was undone, and the source is active" : undefined);
     const findings: Finding[] = [
       ...recorded.findings,
-      ...(leftDown && !recorded.mustServe
-        ? [{ level: "warning", text: `the servers stay stopped: ${leftDown}` } as const]
+      ...(whyStopped && !recorded.mustServe
+        ? [{ level: "warning", text: `the servers stay stopped: ${whyStopped}` } as const]
         : serving.findings),
       ...drift.map((text): Finding => ({ level: "warning", text: `drift: ${text}` })),
       ...(unchecked ? [{ level: "unknown", text: `drift was not checked: ${unchecked}` } as const] : []),
@@ -98,9 +101,10 @@ export function formatEnsembleRows({ quorum, leader, members }: EnsembleHealth):
 async function observeDriftIfPossible(
   runtime: RuntimeContext,
   args: EnsembleArgs,
+  isTarget: boolean,
 ): Promise<{ drift: string[]; leftDown?: string; unchecked?: string }> {
   try {
-    return await observeDrift(runtime, args, { wasInstalled: true });
+    return await observeDrift(runtime, args, { wasInstalled: true, isTarget });
   } catch (error) {
     if (error instanceof MigrationError) return { drift: [], unchecked: error.message };
     throw error;

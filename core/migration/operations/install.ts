@@ -27,7 +27,7 @@ import {
   observeClients,
 } from "../../zookeeper/observation/clients";
 import { testPortConnectivity } from "../../zookeeper/steps/install/try-ports";
-import { followMembers, reviewFollowingMembers } from "./follow-members";
+import { followMembers, listFollowingFaults, reviewFollowingMembers } from "./follow-members";
 import {
   isFinalized,
   observeChange,
@@ -41,7 +41,7 @@ import { listEnsembleConsents, type KnownInstallation } from "./lost-data";
 import { checkRemovalLosesNoWrites } from "./removed-data";
 import { recordLostMembers, saveIdRecords } from "../preflight/former-members";
 import { findMigrationsOnHosts } from "../preflight/found-migrations";
-import { listBrokenLinks } from "../preflight/try-quorum-port";
+import { formatFaultWarning, listHostFaults } from "../preflight/host-faults";
 import { copyFinalizedMarks } from "../session/finalized";
 import { discoverRoster, selectReachable, withEnsembleRuntime, withRosterRuntime } from "../session/members";
 import { readSituation, requireAllowed } from "../state/allowed-operations";
@@ -281,19 +281,21 @@ async function reviewChange(
     actions: actions.flat(),
     warnings: [
       ...collectChangeWarnings(roster, wanted),
-      ...(leftDown ? [] : await warnOfPartition(runtime, wanted)),
+      ...formatFaultWarning([
+        ...(leftDown ? [] : await listMemberFaults(runtime, wanted)),
+        ...(repointRows.length > 0
+          ? await listFollowingFaults({ roster, members: roster.wanted, consumers })
+          : []),
+      ]),
     ],
   };
 }
 
-/** No restart helps a member that is cut off from the others. Ports are probed only if an installed member does not serve. */
-async function warnOfPartition(runtime: RuntimeContext, members: readonly ServerState[]): Promise<string[]> {
-  if (!members.some((state) => state.voters?.length && !isServing(state))) return [];
-  const names = members.map(({ name }) => name);
-  const links = await listBrokenLinks(runtime.ensemble("target").selectServers(names));
-  if (links.length === 0) return [];
-  const found = `no answer on the election port from ${links.join(", ")}`;
-  return [`${found}. Unless the members can reach each other, pulumi up is expected to fail`];
+/** The plan restarts a member that hangs beside a quorum. Ports are probed only if another one does not serve. */
+async function listMemberFaults(runtime: RuntimeContext, members: readonly ServerState[]): Promise<string[]> {
+  const others = members.filter(({ mode }) => mode !== "hung");
+  if (!others.some((state) => state.voters?.length && !isServing(state))) return [];
+  return listHostFaults(runtime.ensemble("target").selectServers(others.map(({ name }) => name)));
 }
 
 /** Describes how the hosts differ from the arguments. */

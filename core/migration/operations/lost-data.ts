@@ -33,6 +33,8 @@ export interface KnownInstallation {
   readonly hadConsent?: boolean;
   /** Whether the ensemble is the target of a stack whose source was active at the last update. @default false */
   readonly awaitsMigration?: boolean;
+  /** Whether the ensemble is the target of a migration in its stack. @default false */
+  readonly isTarget?: boolean;
 }
 
 export interface LostData {
@@ -93,7 +95,7 @@ async function applyConsent(
 async function hasHeldData(
   runtime: RuntimeContext,
   members: readonly MemberData[],
-  { wasInstalled = false, awaitsMigration }: KnownInstallation,
+  { wasInstalled = false, awaitsMigration, isTarget }: KnownInstallation,
 ): Promise<boolean> {
   if (members.some(hasTransactions)) return true;
   const args = runtime.installed();
@@ -107,7 +109,10 @@ async function hasHeldData(
   const withFiles = members.filter(({ fileZxid }) => fileZxid !== undefined);
   if (withFiles.length >= runtime.ensemble("target").quorum) return false;
   if (runs.length === 0) return wasInstalled;
-  if (awaitsMigration && members.length === runtime.ensemble("target").servers.length) return false;
+  const wasUndone =
+    isTarget && migrations.length > 0 && migrations.every(({ history }) => history.isSettledOn("source"));
+  if ((awaitsMigration || wasUndone) && members.length === runtime.ensemble("target").servers.length)
+    return false;
   return sinceRemoval.some(({ plan, outcome }) => outcome === "done" && start.isIn(plan));
 }
 

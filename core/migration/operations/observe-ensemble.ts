@@ -15,7 +15,12 @@ import { checkPreflight } from "../../zookeeper/steps/install/check-preflight";
 import { inspectHosts } from "../../zookeeper/steps/install/preflight";
 import { checkRelease } from "../../zookeeper/steps/install/check-release";
 import { checkStaticMembers } from "../../zookeeper/steps/install/check-static-members";
-import { listLeavingHosts, selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
+import {
+  listLeavingHosts,
+  selectMembers,
+  toPlainRoster,
+  type Roster,
+} from "../../zookeeper/steps/install/roster";
 import { planRounds, type Round } from "../../zookeeper/steps/install/rounds";
 import { formatEnableCommand } from "../../zookeeper/server/disable";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
@@ -29,7 +34,12 @@ import { shortenConnectTimeouts } from "../session/runtime";
 import { hasStoppedSource } from "../state/route";
 import { findReachable } from "../../host/reachable";
 import { hasServingQuorum } from "../../zookeeper/server/quorum";
-import { isStoppedByMove, isMigrationOver, listRemainingConsumers } from "../session/other-migrations";
+import {
+  hasOutdatedCopy,
+  isStoppedByMove,
+  isMigrationOver,
+  listRemainingConsumers,
+} from "../session/other-migrations";
 import { FINALIZED, readSituation, type Situation } from "../state/allowed-operations";
 import { readHistory } from "../state/history";
 import { checkSecurity } from "../../zookeeper/security/check-security";
@@ -66,11 +76,13 @@ export async function observeDrift(
   );
   const reached = facts.filter((server) => server.seen);
   const [observed, migrations] = await Promise.all([
-    observeServers(runtime, args, reached),
+    observeServers(runtime, toPlainRoster(args), reached),
     findMigrationsOnHosts(runtime, listHostNames(args.hosts)),
   ]);
   const leftDown = await findReasonToStayStopped(runtime.ensemble("target"), args, {
     migrations,
+    servers: observed.servers,
+    isTarget: known.isTarget,
     isFinal: await isFinalized(runtime, args),
   });
   const members = observed.servers.map(({ data }) => data);
@@ -141,7 +153,7 @@ export async function observeChange(
   // The key store checks need Java, so they run only after the preflight has passed.
   requireNoProblems(await checkSecurity(runtime, args));
   const [{ servers }, migrations, finalizedIds] = await Promise.all([
-    observeServers(runtime, roster.args, facts),
+    observeServers(runtime, roster, facts),
     findMigrationsOnHosts(runtime, runtime.hostNames),
     readFinalizedIds(runtime),
   ]);
@@ -156,6 +168,8 @@ export async function observeChange(
   );
   const leftDown = await findReasonToStayStopped(staying, args, {
     migrations,
+    servers,
+    isTarget: options.isTarget,
     isFinal: finalizedIds.length > 0,
   });
   const situation = findSituation(migrations, finalizedIds);
@@ -198,10 +212,16 @@ export function requireNoProblems(problems: readonly Problem[]): void {
   if (problems.length > 0) throw new Refusal(problems);
 }
 
+interface StopFacts extends Pick<KnownInstallation, "isTarget"> {
+  readonly migrations: readonly FoundMigration[];
+  readonly servers: readonly ServerState[];
+  readonly isFinal: boolean;
+}
+
 async function findReasonToStayStopped(
   ensemble: Ensemble,
   args: EnsembleArgs,
-  { migrations, isFinal }: { readonly migrations: readonly FoundMigration[]; readonly isFinal: boolean },
+  { migrations, servers, isTarget, isFinal }: StopFacts,
 ): Promise<string | undefined> {
   const namedBy = migrations.flatMap((migration) => listRemainingConsumers(args, migration));
   if (namedBy.length > 0) return `${namedBy.join(", ")} may still use them until repointed to the source`;
@@ -212,9 +232,12 @@ async function findReasonToStayStopped(
     return `a move has left them, and their data is out of date. The next move here starts them. To use them for something else, run on each host: ${byHand}`;
   }
   const hasData = migrations.some(({ history }) => history.finalized || !history.isSettledOn("source"));
-  return args.startsWithData && !hasData && !isFinal
-    ? "the migration starts them with their data"
-    : undefined;
+  if (hasData || isFinal) return undefined;
+  // Somebody may have enabled the servers by hand. Started beside the source, they would accept writes to an old copy.
+  const members = servers.map(({ data }) => data);
+  if (isTarget && migrations.some((migration) => hasOutdatedCopy(args, members, migration)))
+    return "a rollback has left them, and their data is out of date. The next migration starts them";
+  return args.startsWithData ? "the migration starts them with their data" : undefined;
 }
 
 /**

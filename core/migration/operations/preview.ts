@@ -3,17 +3,15 @@
  * undone or finished first, the rest cannot be planned until afterwards.
  */
 import { formatProblem, Refusal, type Problem } from "../../engine/errors";
-import { isPastPointOfNoReturn } from "../../engine/execute";
 import { formatRun, type Run } from "../../engine/journal";
 import type { ActiveSide, Move } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
 import { describeSteps, describeUndo } from "../../engine/plan-text";
 import { movesWholeEnsemble } from "../../engine/route";
-import { listSteps, type Plan } from "../../engine/step";
+import type { Plan } from "../../engine/step";
 import { findReachable } from "../../host/reachable";
 import type { Row } from "../../report/model";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { predictGuardedLoss } from "../../zookeeper/steps/undo/data-guard";
 import type { ShownPlan } from "../review/plan-page";
 import { writePlanPage } from "../review/plan-page";
 import {
@@ -26,14 +24,12 @@ import {
 } from "../session/open";
 import { ConsentRecord, explainSpentConsents, listConfiguredConsents } from "../session/consent";
 import { findCommitToWithdraw } from "../preflight/interrupted-commit";
-import { hasFenced, readHistory, type History, type OperationRun } from "../state/history";
+import { readHistory, type History, type OperationRun } from "../state/history";
 import { findOtherOwner, formatTakeoverNotice } from "../session/owner";
 import { excludeRetiredHosts } from "../session/retired-source";
 import type { Caller } from "../session/progress";
 import { tryHostPrerequisites } from "../preflight/try-hosts";
-import { listBrokenLinks } from "../preflight/try-quorum-port";
-import { getRecordedEnsemble } from "../state/sides";
-import { checkSourceStopped } from "../preflight/abandoned-side";
+import { checkAbandonedSideStopped } from "../preflight/abandoned-side";
 import { checkBeforeActions, checkBeforeFinalize, checkMigration, REPAIR_FIRST } from "./checks";
 import { resumesEnsembleChange, reviewEnsemble } from "./install";
 import {
@@ -65,7 +61,14 @@ import { planMaintenance } from "../prepare/maintenance";
 import { concealSecrets } from "../../report/conceal";
 import { collectMigrationSecrets } from "../session/secrets";
 import { formatStandbyRow, observeStandby, standbyDivergedProblem } from "./standby-status";
-import { isOriginDown, isQuorumLost } from "./verification";
+import {
+  predictMaintenanceFailure,
+  predictRepointFailure,
+  predictResumeFailure,
+  predictMoveFailure,
+  predictUndoFailure,
+} from "./expected-failures";
+import { findServingSide } from "./verification";
 import { planFinalize } from "../plan/finalize";
 import { inspectMigration, prepareMigration } from "../prepare/migration";
 
@@ -119,11 +122,14 @@ function previewPendingActions(
     const pause = options.runsCheckSteps === false ? undefined : await observeWritePause(context);
     if (pause) caller.log(pause.text);
     await checkMigration(context);
-    const problems = args.active === "target" ? await checkSourceStopped(context) : [];
+    const deferred = await planDeferred(context);
+    // Work that is due may stop a target that serves again, and it may have to end a write pause.
+    const staysAsItIs =
+      args.active === "source" ? actions.length === 0 && !deferred : findServingSide(history) === "target";
+    const problems = staysAsItIs ? await checkAbandonedSideStopped(context) : [];
     if (problems.length > 0) return { problems };
     await checkBeforeActions(context, actions);
     if (actions.some(({ kind }) => kind === "finalize")) await checkBeforeFinalize(context);
-    const deferred = await planDeferred(context);
     if (deferred) return previewWithDeferredSteps(context, { deferred, actions }, caller);
     const preview = await previewActions(context, actions, caller);
     return "isSettled" in preview ? { ...preview, takesOver: owner && formatTakeoverNotice(owner) } : preview;
@@ -153,7 +159,7 @@ async function previewActions(
       const leftOver = await findUnfinishedUndoOnReachableHosts(context, actions);
       if (leftOver) return previewUndo(context, leftOver, formatNextAction(undefined, args));
       const due = await planMaintenance(context);
-      if (due) return buildStepsPreview([["Plan", due.title]], describeSteps(due));
+      if (due) return previewMaintenance(context, due);
       if (history.runs.length === 0) return { isSettled: true, found: [] };
       return { isSettled: true, found: await previewVerification(context) };
     }
@@ -178,9 +184,17 @@ async function previewActions(
       if (how.kind === "undo")
         return previewUndo(context, how.run, "nothing: nobody has used the target yet");
       const previewMove = first.to === "target" ? previewMoveToTarget : previewRollback;
-      return appendStandbyRows(context, await previewMove(context, caller));
+      const preview = await appendStandbyRows(context, await previewMove(context, caller));
+      if (!("summary" in preview)) return preview;
+      const warnings = await warnOfFailure(context, () => predictMoveFailure(context, first.to));
+      return { ...preview, summary: [...preview.summary, ...warnings] };
     }
   }
+}
+
+async function previewMaintenance(context: PreviewContext, plan: Plan): Promise<Preview> {
+  const notes = await warnOfFailure(context, () => predictMaintenanceFailure(context));
+  return buildStepsPreview([["Plan", plan.title]], describeSteps(plan), notes);
 }
 
 /** Previews the verification with which a new resource takes over a finalized migration. */
@@ -191,14 +205,17 @@ export function previewFinalized(args: MigrationArgs): Promise<Row[]> {
 }
 
 /** A critical finding is no refusal, because that would also block the repair of the ensemble in the same `up`. */
-async function previewVerification(context: MigrationContext): Promise<Row[]> {
+async function previewVerification(context: PreviewContext): Promise<Row[]> {
+  const { args, history } = context;
   const status = await observeServers(context);
   const rows = formatStatusRows(status);
+  const repoints = !history.finalized && args.consumers.some(({ name }) => history.awaitsRepointing(name));
+  if (repoints) rows.push(...(await warnOfFailure(context, () => predictRepointFailure(context))));
   if (findWorstLevel(status.findings) !== "critical") return rows;
-  return [
-    ...rows,
-    ["Warning", "until that is resolved, any change of this resource fails its final verification"],
-  ];
+  const outcome = repoints
+    ? "the repointing is expected to fail"
+    : "any change of this resource fails its final verification";
+  return [...rows, ["Warning", `until that is resolved, ${outcome}`]];
 }
 
 /** Returns a move that was undone except on unreachable hosts, if any of those hosts is reachable again. */
@@ -228,7 +245,7 @@ async function previewWithDeferredSteps(
     throw error;
   });
   const steps = describeSteps(deferred);
-  if ("isSettled" in preview) return buildStepsPreview([["Plan", deferred.title]], steps);
+  if ("isSettled" in preview) return previewMaintenance(context, deferred);
   if ("problems" in preview) {
     if (!move) return preview;
     const summary = [
@@ -261,7 +278,7 @@ async function previewMoveToTarget(context: PreviewContext, progress: Caller): P
   await tryHostPrerequisites(runtime);
   const prepared = await prepareMigration(context, "preview", context.reviewed);
   const { route, forwarding, consumers, plan } = prepared;
-  const install = await reviewEnsemble(args.target);
+  const install = await reviewEnsemble(args.target, { isTarget: true });
   const writePlanPageWithProblems = async (problems: readonly Problem[]) => {
     await writePlanPage({ args, route, install, problems, consumers }, progress);
     return { problems };
@@ -302,9 +319,7 @@ async function previewRollback(context: PreviewContext, progress: Caller): Promi
     { args, chosen, route, migrationRoute, plan, consumers, leftToUp },
     progress,
   );
-  const warnings = movesWholeEnsemble(route)
-    ? [...(await warnOfUnfencedQuorum(context)), ...(await warnOfPartition(context))]
-    : [];
+  const warnings = movesWholeEnsemble(route) ? await warnOfUnfencedQuorum(context) : [];
   return {
     plan: { moves: plan.title, steps: describeSteps(plan) },
     chosen,
@@ -326,17 +341,6 @@ async function warnOfUnfencedQuorum({ runtime, args }: PreviewContext): Promise<
   ];
 }
 
-/** Only a warning, because the old servers may use another network between them than that of their declared addresses. */
-async function warnOfPartition({ runtime, history, runsCheckSteps = true }: PreviewContext): Promise<Row[]> {
-  if (!runsCheckSteps || history.standby) return [];
-  const links = await listBrokenLinks(getRecordedEnsemble(runtime, history.runs, "source"));
-  if (links.length === 0) return [];
-  const found = `no answer on the election port from ${links.join(", ")}`;
-  return [
-    ["Warning", `${found}. Unless the old servers can reach each other, pulumi up is expected to fail`],
-  ];
-}
-
 /**
  * Previews the resumption of an unfinished run. A failing check is only a warning, because a refusal would block `up`,
  * which must run to undo the move and replan it.
@@ -351,41 +355,14 @@ async function previewResumption(
   if (then) summary.push(["Then", formatNextAction(then, context.args)]);
   return buildStepsPreview(summary, describeSteps(run.plan), [
     ...formatProblemWarnings(context, "pulumi up is expected to fail at a check", problems),
-    ...(await warnOfUnreachableHosts(context, run)),
-    ...(await warnOfFailedDestination(context, run)),
+    ...(await warnOfFailure(context, () => predictResumeFailure(context, run))),
     ...formatSkippedChecks(leftToUp),
   ]);
 }
 
-/** Once the commit is done, no step starts the destination again, so it must already pass the final verification. */
-async function warnOfFailedDestination(context: PreviewContext, run: OperationRun<Move>): Promise<Row[]> {
-  if (context.runsCheckSteps === false) return [];
-  const { to } = run.plan.operation;
-  const isCommitted = run.begunSteps.some(
-    ({ id, pointOfNoReturn }) => pointOfNoReturn && run.results.has(id),
-  );
-  if (isCommitted)
-    return (await previewVerification(context)).filter(([label]) => /^(Critical|Warning)$/.test(label));
-  return (await isQuorumLost(context.runtime, run, to)) ? [formatOutageWarning(to)] : [];
-}
-
-/** Only a stage with a quorum can do without a host. */
-async function warnOfUnreachableHosts(
-  { runtime, runsCheckSteps = true }: PreviewContext,
-  run: Run,
-): Promise<Row[]> {
-  if (!runsCheckSteps || isPastPointOfNoReturn(run)) return [];
-  const steps = listSteps({ stages: run.plan.stages.filter(({ quorum }) => !quorum) });
-  const needed = runtime.hostNames.filter((name) =>
-    steps.some(({ id, host }) => host === name && !run.results.has(id)),
-  );
-  const reachable = await findReachable(needed.map((name) => runtime.host(name)));
-  const missing = needed.filter((name) => !reachable.has(name)).join(", ");
-  return missing ? [["Warning", `pulumi up is expected to fail while it cannot log in to ${missing}`]] : [];
-}
-
-function formatOutageWarning(side: ActiveSide): Row {
-  return ["Warning", `the ${side} does not serve, and pulumi up is expected to fail until it does`];
+async function warnOfFailure(context: PreviewContext, predict: () => Promise<string[]>): Promise<Row[]> {
+  const warnings = context.runsCheckSteps === false ? [] : await predict();
+  return warnings.map((text) => ["Warning", text]);
 }
 
 function formatProblemWarnings(
@@ -405,26 +382,10 @@ async function runCheckSteps(
   return runsCheckSteps ? runPreviewChecks(runtime, plan, options) : { problems: [], leftToUp: [] };
 }
 
-/** Only a warning, because `up` must run to finish a move that can no longer be undone. */
-async function warnOfLostData(
-  { runtime, args, history, runsCheckSteps = true }: PreviewContext,
-  run: Run,
-): Promise<Row[]> {
-  if (!runsCheckSteps || args.acceptDataLoss) return [];
-  const loss = await predictGuardedLoss(run, getRecordedEnsemble(runtime, history.runs, history.active));
-  if (loss === undefined) return [];
-  return [["Warning", `the undo is expected to fail, because the ${history.active} has lost data: ${loss}`]];
-}
-
 async function previewUndo(context: PreviewContext, read: Run, then: string): Promise<Preview> {
-  const { runtime, args, history, runsCheckSteps = true } = context;
-  const { run } = checkUndo(read, args);
+  const { run } = checkUndo(read, context.args);
   const summary = [["Undoes", `the ${formatRun(run)}`] as const, ["Then", then] as const];
-  // A rollback can follow a failed undo, and work from the target's files.
-  const needsOrigin = history.active === "source" || args.active === "target";
-  const isDown = hasFenced(read) ? isQuorumLost : isOriginDown;
-  const fails = needsOrigin && runsCheckSteps && (await isDown(runtime, read, history.active));
-  const notes = fails ? [formatOutageWarning(history.active)] : await warnOfLostData(context, run);
+  const notes = await warnOfFailure(context, () => predictUndoFailure(context, read));
   return buildStepsPreview(summary, describeUndo(run), notes);
 }
 

@@ -19,6 +19,8 @@ interface RecordedMigrations {
   readonly findings: readonly Finding[];
   /** Whether a migration that is not finalized has sent its clients to this ensemble. */
   readonly mustServe: boolean;
+  /** Set if a migration to this ensemble has left its clients on the source. An undo does not restart the servers. */
+  readonly isUnused?: boolean;
 }
 
 /** @param isTarget whether the ensemble is known to be the target of the migration that is not finalized */
@@ -42,7 +44,11 @@ export async function verifyRecordedMigrations(
         : hasMovedDataTo(runtime.installed(), migration),
     );
     const losses = await describeLosses(runtime, statuses, arrived ?? finalized);
-    return { findings: [...open.flatMap(describePause), ...losses], mustServe: arrived !== undefined };
+    return {
+      findings: [...open.flatMap(describePause), ...losses],
+      mustServe: arrived !== undefined,
+      isUnused: isTarget && open.length > 0 && open.every(({ history }) => history.isSettledOn("source")),
+    };
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
     const text = `the journals were not checked: ${error.message}`;

@@ -5,7 +5,7 @@ import { confirm, readServerLog } from "../../zookeeper/steps/install/member-ste
 import { observeServers } from "../../zookeeper/steps/install/observe";
 import { isServing, planRestore } from "../../zookeeper/steps/install/plan";
 import { inspectHosts } from "../../zookeeper/steps/install/preflight";
-import { selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
+import { selectMembers, toPlainRoster, type Roster } from "../../zookeeper/steps/install/roster";
 import type { Round } from "../../zookeeper/steps/install/rounds";
 import type { Session } from "../session/session";
 
@@ -23,7 +23,7 @@ export async function recoverFromFailure(
   const lines = [failure.message];
   try {
     const reached = (await inspectHosts(runtime, args)).filter(({ seen }) => seen);
-    const { servers } = await observeServers(runtime, args, reached);
+    const { servers } = await observeServers(runtime, toPlainRoster(args), reached);
     const { kind, host } = failure.failed;
     const broken = servers.filter(
       (state) =>

@@ -145,18 +145,6 @@ export async function isOriginDown(runtime: RuntimeContext, move: Run, origin: A
   return (await voters.status()).filter((status) => !status.answer || hasLeader(status)).length < quorum;
 }
 
-/** Whether too many servers are unreachable or hung for the move or its undo to make that side serve. */
-export async function isQuorumLost(runtime: RuntimeContext, move: Run, side: ActiveSide): Promise<boolean> {
-  const { voters, quorum } = getRecordedEnsemble(runtime, [move], side);
-  const canReturn = async ({ server, answer }: ServerStatus) => {
-    if (answer?.kind !== "late") return answer !== undefined;
-    const state = (await ifReachable(readFence(server.endpoint)))?.state ?? "armed";
-    return state !== "armed";
-  };
-  const statuses = await voters.status({ quick: true });
-  return (await Promise.all(statuses.map(canReturn))).filter(Boolean).length < quorum;
-}
-
 /** Makes what the serving side has now the baseline, so that this loss is no longer reported, but a later one is. */
 async function acceptMissingWrites(session: Session): Promise<void> {
   const history = readHistory(await session.runs());
@@ -227,7 +215,10 @@ function reportFindings(
   { side, open, findings }: Pick<Verification, "side" | "open" | "findings">,
   preamble?: string,
 ): void {
-  if (findings.some(({ level }) => level === "critical")) {
+  const critical = findings.filter(({ level }) => level === "critical");
+  if (critical.length > 0) {
+    const retry = advise`and run ${SAME_COMMAND} again.`;
+    const repairs = critical.flatMap(({ remedies = [] }) => remedies[0] ?? []);
     const lines = [
       preamble ?? [],
       "The outcome could not be verified:",
@@ -236,7 +227,7 @@ function reportFindings(
     // @cause The final check did not find exactly one ensemble that accepts writes and has every acknowledged one.
     // @remedy Fix the findings that the message lists, and run the same command again.
     throw new MigrationError("outcome-not-verified", `${lines.join("\n")}\nFix that,`, {
-      advice: advise`and run ${SAME_COMMAND} again.`,
+      advice: { ...retry, remedies: [[...repairs, { kind: "retry" }], ...retry.remedies] },
     });
   }
   showProgress(progress, `verified: the ${side} accepts writes on ${formatServers({ servers: open })}`);

@@ -120,7 +120,8 @@ function classifyMemberChange({
   const alive = servers
     .filter((state) => removed.includes(state.name) && !isDead(state) && !isDropped(state.name))
     .map(({ name }) => name);
-  if (alive.length === 0) return { operation: "replace a dead member" };
+  const hasBegun = added.every((name) => admitted.includes(name));
+  if (alive.length === 0 || hasBegun) return { operation: "replace a dead member" };
   return {
     operation: "replace a running member",
     change: `the replacement of ${alive.join(", ")}, which is running`,

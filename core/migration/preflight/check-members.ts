@@ -7,7 +7,7 @@
  */
 import { readProperties } from "../../editors/properties/parse-properties";
 import { defineProblem, ifReachable, type Problem } from "../../engine/errors";
-import { advise, OR, restore } from "../../engine/remedy";
+import { advise, OR, restore, setting, UP_WITH_REFRESH } from "../../engine/remedy";
 import { getKnownValue } from "../../engine/fact";
 import { listTcpConnections } from "../../host/sockets";
 import { parseMntr } from "../../zookeeper/protocol/four-letter-words";
@@ -144,6 +144,16 @@ function checkUndeclaredMembers(
   return problems
     .filter(({ id }, index) => problems.findIndex((first) => first.id === id) === index)
     .map(({ where, found }) => undeclaredMemberProblem(where, found, side));
+}
+
+/** Until a migration begins, the target's own resource can remove a member that is not in its `hosts`. */
+export function adviseFinishingMemberChange(problem: Problem): Problem {
+  if (problem.code !== "member-undeclared") return problem;
+  return {
+    ...problem,
+    ...advise`The members are changed before the migration, in an update of their own: set ${setting("active", "source")},
+      run ${UP_WITH_REFRESH}, and migrate afterwards. If that server is to stay, first add it to target.hosts.`,
+  };
 }
 
 const undeclaredMemberProblem = defineProblem(

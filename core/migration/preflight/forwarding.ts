@@ -1,5 +1,6 @@
 /** The checks of `forwardClientPort`. */
 import { defineProblem, ifReachable, Refusal, type Problem } from "../../engine/errors";
+import { advise, SAME_COMMAND } from "../../engine/remedy";
 import { isSecure } from "../../consumers/secure";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Route } from "../../engine/route";
@@ -199,6 +200,7 @@ export function checkNoForwardedClients(clients: readonly ForwardedClient[]): Pr
       where: "finalized",
       found: formatForwardedClient(client),
       expected: "no client of the old addresses for a minute, before the forwarding is removed",
-      fix: "Give it the new addresses, and restart it. pulumi-zookeeper status lists who is left.",
+      ...advise`Give it the new addresses, and restart it. pulumi-zookeeper status lists who is left. A minute after the last
+        one has gone, run ${SAME_COMMAND} again.`,
     }));
 }

@@ -36,7 +36,7 @@ import {
   checkTargetNotStandalone,
   findReplicationBlocker,
 } from "./check-live";
-import { checkMembers } from "./check-members";
+import { adviseFinishingMemberChange, checkMembers } from "./check-members";
 import { checkQuorumReachable, checkSessionIdsFitExtendedTypes, checkTargetVersion } from "./check-move";
 import { checkReservedAddress } from "./check-reserved-address";
 import {
@@ -79,7 +79,8 @@ const EVERY_MOVE: readonly Check[] = [
   ({ source, ensemble }) => checkServerProcessesVisible(source, ensemble),
   ({ source, ensemble }) => checkMembers(source, ensemble),
   ({ source, ensemble }) => checkLostMembers(source, ensemble),
-  ({ args, target, targetEnsemble }) => checkTargetMembers(target, targetEnsemble, args.target),
+  async ({ args, target, targetEnsemble }) =>
+    (await checkTargetMembers(target, targetEnsemble, args.target)).map(adviseFinishingMemberChange),
   ({ source, ensemble }) => checkAddresses(source, ensemble),
   ({ target, targetEnsemble }) => checkAddresses(target, targetEnsemble),
   (move) => (replacesTargetData(move) ? checkTargetReplaceable(move, move.targetEnsemble) : []),

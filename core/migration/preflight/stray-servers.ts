@@ -5,8 +5,8 @@
  * election (`FastLeaderElection`), and the other members would drop every later write to match it.
  */
 import { defineProblem, type Problem } from "../../engine/errors";
-import { probePort } from "../../zookeeper/protocol/try-port";
-import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
+import { mayHostBeUp } from "../../zookeeper/server/stopped";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { start } from "../../zookeeper/steps/service/start";
 import type { History } from "../state/history";
 import { toCurrentHosts } from "../state/recorded-members";
@@ -32,26 +32,10 @@ export async function checkStrayServers(
   const suspects = ensemble.servers.filter(
     ({ name }) => leftRunning.includes(name) && !reachable.includes(name),
   );
+  // The client port stays silent if it is forwarded to a host that is down. The election port is never forwarded.
   const ports = [ensemble.clientPort, ...(move?.plan.sourceTraits?.electionPorts ?? [])];
-  const areUp = await Promise.all(suspects.map((server) => mayAnswerPeers(server, peers, ports)));
+  const areUp = await Promise.all(suspects.map((server) => mayHostBeUp(server, peers, ports)));
   return suspects.filter((_, index) => areUp[index]).map(({ name }) => strayServerProblem(name));
-}
-
-/**
- * Whether any peer gets a response from the server's host. A refused connection counts, because the migration's
- * firewall rule refuses the client port of a replicating server. The client port alone is not enough: if it is forwarded
- * to a host that is down, it stays silent although this host is up. The election port is never forwarded, and open
- * between members.
- */
-async function mayAnswerPeers(
-  { address }: Server,
-  peers: readonly Server[],
-  ports: readonly number[],
-): Promise<boolean> {
-  const attempts = await Promise.all(
-    peers.flatMap(({ host }) => ports.map((port) => probePort({ host, port, address }))),
-  );
-  return attempts.some(({ kind }) => kind !== "unanswered" && kind !== "failed");
 }
 
 const strayServerProblem = defineProblem("stray-server-may-lead", (where: string) => ({

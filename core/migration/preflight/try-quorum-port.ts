@@ -3,8 +3,6 @@
  * forwarding only to some ports.
  */
 import { HostUnreachable, Refusal, type Problem } from "../../engine/errors";
-import { probePort } from "../../zookeeper/protocol/try-port";
-import { findReachable } from "../../host/reachable";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { parseMembers } from "../../zookeeper/config/members";
 import { getConfigEntries, type EnsembleFacts } from "../../zookeeper/observation/observe";
@@ -37,24 +35,4 @@ export async function tryQuorumPort(
       },
     ];
   }
-}
-
-/**
- * Lists the pairs of voters between which packets are dropped, as `zk1 to zk2`. The host of a stopped server refuses the
- * connection, which shows that it can be reached.
- */
-export async function listBrokenLinks({ voters, electionPorts = [] }: Ensemble): Promise<string[]> {
-  const [port] = electionPorts;
-  // The journal does not record which server has which port.
-  if (port === undefined || electionPorts.length > 1) return [];
-  const reachable = await findReachable(voters.servers.map(({ host }) => host));
-  const servers = voters.servers.filter(({ name }) => reachable.has(name));
-  const links = servers.flatMap(({ host }, index) =>
-    servers
-      .slice(0, index)
-      .map(async ({ name, address }) =>
-        (await probePort({ host, port, address })).kind === "unanswered" ? [`${host.name} to ${name}`] : [],
-      ),
-  );
-  return (await Promise.all(links)).flat();
 }

@@ -5,6 +5,8 @@
 import { BEST_EFFORT, listSteps, type Plan, type Step } from "../../engine/step";
 import { findReachable } from "../../host/reachable";
 import { listServerNames, type Ensemble, type Member } from "../../zookeeper/server/ensemble";
+import { openPort } from "../../zookeeper/steps/cutover/open-port";
+import { checkAbandonedSideStopped } from "../preflight/abandoned-side";
 import { arm } from "../../zookeeper/steps/fence/arm";
 import { cleanStaging } from "../../zookeeper/steps/seed/clean-staging";
 import { seed } from "../../zookeeper/steps/seed/seed";
@@ -26,7 +28,12 @@ export async function planDeferred(context: MigrationContext): Promise<Plan | un
   const hosts = new Set(stages.flat().map(({ host }) => host));
   const reachable = await findReachable([...hosts].map((name) => runtime.host(name)));
   if (reachable.size === 0) return undefined;
-  const due = stages.map((steps) => steps.filter(({ host }) => reachable.has(host)));
+  // If somebody has restarted the abandoned ensemble meanwhile, these servers could become a second writer.
+  const mustWait = stages.flat().some(opensServer) && (await checkAbandonedSideStopped(context)).length > 0;
+  const due = stages.map((steps) =>
+    steps.filter((step) => reachable.has(step.host) && !(mustWait && opensServer(step))),
+  );
+  if (due.flat().length === 0) return undefined;
   // A migration reads the logs of every source server, so none may still have the outdated files of a missed rollback.
   const migrates = history.active === "source" && args.active === "target";
   const getQuorum = (steps: readonly Step[]) =>
@@ -40,6 +47,10 @@ export async function planDeferred(context: MigrationContext): Promise<Plan | un
       .filter((steps) => steps.length > 0)
       .map((steps) => ({ phase: "clean up", steps, quorum: getQuorum(steps) })),
   };
+}
+
+function opensServer({ kind }: Step): boolean {
+  return [openPort.kind, start.kind, rejoin.kind].some((opening) => kind === opening);
 }
 
 /** All outstanding work, as the steps of consecutive stages. Contacts no host. */

@@ -4,6 +4,7 @@ import { defineProblem, gatherOrRefuse, ifReachable, Refusal } from "../../engin
 import { advise, OR, restore, UP } from "../../engine/remedy";
 import type { Hosts } from "../../host/contract";
 import { getEnsembleId, getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
+import { hasLeader, type SrvrAnswer } from "../../zookeeper/protocol/srvr";
 import type { Server } from "../../zookeeper/server/ensemble";
 import { buildInstallArguments } from "../../zookeeper/steps/definition/arguments";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
@@ -71,10 +72,11 @@ export async function discoverRoster(args: EnsembleArgs, previous: Hosts = {}): 
       // The preflight refuses an installation unless it can log in to every host.
       return buildFirstRoster(args, (await ifReachable(earlier)) ?? []);
     }
-    const found = await gatherOrRefuse(servers.map((server) => ifReachable(sightServer(server, args))));
+    const found = await gatherOrRefuse(servers.map((server) => ifReachable(inspectServer(server, args))));
+    const isLed = found.some((seen) => seen && hasLeader(seen));
     const reached = servers.filter((_, index) => found[index]);
     const sightings = new Map(
-      servers.flatMap(({ name }, index) => (found[index] ? [[name, found[index]]] : [])),
+      servers.flatMap(({ name }, index) => (found[index] ? [[name, toSighting(found[index], isLed)]] : [])),
     );
     const records = await readIdRecords(
       reached.map(({ host }) => host),
@@ -93,16 +95,28 @@ export async function discoverRoster(args: EnsembleArgs, previous: Hosts = {}): 
   });
 }
 
-async function sightServer(server: Server, args: EnsembleArgs): Promise<Sighting> {
+interface InspectedServer extends Pick<Sighting, "voters"> {
+  readonly answer: SrvrAnswer;
+  readonly isLeaving: boolean;
+}
+
+async function inspectServer(server: Server, args: EnsembleArgs): Promise<InspectedServer> {
   const [{ voters, isManaged, versions }, answer] = await Promise.all([
     inspectInstallation(server.host, args),
     server.status(),
   ]);
   return {
     voters: isManaged || versions.includes(args.version) ? voters : [],
-    // The vote of a leaving member that hangs cannot be counted on.
-    isRunning: answer.kind !== "refused" && (answer.kind !== "late" || server.name in args.hosts),
+    answer,
+    isLeaving: !(server.name in args.hosts),
   };
+}
+
+/** @param isLed whether the ensemble has a leader */
+function toSighting({ voters, answer: { kind }, isLeaving }: InspectedServer, isLed: boolean): Sighting {
+  // The vote of a leaving member cannot be counted on if it hangs, or is cut off from the leader.
+  const isStuck = kind === "late" || (kind === "notServing" && isLed);
+  return { voters, isRunning: kind !== "refused" && !(isLeaving && isStuck) };
 }
 
 const leaverUnreachableProblem = defineProblem(

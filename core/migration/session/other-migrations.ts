@@ -5,6 +5,8 @@ import { listSteps, type Plan } from "../../engine/step";
 import { getMigrationDirectory } from "../../journal/state-directory";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
+import type { MemberData } from "../../zookeeper/server/member-data";
+import { seed } from "../../zookeeper/steps/seed/seed";
 import { start } from "../../zookeeper/steps/service/start";
 import { backUpData } from "../../zookeeper/steps/undo/back-up-data";
 import { arm } from "../../zookeeper/steps/fence/arm";
@@ -48,12 +50,26 @@ export function listRemainingConsumers(
   ensemble: EnsembleArgs,
   { history }: FoundMigration,
 ): readonly string[] {
+  return isLeftByRollback(ensemble, history) ? history.unreleasedConsumers : [];
+}
+
+/** Whether the members still have the data that the migration gave them before it was rolled back. */
+export function hasOutdatedCopy(
+  ensemble: EnsembleArgs,
+  members: readonly MemberData[],
+  { history }: FoundMigration,
+): boolean {
+  const copied = seed.findResult(history.findLastMoveTo("target"))?.lastZxid;
+  if (copied === undefined || !isLeftByRollback(ensemble, history)) return false;
+  return members.some(({ fileZxid }) => fileZxid !== undefined && fileZxid >= BigInt(copied));
+}
+
+/** Only a rollback that started the source has left the target stopped. After any other, both ensembles keep running. */
+function isLeftByRollback(ensemble: EnsembleArgs, history: History): boolean {
   const back = history.findLastMoveTo("source");
-  // Only a rollback that started the source has left the target stopped. After any other, both ensembles keep running.
-  const started = back ? listSteps(back.plan).filter(({ kind }) => kind === start.kind) : [];
-  return back && started.length > 0 && !started.some(({ host }) => isMember(ensemble, back.plan, host))
-    ? history.unreleasedConsumers
-    : [];
+  if (!back) return false;
+  const started = listSteps(back.plan).filter(({ kind }) => kind === start.kind);
+  return started.length > 0 && !started.some(({ host }) => isMember(ensemble, back.plan, host));
 }
 
 /**

@@ -140,13 +140,13 @@ export function getAllConsumerHosts({ runtime, args }: Pick<MigrationContext, "r
   return [...names].map((name) => runtime.host(name));
 }
 
-/** Pairs each consumer host with the target port that the consumer will connect to. */
-export function listTargetPortsByConsumerHost({
-  runtime,
-  args,
-}: Pick<MigrationContext, "runtime" | "args">): Endpoint<Host>[] {
+/** Pairs each consumer host with the port that the consumer connects to on that side. */
+export function listConsumerEndpoints(
+  { runtime, args }: Pick<MigrationContext, "runtime" | "args">,
+  side: ActiveSide,
+): Endpoint<Host>[] {
   const all = args.consumers.flatMap((consumer) => {
-    const port = selectPlainOrTlsEnsembles(consumer, getMoveEnsembles(args, "target")).to.clientPort;
+    const port = selectPlainOrTlsEnsembles(consumer, getMoveEnsembles(args, side)).to.clientPort;
     return listClientHosts(consumer).map(
       ({ name }) => [`${name} ${port}`, { host: runtime.host(name), port }] as const,
     );

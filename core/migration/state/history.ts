@@ -8,7 +8,7 @@ import { awaitWritersDisconnected } from "../../zookeeper/steps/fence/await-writ
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide, Move, Operation, Repointing } from "../../engine/operation";
-import type { Phase, Plan, Stage, Step } from "../../engine/step";
+import { listSteps, type Phase, type Plan, type Stage, type Step } from "../../engine/step";
 import { isConsumerForwarded } from "../../engine/timeline";
 import { arm } from "../../zookeeper/steps/fence/arm";
 import { closePort } from "../../zookeeper/steps/fence/close-port";
@@ -88,8 +88,15 @@ export function readHistory(runs: readonly Run[]): History {
   const isAfterLastMove = (run: Run) => moved === undefined || runs.indexOf(run) > runs.indexOf(moved);
   const repointedSince = repointings.filter(isAfterLastMove);
 
+  // A consumer that was declared only after a rollback has never left the source, and no move has paused it.
+  const hasStayed = (consumer: string) =>
+    active === "source" &&
+    !(moved && isConsumerForwarded(moved, consumer)) &&
+    !runs.some((run) => (isRepointing(run) || !isAfterLastMove(run)) && involves(run, consumer));
   const awaitsRepointing = (consumer: string) =>
-    moved !== undefined && !repointedSince.some((run) => isDone(run) && getConsumerName(run) === consumer);
+    moved !== undefined &&
+    !repointedSince.some((run) => isDone(run) && getConsumerName(run) === consumer) &&
+    !hasStayed(consumer);
   const isForwarded = (consumer: string) =>
     moved?.plan.route?.forwards === true && awaitsRepointing(consumer) && !hasStopped(moved.plan, consumer);
   const awaitsRelease = (consumer: string) => active === "source" && awaitsRepointing(consumer);
@@ -139,10 +146,10 @@ export function findStandbyRun({ standby, pendingMove }: History): OperationRun<
   return standby ?? (pendingMove?.plan.operation.standby ? pendingMove : undefined);
 }
 
-/** Returns the latest move, or an earlier move whose undo is still incomplete on the destination's hosts. */
+/** Returns the latest move or, once that is undone, an earlier move whose undo is still incomplete. */
 function findLastMove(moves: readonly OperationRun<Move>[]): OperationRun<Move> | undefined {
   const earlier = moves.findLast(({ outcome }) => outcome !== "undone");
-  return earlier && isUndoneExceptOnDestination(earlier) ? earlier : moves.at(-1);
+  return earlier?.isUndoing ? earlier : moves.at(-1);
 }
 
 /** Whether a maintenance run after `run` has completed the step with that id. */
@@ -165,6 +172,11 @@ function findOutstandingDeferredStages(move: Run, runs: readonly Run[]): Stage[]
  */
 function isStandby(run: OperationRun<Move>): boolean {
   return run.plan.operation.standby === true && !run.isUndoing && !isRehearsalUnfinished(run);
+}
+
+function involves(run: Run, consumer: string): boolean {
+  if (isRepointing(run)) return getConsumerName(run) === consumer;
+  return isMove(run) && listSteps(run.plan).some(({ params }) => params["consumer"] === consumer);
 }
 
 function isMove(run: Run): run is OperationRun<Move> {

@@ -91,7 +91,10 @@ export function decideRepointAction(
   const last = history.findLastRepointing(consumer);
   const isLastTo = (last?.plan.operation.to ?? "source") === to;
   if (last && last.outcome === undefined) {
-    return isLastTo && isStillWanted(last) && !hasLostStepOutcome(last)
+    // A later move has paused the consumer again, which the completed steps of this run do not undo.
+    const move = history.findLastMoveTo(history.active);
+    const isCurrent = !move || history.runs.indexOf(last) > history.runs.indexOf(move);
+    return isLastTo && isCurrent && isStillWanted(last) && !hasLostStepOutcome(last)
       ? { kind: "resume", run: last }
       : { kind: "repoint" };
   }
@@ -147,7 +150,10 @@ function resolveUnfinishedMove(run: OperationRun<Move>, goal: Goal): UnfinishedM
 }
 
 /** Returns the history as it will be after the action has run. */
-function predictHistory({ runs }: History, { kind, run }: UnfinishedMoveAction): History {
+export function predictHistory(
+  { runs }: History,
+  { kind, run }: { readonly kind: UnfinishedMoveAction["kind"]; readonly run: Run },
+): History {
   const settled: Run =
     kind === "resume"
       ? { ...run, outcome: "done" }

@@ -15,6 +15,7 @@ import { findReachable } from "../../host/reachable";
 import { findServerProcesses, type ServerPort } from "../discovery/process";
 import { readForwardingState, isForwardingActive } from "./forwarding-rules";
 import { RESERVED_ADDRESS } from "../protocol/srvr";
+import { probePort } from "../protocol/try-port";
 
 /**
  * How long to wait for connections that are neither accepted nor refused, as behind a firewall that drops packets. The
@@ -101,6 +102,23 @@ export async function acceptsConnectionFromAny(
   const probers = hosts.filter(({ name }) => reachable.has(name));
   const replies = await Promise.all(probers.map((host) => probeEndpoint({ host, ...destination }, deadline)));
   return replies.some((reply) => reply !== undefined);
+}
+
+/**
+ * Whether a host to which we cannot log in may be up. A refused connection counts, because it comes from the host's kernel
+ * or firewall, and so does a probe that could not be made.
+ *
+ * @param peers servers on reachable hosts, from which the probes are sent
+ */
+export async function mayHostBeUp(
+  { address }: { readonly address: string },
+  peers: readonly { readonly host: Host }[],
+  ports: readonly number[],
+): Promise<boolean> {
+  const attempts = await Promise.all(
+    peers.flatMap(({ host }) => ports.map((port) => probePort({ host, port, address }))),
+  );
+  return attempts.some(({ kind }) => kind !== "unanswered" && kind !== "failed");
 }
 
 async function probeClientAddresses(

@@ -103,3 +103,15 @@ describe("a failed change of the target", () => {
     expect(rolledBack).toMatchObject({ serving: "zk-old1 zk-old2 zk-old3", failedCommands: 2 });
   });
 });
+
+test("a change does not restart a stopped server whose port is forwarded to a host that is cut off", async () => {
+  const rollback = `${ROLL_BACK} @ intent commit#5 @ partition zk-old1 zk-old3`;
+  const { driver, configuration } = await simulate(
+    parseSequence(`consumer=true; up active=target; ${rollback}`),
+  );
+  const { output } = await driver.preview({
+    configuration: { ...configuration, active: "target", heap: "640m" },
+  });
+  expect(output["ensemble"]).toContain("-Xmx640m");
+  expect(output["ensemble"]).not.toContain("Restart");
+});

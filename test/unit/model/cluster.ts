@@ -17,6 +17,7 @@ export interface StartupConfig {
   /** The ids in its `server.N` lines, without observers. A server with only one runs standalone. */
   readonly voterIds: readonly number[];
   readonly quorumPort: number;
+  readonly electionPort?: number;
   readonly version: string;
   /** The path of its zoo.cfg. */
   readonly config: string;

@@ -199,6 +199,8 @@ export class ModelHost implements Host {
       !isStandalone(peer)
     )
       return acceptLearner(cluster, peer);
+    if (peer && isServer(peer) && peer.process && port === peer.launch?.electionPort && !isStandalone(peer))
+      return peer.outage === "powered off" ? "unanswered" : createFakeSocket(() => undefined);
     if (peer && trialPorts.has(`${peer.address}:${port}`)) {
       if (peer.outage === "powered off") return "unanswered";
       const isClientPort = isServer(peer) && port === LAYOUTS[peer.side].clientPort;

@@ -42,6 +42,12 @@ describe("after the first up was killed in the pause", () => {
   });
 });
 
+test("status is not critical after the first up was undone, which leaves the target stopped", async () => {
+  const { driver, visits } = await reach("default; up active=target @ intent seed#1 @ break zk-new1 zk-new2");
+  expect([visits[0]!.end, driver.ledger.isWritable]).toEqual(["failed", true]);
+  expect(await driver.status()).toMatchObject({ level: "warning", ensemble: { quorum: { serving: 0 } } });
+});
+
 test("status reports a paused consumer that a killed up has added", async () => {
   const { driver } = await reach("default; up; up active=target consumer=true @ end#1 @ kill");
   expect([driver.ledger.isWritable, driver.cluster.consumer.areWritersPaused]).toEqual([true, true]);

@@ -107,6 +107,7 @@ export function startWithConfig(server: ServerMachine, config: string): void {
     version: parseRelease(config)?.version ?? LAYOUTS[side].version,
     voterIds: members.filter(({ isObserver }) => !isObserver).map((member) => Number(member.id)),
     quorumPort: self.quorumPort,
+    electionPort: self.ports[1],
   };
   server.process = { ...loadData(disk, LAYOUTS[side]), identity: Symbol() };
   disk.makeDirectory(`${LAYOUTS[side].dataLogDir}/version-2`);

@@ -2,6 +2,8 @@
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
+import { findReachable } from "../../../host/reachable";
+import { probePort } from "../../protocol/try-port";
 import { defineServerStep } from "../definition/define-step";
 import { closeServer, discardClosedState, isFullyClosed } from "../../server/closed";
 import type { Server } from "../../server/ensemble";
@@ -35,7 +37,8 @@ export const closePort = defineServerStep({
   async undo(context) {
     const { server, host } = context;
     // The undo of its start has stopped the server, unless somebody else has started it.
-    if (!context.has(`start ${server.name}`) && !(await server.observeStopped()).done)
+    const wasStarted = (name: string) => context.has(`start ${name}`);
+    if (!wasStarted(server.name) && !(await server.observeStopped()).done)
       await server.stop({ disable: true });
     // Opening the port of a server that still runs would let clients write to it.
     if (!(await server.observeStopped()).done)
@@ -45,6 +48,34 @@ export const closePort = defineServerStep({
         "port-rule-still-needed",
         `${host.name}: ZooKeeper still runs there, so its port stays closed. Stop it.`,
       );
+    const peer = await findRunningPeer(server, wasStarted);
+    if (peer)
+      // @cause A client port was not reopened, because its server could join one that still runs with the copied data.
+      // @remedy Restore SSH access to that host or switch it off, and run the same command again.
+      throw new MigrationError(
+        "copy-still-runs",
+        `${host.name}: stays closed, because ${peer} still runs with the copied data. Restore SSH access to it, or switch it off.`,
+      );
     await discardClosedState(server);
   },
 });
+
+/**
+ * Finds a member that the undo has failed to stop. If this server started at its next boot, the two could form a quorum
+ * and serve the copy. A closed server still accepts connections on its election port.
+ */
+async function findRunningPeer(
+  { name, host, ensemble }: Server,
+  wasStarted: (name: string) => boolean,
+): Promise<string | undefined> {
+  const peers = ensemble.servers.filter((peer) => peer.name !== name);
+  const reachable = await findReachable(peers.map((peer) => peer.host));
+  const probes = peers
+    .filter((peer) => wasStarted(peer.name) || !reachable.has(peer.name))
+    .flatMap(({ name: peer, address }) =>
+      (ensemble.electionPorts ?? []).map(async (port) =>
+        (await probePort({ host, port, address })).kind === "open" ? peer : undefined,
+      ),
+    );
+  return (await Promise.all(probes)).find(Boolean);
+}

@@ -1,11 +1,13 @@
 /**
  * Guards the rollbacks that accept a loss, which go ahead without pinning a majority. The consent covers the data of hosts
- * that are down. It does not cover servers that keep running behind a failed SSH connection, and would be a second writer.
+ * that are down. It does not cover hosts that are up behind a failed SSH connection: their servers run or may be restarted,
+ * and would be a second writer.
  */
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { advise, OR, repair, SAME_COMMAND } from "../../../engine/remedy";
+import { findReachable } from "../../../host/reachable";
 import { listServerNames, type Ensemble } from "../../server/ensemble";
-import { acceptsConnectionFromAny } from "../../server/stopped";
+import { mayHostBeUp } from "../../server/stopped";
 
 /** @param fenced the servers of `from` that the move stops or pins */
 export async function checkNoUnfencedQuorum(
@@ -14,17 +16,17 @@ export async function checkNoUnfencedQuorum(
 ): Promise<Problem[]> {
   const others = from.voters.servers.filter(({ name }) => !fenced.includes(name));
   if (others.length < from.quorum) return [];
-  const probers = [...to.servers, ...from.selectServers(fenced).servers].map(({ host }) => host);
-  const answers = await Promise.all(
-    others.map(({ address }) => acceptsConnectionFromAny(probers, { address, port: from.clientPort })),
-  );
+  const peers = [...to.servers, ...from.selectServers(fenced).servers];
+  const reachable = await findReachable(peers.map(({ host }) => host));
+  const probers = peers.filter(({ name }) => reachable.has(name));
+  const answers = await Promise.all(others.map((server) => mayHostBeUp(server, probers, [from.clientPort])));
   const running = listServerNames({ servers: others.filter((_, index) => answers[index]) });
   return running.length < from.quorum ? [] : [unfencedQuorumProblem(running)];
 }
 
 const unfencedQuorumProblem = defineProblem("unfenced-quorum-runs", (names: readonly string[]) => ({
   where: names.join(", "),
-  found: "a quorum of servers that accept connections, on hosts where we cannot stop them",
+  found: "a quorum of hosts that are up, but on which we cannot stop and disable the servers",
   expected: "no quorum there, because both ensembles would accept writes",
   ...advise`Restore ${repair(names, "SSH access")} to these hosts, and run ${SAME_COMMAND} again. ${OR}Or switch them off first.`,
 }));

@@ -5,6 +5,7 @@ import { renderConfigFiles, getFileEncoding, SECRET_MODE, type ConfigFile } from
 import { getHostAddress, getReleaseDirectory, type EnsembleArgs } from "../../config/args";
 import { RENAMED_MYID } from "../../server/disable";
 import type { Voter } from "./installation";
+import type { Roster } from "./roster";
 import { readPreviousFiles } from "./previous-files";
 import { toMemberData, type MemberData } from "../../server/member-data";
 import { listServerFiles } from "../../server/data/data-directory";
@@ -25,7 +26,7 @@ export interface ServerState {
   readonly unpacked: boolean;
   /**
    * `no answer` means that the server is running and may be serving, but did not report its mode. Such a server is
-   * `hung` if the others serve as a quorum without it, so that it can be killed.
+   * `hung` if the others serve as a quorum without it, so that it can be killed. So is a leaving member that cannot join them.
    */
   readonly mode: "down" | "no quorum" | "no answer" | "hung" | "leader" | "follower" | "standalone";
   /**
@@ -54,14 +55,14 @@ export interface ObservedInstallation {
 /** @param hosts the facts from a successful preflight, so every host is reachable and has Java */
 export async function observeServers(
   runtime: RuntimeContext,
-  args: EnsembleArgs,
+  { args, wanted }: Pick<Roster, "args" | "wanted">,
   hosts: readonly HostFacts[],
 ): Promise<ObservedInstallation> {
   const servers = await Promise.all(hosts.map((facts) => observeServer(runtime, args, facts)));
   if (!hasAnsweringQuorum(args, servers)) return { servers };
-  return {
-    servers: servers.map((state) => (state.mode === "no answer" ? { ...state, mode: "hung" } : state)),
-  };
+  const isHung = ({ name, mode }: ServerState) =>
+    mode === "no answer" || (mode === "no quorum" && !wanted.includes(name));
+  return { servers: servers.map((state) => (isHung(state) ? { ...state, mode: "hung" } : state)) };
 }
 
 /** Whether the server can take no part in a quorum until it is started again. */
@@ -100,8 +101,8 @@ async function observeServer(
     ...wanted.map(({ path }) => host.readFile(path)),
   ]);
   // After a migration away from this ensemble, its hosts may forward the client port, and another server then answers.
-  // If that server is down, the proxy closes the connection without an answer.
-  const isForwarded = ["serving", "silent"].includes(response.kind) && !(await isListening(server.endpoint));
+  // If that server is down or cut off, the proxy closes the connection or lets it wait.
+  const isForwarded = response.kind !== "refused" && !(await isListening(server.endpoint));
   const answer: SrvrAnswer = isForwarded ? { kind: "refused" } : response;
   const mode = toServerMode(answer);
   const files = new Map<string, string>();

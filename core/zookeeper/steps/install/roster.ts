@@ -9,7 +9,7 @@
  */
 import { listHostNames } from "../../../arguments/hosts";
 import { defineProblem, Refusal } from "../../../engine/errors";
-import { advise, replaceHost, UP } from "../../../engine/remedy";
+import { advise, replaceHost, unset, UP } from "../../../engine/remedy";
 import type { Hosts } from "../../../host/contract";
 import { assignServerIds, getHostAddress, type EnsembleArgs } from "../../config/args";
 import { mayUseId, mergeIdRecords, type IdRecord } from "../../server/id-records";
@@ -113,7 +113,14 @@ export function buildRoster(args: EnsembleArgs, { leaving, sightings, records }:
     );
     if (!heir || !sightings.has(name)) continue;
     // The replacement of this member was abandoned. Its heir is configured only after the member has been disabled.
-    if (!isRunning(name)) throw new Refusal([idPassedOnProblem(name, heir)]);
+    if (!isRunning(name))
+      throw new Refusal([
+        idPassedOnProblem(
+          name,
+          heir,
+          wanted.some((other) => getHostAddress(hosts, other) === heir.address),
+        ),
+      ]);
     updates.push({ ...heir, isIssued: undefined });
   }
 
@@ -253,9 +260,14 @@ const idOfFormerMemberProblem = defineProblem(
   }),
 );
 
-const idPassedOnProblem = defineProblem("member-id-passed-on", (name: string, { id, address }: Voter) => ({
-  where: `hosts.${name}`,
-  found: `a stopped member whose id ${id} an interrupted replacement has given to ${address}`,
-  expected: "one server for each id, because two can elect two leaders",
-  ...advise`Finish the replacement: ${replaceHost(name, address)}, and run ${UP}. Another new host will do too.`,
-}));
+const idPassedOnProblem = defineProblem(
+  "member-id-passed-on",
+  (name: string, { id, address }: Voter, isHeirWanted: boolean) => ({
+    where: `hosts.${name}`,
+    found: `a stopped member whose id ${id} an interrupted replacement has given to ${address}`,
+    expected: "one server for each id, because two can elect two leaders",
+    ...(isHeirWanted
+      ? advise`Finish the replacement first: take ${unset(`hosts.${name}`, name)} out of hosts, and run ${UP}.`
+      : advise`Finish the replacement: ${replaceHost(name, address)}, and run ${UP}. Another new host will do too.`),
+  }),
+);

@@ -115,7 +115,15 @@ function simulateRounds(
     next.removed.every((name) => running.has(name)) &&
     (next.removed.length === 0 ||
       countVotes(next.members, subtract([...running], next.removed)) <= next.members.length / 2);
-  const repairsFirst = leader !== undefined && needsStopped && subtract(current, [...running]).length > 0;
+  // With the files that it has, a leaving member would ignore a leader that was added after it was stopped.
+  const hasOutdatedLeaver = servers.some(
+    ({ name, voters = [] }) =>
+      startable.includes(name) &&
+      subtract(current, [...running, ...wanted]).includes(name) &&
+      voters.length < current.length,
+  );
+  const repairsFirst =
+    leader !== undefined && (needsStopped || hasOutdatedLeaver) && subtract(current, [...running]).length > 0;
   if (behind.length > 0 || leftovers.length > 0 || changes.length === 0 || repairsFirst)
     steps.unshift({
       members: current,

@@ -80,6 +80,12 @@ export class Ledger {
     this.latestStored = findLatestStoredWrite(cluster);
   }
 
+  /** A destination that is wiped between its last check and the commit has lost a majority, as it would a moment later. */
+  excuseEmptyDestination(): void {
+    const open = findOpenServer(this.cluster, getOppositeSide(this.side));
+    this.hasLostMajority ||= !this.isWritable && open !== undefined && !open.process!.tree.counter;
+  }
+
   checkCopies(): void {
     const latest = findLatestStoredWrite(this.cluster);
     if (latest < this.latestStored && !this.hasConsent)

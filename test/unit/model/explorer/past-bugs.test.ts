@@ -124,6 +124,56 @@ const PAST_BUGS = {
     "default; up; up active=target @ intent keep forwarding zk-old3#2 @ kill; hang zk-new1 zk-new2 zk-new3; up",
   "the preview of a resumed move missed an unreachable host":
     "default; up active=target @ intent close zk-new3#2 @ kill; break-login zk-new3; up",
+  "a repointing from before two later moves was resumed":
+    "consumer=true; up; up active=target @ intent resume writers of app 1#2 @ kill; up active=source @ done keep forwarding zk-new2#2 @ kill; up active=target",
+  "the preview of a resumed move missed that its origin hung":
+    "default; up active=target @ intent start zk-new3#4 @ kill; hang zk-old1 zk-old2 zk-old3; repair zk-old2; up",
+  "an installation started an outdated copy that was enabled by hand":
+    "default; up active=target; up active=source; destroy; enable zk-new1 zk-new2 zk-new3; up active=target",
+  "a change restarted an outdated copy that was enabled by hand":
+    "target=1; up active=target; up active=source; enable zk-new1; up heap=512m",
+  "the preview of an undo missed an outdated copy that was enabled by hand":
+    "default; up active=target; up active=source; up active=target @ intent try fence#2 @ kill; enable zk-new1 zk-new2; up active=source",
+  "the preview of a repointing missed that the consumer was cut off":
+    "default; up active=target; partition zk-new1 zk-new2 zk-new3; up consumer=true",
+  "the refusal of entirely new hosts had no way out":
+    "target=1; up active=target; up active=source; up --unknown replace=zk-new1:zk-new4; recover roll-back",
+  "an unfinished replacement blocked the migration":
+    "default; up; up replace=zk-new3:zk-new5 @ intent stop zk-new2#2 @ kill; recover finalize",
+  "a member that was cut off could not be replaced":
+    "default; up active=target; up finalized=true; partition zk-new2; up replace=zk-new2:zk-new6",
+  "an undo opened members beside a replica that it could not stop":
+    "default; up; standby; up active=target @ intent tail#2 @ kill; break-login zk-new1 zk-new2 zk-new3; up active=source; repair zk-new2 zk-new3; up; reboot zk-new2",
+  "the preview of finalizing missed a broken login on the target":
+    "default; up active=target; break-login zk-new3; up finalized=true",
+  "a failed verification lost the advice of its findings":
+    "consumer=true; up active=target; lose-state; up active=source @ end#1 @ kill; enable zk-new1 zk-new2 zk-new3; recover roll-back",
+  "a rollback that accepted a loss left crashed servers free to restart":
+    "default; up active=target; break-login zk-new1 zk-new2; break zk-new1 zk-new2; up active=source acceptDataLoss=true; repair zk-new1 zk-new2",
+  "the undo of a second rollback hid the unfinished undo of the first":
+    "target=1; up active=target; up active=source @ intent tail#1 @ kill; hang zk-new1; up @ intent freeze#3 @ kill; repair zk-new1; recover roll-back",
+  "the preview of a repointing missed that the consumer reached only a minority":
+    "default; up active=target; partition zk-new1 zk-new3; up consumer=true",
+  "the preview of a repair missed a silent member":
+    "default; up; up heap=512m @ intent start zk-new3#1 @ kill; hang zk-new1; up",
+  "a rebooted member joined a replica that SSH had lost during the undo":
+    "consumer=true; up; up active=target @ intent tail#1 @ cut-ssh zk-new2; reboot zk-new1",
+  "a dead member that returned halfway through its replacement blocked the rollback":
+    "default; up active=target; power-off zk-new2; up replace=zk-new2:zk-new5 @ intent configure zk-new3#2 @ kill; reboot zk-new2; recover roll-back",
+  "the preview of a rollback missed that an observer was cut off":
+    "observers=true; up active=target; partition zk-old4; up active=source",
+  "the preview of a repointing missed that the consumer's host was off":
+    "forwarding=false consumer=true; up; up active=target @ intent restart app app1#1 @ power-off app1; up",
+  "an undo left the writers of a newly declared consumer paused":
+    "target=1; up active=target; up active=source; up active=target consumer=true @ intent pause writers of app 1#2 @ break zk-new1",
+  "deferred work opened the target beside a source that was started by hand":
+    "target=1; up; up active=target @ intent verify tree#2 @ power-off zk-new1; enable zk-old1 zk-old2 zk-old3; repair zk-new1; up active=source",
+  "a leaving member was restarted with a list that lacked the leader":
+    "default; up active=target; up finalized=true; up replace=zk-new2:zk-new4 @ intent stop zk-new2#2 @ kill; power-off zk-new4; repair zk-new4; up",
+  "the preview missed that a standalone destination was cut off":
+    "target=1 forwarding=false; up; partition zk-new1; up active=target",
+  "the advice was to replace a host with a member":
+    "default; up active=target; up finalized=true; fill-disk zk-new1; up replace=zk-new1:zk-new6 @ intent stop zk-new3#2 @ kill; up --unknown add=zk-new1; recover finalize",
 };
 
 const simulate = createSimulator();

@@ -15,6 +15,8 @@ import { countServedWrites, findOpenServer, isFormerMemberRunning, listDeclaredS
 export interface Step extends CommandResult {
   readonly driver: ModelDriver;
   readonly command: Command;
+  /** Whether some host had a fault when the command began. */
+  readonly hadFault: boolean;
 }
 
 type Finding = Omit<Violation, "property"> | undefined;
@@ -54,8 +56,11 @@ function checkSuccessHasData({ driver, command, outcome }: Step): Finding {
   return { summary: `a move from the ${ledger.side} reports success without the acknowledged writes` };
 }
 
-function checkPreview({ driver, command, configuration, preview, outcome }: Step): Finding {
+function checkPreview({ driver, command, configuration, preview, outcome, hadFault }: Step): Finding {
   if (!preview || command.interruption) return undefined;
+  const shown = Object.values(preview.output).join();
+  if (shown.includes("while these faults last") && !hadFault)
+    return { summary: "a preview warns of faults that no host has", details: shown };
   if (!outcome)
     return driver.restarters.length > 0 ? { summary: "a preview stops or starts a server" } : undefined;
   if (command.args.includes("--unknown"))
@@ -77,9 +82,10 @@ function checkPreview({ driver, command, configuration, preview, outcome }: Step
         outcome.error.includes(configuration.members[name] ?? name) ||
         outcome.error.includes("No space left"),
     );
-  const shown = Object.values(preview.output).join();
   const wasWarned =
-    /is expected to fail|the move will be refused|is planned once that is done/.test(shown) ||
+    /is expected to fail|while these faults last|the move will be refused|is planned once that is done/.test(
+      shown,
+    ) ||
     (shown.includes("fails its final verification") && outcome.error.includes("[outcome-not-verified]"));
   if (outcome.end !== "failed" || hasHiddenFault || wasWarned) return undefined;
   return {
@@ -108,6 +114,9 @@ async function checkStatus({ driver, configuration }: Step): Promise<Finding> {
   // A stack knows nothing of the source until the creation of its migration has begun.
   const knowsData =
     hasMigration || creating.some(({ name }) => name === "data") || driver.ledger.side === "target";
+  const { cluster, ledger } = driver;
+  // Nothing records the last writes of a majority that has lost its disks, so an older tree cannot be recognized.
+  if (ledger.hasLostMajority && countServedWrites(cluster, ledger.side) !== undefined) return undefined;
   const outage = describeOutage(driver);
   const wrong = outage ?? describeDegradation(driver, configuration);
   if (resources.length === 0 || !knowsData || !wrong) return undefined;
@@ -155,7 +164,11 @@ function describeDegradation(
   const members = listDeclaredServers(cluster, configuration, ledger.side).filter(
     ({ launch, isObserver }) => launch && (isObserver ?? voterIds?.includes(launch.id) ?? true),
   );
-  return members.every(isServing) ? undefined : "a member does not serve";
+  // A former member that is being added again still has the id of its replacement.
+  const servingIds = members.filter(isServing).map(({ launch }) => launch!.id);
+  return members.every(({ launch }) => servingIds.includes(launch!.id))
+    ? undefined
+    : "a member does not serve";
 }
 
 async function checkSecondUp({ driver, command, configuration, outcome }: Step): Promise<Finding> {
@@ -167,11 +180,13 @@ async function checkSecondUp({ driver, command, configuration, outcome }: Step):
   )
     return undefined;
   const { end, error, changed, output } = await driver.copy().up({ configuration });
+  const wasPostponed = outcome.output["ensemble"]?.includes("postponed: ");
+  if (end === "failed" && wasPostponed && driver.cluster.servers.some(hasFault)) return undefined;
   if (end === "failed") return { summary: `a second up fails ${summarizeError(error)}`, details: error };
   // Work that was postponed for a rollback is now due, and deferred work is tried again while a fault lasts.
   const isExpected = (name: string) =>
     name === "ensemble"
-      ? outcome.output[name]?.includes("postponed: ") && outcome.changed.some((other) => other !== name)
+      ? wasPostponed && outcome.changed.some((other) => other !== name)
       : / {2}deferred "|left for the next run/.test(output[name] ?? "") &&
         driver.cluster.servers.some(hasFault);
   const first = changed.find((name) => !isExpected(name));

@@ -1,10 +1,11 @@
 /** Runs a sequence on the model, one command at a time, and collects the violations. */
 import { FINALIZED_MARKER_FILE } from "../../../../core/journal/state-directory";
 import type { StackOperation } from "../../../../core/migration/state/allowed-operations";
-import { getMembers } from "../cluster";
+import { getMachines, getMembers } from "../cluster";
 import { listStackOperations } from "./allowed-pairs";
 import { createConfiguration, type Configuration } from "./configuration";
 import { listErrorCodes, performCommand, type CommandResult, type Interrupter } from "./driver";
+import { hasFault } from "./events";
 import type { Violation } from "./ledger";
 import { ModelDriver } from "./model-driver";
 import { CHECKS } from "./properties";
@@ -124,10 +125,12 @@ export class Simulation {
     const { driver, configuration, state, options } = this;
     const sideBefore = driver.ledger.side;
     const operations = listStackOperations(planned, configuration, driver.cluster);
+    const hadFault = getMachines(driver.cluster).some(hasFault);
     const result = await performCommand(driver, planned, { configuration, interrupt });
     const command = { ...planned, interruption: getInterruption?.() };
     const { preview, outcome } = result;
     this.configuration = result.configuration;
+    if (command.interruption?.event.name === "wipe") driver.ledger.excuseEmptyDestination();
     const wantedSide = command.name === "destroy" ? "source" : this.configuration.active;
     if (command.name === "standby") {
       if (driver.cluster.servers.some(({ portRule }) => portRule)) this.pending ??= "standby";
@@ -147,7 +150,7 @@ export class Simulation {
     options.trace?.([`${state}: ${formatCommand(command)} → ${end}`, ...listErrorCodes(error)].join(" "));
     for (const [property, check] of this.hasEnded ? [] : CHECKS) {
       if (property !== (options.property ?? property)) continue;
-      const finding = await check({ ...result, driver, command });
+      const finding = await check({ ...result, driver, command, hadFault });
       this.report(finding && { property, ...finding });
     }
     return result;

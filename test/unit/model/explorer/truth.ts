@@ -3,7 +3,15 @@ import { basename } from "node:path";
 import type { ActiveSide } from "../../../../core/engine/operation";
 import { parseFileName } from "../../../../core/zookeeper/protocol/files/file-name";
 import { OpCode } from "../../../../core/zookeeper/protocol/files/txn-types";
-import { getLeader, getMembers, isPinned, isServing, type Cluster, type ServerMachine } from "../cluster";
+import {
+  getLeader,
+  getMembers,
+  isPinned,
+  isServing,
+  isStandalone,
+  type Cluster,
+  type ServerMachine,
+} from "../cluster";
 import { decodeLog, decodeSnapshot } from "../data-files";
 import type { Disk } from "../disk";
 import { canSplit, isMajorityFor } from "../member-lists";
@@ -52,7 +60,9 @@ export function findLatestStoredWrite({ servers, acknowledged }: Cluster): numbe
 /** Describes how the target's running servers could get two leaders, if they could. */
 export function findMembershipHazard(cluster: Cluster): string | undefined {
   const running = getMembers(cluster, "target").filter(
-    ({ process, isEnabledByHand }) => process && !isEnabledByHand,
+    // An empty standalone server is left from a stack whose state was lost, and belongs to no ensemble.
+    (server) =>
+      server.process && !server.isEnabledByHand && (!isStandalone(server) || server.process.tree.counter),
   );
   if (!running.some(({ process }) => process!.tree.counter)) return undefined;
   const hasDuplicate = new Set(running.map(({ launch }) => launch!.id)).size < running.length;

@@ -198,8 +198,13 @@ function translateAction(
     case "restore":
       if (action.setting.startsWith("consumers.")) return ["consumer=true"];
       return [action.setting === "source" ? "source=true" : REVERT];
-    case "unset":
+    case "unset": {
+      const member = Object.entries(stack.configuration.members).find(
+        ([, name]) => action.setting === `hosts.${name}`,
+      );
+      if (member) return [`remove=${member[0]}`];
       return toEdit(action.setting.startsWith("consumers.") ? "consumer" : action.setting, false);
+    }
     case "set":
       // Finalizing is irreversible, so only the goal may ask for it.
       if (action.setting === "finalized" && action.value === true && stack.state !== "finalized") return [];

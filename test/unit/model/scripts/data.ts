@@ -47,7 +47,7 @@ modelScript(listFilesScript, ({ disk }, { dataDir, dataLogDir }) => ({
 }));
 
 modelScript(disableServerScript, ({ server, disk }, { dataDir, dataLogDir, alone }) => {
-  server.isEnabledByHand = false;
+  server.isEnabledByHand &&= server.process !== undefined;
   if (!alone) disk.move(`${dataDir}/myid`, `${dataDir}/${RENAMED_MYID}`);
   for (const notice of [NO_LOG, `${NO_LOG_DIR}/README`])
     disk.write(`${dataLogDir}/version-2/${notice}`, "This ZooKeeper was stopped");

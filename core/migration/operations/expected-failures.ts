@@ -1,0 +1,140 @@
+/**
+ * Warns that `up` will or may fail, for work that a preview must not refuse. A refusal would keep `up` from ending a write
+ * pause or from repairing the ensemble. Each exported function returns the texts of its warnings, and changes nothing.
+ */
+import { getOppositeSide } from "../../engine/advice";
+import { formatProblem } from "../../engine/errors";
+import type { Run } from "../../engine/journal";
+import type { ActiveSide, Move } from "../../engine/operation";
+import { probePort } from "../../zookeeper/protocol/try-port";
+import { start } from "../../zookeeper/steps/service/start";
+import { predictGuardedLoss } from "../../zookeeper/steps/undo/data-guard";
+import { checkAbandonedSideStopped } from "../preflight/abandoned-side";
+import { formatFaultWarning, listHostFaults, type FaultScope } from "../preflight/host-faults";
+import { listConsumerEndpoints } from "../state/consumers";
+import type { MigrationContext } from "../state/context";
+import type { OperationRun } from "../state/history";
+import { predictHistory } from "../state/next";
+import { getRecordedEnsemble } from "../state/sides";
+import { isOriginDown, verifyMigration } from "./verification";
+
+/** The checks of a migration refuse the faults that a rollback is warned of. */
+export async function predictMoveFailure(context: MigrationContext, to: ActiveSide): Promise<string[]> {
+  const faults = await Promise.all([
+    to === "source" ? listSideFaults(context, to, { skipsUnreachable: true }) : [],
+    findIsolatedStandalone(context, to),
+  ]);
+  return formatFaultWarning(faults.flat());
+}
+
+export async function predictRepointFailure(context: MigrationContext): Promise<string[]> {
+  return formatFaultWarning(
+    await listSideFaults(context, context.history.active, { skipsUnreachable: true }),
+  );
+}
+
+/** Deferred steps, and a repair of the ensemble in the same update, may resolve a finding. */
+export async function predictMaintenanceFailure(context: MigrationContext): Promise<string[]> {
+  const [warnings, critical] = await Promise.all([
+    predictRepointFailure(context),
+    listCriticalFindings(context),
+  ]);
+  return [
+    ...warnings,
+    ...critical.map((text) => `pulumi up is expected to fail, unless it resolves this: ${text}`),
+  ];
+}
+
+export async function predictResumeFailure(
+  context: MigrationContext,
+  run: OperationRun<Move>,
+): Promise<string[]> {
+  const { to } = run.plan.operation;
+  const from = getOppositeSide(to);
+  // Once the commit is done, no step starts the destination again.
+  const isCommitted = run.begunSteps.some(
+    ({ id, pointOfNoReturn }) => pointOfNoReturn && run.results.has(id),
+  );
+  const [faults, reasons] = await Promise.all([
+    Promise.all([
+      listSideFaults(context, to),
+      listHostFaults(getEnsemble(context, from)),
+      findIsolatedStandalone(context, to),
+    ]),
+    isCommitted ? listCriticalFindings(context) : findOriginOutage(context, run, from),
+  ]);
+  return [...formatFaultWarning(faults.flat()), ...reasons.map(formatExpectedFailure)];
+}
+
+export async function predictUndoFailure(context: MigrationContext, run: Run): Promise<string[]> {
+  const { args, history } = context;
+  const origin = history.active;
+  // A rollback can follow a failed undo, and work from the target's files.
+  const needsOrigin = origin === "source" || args.active === "target";
+  const [faults, ...reasons] = await Promise.all([
+    needsOrigin ? listSideFaults(context, origin) : [],
+    needsOrigin ? findOriginOutage(context, run, origin) : [],
+    findLostData(context, run),
+    findUnstoppedDestination(context, run),
+  ]);
+  return [...formatFaultWarning(faults), ...reasons.flat().map(formatExpectedFailure)];
+}
+
+function formatExpectedFailure(reason: string): string {
+  return `pulumi up is expected to fail: ${reason}`;
+}
+
+function getEnsemble({ runtime, history }: MigrationContext, side: ActiveSide) {
+  return getRecordedEnsemble(runtime, history.runs, side);
+}
+
+function listSideFaults(context: MigrationContext, side: ActiveSide, scope?: FaultScope): Promise<string[]> {
+  return listHostFaults(getEnsemble(context, side), {
+    ...scope,
+    clients: listConsumerEndpoints(context, side),
+  });
+}
+
+/** The final verification connects from another host, and a standalone server has no peer for that. */
+async function findIsolatedStandalone({ runtime }: MigrationContext, side: ActiveSide): Promise<string[]> {
+  const { servers, clientPort: port } = runtime.ensemble(side);
+  const [server, peer] = servers;
+  if (!server || peer) return [];
+  const { name, address } = server;
+  const others = runtime.hostNames.filter((other) => other !== name);
+  const probes = await Promise.all(
+    others.map((other) => probePort({ host: runtime.host(other), port, address })),
+  );
+  const kinds = probes.map(({ kind }) => kind).filter((kind) => kind !== "untried");
+  return kinds.length > 0 && kinds.every((kind) => kind === "unanswered")
+    ? [`no connection from any other host to ${name}`]
+    : [];
+}
+
+async function findOriginOutage(
+  { runtime }: MigrationContext,
+  move: Run,
+  origin: ActiveSide,
+): Promise<string[]> {
+  return (await isOriginDown(runtime, move, origin)) ? [`the ${origin} does not serve`] : [];
+}
+
+async function listCriticalFindings(context: MigrationContext): Promise<string[]> {
+  const { findings } = await verifyMigration(context);
+  return findings.filter(({ level }) => level === "critical").map(({ text }) => text);
+}
+
+async function findLostData(context: MigrationContext, run: Run): Promise<string[]> {
+  const { active } = context.history;
+  const loss = context.args.acceptDataLoss
+    ? undefined
+    : await predictGuardedLoss(run, getEnsemble(context, active));
+  return loss === undefined ? [] : [`the ${active} has lost data: ${loss}`];
+}
+
+/** An undo stops only the servers that its move has started. */
+async function findUnstoppedDestination(context: MigrationContext, run: Run): Promise<string[]> {
+  if (run.begunSteps.some(({ kind }) => kind === start.kind)) return [];
+  const history = predictHistory(context.history, { kind: "undo", run });
+  return (await checkAbandonedSideStopped({ ...context, history })).map(formatProblem);
+}
