@@ -6,6 +6,7 @@ import { ZooKeeperMonitoring } from "../providers/zookeeper-monitoring";
 import { ConsumerRepoint } from "../providers/consumer-repoint";
 import type { Migration } from "../providers/arguments";
 import type { Consumer, DeepInput } from "../providers/inputs";
+import { checkReplaceWith, throwIfProblems } from "../providers/wiring";
 import type { ZkDataMigrationArgs } from "../providers/zk-data-migration";
 import { ZkDataMigration } from "../providers/zk-data-migration";
 import type { ZooKeeperEnsembleArgs } from "../providers/zookeeper-ensemble";
@@ -68,6 +69,7 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
   readonly onDestroy: pulumi.Output<string>;
 
   constructor(name: string, args: ZooKeeperMigrationArgs, options?: pulumi.ComponentResourceOptions) {
+    throwIfProblems(checkReplaceWith(name, options));
     super(COMPONENT_TYPE, name, {}, options);
     const { target, consumers = {}, verify = {}, monitoring, ...move } = args;
     // The ensemble learns from its own `dependsOn` whether other resources have yet to prepare its hosts.

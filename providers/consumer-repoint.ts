@@ -9,7 +9,7 @@ import { buildResourceProperties } from "./inputs";
 import { getModuleName, OwnResource } from "./own-resource";
 import { findConsumer, type Consumers, type Repointing } from "./repointings";
 import { thinProvider } from "./thin-provider";
-import { checkIgnoredChanges, throwIfProblems } from "./wiring";
+import { checkIgnoredChanges, checkReplaceWith, throwIfProblems } from "./wiring";
 import type { TimelineSpan } from "./zk-data-migration";
 import type { ZkDataMigration } from "./zk-data-migration";
 
@@ -43,9 +43,10 @@ export class ConsumerRepoint extends OwnResource {
   /** The path of the HTML report of the last `up`. */
   declare readonly report: pulumi.Output<string | undefined>;
 
-  /** @throws RunError for an unknown consumer or `ignoreChanges`, or if the migration was constructed before an `await` */
+  /** @throws RunError for an unknown consumer, `ignoreChanges`, `replaceWith`, or if the migration was constructed before an `await` */
   constructor(name: string, args: ConsumerRepointArgs, options?: pulumi.CustomResourceOptions) {
     const { migration, verify } = args;
+    throwIfProblems(checkReplaceWith(name, options));
     if (migration.args.finalized !== true) throwIfProblems(checkIgnoredChanges(name, options?.ignoreChanges));
     const declared = findConsumer(name, migration.args.consumers as Consumers, args.consumer);
     const { repointings, preparedBy } = migration.wiring;

@@ -41,7 +41,7 @@ export function buildResourceProperties<T extends object>(
   args: Arguments<T>,
   resource: ResourceToCreate,
 ): pulumi.Inputs {
-  // The plugin gets its arguments as a few large outputs, in which one password makes every other value secret too.
+  // The plugin has checked the component's arguments, before it split a secret map into entries that are all secret.
   const secretsChecked = isPlugin
     ? undefined
     : checkSecretsStayHidden(schema, args, [resource.name]).then(throwIfProblems);

@@ -6,7 +6,7 @@
  * config set --secret --path` encrypts it only in the configuration file.)
  */
 import * as pulumi from "@pulumi/pulumi";
-import { getFieldMetadata, isMap, getChildSchema } from "../core/arguments/schema-lookup";
+import { getFieldMetadata, isMap, getChildSchema, resolveSchema } from "../core/arguments/schema-lookup";
 import { defineProblem, type Problem } from "../core/engine/errors";
 import { collectSecrets } from "../core/report/conceal";
 import { readOutput } from "./wiring";
@@ -31,9 +31,10 @@ export function markSecrets(schema: unknown, value: unknown): unknown {
 }
 
 /**
- * Finds secret outputs in arguments that are not kept secret. Pulumi would encrypt such an input, but a provider cannot
- * tell, and copies it into plans, journals and outputs. An output is secret as a whole if any part is, so one that holds a
- * password or a login is accepted.
+ * Finds secrets in arguments that are not kept secret. Pulumi would encrypt such an input, but a provider copies it into
+ * plans, journals and outputs.
+ *
+ * @param input may contain outputs, and secrets in the form in which the engine sends them to a plugin
  */
 export async function checkSecretsStayHidden(
   schema: unknown,
@@ -42,18 +43,67 @@ export async function checkSecretsStayHidden(
 ): Promise<Problem[]> {
   const value: unknown = await input;
   if (getFieldMetadata(schema).secret || (path.at(-2) === "connection" && path.at(-1) !== "host")) return [];
+  if (pulumi.runtime.isRpcSecret(value)) return checkSecretValue(schema, unwrapSecrets(value), path);
   if (pulumi.Output.isInstance(value)) {
-    if (path.at(-1) === "connection" || !(await pulumi.isSecret(value))) return [];
-    const known = await readOutput(value);
-    const isExposed =
-      !pulumi.containsUnknowns(known) && hasText(known) && collectSecrets(schema, known).length === 0;
-    return isExposed ? [secretExposedProblem(path.join("."))] : [];
+    const check = (await pulumi.isSecret(value)) ? checkSecretValue : checkSecretsStayHidden;
+    return check(schema, await readOutput(value), path);
   }
-  if (!isMap(value) && !Array.isArray(value)) return [];
-  const checks = Object.entries(value).map(([key, inner]) =>
-    checkSecretsStayHidden(getChildSchema(schema, value, key), inner, [...path, key]),
+  const checks = listChildren(schema, value, path).map((child) =>
+    checkSecretsStayHidden(child.schema, child.value, child.path),
   );
   return (await Promise.all(checks)).flat();
+}
+
+/** Removes the wrappers from the secrets that the engine sends to a plugin. */
+export function unwrapSecrets(value: unknown): unknown {
+  if (pulumi.runtime.isRpcSecret(value)) return unwrapSecrets(pulumi.runtime.unwrapRpcSecret(value));
+  if (Array.isArray(value)) return value.map(unwrapSecrets);
+  if (!isMap(value)) return value;
+  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, unwrapSecrets(inner)]));
+}
+
+interface Argument {
+  readonly schema: unknown;
+  readonly value: unknown;
+  readonly path: readonly string[];
+}
+
+/** Matches a URL with a login or a query, such as a signed one. */
+const URL_WITH_CREDENTIALS = /^\w+:\/\/\S*[@?]/;
+
+/** Lists the arguments that are shown although a secret can be part of their text: commands, and URLs with credentials. */
+export function listSecretCarriers(schema: unknown, value: unknown, path: readonly string[]): Argument[] {
+  if (value === undefined || value === null || getFieldMetadata(schema).secret) return [];
+  const isCommand = [schema, resolveSchema(schema, value)].some((form) => getFieldMetadata(form).isCommand);
+  if (isCommand || (typeof value === "string" && URL_WITH_CREDENTIALS.test(value)))
+    return [{ schema, value, path }];
+  return listChildren(schema, value, path).flatMap((child) =>
+    listSecretCarriers(child.schema, child.value, child.path),
+  );
+}
+
+/**
+ * A value is secret as a whole if any part is, and Pulumi does not say which. A password or a login in it explains why
+ * it is secret, but does not rule out a second secret in a command.
+ */
+function checkSecretValue(schema: unknown, value: unknown, path: readonly string[]): Problem[] {
+  if (path.at(-1) === "connection") return [];
+  if (!pulumi.containsUnknowns(value) && hasText(value) && collectSecrets(schema, value).length === 0)
+    return [secretExposedProblem(path.join("."))];
+  return listSecretCarriers(schema, value, path).map((carrier) =>
+    carrier.path.length === path.length
+      ? secretExposedProblem(path.join("."))
+      : partOfSecretProblem(carrier.path.join("."), path.join(".")),
+  );
+}
+
+function listChildren(schema: unknown, value: unknown, path: readonly string[]): Argument[] {
+  if (!isMap(value) && !Array.isArray(value)) return [];
+  return Object.entries(value).map(([key, inner]: [string, unknown]) => ({
+    schema: getChildSchema(schema, value, key),
+    value: inner,
+    path: [...path, key],
+  }));
 }
 
 function hasText(value: unknown): boolean {
@@ -66,5 +116,12 @@ const secretExposedProblem = defineProblem("secret-would-be-shown", (where: stri
   where,
   found: "a secret in an argument that appears in plans, reports and the hosts' journals",
   expected: "secrets only in the arguments for them, such as password, privateKey, secretSettings and files",
-  fix: "Use one of those, or let a command read its secret from a file on the host. If the value may be shown, pass it through pulumi.unsecret.",
+  fix: "Use one of those, or let a command read its secret from a file on the host. If the value may be shown, pass it as a plain value, for example through pulumi.unsecret.",
+}));
+
+const partOfSecretProblem = defineProblem("secret-may-be-shown", (where: string, whole: string) => ({
+  where,
+  found: `a command or URL within ${whole}, which is secret as a whole`,
+  expected: "a plain value, because it appears in plans, reports and the hosts' journals",
+  fix: "Pass only the passwords and keys as secrets, each by itself. Or, if this text has no secret, pass the whole value through pulumi.unsecret: its passwords and keys stay encrypted.",
 }));

@@ -15,6 +15,8 @@ import type { ResourceKind } from "../core/configuration/current-settings";
 import { runsPackagedProgram } from "../core/configuration/project";
 import { adviseForOwnProgram } from "../core/engine/remedy";
 import { keepIfDeclared, refuseOverlaps } from "../core/resources/declared";
+import { refusePartialUpdates } from "../core/resources/partial-update";
+import { findEngineProcess } from "./engine-process";
 import { logToEngineAndExit, logToTerminalAndExit } from "./exit-message";
 import { watchForEngineCancel } from "./engine-cancel";
 import { watchForEngineExit } from "./engine-watchdog";
@@ -38,11 +40,15 @@ setProgressSink((line) => log.write(line.passing ? line : { ...line, text: wrapT
 adviseForOwnProgram(!runsPackagedProgram());
 
 const sshLookups = createSshLookups();
+const readEngineCommand = () => ({ argv: findEngineProcess()?.argv ?? [], env: process.env });
 const serveLifecycle = (kind: ResourceKind, lifecycle: Lifecycle) =>
   withLogFlush(keepIfDeclared(withCurrentSettings(kind, lifecycle, sshLookups)));
 
 export const ensemble = serveLifecycle("ensemble", ensembles.ensembleLifecycle);
-export const migration = serveLifecycle("migration", refuseOverlaps(migrations.migrationLifecycle));
+export const migration = serveLifecycle(
+  "migration",
+  refuseOverlaps(refusePartialUpdates(migrations.migrationLifecycle, readEngineCommand)),
+);
 export const monitoring = serveLifecycle("monitoring", monitorings.monitoringLifecycle);
 export const repoint = serveLifecycle("repoint", repointings.repointLifecycle);
 

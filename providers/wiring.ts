@@ -53,6 +53,21 @@ const ignoredChangesProblem = defineProblem(
   }),
 );
 
+/**
+ * Refuses `replaceWith`. If the other resource is deleted before it is replaced, Pulumi deletes ours before it has called
+ * `check`, and the provider cannot tell that from `pulumi destroy`.
+ */
+export function checkReplaceWith(name: string, { replaceWith = [] }: pulumi.ResourceOptions = {}): Problem[] {
+  return replaceWith.length > 0 ? [replaceWithProblem(name)] : [];
+}
+
+const replaceWithProblem = defineProblem("replace-with-unsupported", (where: string) => ({
+  where,
+  found: "the option replaceWith",
+  expected: "no replaceWith, because Pulumi may delete this resource first, which rolls back or uninstalls",
+  fix: "Use dependsOn instead. To repair a host that was rebuilt, run pulumi up --refresh.",
+}));
+
 /** @throws RunError without a stack trace, unless the list is empty */
 export function throwIfProblems(problems: readonly Problem[]): void {
   if (problems.length === 0) return;

@@ -1,12 +1,13 @@
 /** Breaks lines between words. Pulumi leaves long lines to the terminal, which breaks them anywhere. */
-import { closeSync, constants, existsSync, openSync, readFileSync } from "node:fs";
+import { closeSync, constants, existsSync, openSync } from "node:fs";
 import { isatty, WriteStream } from "node:tty";
+import { findEngineProcess } from "./engine-process";
 
 /** The width of the terminal on which the engine prints. Undefined if it prints into a file or a pipe. */
 export function getEngineTerminalColumns(): number | undefined {
   try {
     const output = openSync(
-      existsSync("/proc/self") ? `/proc/${findEnginePid()}/fd/1` : "/dev/tty",
+      existsSync("/proc/self") ? `/proc/${findEngineProcess()?.pid}/fd/1` : "/dev/tty",
       NONBLOCKING_WRITE_FLAGS,
     );
     if (!isatty(output)) return void closeSync(output);
@@ -16,15 +17,6 @@ export function getEngineTerminalColumns(): number | undefined {
   } catch {
     return undefined;
   }
-}
-
-/**
- * Walks up the process tree to the Pulumi CLI, which starts this process through a shell.
- * @throws if no ancestor is the CLI
- */
-function findEnginePid(pid = process.ppid): number {
-  const status = readFileSync(`/proc/${pid}/status`, "utf8");
-  return /^Name:\s+pulumi$/m.test(status) ? pid : findEnginePid(Number(/^PPid:\s+(\d+)/m.exec(status)?.[1]));
 }
 
 const NONBLOCKING_WRITE_FLAGS = constants.O_WRONLY | constants.O_NOCTTY | constants.O_NONBLOCK;

@@ -9,7 +9,7 @@ import { buildResourceProperties } from "./inputs";
 import { getModuleName, OwnResource } from "./own-resource";
 import { checkAllRepointed, checkMovedTogether, takeTurn, type Repointing } from "./repointings";
 import { thinProvider } from "./thin-provider";
-import { checkIgnoredChanges, Dependents, mapInput, throwIfProblems } from "./wiring";
+import { checkIgnoredChanges, checkReplaceWith, Dependents, mapInput, throwIfProblems } from "./wiring";
 import { ZooKeeperEnsemble, type MigrationNeeds } from "./zookeeper-ensemble";
 
 export interface ZkDataMigrationArgs extends Arguments<Omit<Migration, "source" | "target" | "consumers">> {
@@ -68,7 +68,7 @@ export class ZkDataMigration extends OwnResource {
     readonly finished: Promise<void>;
   };
 
-  /** @throws RunError for `ignoreChanges`, or if the target was constructed before an `await` */
+  /** @throws RunError for `ignoreChanges`, `replaceWith`, or if the target was constructed before an `await` */
   constructor(name: string, args: ZkDataMigrationArgs, options?: pulumi.CustomResourceOptions) {
     const ensembles = [args.source, args.target].filter((side) => side instanceof ZooKeeperEnsemble);
     const isFinalized = args.finalized === true;
@@ -77,6 +77,7 @@ export class ZkDataMigration extends OwnResource {
       (path) => !isFinalized || /^\W*(\*|finalized)\W*$/.test(path),
     );
     throwIfProblems([
+      ...checkReplaceWith(name, options),
       ...checkIgnoredChanges(name, ignored),
       ...(isFinalized ? [] : ensembles).flatMap(({ wiring }) =>
         checkIgnoredChanges(wiring.name, wiring.ignoreChanges),

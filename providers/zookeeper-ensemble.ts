@@ -8,7 +8,7 @@ import type { Arguments, Consumer, DeepInput } from "./inputs";
 import { buildResourceProperties } from "./inputs";
 import { getModuleName, OwnResource } from "./own-resource";
 import { thinProvider } from "./thin-provider";
-import { Dependents, isDeferred } from "./wiring";
+import { checkReplaceWith, Dependents, isDeferred, throwIfProblems } from "./wiring";
 
 /** What to install, and on which hosts. */
 export type ZooKeeperEnsembleArgs = Arguments<Ensemble>;
@@ -82,6 +82,7 @@ export class ZooKeeperEnsemble extends OwnResource {
     { consumers, ...written }: ZooKeeperEnsembleArgs & FollowingConsumers,
     { standsAlone, ...options }: ZooKeeperEnsembleOptions = {},
   ) {
+    throwIfProblems(checkReplaceWith(name, options));
     const migrations = new Dependents<MigrationNeeds>(name);
     const migration = migrations.all.then(
       (all) => all.findLast(({ isFinalized }) => !isFinalized) ?? all.at(-1),

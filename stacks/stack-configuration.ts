@@ -4,7 +4,7 @@ import { MigrationError } from "../core/engine/errors";
 import type { StackConfiguration } from "../core/configuration/configuration";
 import { readConfiguration } from "../core/configuration/configuration";
 import { throwIfProblems } from "../providers/wiring";
-import { checkMisplacedKeys } from "./misplaced-keys";
+import { checkStackFile } from "./stack-file";
 
 /**
  * @param namespace what the keys begin with, before the colon
@@ -13,7 +13,7 @@ import { checkMisplacedKeys } from "./misplaced-keys";
 export function loadValidConfiguration(namespace: string): StackConfiguration {
   const configuration = readStackConfiguration(namespace);
   throwIfProblems([
-    ...checkMisplacedKeys(pulumi.getRootDirectory(), pulumi.getStack(), namespace),
+    ...checkStackFile(pulumi.getRootDirectory(), pulumi.getStack(), namespace),
     ...configuration.problems,
   ]);
   return configuration;

@@ -5,7 +5,9 @@ import type { ZooKeeperMigrationArgs } from "../../components/zookeeper-migratio
 import { ZooKeeperMigration } from "../../components/zookeeper-migration";
 import { isMap } from "../../core/arguments/schema-lookup";
 import { COMPONENT_TYPE } from "../../core/migration/session/component-type";
-import { readOutput } from "../../providers/wiring";
+import { componentSchema } from "../../core/resources/monitoring-args";
+import { checkSecretsStayHidden } from "../../providers/secrets";
+import { readOutput, throwIfProblems } from "../../providers/wiring";
 
 /** The arguments whose keys the component must read, for example to create a resource for each consumer. */
 const INSPECTED_ARGUMENTS = ["target", "consumers", "monitoring", "verify"];
@@ -14,6 +16,7 @@ export async function construct(
   ...[name, type, inputs, options]: [string, string, pulumi.Inputs, pulumi.ComponentResourceOptions]
 ): Promise<ConstructResult> {
   if (type !== COMPONENT_TYPE) throw new Error(`there is no component ${type}`);
+  throwIfProblems(await checkSecretsStayHidden(componentSchema, inputs, [name]));
   const args = Object.entries(inputs).map(async ([key, value]) => [
     key,
     INSPECTED_ARGUMENTS.includes(key) ? await toMapOfOutputs(key, value) : (value as unknown),

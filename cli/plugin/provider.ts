@@ -5,13 +5,21 @@
 import type { Provider } from "@pulumi/pulumi/provider";
 import type { Lifecycle, Properties } from "../../core/resources/lifecycle";
 import { MigrationError } from "../../core/engine/errors";
-import { mapResultProperties, stripStackTrace, REVIEWING_PROPERTY } from "../../core/resources/lifecycle";
+import {
+  extractArguments,
+  getResourceName,
+  mapResultProperties,
+  refuseInputs,
+  stripStackTrace,
+  REVIEWING_PROPERTY,
+} from "../../core/resources/lifecycle";
 import { migrationSchema, repointSchema } from "../../core/migration/state/schema";
 import { monitoringSchema } from "../../core/resources/monitoring-args";
 import { ensembleSchema } from "../../core/zookeeper/config/args";
+import { checkSecretsStayHidden, unwrapSecrets } from "../../providers/secrets";
 import { construct } from "./construct";
 import type { SecretSources } from "./secrets";
-import { unwrapSecrets, wrapSecrets } from "./secrets";
+import { wrapSecrets } from "./secrets";
 
 const IMPORT_UNSUPPORTED_MESSAGE =
   "import: found no arguments, and the SSH logins cannot be read from the hosts. Nothing was changed. Write the resource " +
@@ -56,10 +64,14 @@ export function createPluginProvider(lifecycles: Lifecycles, { version, schema }
 
     async check(urn, olds: Properties, news: Properties) {
       const { lifecycle, schema } = findResourceType(urn);
-      const { inputs, failures } = await lifecycle.check(unwrapProperties(olds), {
-        ...unwrapAndFlagAsPreview(news),
-        selfUrn: urn,
-      });
+      const exposed = isStandalone(news)
+        ? await checkSecretsStayHidden(schema, extractArguments(news), [getResourceName(urn)])
+        : [];
+      const plain = { ...unwrapAndFlagAsPreview(news), selfUrn: urn };
+      const { inputs, failures } =
+        exposed.length > 0
+          ? refuseInputs(plain, exposed)
+          : await lifecycle.check(unwrapProperties(olds), plain);
       return { inputs: wrapSecrets(inputs, { schema, came: news }), failures: [...failures] };
     },
 
@@ -96,14 +108,14 @@ function unwrapProperties(properties: Properties): Properties {
   return unwrapSecrets(properties) as Properties;
 }
 
-/**
- * Unwraps the inputs, and marks a standalone resource (no `selfUrn`) as being previewed. Only the component can tell
- * its resources whether this is a preview, so a standalone resource always shows its plan.
- */
+/** Whether the program has declared the resource itself. The component gives `selfUrn` to its own, and checks their secrets. */
+function isStandalone(news: Properties): boolean {
+  return !("selfUrn" in news);
+}
+
+/** Only the component can tell its resources whether this is a preview, so a standalone resource always shows its plan. */
 function unwrapAndFlagAsPreview(news: Properties): Properties {
-  return "selfUrn" in news
-    ? unwrapProperties(news)
-    : { ...unwrapProperties(news), [REVIEWING_PROPERTY]: true };
+  return { ...unwrapProperties(news), ...(isStandalone(news) && { [REVIEWING_PROPERTY]: true }) };
 }
 
 /** Wraps the secrets in the result of a create or update, or in the partial state that a failure carries. */

@@ -1,18 +1,11 @@
 /**
- * Unwraps the secrets that Pulumi's engine sends to a plugin, and wraps them again in the answer.
+ * Wraps the secrets in a plugin's answer to Pulumi's engine.
  *
  * The resources work with plain values. In the answer, a value is wrapped if it came as a secret, or if the schema says
  * that it is one.
  */
 import { runtime } from "@pulumi/pulumi";
 import { getFieldMetadata, isMap, getChildSchema } from "../../core/arguments/schema-lookup";
-
-export function unwrapSecrets(value: unknown): unknown {
-  if (runtime.isRpcSecret(value)) return unwrapSecrets(runtime.unwrapRpcSecret(value));
-  if (Array.isArray(value)) return value.map(unwrapSecrets);
-  if (!isMap(value)) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, unwrapSecrets(inner)]));
-}
 
 export interface SecretSources {
   /** Schema of the arguments. */

@@ -16,7 +16,7 @@ export const shortName = z
   .regex(/^[A-Za-z0-9][A-Za-z0-9._-]*$/, "a short name of letters, digits and . _ -");
 
 /** A command for a shell. */
-export const command = z.string().min(1);
+export const command = z.string().min(1).meta({ isCommand: true });
 
 /** A command that each host of a consumer runs. */
 export const serviceCommand = command.meta({ mark: "command" });

@@ -132,7 +132,7 @@ export const userCommandSchema = z
     }),
   ])
   .describe("a command of your own")
-  .meta({ examples: ["{ run: systemctl stop datax, on: ck1 }"] });
+  .meta({ isCommand: true, examples: ["{ run: systemctl stop datax, on: ck1 }"] });
 
 /** Expands a shell command into one user command for each host. */
 export function toPerHostCommands(

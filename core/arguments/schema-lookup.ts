@@ -13,6 +13,8 @@ export interface FieldMetadata {
   readonly examples?: readonly string[];
   /** Whether the value must never be shown, and is encrypted wherever Pulumi keeps it. */
   readonly secret?: boolean;
+  /** Whether the value is a command of the user's, whose text appears in plans and journals and may embed anything. */
+  readonly isCommand?: boolean;
   /** The field's name in an earlier release, which is refused, and how to convert its value if that has changed too. */
   readonly renamedFrom?: { readonly key: string; readonly conversion?: string };
   /** A sibling of the field in an earlier release, which is refused, and what to do instead. */

@@ -5,7 +5,7 @@
 import { readArguments } from "../arguments/read";
 import { isMap } from "../arguments/schema-lookup";
 import { checkOverlap } from "../migration/preflight/check-overlap";
-import type { WrittenMigration } from "../migration/state/args";
+import { getMigrationId, type WrittenMigration } from "../migration/state/args";
 import { migrationSchema } from "../migration/state/schema";
 import { hasUnknownValue } from "../arguments/unknown-values";
 import {
@@ -13,6 +13,7 @@ import {
   getResourceName,
   getSelfUrn,
   refuseInputs,
+  SIBLINGS_PROPERTY,
   toCaller,
   type Lifecycle,
   type Properties,
@@ -72,13 +73,16 @@ export function refuseOverlaps(lifecycle: Lifecycle): Lifecycle {
     ...lifecycle,
     async check(olds, news) {
       const [urn, read] = [getSelfUrn(news), readArguments(migrationSchema, extractArguments(news))];
+      const others = [...declared].filter(([other]) => other !== urn);
+      const siblings = others.map(([, args]) => getMigrationId(args));
+      const checked = hasUnknownValue(news) ? { ...news, [SIBLINGS_PROPERTY]: siblings } : news;
       if (urn === undefined || !("args" in read) || hasUnknownValue(read.args))
-        return lifecycle.check(olds, news);
+        return lifecycle.check(olds, checked);
       declared.set(urn, read.args);
-      const problems = [...declared].flatMap(([other, args]) =>
-        other === urn ? [] : checkOverlap(read.args, { name: getResourceName(other), args }),
+      const problems = others.flatMap(([other, args]) =>
+        checkOverlap(read.args, { name: getResourceName(other), args }),
       );
-      return problems.length > 0 ? refuseInputs(news, problems) : lifecycle.check(olds, news);
+      return problems.length > 0 ? refuseInputs(news, problems) : lifecycle.check(olds, checked);
     },
   };
 }

@@ -50,10 +50,14 @@ export const REVIEWING_PROPERTY = "reviewing";
  */
 export const PREPARED_BY_PROPERTY = "preparedBy";
 
+/** The ids of the program's earlier migrations, which `refuseOverlaps` gives to the `check` of one with unknown inputs. */
+export const SIBLINGS_PROPERTY = "siblings";
+
 /** Properties that the engine or we keep beside the user's arguments. */
 const NON_ARGUMENT_PROPERTIES = new Set([
   REVIEWING_PROPERTY,
   PREPARED_BY_PROPERTY,
+  SIBLINGS_PROPERTY,
   "__provider",
   "__defaults",
   "selfUrn",
@@ -129,7 +133,11 @@ export function parseArgsForCheck<T extends z.ZodType>(
 
 /** Accepts the arguments and adds what was found. Leaves out `undefined`, since the engine has no such value. */
 export function acceptInputs(news: Properties, shown: Readonly<Record<string, unknown>>): CheckResult {
-  const removed = { [REVIEWING_PROPERTY]: undefined, [PREPARED_BY_PROPERTY]: undefined };
+  const removed = {
+    [REVIEWING_PROPERTY]: undefined,
+    [PREPARED_BY_PROPERTY]: undefined,
+    [SIBLINGS_PROPERTY]: undefined,
+  };
   return { inputs: omitUndefined({ ...news, ...shown, ...removed }), failures: [] };
 }
 

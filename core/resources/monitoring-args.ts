@@ -102,7 +102,7 @@ const optionFields = {
     .min(1)
     .optional()
     .describe("the program that makes Prometheus read its configuration again, with its arguments")
-    .meta({ examples: ["[systemctl, reload, prometheus]"] }),
+    .meta({ isCommand: true, examples: ["[systemctl, reload, prometheus]"] }),
 };
 
 export const monitoringOptionsSchema = z.strictObject(optionFields).describe("how both sides are watched");

@@ -4,6 +4,7 @@
  */
 import type { z } from "zod";
 import { connectionSchema, hostSchema } from "../arguments/hosts";
+import { readArguments } from "../arguments/read";
 import { isMap } from "../arguments/schema-lookup";
 import {
   fillUnknownValues,
@@ -15,18 +16,29 @@ import {
 import { defineProblem, formatTruncatedList, type Problem } from "../engine/errors";
 import type { Hosts } from "../host/contract";
 import { checkConnection } from "../host/ssh/login";
+import { getMigrationDirectory } from "../journal/state-directory";
 import {
   checkKnownHosts,
   checkKnownMembers,
   checkKnownSource,
-  readOpenHistories,
+  findMigrationsOnKnownHosts,
 } from "../migration/operations/known-hosts";
 import { createCaller } from "../migration/session/progress";
+import type { FoundMigration } from "../migration/preflight/found-migrations";
+import { getMigrationId } from "../migration/state/args";
+import { migrationSchema } from "../migration/state/schema";
 import type { Row } from "../report/model";
 import { formatFacts } from "../report/plan-text";
 import { ensembleSchema, existingEnsembleSchema } from "../zookeeper/config/args";
 import type { CheckResult, Properties } from "./lifecycle";
-import { acceptInputs, extractArguments, getSelfUrn, PREPARED_BY_PROPERTY, refuseInputs } from "./lifecycle";
+import {
+  acceptInputs,
+  extractArguments,
+  getSelfUrn,
+  PREPARED_BY_PROPERTY,
+  refuseInputs,
+  SIBLINGS_PROPERTY,
+} from "./lifecycle";
 
 const MAX_LISTED_PATHS = 9;
 
@@ -69,7 +81,9 @@ export async function checkKnownInputs(
     ]),
   ];
   createCaller(getSelfUrn(news)).log(formatFacts(rows));
-  const cutover = selectMigration && (await findDueCutover(selectMigration(olds), selectMigration(news)));
+  const siblings = (news[SIBLINGS_PROPERTY] ?? []) as readonly string[];
+  const cutover =
+    selectMigration && (await findDueCutover(selectMigration(olds), selectMigration(news), siblings));
   const refusals = [
     ...(isNew ? problems : []),
     ...(cutover ? [cutoverUncheckedProblem(cutover, unknown)] : []),
@@ -126,24 +140,48 @@ export async function checkMigrationHosts(olds: Properties, news: Properties): P
 }
 
 /** Names the irreversible or disruptive operation that `up` may run. A new migration starts on its source. */
-async function findDueCutover(olds: Properties, news: Properties): Promise<string | undefined> {
+async function findDueCutover(
+  olds: Properties,
+  news: Properties,
+  siblings: readonly string[],
+): Promise<string | undefined> {
   const { active = "target", finalized = false } = news;
   if (hasUnknownValue([active, finalized])) return "a move in either direction";
   if (finalized === true) return olds["finalized"] === true ? undefined : "finalizing";
   const move = active === "target" ? "a migration" : "a rollback";
   const isNew = Object.keys(olds).length === 0;
-  const side = isNew ? "source" : (olds["active"] ?? "target");
+  const side = isNew || olds["active"] === "source" ? "source" : "target";
   if (active !== side) return move;
   // Pulumi's state is stale after a killed move, and says nothing after it was lost.
-  const { source, target } = fillUnknownValues(news, olds) as Properties;
-  const sourceHosts = selectKnownHosts(getHosts(source));
+  const filled = fillUnknownValues(news, olds) as Properties;
+  const sourceHosts = selectKnownHosts(getHosts(filled["source"]));
   if (isNew && Object.keys(sourceHosts).length === 0) return "a possible rollback";
-  const histories = await readOpenHistories({ ...sourceHosts, ...selectKnownHosts(getHosts(target)) });
-  const isSettled =
-    active === "target"
-      ? histories.some(({ isSettledOn }) => isSettledOn("target"))
-      : histories.every(({ isSettledOn }) => isSettledOn("source"));
-  return isSettled ? undefined : move;
+  const found = await findMigrationsOnKnownHosts({
+    ...sourceHosts,
+    ...selectKnownHosts(getHosts(filled["target"])),
+  });
+  const open = selectOwnJournals(found, [olds, filled], siblings).filter(({ history }) => !history.finalized);
+  const isSettled = open.every(({ history }) => history.isSettledOn(side));
+  return isSettled && (side === "source" || open.length > 0) ? undefined : move;
+}
+
+/**
+ * Selects a migration's journal among those on its hosts. Its id derives from its addresses, which may be unknown, or may
+ * have changed with a member. In that case any journal may be its own, except those of the program's other migrations.
+ */
+function selectOwnJournals(
+  found: readonly FoundMigration[],
+  versions: readonly Properties[],
+  siblings: readonly string[],
+): FoundMigration[] {
+  const ids = versions.flatMap((properties) => {
+    const read = readArguments(migrationSchema, properties);
+    return "args" in read ? getMigrationId(read.args) : [];
+  });
+  const isAmong = (wanted: readonly string[], { folder }: FoundMigration) =>
+    wanted.map(getMigrationDirectory).includes(folder);
+  const own = found.filter((migration) => isAmong(ids, migration));
+  return own.length > 0 ? own : found.filter((migration) => !isAmong(siblings, migration));
 }
 
 const cutoverUncheckedProblem = defineProblem("cutover-unchecked", (operation: string, unknown: string) => ({

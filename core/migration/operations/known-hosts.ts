@@ -13,13 +13,12 @@ import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { checkPreflight } from "../../zookeeper/steps/install/check-preflight";
 import { checkLocalArchive, checkRelease } from "../../zookeeper/steps/install/check-release";
 import { inspectHosts } from "../../zookeeper/steps/install/preflight";
-import { findMigrationsOnHosts } from "../preflight/found-migrations";
+import { findMigrationsOnHosts, type FoundMigration } from "../preflight/found-migrations";
 import { tryHostPrerequisites } from "../preflight/try-hosts";
 import { discoverEnsemble } from "../session/discover";
 import { withEnsembleRuntime } from "../session/members";
 import type { Caller } from "../session/progress";
 import { shortenConnectTimeouts, withRuntime } from "../session/runtime";
-import type { History } from "../state/history";
 
 /** How long a machine may take from its creation until its sshd answers. */
 const BOOT_TIMEOUT_MS = 300_000;
@@ -61,12 +60,12 @@ export function checkKnownSource(source: WrittenExisting): Promise<Problem[]> {
   );
 }
 
-/** Reads the migrations that are not finalized from the journals on those hosts that answer quickly. */
-export async function readOpenHistories(hosts: Hosts): Promise<History[]> {
+/** Reads the journals on those hosts that answer quickly. */
+export async function findMigrationsOnKnownHosts(hosts: Hosts): Promise<FoundMigration[]> {
   const found = await ifObservable(
     withHosts(shortenConnectTimeouts(hosts), (runtime) => findMigrationsOnHosts(runtime, runtime.hostNames)),
   );
-  return (found ?? []).map(({ history }) => history).filter(({ finalized }) => !finalized);
+  return found ?? [];
 }
 
 /** Waits until new machines answer on their SSH port. Whatever is still wrong then is left to the usual checks. */

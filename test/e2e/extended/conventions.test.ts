@@ -44,6 +44,8 @@ test("--target may install the ensemble alone, but not move the data without its
   await example.succeed(`${UP} --target '**:ZooKeeperEnsemble::new'`);
   const refusal = expectRefusal(await example.run("preview --target '**:ZkDataMigration::data'"));
   expect(refusal).toContain("[repoint-left-out]");
+  for (const flags of ["--target '**:ZkDataMigration::data'", "--exclude '**:ConsumerRepoint::*'"])
+    expect(expectRefusal(await example.run(`${UP} ${flags}`))).toContain("[partial-update-unreviewed]");
   await stage.expectNoWritesLost("old");
 });
 

@@ -18,6 +18,7 @@ import { parse, stringify } from "yaml";
 import { buildLabArguments } from "../../lab/arguments";
 import { getCheckoutDir } from "../../lab/layout";
 import { runOrThrow, type Output } from "../../lab/shell";
+import { expectRefusal } from "../harness/expect";
 import { initProgramStack } from "../harness/program";
 import { useStage } from "../harness/stage";
 
@@ -76,11 +77,34 @@ test.each(languages)(
   },
 );
 
+test("a secret in a command is refused, and one in a password is not", async () => {
+  const pulumi = await installExample("yaml", "secrets");
+  const file = join(directory, "secrets/Pulumi.yaml");
+  const program = parse(readFileSync(file, "utf8")) as { resources: { zookeeper: { properties: object } } };
+  const { source } = buildLabArguments(stage.lab.inventory);
+  for (const { connection } of Object.values(source.hosts))
+    connection["privateKey"] = { "fn::secret": connection["privateKey"] };
+  const preview = (verify: object) => {
+    Object.assign(program.resources.zookeeper.properties, { source, verify });
+    writeFileSync(file, stringify(program, { aliasDuplicateObjects: false }));
+    return pulumi("preview");
+  };
+
+  const { code, stdout, stderr } = await preview({ clickhouse: [{ "fn::secret": "true --token hunter2" }] });
+  const refusal = expectRefusal({ code, output: stdout + stderr });
+  expect(refusal).toContain("[secret-would-be-shown]");
+  expect(refusal).not.toContain("hunter2");
+  expectExitCodeZero(await preview({}));
+});
+
 /**
  * Installs the language's example program, configures it for the lab, and returns a function that runs `pulumi` on it.
  */
-async function installExample(language: string): Promise<(...args: string[]) => Promise<Output>> {
-  const program = join(directory, language);
+async function installExample(
+  language: string,
+  name = language,
+): Promise<(...args: string[]) => Promise<Output>> {
+  const program = join(directory, name);
   cpSync(join(getCheckoutDir(), "examples", language), program, { recursive: true });
   const host = getLastLine(
     await runOrThrow([process.execPath, join(getCheckoutDir(), "scripts/setup/language-host.mjs"), language]),

@@ -15,7 +15,7 @@ export function expectRefusal({ code, output }: PulumiResult): string {
   return output;
 }
 
-/** Builds the `--target` options that limit a Pulumi command to the given resource types. */
-export function buildPulumiTargetFlags(...types: ("ZooKeeperEnsemble" | "ZkDataMigration")[]): string[] {
-  return ["ZooKeeperMigration", ...types].flatMap((type) => ["--target", `**:${type}::**`]);
+/** Builds the `--target` options that limit a Pulumi command to the given resource type. */
+export function buildPulumiTargetFlags(only: "ZooKeeperEnsemble"): string[] {
+  return ["ZooKeeperMigration", only].flatMap((type) => ["--target", `**:${type}::**`]);
 }

@@ -8,10 +8,13 @@
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { moveData } from "../../../core/migration/operations/move";
+import { buildLabArguments } from "../../lab/arguments";
 import type { Load } from "../../lab/load/process";
 import { METRIKA_XML, waitForWritableTables } from "../../lab/clickhouse";
 import { queryServerMode } from "../../lab/old-zookeeper";
 import { PulumiStack } from "../../lab/pulumi";
+import { discoverMigrationArgs } from "../direct/discovered";
 import { listConnectedClients, listConnectedServers } from "../harness/connections";
 import { expectSuccess, buildPulumiTargetFlags } from "../harness/expect";
 import { findFilesOnHosts } from "../harness/disks";
@@ -35,8 +38,12 @@ test("a migration preserves every persistent znode and its next sequence number"
   const modes = await Promise.all(stage.old.map(queryServerMode));
   const leader = stage.lab.host(stage.old[modes.indexOf("leader")]?.name ?? "no leader");
 
-  // Moves only the data. The consumer stays fenced, so neither side receives writes.
-  expectSuccess(await stage.pulumi.up(buildPulumiTargetFlags("ZooKeeperEnsemble", "ZkDataMigration")));
+  // Moves only the data, which is refused through Pulumi. The consumer stays fenced, so neither side receives writes.
+  expectSuccess(await stage.pulumi.up(buildPulumiTargetFlags("ZooKeeperEnsemble")));
+  const written = buildLabArguments(stage.lab.inventory, { withLoad: true });
+  await moveData(await discoverMigrationArgs({ ...written, strategy: "snapshot" }), "target", {
+    log: () => undefined,
+  });
   const target = `${stage.new[0]?.address}:2181`;
   const after = await readTree(target);
   await withServerOnCopiedFiles(leader, stage.lab.inventory.source.home, async (source) => {

@@ -129,6 +129,20 @@ test("ignoreChanges is refused on each resource of a migration", async () => {
   await migration.wiring.finished;
 });
 
+test("replaceWith is refused on each resource, and on the component", async () => {
+  const migration = construct("own");
+  const options = { replaceWith: [migration] };
+  const target = new ZooKeeperEnsemble("a", TARGET);
+  for (const constructResource of [
+    () => new ZooKeeperEnsemble("x", TARGET, options),
+    () => new ZkDataMigration("x", { source: EXISTING_ENSEMBLE, target }, options),
+    () => new ConsumerRepoint("x", { migration, consumer: "events" }, options),
+    () => new ZooKeeperMigration("x", { source: EXISTING_ENSEMBLE, target: TARGET }, options),
+  ])
+    expect(constructResource).toThrow("[replace-with-unsupported]");
+  await migration.wiring.finished;
+});
+
 describe("a preview with --target", () => {
   test.each([
     ["has never been created", {}, "target"],
@@ -160,4 +174,28 @@ test("a secret is refused where it would be shown, but not in a login or beside 
     [],
   );
   expect(problems.map(({ where }) => where)).toEqual(["source.hosts.zk1.connection.host", "verify.events.0"]);
+});
+
+test("a command or a signed URL is refused in an output whose password could hide that they are secret too", async () => {
+  const hosts = { zk1: { connection: { host: "zk1", password: "word" } } };
+  const query = { password: "word" };
+  const args = {
+    source: { hosts, dataDir: "/data", start: "start --token t", stop: { zk1: "stop" } },
+    target: { hosts, distribution: { url: "https://example.com/zk.tgz?signature=s" } },
+    consumers: {
+      events: { ...EVENTS, query, writers: { pause: ["pause"] } },
+      profiles: { kind: "pegasus", metas: hosts, shell: { run: "shell" }, start: "start" },
+    },
+  };
+  const secrets = Object.fromEntries(Object.entries(args).map(([key, value]) => [key, pulumi.secret(value)]));
+  const problems = await checkSecretsStayHidden(migrationSchema, secrets, []);
+  expect(new Set(problems.map(({ code }) => code))).toEqual(new Set(["secret-may-be-shown"]));
+  expect(problems.map(({ where }) => where)).toEqual([
+    "source.start",
+    "source.stop",
+    "target.distribution.url",
+    "consumers.events.writers.pause.0",
+    "consumers.profiles.shell.run",
+    "consumers.profiles.start",
+  ]);
 });

@@ -1,17 +1,34 @@
 /** Previews with unknown inputs, on hosts that are down. The lifecycle explorer runs them on hosts that work. */
 import { UNKNOWN_VALUE } from "../../../core/arguments/unknown-values";
 import { HostUnreachable } from "../../../core/engine/errors";
+import { createMoveOperation } from "../../../core/engine/operation";
+import { JOURNAL_FORMAT, toStoredPlan } from "../../../core/engine/stored-plan";
 import { pingScript } from "../../../core/host/reachable";
+import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { waitForSshd } from "../../../core/migration/operations/known-hosts";
+import { readJournalsScript } from "../../../core/migration/preflight/found-migrations";
 import { createCaller, setProgressSink } from "../../../core/migration/session/progress";
+import { getMigrationId } from "../../../core/migration/state/args";
+import { refuseOverlaps } from "../../../core/resources/declared";
 import { ensembleLifecycle } from "../../../core/resources/ensemble";
 import type { Lifecycle, Properties } from "../../../core/resources/lifecycle";
 import { migrationLifecycle } from "../../../core/resources/migration";
+import { buildTestPlan } from "../engine/fake-execution";
 import { FakeHost } from "../fake-host";
-import { buildEnsembleInput, EXISTING_ENSEMBLE, NEW_HOSTS, SHA512 } from "../zookeeper/samples";
+import { parseMigration } from "../inputs";
+import {
+  buildEnsembleInput,
+  buildHostArgs,
+  EXISTING_ENSEMBLE,
+  NEW_HOSTS,
+  SHA512,
+} from "../zookeeper/samples";
 
 const mockOpenHost = jest.fn<FakeHost, [string]>();
 jest.mock("../../../core/host/ssh", () => ({ openHost: async (name: string) => mockOpenHost(name) }));
+jest.mock("../../../core/migration/preflight/try-hosts", () => ({
+  tryHostPrerequisites: async () => undefined,
+}));
 jest.mock("node:timers/promises", () => ({ setTimeout: async () => undefined }));
 
 const distribution = { url: "https://example.com/zookeeper.tar.gz", sha512: SHA512 };
@@ -93,6 +110,66 @@ test.each([
   expect(refusal).toMatch(
     new RegExp(`found ${operation} that the preview cannot check.*\\[cutover-unchecked\\]`),
   );
+});
+
+describe("with a second migration from the same source", () => {
+  const OWN = { source: EXISTING_ENSEMBLE, target: buildEnsembleInput() };
+  const SIBLING = { ...OWN, target: buildEnsembleInput({ hosts: buildHostArgs(["other"], "10.0.1.21") }) };
+
+  /** @param outcome of the migration's only move, or undefined if that was interrupted */
+  function buildJournal(migration: object, outcome?: "done" | "undone") {
+    const plan = toStoredPlan({ ...buildTestPlan([]), operation: createMoveOperation("target") });
+    const place = { run: "run-0", at: "2026-01-02T03:04:05Z" };
+    const entries = [
+      { ...place, seq: 0, event: "begin", format: JOURNAL_FORMAT, owner: "ana", plan, number: 0 },
+      ...(outcome ? [{ ...place, seq: 1, event: "end", outcome }] : []),
+    ];
+    return {
+      folder: getMigrationDirectory(getMigrationId(parseMigration(migration))),
+      text: entries.map((entry) => `\n${JSON.stringify(entry)}\n`).join(""),
+    };
+  }
+
+  function storeJournals(...journals: ReturnType<typeof buildJournal>[]): void {
+    mockOpenHost.mockImplementation((name) =>
+      new FakeHost(name).on(pingScript, () => true).on(readJournalsScript, () => journals),
+    );
+  }
+
+  test.each([
+    ["source", "undone", false],
+    ["target", "done", false],
+    ["target", undefined, true],
+  ] as const)(
+    "only its own journal counts, with active: %s and a move that is %s",
+    async (active, outcome, isRefused) => {
+      storeJournals(buildJournal(OWN, outcome), buildJournal(SIBLING, "done"));
+      const { refusal } = await preview(
+        migrationLifecycle,
+        { ...OWN, active, target: buildTarget() },
+        { ...OWN, active },
+      );
+      expect(refusal).toEqual(isRefused ? expect.stringContaining("[cutover-unchecked]") : "");
+    },
+  );
+
+  test("a new migration to new machines ignores a journal only if the program declares its migration", async () => {
+    storeJournals(buildJournal(SIBLING, "done"));
+    const news = {
+      source: { ...EXISTING_ENSEMBLE, dataDir: UNKNOWN_VALUE },
+      target: buildTarget(),
+      active: "source",
+    };
+    const lifecycle = refuseOverlaps({
+      ...migrationLifecycle,
+      check: async (olds, inputs) =>
+        inputs["selfUrn"] === "sibling" ? { inputs, failures: [] } : migrationLifecycle.check(olds, inputs),
+    });
+    expect((await preview(lifecycle, news)).refusal).toContain("[cutover-unchecked]");
+    await preview(lifecycle, { ...SIBLING, selfUrn: "sibling" });
+    const { inputs, refusal } = await preview(lifecycle, news);
+    expect([refusal, inputs["siblings"]]).toEqual(["", undefined]);
+  });
 });
 
 test.each([

@@ -1,0 +1,58 @@
+/**
+ * Keeps a move out of an update that may leave out its repointings. A preview notices that from Pulumi's answers
+ * (`providers/repointings.ts`). Without a preview those come after the move, so only the CLI's flags can tell.
+ */
+import { isMap } from "../arguments/schema-lookup";
+import { defineProblem, Refusal } from "../engine/errors";
+import { getResourceName, getSelfUrn, stripStackTrace, type Lifecycle, type Properties } from "./lifecycle";
+
+/** The command line and the environment of the Pulumi CLI. */
+export interface EngineCommand {
+  readonly argv: readonly string[];
+  readonly env: Readonly<Record<string, string | undefined>>;
+}
+
+/** Refuses in `create` and `update`, which Pulumi calls only if the migration is selected and has work to do. */
+export function refusePartialUpdates(lifecycle: Lifecycle, readCommand: () => EngineCommand): Lifecycle {
+  const requireRepointings = (inputs: Properties) => {
+    const { consumers, finalized } = inputs;
+    const hasConsumers = (isMap(consumers) || Array.isArray(consumers)) && Object.keys(consumers).length > 0;
+    if (hasConsumers && finalized !== true && maySkipDependents(readCommand()))
+      throw stripStackTrace(
+        new Refusal([partialUpdateProblem(getResourceName(getSelfUrn(inputs) ?? "migration"))]),
+      );
+  };
+  return {
+    ...lifecycle,
+    async create(inputs) {
+      requireRepointings(inputs);
+      return lifecycle.create(inputs);
+    },
+    async update(id, olds, news) {
+      requireRepointings(news);
+      return lifecycle.update(id, olds, news);
+    },
+  };
+}
+
+function maySkipDependents(command: EngineCommand): boolean {
+  const has = (name: string, letter?: string) => hasFlag(command, name, letter);
+  const isTargeted = has("target", "t") || has("target-replace");
+  return has("skip-preview", "f") && (has("exclude") || (isTargeted && !has("target-dependents")));
+}
+
+/** A flag may also be set as `PULUMI_OPTION_NAME`, and its letter may follow those of other switches, as in `-yf`. */
+function hasFlag({ argv, env }: EngineCommand, name: string, letter?: string): boolean {
+  const pattern = new RegExp(`^(?:--${name}(?:=|$)${letter ? `|-[dfjry]*${letter}=?` : ""})(.*)`, "s");
+  const variable = env[`PULUMI_OPTION_${name.toUpperCase().replaceAll("-", "_")}`] || undefined;
+  const value = argv.flatMap((word) => pattern.exec(word)?.[1] ?? []).at(-1) ?? variable;
+  return value !== undefined && !/^(?:0|false)$/i.test(value);
+}
+
+const partialUpdateProblem = defineProblem("partial-update-unreviewed", (where: string) => ({
+  where,
+  found: "--skip-preview together with --target or --exclude",
+  expected:
+    "an update that is known to include the repointings, because their consumers may stay paused otherwise",
+  fix: "Run pulumi up without --skip-preview or without those flags, or add --target-dependents to --target.",
+}));

@@ -1,0 +1,34 @@
+/** Which of Pulumi's flags keep a migration from moving, around a fake resource. */
+import type { Lifecycle } from "../../../core/resources/lifecycle";
+import { refusePartialUpdates } from "../../../core/resources/partial-update";
+
+const MIGRATION = { consumers: { events: {} } };
+const REFUSED = "[partial-update-unreviewed]";
+
+function createLifecycle(flags: string, env = {}): Lifecycle {
+  const fake = { create: async () => "moved", update: async () => "moved" } as unknown as Lifecycle;
+  return refusePartialUpdates(fake, () => ({ argv: `pulumi up ${flags}`.split(" "), env }));
+}
+
+test.each([
+  ["--skip-preview --target urn", {}],
+  ["-yf -t urn", {}],
+  ["-yfturn", {}],
+  ["--skip-preview --target-replace=urn", {}],
+  ["--skip-preview --target=urn --target-dependents=false", {}],
+  ["--skip-preview --exclude urn --exclude-dependents", {}],
+  ["--target urn", { PULUMI_OPTION_SKIP_PREVIEW: "true" }],
+])("pulumi up %s with %j is refused", async (flags, env) => {
+  await expect(createLifecycle(flags, env).create(MIGRATION)).rejects.toThrow(REFUSED);
+  await expect(createLifecycle(flags, env).update("id", {}, MIGRATION)).rejects.toThrow(REFUSED);
+});
+
+test.each([
+  ["--skip-preview --replace urn -stest", MIGRATION],
+  ["--yes --target urn", MIGRATION],
+  ["--skip-preview --target urn --target-dependents", MIGRATION],
+  ["--skip-preview --target urn", { consumers: {} }],
+  ["--skip-preview --target urn", { ...MIGRATION, finalized: true }],
+])("pulumi up %s applies %j", async (flags, inputs) => {
+  await expect(createLifecycle(flags).create(inputs)).resolves.toBe("moved");
+});
