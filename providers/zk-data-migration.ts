@@ -2,7 +2,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { mustTargetStartWithData } from "../core/migration/state/args";
 import { migrationSchema } from "../core/migration/state/schema";
-import { PREPARED_BY_PROPERTY } from "../core/resources/lifecycle";
+import { INSTALL_PROBLEMS_PROPERTY, PREPARED_BY_PROPERTY } from "../core/resources/lifecycle";
 import type { Ensemble, ExistingEnsemble, Migration } from "./arguments";
 import type { Arguments, Consumer, DeepInput } from "./inputs";
 import { buildResourceProperties } from "./inputs";
@@ -91,7 +91,7 @@ export class ZkDataMigration extends OwnResource {
       // Present even if it is undefined, so that the resource has it as an output.
       active: args.active,
     } as unknown as Arguments<Migration>;
-    const { migrations, preparedBy } = args.target.wiring;
+    const { migrations, preparedBy, installProblems } = args.target.wiring;
     migrations.add(name, { ...describeNeeds(args), isFinalized });
     const repointings = new Dependents<Repointing>(name);
     const turn = takeTurn();
@@ -103,7 +103,11 @@ export class ZkDataMigration extends OwnResource {
     super(
       thinProvider("migration"),
       name,
-      { ...buildResourceProperties(migrationSchema, inputs, resource), [PREPARED_BY_PROPERTY]: preparedBy },
+      {
+        ...buildResourceProperties(migrationSchema, inputs, resource),
+        [PREPARED_BY_PROPERTY]: preparedBy,
+        [INSTALL_PROBLEMS_PROPERTY]: installProblems,
+      },
       pulumi.mergeOptions({ dependsOn: ensembles }, options),
       getModuleName(resource.type),
       resource.type,
@@ -112,6 +116,8 @@ export class ZkDataMigration extends OwnResource {
     const finished = repointings.all.then(async (all) => {
       const problems = await checkMovedTogether(this, all);
       turn.end();
+      // The provider has reported these and ended the preview, unless `--target` has left this resource out.
+      throwIfProblems((await installProblems) ?? []);
       if (!isFinalized) throwIfProblems(problems);
     });
     this.wiring = { repointings, preparedBy, finished };

@@ -1,14 +1,15 @@
 /** `ZooKeeperEnsemble`: installs, configures and runs an ensemble. */
 import * as pulumi from "@pulumi/pulumi";
 import { isMap } from "../core/arguments/schema-lookup";
+import type { Problem } from "../core/engine/errors";
 import { managedEnsembleSchema } from "../core/migration/state/args";
-import { PREPARED_BY_PROPERTY } from "../core/resources/lifecycle";
+import { INSTALL_PROBLEMS_PROPERTY, PREPARED_BY_PROPERTY } from "../core/resources/lifecycle";
 import type { Ensemble } from "./arguments";
 import type { Arguments, Consumer, DeepInput } from "./inputs";
 import { buildResourceProperties } from "./inputs";
 import { getModuleName, OwnResource } from "./own-resource";
 import { thinProvider } from "./thin-provider";
-import { checkReplaceWith, Dependents, isDeferred, throwIfProblems } from "./wiring";
+import { checkReplaceWith, Dependents, isDeferred, readOutput, throwIfProblems } from "./wiring";
 
 /** What to install, and on which hosts. */
 export type ZooKeeperEnsembleArgs = Arguments<Ensemble>;
@@ -74,9 +75,12 @@ export class ZooKeeperEnsemble extends OwnResource {
     readonly name: string;
     readonly migrations: Dependents<MigrationNeeds>;
     readonly preparedBy: unknown;
+    /** What a preview has found against the installation, and has left for the migration to report. */
+    readonly installProblems: Promise<readonly Problem[] | undefined>;
     readonly ignoreChanges: readonly string[] | undefined;
   };
 
+  /** @throws RunError for `replaceWith` */
   constructor(
     name: string,
     { consumers, ...written }: ZooKeeperEnsembleArgs & FollowingConsumers,
@@ -94,6 +98,8 @@ export class ZooKeeperEnsemble extends OwnResource {
       inheritFrom: written.inheritFrom ?? getNeed("inheritFrom"),
     } as ZooKeeperEnsembleArgs;
     const preparedBy = listPreparations(written.hosts, options.dependsOn);
+    const mayDefer =
+      pulumi.runtime.isDryRun() && migration.then((needs) => (needs && !needs.isFinalized ? [] : undefined));
     const outputs = ["connectString", "servers", "plan", "rollbackPlan", "timeline", "drift"];
     const resource = { name, type: "ZooKeeperEnsemble", parent: options.parent, outputs };
     const inputs = { ...args, consumers: consumers ?? getNeed("consumers") };
@@ -105,6 +111,7 @@ export class ZooKeeperEnsemble extends OwnResource {
         activeSide: getNeed("activeSide"),
         standsAlone,
         [PREPARED_BY_PROPERTY]: preparedBy,
+        ...(mayDefer && { [INSTALL_PROBLEMS_PROPERTY]: mayDefer }),
       },
       options,
       getModuleName(resource.type),
@@ -113,8 +120,21 @@ export class ZooKeeperEnsemble extends OwnResource {
     this.args = args;
     // The plan is unknown if the preview could not check the hosts.
     const isChecked = options.dependsOn && this.plan.apply(() => true);
-    this.wiring = { name, migrations, preparedBy: isChecked, ignoreChanges: options.ignoreChanges };
+    this.wiring = {
+      name,
+      migrations,
+      preparedBy: isChecked,
+      installProblems: readInstallProblems(this),
+      ignoreChanges: options.ignoreChanges,
+    };
   }
+}
+
+/** A promise, because an output would add a dependency that a saved plan records. Pulumi reports a failed registration. */
+async function readInstallProblems(ensemble: pulumi.Resource): Promise<readonly Problem[] | undefined> {
+  const output: unknown = Reflect.get(ensemble, INSTALL_PROBLEMS_PROPERTY);
+  const problems = output && (await readOutput(output).catch(() => undefined));
+  return Array.isArray(problems) && problems.length > 0 ? (problems as Problem[]) : undefined;
 }
 
 /** Returns the value of {@link PREPARED_BY_PROPERTY}. A component in `dependsOn` has no id, and so does not count. */

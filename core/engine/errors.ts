@@ -199,6 +199,11 @@ export function formatProblem({ code, where, found, expected, fix }: Problem): s
   return appendCode(`${where}: found ${found}; expected ${expected}. ${fix}`, code);
 }
 
+/** Joins lists in which several checks may have found the same problem. Each keeps its first position. */
+export function mergeProblems(...lists: readonly (readonly Problem[])[]): Problem[] {
+  return groupBy(lists.flat(), formatProblem).map(([first]) => first);
+}
+
 /**
  * Formats one line for each problem, but states a problem that several hosts or arguments have in common only once:
  * `zk1, zk2: found no java; expected …`. Where the texts differ by host, they have `<host>` and `<address>`. Long lists of

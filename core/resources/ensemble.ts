@@ -35,6 +35,7 @@ import {
   acceptInputs,
   areArgumentsEqual,
   extractArguments,
+  INSTALL_PROBLEMS_PROPERTY,
   isPreviewCheck,
   PREPARED_BY_PROPERTY,
   toPartialFailure,
@@ -98,6 +99,8 @@ export const ensembleLifecycle: Lifecycle = withStoredState({
       // With unchanged arguments, accept despite the problems, so that a broken ensemble does not block a rollback.
       if (same) return acceptInputs(news, { plan: olds["plan"] });
       if (hasUnknownValue(preparedBy)) return checkPartly(review.problems);
+      if (!old && news[INSTALL_PROBLEMS_PROPERTY] !== undefined)
+        return acceptInputs(news, { plan: {}, [INSTALL_PROBLEMS_PROPERTY]: review.problems });
       const blocksRollback = wantsSource(olds, news) && (await isRollbackDue(args));
       const edited = haveAddressesChanged(olds, news) ? "hosts" : "version";
       return refuseInputs(news, blocksRollback ? offerRollback(review.problems, edited) : review.problems);

@@ -50,6 +50,12 @@ export const REVIEWING_PROPERTY = "reviewing";
  */
 export const PREPARED_BY_PROPERTY = "preparedBy";
 
+/**
+ * Carries the problems of an ensemble's installation to its migration, in a preview. Pulumi stops at the first `check` that
+ * fails, so the migration reports them together with its own. An ensemble may defer them if it gets an empty list.
+ */
+export const INSTALL_PROBLEMS_PROPERTY = "installProblems";
+
 /** The ids of the program's earlier migrations, which `refuseOverlaps` gives to the `check` of one with unknown inputs. */
 export const SIBLINGS_PROPERTY = "siblings";
 
@@ -57,6 +63,7 @@ export const SIBLINGS_PROPERTY = "siblings";
 const NON_ARGUMENT_PROPERTIES = new Set([
   REVIEWING_PROPERTY,
   PREPARED_BY_PROPERTY,
+  INSTALL_PROBLEMS_PROPERTY,
   SIBLINGS_PROPERTY,
   "__provider",
   "__defaults",
@@ -133,12 +140,14 @@ export function parseArgsForCheck<T extends z.ZodType>(
 
 /** Accepts the arguments and adds what was found. Leaves out `undefined`, since the engine has no such value. */
 export function acceptInputs(news: Properties, shown: Readonly<Record<string, unknown>>): CheckResult {
-  const removed = {
-    [REVIEWING_PROPERTY]: undefined,
-    [PREPARED_BY_PROPERTY]: undefined,
-    [SIBLINGS_PROPERTY]: undefined,
-  };
-  return { inputs: omitUndefined({ ...news, ...shown, ...removed }), failures: [] };
+  const {
+    [REVIEWING_PROPERTY]: _reviewing,
+    [PREPARED_BY_PROPERTY]: _preparedBy,
+    [INSTALL_PROBLEMS_PROPERTY]: _installProblems,
+    [SIBLINGS_PROPERTY]: _siblings,
+    ...kept
+  } = news;
+  return { inputs: omitUndefined({ ...kept, ...shown }), failures: [] };
 }
 
 /** Whether this is the `check` of a preview. `up` checks the same arguments again. */

@@ -1,5 +1,5 @@
 /** The Pulumi lifecycle of `ZkDataMigration`, which delegates to `operations/move.ts`. */
-import { Refusal, MigrationError } from "../engine/errors";
+import { mergeProblems, Refusal, MigrationError, type Problem } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
 import { checkConsumerNames } from "../migration/preflight/check-consumers";
 import { listOfflineConsumers } from "../migration/state/consumers";
@@ -39,6 +39,7 @@ import {
   acceptInputs,
   areArgumentsEqual,
   extractArguments,
+  INSTALL_PROBLEMS_PROPERTY,
   isPreviewCheck,
   toResourceOutputs,
   fingerprintPlanParts,
@@ -56,6 +57,9 @@ import { collectMigrationSecrets } from "../migration/session/secrets";
 
 export const migrationLifecycle: Lifecycle = withStoredState({
   async check(olds, news) {
+    const installProblems = (news[INSTALL_PROBLEMS_PROPERTY] ?? []) as readonly Problem[];
+    if (installProblems.length > 0)
+      return refuseInputs(news, mergeProblems(installProblems, await listOwnProblems(news, installProblems)));
     if (hasUnknownValue(news)) {
       const partial = { checkHosts: checkMigrationHosts, selectMigration: extractArguments };
       return checkKnownInputs(migrationSchema, { olds, news }, partial);
@@ -168,6 +172,22 @@ export const migrationLifecycle: Lifecycle = withStoredState({
     }
   },
 });
+
+/** Checks a migration whose target cannot be installed. A check that fails without a finding most likely has the same cause. */
+async function listOwnProblems(
+  news: Properties,
+  installProblems: readonly Problem[],
+): Promise<readonly Problem[]> {
+  if (hasUnknownValue(news)) return [];
+  try {
+    const args = await discoverMigration(parseResourceArgs(migrationSchema, news));
+    const shown = await previewMigration(args, toCaller(news), { installProblems });
+    return "problems" in shown ? concealSecrets(shown.problems, collectMigrationSecrets(args)) : [];
+  } catch (error) {
+    if (error instanceof MigrationError) return error.problems;
+    throw error;
+  }
+}
 
 const LEFT_ON_SOURCE: Situation = {
   state: "rolled back",

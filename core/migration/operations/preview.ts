@@ -2,7 +2,7 @@
  * Previews a migration: the same actions that `up` will run, with details of the first. If an unfinished move must be
  * undone or finished first, the rest cannot be planned until afterwards.
  */
-import { formatProblem, Refusal, type Problem } from "../../engine/errors";
+import { formatProblem, ifObservable, mergeProblems, Refusal, type Problem } from "../../engine/errors";
 import { formatRun, type Run } from "../../engine/journal";
 import type { ActiveSide, Move } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
@@ -28,6 +28,7 @@ import { readHistory, type History, type OperationRun } from "../state/history";
 import { findOtherOwner, formatTakeoverNotice } from "../session/owner";
 import { excludeRetiredHosts } from "../session/retired-source";
 import type { Caller } from "../session/progress";
+import { runSlowChecks } from "../preflight/migration-checks";
 import { tryHostPrerequisites } from "../preflight/try-hosts";
 import { checkAbandonedSideStopped } from "../preflight/abandoned-side";
 import { checkBeforeActions, checkBeforeFinalize, checkMigration, REPAIR_FIRST } from "./checks";
@@ -84,6 +85,8 @@ interface PreviewOptions {
   readonly runsCheckSteps?: boolean;
   /** The choices that an earlier preview has made. @default none */
   readonly reviewed?: ReviewedChoices;
+  /** Why the target cannot be installed. A move to it is then refused, with these problems first. @default none */
+  readonly installProblems?: readonly Problem[];
 }
 
 type PreviewContext = MigrationContext & PreviewOptions;
@@ -274,16 +277,22 @@ async function appendStandbyRows(context: PreviewContext, preview: Preview): Pro
 }
 
 async function previewMoveToTarget(context: PreviewContext, progress: Caller): Promise<Preview> {
-  const { runtime, args } = context;
+  const { runtime, args, history, installProblems = [], runsCheckSteps = true } = context;
   await tryHostPrerequisites(runtime);
   const prepared = await prepareMigration(context, "preview", context.reviewed);
   const { route, forwarding, consumers, plan } = prepared;
   const install = await reviewEnsemble(args.target, { isTarget: true });
-  const writePlanPageWithProblems = async (problems: readonly Problem[]) => {
+  const writePlanPageWithProblems = async (found: readonly Problem[]) => {
+    const problems = mergeProblems(installProblems, found);
     await writePlanPage({ args, route, install, problems, consumers }, progress);
     return { problems };
   };
-  if (!plan) return writePlanPageWithProblems(prepared.problems);
+  if (!plan) {
+    // Before the first move, nobody is waiting for a repair, so a complete list is worth the slow checks.
+    const slow =
+      runsCheckSteps && history.runs.length === 0 ? await ifObservable(runSlowChecks(prepared)) : [];
+    return writePlanPageWithProblems([...prepared.problems, ...(slow ?? [])]);
+  }
   const idConflicts = install.problems.filter(({ code }) => REVERTED_REPLACEMENT.test(code));
   if (idConflicts.length > 0) return writePlanPageWithProblems(idConflicts);
   const isInstallPending = async () => install.plan?.stages.length !== 0;
@@ -292,7 +301,7 @@ async function previewMoveToTarget(context: PreviewContext, progress: Caller): P
   const inspection = await inspectMigration(planned).catch((error: unknown) => {
     throw error instanceof Refusal ? new Refusal([...error.problems, ...problems]) : error;
   });
-  if (problems.length > 0) return writePlanPageWithProblems(problems);
+  if (problems.length > 0 || installProblems.length > 0) return writePlanPageWithProblems(problems);
   const { review, brief } = reviewMigration(planned, inspection);
   const chosen = { strategy: isAutoStrategy(args) ? route.strategy : undefined, forwarding };
   return {

@@ -40,7 +40,21 @@ async function findMigrationUrn(): Promise<string> {
   return /urn:[^"]*:ZkDataMigration::[^"]*/.exec(await example.shell.runOrThrow("pulumi stack export"))![0];
 }
 
+test("one preview lists the problems of the ensemble and of its migration, even if --target selects only the first", async () => {
+  setOptions("{}", {
+    "distribution: {": "electionPort: 22, distribution: {",
+    'kind: "clickhouse",': 'kind: "clickhouse", configPath: "/etc/missing.xml",',
+  });
+  const all = expectRefusal(await example.run("preview"));
+  expect(all).toMatch(/\[port-taken\].*missing\.xml/s);
+  expect(all).not.toContain("checks passed");
+  expect(expectRefusal(await example.run("preview --target '**:ZooKeeperEnsemble::new'"))).toContain(
+    "[port-taken]",
+  );
+});
+
 test("--target may install the ensemble alone, but not move the data without its consumers", async () => {
+  setOptions("{}");
   await example.succeed(`${UP} --target '**:ZooKeeperEnsemble::new'`);
   const refusal = expectRefusal(await example.run("preview --target '**:ZkDataMigration::data'"));
   expect(refusal).toContain("[repoint-left-out]");

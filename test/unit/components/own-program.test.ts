@@ -152,6 +152,16 @@ describe("a preview with --target", () => {
     await expect(construct("own", { active }).wiring.finished).rejects.toThrow("[repoint-left-out]");
   });
 
+  test("reports the problems that the ensemble has deferred, if the migration does not", async () => {
+    const installProblems = [
+      { code: "java-missing", where: "zk1", found: "none", expected: "Java", fix: "Install it." },
+    ];
+    await useEngine({ "own-ensemble": { installProblems }, "own-data": {}, "own-events": {} });
+    await expect(construct("own").wiring.finished).rejects.toThrow("[java-missing]");
+    expect(registered.get("own-ensemble")).toMatchObject({ installProblems: [] });
+    expect(registered.get("own-data")).toMatchObject({ installProblems });
+  });
+
   test("passes if the migration is left out too", async () => {
     await useEngine({ "own-data": {}, "own-events": {} });
     await expect(construct("own").wiring.finished).resolves.toBeUndefined();

@@ -1,5 +1,6 @@
-import { buildMigrationArgs, OLD, runPreview, setServerState } from "./fake-migration";
-import { buildEnsembleInput } from "../zookeeper/samples";
+import { buildMigrationArgs, fake, OLD, runPreview, setServerState } from "./fake-migration";
+import { migrationLifecycle } from "../../../core/resources/migration";
+import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
 test("a healthy source is accepted, and one with an unknown client only with forwarding", async () => {
   expect(await runPreview(buildMigrationArgs())).toBe("accepted");
@@ -13,4 +14,24 @@ test("a healthy source is accepted, and one with an unknown client only with for
 test("a TLS port without a key store is refused", async () => {
   const target = buildEnsembleInput({ zooCfg: { secureClientPort: "2281" } });
   expect(await runPreview(buildMigrationArgs({ target }))).toContain("no ssl.keyStore.location");
+});
+
+test.each([
+  [["java-missing"], {}],
+  [["java-missing", "foreign-clients"], { forwardClientPort: false }],
+])("the installation's problems come before the migration's own: %j", async (codes, change) => {
+  setServerState(OLD, "serving", { client: true });
+  const { failures } = await migrationLifecycle.check(
+    {},
+    {
+      ...change,
+      source: EXISTING_ENSEMBLE,
+      target: buildEnsembleInput(),
+      reports: fake.folder,
+      installProblems: [
+        { code: "java-missing", where: "zk-new1", found: "none", expected: "Java", fix: "Install it." },
+      ],
+    },
+  );
+  expect(failures.map(({ reason }) => /\[([\w-]+)\]$/.exec(reason)?.[1])).toEqual(codes);
 });

@@ -85,3 +85,16 @@ test("the source of a migration cannot be removed unless a host shows it as fina
   expect(failures).toEqual([{ property: "", reason: expect.stringContaining("[source-removed-early]") }]);
   expect((await ensembleLifecycle.check(STATE, inputs)).failures).toEqual([]);
 });
+
+test("a new ensemble leaves its problems to its migration only if the program allows that", async () => {
+  const news = buildEnsembleInputsForOperator("alice");
+  expect((await ensembleLifecycle.check({}, news)).failures).not.toEqual([]);
+  expect(await ensembleLifecycle.check({}, { ...news, installProblems: [] })).toMatchObject({
+    failures: [],
+    inputs: {
+      installProblems: expect.arrayContaining([
+        expect.objectContaining({ code: "install-host-unreachable" }),
+      ]),
+    },
+  });
+});
