@@ -18,7 +18,7 @@ export interface StartedCommand extends ProgramChannel {
   readonly earlyStderr?: Buffer;
 }
 
-/** One for each login in this process, so that a rejected password is never sent again. */
+/** One for each login in this process, so that all of its connections know of a rejection. */
 const passwords = new Map<string, SudoPassword>();
 
 /** Returns undefined if the connection has no `sudoPassword`. */
@@ -30,8 +30,18 @@ export function findSudoPassword(name: string, connection: Connection): SudoPass
   return passwords.get(key);
 }
 
+/**
+ * How long a password that has worked is withheld after a rejection, which may come from an outage of a directory service.
+ * By default, `pam_faillock` locks an account after three failures within 15 minutes.
+ */
+const FIRST_PAUSE_MS = 10_000;
+const LATER_PAUSE_MS = 15 * 60_000;
+
 export class SudoPassword {
   private verdict: "unknown" | "accepted" | "rejected" = "unknown";
+  /** The pause after the next rejection. A password that has never worked is not sent again. */
+  private nextPauseMs = Infinity;
+  private withheldUntil = 0;
   private lastAttempt: Promise<unknown> = Promise.resolve();
 
   constructor(
@@ -49,7 +59,7 @@ export class SudoPassword {
     startCommand: (commandLine: string) => Promise<StartedCommand>,
   ): Promise<StartedCommand> {
     const attempt = async () => {
-      if (this.verdict === "rejected") throw this.createRejectedError();
+      if (performance.now() < this.withheldUntil) throw this.createRejectedError();
       const mark = createOutputMark();
       // The mark of the start is printed in two parts, because sudo quotes the command when it refuses it.
       const announced = ["sh", "-c", 'printf "%s-started" "$1" >&2; shift; exec "$@"', "sh", mark, ...argv];
@@ -91,10 +101,10 @@ export class SudoPassword {
         const text = stderr.toString("latin1");
         const prompts = text.split(`${mark}-prompt`).length - 1;
         if (text.includes(`${mark}-started`)) {
-          this.verdict = "accepted";
+          this.recordStart(hasAnswered);
           finish();
         } else if (prompts > 1 || (hasAnswered && text.includes("incorrect password attempt"))) {
-          this.verdict = "rejected";
+          this.recordRejection();
           reject(this.createRejectedError());
         } else if (prompts === 1 && !hasAnswered) {
           hasAnswered = true;
@@ -105,6 +115,20 @@ export class SudoPassword {
       channel.on("error", () => {});
       channel.stderr.on("data", onData).once("end", () => resolve(stderr));
     });
+  }
+
+  private recordStart(hasAnswered: boolean): void {
+    this.verdict = "accepted";
+    this.withheldUntil = 0;
+    if (hasAnswered) this.nextPauseMs = FIRST_PAUSE_MS;
+  }
+
+  private recordRejection(): void {
+    // Commands that were started together fail together, and count once.
+    if (performance.now() < this.withheldUntil) return;
+    this.verdict = "rejected";
+    this.withheldUntil = performance.now() + this.nextPauseMs;
+    this.nextPauseMs = Math.max(this.nextPauseMs, LATER_PAUSE_MS);
   }
 
   private createRejectedError(): LoginFailed {
