@@ -33,7 +33,7 @@ const MIGRATION_LAYERS = [
 /** The layers within core/zookeeper/. */
 const ZOOKEEPER_LAYERS = [
   ["steps"],
-  ["relay", "tree"],
+  ["relay", "tree", "backup"],
   ["observation"],
   ["server"],
   ["security"],

@@ -9,6 +9,7 @@ import { readPackageVersion } from "../core/report/package-version";
 import type { PlanReview } from "../core/report/page/plan-page";
 import { formatPlanReview } from "../core/report/plan-text";
 import { resolveReportsDirectory } from "../core/migration/review/report-files";
+import type { BackupCommandOptions } from "./backup";
 import type { InitOptions } from "./init/init";
 import type { StackSelection } from "./stack-state";
 
@@ -77,6 +78,26 @@ program
       );
     }
     console.log(formatPlanReview(JSON.parse(readFileSync(newest, "utf8")) as PlanReview));
+  });
+program
+  .command("backup")
+  .description("write the data to a file, as one consistent ZooKeeper snapshot; changes no host")
+  .argument("<file>", "the file to create")
+  .option(
+    "--until <zxid-or-time>",
+    "the last transaction to include, as 0x1a00000042 or 2030-01-31T22:15:00Z",
+  )
+  .addOption(
+    new Option("--side <side>", "the ensemble of a migration to read; otherwise the active one").choices([
+      "target",
+      "source",
+    ]),
+  )
+  .option("--stack <name>", "the stack of the ensemble; otherwise the selected one")
+  .option("--resource <name>", "the migration or ensemble, if the stack has several")
+  .action(async (file: string, options: BackupCommandOptions) => {
+    const { runBackupCommand } = await import("./backup");
+    await runBackupCommand(file, options);
   });
 program
   .command("load")

@@ -109,7 +109,7 @@ export function findMigrationInputs(state: string, resource?: string): Readonly<
     throw new MigrationError(
       "stack-resource-ambiguous",
       `the stack: found the migrations [${migrations.join(", ")}] and the ensembles [${ensembles.join(", ")}], expected one. ` +
-        "Name it with --resource. Only status accepts an ensemble.",
+        "Name it with --resource. Only status and backup accept an ensemble.",
     );
   throw new MigrationError(
     "stack-without-one-migration",

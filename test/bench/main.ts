@@ -1,6 +1,7 @@
 /** `npm run bench -- NAME`: measurements against real servers. Each is a command in its own file. */
 import { Command } from "commander";
 import { MigrationError } from "../../core/engine/errors";
+import { createBackupCommand } from "./backup";
 import { createReplicationCommand } from "./replication";
 import { createForwardingCommand } from "./forwarding";
 import { createLiveCommand } from "./live";
@@ -21,6 +22,7 @@ const program = new Command("bench")
   .addCommand(createStandbyCommand())
   .addCommand(createReplicationCommand())
   .addCommand(createTreeCommand())
+  .addCommand(createBackupCommand())
   .addCommand(createPegasusCommand())
   .addCommand(createVersionsCommand());
 

@@ -1,4 +1,5 @@
-/** Helpers for reporting measurements. */
+/** Helpers for the options and the reports of measurements. */
+import { InvalidArgumentError } from "commander";
 
 /** Prints a measurement and whether it meets its target. @returns `isMet` */
 export function printVerdict(label: string, found: string, isMet: boolean, expected: string): boolean {
@@ -8,4 +9,11 @@ export function printVerdict(label: string, found: string, isMet: boolean, expec
 
 export function median(values: readonly number[]): number {
   return [...values].sort((a, b) => a - b)[Math.floor(values.length / 2)] ?? NaN;
+}
+
+export function parseWholeNumber(text: string): number {
+  const value = Number(text);
+  if (!Number.isInteger(value) || value < 0)
+    throw new InvalidArgumentError("It must be a whole number, 0 or more.");
+  return value;
 }

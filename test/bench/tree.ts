@@ -13,14 +13,14 @@
  */
 import { fork } from "node:child_process";
 import { once } from "node:events";
-import { Command, InvalidArgumentError } from "commander";
+import { Command } from "commander";
 import { MigrationError } from "../../core/engine/errors";
 import { compareTrees, copyTree, type Namespace } from "../../core/zookeeper/tree";
 import { startEnsemble, type Ensemble } from "./ensemble";
 import type { MemoryReport } from "./tree-memory";
 import { toNamespace, seedTree, type TreeShape } from "./tree-seed";
 import { installZkShell, timeZkShellCopy } from "./zk-shell";
-import { median, printVerdict } from "./measurements";
+import { median, parseWholeNumber, printVerdict } from "./measurements";
 
 const DATA_BYTES = 100;
 const ROUNDS = 5;
@@ -182,11 +182,4 @@ async function checkCopyPeakMemory(old: Ensemble, fresh: Ensemble, znodes: numbe
 
 function formatRate(value = 0): string {
   return `${Math.round(value)}/s`;
-}
-
-function parseWholeNumber(text: string): number {
-  const value = Number(text);
-  if (!Number.isInteger(value) || value < 0)
-    throw new InvalidArgumentError("It must be a whole number, 0 or more.");
-  return value;
 }

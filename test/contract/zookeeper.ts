@@ -23,7 +23,8 @@ import { findAssets } from "../lab/assets";
 import { pollUntil } from "../lab/wait";
 import { allocatePort } from "./free-port";
 
-export type Version = "3.4.14" | "3.7.1";
+/** 3.9.4 is not in the cache unless a test fetches it with `ensureAssets`. */
+export type Version = "3.4.14" | "3.7.1" | "3.9.4";
 
 export interface ZooKeeper {
   readonly version: Version;
@@ -158,7 +159,7 @@ async function listAbsentPeerSettings(): Promise<string[]> {
 
 /** Returns the directory of a release, from the set-up's cache or unpacked into `directory`. */
 export function locateRelease(version: string, directory: string): string {
-  const { source, target } = findAssets();
+  const { source, target } = findAssets(version === "3.9.4" ? { targetVersion: version } : {});
   if (version === target.version) {
     execFileSync("tar", ["-xzf", target.release, "-C", directory]);
     return join(directory, basename(target.home));

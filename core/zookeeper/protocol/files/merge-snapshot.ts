@@ -18,6 +18,11 @@ import { ZnodeView, ZNODE_TAIL_BYTES, type StatPersisted } from "./znode";
  */
 export class MergeAgainError extends CannotMergeError {}
 
+export interface MergeVisitor extends SnapshotVisitor {
+  /** If so, an ephemeral without a session does no harm. @default false */
+  readonly dropsEphemerals?: boolean;
+}
+
 /** The number of created znodes after which the caller may write its output. */
 const ZNODES_PER_BATCH = 1_000;
 /** The key of the open ACL, which needs no entry in the ACL table. */
@@ -37,7 +42,7 @@ const EMPTY_TREE_PATHS = ["", "/zookeeper", "/zookeeper/quota"];
 export async function* walkMergedSnapshot(
   snapshot: { readonly file: string; readonly bytes: Bytes } | undefined,
   changes: LogChanges,
-  visitor: SnapshotVisitor,
+  visitor: MergeVisitor,
 ): AsyncGenerator<void, void, void> {
   const merger = new SnapshotMerger(changes, visitor);
   if (snapshot) yield* walkSnapshot(snapshot.file, snapshot.bytes, merger);
@@ -62,7 +67,7 @@ class SnapshotMerger implements SnapshotVisitor {
 
   constructor(
     private readonly changes: LogChanges,
-    private readonly visitor: SnapshotVisitor,
+    private readonly visitor: MergeVisitor,
   ) {
     for (const [path, znode] of changes.znodes) {
       if (znode && !isCreated(znode)) this.expected.add(path);
@@ -172,7 +177,11 @@ class SnapshotMerger implements SnapshotVisitor {
 
   private visitZnode(node: ZnodeView): void {
     // A leader deletes such an ephemeral when it loads its files, and its followers do not (`ZooKeeperServer.loadData`).
-    if (node.kind === "ephemeral" && !this.sessions.has(node.stat.ephemeralOwner))
+    if (
+      !this.visitor.dropsEphemerals &&
+      node.kind === "ephemeral" &&
+      !this.sessions.has(node.stat.ephemeralOwner)
+    )
       throw new CannotMergeError(`the ephemeral ${node.path} belongs to no open session`);
     this.visitor.onNode?.(node);
   }

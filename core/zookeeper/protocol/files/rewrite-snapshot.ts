@@ -1,9 +1,9 @@
 /**
  * Rewrites a snapshot in the layout that every server reads, with a new seal.
  *
- * The new snapshot holds the whole tree, including sessions and ephemerals. The log that we distribute with it ends the
- * sessions (`tail-writer.ts`), except in a live move. We seal the output only after the input's own seals have been
- * verified, so a truncated copy can never become a snapshot that loads.
+ * By default the new snapshot holds the whole tree, including sessions and ephemerals. The log that a move distributes
+ * with it ends the sessions (`tail-writer.ts`), except in a live move. We seal the output only after the input's own
+ * seals have been verified, so a truncated copy can never become a snapshot that loads.
  */
 import { SnapshotRewriter, type RewriteResult, type RewriteOptions } from "./snapshot-rewriter";
 import { walkSnapshot, readSnapshot, type SnapshotSeal, type SnapshotVisitor } from "./snapshot";
@@ -52,7 +52,7 @@ export function rewriteSnapshot(file: string, bytes: Bytes, options: RewriteOpti
  */
 export function rewriteTree(
   file: string,
-  walk: (visitor: SnapshotVisitor) => AsyncIterable<void>,
+  walk: (visitor: Required<SnapshotVisitor>) => AsyncIterable<void>,
   options: RewriteOptions & { readonly check?: (result: RewriteResult) => void },
 ): SnapshotRewrite {
   let rewritten: RewriteResult | undefined;

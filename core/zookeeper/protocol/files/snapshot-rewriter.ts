@@ -24,11 +24,15 @@ export interface RewriteOptions {
   readonly membership?: string;
   /** Maps each session's timeout, in milliseconds. @default timeouts are unchanged */
   readonly mapSessionTimeout?: (timeoutMs: number) => number;
+  /** Leaves out every session and its ephemerals. @default false */
+  readonly endsSessions?: boolean;
 }
 
 export interface RewriteResult {
   /** Describes the tree as written. */
   readonly written: TreeSummary;
+  /** Describes the sessions and ephemerals that were left out. */
+  readonly ended: TreeSummary;
   /** Znodes that were made persistent. */
   readonly madePersistent: number;
   /** The old content of /zookeeper/config. Undefined if there is no such znode, as before 3.5. */
@@ -49,6 +53,7 @@ const TTL_MARK = 0xff;
  */
 export class SnapshotRewriter implements SnapshotVisitor {
   private readonly summary = new TreeSummarizer();
+  private readonly ended = new TreeSummarizer();
   private readonly output: Buffer[] = [encodeFileHeader()];
   private run: { readonly buffer: Buffer; readonly start: number; end: number } | undefined;
   private checksum = ADLER32_START;
@@ -63,10 +68,11 @@ export class SnapshotRewriter implements SnapshotVisitor {
   ) {}
 
   onSessionCount(sessions: number): void {
-    this.output.push(encodeInt(sessions));
+    this.output.push(encodeInt(this.options.endsSessions ? 0 : sessions));
   }
 
   onSession(id: bigint, timeoutMs: number): void {
+    if (this.options.endsSessions) return this.ended.onSession();
     this.summary.onSession();
     const session = Buffer.alloc(12);
     session.writeBigInt64BE(id);
@@ -85,6 +91,7 @@ export class SnapshotRewriter implements SnapshotVisitor {
   }
 
   onNode(found: ZnodeView): void {
+    if (this.options.endsSessions && found.kind === "ephemeral") return this.ended.onNode(found);
     const node = this.adaptZnodeForDestination(found);
     if (!this.acls.has(node.aclKey)) {
       throw this.createError(
@@ -124,7 +131,7 @@ export class SnapshotRewriter implements SnapshotVisitor {
 
   result(): RewriteResult {
     const { madePersistent, membershipBefore } = this;
-    return { written: this.summary.result(), madePersistent, membershipBefore };
+    return { written: this.summary.result(), ended: this.ended.result(), madePersistent, membershipBefore };
   }
 
   private adaptZnodeForDestination(node: ZnodeView): ZnodeView {

@@ -89,6 +89,12 @@ export class ZnodeView {
     return classifyZnode(this.buffer.readInt32BE(owner), this.buffer.readInt32BE(owner + 4));
   }
 
+  /** The time of the last change of the data, in milliseconds since 1970. Much cheaper than {@link stat}. */
+  get mtimeMs(): number {
+    const at = this.dataEnd + 32;
+    return this.buffer.readInt32BE(at) * 0x1_0000_0000 + this.buffer.readUInt32BE(at + 4);
+  }
+
   get stat(): StatPersisted {
     const at = this.dataEnd + 8;
     const long = (offset: number): bigint => this.buffer.readBigInt64BE(at + offset);

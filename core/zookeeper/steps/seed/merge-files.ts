@@ -5,40 +5,28 @@
  * This covers only healthy files. Whatever is unusual raises a `CannotMergeError`, and the caller then leaves the files
  * to ZooKeeper itself (`offline-start.ts`), after checks that can explain what is wrong with them.
  */
-import { reportThroughput } from "../../../engine/progress";
-import { waitFor } from "../../../engine/wait";
 import { BrokenFileError } from "../../protocol/files/broken-file";
-import { checkLogsReachServerZxid, chooseFileSet } from "../../protocol/files/choose-file-set";
+import { chooseFileSet } from "../../protocol/files/choose-file-set";
 import { drainGenerator } from "../../protocol/files/drain";
-import { parseFileName, parseFileZxid } from "../../protocol/files/file-name";
-import type { Bytes } from "../../protocol/files/jute-stream";
+import { parseFileZxid } from "../../protocol/files/file-name";
 import { CannotMergeError, LogChanges } from "../../protocol/files/log-changes";
 import { MergeAgainError, walkMergedSnapshot } from "../../protocol/files/merge-snapshot";
 import { rewriteTree } from "../../protocol/files/rewrite-snapshot";
-import { SNAPSHOT_END_MARK, type SnapshotVisitor } from "../../protocol/files/snapshot";
+import type { SnapshotVisitor } from "../../protocol/files/snapshot";
 import type { RewriteResult } from "../../protocol/files/snapshot-rewriter";
-import { decompressSnapshot } from "../../protocol/files/unpack";
-import {
-  getDataFilePath,
-  listServerFiles,
-  selectLogsToReplay,
-  type NamedFile,
-} from "../../server/data/data-directory";
+import { listServerFiles, selectLogsToReplay, type NamedFile } from "../../server/data/data-directory";
 import { seekLog } from "../../server/data/seek-log";
 import { streamLogs } from "../../server/data/walk-logs";
+import { awaitLogsReachReportedZxid, isSnapshotUnfinished, streamSnapshot } from "../../server/donor-files";
 import type { Server } from "../../server/ensemble";
-import { readLastLoggedZxid } from "../../server/last-logged";
+import { requireEpochsComplete } from "../../server/epoch-ends";
 import { findLastTxnPosition, type CopiedSet } from "./copy-file-set";
 import { distributeSnapshot, type Distributed, type Distribution } from "./distribute";
-import { requireEpochsComplete } from "./epoch-ends";
 
 export interface Seeded extends Distributed, Pick<CopiedSet, "last"> {
   /** The donor's last transaction in the distributed snapshot. */
   readonly lastZxid: bigint;
 }
-
-/** A leader applies a transaction once a quorum has logged it, so its own log may lag by the time of one sync. */
-const LOG_LAG_TIMEOUT_MS = 2_000;
 
 /**
  * @param isEmptyTree see `DataFileListing.isEmptyTree`
@@ -76,18 +64,13 @@ export async function mergeAndDistribute(
   }
 }
 
-/** Skips a snapshot that the server is still writing. That cannot be seen from the end of a compressed snapshot. */
 async function findNewestCompleteSnapshot(
-  { host, ensemble }: Server,
+  donor: Server,
   log: (line: string) => void,
 ): Promise<NamedFile | undefined> {
-  const { snapshots } = await listServerFiles(host, ensemble);
+  const { snapshots } = await listServerFiles(donor.host, donor.ensemble);
   for (const snapshot of snapshots.toReversed()) {
-    if (parseFileName(snapshot.name)?.compression !== "none") return snapshot;
-    const { length } = SNAPSHOT_END_MARK;
-    const range = { start: Math.max(0, snapshot.bytes - length), length };
-    const end = await host.readRange(getDataFilePath(ensemble.dataDir, snapshot.name), range);
-    if (end?.equals(SNAPSHOT_END_MARK)) return snapshot;
+    if (!(await isSnapshotUnfinished(donor, snapshot))) return snapshot;
     log(`skipped ${snapshot.name}, which is truncated or still being written`);
   }
   return undefined;
@@ -120,35 +103,6 @@ async function readLogChanges(donor: Server, snapshot: NamedFile | undefined, is
   if (!choice.ok) throw new CannotMergeError(choice.problems.map(({ found }) => `found ${found}`).join("; "));
   await requireEpochsComplete(donor, choice.set.epochEnds);
   return { changes, last: findLastTxnPosition(choice.set, logs), notes: choice.set.notes };
-}
-
-/** @returns the reported zxid, even if the logs have not reached it in time */
-async function awaitLogsReachReportedZxid(donor: Server): Promise<bigint> {
-  const answer = await donor.status();
-  if (answer.kind !== "serving") throw new CannotMergeError(`${donor.name} does not report its last zxid`);
-  const observeLogged = async () => {
-    const logged = (await readLastLoggedZxid(donor)) ?? 0n;
-    return { done: checkLogsReachServerZxid(donor.name, logged, answer.zxid).length === 0, found: "" };
-  };
-  await waitFor(observeLogged, { timeoutMs: LOG_LAG_TIMEOUT_MS });
-  return answer.zxid;
-}
-
-/** Streams the snapshot uncompressed. It must not have grown since it was listed, or the logs may not cover it. */
-function streamSnapshot(
-  { host, ensemble }: Server,
-  { name, bytes: total }: NamedFile,
-  log: (line: string) => void,
-): Bytes {
-  const streamListedBytes = async function* () {
-    let received = 0;
-    for await (const chunk of (await host.readStream(getDataFilePath(ensemble.dataDir, name))) as Bytes) {
-      received += chunk.length;
-      if (received > total) throw new CannotMergeError(`${name} was still being written`);
-      yield chunk;
-    }
-  };
-  return decompressSnapshot(name, reportThroughput(streamListedBytes(), { name, total }, log));
 }
 
 /** Compares the merged tree with the tree in the donor's memory, whose digest 3.6 and later log with each transaction. */

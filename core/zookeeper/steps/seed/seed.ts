@@ -20,6 +20,7 @@ import { ensureEmptyTreeIsLogged } from "../../server/empty-tree";
 import { formatZxid, parseFileZxid } from "../../protocol/files/file-name";
 import { listServerFiles } from "../../server/data/data-directory";
 import type { EnsemblePair, Server } from "../../server/ensemble";
+import { requireEpochsComplete } from "../../server/epoch-ends";
 import { defineMoveStep, nameParam, zxidParam, type StepContextFor } from "../definition/define-step";
 import {
   getTarget,
@@ -31,7 +32,6 @@ import {
 import { fileNameParam } from "../definition/params";
 import { copyFileSet, removeStagedFiles } from "./copy-file-set";
 import { distributedSchema, distributeSnapshot, distributionParams, observeDistributed } from "./distribute";
-import { requireEpochsComplete } from "./epoch-ends";
 import { mergeAndDistribute, type Seeded } from "./merge-files";
 import { compactOffline, getCompactedPath } from "./offline-start";
 import { getServerLimits } from "./server-limits";

@@ -2,13 +2,13 @@
  * Detects a transaction log that is missing at the end of an epoch. A new epoch starts counting at 1, so the donor's own
  * files look the same whether or not the previous epoch had more transactions. The other voters' logs can tell.
  */
-import { defineProblem, ifReachable, Refusal } from "../../../engine/errors";
-import { formatZxid, parseFileZxid } from "../../protocol/files/file-name";
-import { readTxnZxid } from "../../protocol/files/txn";
-import { listServerFiles } from "../../server/data/data-directory";
-import { seekLog } from "../../server/data/seek-log";
-import { streamLogs } from "../../server/data/walk-logs";
-import type { Server } from "../../server/ensemble";
+import { defineProblem, ifReachable, Refusal } from "../../engine/errors";
+import { formatZxid, parseFileZxid } from "../protocol/files/file-name";
+import { readTxnZxid } from "../protocol/files/txn";
+import { listServerFiles } from "./data/data-directory";
+import { seekLog } from "./data/seek-log";
+import { streamLogs } from "./data/walk-logs";
+import type { Server } from "./ensemble";
 
 /**
  * Asks only voters that serve, because a server discards its uncommitted transactions when it joins a leader

@@ -1,0 +1,48 @@
+/** `pulumi-zookeeper backup`: chooses the ensemble to read. Changes no host, and takes no lock. */
+import { ifObservable, MigrationError } from "../../engine/errors";
+import type { ActiveSide } from "../../engine/operation";
+import type { EnsembleArgs } from "../../zookeeper/config/args";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
+import { withEnsembleRuntime } from "../session/members";
+import { readMigrationHistory, withMigrationRuntime } from "../session/open";
+import { shortenConnectTimeouts } from "../session/runtime";
+import type { MigrationArgs } from "../state/args";
+import { getRecordedEnsemble } from "../state/sides";
+import { withShortConnectTimeouts } from "./recover";
+
+/**
+ * @param side needed if the journal does not show which side has the data
+ * @throws MigrationError if the side is unknown, or is a source that the stack does not have
+ */
+export async function withEnsembleToBackUp<T>(
+  subject: { readonly migration: MigrationArgs } | { readonly ensemble: EnsembleArgs },
+  side: ActiveSide | undefined,
+  act: (ensemble: Ensemble) => Promise<T>,
+): Promise<T> {
+  if ("migration" in subject && !subject.migration.finalized) {
+    const args = withShortConnectTimeouts(subject.migration);
+    return withMigrationRuntime(args, async (runtime) => {
+      const history = await ifObservable(readMigrationHistory(runtime, args));
+      const chosen = side ?? (history?.pendingMove ? undefined : history?.active);
+      if (chosen) return act(getRecordedEnsemble(runtime, history?.runs ?? [], chosen));
+      // @cause The journal cannot be read, or shows an unfinished move, so either side may have the data.
+      // @remedy Pass --side source or --side target.
+      throw new MigrationError(
+        "backup-side-unknown",
+        `the migration: found ${history ? "an unfinished move" : "too few hosts to read its journal"}; expected one side that is ` +
+          "known to have the data. Pass --side source or --side target.",
+      );
+    });
+  }
+  if (side === "source")
+    // @cause The stack has no migration, or has finalized it, so it has no source to read.
+    // @remedy Leave --side out.
+    throw new MigrationError(
+      "backup-source-missing",
+      "--side: found source; expected target, because the stack has no migration, or has finalized it. Leave the option out.",
+    );
+  const args = "migration" in subject ? subject.migration.target : subject.ensemble;
+  return withEnsembleRuntime({ ...args, hosts: shortenConnectTimeouts(args.hosts) }, (runtime) =>
+    act(runtime.ensemble("target")),
+  );
+}

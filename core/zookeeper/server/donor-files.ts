@@ -1,0 +1,59 @@
+/** Reads the files of a server that may still be writing them, in order to merge its snapshot with its logs. */
+import { reportThroughput } from "../../engine/progress";
+import { waitFor } from "../../engine/wait";
+import { checkLogsReachServerZxid } from "../protocol/files/choose-file-set";
+import { parseFileName } from "../protocol/files/file-name";
+import type { Bytes } from "../protocol/files/jute-stream";
+import { CannotMergeError } from "../protocol/files/log-changes";
+import { SNAPSHOT_END_MARK } from "../protocol/files/snapshot";
+import { decompressSnapshot } from "../protocol/files/unpack";
+import { getDataFilePath, type NamedFile } from "./data/data-directory";
+import type { Server } from "./ensemble";
+import { readLastLoggedZxid } from "./last-logged";
+
+/** A leader applies a transaction once a quorum has logged it, so its own log may lag by the time of one sync. */
+const LOG_LAG_TIMEOUT_MS = 2_000;
+
+/** Whether a snapshot was truncated or still being written when it was listed. A compressed one does not show that. */
+export async function isSnapshotUnfinished(
+  { host, ensemble }: Server,
+  snapshot: NamedFile,
+): Promise<boolean> {
+  if (parseFileName(snapshot.name)?.compression !== "none") return false;
+  const { length } = SNAPSHOT_END_MARK;
+  const range = { start: Math.max(0, snapshot.bytes - length), length };
+  const end = await host.readRange(getDataFilePath(ensemble.dataDir, snapshot.name), range);
+  return !end?.equals(SNAPSHOT_END_MARK);
+}
+
+/**
+ * @returns the reported zxid, even if the logs have not reached it in time
+ * @throws CannotMergeError if the server does not serve
+ */
+export async function awaitLogsReachReportedZxid(donor: Server): Promise<bigint> {
+  const answer = await donor.status();
+  if (answer.kind !== "serving") throw new CannotMergeError(`${donor.name} does not report its last zxid`);
+  const observeLogged = async () => {
+    const logged = (await readLastLoggedZxid(donor)) ?? 0n;
+    return { done: checkLogsReachServerZxid(donor.name, logged, answer.zxid).length === 0, found: "" };
+  };
+  await waitFor(observeLogged, { timeoutMs: LOG_LAG_TIMEOUT_MS });
+  return answer.zxid;
+}
+
+/** Streams the snapshot uncompressed. It must not have grown since it was listed, or the logs may not cover it. */
+export function streamSnapshot(
+  { host, ensemble }: Server,
+  { name, bytes: total }: NamedFile,
+  log: (line: string) => void,
+): Bytes {
+  const streamListedBytes = async function* () {
+    let received = 0;
+    for await (const chunk of (await host.readStream(getDataFilePath(ensemble.dataDir, name))) as Bytes) {
+      received += chunk.length;
+      if (received > total) throw new CannotMergeError(`${name} was still being written`);
+      yield chunk;
+    }
+  };
+  return decompressSnapshot(name, reportThroughput(streamListedBytes(), { name, total }, log));
+}
