@@ -410,6 +410,13 @@ const CUTOVER_MUTANTS: readonly Mutant[] = [
     caughtBy: RULE_TESTS,
   },
   {
+    name: "rule 11: a majority is a fence in spite of an oracle",
+    file: "core/zookeeper/server/fence/fence.ts",
+    text: 'entries.has("oraclePath")',
+    instead: 'entries.has("none")',
+    caughtBy: RULE_TESTS,
+  },
+  {
     name: "rule 11: a majority is a fence in spite of read-only mode",
     file: "core/zookeeper/server/fence/fence.ts",
     text: "isEnabled(flags,",

@@ -50,7 +50,7 @@ const lostMemberServesProblem = defineProblem("lost-member-serves", ({ name, add
 const everyMemberNeededProblem = defineProblem("lost-member-could-serve", () => ({
   where: "source.lost",
   found:
-    "a source with group.N, weight.N or readonlymode.enabled, where a member that comes back could serve without a majority",
+    "a source with group.N, weight.N, oraclePath or readonlymode.enabled, where a member that comes back could serve without a majority",
   expected: "a lost member that cannot serve by itself",
   fix: "Bring the member back. Or make sure that it never returns, remove it from every server's configuration and from source.lost, and restart the servers.",
 }));

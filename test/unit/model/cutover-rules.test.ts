@@ -263,14 +263,19 @@ test("rule 10: the target is not used if an election has dropped the tail that i
   expect(getLeader(cluster, "target")!.process!.tree.sessions.has(99n)).toBe(false);
 });
 
-test.each(["weight.1=3", "group.1=1:2:3"])("rule 11: with %s, a majority is not a fence", async (setting) => {
-  const { cluster, up, listViolations } = await setUp();
-  for (const { disk } of getMembers(cluster, "source"))
-    disk.write(SERVER_CONFIG, `${String(disk.read(SERVER_CONFIG))}\n${setting}`);
-  const failure = await up((script, host) => script === pinScript && host === "zk-old1" && loseMessage(host));
-  expect(failure).toContain("expected every server");
-  expect(listViolations("source")).toEqual([]);
-});
+test.each(["weight.1=3", "group.1=1:2:3", "oraclePath=/etc/oracle"])(
+  "rule 11: with %s, a majority is not a fence",
+  async (setting) => {
+    const { cluster, up, listViolations } = await setUp();
+    for (const { disk } of getMembers(cluster, "source"))
+      disk.write(SERVER_CONFIG, `${String(disk.read(SERVER_CONFIG))}\n${setting}`);
+    const failure = await up(
+      (script, host) => script === pinScript && host === "zk-old1" && loseMessage(host),
+    );
+    expect(failure).toContain("expected every server");
+    expect(listViolations("source")).toEqual([]);
+  },
+);
 
 describe("after the operator's process has died", () => {
   /** Returns the cluster as it is when the given journal entry is about to be written. */

@@ -51,7 +51,8 @@ export const armedFenceSchema = z.object({
   isRunning: z.boolean(),
   /**
    * Set if fencing a majority is not enough. With `group.N` or `weight.N`, a minority of the servers may be a quorum
-   * (`QuorumHierarchical`). In read-only mode, a server that is left alone would serve stale data forever.
+   * (`QuorumHierarchical`). With `oraclePath`, one of two voters is (`QuorumOracleMaj`).
+   * In read-only mode, a server that is left alone would serve stale data forever.
    */
   needsEveryMember: z.boolean(),
 });
@@ -220,6 +221,7 @@ export function needsEveryMember({ entries, properties }: RunningConfig): boolea
   const flags = new Map([...properties].map(([name, value]) => [`-D${name}`, value]));
   return (
     [...entries.keys()].some((key) => /^(group|weight)\.\d+$/.test(key)) ||
+    entries.has("oraclePath") ||
     isEnabled(flags, "-Dreadonlymode.enabled")
   );
 }

@@ -145,7 +145,7 @@ export class EnsembleFence {
   ): ReadonlyMap<string, Result> {
     if (isEnough([...results.keys()])) return results;
     const expected = this.needsEveryMember
-      ? "every server, because the ensemble has weighted votes or a read-only mode"
+      ? "every server, because the ensemble has weighted votes, an oracle or a read-only mode"
       : "a majority of the voters";
     const shortfall = `${formatServers(this.ensemble)}: found ${[...results.keys()].join(", ") || "none"} ${state}; expected ${expected}.`;
     const reasons = [...failures.values()].map(({ text }) => text);
