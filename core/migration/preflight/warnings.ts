@@ -76,9 +76,8 @@ export async function collectMigrationWarnings(move: PlannedMigration): Promise<
     ...(route.forwards ? FORWARDING : []),
     ...EVERY_MOVE,
   ];
-  const warnings: string[] = [];
-  for (const warn of applicable) warnings.push(...(await warn(move)));
-  return warnings;
+  // Unlike the checks, the warnings only read, so they can run concurrently.
+  return (await Promise.all(applicable.map(async (warn) => warn(move)))).flat();
 }
 
 /** Returns the warnings about the content of znodes. They may vary between previews, so `up` does not compare them. */

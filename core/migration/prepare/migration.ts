@@ -27,6 +27,7 @@ import {
   checkRequestedRoute,
   runSlowChecks,
 } from "../preflight/migration-checks";
+import { scanLeaderSnapshot } from "../preflight/source-data";
 import { collectDataWarnings, collectMigrationWarnings, type PlannedMigration } from "../preflight/warnings";
 import { describeData, type DataReview } from "./describe-data";
 
@@ -54,7 +55,12 @@ export async function prepareMigration(
   const route = getRequestedRoute(args, "target");
   const facts = await observeMigrationFacts(context, route);
   const requested = { ...context, ...facts, route, isPreview: purpose === "preview" };
-  const ofRequested = await checkRequestedRoute(requested);
+  // The scan keeps this machine busy while the first checks wait for the hosts. The check that needs it reports its failure.
+  const needsScan = movesWholeEnsemble(route) && (requested.isPreview || reviewed.forwarding?.forwards);
+  const [ofRequested] = await Promise.all([
+    checkRequestedRoute(requested),
+    needsScan && scanLeaderSnapshot(requested).catch(() => undefined),
+  ]);
   const chosen = { ...requested, ...(await chooseMigrationRoute(requested, reviewed)) };
   const ofChosen = (await checkChosenRoute(chosen)).map((problem) => explainForeignClients(problem, chosen));
   // An obstacle to forwarding comes first, because it is why other clients would be cut off.
