@@ -60,6 +60,17 @@ test("after a warm-up, scripts are run by one shell, and behave as before", asyn
   ).toBe(await readSessionId());
 });
 
+test("a script is answered while a later script of the same message still runs", async () => {
+  const host = await scene.open();
+  await host.warmUp();
+  const gate = join(directory, "gate");
+  const first = execInlineScript(host, "true");
+  const second = execInlineScript(host, 'until [ -e "$1" ]; do sleep 0.05; done; echo second', [gate]);
+  await first;
+  await host.writeFile(gate, "");
+  expect((await second).stdout).toBe("second\n");
+});
+
 test("a brief command is stopped at its own timeout, and the shell keeps running", async () => {
   const host = await scene.open();
   await host.warmUp();

@@ -20,6 +20,11 @@ interface Request {
   readonly timeoutMs?: number;
 }
 
+interface PendingRequest extends Request {
+  readonly resolve: (result: RunResult) => void;
+  readonly reject: (error: unknown) => void;
+}
+
 /** The longest time limit that a request may have. */
 export const MAX_TIMEOUT_MS = 120_000;
 /** How long a batch may take, in addition to the longest time limit in it. */
@@ -29,8 +34,11 @@ export class WarmShell extends Coprocess {
   protected override readonly lifeSeconds = 30 + (BATCH_TIMEOUT_MS + MAX_TIMEOUT_MS) / 1000;
   /** Whether the shell is running and idle. */
   isFree = false;
-  /** Scripts that are requested in the same tick share one round trip, and run in sequence. */
-  private batch: { readonly requests: Request[]; readonly results: Promise<RunResult[]> } | undefined;
+  /**
+   * Scripts that are requested in the same tick share one round trip, and run in sequence. Each is answered as soon as it
+   * has ended, so that an urgent script can be sent together with a slow one.
+   */
+  private batch: PendingRequest[] = [];
 
   constructor(private readonly starter: ExecContext) {
     super(starter, "exec sh", "export SHLVL=1");
@@ -38,36 +46,43 @@ export class WarmShell extends Coprocess {
 
   /** Like {@link Host.run} without options. */
   async run(request: Request): Promise<RunResult> {
-    if (!this.batch) {
-      const requests: Request[] = [];
-      this.batch = { requests, results: setImmediate().then(() => this.sendBatch(requests)) };
-    }
-    const index = this.batch.requests.push(request) - 1;
-    const result = (await this.batch.results)[index] as RunResult;
+    const result = await new Promise<RunResult>((resolve, reject) => {
+      if (this.batch.push({ ...request, resolve, reject }) > 1) return;
+      const requests = this.batch;
+      setImmediate()
+        .then(() => this.sendBatch(requests))
+        .catch((error: unknown) => requests.forEach((pending) => pending.reject(error)));
+    });
     const { code, stdout, stderr } = result;
     if (code === 0) return result;
     const output = stderr.trim() || stdout;
     throw new CommandFailed(this.starter.connection.name, abbreviateCommand(request.argv), { code, output });
   }
 
-  private async sendBatch(requests: readonly Request[]): Promise<RunResult[]> {
-    [this.batch, this.isFree] = [undefined, false];
+  private async sendBatch(requests: readonly PendingRequest[]): Promise<void> {
+    [this.batch, this.isFree] = [[], false];
     await Promise.all(requests.flatMap(({ hostLock }) => hostLock?.acquire() ?? []));
     const mark = createOutputMark();
     let received = Buffer.alloc(0);
+    const resolveEnded = (parts: readonly string[]) => {
+      for (const [index, { resolve }] of requests.entries()) {
+        const [stdout = "", exit, stderr = "", next] = parts.slice(3 * index);
+        if (next !== undefined) resolve({ code: Number(exit), stdout, stderr });
+      }
+    };
     const parseResponse = (chunk: Buffer) => {
       received = Buffer.concat([received, chunk]);
-      const all = received.toString("utf8").split(mark);
-      return all.length > 3 * requests.length ? all : undefined;
+      const parts = received.toString("utf8").split(mark);
+      if (parts.length > 3 * requests.length) return parts;
+      resolveEnded(parts);
+      return undefined;
     };
     const text = requests.map((request) => renderRequest(request, mark)).join("");
     const longestMs = Math.max(...requests.map(({ timeoutMs = 0 }) => timeoutMs));
     const parts = await this.sendRequest(Buffer.from(text), parseResponse, BATCH_TIMEOUT_MS + longestMs);
+    // The caller of the last script must find the shell free.
     this.isFree = true;
-    return requests.map((_, index) => {
-      const [stdout = "", exit, stderr = ""] = parts.slice(3 * index);
-      return { code: Number(exit), stdout, stderr };
-    });
+    resolveEnded(parts);
   }
 }
 

@@ -117,11 +117,13 @@ export async function enableForStart(server: Server): Promise<boolean> {
 
 /** Admits clients, and lets the server start at boot. Requires that the other ensemble is fenced. Takes one round trip. */
 export async function openToClients(server: Server): Promise<void> {
+  await Promise.all([openClientPort(server.host, buildPortRule(server)), unmarkClosed(server)]);
+}
+
+/** The part of {@link openToClients} that lets the server start at boot. It waits for up to three flushes. */
+export async function unmarkClosed(server: Server): Promise<void> {
   const link = getStartBlockingTxnLogPath(server.directories.log);
-  await Promise.all([
-    openClientPort(server.host, buildPortRule(server)),
-    server.host.exec(unmarkClosedScript, { ...getClosedPaths(server), link }),
-  ]);
+  await server.host.exec(unmarkClosedScript, { ...getClosedPaths(server), link });
 }
 
 /** Cleans up the host of a stopped server whose copy is abandoned. The link stays, so the server cannot start by itself. */

@@ -39,14 +39,22 @@ has_policies() {
   return 1
 }
 
-# Sets `had_policies` if there were any.
-remove_policies() {
+# for_each_policy FUNCTION calls it with `SOURCE DESTINATION PORT [SETTINGS…]` for each policy that may have been added.
+for_each_policy() {
   for blocked_port in $blocked_ports; do
     for any in ::/0 0.0.0.0/0; do
-      ! run_xfrm delete "$any" "$any" "$blocked_port" 2>/dev/null || had_policies=yes
-      [ -z "$exempt_mark" ] || run_xfrm delete "$any" "$any" "$blocked_port" mark "$exempt_mark" 2>/dev/null
+      "$1" "$any" "$any" "$blocked_port"
+      [ -z "$exempt_mark" ] || "$1" "$any" "$any" "$blocked_port" mark "$exempt_mark"
     done
-    [ -z "$exempt_address" ] || run_xfrm delete 0.0.0.0/0 "$exempt_address" "$blocked_port" 2>/dev/null
+    [ -z "$exempt_address" ] || "$1" 0.0.0.0/0 "$exempt_address" "$blocked_port"
   done
+}
+print_deletion() { echo "xfrm policy delete src $1 dst $2 proto tcp dport $3 dir in ${4-} ${5-}"; }
+delete_policy() { ! run_xfrm delete "$@" 2>/dev/null || had_policies=yes; }
+
+# Sets `had_policies` if there were any. Clients are waiting, so a single call is tried first. It ends at a missing policy.
+remove_policies() {
+  [ -n "$blocked_ports" ] || return 0
+  if for_each_policy print_deletion | ip -batch - 2>/dev/null; then had_policies=yes; else for_each_policy delete_policy; fi
   [ ! -e "$loopback_mark" ] || { echo 1 >"$loopback_exemption" && rm "$loopback_mark"; }
 }

@@ -20,7 +20,7 @@ flush_paths "$data_dir" &
   fi
   enter_dir "$logs"
   if is_real "$NO_LOG" && is_real "$NO_LOG_DIR"; then exit; fi
-  rm -rf .no-log
+  { [ ! -e .no-log ] && [ ! -L .no-log ]; } || rm -rf .no-log
   enter_scratch .no-log
   mkdir twin
   tee notice twin/README > /dev/null <<EOF
@@ -31,7 +31,7 @@ EOF
   touch -t "$FUTURE_TIMESTAMP" notice twin/README twin
   # ZooKeeper skips an empty log, so a notice that did not fit on the disk must not count.
   is_real "../$NO_LOG" || ! [ -s notice ] || mv -fT notice "../$NO_LOG"
-  is_real "../$NO_LOG_DIR" || { rm -f "../$NO_LOG_DIR"; mv -T twin "../$NO_LOG_DIR"; }
+  is_real "../$NO_LOG_DIR" || { [ ! -L "../$NO_LOG_DIR" ] || rm -f "../$NO_LOG_DIR"; mv -T twin "../$NO_LOG_DIR"; }
   cd -P .. && rm -rf .no-log
 )
 flush_paths "$logs"

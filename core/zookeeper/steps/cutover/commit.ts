@@ -13,12 +13,12 @@ import { clientPauseSchema } from "../../../engine/timeline";
 import { formatMs } from "../../../host/deadline";
 import { formatZxid } from "../../protocol/files/file-name";
 import { isProcessUp } from "../../protocol/srvr";
-import { openToClients } from "../../server/closed";
+import { unmarkClosed } from "../../server/closed";
 import type { Ensemble, EnsemblePair, Server } from "../../server/ensemble";
 import { commitFence } from "../../server/fence/fence";
 import { buildForwardingSpec } from "../../server/forwarding-pairs";
 import { beginForwarding, stopForwarding } from "../../server/forwarding-rules";
-import { isPortClosed, resetClientConnections } from "../../server/port-rule";
+import { buildPortRule, isPortClosed, openClientPort, resetClientConnections } from "../../server/port-rule";
 import { awaitConfirmedWrite } from "../../server/probe";
 import {
   createAlwaysApplyObserver,
@@ -28,7 +28,7 @@ import {
 } from "../definition/define-step";
 import { isLiveMove, type MoveArgs, type MoveFacts } from "../definition/move";
 import { namesParam } from "../definition/params";
-import { EnsembleFence, STRAGGLER_TIMEOUT_MS } from "../fence/ensemble-fence";
+import { EnsembleFence, STRAGGLER_TIMEOUT_MS, type ArmedFences } from "../fence/ensemble-fence";
 import { closePinWindow } from "../fence/pin-window";
 import { cutover } from "./cutover";
 import { buildKeptSessionFilter } from "./keep-sessions";
@@ -96,25 +96,22 @@ export const commit = defineMoveStep({
   }),
   observe: createAlwaysApplyObserver("committed", "not committed yet"),
   async apply(context) {
-    const { from, to, result, log } = context;
-    const { isLive, servers } = context.params;
+    const { result, log } = context;
+    const { isLive, isClosed } = context.params;
     const { fences, frozenAt, pinnedAt, abortedMs } = isLive
       ? result(cutover)
       : { ...result(pin), abortedMs: [] };
 
     const zxid = isLive ? await endSessions(context) : undefined;
 
-    await runUntilEnough(to.selectServers(servers).servers, (server) => openServer(context, server), {
-      isEnough: (opened) => opened.filter(({ observer }) => !observer).length >= to.quorum,
-      graceMs: STRAGGLER_TIMEOUT_MS.paused,
-    });
+    // The barriers against a start at boot are removed in the message that opens the port, so a host finishes without
+    // this process. Clients need not wait for those flushes.
+    const [{ sentOnAt, confirmedAt }] = await Promise.all([
+      redirectClients(context, fences),
+      isClosed && runOnDestinationQuorum(context, unmarkClosed),
+    ]);
 
-    const fence = new EnsembleFence(from, fences);
-    await fence.run(fence.names, (server, attempt) => sendClientsOn(context, server, attempt));
-    closePinWindow();
-    const pinnedMs = new Date().getTime() - Date.parse(pinnedAt);
-
-    const confirmedAt = await awaitConfirmedWrite(to.selectServers(servers).servers, CONFIRM_TIMEOUT_MS);
+    const pinnedMs = sentOnAt.getTime() - Date.parse(pinnedAt);
     const clientPause = {
       from: frozenAt,
       to: (confirmedAt ?? new Date()).toISOString(),
@@ -127,6 +124,30 @@ export const commit = defineMoveStep({
     return { zxid, clientPause, pinnedMs };
   },
 });
+
+/** Opens the destination, sends the clients of `from` there, and waits for a confirmed write. */
+async function redirectClients(context: Context, fences: ArmedFences) {
+  const { from, to } = context;
+  await runOnDestinationQuorum(context, (server) => admitClients(context, server));
+
+  const fence = new EnsembleFence(from, fences);
+  await fence.run(fence.names, (server, attempt) => sendClientsOn(context, server, attempt));
+  closePinWindow();
+  const sentOnAt = new Date();
+
+  const { servers } = to.selectServers(context.params.servers);
+  return { sentOnAt, confirmedAt: await awaitConfirmedWrite(servers, CONFIRM_TIMEOUT_MS) };
+}
+
+async function runOnDestinationQuorum(
+  { to, params: { servers } }: Context,
+  work: (server: Server) => Promise<void>,
+): Promise<void> {
+  await runUntilEnough(to.selectServers(servers).servers, work, {
+    isEnough: (done) => done.filter(({ observer }) => !observer).length >= to.quorum,
+    graceMs: STRAGGLER_TIMEOUT_MS.paused,
+  });
+}
 
 /**
  * Ends the sessions that are not kept, so that restarted consumers do not wait for their own ephemerals. The source never
@@ -165,22 +186,22 @@ async function isAnyServerOpen(ensemble: Ensemble): Promise<boolean> {
 }
 
 /** In a rollback, the destination's host may still forward its client port to `from`. Takes one round trip. */
-async function openServer({ to, params: { isClosed } }: Context, server: Server): Promise<void> {
+async function admitClients({ to, params: { isClosed } }: Context, server: Server): Promise<void> {
   await Promise.all([
     to.mayForward && stopForwarding(server.endpoint, { keepsConnections: true }),
-    isClosed && openToClients(server),
+    isClosed && openClientPort(server.host, buildPortRule(server)),
   ]);
 }
 
 /**
  * Makes a frozen server's clients reconnect. The three scripts travel in one message and run in this order, so a host
- * that has received the message finishes without this process. The connections are reset because they outlive a killed
- * server while the kernel frees its memory.
+ * that has received the message finishes without this process. The connections are reset first, because they outlive a
+ * killed server while the kernel frees its memory.
  */
 async function sendClientsOn(context: Context, server: Server, attempt: string): Promise<void> {
   await Promise.all([
     context.params.forwards && beginForwarding(buildForwardingSpec(context, server.name)),
-    commitFence(server.endpoint, attempt),
     resetClientConnections(server),
+    commitFence(server.endpoint, attempt),
   ]);
 }
