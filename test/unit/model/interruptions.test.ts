@@ -2,7 +2,8 @@
 import { runPulumiUp, runRecover } from "./operator";
 import { prepareCluster, runUpWithClients, SCENARIOS, type Scenario } from "./scenarios";
 import { getOppositeSide } from "../../../core/engine/advice";
-import { copyCluster, getMembers, readJournal, type Cluster } from "./cluster";
+import { stopConsumer } from "./clients";
+import { copyCluster, getMembers, readJournal, type Cluster, type ServerMachine } from "./cluster";
 import { applyEvent } from "./explorer/events";
 import { listViolationsAfterFinish, listViolationsAfterSuccess } from "./invariants";
 import { sampleCases } from "./sample";
@@ -53,6 +54,27 @@ describe.each([
       failure ?? listViolationsAfterFinish(cluster, { ...scenario, active: scenario.to }, before),
     ).toEqual([]);
   });
+});
+
+test("a cancellation does not stop the automatic rollback after a failed repointing", async () => {
+  const scenario = findScenario("migration (live, with a consumer and no forwarding)");
+  const cluster = await prepareCluster(scenario);
+  const cancellation = new AbortController();
+  const [{ address }] = getMembers(cluster, "target") as [ServerMachine];
+  const failure = await runPulumiUp(cluster, {
+    ...scenario,
+    active: "target",
+    configure: (args) => ({ ...args, onFailure: "rollBack" }),
+    cancelled: cancellation.signal,
+    atCrashPoint() {
+      // The consumer crashes whenever it is started on the target.
+      if (!cluster.consumer.process?.servers.some((server) => server.startsWith(`${address}:`))) return;
+      stopConsumer(cluster);
+      cancellation.abort();
+    },
+  });
+  expect(failure).toContain("[rolled-back]");
+  expect(listViolationsAfterSuccess(cluster, { ...scenario, active: "source" })).toEqual([]);
 });
 
 /** Lists the states in which a kill would leave the hosts, from the arming until the commit is done. */

@@ -56,14 +56,10 @@ useClock(jest);
  */
 export async function runPulumiUp(cluster: Cluster, command: Command): Promise<string | undefined> {
   const migration = buildCommandArgs(command);
-  const caller = { log: command.log ?? (() => undefined) };
+  const caller = { log: command.log ?? (() => undefined), cancelled: command.cancelled };
   try {
     await runInVirtualTime(cluster, command.atCrashPoint, async () => {
-      await moveData(migration, command.active, {
-        ...caller,
-        reviewed: command.reviewed,
-        cancelled: command.cancelled,
-      });
+      await moveData(migration, command.active, { ...caller, reviewed: command.reviewed });
       for (const consumer of migration.consumers) await repointOrRollBack({ consumer, migration }, caller);
     });
     return undefined;
