@@ -3,8 +3,8 @@ import { runNodeWithLabAccess } from "./setup/user-namespace.mjs";
 import { runMain, setUp, setUpLabOnly } from "./setup.mjs";
 
 await runMain(async () => {
-  // Only this benchmark runs the Pulumi CLI.
-  await (process.argv[2] === "standby" ? setUp("tests") : setUpLabOnly());
+  // Only these benchmarks run the Pulumi CLI.
+  await (["up", "recover", "standby"].includes(process.argv[2] ?? "") ? setUp("tests") : setUpLabOnly());
   const args = ["node_modules/tsx/dist/cli.mjs", "test/bench/main.ts", ...process.argv.slice(2)];
   process.exitCode = await runNodeWithLabAccess(args);
 });

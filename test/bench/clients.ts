@@ -18,6 +18,8 @@ interface Report {
   readonly acknowledged: number;
   /** The longest time between two acknowledged writes. */
   readonly longestGapMs: number;
+  /** When that gap ended, in milliseconds since the epoch. */
+  readonly resumedAt: number;
 }
 
 /** The kinds of client. Each exits with an error if it loses an acknowledged write or its session. */
@@ -59,12 +61,13 @@ async function writeSteadily(addresses: readonly string[]): Promise<Report> {
   const parent = await client.create("/steady-", null, { mode: "persistentSequential" });
   process.send?.("writing");
   const written: string[] = [];
-  let [last, longestGapMs] = [performance.now(), 0];
+  let [last, longestGapMs, resumedAt] = [performance.now(), 0, NaN];
   for (let isLast = false; !isLast; await sleep(2)) {
     const wasStopping = isStopping;
     try {
       written.push(await client.create(`${parent}/n`, null, { mode: "persistentSequential" }));
-      longestGapMs = Math.max(longestGapMs, Math.round(performance.now() - last));
+      const gapMs = Math.round(performance.now() - last);
+      if (gapMs > longestGapMs) [longestGapMs, resumedAt] = [gapMs, Date.now()];
       [last, isLast] = [performance.now(), wasStopping];
     } catch {
       client = await reconnect(client, addresses);
@@ -73,7 +76,7 @@ async function writeSteadily(addresses: readonly string[]): Promise<Report> {
   const stats = await Promise.all(written.map((path) => client.exists(path)));
   if (stats.includes(undefined)) throw new Error("an acknowledged write is missing");
   await client.close();
-  return { acknowledged: written.length, longestGapMs };
+  return { acknowledged: written.length, longestGapMs, resumedAt };
 }
 
 async function reconnect(
@@ -117,7 +120,7 @@ async function writeAtMaxRate(addresses: readonly string[]): Promise<Report> {
     clients.flatMap((client) => Array.from({ length: IN_FLIGHT_PER_SERVER }, () => insertAndClean(client))),
   );
   await Promise.all(clients.map((client) => client.close()));
-  return { acknowledged, longestGapMs: NaN };
+  return { acknowledged, longestGapMs: NaN, resumedAt: NaN };
 }
 
 if (require.main === module) {

@@ -24,12 +24,14 @@ import { runOrThrow } from "../lab/shell";
 import { parseMigration } from "../unit/inputs";
 import { startClient } from "./clients";
 import { addSshLatency } from "./latency-proxy";
-import { median, printVerdict } from "./measurements";
+import { median, printAimVerdict, printVerdict } from "./measurements";
+import { startPauseProfile } from "./pause-profile";
 import { prioritizeRole, withLiveLab } from "./live-lab";
 
 interface Options {
   readonly znodes: readonly number[];
   readonly roundTrip: number;
+  readonly restarts: number;
   readonly verbose?: boolean;
 }
 
@@ -48,12 +50,11 @@ interface Measurement {
   readonly byScp: number;
 }
 
-const RESTARTS = 5;
 /** Trees of at least this size are judged by total time and memory alone, because restarts take too long. */
 const HUGE_TREE_ZNODES = 2_000_000;
 /** Below this size, the whole move is dominated by fixed costs, and its ratio is only printed. */
 const LARGE_TREE_ZNODES = 1_000_000;
-const AIMS = { pause: 0.15, pauseFromFar: 0.3, whole: 1.3, megabytes: 352 };
+const AIMS = { pause: 0.15, pauseFromFar: 0.3, whole: 1, megabytes: 352 };
 
 export function createLiveCommand(): Command {
   return new Command("live")
@@ -65,6 +66,12 @@ export function createLiveCommand(): Command {
       [20_000, 300_000, 1_000_000],
     )
     .option("--round-trip <ms>", "between the operator and the hosts", (text) => parseCounts(text)[0], 0)
+    .option(
+      "--restarts <count>",
+      "of the leader, whose median is the baseline",
+      (text) => parseCounts(text)[0],
+      5,
+    )
     .option("--verbose", "prints every step")
     .action(benchLive);
 }
@@ -101,10 +108,6 @@ async function benchLive(options: Options): Promise<void> {
   if (verdicts.includes(false)) process.exitCode = 1;
 }
 
-function printAimVerdict(label: string, ratio: number, aim: number): boolean {
-  return printVerdict(label, ratio.toFixed(2), ratio <= aim, `at most ${aim}`);
-}
-
 /** The longer of the two pauses, relative to a restart of the leader. */
 function computePauseRatio({ restart, forward, back = 0 }: Measurement): number | undefined {
   return restart === undefined ? undefined : Math.max(forward, back) / restart;
@@ -128,10 +131,14 @@ function formatTable(measured: readonly Measurement[]): string {
   return table.toString();
 }
 
-function benchMoveAtTreeSize(znodes: number, { roundTrip, verbose }: Options): Promise<Measurement> {
+function benchMoveAtTreeSize(
+  znodes: number,
+  { roundTrip, restarts: restartCount, verbose }: Options,
+): Promise<Measurement> {
   const log = (line: string) =>
     console.log(`${new Date().toISOString().slice(14, 23)}  ${znodes} znodes  ${line}`);
   const caller = { log, show: verbose ? log : () => undefined };
+  const formatPauseProfile = startPauseProfile();
   return withLiveLab(znodes, async (lab, written) => {
     const endDelay = roundTrip > 0 ? await addSshLatency(written, roundTrip) : undefined;
     try {
@@ -139,7 +146,7 @@ function benchMoveAtTreeSize(znodes: number, { roundTrip, verbose }: Options): P
       await ensureEnsemble(args.target, caller);
       const [old, fresh] = [lab.oldEnsemble, filterByRole(lab.specs, "new-zookeeper")];
       const restarts: number[] = [];
-      while (znodes < HUGE_TREE_ZNODES && restarts.length < RESTARTS)
+      while (znodes < HUGE_TREE_ZNODES && restarts.length < restartCount)
         restarts.push(await measureWritePauseDuring(old, () => restartLeader(lab)));
       if (znodes < HUGE_TREE_ZNODES) log(`restarts of the leader: ${restarts.join(", ")} ms`);
       await prioritizeRole(lab, "old-zookeeper");
@@ -153,6 +160,7 @@ function benchMoveAtTreeSize(znodes: number, { roundTrip, verbose }: Options): P
       const moveAndLogTimeline = async (to: "target" | "source") => {
         const { timeline, history } = await moveData(args, to, caller);
         log(formatTimeline(timeline));
+        log(`the pause: ${formatPauseProfile()}`);
         return history;
       };
       let [whole, rehearsal] = [NaN, NaN];

@@ -6,9 +6,11 @@ import { createReplicationCommand } from "./replication";
 import { createForwardingCommand } from "./forwarding";
 import { createLiveCommand } from "./live";
 import { createPegasusCommand } from "./pegasus";
+import { createRecoverCommand } from "./recover";
 import { createStandbyCommand } from "./standby";
 import { createSwitchoverCommand } from "./switchover";
 import { createTreeCommand } from "./tree";
+import { createUpCommand } from "./up";
 import { createVersionsCommand } from "./versions";
 
 const program = new Command("bench")
@@ -19,6 +21,8 @@ const program = new Command("bench")
   .addCommand(createSwitchoverCommand())
   .addCommand(createLiveCommand())
   .addCommand(createForwardingCommand())
+  .addCommand(createUpCommand())
+  .addCommand(createRecoverCommand())
   .addCommand(createStandbyCommand())
   .addCommand(createReplicationCommand())
   .addCommand(createTreeCommand())

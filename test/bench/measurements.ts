@@ -7,6 +7,11 @@ export function printVerdict(label: string, found: string, isMet: boolean, expec
   return isMet;
 }
 
+/** Prints a ratio and whether it is at most `aim`, which it returns. */
+export function printAimVerdict(label: string, ratio: number, aim: number): boolean {
+  return printVerdict(label, ratio.toFixed(2), ratio <= aim, `at most ${aim}`);
+}
+
 export function median(values: readonly number[]): number {
   return [...values].sort((a, b) => a - b)[Math.floor(values.length / 2)] ?? NaN;
 }

@@ -38,6 +38,7 @@ interface Options extends Choices {
   readonly znodes: string;
   readonly tables?: string;
   readonly only?: "published" | "ours";
+  readonly insertsOnly?: boolean;
   readonly keep?: boolean;
 }
 
@@ -72,6 +73,7 @@ export function createSwitchoverCommand(): Command {
         .choices(["auto", "live", "snapshot"])
         .default("auto"),
     )
+    .option("--inserts-only", "skip the runs with quorum inserts and ON CLUSTER statements")
     .option("--keep", "leave the lab up afterwards")
     .action(benchSwitchover);
 }
@@ -111,7 +113,8 @@ async function benchSwitchover(options: Options): Promise<void> {
           runOurProcedure(buildSwitchoverArgs(lab.inventory, to, choices), log),
         );
       results.ours = await measureOurs("ours", { ...options, forwards });
-      for (const name of forwards ? ([FORWARDED_FRAGILE, UNFORWARDED_FRAGILE] as const) : []) {
+      const sendsMore = forwards && !options.insertsOnly;
+      for (const name of sendsMore ? ([FORWARDED_FRAGILE, UNFORWARDED_FRAGILE] as const) : []) {
         const choices = { ...options, forwards: name === FORWARDED_FRAGILE };
         results[name] = await measureOurs(name, choices, FRAGILE_STATEMENTS_PER_SECOND);
       }
@@ -282,6 +285,6 @@ const LIMITS = ["ratio", "failed"] as const;
 type Limits = Partial<Record<(typeof LIMITS)[number], number>>;
 
 const ALLOWED: Record<"slowest insert" | "pause", Record<"live" | "snapshot", Limits>> = {
-  "slowest insert": { live: { ratio: 0.07, failed: 0 }, snapshot: { failed: 0 } },
+  "slowest insert": { live: { ratio: 0.07, failed: 0 }, snapshot: { ratio: 0.5, failed: 0 } },
   pause: { live: { ratio: 0.2 }, snapshot: { ratio: 0.5 } },
 };

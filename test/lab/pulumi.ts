@@ -7,14 +7,14 @@
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { createInterface } from "node:readline";
 import { parse, stringify } from "yaml";
 import { MigrationError } from "../../core/engine/errors";
 import { findAssets } from "./assets";
 import { getCheckoutDir } from "./layout";
 import { killProcessSession, listChildPids, listSessionPids, readCommandLine } from "./processes";
-import { runOrThrow } from "./shell";
+import { runAndCapture, runOrThrow, type Output } from "./shell";
 import { STACK_CONFIG, STACK_NAME } from "./stack-config";
 
 const PROJECT = "pulumi-zookeeper";
@@ -77,15 +77,28 @@ export interface PulumiOptions {
 export class PulumiStack {
   readonly env: Readonly<Record<string, string>>;
 
-  private constructor(readonly folder: string) {
+  private readonly configPath: string;
+
+  private constructor(
+    readonly folder: string,
+    private readonly checkout: string,
+  ) {
     this.env = buildPulumiEnvironment(folder);
+    this.configPath = join(checkout, basename(STACK_CONFIG));
   }
 
-  /** Builds the program if its sources have changed, and creates an empty stack. Deletes the earlier state in `folder`. */
-  static async create(folder: string, config: Readonly<Record<string, unknown>>): Promise<PulumiStack> {
-    await runOrThrow([process.execPath, join(getCheckoutDir(), "scripts/build.mjs")]);
-    const stack = new PulumiStack(folder);
-    rmSync(STACK_CONFIG, { force: true });
+  /**
+   * Builds the program if its sources have changed, and creates an empty stack. Deletes the earlier state in `folder`.
+   * @param checkout whose program the stack runs, for comparing two versions
+   */
+  static async create(
+    folder: string,
+    config: Readonly<Record<string, unknown>>,
+    checkout = getCheckoutDir(),
+  ): Promise<PulumiStack> {
+    await runOrThrow([process.execPath, join(checkout, "scripts/build.mjs")]);
+    const stack = new PulumiStack(folder, checkout);
+    rmSync(stack.configPath, { force: true });
     for (const path of Object.values(getPulumiDirectories(folder))) {
       rmSync(path, { recursive: true, force: true });
       mkdirSync(path, { recursive: true });
@@ -105,13 +118,13 @@ export class PulumiStack {
    * state.
    */
   configure(config: Readonly<Record<string, unknown>>): void {
-    const before = existsSync(STACK_CONFIG)
-      ? (parse(readFileSync(STACK_CONFIG, "utf8")) as Record<string, unknown> | null)
+    const before = existsSync(this.configPath)
+      ? (parse(readFileSync(this.configPath, "utf8")) as Record<string, unknown> | null)
       : {};
     const keys = Object.entries({ reports: this.reports, ...config }).map(
       ([key, value]) => [`${PROJECT}:${key}`, value] as const,
     );
-    writeFileSync(STACK_CONFIG, stringify({ ...before, config: Object.fromEntries(keys) }));
+    writeFileSync(this.configPath, stringify({ ...before, config: Object.fromEntries(keys) }));
   }
 
   up(args: readonly string[] = [], options?: PulumiOptions): Promise<PulumiResult> {
@@ -139,6 +152,13 @@ export class PulumiStack {
     return JSON.parse(await this.runOrThrow(["stack", "output", "--json"])) as Record<string, unknown>;
   }
 
+  /** Runs this package's own command on the stack. */
+  runCli(args: readonly string[], options: Pick<PulumiOptions, "env"> = {}): Promise<Output> {
+    const env = Object.entries({ ...this.env, ...options.env }).map(([name, value]) => `${name}=${value}`);
+    const cli = [process.execPath, "dist/cli/pulumi-zookeeper.js"];
+    return runAndCapture(["env", "-C", this.checkout, ...env, ...cli, ...args, "--stack", STACK_NAME]);
+  }
+
   run(args: readonly string[], options: PulumiOptions = {}): Promise<PulumiResult> {
     return this.start(args, options).done;
   }
@@ -147,6 +167,7 @@ export class PulumiStack {
   start(args: readonly string[], options: PulumiOptions = {}): PulumiRun {
     const plain = ["--non-interactive", "--color", "never", ...getSuppressProgressOption(args)];
     return new PulumiRun([...args, ...plain, ...getStackOption(args)], {
+      cwd: this.checkout,
       ...options,
       env: { ...this.env, ...options.env },
     });
@@ -167,9 +188,9 @@ export class PulumiRun {
   private text = "";
   private keepsChildrenAlive = false;
 
-  constructor(args: readonly string[], options: PulumiOptions) {
+  constructor(args: readonly string[], options: PulumiOptions & { readonly cwd?: string }) {
     const child = spawn("pulumi", args, {
-      cwd: getCheckoutDir(),
+      cwd: options.cwd ?? getCheckoutDir(),
       env: { ...process.env, ...options.env },
       // Starts a new session: `detached` calls setsid.
       detached: true,

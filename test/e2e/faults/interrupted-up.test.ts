@@ -2,13 +2,16 @@
  * Tests the write pause through the real Pulumi CLI, as a client with a session of 10 s feels it: after Ctrl-C, on slow
  * disks, and when Pulumi is killed at each step of the cutover. After a commit, the direction changes.
  */
-import { existsSync, readFileSync, rmSync } from "node:fs";
+import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { getOppositeSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { waitFor } from "../../../core/engine/wait";
+import type { MigrationStatus } from "../../../core/migration/operations/status";
+import type { Finding } from "../../../core/zookeeper/observation/verify-serving";
 import type { PulumiRun } from "../../lab/pulumi";
 import { pollUntil } from "../../lab/wait";
+import { startBlockedUp } from "../cutover/blocked-up";
 import { Ledger, RECONNECT_DELAY_MS } from "../cutover/ledger";
 import { listReportedPauses } from "../cutover/reported-pauses";
 import { createZnodes, readChildren } from "../direct/tree";
@@ -17,7 +20,6 @@ import { useStage } from "../harness/stage";
 
 const SESSION_TIMEOUT_MS = 10_000;
 const RUN_TIMEOUT_MS = 240_000;
-const UP = ["up", "--yes", "--skip-preview"];
 
 const stage = useStage({ scenario: "zookeeper", znodes: 200 });
 let active: ActiveSide = "source";
@@ -32,11 +34,16 @@ const waitForLog = (pattern: RegExp) =>
 const runOnSource = (script: string) =>
   Promise.all(stage.old.map(({ name }) => stage.lab.host(name).exec(["sh", "-c", script])));
 
-beforeEach(async () => {
+function configureMove(ssh: object = {}): void {
   stage.configure((config) => {
     config["active"] = getOppositeSide(active);
+    Object.assign(config["ssh"] as object, ssh);
     Object.assign(config.options, { acceptForeignClients: true, rehearseRollback: false });
   });
+}
+
+beforeEach(async () => {
+  configureMove();
   rmSync(getLogPath(), { force: true });
   parent = `/ledger-${Date.now()}`;
   await createZnodes(getConnectString(), parent, 0);
@@ -44,15 +51,24 @@ beforeEach(async () => {
 afterEach(() => ledger.stop());
 
 /** The clients start after the installation, because they would write to the empty target while it is open. */
-async function startUp(env: Record<string, string> = {}): Promise<PulumiRun> {
-  const run = stage.pulumi.start(UP, { env });
-  await waitForLog(/copy the data as one snapshot/);
+async function startClients(run: PulumiRun): Promise<void> {
+  const observeCopy = async () => ({
+    done: readLog().includes("copy the data as one snapshot") || /^\s*error: /m.test(run.output),
+    found: run.output,
+  });
+  await waitFor(observeCopy, { timeoutMs: RUN_TIMEOUT_MS });
+  expect(readLog() || run.output).toContain("copy the data as one snapshot");
   const servers = active === "source" ? stage.old : [...stage.new, ...stage.old];
   ledger = new Ledger(
     parent,
     servers.map(({ address }) => address),
     SESSION_TIMEOUT_MS,
   );
+}
+
+async function startUp(): Promise<PulumiRun> {
+  const run = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
+  await startClients(run);
   return run;
 }
 
@@ -63,9 +79,12 @@ async function expectClientsUnharmed(): Promise<void> {
   expect([lost, ledger.listOutOfOrder()]).toEqual([[], []]);
 }
 
-async function expectStatusOk(): Promise<void> {
-  const { stdout } = await stage.runCli("status", "--json");
-  expect(JSON.parse(stdout)).toMatchObject({ active, level: "ok" });
+/** After a rollback that `recover` has finished, only the next `up` removes the stopped forwarding from the old hosts. */
+async function expectStatusOk({ mayNeedCleanUp = false } = {}): Promise<void> {
+  const status = JSON.parse((await stage.runCli("status", "--json")).stdout) as MigrationStatus;
+  const isCleanUp = ({ level, text }: Finding) => level === "warning" && /a forwarding .* is left/.test(text);
+  const findings = status.findings.filter((finding) => !(mayNeedCleanUp && isCleanUp(finding)));
+  expect([status.active, findings]).toEqual([active, []]);
 }
 
 test("one Ctrl-C during the copy prevents the cutover", async () => {
@@ -110,16 +129,9 @@ EOF`);
 
 /** Returns a run that is blocked at a step of `block-provider.cjs`. */
 async function runUpUntil(step: string): Promise<PulumiRun> {
-  const file = join(stage.pulumi.folder, `reached-${Date.now()}`);
-  const run = await startUp({
-    NODE_OPTIONS: `${process.env.NODE_OPTIONS} --require "${require.resolve("../cutover/block-provider.cjs")}"`,
-    CUTOVER_STEP: step,
-    CUTOVER_STEP_FILE: file,
-  });
-  const observeStep = async () => ({ done: existsSync(file), found: run.output });
-  expect(await waitFor(observeStep, { timeoutMs: RUN_TIMEOUT_MS, everyMs: 10 })).toMatchObject({
-    done: true,
-  });
+  const { run, waitUntilBlocked } = startBlockedUp(stage.pulumi, step);
+  await startClients(run);
+  await waitUntilBlocked();
   return run;
 }
 
@@ -136,7 +148,7 @@ test.each([
   if (outcome === "finished") active = getOppositeSide(active);
   expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
   await expectClientsUnharmed();
-  await expectStatusOk();
+  await expectStatusOk({ mayNeedCleanUp: active === "source" });
   console.log(`killed once ${step}: no write for ${ledger.longestGapMs} ms`);
   expect(ledger.expiredSessions).toBe(0);
 });
@@ -148,10 +160,34 @@ test("if the operator's machine is lost after the pin, recover resumes writes wh
     stdout: expect.stringContaining(`the ${active} accepts writes`),
   });
   await expectClientsUnharmed();
-  await expectStatusOk();
+  await expectStatusOk({ mayNeedCleanUp: active === "source" });
   console.log(`recovered by hand: no write for ${ledger.longestGapMs} ms`);
 
   expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
   active = getOppositeSide(active);
   expect(expectSuccess(await stage.pulumi.up())).toMatch(new RegExp(`DONE +the ${active} is active`));
+});
+
+test("a colleague with another key file and home finishes the commit of a killed update", async () => {
+  const home = mkdtempSync(join(stage.pulumi.folder, "colleague-"));
+  const lostKey = join(stage.pulumi.folder, "lost-key");
+  copyFileSync(stage.lab.inventory.hosts["zk-old1"]!.keyPath, lostKey);
+  configureMove({ privateKeyFile: lostKey });
+  (await runUpUntil("journaled")).loseMachine();
+  rmSync(lostKey);
+  expect(await stage.pulumi.export()).toMatch(/"type": "updating"/);
+
+  configureMove();
+  const recovered = await stage.pulumi.runCli(["recover"], { env: { HOME: home, PULUMI_HOME: home } });
+  active = getOppositeSide(active);
+  expect(recovered).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining(`the ${active} accepts writes`),
+  });
+  await expectClientsUnharmed();
+  console.log(`recovered by a colleague: no write for ${ledger.longestGapMs} ms`);
+
+  expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
+  expectSuccess(await stage.pulumi.up());
+  await expectStatusOk();
 });

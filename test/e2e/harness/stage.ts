@@ -18,8 +18,8 @@ import { getCheckoutDir, filterByRole, ZK_CLIENT_PORT } from "../../lab/layout";
 import { Load, NEVER_PAUSED, type LoadOptions } from "../../lab/load/process";
 import { PulumiStack } from "../../lab/pulumi";
 import { ZK_SECURE_PORT } from "../../lab/security";
-import { runAndCapture, runOrThrow, type Output } from "../../lab/shell";
-import { STACK_NAME, buildStackConfig, type StackOptions } from "../../lab/stack-config";
+import { runOrThrow, type Output } from "../../lab/shell";
+import { buildStackConfig, type StackOptions } from "../../lab/stack-config";
 
 const CLI = [process.execPath, join(getCheckoutDir(), "dist/cli/pulumi-zookeeper.js")];
 
@@ -111,8 +111,7 @@ export class Stage {
 
   /** Runs `pulumi-zookeeper` for the lab's stack. */
   runCli(...args: string[]): Promise<Output> {
-    const env = Object.entries(this.pulumi.env).map(([name, value]) => `${name}=${value}`);
-    return runAndCapture(["env", "-C", getCheckoutDir(), ...env, ...CLI, ...args, "--stack", STACK_NAME]);
+    return this.pulumi.runCli(args);
   }
 
   /**

@@ -1,0 +1,37 @@
+/** Times the round trips of this process's cutovers, by observing when their scripts are sent and answered. */
+import type { Script } from "../../core/host/contract";
+import { removeRulesScript } from "../../core/host/firewall";
+import { commitScript, freezeScript, pinScript } from "../../core/zookeeper/server/fence/fence";
+
+/** Each part of the pause ends when a script is sent (`render`) or answered (`parse`) for the last host. */
+const PARTS = [
+  ["freeze", freezeScript, "parse"],
+  ["replay", pinScript, "render"],
+  ["pin", pinScript, "parse"],
+  ["journal and sessions", removeRulesScript, "render"],
+  ["open", commitScript, "render"],
+  ["forward and kill", commitScript, "parse"],
+] as const;
+
+/** @returns a function that formats the parts of the latest cutover, as `freeze 35 ms, replay 4 ms, …` */
+export function startPauseProfile(): () => string {
+  // The first element is the time of the freeze. A late answer is ignored once the next part has ended.
+  let times: number[] = [];
+  observeCalls(freezeScript, "render", () => (times = [performance.now()]));
+  for (const [index, [, script, method]] of PARTS.entries())
+    observeCalls(script, method, () => {
+      if (times.length === index + 1 || times.length === index + 2) times[index + 1] = performance.now();
+    });
+  const measurePart = (index: number) => Math.round((times[index + 1] ?? NaN) - (times[index] ?? NaN));
+  return () => PARTS.map(([name], index) => `${name} ${measurePart(index)} ms`).join(", ");
+}
+
+function observeCalls(script: Script<never, unknown>, method: "render" | "parse", onCall: () => void): void {
+  const original = script[method].bind(script) as (value: unknown) => unknown;
+  Object.assign(script, {
+    [method](value: unknown) {
+      onCall();
+      return original(value);
+    },
+  });
+}
