@@ -71,9 +71,6 @@ export interface ReportedRun {
 /** A named value, for a list of facts. */
 export type Row = readonly [name: string, value: string];
 
-/** The label of the row that says how long writes pause, and during which steps. */
-export const WRITE_PAUSE_LABEL = "WRITES PAUSE";
-
 export interface Diff {
   readonly where: string;
   /** The lines of a unified diff, with secrets masked. */
@@ -95,6 +92,8 @@ export interface ReportContext {
   /** The steps of the rollback. */
   readonly rollback: readonly string[];
   readonly rollbackUntil: string;
+  /** Which addresses are forwarded, and what the operator does next. */
+  readonly outlook: readonly Row[];
   /** ISO 8601. */
   readonly written: string;
 }

@@ -113,6 +113,9 @@ describe.each(Object.keys(PAGES))("%s", (name) => {
     ),
   )("renders without errors, overflow or low contrast: %s, %s", async (theme, width) => {
     const { page, consoleErrors, requests } = await openPage(name, theme, WIDTHS[width]);
+    await page.evaluate(() =>
+      document.querySelectorAll("details").forEach((section) => (section.open = true)),
+    );
     const shot = join(SHOTS, `${name}-${theme}-${width}.png`);
     await page.screenshot({ path: shot, fullPage: true });
 
@@ -123,6 +126,15 @@ describe.each(Object.keys(PAGES))("%s", (name) => {
     expect(statSync(shot).size).toBeGreaterThan(10_000);
     await page.close();
   });
+});
+
+test("the report fits on one screen until a section is opened", async () => {
+  const { page } = await openPage("report-done", "light", WIDTHS.desktop);
+  await page.screenshot({ path: join(SHOTS, "report-folded.png") });
+  expect(await page.innerText("body")).toMatch(/20134\s+znodes verified[^]*pulumi-zookeeper status/);
+  expect(await page.evaluate(() => document.documentElement.scrollHeight)).toBeLessThanOrEqual(
+    WIDTHS.desktop.height,
+  );
 });
 
 test("the themes differ on screen, and both print on white", async () => {

@@ -5,7 +5,7 @@
  * exits with 0 only if no statement failed, no server was restarted, and every acknowledged row is on both replicas.
  * `--keep` stops after the migration and leaves the lab up.
  */
-import { appendFileSync, mkdirSync, writeFileSync } from "node:fs";
+import { appendFileSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { MigrationError } from "../../core/engine/errors";
 import { PHASE_DESCRIPTIONS } from "../../core/migration/session/progress";
@@ -51,6 +51,10 @@ async function main(keep: boolean): Promise<void> {
     if (!keep) moves.push(await runMove(demo, "destroy"));
     await printAndVerifyResult(demo, moves);
     if (keep) printExplorationHints(lab, stack);
+    const report = readdirSync(stack.reports)
+      .sort()
+      .findLast((name) => name.endsWith("-forward.html"));
+    if (report) console.log(`\nThe migration's report: ${join(stack.reports, report)}`);
   } finally {
     await load?.end();
     if (keep) throwIfCrashed();
@@ -86,7 +90,7 @@ async function runPulumi(stack: PulumiStack, command: "preview" | Move["command"
   const onLine = (line: string) => {
     appendFileSync(STEPS_LOG, `${line}\n`);
     const phase = /\d\d:\d\d:\d\d {2}(?:\w+ → \w+ {2})?([^:]+)/.exec(line)?.[1]?.trim() ?? "";
-    if (unseen.delete(phase)) log(phase);
+    if (unseen.delete(phase)) log(line.includes("WRITES PAUSED") ? `${phase} (WRITES PAUSED)` : phase);
   };
   const { code, output } = await stack[command]([], { onLine });
   if (code !== 0) {
@@ -96,7 +100,8 @@ async function runPulumi(stack: PulumiStack, command: "preview" | Move["command"
       `pulumi ${command} ended with exit code ${code}. The end of ${STEPS_LOG_RELATIVE}:\n${end}`,
     );
   }
-  if (command === "preview") log("the checks passed; no changes were made");
+  if (command === "preview")
+    console.log(/^ *PREVIEW +checks passed[^]*?(?=\n *Next )/m.exec(output)?.[0] ?? output);
 }
 
 /**

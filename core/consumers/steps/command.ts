@@ -67,7 +67,7 @@ export const userCommand = defineCommandStep({
       role: ROLES[list],
       action: `${formatPurpose(step, list)}: ${getCommand(step).run}`,
       undo: undo.length > 0 ? undo.map(({ run }) => run).join("; ") : undefined,
-      verifies: ROLES[list] === "verify" ? "the business's own check passes" : undefined,
+      verifies: ROLES[list] === "verify" ? "your verify command passes" : undefined,
     };
   },
   observe: createAlwaysApplyObserver("it succeeded", "not run by this process"),

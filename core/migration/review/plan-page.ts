@@ -62,7 +62,9 @@ export async function writePlanPage(shown: PlanToShow, progress: Progress): Prom
   const { summary } = review;
   try {
     const page = { html: renderPlanPage(review), data: review };
-    return { summary, page: await writePage(args, `plan-${getMigrationId(args)}`, page) };
+    // The migration's page is the record of what was reviewed, so a rollback gets its own.
+    const name = `plan-${getMigrationId(args)}${shown.route.to === "source" ? "-rollback" : ""}`;
+    return { summary, page: await writePage(args, name, page) };
   } catch (error) {
     progress.log(`the plan could not be written as a page: ${(error as Error).message}`);
     return { summary };

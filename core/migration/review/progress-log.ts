@@ -5,7 +5,7 @@
 import { appendFileSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import type { Caller } from "../session/progress";
-import { formatPhase, formatTimeOfDay } from "../session/progress";
+import { beginsPause, formatPhase, formatTimeOfDay, markPause } from "../session/progress";
 import { resolveReportsDirectory } from "./report-files";
 
 /**
@@ -29,7 +29,7 @@ export function addProgressLog(caller: Caller, reports: string): Caller {
       (caller.show ?? caller.log)(line);
     },
     begin(event) {
-      appendLine(formatPhase(event));
+      appendLine(markPause(formatPhase(event), beginsPause(event)));
       caller.begin?.(event);
     },
   };

@@ -21,7 +21,7 @@ import { readHistory } from "../state/history";
 import { readMigrationHistory, withMigrationRuntime } from "../session/open";
 import { listAcceptedRisks, formatMigrationFacts, formatOnCallRows, describeRollback } from "./report-facts";
 import { writePage } from "./report-files";
-import { formatOutcomeRows } from "./summary";
+import { formatOutcomeRows, formatOutlookRows } from "./summary";
 import { formatFacts } from "../../report/plan-text";
 import { collectMigrationSecrets } from "../session/secrets";
 
@@ -97,6 +97,7 @@ function buildLatestMoveReport(args: MigrationArgs, runs: readonly Run[], error:
     onCall: formatOnCallRows(args),
     consumers: args.consumers.map(({ name }) => name),
     error,
+    outlook: formatOutlookRows(history, error !== undefined),
     ...describeRollback(args, { ...history, migrationRoute }, listOfflineConsumers(args, history)),
     written: new Date().toISOString(),
   });

@@ -1,6 +1,6 @@
 /**
  * What a reviewer reads first, in the terminal and on the plan's page, in the order in which a reviewer asks: what
- * moves, who is affected, how long writes pause, what is changed, and how to roll back. Pure.
+ * moves, how long writes pause, who is affected, what is changed, and how to roll back. Pure.
  */
 import { formatActivateCommand, getOppositeSide } from "../../engine/advice";
 import { applySetting } from "../../engine/remedy";
@@ -12,7 +12,7 @@ import { numberRows, toPlanRows } from "../../engine/plan-text";
 import type { ActiveSide } from "../../engine/operation";
 import type { Plan, Stage, Step } from "../../engine/step";
 import { listSteps } from "../../engine/step";
-import { WRITE_PAUSE_LABEL, type Row, type Report } from "../../report/model";
+import type { Row, Report } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
 import { describeConsumer, buildConsumerMove } from "../state/consumers";
 import { describePauseLimit } from "../plan/pause-limit";
@@ -20,9 +20,11 @@ import { planRepointStages } from "../plan/consumer-stages";
 import type { MigrationArgs } from "../state/args";
 import type { ReviewBrief, Review } from "./review";
 import type { Route } from "../../engine/route";
-import { formatSkippedChecks } from "../session/preview-checks";
+import { formatSkippedChecks, SKIPPED_CHECKS_LABEL } from "../session/preview-checks";
 import { collectPlanWarnings } from "../preflight/warnings";
+import type { History } from "../state/history";
 import type { ReviewedChoices } from "../state/route";
+import { isForwarding } from "../preflight/forwarding";
 
 export interface SummaryInput {
   readonly args: MigrationArgs;
@@ -60,21 +62,14 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
   const facts: Row[] = [
     review ? ["Move", review.moves] : [route.to === "source" ? "Roll back" : "Plan", plan.title],
     ["Data", review?.size ?? ""],
-    ["Discovered", review?.discovered.join("; ") ?? ""],
-    ["Inherited", review?.inherited.join(" ") ?? ""],
-    ["Not inherited", formatNotInherited(review?.notInherited ?? [])],
+    ["WRITES PAUSE", formatPause(chapters, [...(brief ? [brief.pause] : []), ...pauseLimit])],
     ["Clients", brief ? formatClients(brief) : ""],
+    ...consumers.map((state): Row => [
+      state.consumer.name,
+      describeConsumer(buildConsumerMove(args, state, route)).impact.join("; "),
+    ]),
     ["Forwarding", route.forwards ? describeForwarding(route.to) : ""],
-    ["Access", route.forwards && route.to === "target" ? FORWARDED_ACCESS : ""],
     ["Rehearsal", brief?.rehearsal ?? ""],
-    ["Preparation", brief?.preparation ?? ""],
-    [WRITE_PAUSE_LABEL, formatPause(chapters, [...(brief ? [brief.pause] : []), ...pauseLimit])],
-    ...consumers.flatMap((state): Row[] =>
-      describeConsumer(buildConsumerMove(args, state, route)).impact.map((line) => [
-        state.consumer.name,
-        line,
-      ]),
-    ),
     [
       "Edits",
       joinNonEmpty(
@@ -83,6 +78,12 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
         ),
       ),
     ],
+    ["Inherited", review?.inherited.join(" ") ?? ""],
+    ["Not inherited", formatNotInherited(review?.notInherited ?? [])],
+    ["Discovered", review?.discovered.join("; ") ?? ""],
+    ["Access", route.forwards && route.to === "target" ? FORWARDED_ACCESS : ""],
+    ["Proxy", route.forwards ? FORWARDING_PARTS : ""],
+    ["Preparation", brief?.preparation ?? ""],
     ["Applied by", joinNonEmpty(repointings.map(({ stages }) => formatRestarts(stages)))],
     [
       "Checks",
@@ -95,13 +96,14 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
   return facts.filter(([, value]) => value !== "");
 }
 
-/** Says what the forwarding leaves on the hosts and until when. */
 function describeForwarding(to: ActiveSide): string {
-  const left = "a proxy, firewall rules that lead to it, and a service that restores both";
   return to === "source"
-    ? `the new hosts forward their client port until the consumers are repointed. Until then they have ${left}`
-    : `the old hosts forward their client port until finalized or a rollback. Until then they have ${left}`;
+    ? "the new hosts forward their client port until the consumers are repointed"
+    : "the old hosts forward their client port until finalized or a rollback";
 }
+
+const FORWARDING_PARTS =
+  "while they forward, those hosts have a proxy, firewall rules that lead to it, and a service that restores both";
 
 const FORWARDED_ACCESS =
   "the old hosts' firewalls still decide who may use the old addresses, the new servers see the old hosts' addresses instead " +
@@ -182,18 +184,30 @@ function joinNonEmpty(parts: readonly string[]): string {
   return parts.filter((part) => part !== "").join("; ");
 }
 
+/** The rows of a move's summary that only the plan page and `pulumi-zookeeper plan` show. */
+const DETAIL_LABELS = [
+  "Not inherited",
+  "Discovered",
+  "Access",
+  "Proxy",
+  "Preparation",
+  "Applied by",
+  "Checks",
+  SKIPPED_CHECKS_LABEL,
+];
+
 const UP_HINT = "pulumi up [--plan=FILE]";
 
 /**
  * Returns the rows of the preview in the terminal.
- * @param page the plan page's absolute path
+ * @param page the plan page's absolute path. Without a page, the details are shown too
  */
 export function formatPreviewRows(summary: readonly Row[], page: string | undefined): Row[] {
   return [
     ["PREVIEW", "checks passed; no changes were made"],
-    ...summary,
+    ...summary.filter(([label]) => page === undefined || !DETAIL_LABELS.includes(label)),
     ...(page === undefined ? [] : [["Page", page] as const]),
-    ["Next", `${page === undefined ? "" : "pulumi-zookeeper plan lists the steps; then "}${UP_HINT}`],
+    ["Next", `${page === undefined ? "" : "pulumi-zookeeper plan lists the details; then "}${UP_HINT}`],
   ];
 }
 
@@ -238,6 +252,19 @@ export function formatOutcomeRows(
     ["Report", page],
     ...(active === "target" && !finalized ? [["Next", formatFinalizeHint()] as const] : []),
   ];
+}
+
+/** Returns the rows at the top of a report, which say how things stand and what to do next. */
+export function formatOutlookRows(history: History, hasFailed: boolean): Row[] {
+  const { active, finalized } = history;
+  const forwarding: Row = [
+    "Forwarding",
+    isForwarding(history) ? describeForwarding("target") : "none at the old addresses",
+  ];
+  if (hasFailed) return [forwarding, ["Next", "follow the advice in the error above"]];
+  if (finalized) return [forwarding, ["Next", "switch off the old hosts, unless they serve other clients"]];
+  const next = active === "target" ? formatFinalizeHint() : "pulumi-zookeeper status";
+  return [forwarding, ["Next", next], formatRollbackRow(active)];
 }
 
 /** Formats the pause as `; writes were paused for 4.1 s (ZooKeeper: 0.2 s)`, where consumers waited longer than it. */

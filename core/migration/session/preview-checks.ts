@@ -58,9 +58,11 @@ export async function runPreviewChecks(
   return { problems, leftToUp: [...leftToUp] };
 }
 
+export const SKIPPED_CHECKS_LABEL = "Checked later";
+
 /** Returns the summary's row about the checks that were not run, if there are any. */
 export function formatSkippedChecks(leftToUp: readonly string[] = []): Row[] {
-  return leftToUp.length > 0 ? [["Checked later", leftToUp.join("; ")]] : [];
+  return leftToUp.length > 0 ? [[SKIPPED_CHECKS_LABEL, leftToUp.join("; ")]] : [];
 }
 
 interface PlannedCheck extends PreviewCheck {

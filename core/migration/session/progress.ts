@@ -36,16 +36,31 @@ export function setProgressSink(next: (line: ProgressLine) => void): void {
 
 export function createCaller(urn: string | undefined, earlier?: string): Caller {
   const urns = [urn, earlier].filter((candidate) => candidate !== undefined);
+  let isPaused = false;
   return {
     urns: [...new Set(urns)],
     log: (text) => sink({ text, urn }),
-    show: (text) => sink({ text, urn, passing: true }),
-    begin: (event) => sink({ text: `${formatTimeOfDay()}  ${formatPhase(event)}`, urn }),
+    show: (text) => sink({ text: markPause(text, isPaused), urn, passing: true }),
+    begin(event) {
+      isPaused = beginsPause(event) || (isPaused && (event.phase === "copy" || event.phase === "start"));
+      sink({ text: markPause(`${formatTimeOfDay()}  ${formatPhase(event)}`, isPaused), urn });
+    },
     step(event) {
       const text = formatForwardedResume(event);
-      if (text !== undefined) sink({ text, urn });
+      if (text === undefined) return;
+      isPaused = false;
+      sink({ text, urn });
     },
   };
+}
+
+export function beginsPause({ phase, blocksWrites = false }: PhaseEvent): boolean {
+  return phase === "cutover" || (phase === "fence" && blocksWrites);
+}
+
+/** The mark goes first, because Pulumi cuts a resource's row off at the width of the terminal. */
+export function markPause(line: string, isPaused: boolean): string {
+  return isPaused ? `WRITES PAUSED  ${line}` : line;
 }
 
 /** Formats as `01:10:22  WRITES RESUMED: clickhouse, after 0.7 s`. */
@@ -82,9 +97,9 @@ export const PHASE_DESCRIPTIONS: Readonly<Record<PhaseEvent["phase"], string>> =
   prepare: "prepare (writes continue)",
   seed: "copy the data as one snapshot (writes continue)",
   replicate: "replicate transactions (writes continue)",
-  fence: "WRITES PAUSED",
+  fence: "fence",
   copy: "copy the last transactions",
-  cutover: "cut over (WRITES PAUSED)",
+  cutover: "cut over",
   start: "start and verify the servers",
   repoint: "repoint the consumer",
   release: "resume the writers",

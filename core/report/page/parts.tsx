@@ -11,6 +11,16 @@ export function Section({ title, children }: { title: string; children: Componen
   );
 }
 
+/** A section that stays closed until the reader opens it. */
+export function Folded({ title, children }: { title: string; children: ComponentChildren }) {
+  return (
+    <details>
+      <summary>{title}</summary>
+      {children}
+    </details>
+  );
+}
+
 export function Facts({ facts }: { facts: readonly Row[] }) {
   return (
     <dl class="card">
@@ -47,16 +57,6 @@ export function Lines({ lines, numbered = false }: { lines: readonly string[]; n
         ))}
       </ul>
     </div>
-  );
-}
-
-/** @param until says how long you can roll back, and how */
-export function Rollback({ until, steps }: { until: string; steps: readonly string[] }) {
-  return (
-    <Section title="The rollback">
-      <p>{until}</p>
-      {steps.length > 0 && <Lines lines={steps} numbered />}
-    </Section>
   );
 }
 

@@ -1,16 +1,16 @@
 /** Renders a plan as an HTML page for reviewers: first any problems that block it, then its steps. */
 import type { Problem } from "../../engine/errors";
 import { numberRows, type PlanRow } from "../../engine/plan-text";
-import { WRITE_PAUSE_LABEL, type Diff, type Row } from "../model";
+import type { Diff, Row } from "../model";
 import { renderDocument } from "./document";
-import { Diffs, Facts, Lines, OnCall, formatTime, Section, Rollback } from "./parts";
+import { Diffs, Facts, Lines, OnCall, formatTime, Section } from "./parts";
 
 /** The content of the plan page, which is also written as JSON next to the page. */
 export interface PlanReview {
   /** Name of the migration on the hosts. */
   readonly migration: string;
   readonly title: string;
-  /** What a reviewer reads first, the same as in the terminal. Empty if the plan is refused. */
+  /** What a reviewer reads first. The terminal shows a part of it. Empty if the plan is refused. */
   readonly summary: readonly Row[];
   /** The source, the target, the strategy, and what was found on the hosts. */
   readonly facts: readonly Row[];
@@ -68,7 +68,7 @@ export function renderPlanPage(review: PlanReview): string {
       ))}
       {review.summary.length > 0 && (
         <Section title="In short">
-          <Facts facts={moveWritePauseFirst(review.summary)} />
+          <Facts facts={review.summary} />
         </Section>
       )}
       {review.warnings.length > 0 && (
@@ -105,16 +105,14 @@ export function renderPlanPage(review: PlanReview): string {
       <Section title="Details">
         <Facts facts={review.facts} />
       </Section>
-      <Rollback until={review.rollbackUntil} steps={review.rollback} />
+      <Section title="The rollback">
+        <p>{review.rollbackUntil}</p>
+        {review.rollback.length > 0 && <Lines lines={review.rollback} numbered />}
+      </Section>
       <OnCall people={review.onCall} />
       <footer>Planned {formatTime(review.written)} from what was found on the hosts.</footer>
     </>,
   );
-}
-
-function moveWritePauseFirst(summary: readonly Row[]): Row[] {
-  const isWritePauseRow = ([name]: Row) => name === WRITE_PAUSE_LABEL;
-  return [...summary.filter(isWritePauseRow), ...summary.filter((fact) => !isWritePauseRow(fact))];
 }
 
 /** Returns the numbers of a chapter's rows, which continue those of the earlier chapters. */

@@ -1,7 +1,7 @@
-/** The report as an HTML page: first the outcome, then what was verified, then every step. */
-import type { Report, ReportedRun, StepState } from "../model";
+/** The report as an HTML page: one screen with the outcome and the next step, and the details folded below it. */
+import type { Report, ReportedRun, Row, StepState } from "../model";
 import { renderDocument } from "./document";
-import { Diffs, Facts, Figures, Lines, OnCall, formatDuration, formatTime, Section, Rollback } from "./parts";
+import { Diffs, Facts, Figures, Folded, Lines, OnCall, formatDuration, formatTime } from "./parts";
 import { Timeline } from "./timeline";
 
 export function renderReportPage(report: Report): string {
@@ -15,63 +15,72 @@ export function renderReportPage(report: Report): string {
       <p>
         <Outcome report={report} />
       </p>
-      <Figures
-        figures={[
-          ...(report.writePause
-            ? [["writes paused", formatDuration(report.writePause.seconds)] as const]
-            : []),
-          ["from the first step to the last", formatDuration(report.whole.seconds)],
-          ["steps done", formatStepCount(report)],
-          ["verified", `${report.verifications.length}`],
-        ]}
-      />
+      <Figures figures={listFigures(report)} />
       {report.error !== undefined && (
         <div class="card note bad">
           <dd>{report.error}</dd>
         </div>
       )}
-      <Section title="What was moved">
+      <Facts facts={report.outlook} />
+      <OnCall people={report.onCall} />
+      <Folded title="What was moved">
         <Facts
           facts={[...report.facts, ["by", formatOperators(report)], ["ended", formatTime(report.whole.to)]]}
         />
-      </Section>
-      <Section title="Timeline">
+      </Folded>
+      <Folded title="Timeline">
         <Timeline report={report} />
         {report.runs
           .flatMap(({ restarted }) => restarted)
           .map((because) => (
             <p class="warn">Started over: {because}</p>
           ))}
-      </Section>
-      <Section title="Verified">
+      </Folded>
+      <Folded title="Verified">
         <Verifications report={report} />
-      </Section>
+      </Folded>
       {report.diffs.length > 0 && (
-        <Section title="Edited files">
+        <Folded title="Edited files">
           <Diffs diffs={report.diffs} />
-        </Section>
+        </Folded>
       )}
-      <Section title="Accepted, and found before the move">
+      <Folded title="Accepted, and found before the move">
         <Lines lines={report.accepted.length > 0 ? report.accepted : ["No risks were accepted."]} />
         {report.found.length > 0 && <Facts facts={report.found} />}
-      </Section>
-      <Rollback until={report.rollbackUntil} steps={report.rollback} />
-      <Section title="Every step">
+      </Folded>
+      <Folded title="The rollback">
+        <p>{report.rollbackUntil}</p>
+        {report.rollback.length > 0 && <Lines lines={report.rollback} numbered />}
+      </Folded>
+      <Folded title="Every step">
         {report.runs.map((run) => (
           <Run run={run} />
         ))}
-      </Section>
-      <OnCall people={report.onCall} />
+      </Folded>
       {report.before.length > 0 && (
-        <Section title="Runs before this one">
+        <Folded title="Runs before this one">
           <Lines lines={report.before} />
-        </Section>
+        </Folded>
       )}
       <footer>
         Written {formatTime(report.written)} from the journal on the servers. Times are the operator's clock.
       </footer>
     </>,
   );
+}
+
+function listFigures(report: Report): Row[] {
+  const { writePause, clientPause, whole, verifications } = report;
+  const znodes = verifications.findLast(({ compared }) => "znodes" in compared)?.compared["znodes"];
+  const atLeast = clientPause?.isUnconfirmed ? "at least " : "";
+  const figures: Row[] = [
+    ["writes paused", writePause ? atLeast + formatDuration(writePause.seconds) : ""],
+    ["ZooKeeper unavailable", clientPause ? atLeast + formatDuration(clientPause.seconds) : ""],
+    ["znodes verified", znodes ?? ""],
+    ["from the first step to the last", formatDuration(whole.seconds)],
+    ["steps done", formatStepCount(report)],
+  ];
+  return figures.filter(([, value]) => value !== "");
 }
 
 function Outcome({ report }: { report: Report }) {

@@ -21,6 +21,7 @@ body {
 }
 h1 { font-size: 1.55rem; line-height: 1.25; margin: 0.2rem 0 0.6rem; overflow-wrap: anywhere; }
 h2 { font-size: 1.1rem; margin: 2.2rem 0 0.7rem; }
+details { margin-top: 0.9rem; } summary { font-size: 1.1rem; font-weight: 600; cursor: pointer; }
 h3 { font-size: 0.95rem; margin: 1.2rem 0 0.4rem; overflow-wrap: anywhere; }
 p { margin: 0.4rem 0; }
 code, pre, .mono { font: 13px/1.5 ui-monospace, "Cascadia Mono", Menlo, Consolas, "DejaVu Sans Mono", monospace; }
@@ -87,6 +88,7 @@ footer { margin-top: 2.5rem; color: var(--soft); font-size: 0.85rem; }
     --good: #0b5c38; --bad: #9b1c15; --warn: #6b4600; --bar: #7fa6dd; --pause: #e9a326; --added: #e4f5ea; --removed: #fdeaea;
   }
   body { max-width: none; padding: 0; font-size: 11px; }
+  details::details-content { content-visibility: visible; }
   svg, pre span, .badge { print-color-adjust: exact; -webkit-print-color-adjust: exact; }
   pre span { white-space: pre-wrap; min-width: 0; overflow-wrap: anywhere; }
   tr, li, .card, svg { break-inside: avoid; } .diff { break-inside: auto; } h2, h3 { break-after: avoid; }

@@ -111,7 +111,7 @@ test("checks run before the fence and after each repointing, and writers pause i
   const [forward] = readReports();
   expect(forward).toMatchObject({ outcome: "done", onCall: [["Li Wei", "+86 10 5555 0100"]] });
   expect(forward?.verifications.map(({ shows }) => shows)).toEqual(
-    expect.arrayContaining(["the business's own check passes", "ClickHouse's own work goes through"]),
+    expect.arrayContaining(["your verify command passes", "a replicated test table works"]),
   );
   expect(forward?.diffs.map(({ where }) => where)).toEqual([`ck1:${METRIKA}`, `ck2:${METRIKA}`]);
   expect(forward?.writePause?.seconds).toBeGreaterThan(0);

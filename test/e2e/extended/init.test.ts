@@ -32,7 +32,8 @@ test("the stack file that init writes migrates without edits", async () => {
   expect(wrote).toMatchObject({ code: 0, stdout: expect.stringContaining("Consumers: clickhouse, pegasus") });
   expect(readFileSync(STACK_CONFIG, "utf8")).toContain(`# - ${BRIDGE_ADDRESS} (not looked at`);
   expectSuccess(await stage.pulumi.run(["config", "set", "reports", stage.pulumi.reports]));
-  expect(expectSuccess(await stage.pulumi.preview())).toMatch(/Discovered +dataDir/);
+  expectSuccess(await stage.pulumi.preview());
+  expect(await stage.readPlan()).toMatch(/Discovered +dataDir/);
   expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
 });
 

@@ -69,13 +69,13 @@ test("a preview says what will be done, and changes nothing on any host", async 
   expect(review).toMatch(/under 2 000 znodes/);
   expect(review).toContain(`${BRIDGE_ADDRESS}: is forwarded, and keeps its session`);
   expect(review).toMatch(/Inherited .*maxClientCnxns=1000/);
-  expect(review).toMatch(
-    /Not inherited .*autopurge\.purgeInterval=0 \(becomes 24\).*snapCount=\d+, logging and JMX options/,
-  );
   expect(review).toMatch(/WRITES PAUSE +about [\d.]+ m?s.*, aborted after 3 s .*from step \d+ to step \d+/);
 
   const plan = await stage.readPlan();
   expect(plan).toMatch(new RegExp(`\\d  zk-new1 +replicate from ${leader} until caught up`));
+  expect(plan).toMatch(
+    /Not inherited .*autopurge\.purgeInterval=0 \(becomes 24\).*snapCount=\d+, logging and JMX options/,
+  );
   expect(plan).toContain("root.logger=");
   expect(plan).toContain("after this step, rolling back means copying the data back");
   for (const { address } of stage.old) expect(plan).toMatch(new RegExp(`- +<host>${address}</host>`));

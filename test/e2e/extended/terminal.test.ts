@@ -117,7 +117,7 @@ test("the review fits on a screen, and its lines break between words", async () 
   expectScreensMatch(screens, [
     /PREVIEW +checks passed; no changes were made/,
     /WRITES PAUSE +about \d+ s, aborted after \d+ s, from step \d+ to step \d+/,
-    /Next +pulumi-zookeeper plan lists the steps; then pulumi up/,
+    /Next +pulumi-zookeeper plan lists the details; then pulumi up/,
   ]);
   // Drops the continuation of the report's path, which in the lab is longer than a line.
   const reviews = screens.map(({ fullOutput }) =>
@@ -127,7 +127,7 @@ test("the review fits on a screen, and its lines break between words", async () 
       .trim(),
   );
   for (const [index, review] of reviews.entries()) {
-    expect(review).toMatch(/Checked later [^]*canary/);
+    expect(review).toMatch(/Rollback +pulumi config set active source/);
     expect(review.split("\n").length).toBeLessThanOrEqual(MAX_REVIEW_LINES[index]!);
   }
   // Every line must be indented: an unindented line would mean that the terminal had wrapped an overlong line.
@@ -159,9 +159,9 @@ test("^C in the pause reports that writes are paused, up continues, and each dir
   const hold = await holdOn("ck1");
   const up = startInTerminalWithEventLog(["up", "--yes", "--skip-preview"]);
   await hold.waitUntilReached();
-  // The notice is checked in the log, because the resource's row on the screen is too narrow for it.
+  await up.waitForScreen(/WRITES PAUSED/);
   expect(readFileSync(join(stage.pulumi.reports, "progress.log"), "utf8")).toMatch(
-    /source → target {2}WRITES PAUSED: .*zk-old1/,
+    /WRITES PAUSED {2}source → target {2}fence: .*zk-old1/,
   );
   up.interrupt();
   await up.waitForScreen(/press \^C again/);

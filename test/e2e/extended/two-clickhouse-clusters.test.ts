@@ -43,6 +43,7 @@ test("init writes a consumer for each, and both are migrated", async () => {
   );
   expect(stdout).toContain("Consumers: clickhouse, clickhouse-2");
   expectSuccess(await stage.pulumi.run(["config", "set", "reports", stage.pulumi.reports]));
-  expect(expectSuccess(await stage.pulumi.preview())).toMatch(/Checked later .*ClickHouse's canary table/);
+  expectSuccess(await stage.pulumi.preview());
+  expect(await stage.readPlan()).toMatch(/Checked later .*ClickHouse's canary table/);
   expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
 });

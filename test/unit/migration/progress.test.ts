@@ -40,13 +40,29 @@ test("an installation has no direction", () => {
   );
 });
 
-test("writes are announced as paused only by a phase that blocks them", () => {
-  const format = (phase: "fence" | "cutover", blocksWrites: boolean) =>
-    formatPhase({ phase, operation: { kind: "install" }, hosts: [], blocksWrites });
-  expect([format("fence", true), format("fence", false), format("cutover", false)]).toEqual([
-    "WRITES PAUSED",
+test("every line begins with the pause, from the phase that blocks writes until the clean-up", () => {
+  const lines: string[] = [];
+  setProgressSink(({ text }) => void lines.push(text.replace(/[\d:]{8} {2}/, "")));
+  const caller = createCaller(undefined);
+  for (const [phase, blocksWrites] of [
+    ["start"],
+    ["fence", false],
+    ["fence", true],
+    ["start"],
+    ["cutover"],
+    ["clean up"],
+  ] as const) {
+    caller.begin?.({ phase, operation: { kind: "install" }, hosts: [], blocksWrites });
+    if (phase === "cutover") caller.show?.("zk1  pin");
+  }
+  expect(lines).toEqual([
+    "start and verify the servers",
     "prepare the cutover (writes continue)",
-    "cut over (WRITES PAUSED)",
+    "WRITES PAUSED  fence",
+    "WRITES PAUSED  start and verify the servers",
+    "WRITES PAUSED  cut over",
+    "WRITES PAUSED  zk1  pin",
+    "clean up",
   ]);
 });
 

@@ -33,7 +33,8 @@ test("the summary says what the forwarding leaves and until when, and shows its 
   const input = { args, route: getRequestedRoute(args, "target"), plan: planMoveOffline(args, "target") };
   expect(buildSummary({ ...input, chosen: CHOICES, consumers: [] }, [])).toEqual(
     expect.arrayContaining([
-      ["Forwarding", expect.stringMatching(/until finalized or a rollback.*a proxy, firewall rules/)],
+      ["Forwarding", expect.stringContaining("until finalized or a rollback")],
+      ["Proxy", expect.stringContaining("a proxy, firewall rules")],
       ["Warning", "no way back"],
     ]),
   );

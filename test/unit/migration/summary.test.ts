@@ -53,21 +53,16 @@ test("a preview of two consumers fits on a screen, and shows the steps of the wr
   expect(text).toMatchInlineSnapshot(`
     "PREVIEW       checks passed; no changes were made
     Plan          move zk-old1, zk-old2, zk-old3 to zk-new1, zk-new2, zk-new3
-    Forwarding    the old hosts forward their client port until finalized or a rollback. Until then they have a proxy, firewall rules that lead to it, and a service that restores both
-    Access        the old hosts' firewalls still decide who may use the old addresses, the new servers see the old hosts' addresses instead of the clients', and monitors of the old addresses stay green
     WRITES PAUSE  aborted after 3 s (3 attempts), from step 22 to step 27
-    clickhouse    reconnects through the old addresses, and is then restarted one replica at a time
-    clickhouse    a replica answers no query while it restarts
-    stats         reconnects through the old addresses, and is then restarted one replica at a time
-    stats         a replica answers no query while it restarts
+    clickhouse    reconnects through the old addresses, and is then restarted one replica at a time; a replica answers no query while it restarts
+    stats         reconnects through the old addresses, and is then restarted one replica at a time; a replica answers no query while it restarts
+    Forwarding    the old hosts forward their client port until finalized or a rollback
     Edits         ck1, ck2 the ZooKeeper configuration; ck3 the ZooKeeper configuration
-    Applied by    ck1, ck2 reload the configuration, or before 20.10 restart (ck restart); ck3 reload the configuration, or before 20.10 restart (ck restart)
-    Checks        replicated tables writable; canary; /usr/local/bin/check-orders
     Rollback      pulumi config set active source && pulumi up
     Page          /reports/plan.html
-    Next          pulumi-zookeeper plan lists the steps; then pulumi up [--plan=FILE]"
+    Next          pulumi-zookeeper plan lists the details; then pulumi up [--plan=FILE]"
   `);
-  expect(text.split("\n").length).toBeLessThanOrEqual(20);
+  expect(text.split("\n").length).toBeLessThanOrEqual(12);
 });
 
 test("a change that is identical on several hosts is shown once, and so is an added line", () => {

@@ -55,12 +55,12 @@ test("verifications, diffs and every step's own duration come from the journal",
   const report = buildReport([migrated, repointed], [undone], context);
   expect(report.outcome).toBe("done");
   expect(report.verifications.map(({ shows, compared }) => [shows, compared])).toEqual([
-    ["ClickHouse's own work goes through", {}],
+    ["a replicated test table works", {}],
     [
-      "the tree is whole on every server",
+      "every server has all znodes",
       { servers: "zk-new1, zk-new2, zk-new3", znodes: "20134", digest: "-5213598127361", zxid: "4294970298" },
     ],
-    ["the business's own check passes", { exitCode: "0", expected: "/^[1-9]/", matched: "4" }],
+    ["your verify command passes", { exitCode: "0", expected: "/^[1-9]/", matched: "4" }],
   ]);
   expect(report.diffs).toMatchObject([{ where: "ck1:/etc/metrika.xml" }]);
   expect(report.runs[0]?.steps[1]).toMatchObject({ state: "done", took: { seconds: 3.4 } });

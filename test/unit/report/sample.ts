@@ -79,7 +79,7 @@ export const migrated = buildSampleRun(
       host: "ck1",
       description: "canary: create a replicated table, insert, read",
       takes: 1.2,
-      verifies: "ClickHouse's own work goes through",
+      verifies: "a replicated test table works",
       found: "the canary worked",
     },
     {
@@ -131,7 +131,7 @@ export const migrated = buildSampleRun(
       host: "zk-new1",
       description: "same znodes, digest and zxid as folded on every server; probe a write and its sync",
       takes: 0.6,
-      verifies: "the tree is whole on every server",
+      verifies: "every server has all znodes",
       result: {
         servers: ["zk-new1", "zk-new2", "zk-new3"],
         znodes: 20134,
@@ -184,7 +184,7 @@ export const repointed = buildSampleRun(
       host: "ops",
       description: "verify clickhouse 1: ./count-orders.sh",
       takes: 0.5,
-      verifies: "the business's own check passes",
+      verifies: "your verify command passes",
       result: { exitCode: 0, expected: "/^[1-9]/", matched: "4" },
     },
     {
@@ -234,6 +234,11 @@ export const context: ReportContext = {
     ["versions", "pulumi-zookeeper 0.1.0, Node.js 20.19.0"],
   ],
   accepted: [],
+  outlook: [
+    ["forwarding", "none"],
+    ["next", "pulumi-zookeeper status"],
+    ["roll back", "pulumi config set active source && pulumi up"],
+  ],
   consumers: ["clickhouse"],
   onCall: [["Li Wei", "+86 10 5555 0100"]],
   rollback: [

@@ -33,7 +33,7 @@ export const tryCanary = defineClickHouseStep({
     return {
       action: `canary: create a replicated table, insert, read on every other replica, drop it${distributed}`,
       brief: "canary",
-      verifies: "ClickHouse's own work goes through",
+      verifies: "a replicated test table works",
     };
   },
   observe: createAlwaysApplyObserver("the canary worked", "not tried yet"),

@@ -58,7 +58,7 @@ export const verifyTree = defineEnsembleStep({
   }),
   describe: (step) => ({
     action: `verify: znodes, digest and zxid as computed on every server${step.params.isReplicating ? "" : "; probe a write and its sync"}`,
-    verifies: "the tree is whole on every server",
+    verifies: "every server has all znodes",
   }),
   observe: createAlwaysApplyObserver("verified", "not verified yet"),
   async apply(context) {
