@@ -42,7 +42,7 @@ export async function checkSecretsStayHidden(
   path: readonly string[],
 ): Promise<Problem[]> {
   const value: unknown = await input;
-  if (getFieldMetadata(schema).secret || (path.at(-2) === "connection" && path.at(-1) !== "host")) return [];
+  if (staysHidden(schema, path)) return [];
   if (pulumi.runtime.isRpcSecret(value)) return checkSecretValue(schema, unwrapSecrets(value), path);
   if (pulumi.Output.isInstance(value)) {
     const check = (await pulumi.isSecret(value)) ? checkSecretValue : checkSecretsStayHidden;
@@ -52,6 +52,11 @@ export async function checkSecretsStayHidden(
     checkSecretsStayHidden(child.schema, child.value, child.path),
   );
   return (await Promise.all(checks)).flat();
+}
+
+/** Whether an argument is declared secret, or is a part of a login that is never shown. */
+export function staysHidden(schema: unknown, path: readonly string[]): boolean {
+  return getFieldMetadata(schema).secret === true || (path.at(-2) === "connection" && path.at(-1) !== "host");
 }
 
 /** Removes the wrappers from the secrets that the engine sends to a plugin. */
@@ -72,7 +77,7 @@ interface Argument {
 const URL_WITH_CREDENTIALS = /^\w+:\/\/\S*[@?]/;
 
 /** Lists the arguments that are shown although a secret can be part of their text: commands, and URLs with credentials. */
-export function listSecretCarriers(schema: unknown, value: unknown, path: readonly string[]): Argument[] {
+function listSecretCarriers(schema: unknown, value: unknown, path: readonly string[]): Argument[] {
   if (value === undefined || value === null || getFieldMetadata(schema).secret) return [];
   const isCommand = [schema, resolveSchema(schema, value)].some((form) => getFieldMetadata(form).isCommand);
   if (isCommand || (typeof value === "string" && URL_WITH_CREDENTIALS.test(value)))
@@ -97,7 +102,7 @@ function checkSecretValue(schema: unknown, value: unknown, path: readonly string
   );
 }
 
-function listChildren(schema: unknown, value: unknown, path: readonly string[]): Argument[] {
+export function listChildren(schema: unknown, value: unknown, path: readonly string[]): Argument[] {
   if (!isMap(value) && !Array.isArray(value)) return [];
   return Object.entries(value).map(([key, inner]: [string, unknown]) => ({
     schema: getChildSchema(schema, value, key),

@@ -9,7 +9,14 @@ import { buildResourceProperties } from "./inputs";
 import { getModuleName, OwnResource } from "./own-resource";
 import { checkAllRepointed, checkMovedTogether, takeTurn, type Repointing } from "./repointings";
 import { thinProvider } from "./thin-provider";
-import { checkIgnoredChanges, checkReplaceWith, Dependents, mapInput, throwIfProblems } from "./wiring";
+import {
+  checkIgnoredChanges,
+  checkReplaceWith,
+  Dependents,
+  mapInput,
+  readOutput,
+  throwIfProblems,
+} from "./wiring";
 import { ZooKeeperEnsemble, type MigrationNeeds } from "./zookeeper-ensemble";
 
 export interface ZkDataMigrationArgs extends Arguments<Omit<Migration, "source" | "target" | "consumers">> {
@@ -136,8 +143,9 @@ function describeNeeds(args: ZkDataMigrationArgs): Omit<MigrationNeeds, "isFinal
       isFinal ? undefined : location,
     ) as MigrationNeeds["inheritFrom"],
     // Once finalized, the repointings touch no host, and the ensemble repoints the consumers when its members change.
-    consumers: mapInput(finalized, (isFinal) =>
-      isFinal && Object.keys(consumers).length > 0 ? consumers : undefined,
+    // As an output, they would be secret as a whole if one has a password.
+    consumers: readOutput(pulumi.output(finalized)).then((isFinal) =>
+      isFinal === true && Object.keys(consumers).length > 0 ? consumers : undefined,
     ),
   };
 }

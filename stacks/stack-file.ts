@@ -5,7 +5,7 @@ import { parse } from "yaml";
 import { isMap } from "../core/arguments/schema-lookup";
 import { defineProblem, type Problem } from "../core/engine/errors";
 import { componentSchema } from "../core/resources/monitoring-args";
-import { listSecretCarriers } from "../providers/secrets";
+import { listChildren, staysHidden } from "../providers/secrets";
 
 /** @param directory the directory of Pulumi.yaml. A stack file that is kept elsewhere is not checked. */
 export function checkStackFile(directory: string, stack: string, project: string): Problem[] {
@@ -24,15 +24,19 @@ export function checkStackFile(directory: string, stack: string, project: string
   );
   return [
     ...listOwnEntries(content).map(([key]) => misplacedProblem(`${file}: ${key}`)),
-    ...listSecretCarriers(componentSchema, settings, [])
-      .filter(({ value }) => hasEncryptedPart(value))
-      .map((command) => encryptedCommandProblem(`${file}: ${command.path.join(".")}`)),
+    ...listExposedSecrets(componentSchema, settings, []).map((where) =>
+      encryptedSettingProblem(`${file}: ${where.join(".")}`),
+    ),
   ];
 }
 
-function hasEncryptedPart(value: unknown): boolean {
-  if (typeof value !== "object" || value === null) return false;
-  return "secure" in value || Object.values(value).some(hasEncryptedPart);
+/** Lists the encrypted values that are not kept secret. Settings that the schema does not know are left alone. */
+function listExposedSecrets(schema: unknown, value: unknown, path: readonly string[]): (readonly string[])[] {
+  if (schema === undefined || staysHidden(schema, path)) return [];
+  if (isMap(value) && typeof value["secure"] === "string") return path.at(-1) === "connection" ? [] : [path];
+  return listChildren(schema, value, path).flatMap((child) =>
+    listExposedSecrets(child.schema, child.value, child.path),
+  );
 }
 
 /** Pulumi ignores such a setting without a warning, so a check or a pause of writers would be missing. */
@@ -43,9 +47,9 @@ const misplacedProblem = defineProblem("setting-misplaced", (where: string) => (
   fix: "Indent it by two spaces, and move it there.",
 }));
 
-const encryptedCommandProblem = defineProblem("command-is-secret", (where: string) => ({
+const encryptedSettingProblem = defineProblem("setting-is-secret", (where: string) => ({
   where,
-  found: "a command that was set with --secret",
-  expected: "a command without secrets, because it appears in plans, reports and the hosts' journals",
-  fix: "Let the command read its secret from a file on the host, and set it again without --secret.",
+  found: "a setting that was set with --secret, but that appears in plans, reports and the hosts' journals",
+  expected: "secrets only in the settings for them, such as password, privateKey, secretSettings and files",
+  fix: "Set it again without --secret, and only its passwords with --secret --path. A command can read its secret from a file on the host, and distribution.path needs no login.",
 }));

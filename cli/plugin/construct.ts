@@ -4,10 +4,12 @@ import type { ConstructResult } from "@pulumi/pulumi/provider";
 import type { ZooKeeperMigrationArgs } from "../../components/zookeeper-migration";
 import { ZooKeeperMigration } from "../../components/zookeeper-migration";
 import { isMap } from "../../core/arguments/schema-lookup";
+import { resolveLocalPath } from "../../core/host/local-path";
 import { COMPONENT_TYPE } from "../../core/migration/session/component-type";
 import { componentSchema } from "../../core/resources/monitoring-args";
 import { checkSecretsStayHidden } from "../../providers/secrets";
 import { readOutput, throwIfProblems } from "../../providers/wiring";
+import { checkStackFile } from "../../stacks/stack-file";
 
 /** The arguments whose keys the component must read, for example to create a resource for each consumer. */
 const INSPECTED_ARGUMENTS = ["target", "consumers", "monitoring", "verify"];
@@ -16,7 +18,11 @@ export async function construct(
   ...[name, type, inputs, options]: [string, string, pulumi.Inputs, pulumi.ComponentResourceOptions]
 ): Promise<ConstructResult> {
   if (type !== COMPONENT_TYPE) throw new Error(`there is no component ${type}`);
-  throwIfProblems(await checkSecretsStayHidden(componentSchema, inputs, [name]));
+  throwIfProblems([
+    ...(await checkSecretsStayHidden(componentSchema, inputs, [name])),
+    // Python and Go decrypt an object of the configuration into plain values.
+    ...checkStackFile(resolveLocalPath("."), pulumi.getStack(), pulumi.getProject()),
+  ]);
   const args = Object.entries(inputs).map(async ([key, value]) => [
     key,
     INSPECTED_ARGUMENTS.includes(key) ? await toMapOfOutputs(key, value) : (value as unknown),

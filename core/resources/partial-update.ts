@@ -54,5 +54,5 @@ const partialUpdateProblem = defineProblem("partial-update-unreviewed", (where: 
   found: "--skip-preview together with --target or --exclude",
   expected:
     "an update that is known to include the repointings, because their consumers may stay paused otherwise",
-  fix: "Run pulumi up without --skip-preview or without those flags, or add --target-dependents to --target.",
+  fix: "Run pulumi up without --skip-preview or without those flags, or add --target-dependents to --target. In the Automation API, set targetDependents, and no exclude.",
 }));

@@ -237,8 +237,8 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
   {
     name: "a commit is resumed without checking the pin",
     file: "core/migration/preflight/interrupted-commit.ts",
-    text: "unpinned.length + from.lost.length < from.quorum",
-    instead: "unpinned.length >= 0",
+    text: "if (isEnough(listServerNames({ servers: pinned })))",
+    instead: "if (isEnough(listServerNames({ servers: pinned })) || servers.length > 0)",
     caughtBy: "test/unit/model/interrupted-commit.test.ts",
     title: "restarted source",
   },

@@ -8,6 +8,7 @@ import { renderCommand } from "../../core/host/script";
 import {
   armFence,
   commitFence,
+  commitScript,
   freezeServer,
   measureFlushScript,
   pinScript,
@@ -191,13 +192,16 @@ describe("the lease ends", () => {
   const HOLD = "/run/hold";
 
   /** Freezes the server, and begins a pin whose stored script waits until the file {@link HOLD} is removed. */
-  async function beginStalledPin(script: string): Promise<{ readonly output: Promise<string> }> {
+  async function beginStalledPin(
+    script: string,
+    lease = { leaseMs: 3_000 },
+  ): Promise<{ readonly output: Promise<string> }> {
     await startServer();
     const { attempt } = await armFence(server);
     run(
       `touch ${HOLD}; sed -i '1i : >/run/stalled; while [ -e ${HOLD} ]; do sleep 0.05; done' ${FENCE}/${script}`,
     );
-    await freezeServer(server, attempt, { leaseMs: 3_000 });
+    await freezeServer(server, attempt, lease);
     const pin = machine.start(renderCommand(pinScript, { port: 2181, attempt, dataLogDir: DATA }));
     const output = text(pin.stdout!);
     await waitUntil("the pin has stalled", () => run("ls /run/stalled") !== "");
@@ -221,6 +225,14 @@ describe("the lease ends", () => {
       "1",
       "",
     ]);
+  });
+
+  test("with the commit, which kills a server whose pin waits for the disk", async () => {
+    await beginStalledPin("disable", LONG_LEASE);
+    const { attempt } = (await readFence(server.endpoint))!;
+    machine.start(renderCommand(commitScript, { port: 2181, attempt }));
+    await waitUntil("the server has exited", () => findPid() === "");
+    expect(await readFence(server.endpoint)).toMatchObject({ state: "committed" });
   });
 
   test("although another user locks whatever it can open", async () => {

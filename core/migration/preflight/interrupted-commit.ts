@@ -20,6 +20,7 @@ import { readFence } from "../../zookeeper/server/fence/fence";
 import { isPortClosed } from "../../zookeeper/server/port-rule";
 import { readWritesSince, type Writes } from "../../zookeeper/server/writes-since";
 import { commit } from "../../zookeeper/steps/cutover/commit";
+import { readArmedFence } from "../../zookeeper/steps/fence/arm";
 import { tail } from "../../zookeeper/steps/tail/tail";
 import { findFenceZxid, listServersLackingData } from "../../zookeeper/steps/undo/data-guard";
 import type { MigrationContext } from "../state/context";
@@ -71,9 +72,11 @@ export async function findCommitToWithdraw(
 
 /** Clients are waiting, so the servers and their logs are examined only if too few hosts confirm the pin. */
 async function observePin(context: MigrationContext, from: Ensemble, run: Run) {
+  const { isEnough, needsEveryMember } = readArmedFence(from, run);
+  const { servers } = needsEveryMember ? from : from.voters;
   const disabled = new Set<string>();
   const states = await Promise.all(
-    from.voters.servers.map(async (server) => {
+    servers.map(async (server) => {
       const [fence, isDisabled] =
         (await ifObservable(Promise.all([readFence(server.endpoint), server.isDisabled()]))) ?? [];
       if (isDisabled) disabled.add(server.name);
@@ -81,13 +84,15 @@ async function observePin(context: MigrationContext, from: Ensemble, run: Run) {
     }),
   );
   const hasSentClientsOn = states.includes("committed");
-  const unpinned = states.filter((state) => state !== "pinned" && state !== "committed");
-  if (unpinned.length + from.lost.length < from.quorum) return { hasSentClientsOn, serving: [] };
+  const pinned = servers.filter((_, index) => states[index] === "pinned" || states[index] === "committed");
+  if (isEnough(listServerNames({ servers: pinned }))) return { hasSentClientsOn, serving: [] };
   const statuses = await Promise.all(from.servers.map(observeServer));
   const serving = await checkAbandonedSide(context, from.side, statuses);
   const writes = await readWritesSincePinned(from, run);
   const unreachable = statuses.flatMap(({ name, answer }) => (answer ? [] : name));
-  const mayHaveServed = states.length - disabled.size >= from.quorum && writes.state === "unknown";
+  // With weighted votes or an oracle, the logs of a majority do not rule out a write on the others.
+  const mayHaveServed =
+    needsEveryMember || (states.length - disabled.size >= from.quorum && writes.state === "unknown");
   return {
     hasSentClientsOn,
     serving,

@@ -4,7 +4,14 @@ import { prepareCluster, SCENARIOS } from "./scenarios";
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { writeAsUndeclaredClient } from "./clients";
-import { copyCluster, getClientAddresses, readJournal, type Cluster } from "./cluster";
+import {
+  copyCluster,
+  getClientAddresses,
+  getMembers,
+  readJournal,
+  SERVER_CONFIG,
+  type Cluster,
+} from "./cluster";
 import { applyEvent } from "./explorer/events";
 import { endAllFaults } from "./faults";
 import { listViolationsAfterSuccess } from "./invariants";
@@ -104,4 +111,20 @@ describe.each(["live", "snapshot"])("a migration (%s) that was killed at its com
       ...lines.filter((line) => /resuming|unavailable/.test(line)),
     ]).toEqual([undefined]);
   });
+});
+
+test("with weighted votes, a commit is not resumed while a single server cannot confirm its pin", async () => {
+  const scenario = SCENARIOS.find(({ title }) => title === "migration (live)")!;
+  const command = { ...scenario, active: "target" as const };
+  const cluster = await prepareCluster(scenario);
+  for (const { disk } of getMembers(cluster, "source"))
+    disk.write(SERVER_CONFIG, `${String(disk.read(SERVER_CONFIG))}\ngroup.1=1:2:3\nweight.3=3`);
+  let killed: Cluster | undefined;
+  const atCrashPoint = () => {
+    if (readJournal(cluster.servers[0]!).includes('"intent","step":"commit"'))
+      killed ??= copyCluster(cluster);
+  };
+  await runPulumiUp(cluster, { ...command, atCrashPoint });
+  applyEvent(killed!, { name: "power-off", args: ["zk-old3"] });
+  expect(await runPulumiUp(killed!, command)).toContain("[pin-unconfirmed]");
 });

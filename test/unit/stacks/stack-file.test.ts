@@ -27,14 +27,25 @@ test("a missing or empty stack file has no problems", () => {
   expect(checkStackFile(directory, "another", "pulumi-zookeeper")).toEqual([]);
 });
 
-test("an encrypted command is refused, and an encrypted password is not", () => {
+test("an encrypted command, URL or object is refused, and an encrypted password is not", () => {
   const secure = { secure: "v1:abc" };
   const config = {
     "pulumi-zookeeper:source": { stop: secure, hosts: { zk1: { connection: { password: secure } } } },
+    "pulumi-zookeeper:target": {
+      distribution: { url: secure },
+      secretSettings: { "ssl.keyStore.password": secure },
+      files: { jaas: { text: secure } },
+    },
+    "pulumi-zookeeper:consumers": {
+      app: secure,
+      events: { kind: "clickhouse", secure: true, query: { password: secure } },
+    },
+    "pulumi-zookeeper:sshPassword": secure,
     "pulumi-zookeeper:verify": { events: ["plain", { run: secure, on: "ck1" }] },
   };
-  expect(listProblems(JSON.stringify({ config }))).toEqual([
-    expect.stringMatching(/source\.stop: .*\[command-is-secret\]/),
-    expect.stringMatching(/verify\.events\.1: .*\[command-is-secret\]/),
-  ]);
+  expect(
+    listProblems(JSON.stringify({ config })).map(
+      (text) => /yaml: (\S+): .*\[setting-is-secret\]$/.exec(text)?.[1],
+    ),
+  ).toEqual(["source.stop", "target.distribution.url", "consumers.app", "verify.events.1.run"]);
 });

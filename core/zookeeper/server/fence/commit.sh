@@ -7,5 +7,9 @@ if ! lock_fence || ! load_state "$attempt"; then exit 0; fi
 previous=$state
 save_state committed || exit 1
 unlock_fence
-[ "$previous" = pinned ] || { lock_changes && sh "$fence/disable"; }
+if [ "$previous" != pinned ]; then
+  # The server is disabled first, so that no supervisor restarts it. A stalled disk must not keep its clients waiting.
+  { sleep 0.2; kill_server; } </dev/null >/dev/null 2>&1 &
+  lock_changes && sh "$fence/disable"
+fi
 kill_server

@@ -4,6 +4,7 @@
  */
 import { z } from "zod";
 import { HostUnreachable, MigrationError } from "../../../engine/errors";
+import type { Run } from "../../../engine/journal";
 import type { Step } from "../../../engine/step";
 import type { Ensemble, Server } from "../../server/ensemble";
 import {
@@ -68,6 +69,11 @@ export function getArmedFence(
     return fence ? [[server.name, fence] as const] : [];
   });
   return new EnsembleFence(from, Object.fromEntries(fences));
+}
+
+/** Like {@link getArmedFence}, for a run that is read from the journal. */
+export function readArmedFence(from: Ensemble, run: Pick<Run, "results">): EnsembleFence {
+  return getArmedFence(from, { resultIfAny: (source, id) => source.findResult(run, id) });
 }
 
 function getArmStepId({ name }: Server): string {

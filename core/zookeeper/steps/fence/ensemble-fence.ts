@@ -45,7 +45,8 @@ export interface FreezeOptions<Drained> {
 }
 
 export class EnsembleFence {
-  private readonly needsEveryMember: boolean;
+  /** See {@link ArmedFence.needsEveryMember}. */
+  readonly needsEveryMember: boolean;
 
   constructor(
     readonly ensemble: Ensemble,
