@@ -10,6 +10,7 @@ SO_MARK, IP_TRANSPARENT, IPV6_TRANSPARENT = 36, 19, 75
 
 LISTEN_ADDRESS = "127.80.90.76"
 CONTROL_SOCKET = "control"
+HEARTBEAT_FILE = "heartbeat"
 LOCK_DESCRIPTOR = 9
 READ_BYTES = 65536
 MAX_DESCRIPTORS = 131072
@@ -36,11 +37,11 @@ class End(object):
 
 
 class Proxy(object):
-    def __init__(self, address, ports, listeners, control):
-        self.address, self.ports, self.control = address, ports, control
+    def __init__(self, address, ports, listeners, control, heartbeat):
+        self.address, self.ports, self.control, self.heartbeat = address, ports, control, heartbeat
         self.listeners = dict((listener.fileno(), listener) for listener in listeners)
         self.ends, self.history, self.unanswered = {}, {}, set()
-        self.now = time.time()
+        self.now, self.last_beat = time.time(), None
         self.spare_descriptor = os.dup(0)
         self.poller = select.epoll()
         for listener in listeners + [control]:
@@ -50,12 +51,15 @@ class Proxy(object):
     def run(self):
         while True:
             try:
-                ready = self.poller.poll()
+                ready = self.poller.poll(1)
             except EnvironmentError as error:
                 if error.errno != errno.EINTR:
                     raise
                 continue
             self.now = time.time()
+            if int(self.now) != self.last_beat:
+                self.last_beat = int(self.now)
+                write_heartbeat(self.heartbeat, self.last_beat)
             # Accepting comes last, because a new socket may reuse a descriptor that has an event in this batch.
             accepting = []
             for descriptor, events in ready:
@@ -208,6 +212,12 @@ class Proxy(object):
         yield "complete=yes\n"
 
 
+# The keeper replaces a proxy whose heartbeat stands still. It is written in place, which works on a full file system.
+def write_heartbeat(descriptor, second):
+    os.lseek(descriptor, 0, os.SEEK_SET)
+    os.write(descriptor, ("%020d\n" % second).encode())
+
+
 def reset(connection):
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     connection.close()
@@ -271,6 +281,8 @@ def serve(address, mark, *pairs):
     control = socket.socket(socket.AF_UNIX)
     control.bind(CONTROL_SOCKET)
     control.listen(16)
+    heartbeat = os.open(HEARTBEAT_FILE, os.O_WRONLY | os.O_CREAT, 0o600)
+    write_heartbeat(heartbeat, 0)
     os.chdir("/")
     drop_privileges()
     child = os.fork()
@@ -282,7 +294,7 @@ def serve(address, mark, *pairs):
         null = os.open(os.devnull, os.O_RDWR)
         os.dup2(null, descriptor)
         os.close(null)
-    Proxy(address, dict(map(int, pair.split(":")) for pair in pairs), listeners, control).run()
+    Proxy(address, dict(map(int, pair.split(":")) for pair in pairs), listeners, control, heartbeat).run()
 
 
 def print_clients():

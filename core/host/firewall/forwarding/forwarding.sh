@@ -15,12 +15,12 @@
 . ./proxy.sh
 . ./nft.sh
 . ./iptables.sh
+. ./previous-nat.sh
 : "${port?}" "${state_folder?}"
 
 PATH=$PATH:/usr/sbin:/sbin
 state=$state_folder/forward-$port run=/run/pulumi-zookeeper/forward-$port
 unit=pulumi-zookeeper-forward-$port.service
-# shellcheck disable=SC2034 # used by the scripts that include this file
 unit_file=/etc/systemd/system/$unit
 
 # The directory is private, because anyone who can open a lock file can hold the lock.
@@ -103,4 +103,13 @@ stop_forwarding() {
   stop_status=$?
   stop_proxy && { [ "$stop_status" = 0 ] || { [ ! -e "$state/on" ] && grep -qs nft "$run/tool"; }; }
 }
-remove_forwarding() { stop_forwarding && for_each_tool delete_rules && rm -rf "$state" "$run"; }
+remove_forwarding() { stop_forwarding && remove_nat && for_each_tool delete_rules && rm -rf "$state" "$run"; }
+# Takes the lock itself, because the keeper needs it in order to exit.
+remove_with_keeper() {
+  with_lock stop_forwarding && rm -f "$state/destination" || return 1
+  if [ -e "$unit_file" ]; then
+    systemctl stop "$unit" && systemctl disable --quiet "$unit" && rm "$unit_file" && systemctl daemon-reload || return 1
+  fi
+  [ ! -e "$run/keeper" ] || flock -w 10 "$run/keeper" true
+  with_lock remove_forwarding
+}

@@ -12,7 +12,8 @@
  * our rules that close the port. It never changes a mark that the host has set.
  *
  * The proxy starts before the write pause, so that beginning to forward only adds a rule. A keeper process restores the
- * proxy and the rules within a second after a crash or a firewall reload and, with systemd, after a reboot.
+ * proxy and the rules within a second after a crash or a firewall reload and, with systemd, after a reboot. It also replaces
+ * a proxy that hangs.
  */
 import { join } from "node:path";
 import { defineScript, readShellText, renderCommand, splitFirstWord, type ScriptOutput } from "../../script";
@@ -38,7 +39,7 @@ export type DestinationParams = ForwardingParams & {
 
 /**
  * - `kept`: the rules lead to a proxy that answers, and a keeper runs.
- * - `unkept`: the files or the rules say that the port is forwarded, but some other part is missing.
+ * - `unkept`: the files or the rules say that the port is forwarded, but some other part is missing, or rules of 0.4.0 remain.
  * - `left`: new connections are not forwarded, but something is set up, or the firewall cannot be listed.
  */
 export type ForwardingState = "kept" | "unkept" | "left" | "none";
