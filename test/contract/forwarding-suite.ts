@@ -132,12 +132,16 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
   test.each([
     [2182, "ready\n"],
     [2183, "blocked Connection refused\n"],
-  ])("a trial towards port %d leaves nothing behind", async (toPort, outcome) => {
-    const trial = { ...tryForwardingScript, parse: ({ stdout }: { stdout: string }) => stdout };
-    const params = toBeginForwardingParams({ ...forwarding, pairs: [[2181, toPort]] });
-    expect(await old.host.exec(trial, params)).toBe(outcome);
-    expect(old.run(DESCRIBE_HOST).stdout).toBe(untouched);
-  });
+  ])(
+    "a trial towards port %d leaves nothing behind, even after a failed removal",
+    async (toPort, outcome) => {
+      run(old, "install -D /dev/null /var/lib/pulumi-zookeeper/forward-2181/stopped");
+      const trial = { ...tryForwardingScript, parse: ({ stdout }: { stdout: string }) => stdout };
+      const params = toBeginForwardingParams({ ...forwarding, pairs: [[2181, toPort]] });
+      expect(await old.host.exec(trial, params)).toBe(outcome);
+      expect(old.run(DESCRIBE_HOST).stdout).toBe(untouched);
+    },
+  );
 
   test("after the preparation, even if repeated, clients still reach the host's own server", async () => {
     const server = old.start(

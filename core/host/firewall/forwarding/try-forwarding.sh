@@ -5,10 +5,14 @@
 : "${to_address?}" "${port_pairs?}" "${own_address?}"
 
 trap '' HUP PIPE TERM
-begin() { write_destination "$to_address" "$port_pairs" "$own_address" && touch "$state/on" && reconcile; }
+# An earlier trial leaves `stopped` behind if its removal fails.
+begin() {
+  rm -f "$state/stopped" && write_destination "$to_address" "$port_pairs" "$own_address" && touch "$state/on" && reconcile
+}
 if failure=$(with_lock begin 2>&1) && read_destination && failure=$(run_proxy_program dial "$address" "${port_pairs#*:}" 2>&1)
 then if [ -z "$failure" ]; then echo ready; else echo "blocked $failure"; fi
 else echo "${failure:-no reason given}"
 fi
 while [ -n "$(timeout 30 head -c 1)" ]; do :; done
-with_lock remove_forwarding
+# A broken firewall tool fails the removal, but has not loaded any rules either.
+with_lock remove_forwarding || { [ ! -e "$run/tool" ] && rm -rf "$state" "$run"; }
