@@ -45,6 +45,7 @@ const ZOOKEEPER_LAYERS = [
 /** The layers within core/zookeeper/steps/. A step may read the result of a step in a lower layer. */
 const STEP_LAYERS = [
   ["install", "forwarding", "tree", "finalize", "rehearsal"],
+  ["older-data"],
   ["cutover", "verify", "undo"],
   ["tail"],
   ["service"],

@@ -193,6 +193,27 @@ export interface EnsembleLog4j {
   readonly maxBackupIndex?: number;
 }
 
+export interface EnsembleRestoreFrom {
+  /**
+   * The backup, as a file on the machine that runs Pulumi.
+   */
+  readonly path: string;
+  /**
+   * The checksum that pulumi-zookeeper backup has printed.
+   */
+  readonly sha256: string;
+  /**
+   * Whether the backup may replace data that the ensemble has.
+   * @default false
+   */
+  readonly replaceData?: boolean;
+  /**
+   * Raise it to restore the same backup once more.
+   * @default 1
+   */
+  readonly attempt?: number;
+}
+
 export interface Ensemble {
   /**
    * The hosts, each by a short name of your choice. Example: `{ zk1: { connection: { host: 192.0.2.11 } } }`.
@@ -313,6 +334,10 @@ export interface Ensemble {
    * Whether the servers may be started although a majority of them has lost its data; applies until one pulumi up succeeds.
    */
   readonly acceptEmptyMajority?: boolean;
+  /**
+   * A backup to restore; it applies once, and may stay in the configuration afterwards. Example: `{ path: monday.snapshot, sha256: … }`.
+   */
+  readonly restoreFrom?: EnsembleRestoreFrom;
 }
 
 export interface ExistingEnsemble {

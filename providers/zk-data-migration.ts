@@ -133,6 +133,8 @@ export class ZkDataMigration extends OwnResource {
 
 function describeNeeds(args: ZkDataMigrationArgs): Omit<MigrationNeeds, "isFinalized"> {
   const { strategy, finalized, consumers = {} } = args;
+  const isSet = async (flag: unknown) => (await readOutput(pulumi.output(flag))) === true;
+  const flags = Promise.all([isSet(finalized), isSet(args.target.args.acceptEmptyMajority)]);
   const source = args.source instanceof ZooKeeperEnsemble ? args.source.args : args.source;
   const location = source && { hosts: source.hosts, clientPort: source.clientPort };
   return {
@@ -143,9 +145,11 @@ function describeNeeds(args: ZkDataMigrationArgs): Omit<MigrationNeeds, "isFinal
       isFinal ? undefined : location,
     ) as MigrationNeeds["inheritFrom"],
     // Once finalized, the repointings touch no host, and the ensemble repoints the consumers when its members change.
+    // Before that, it needs them only to check them before a restart on older data.
     // As an output, they would be secret as a whole if one has a password.
-    consumers: readOutput(pulumi.output(finalized)).then((isFinal) =>
-      isFinal === true && Object.keys(consumers).length > 0 ? consumers : undefined,
+    consumers: flags.then(([isFinal, checks]) =>
+      (isFinal || checks) && Object.keys(consumers).length > 0 ? consumers : undefined,
     ),
+    keepsConsumers: flags.then(([isFinal, checks]) => (checks && !isFinal) || undefined),
   };
 }

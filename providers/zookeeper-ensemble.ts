@@ -33,6 +33,8 @@ export interface MigrationNeeds extends Pick<ZooKeeperEnsembleArgs, "startsWithD
   /** With `source`, changes and repairs wait until the rollback is done. */
   readonly activeSide: pulumi.Input<"source" | "target">;
   readonly consumers: pulumi.Input<object | undefined>;
+  /** Set if the ensemble only checks `consumers`, because the migration still repoints them. */
+  readonly keepsConsumers: pulumi.Input<true | undefined>;
   readonly isFinalized: boolean;
 }
 
@@ -109,6 +111,7 @@ export class ZooKeeperEnsemble extends OwnResource {
       {
         ...buildResourceProperties<object>(managedEnsembleSchema, inputs, resource),
         activeSide: getNeed("activeSide"),
+        keepsConsumers: consumers ? undefined : getNeed("keepsConsumers"),
         standsAlone,
         [PREPARED_BY_PROPERTY]: preparedBy,
         ...(mayDefer && { [INSTALL_PROBLEMS_PROPERTY]: mayDefer }),

@@ -93,6 +93,13 @@ export interface ConsumerDriver<Args extends ConsumerArgs, Facts extends object>
    * @default false
    */
   hasPossibleWrites?(context: ConsumerContext<Args>): Promise<boolean>;
+  /** What the consumer needs if ZooKeeper restarts on older data. @default no check, and a general warning */
+  readonly olderData?: {
+    /** What the operator has to do afterwards. */
+    readonly advice: string;
+    /** Refuses while the consumer would damage its own data. ZooKeeper may be down. */
+    check?(context: ConsumerContext<Args>): Promise<Problem[]>;
+  };
 }
 
 export type ConsumerSchema<Args> = z.ZodType<Args> & {

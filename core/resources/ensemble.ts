@@ -29,7 +29,13 @@ import type { KnownInstallation } from "../migration/operations/lost-data";
 import { formatInstallRows } from "../migration/review/ensemble-review";
 import { formatFacts } from "../report/plan-text";
 import type { EnsembleArgs, WrittenEnsemble } from "../zookeeper/config/args";
-import { getEnsembleId, getHostAddress, ensembleSchema, assignServerIds } from "../zookeeper/config/args";
+import {
+  getEnsembleId,
+  getHostAddress,
+  getRestoreId,
+  ensembleSchema,
+  assignServerIds,
+} from "../zookeeper/config/args";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
   acceptInputs,
@@ -228,6 +234,7 @@ function getChangeOptions(olds: Properties, news: Properties): ChangeOptions {
     isTarget: news["activeSide"] !== undefined,
     consumers,
     keepsLogDir,
+    keepsConsumers: news["keepsConsumers"] === true,
     previousHosts: previous && replaceMissingKeyFiles(previous.hosts, hosts),
   };
 }
@@ -351,7 +358,12 @@ async function completeInstalledArgs(old: WrittenEnsemble, wanted: WrittenEnsemb
 }
 
 function getKnownInstallation(olds: Properties): KnownInstallation {
+  const backup =
+    olds["incomplete"] === true || olds["neverRan"] === true
+      ? undefined
+      : readEnsembleArguments(olds)?.restoreFrom;
   return {
+    restored: backup && getRestoreId(backup),
     wasInstalled: Object.keys(olds).length > 0 && olds["neverRan"] !== true,
     awaitsMigration: olds["activeSide"] === "source",
     isTarget: olds["activeSide"] !== undefined,

@@ -81,6 +81,7 @@ const NON_ARGUMENT_PROPERTIES = new Set([
   "servers",
   "activeSide",
   "standsAlone",
+  "keepsConsumers",
   "writePauseSeconds",
   "report",
   "planPage",

@@ -6,7 +6,7 @@ import { isMap } from "../arguments/schema-lookup";
 import type { Properties } from "./lifecycle";
 
 /** The arguments that are local paths, as `key` or `parent.key`. */
-const LOCAL_PATHS = new Set(["reports", "localPath", "caFile", "distribution.path"]);
+const LOCAL_PATHS = new Set(["reports", "localPath", "caFile", "distribution.path", "restoreFrom.path"]);
 const SECRET_LOGINS = ["privateKey", "privateKeyPassword", "password", "sudoPassword"];
 /** The fields of a connection that decide which machine it reaches. */
 const MACHINE_FIELDS = ["host", "port", "hostKey", "insecureIgnoreHostKey"];

@@ -86,7 +86,12 @@ config:
     service: systemd # if all hosts run it; or else `zkServer`, with which nothing starts ZooKeeper after a reboot
     startsWithData: false # `true`: the servers stay stopped until they are seeded; the default with `strategy: live`
     removeData: false # `true`: `pulumi destroy` also removes the new ensemble's data
-    acceptEmptyMajority: false # `true`: start the servers although most have lost their data; see docs/guides/troubleshooting.md
+    acceptEmptyMajority: false # `true`: start the servers although most have lost their data; see docs/guides/backup.md
+    restoreFrom: # a backup to restore, once; refused until a migration is finalized. See docs/guides/backup.md
+      path: monday.snapshot # on the machine that runs Pulumi
+      sha256: "0000000000000000000000000000000000000000000000000000000000000000" # as `pulumi-zookeeper backup` has printed it
+      replaceData: false # `true`: the backup may replace data that the ensemble has
+      attempt: 1 # raise it to restore the same backup once more
 
   # The programs that use ZooKeeper. Choose a name for each. See docs/guides/clickhouse.md.
   pulumi-zookeeper:consumers:

@@ -28,13 +28,9 @@ export async function readReplicas(
   server: ClickHouseServer,
   staying: readonly string[] = [],
 ): Promise<ReplicaFacts[]> {
-  const all =
-    "SELECT database, table, is_readonly, is_session_expired, active_replicas, total_replicas, zookeeper_path, " +
-    "replica_name FROM system.replicas";
-  const moving = `${all} WHERE zookeeper_name NOT IN (${staying.map(quoteSqlString).join(", ")})`;
-  const movingRows =
-    staying.length > 0 ? await query(server, moving).catch(ignoreUnknownIdentifier) : undefined;
-  const rows = movingRows ?? (await query(server, all));
+  const columns =
+    "database, table, is_readonly, is_session_expired, active_replicas, total_replicas, zookeeper_path, replica_name";
+  const rows = await selectMovingReplicas(server, columns, staying);
   return rows.map(([database, table, readonly, expired, active, total, path = "", name = ""]) => ({
     table: `${database}.${table}`,
     isReadonly: readonly !== "0",
@@ -44,6 +40,19 @@ export async function readReplicas(
     path,
     name,
   }));
+}
+
+/** Selects these columns of `system.replicas`. @param staying see {@link readReplicas} */
+export async function selectMovingReplicas(
+  server: ClickHouseServer,
+  columns: string,
+  staying: readonly string[] = [],
+): Promise<string[][]> {
+  const all = `SELECT ${columns} FROM system.replicas`;
+  const moving = `${all} WHERE zookeeper_name NOT IN (${staying.map(quoteSqlString).join(", ")})`;
+  const movingRows =
+    staying.length > 0 ? await query(server, moving).catch(ignoreUnknownIdentifier) : undefined;
+  return movingRows ?? query(server, all);
 }
 
 /**

@@ -110,6 +110,10 @@ export const pegasus = {
   planPreflight: (move) => planPreflight(fillMissingFacts(move)),
   planFence: (move) => planFence(fillMissingFacts(move)),
   planRepoint: (move) => planRepoint(fillMissingFacts(move)),
+  olderData: {
+    advice:
+      "its replica servers may have newer tables and ballots than this metadata. Rebuild it with Pegasus's recover (docs/guides/pegasus.md)",
+  },
   describe(move) {
     const filled = fillMissingFacts(move);
     return {

@@ -10,6 +10,7 @@ import type { PhaseSpan } from "../../engine/timeline";
 import { buildTimeline } from "../../engine/timeline";
 import type { Hosts } from "../../host/contract";
 import type { Row } from "../../report/model";
+import { formatFacts } from "../../report/plan-text";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { getEnsembleId, type EnsembleArgs, type WrittenEnsemble } from "../../zookeeper/config/args";
 import { findLostServers } from "../../zookeeper/steps/install/lost-servers";
@@ -66,7 +67,8 @@ export async function ensureEnsemble(
   caller: Caller,
   options: ChangeOptions = {},
 ): Promise<readonly PhaseSpan[]> {
-  const { previousHosts, consumers = [] } = options;
+  const { previousHosts } = options;
+  const consumers = listFollowingConsumers(options);
   const roster = await discoverRoster(args, previousHosts);
   const reachable = selectReachable(roster);
   const sessionOptions = {
@@ -101,6 +103,10 @@ export async function ensureEnsemble(
   return timeline;
 }
 
+function listFollowingConsumers({ consumers = [], keepsConsumers }: ChangeOptions) {
+  return keepsConsumers ? [] : consumers;
+}
+
 /** A member's removal takes a pass for the consumers, one for the leadership and one for the restarts. */
 const MAX_PASSES_PER_HOST = 4;
 
@@ -118,17 +124,18 @@ export function haveHostsChanged({ hosts }: Pick<EnsembleArgs, "hosts">, previou
   );
 }
 
-function removesLeader(servers: readonly ServerState[], { removed }: Round): boolean {
-  return servers.some(({ name, mode }) => mode === "leader" && removed.includes(name));
+function removesLeader(servers: readonly ServerState[], { removed, olderData }: Round): boolean {
+  return !olderData && servers.some(({ name, mode }) => mode === "leader" && removed.includes(name));
 }
 
 /** Returns the members that the consumers must use before this round, if it stops a server that they may be using. */
 function listMembersToFollow(
   { wanted }: Roster,
   servers: readonly ServerState[],
-  { removed, live, added }: Round,
+  { removed, live, added, olderData }: Round,
 ): string[] | undefined {
-  if (!servers.some((state) => removed.includes(state.name) && isServing(state))) return undefined;
+  if (olderData || !servers.some((state) => removed.includes(state.name) && isServing(state)))
+    return undefined;
   return wanted.filter((name) => live.includes(name) && !added.includes(name));
 }
 
@@ -154,6 +161,7 @@ async function runRound(session: Session, roster: Roster, change: Change): Promi
   });
   if (leftDown || removesLeader(servers, round)) return buildTimeline(run);
   await requireServing(session, round.live, zxidBefore);
+  if (change.olderData) progress.log(formatFacts(change.olderData));
   // Print DONE after the last round of a change. A first installation prints none, because a migration usually follows.
   if (rounds.length === 1 && servers.some(isServing))
     progress.log(`DONE  the ensemble is updated: ${formatServerAnswers(await members.status())}`);
@@ -240,9 +248,10 @@ async function reviewChange(
   roster: Roster,
   options: ChangeOptions,
 ): Promise<EnsembleReview> {
-  const { previousHosts, consumers = [] } = options;
+  const { previousHosts } = options;
+  const consumers = listFollowingConsumers(options);
   const change = await observeChange(runtime, roster, options);
-  const { servers, rounds, leftDown, lostData } = change;
+  const { servers, rounds, leftDown, lostData, olderData } = change;
   const args = selectMembers(roster.args, roster.wanted);
   const wanted = servers.filter(({ name }) => roster.wanted.includes(name));
   const newHosts = wanted
@@ -277,10 +286,12 @@ async function reviewChange(
     ),
     newHosts,
     lostData,
+    olderData,
     leftToUp,
     actions: actions.flat(),
     warnings: [
       ...collectChangeWarnings(roster, wanted),
+      ...(args.restoreFrom && !olderData ? [ALREADY_RESTORED] : []),
       ...formatFaultWarning([
         ...(leftDown ? [] : await listMemberFaults(runtime, wanted)),
         ...(repointRows.length > 0
@@ -290,6 +301,9 @@ async function reviewChange(
     ],
   };
 }
+
+const ALREADY_RESTORED =
+  "restoreFrom has been applied before, and is ignored. To restore the same backup again, raise restoreFrom.attempt";
 
 /** The plan restarts a member that hangs beside a quorum. Ports are probed only if another one does not serve. */
 async function listMemberFaults(runtime: RuntimeContext, members: readonly ServerState[]): Promise<string[]> {

@@ -35,6 +35,8 @@ export interface KnownInstallation {
   readonly awaitsMigration?: boolean;
   /** Whether the ensemble is the target of a migration in its stack. @default false */
   readonly isTarget?: boolean;
+  /** The `getRestoreId` of the last successful update, which rebuilt hosts do not record. @default none */
+  readonly restored?: string;
 }
 
 export interface LostData {
@@ -42,6 +44,8 @@ export interface LostData {
   readonly findings: readonly string[];
   /** The reasons not to start the servers. */
   readonly problems: readonly Problem[];
+  /** Whether a majority has lost its data, with or without the user's consent. @default false */
+  readonly isMajorityEmpty?: boolean;
 }
 
 export const NO_LOST_DATA: LostData = { findings: [], problems: [] };
@@ -61,17 +65,19 @@ export async function findLostData(
   const ensemble = runtime.ensemble("target");
   const empty = members.filter((member) => !hasData(member));
   if (empty.length > 0 && !(await hasHeldData(runtime, members, known))) return NO_LOST_DATA;
+  const emptyMajority = findEmptyMajority(ensemble, members);
   return {
+    isMajorityEmpty: emptyMajority.length > 0,
     findings: empty.map((member) => `${member.name}: ${describeMissingData(member)}`),
     problems: [
-      ...(await applyConsent(runtime, findEmptyMajority(ensemble, members), known.hadConsent)),
+      ...(await applyConsent(runtime, emptyMajority, known.hadConsent)),
       ...checkNoMemberAheadOfLeader(ensemble, members),
     ],
   };
 }
 
 /** Drops the problems of an empty majority if the user's consent is not spent. */
-async function applyConsent(
+export async function applyConsent(
   runtime: RuntimeContext,
   problems: Problem[],
   hadConsent?: boolean,

@@ -2,9 +2,10 @@
 import { listHostNames } from "../../arguments/hosts";
 import type { Consumer } from "../../consumers/drivers";
 import type { Problem } from "../../engine/errors";
-import { ifReachable, Refusal } from "../../engine/errors";
+import { ifObservable, ifReachable, Refusal } from "../../engine/errors";
 import type { Hosts } from "../../host/contract";
 import { FINALIZED_MARKER_FILE, getMigrationDirectory } from "../../journal/state-directory";
+import type { Row } from "../../report/model";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { getEnsembleId, getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
@@ -26,8 +27,18 @@ import { formatEnableCommand } from "../../zookeeper/server/disable";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { readIdRecords } from "../../zookeeper/server/id-records";
 import { findLostData, NO_LOST_DATA, type KnownInstallation } from "./lost-data";
+import { checkConsumersBeforeRestart } from "./follow-members";
+import {
+  buildRestartRound,
+  findInterruptedRestart,
+  findRestartCause,
+  isQuorumDisabled,
+  restoreWhileStoppedProblem,
+  reviewOlderData,
+} from "./older-data";
 import { checkChange } from "../preflight/check-change";
 import { findMigrationsOnHosts, type FoundMigration } from "../preflight/found-migrations";
+import { describeOlderData } from "../preflight/older-data";
 import { readFinalizedIds } from "../session/finalized";
 import { selectReachable, withEnsembleRuntime } from "../session/members";
 import { shortenConnectTimeouts } from "../session/runtime";
@@ -49,6 +60,8 @@ export interface ChangeOptions extends KnownInstallation {
   readonly previousHosts?: Hosts;
   /** The consumers that are repointed when the members change. @default none */
   readonly consumers?: readonly Consumer[];
+  /** Whether a migration repoints these consumers, so that they are only checked here. @default false */
+  readonly keepsConsumers?: boolean;
   /** Whether the user has not chosen `logDir`, so that an installed ensemble's logs must not move. @default false */
   readonly keepsLogDir?: boolean;
 }
@@ -60,6 +73,8 @@ export interface Change {
   /** Why stopped servers must stay stopped, or undefined if they should be started. */
   readonly leftDown?: string;
   readonly lostData: readonly string[];
+  /** Describes the older data on which the only round restarts the servers, if it does. */
+  readonly olderData?: readonly Row[];
   /** Whether a move to this ensemble is committed, and no later move has begun. */
   readonly isCommitted: boolean;
 }
@@ -79,11 +94,20 @@ export async function observeDrift(
     observeServers(runtime, toPlainRoster(args), reached),
     findMigrationsOnHosts(runtime, listHostNames(args.hosts)),
   ]);
-  const leftDown = await findReasonToStayStopped(runtime.ensemble("target"), args, {
+  const ensemble = runtime.ensemble("target");
+  const isFinal = await isFinalized(runtime, args);
+  const isRestarting = async () => {
+    const situation = findSituation(migrations, await readFinalizedIds(runtime));
+    return (
+      (await ifObservable(findInterruptedRestart(runtime, ensemble, { situation, known }))) !== undefined
+    );
+  };
+  const leftDown = await findReasonToStayStopped(ensemble, args, {
     migrations,
     servers: observed.servers,
     isTarget: known.isTarget,
-    isFinal: await isFinalized(runtime, args),
+    isFinal,
+    isRestarting,
   });
   const members = observed.servers.map(({ data }) => data);
   const { findings } = leftDown ? NO_LOST_DATA : await findLostData(runtime, members, known);
@@ -160,7 +184,11 @@ export async function observeChange(
   requireNoProblems(checkStaticMembers(args, servers, options.previousHosts));
   if (options.keepsLogDir) requireNoProblems(checkLogDirUnchanged(args, servers));
   const ensemble = runtime.ensemble("target");
-  const { rounds, problems } = planRounds(roster, servers);
+  const situation = findSituation(migrations, finalizedIds);
+  const observation = { runtime, roster, servers, migrations, situation, known: options };
+  const cause = await findRestartCause(observation);
+  const together = buildRestartRound(roster, servers);
+  const { rounds, problems } = cause ? { rounds: [together], problems: [] } : planRounds(roster, servers);
   const [first, ...later] = rounds;
   if (!first) throw new Refusal(problems);
   const staying = ensemble.selectServers(
@@ -171,21 +199,31 @@ export async function observeChange(
     servers,
     isTarget: options.isTarget,
     isFinal: finalizedIds.length > 0,
+    isRestarting: async () =>
+      (await findInterruptedRestart(runtime, ensemble.selectServers(roster.wanted), observation)) !==
+      undefined,
   });
-  const situation = findSituation(migrations, finalizedIds);
   requireNoProblems(
     checkChange({ roster, servers, rounds, situation, leftDown, previousHosts: options.previousHosts }),
   );
 
   const voters = { ...runtime, ensemble: () => ensemble.selectServers(first.live), installed: () => args };
   const members = servers.filter(({ name }) => first.live.includes(name)).map(({ data }) => data);
-  const lost = leftDown ? NO_LOST_DATA : await findLostData(voters, members, options);
+  const lost = leftDown || cause ? NO_LOST_DATA : await findLostData(voters, members, options);
   requireNoProblems(lost.problems);
   const lostData = lost.findings.filter(
     (finding) => !first.added.some((name) => finding.startsWith(`${name}:`)),
   );
   const isCommitted = situation.state === "migrated" || situation.state === "finalized";
-  return { servers, rounds: [first, ...later], leftDown, lostData, isCommitted };
+  const change = { servers, leftDown, lostData, isCommitted };
+  if (cause?.kind === "restore" && leftDown) throw new Refusal([restoreWhileStoppedProblem(leftDown)]);
+  const due = lost.isMajorityEmpty ? ({ kind: "empty majority" } as const) : cause;
+  const older = due && !leftDown ? await reviewOlderData(observation, due) : undefined;
+  if (!older) return { ...change, rounds: [first, ...later] };
+  const { consumers = [] } = options;
+  requireNoProblems(await checkConsumersBeforeRestart({ roster, members: roster.wanted, consumers }));
+  const olderData = describeOlderData(older.description, consumers);
+  return { ...change, rounds: [{ ...together, olderData: older.data }], olderData };
 }
 
 /** Reads the state of an ensemble's stack from the ensemble's own hosts. */
@@ -216,18 +254,20 @@ interface StopFacts extends Pick<KnownInstallation, "isTarget"> {
   readonly migrations: readonly FoundMigration[];
   readonly servers: readonly ServerState[];
   readonly isFinal: boolean;
+  /** Whether an interrupted restart on older data has disabled the servers. */
+  isRestarting(): Promise<boolean>;
 }
 
 async function findReasonToStayStopped(
   ensemble: Ensemble,
   args: EnsembleArgs,
-  { migrations, servers, isTarget, isFinal }: StopFacts,
+  { migrations, servers, isTarget, isFinal, isRestarting }: StopFacts,
 ): Promise<string | undefined> {
   const namedBy = migrations.flatMap((migration) => listRemainingConsumers(args, migration));
   if (namedBy.length > 0) return `${namedBy.join(", ")} may still use them until repointed to the source`;
   if (migrations.some((migration) => isStoppedByMove(args, migration)))
     return "a move that is not finished starts and stops them";
-  if (await isQuorumDisabled(ensemble)) {
+  if ((await isQuorumDisabled(ensemble)) && !(await isRestarting())) {
     const byHand = formatEnableCommand({ ...args, alone: listHostNames(args.hosts).length === 1 });
     return `a move has left them, and their data is out of date. The next move here starts them. To use them for something else, run on each host: ${byHand}`;
   }
@@ -238,13 +278,4 @@ async function findReasonToStayStopped(
   if (isTarget && migrations.some((migration) => hasOutdatedCopy(args, members, migration)))
     return "a rollback has left them, and their data is out of date. The next migration starts them";
   return args.startsWithData ? "the migration starts them with their data" : undefined;
-}
-
-/**
- * Whether too many servers are disabled for the rest to form a quorum. A single disabled server has merely missed a
- * move.
- */
-async function isQuorumDisabled({ servers, quorum }: Ensemble): Promise<boolean> {
-  const disabledFlags = await Promise.all(servers.map((server) => ifReachable(server.isDisabled())));
-  return disabledFlags.filter((disabled) => !disabled).length < quorum;
 }

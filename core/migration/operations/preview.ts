@@ -316,7 +316,9 @@ async function previewMoveToTarget(context: PreviewContext, progress: Caller): P
 
 async function previewRollback(context: PreviewContext, progress: Caller): Promise<Preview> {
   const { args } = context;
-  const { plan, route, consumers, forwarding } = await planRollback(context, { reviewed: context.reviewed });
+  const { plan, route, consumers, forwarding, olderData } = await planRollback(context, {
+    reviewed: context.reviewed,
+  });
   const { standby } = context.history;
   if (standby && route.strategy !== "live")
     return previewUndo(context, standby, formatNextAction({ kind: "move", to: "source" }, args));
@@ -333,7 +335,7 @@ async function previewRollback(context: PreviewContext, progress: Caller): Promi
     plan: { moves: plan.title, steps: describeSteps(plan) },
     chosen,
     ...shown,
-    summary: [...shown.summary, ...warnings],
+    summary: [...shown.summary, ...olderData, ...warnings],
   };
 }
 

@@ -17,6 +17,7 @@ import {
   toMemberData,
   type MemberData,
 } from "../../zookeeper/server/member-data";
+import { stageOlderData } from "../../zookeeper/steps/older-data/steps";
 import { seed } from "../../zookeeper/steps/seed/seed";
 import { tail } from "../../zookeeper/steps/tail/tail";
 import { dataGuard, findFenceZxid } from "../../zookeeper/steps/undo/data-guard";
@@ -46,7 +47,7 @@ export function findDataBaseline({ runs }: History, side: ActiveSide): DataBasel
 
 /** Returns what a move has given to its destination. */
 export function readCopiedBaseline(move: Run): DataBaseline {
-  const [copied, seeded] = [tail.findResult(move), seed.findResult(move)];
+  const [copied, seeded] = [tail.findResult(move) ?? stageOlderData.findResult(move), seed.findResult(move)];
   return {
     zxid: copied && BigInt(copied.zxid),
     seed: seeded && { zxid: BigInt(seeded.lastZxid), znodes: seeded.znodes },

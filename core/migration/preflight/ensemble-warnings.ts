@@ -32,10 +32,15 @@ export function collectChangeWarnings(roster: Roster, servers: readonly ServerSt
 }
 
 /** Tells the operator what to do about each removed member that could not be disabled. */
-export function listLostMemberWarnings({ args, lost }: Roster): string[] {
-  return lost.map(
+export function listLostMemberWarnings({ args, lost, wanted }: Roster): string[] {
+  const ofEach = lost.map(
     (name) =>
       `${getHostAddress(args.hosts, name)} cannot be reached, so its server is not disabled, but it loses its vote. ` +
       `If the host comes back, stop the server and run there: ${formatDisableCommand(args.dataLogDir)}`,
   );
+  if (lost.length <= wanted.length / 2) return ofEach;
+  return [
+    ...ofEach,
+    "together, these hosts may be a quorum of the old ensemble, and would serve its data. They must never return",
+  ];
 }

@@ -3,9 +3,14 @@ import type { Problem } from "../../engine/errors";
 import { listSteps, type Plan } from "../../engine/step";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { hasProcess, type EnsembleFacts } from "../../zookeeper/observation/observe";
-import { toMemberData } from "../../zookeeper/server/member-data";
+import { FIRST_EPOCH_ZXID, hasTransactions, toMemberData } from "../../zookeeper/server/member-data";
+import { reviewSurvivors, type ReviewedOlderData } from "../../zookeeper/steps/older-data/survivors";
 import { seed } from "../../zookeeper/steps/seed/seed";
-import { chooseMigrationDonor, chooseRollbackDonor } from "../../zookeeper/observation/donor";
+import {
+  chooseMigrationDonor,
+  chooseRollbackDonor,
+  type DonorChoice,
+} from "../../zookeeper/observation/donor";
 import { planRestartOnOwnFiles } from "../plan/snapshot";
 import { cutover } from "../../zookeeper/steps/cutover/cutover";
 import { freeze } from "../../zookeeper/steps/fence/freeze";
@@ -31,6 +36,8 @@ interface Rollback {
   readonly source: Ensemble;
   /** Whether the source can replicate the target live. @default false */
   readonly canReplicate?: boolean;
+  /** Describes the data that the source continues with, if it may lack acknowledged writes. */
+  readonly olderData?: string;
   plan(move: DataMove): Plan;
 }
 
@@ -97,17 +104,35 @@ export async function observeWholeEnsembleRollback(
   const toIsClosable =
     wasClosable === true && !hasStrayServer && (await canCloseHosts(source.selectServers(hosts.reachableTo)));
   const fenceZxid = findLastCopiedZxid(history, "source")?.zxid;
+  const problems = await checkWholeEnsembleRollback({
+    ...context,
+    ensembles,
+    source,
+    reachable: hosts.reachableTo,
+    members,
+    donor: choice,
+    clients,
+    usesStandby,
+  });
+  const donors = members.filter(
+    (member) => hasTransactions(member) || (member.fileZxid ?? 0n) > FIRST_EPOCH_ZXID,
+  );
+  const knownZxids = [
+    baseline.zxid,
+    ...[...ensembles.source.servers, ...ensembles.target.servers].map(
+      ({ server, seen }) => seen && toMemberData(server.name, seen).fileZxid,
+    ),
+  ];
+  const own =
+    !choice.chosen && problems.length === 0 && donors.length > 0
+      ? await reviewSurvivors(
+          source.withHosts(runtime).selectServers(donors.map(({ name }) => name)),
+          knownZxids,
+        )
+      : undefined;
   return {
-    problems: await checkWholeEnsembleRollback({
-      ...context,
-      ensembles,
-      source,
-      reachable: hosts.reachableTo,
-      members,
-      donor: choice,
-      clients,
-      usesStandby,
-    }),
+    problems,
+    olderData: acceptDataLoss ? describeAcceptedLoss(choice, own) : undefined,
     source,
     // Live replication needs a leader, and the relay needs every host, because any server may become the leader.
     canReplicate:
@@ -119,7 +144,7 @@ export async function observeWholeEnsembleRollback(
     plan(move) {
       const { chosen } = choice;
       const wanted = toMoveArgs({ ...move, clients });
-      if (!chosen) return planRestartOnOwnFiles(wanted, hosts, members);
+      if (!chosen) return planRestartOnOwnFiles(wanted, hosts, own?.data);
       return planMove(wanted, {
         ...chosen,
         ...hosts,
@@ -133,6 +158,16 @@ export async function observeWholeEnsembleRollback(
       });
     },
   };
+}
+
+function describeAcceptedLoss(
+  { chosen, mayLackWrites }: DonorChoice,
+  own: ReviewedOlderData | undefined,
+): string | undefined {
+  if (!chosen) return own?.description ?? "what is left on the source, which may be an EMPTY tree";
+  return (
+    mayLackWrites && `the data of ${chosen.donor} (${chosen.donorDescription}). Every later write is lost`
+  );
 }
 
 function listReachable(facts: EnsembleFacts) {

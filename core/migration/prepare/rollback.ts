@@ -3,6 +3,7 @@ import type { ConsumerState } from "../../consumers/driver";
 import { Refusal } from "../../engine/errors";
 import type { Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
+import type { Row } from "../../report/model";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { observeConsumers } from "../state/consumers";
 import type { MigrationContext } from "../state/context";
@@ -19,6 +20,7 @@ import { addConsumerFence } from "../plan/consumer-stages";
 import { movesWholeEnsemble } from "../../engine/route";
 import { omitSeeding } from "../plan/standby";
 import { checkChosenRollback } from "../preflight/migration-checks";
+import { checkConsumersReadyForOlderData, describeOlderData } from "../preflight/older-data";
 import { observePartialRollback, observeWholeEnsembleRollback } from "./observe-rollback";
 
 /**
@@ -32,7 +34,13 @@ export async function planRollback(
     reviewed,
     allowsLive = true,
   }: { readonly reviewed?: ReviewedChoices; readonly allowsLive?: boolean } = {},
-): Promise<{ plan: Plan; route: Route; consumers: ConsumerState[]; forwarding?: ForwardingChoice }> {
+): Promise<{
+  plan: Plan;
+  route: Route;
+  consumers: ConsumerState[];
+  forwarding?: ForwardingChoice;
+  olderData: Row[];
+}> {
   const { runtime, args, history } = context;
   const migrationRoute = findMigrationRoute(history);
   const wanted = chooseRollbackRoute(args, migrationRoute);
@@ -53,7 +61,18 @@ export async function planRollback(
       allowsLive && rollback.canReplicate ? wanted : toSnapshotRoute(wanted),
       reviewed?.forwarding,
     );
-  const problems = [...rollback.problems, ...(await checkChosenRollback({ ...context, route, consumers }))];
+  // A consumer that has never reached the target has lost nothing.
+  const affected = args.consumers.filter(({ name }) => {
+    const { on, perhapsOn } = history.getPlacement(name);
+    return (
+      rollback.olderData !== undefined && ([on, perhapsOn].includes("target") || history.isForwarded(name))
+    );
+  });
+  const problems = [
+    ...rollback.problems,
+    ...(await checkChosenRollback({ ...context, route, consumers })),
+    ...(await checkConsumersReadyForOlderData(context, affected, "source")),
+  ];
   if (problems.length > 0) throw new Refusal(problems);
   const move = { args, route, from, to: rollback.source };
   const plan = rollback.plan(addConsumerFence(move, consumers));
@@ -62,5 +81,6 @@ export async function planRollback(
     route,
     consumers,
     forwarding,
+    olderData: rollback.olderData === undefined ? [] : describeOlderData(rollback.olderData, affected),
   };
 }

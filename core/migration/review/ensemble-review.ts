@@ -28,6 +28,8 @@ export interface EnsembleReview {
   readonly newHosts?: readonly string[];
   /** The members that have lost their data, one line each. */
   readonly lostData?: readonly string[];
+  /** What a restart on older data loses. Not part of the reviewed plan, because the current zxid keeps changing. */
+  readonly olderData?: readonly Row[];
   /** What happens to the servers and the consumers, in order. */
   readonly actions?: readonly Row[];
   readonly warnings?: readonly string[];
@@ -47,6 +49,7 @@ export function formatInstallRows(
     ...lostData.map((finding) => ["Data", finding] as const),
     ...groupFileChanges(diffs, newHosts),
     ...actions,
+    ...(review.olderData ?? []),
     ...formatSkippedChecks(leftToUp),
     ...[...collectEnsembleWarnings(args), ...warnings].map((warning) => ["Warning", warning] as const),
   ];
@@ -70,6 +73,9 @@ export function buildFileDiffs(args: EnsembleArgs, servers: readonly ServerState
 const TOGETHER =
   "together, to stop counting the dead member's vote. Clients cannot read or write until they are back";
 
+const ON_OLDER_DATA =
+  "together, on older data in a new epoch. Their present data is kept in version-2.aside-…";
+
 /**
  * Describes one round. The order of its restarts is known only for the first round, and only if the leader stays,
  * because it depends on an election otherwise.
@@ -92,6 +98,10 @@ export function describeRound(
     const how = lost.includes(name) ? "it is dead" : "stopped and disabled; its files stay";
     return ["Remove", `${formatMember(name)}: ${how}`];
   });
+  if (round.olderData) {
+    const additions = round.added.map((name): Row => ["Add", formatMember(name)]);
+    return [...removals, ...additions, ["Restart", `${round.live.join(", ")}: ${ON_OLDER_DATA}`]];
+  }
   const hasLeaderLeft = servers.some(({ name, mode }) => mode === "leader" && round.removed.includes(name));
   const restarts =
     isFirst && !hasLeaderLeft

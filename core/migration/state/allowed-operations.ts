@@ -181,6 +181,17 @@ const ensembleInMigration = defineProblem(
   }),
 );
 
+/** An ensemble that awaits its migration is in the state `installed` too, and is refused by the caller. */
+export const restoreDuringMigration = defineProblem(
+  "restore-during-migration",
+  ({ description }: Situation) => ({
+    where: "restoreFrom",
+    found: `a backup to restore, while ${description}`,
+    expected: "an ensemble without a migration, or one whose migration is finalized",
+    ...advise`Remove ${unset("restoreFrom")}, and run ${UP}. Set it again once the migration is finalized.`,
+  }),
+);
+
 const WHILE_ROLLBACK_DEPENDS_ON_IT: OperationRule["refusals"] = {
   // Discarding the standby of a rollback would only lead to the next refusal.
   standby: (refused) => (refused.active === "source" ? changeDuringStandby : changeBeforeFinalize)(refused),
@@ -211,6 +222,15 @@ export const STACK_OPERATIONS = {
   "replace a dead member": {
     argument: "hosts",
     refusals: { standby: changeDuringStandby, moving: changeDuringMove },
+  },
+  "restore a backup": {
+    argument: "restoreFrom",
+    refusals: {
+      standby: restoreDuringMigration,
+      moving: restoreDuringMigration,
+      migrated: restoreDuringMigration,
+      "rolled back": restoreDuringMigration,
+    },
   },
   "add a consumer": { argument: "consumers", refusals: { finalized: consumerAfterFinalize } },
   "remove the source": {

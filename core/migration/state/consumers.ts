@@ -101,7 +101,7 @@ export async function mayHaveWritten(
   );
 }
 
-function buildConsumerContext(
+export function buildConsumerContext(
   { runtime, args, history }: MigrationContext,
   consumer: Consumer,
   { kind: operation, to: side }: Pick<Move | Repointing, "kind" | "to">,

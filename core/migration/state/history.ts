@@ -13,6 +13,7 @@ import { isConsumerForwarded } from "../../engine/timeline";
 import { arm } from "../../zookeeper/steps/fence/arm";
 import { closePort } from "../../zookeeper/steps/fence/close-port";
 import { start } from "../../zookeeper/steps/service/start";
+import { activateOlderData } from "../../zookeeper/steps/older-data/steps";
 import { backUpData } from "../../zookeeper/steps/undo/back-up-data";
 import { isRehearsalUnfinished } from "../../zookeeper/steps/rehearsal/restart-follower";
 import { movesWholeEnsemble } from "../../engine/route";
@@ -222,7 +223,7 @@ function findLastResult(runs: readonly Run[], step: string): LastStepResult | un
 
 /** Whether the step only prepares a destination host, which no client uses yet. */
 function isDestinationSetupStep({ kind }: Step): boolean {
-  return kind === backUpData.kind || kind === start.kind || kind === closePort.kind;
+  return [backUpData, activateOlderData, start, closePort].some((step) => step.kind === kind);
 }
 
 /** Whether a move was undone except on unreachable destination hosts. The next move cleans those hosts up first. */

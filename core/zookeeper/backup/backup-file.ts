@@ -1,11 +1,14 @@
-/** Writes and verifies a backup on the operator's machine. */
-import { createHash } from "node:crypto";
-import { createReadStream, existsSync, rmSync } from "node:fs";
+/** Writes, verifies and reads backups on the operator's machine. */
+import { createHash, type Hash } from "node:crypto";
+import { existsSync, rmSync } from "node:fs";
 import { open, rename, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
-import { MigrationError } from "../../engine/errors";
+import { defineProblem, MigrationError, Refusal } from "../../engine/errors";
+import { resolveLocalPath } from "../../host/local-path";
+import type { RestoreFrom } from "../config/args";
+import { BrokenFileError } from "../protocol/files/broken-file";
 import type { Bytes } from "../protocol/files/jute-stream";
-import { summarizeSnapshot } from "../protocol/files/rewrite-snapshot";
+import { rewriteSnapshot, summarizeSnapshot } from "../protocol/files/rewrite-snapshot";
 import type { TreeSummary } from "../protocol/files/tree-summary";
 import type { Ensemble } from "../server/ensemble";
 import type { ExportRequest } from "./export-server";
@@ -17,6 +20,8 @@ export interface BackupFile {
   readonly tree: TreeSummary;
   /** The latest time at which a znode's data was written, in milliseconds since 1970. */
   readonly lastModifiedMs: number;
+  /** Whether the file has what only a server writes: sessions, or a section after the tree. */
+  readonly isServerSnapshot: boolean;
 }
 
 const READ_CHUNK_BYTES = 1 << 20;
@@ -57,22 +62,82 @@ export async function writeBackup(
   }
 }
 
+/** @throws Refusal unless the file is an intact backup with that checksum */
+export async function inspectBackup(backup: RestoreFrom): Promise<BackupFile> {
+  const path = resolveLocalPath(backup.path);
+  const file = await inspectBackupFile(path).catch((error: unknown) => {
+    throw toUnusableRefusal(path, error);
+  });
+  requireChecksum(backup, file.sha256);
+  if (file.isServerSnapshot) throw new Refusal([serverSnapshotProblem(path)]);
+  return file;
+}
+
+/**
+ * Streams the backup with other members. The stream fails instead of ending if the file has changed since it was inspected.
+ * @param membership the new content of /zookeeper/config
+ */
+export async function* streamBackup(backup: RestoreFrom, membership: string | undefined): Bytes {
+  const [path, hash] = [resolveLocalPath(backup.path), createHash("sha256")];
+  try {
+    yield* rewriteSnapshot(path, readAndHash(path, hash), { endsSessions: true, membership }).bytes;
+  } catch (error) {
+    throw toUnusableRefusal(path, error);
+  }
+  requireChecksum(backup, hash.digest("hex"));
+}
+
 /** @throws BrokenFileError if the file is not an intact snapshot */
 async function inspectBackupFile(path: string): Promise<BackupFile> {
   const hash = createHash("sha256");
-  let [bytes, lastModifiedMs] = [0, 0];
-  const readAndHash = async function* () {
-    for await (const chunk of createReadStream(path, { highWaterMark: READ_CHUNK_BYTES }) as Bytes) {
-      hash.update(chunk);
-      bytes += chunk.length;
-      yield chunk;
-    }
-  };
-  const { summary } = await summarizeSnapshot(path, readAndHash(), {
+  let lastModifiedMs = 0;
+  const { summary, seal } = await summarizeSnapshot(path, readAndHash(path, hash), {
     onNode: ({ mtimeMs }) => void (lastModifiedMs = Math.max(lastModifiedMs, mtimeMs)),
   });
-  return { sha256: hash.digest("hex"), bytes, tree: summary, lastModifiedMs };
+  const isServerSnapshot = summary.sessions > 0 || seal.treeDigest !== undefined;
+  return {
+    sha256: hash.digest("hex"),
+    bytes: seal.treeBytes,
+    tree: summary,
+    lastModifiedMs,
+    isServerSnapshot,
+  };
 }
+
+async function* readAndHash(path: string, hash: Hash): Bytes {
+  const file = await open(path);
+  for await (const chunk of file.createReadStream({ highWaterMark: READ_CHUNK_BYTES }) as Bytes) {
+    hash.update(chunk);
+    yield chunk;
+  }
+}
+
+function requireChecksum({ path, sha256 }: RestoreFrom, found: string): void {
+  if (found !== sha256.toLowerCase())
+    throw new Refusal([unusableProblem(resolveLocalPath(path), `the SHA-256 ${found}`)]);
+}
+
+function toUnusableRefusal(path: string, error: unknown): unknown {
+  if (error instanceof BrokenFileError)
+    return new Refusal([unusableProblem(path, `a damaged file (${error.kind} at byte ${error.offset})`)]);
+  return isSystemError(error)
+    ? new Refusal([unusableProblem(path, `no readable file (${error.message})`)])
+    : error;
+}
+
+const unusableProblem = defineProblem("restore-file-unusable", (where: string, found: string) => ({
+  where,
+  found,
+  expected: "an intact backup with the checksum in restoreFrom.sha256",
+  fix: "Correct restoreFrom, with the checksum that pulumi-zookeeper backup has printed, or fetch another copy of the file.",
+}));
+
+const serverSnapshotProblem = defineProblem("restore-file-not-backup", (where: string) => ({
+  where,
+  found: "a server's own snapshot, which is not consistent without its logs",
+  expected: "a file that pulumi-zookeeper backup has written",
+  fix: "Restore a backup. If only a server's files are left, copy its version-2 directories to one member, and set acceptEmptyMajority.",
+}));
 
 /** An earlier backup may be the only copy from before an accident. */
 function requireNewFile(path: string): void {

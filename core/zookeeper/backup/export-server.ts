@@ -37,6 +37,14 @@ export interface ExportRequest {
    */
   readonly write: (bytes: Bytes) => Promise<void>;
   readonly log: (line: string) => void;
+  /** The new content of /zookeeper/config. @default its old content */
+  readonly membership?: string;
+  /**
+   * Accepts the snapshot of a server that has lost all its logs, as ZooKeeper would, although it may reflect only a part
+   * of some later transactions.
+   * @default false
+   */
+  readonly allowsBareSnapshot?: boolean;
 }
 
 export interface ExportedTree extends Pick<RewriteResult, "written" | "ended"> {
@@ -82,7 +90,7 @@ export async function exportServerTree(
     const name = base.snapshot?.name ?? "an empty tree";
     log(`${server.name}: applying the logs up to ${formatZxid(replay.changes.lastZxid)} to ${name}`);
     try {
-      return await writeMergedTree(server, { ...base, ...replay }, request);
+      return await writeMergedTree(history, { ...base, ...replay }, request);
     } catch (error) {
       if (!(error instanceof CannotMergeError || error instanceof BrokenFileError)) throw error;
       const reason = error instanceof BrokenFileError ? error.text : error.message;
@@ -180,9 +188,9 @@ async function readReplay(history: ServerHistory, base: Base, until: Until | und
 
 /** @throws CannotMergeError or BrokenFileError if this base does not yield the exact tree */
 async function writeMergedTree(
-  server: Server,
+  { server, logs }: ServerHistory,
   { snapshot, changes, later, timeMs }: Base & Replay,
-  { write, log }: ExportRequest,
+  { write, log, membership, allowsBareSnapshot }: ExportRequest,
 ): Promise<ExportedTree> {
   const matchesDigest = changes.treeDigest !== undefined;
   if (!later && !matchesDigest)
@@ -194,8 +202,9 @@ async function writeMergedTree(
     check?.finish();
   };
   const writeOnce = async () => {
-    const check = (tree: RewriteResult) => requireExactTree(tree, changes);
-    const rewrite = rewriteTree(server.name, walk, { endsSessions: true, check });
+    const isBare = allowsBareSnapshot && logs.length === 0;
+    const check = isBare ? undefined : (tree: RewriteResult) => requireExactTree(tree, changes);
+    const rewrite = rewriteTree(server.name, walk, { endsSessions: true, membership, check });
     await write(rewrite.bytes);
     return rewrite.result();
   };

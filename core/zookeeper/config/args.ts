@@ -54,6 +54,29 @@ const acceptEmptyMajority = z
     "whether the servers may be started although a majority of them has lost its data; applies until one pulumi up succeeds",
   );
 
+const restoreFrom = z
+  .strictObject({
+    path: z.string().min(1).describe("the backup, as a file on the machine that runs Pulumi"),
+    sha256: z
+      .string()
+      .regex(/^[0-9a-fA-F]{64}$/, "64 hexadecimal digits (SHA-256)")
+      .describe("the checksum that pulumi-zookeeper backup has printed"),
+    replaceData: z
+      .boolean()
+      .default(false)
+      .describe("whether the backup may replace data that the ensemble has"),
+    attempt: z.int().min(1).default(1).describe("raise it to restore the same backup once more"),
+  })
+  .describe("a backup to restore; it applies once, and may stay in the configuration afterwards")
+  .meta({ examples: ["{ path: monday.snapshot, sha256: … }"] });
+
+export type RestoreFrom = z.output<typeof restoreFrom>;
+
+/** Identifies a restore in the journal. The path is left out, because it differs between operators. */
+export function getRestoreId({ sha256, attempt }: RestoreFrom): string {
+  return `${sha256.toLowerCase()}-${attempt}`;
+}
+
 export const ensembleSchema = z
   .strictObject({
     hosts: hostsSchema,
@@ -219,6 +242,7 @@ export const ensembleSchema = z
       .describe("whether the servers are first started by the migration that brings their data"),
     removeData: z.boolean().default(false).describe("whether removing the ensemble removes its data"),
     acceptEmptyMajority,
+    restoreFrom: restoreFrom.optional(),
   })
   .superRefine((args, context) => {
     const unsafe = [...findSecretsInPlainConfig(args), ...findSystemDirectories(args)];

@@ -21,6 +21,8 @@ import { isEmptyTree } from "../server/empty-tree";
 
 export interface DonorChoice {
   readonly chosen?: Donor;
+  /** Set if the user has accepted that acknowledged writes may exist only on disks that cannot be read. */
+  readonly mayLackWrites?: true;
   readonly problems: readonly Problem[];
 }
 
@@ -148,7 +150,8 @@ export async function chooseRollbackDonor(
     donorLeads: false,
   };
   const needed = ensemble.servers.length - ensemble.quorum + 1;
-  if (usable.length >= needed || acceptDataLoss) return { chosen, problems: [] };
+  if (usable.length >= needed) return { chosen, problems: [] };
+  if (acceptDataLoss) return { chosen, mayLackWrites: true, problems: [] };
   const missing = ensemble.servers.filter(
     ({ name }) => !usable.some((candidate) => candidate.server.name === name),
   );

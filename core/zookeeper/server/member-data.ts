@@ -36,7 +36,7 @@ export interface StartOrder {
 }
 
 /** The zxid that the first leader of an ensemble starts from. An ensemble at this zxid has never been written to. */
-const FIRST_EPOCH_ZXID = 1n << 32n;
+export const FIRST_EPOCH_ZXID = 1n << 32n;
 
 /** @throws HostUnreachable */
 export async function observeMemberData(server: Server): Promise<MemberData> {

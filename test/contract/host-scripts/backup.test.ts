@@ -56,6 +56,18 @@ describe.each(["data", "logs"])("with the logs in %s", (logs) => {
     expect(await hasBackup(host, buildBackupParams())).toBe(false);
   });
 
+  test("exchanges the files for a staged snapshot, and changes nothing without one", async () => {
+    createFiles("snapshot.1", "log.1");
+    await expect(backUpVersionDirs(host, buildBackupParams(), "snapshot.9")).rejects.toThrow("is missing");
+    writeFileSync(join(root, "data", ".pulumi-zookeeper-older-data"), "");
+    await backUpVersionDirs(host, buildBackupParams(), "snapshot.9");
+    expect(listFileNames()).toEqual([
+      "version-2.aside-r/log.1",
+      "version-2.aside-r/snapshot.1",
+      "version-2/snapshot.9",
+    ]);
+  });
+
   test("keeps directories with logs when the run starts over and when it is undone", async () => {
     for (const dir of ["data", logs]) mkdirSync(join(root, dir), { recursive: true });
     await backUpVersionDirs(host, buildBackupParams());

@@ -322,6 +322,8 @@ export const CHOICES: readonly string[] = [
   ...prefixArgumentPaths("target", "metrics metrics.exportJvmInfo jvm.initialHeap startsWithData removeData"),
   "source.acceptEmptyMajority",
   "target.acceptEmptyMajority",
+  // Need no wrong value here: `unit/zookeeper/backup-file.test.ts` tests a missing file, a damaged one and another checksum.
+  ...prefixArgumentPaths("target.restoreFrom", "path sha256 replaceData attempt"),
   ...prefixArgumentPaths("target.log4j", "level maxFileSize maxBackupIndex"),
   ...prefixArgumentPaths("consumers.clickhouse", "kind name after pauseMode canary query.insecureSkipVerify"),
   ...prefixArgumentPaths(

@@ -35,7 +35,8 @@ export function canRunOnLab({ steps }: Trace): boolean {
     isEvent(command) ? [command] : (command.interruption?.event ?? []),
   );
   // The lab's stack runs the packaged program, whose addresses are always known.
-  return events.every(canInject) && !steps.some(({ command }) => command.args.includes("--unknown"));
+  const isModelOnly = (arg: string) => arg === "--unknown" || arg.startsWith("restoreFrom=");
+  return events.every(canInject) && !steps.some(({ command }) => command.args.some(isModelOnly));
 }
 
 /** Registers the hook that shuts each test's lab down, and returns the function that a test calls. */

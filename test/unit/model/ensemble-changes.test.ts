@@ -402,7 +402,7 @@ test.each<[string, State, State, number[], string]>([
     [1],
     "change-loses-quorum",
   ],
-  ["replacing a dead majority", THREE, { members: [3, 4, 5] }, [1, 2], "change-loses-quorum"],
+  ["replacing a dead majority", THREE, { members: [3, 4, 5] }, [1, 2], "dead-majority"],
   ["the id of a dead member", THREE, { members: [2, 3, 4], myIds: { zk4: 1 } }, [1], "myid-of-former-member"],
   ["another id for a member", THREE, { ...THREE, myIds: { zk1: 9 } }, [], "installed-ids-changed"],
   ["the id of another member", THREE, { members: [1, 2, 3, 4], myIds: { zk4: 2 } }, [], "myid-taken"],

@@ -79,9 +79,10 @@ export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => o
     mkdir: async () => undefined,
     rm: async (path: string) => void current.files.delete(path),
     writeFile: async (path: string, content: string) => void current.files.set(path, content),
-    async readFile(path: string) {
-      if (!current.files.has(path)) throw Object.assign(new Error(`no file ${path}`), { code: "ENOENT" });
-      return current.files.get(path);
+    readFile: async (path: string) => readWorkstationFile(path),
+    async open(path: string) {
+      const content = Buffer.from(readWorkstationFile(path), "latin1");
+      return { createReadStream: () => [content] };
     },
   }),
 
@@ -128,6 +129,12 @@ export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => o
     return { readArguments: (schema: ZodType, value: unknown) => getReader(schema)(value) };
   },
 };
+
+function readWorkstationFile(path: string): string {
+  const content = current.files.get(path);
+  if (content !== undefined) return content;
+  throw Object.assign(new Error(`no file ${path}`), { code: "ENOENT", syscall: "open" });
+}
 
 function memoize<Args extends unknown[], Result>(
   compute: (...args: Args) => Result,

@@ -6,7 +6,9 @@
 import type { Host } from "../../../host/contract";
 import { BACKUP_PREFIX } from "../../protocol/files/file-name";
 import type { DataDirectories } from "./data-directory";
+import { removePath } from "../../../host/safe-paths";
 import { defineScript } from "../../../host/script";
+import { writeToHosts } from "./write-to-servers";
 
 export interface Backup extends DataDirectories {
   /** Id of the run that makes the backup. The backup directories are named `version-2.aside-RUN`. */
@@ -16,9 +18,29 @@ export interface Backup extends DataDirectories {
 /**
  * Moves `version-2` to the backup and leaves empty directories in its place. An existing backup of the same run is
  * kept.
+ *
+ * @param snapshot the name with which the staged snapshot moves into the new `version-2`. One script does both, so that
+ *   an interruption does not leave the server without data
  */
-export async function backUpVersionDirs(host: Host, backup: Backup): Promise<void> {
-  await host.exec(backUpScript, toBackupScriptParams(backup));
+export async function backUpVersionDirs(host: Host, backup: Backup, snapshot?: string): Promise<void> {
+  const staged = snapshot === undefined ? {} : { staged: STAGED_SNAPSHOT, snapshot };
+  await host.exec(backUpScript, { ...toBackupScriptParams(backup), ...staged });
+}
+
+const STAGED_SNAPSHOT = ".pulumi-zookeeper-older-data";
+
+/** Writes a snapshot beside `version-2`, where ZooKeeper ignores it until {@link backUpVersionDirs} moves it in. */
+export async function stageSnapshot(
+  hosts: readonly Host[],
+  { dataDir, dataLogDir }: DataDirectories,
+  bytes: AsyncIterable<Buffer>,
+): Promise<void> {
+  const findOwner = (host: Host) => host.query(findServerOwnerScript, { dataDir, dataLogDir });
+  await writeToHosts(hosts, { path: `${dataDir}/${STAGED_SNAPSHOT}`, findOwner }, bytes);
+}
+
+export function removeStagedSnapshot(host: Host, { dataDir }: DataDirectories): Promise<void> {
+  return removePath(host, `${dataDir}/${STAGED_SNAPSHOT}`);
 }
 
 /** Renames the backup back to `version-2`. Does nothing if there is no backup. */
@@ -40,7 +62,14 @@ export async function observeBackup(host: Host, backup: Backup): Promise<string>
 
 type BackupParams = DataDirectories & { readonly backup: string };
 
-export const backUpScript = defineScript<BackupParams>(__dirname, "scripts/back-up.sh");
+export const backUpScript = defineScript<BackupParams & { staged?: string; snapshot?: string }>(
+  __dirname,
+  "scripts/back-up.sh",
+);
+export const findServerOwnerScript = defineScript<DataDirectories>(
+  __dirname,
+  "scripts/find-server-owner.sh",
+).returning(({ stdout }) => stdout.trim() || "0:0");
 export const restoreScript = defineScript<BackupParams>(__dirname, "scripts/restore.sh");
 export const hasBackupScript = defineScript<BackupParams>(__dirname, "scripts/has-backup.sh").returning(
   (output) => output.has("backup"),

@@ -10,17 +10,28 @@ import { getDataFilePath, getVersionDir } from "./data-directory";
  * @returns the SHA-256 of what every host read back
  * @throws Error if they read back different contents
  */
-export async function writeToServers(
+export function writeToServers(
   hosts: readonly Host[],
   { folder, name }: { readonly folder: string; readonly name: string },
+  bytes: AsyncIterable<Buffer>,
+): Promise<string> {
+  const findOwner = async (host: Host) =>
+    (await host.run(["stat", "-L", "-c", "%u:%g", getVersionDir(folder)])).stdout.trim();
+  return writeToHosts(hosts, { path: getDataFilePath(folder, name), findOwner }, bytes);
+}
+
+/** Like {@link writeToServers}, for any path and owner. */
+export async function writeToHosts(
+  hosts: readonly Host[],
+  { path, findOwner }: { readonly path: string; readonly findOwner: (host: Host) => Promise<string> },
   bytes: AsyncIterable<Buffer>,
 ): Promise<string> {
   const sums = new Set<string>();
   await tee(
     joinSmallChunks(bytes),
     hosts.map((host) => async (content: AsyncIterable<Buffer>) => {
-      const owner = (await host.run(["stat", "-L", "-c", "%u:%g", getVersionDir(folder)])).stdout.trim();
-      const written = await host.writeStream(getDataFilePath(folder, name), content, { mode: "0640", owner });
+      const owner = await findOwner(host);
+      const written = await host.writeStream(path, content, { mode: "0640", owner });
       sums.add(written.sha256);
     }),
   );

@@ -4,12 +4,13 @@ import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { renderConfigFiles, getFileEncoding, UNIT_PATH, type ConfigFile } from "../../config/config-files";
 import type { EnsembleArgs } from "../../config/args";
-import { nameParam } from "../definition/define-step";
+import { createAlwaysApplyObserver, nameParam } from "../definition/define-step";
 import { defineInstallStep } from "./define";
 import { findExposedSecrets, type ServerState } from "./observe";
 import { savePreviousFile } from "./previous-files";
 import { selectMembers } from "./roster";
 import { listHostNames } from "../../../arguments/hosts";
+import type { Host } from "../../../host/contract";
 import { makeDirectories } from "../../../host/safe-paths";
 import { defineScript } from "../../../host/script";
 
@@ -59,9 +60,8 @@ export const configure = defineInstallStep({
     return { done: true, found: "the files are as they should be" };
   },
   async apply({ host, installed, params: selection }) {
-    const { runAs, dataDir, dataLogDir, logDir } = installed;
     const files = selectConfigFiles(installed, host.name, selection);
-    await host.exec(createDirectoriesScript, { user: runAs, args: [dataDir, dataLogDir, logDir] });
+    await createServerDirectories(host, installed);
     const parents = files.flatMap(({ path, secret }) => (secret ? posix.dirname(path) : []));
     if (parents.length > 0) await makeDirectories(host, parents);
     if (selection.keepsPrevious) await Promise.all(files.map((file) => savePreviousFile(host, file)));
@@ -79,6 +79,27 @@ export const configure = defineInstallStep({
     }
   },
 });
+
+/** For a host that gets its data before its configuration. */
+export function createDirectoriesStep(installed: EnsembleArgs, name: string): Step {
+  return createDirectories.step({ installed }, { id: `directories ${name}`, host: name, params: {} });
+}
+
+export const createDirectories = defineInstallStep({
+  kind: "zk.createDirectories",
+  role: "prepare",
+  params: z.object({}),
+  describe: () => ({ action: "create its directories, if they are missing" }),
+  observe: createAlwaysApplyObserver("created", "not created yet"),
+  apply: ({ host, installed }) => createServerDirectories(host, installed),
+});
+
+async function createServerDirectories(
+  host: Host,
+  { runAs, dataDir, dataLogDir, logDir }: EnsembleArgs,
+): Promise<void> {
+  await host.exec(createDirectoriesScript, { user: runAs, args: [dataDir, dataLogDir, logDir] });
+}
 
 function selectConfigFiles(
   installed: EnsembleArgs,

@@ -1,9 +1,10 @@
 /** The steps that install, change and remove an ensemble. Their order is in `plan.ts` and `plan-removal.ts`. */
 import { indexHandlersByKind } from "../definition/define-step";
-import { configure } from "./configure";
+import { activateOlderData, stageOlderData } from "../older-data/steps";
+import { configure, createDirectories } from "./configure";
 import { fetchRelease } from "./fetch";
 import { checkMetrics } from "./check-metrics";
-import { confirm, restore, retire, startUnchanged, stopMember } from "./member-steps";
+import { confirm, disableMember, restore, retire, startUnchanged, stopMember } from "./member-steps";
 import { remove } from "./remove";
 import { unpack } from "./unpack";
 
@@ -18,4 +19,8 @@ export const ensembleHandlers = indexHandlersByKind([
   restore,
   retire,
   remove,
+  createDirectories,
+  disableMember,
+  stageOlderData,
+  activateOlderData,
 ]);

@@ -57,6 +57,27 @@ export const stopMember = defineInstallStep({
     (await findInstalledServer(context)).stop({ kill: context.params.mode === "hung" }),
 });
 
+export function disableMemberStep(installed: EnsembleArgs, name: string, isHung: boolean): Step {
+  return disableMember.step({ installed }, { id: `disable ${name}`, host: name, params: { isHung } });
+}
+
+export const disableMember = defineInstallStep({
+  kind: "zk.disableMember",
+  role: "restart",
+  params: z.object({ isHung: z.boolean() }),
+  describe: () => ({ action: "stop, and keep it from starting until it has the data" }),
+  async observe({ runtime, step }) {
+    const server = runtime.ensemble("target").server(step.host);
+    return (await server.isDisabled()) ? server.observeStopped() : { done: false, found: "not disabled" };
+  },
+  async apply(context) {
+    const server = await findInstalledServer(context);
+    await server.disable();
+    // A new host has no stop command yet.
+    if (!(await server.observeStopped()).done) await server.stop({ kill: context.params.isHung });
+  },
+});
+
 export function startUnchangedStep(installed: EnsembleArgs, name: string): Step {
   return startUnchanged.step({ installed }, { id: `start ${name}`, host: name, params: {} });
 }

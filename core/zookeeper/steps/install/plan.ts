@@ -23,11 +23,19 @@ import { startStep } from "../service/start";
 import { findRunningMembersWithoutData } from "../../server/start-order";
 import type { Ensemble } from "../../server/ensemble";
 import { toEnsemble } from "../../server/build-ensemble";
-import { configureStep } from "./configure";
+import { activateOlderDataStep, stageOlderDataStep, type OlderData } from "../older-data/steps";
+import { configureStep, createDirectoriesStep } from "./configure";
 import { fetchStep } from "./fetch";
 import { checkMetricsStep } from "./check-metrics";
 import { isDead, type ObservedInstallation, type ServerState } from "./observe";
-import { confirmStep, restoreStep, retireStep, startUnchangedStep, stopMemberStep } from "./member-steps";
+import {
+  confirmStep,
+  disableMemberStep,
+  restoreStep,
+  retireStep,
+  startUnchangedStep,
+  stopMemberStep,
+} from "./member-steps";
 import { selectMembers } from "./roster";
 import { isRetired, type Round } from "./rounds";
 import { unpackStep } from "./unpack";
@@ -77,10 +85,13 @@ export function planEnsemble(
       roster,
       servers.filter((state) => state.mode === "hung" && !members.includes(state)),
     ),
-    ...planRetirements(roster, servers, early),
-    ...(early.some(({ mode }) => mode === "leader")
-      ? [planJoin(context, members.filter(isServing), { id: "joined without the leader" })]
-      : planRestarts(context)),
+    ...(round.olderData
+      ? planRestartOnOlderData(
+          context,
+          round.olderData,
+          early.map(({ name }) => retireStep(roster, name)),
+        )
+      : planChange(context, planRetirements(roster, servers, early), early)),
   ];
   const { connectString } = toEnsemble("target", args);
   return {
@@ -154,6 +165,40 @@ function planRetirements(
   return [
     { phase: "start", steps: checks },
     { phase: "install", steps: leaving.map(({ name }) => retireStep(roster, name)) },
+  ];
+}
+
+function planChange(
+  context: Planning,
+  retirements: readonly Stage[],
+  leaving: readonly ServerState[],
+): Stage[] {
+  if (!leaving.some(({ mode }) => mode === "leader")) return [...retirements, ...planRestarts(context)];
+  return [
+    ...retirements,
+    planJoin(context, context.members.filter(isServing), { id: "joined without the leader" }),
+  ];
+}
+
+/** A backup is copied while the servers still run, whereas the files of survivors are final only once they have stopped. */
+function planRestartOnOlderData(context: Planning, data: OlderData, retirements: readonly Step[]): Stage[] {
+  const { args, ensemble, members } = context;
+  const names = listNames(members);
+  const copy: Stage = { phase: "install", steps: [stageOlderDataStep(ensemble, data)] };
+  return [
+    { phase: "install", steps: names.map((name) => createDirectoriesStep(args, name)) },
+    ...(data.restores ? [copy] : []),
+    {
+      phase: "install",
+      steps: members.map(({ name, mode }) => disableMemberStep(args, name, mode === "hung")),
+    },
+    { phase: "install", steps: retirements },
+    planConfiguration(args, members),
+    ...(data.restores ? [] : [copy]),
+    { phase: "install", steps: ensemble.servers.map(activateOlderDataStep) },
+    { phase: "start", steps: planStarts(ensemble, members) },
+    planJoin(context, members),
+    ...planConfirmations({ ...context, writes: true }, members),
   ];
 }
 

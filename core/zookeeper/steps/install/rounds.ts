@@ -19,6 +19,7 @@ import { listHostNames } from "../../../arguments/hosts";
 import { assignServerIds, getHostAddress } from "../../config/args";
 import { listVersionDirs } from "../../server/data/data-directory";
 import { hasTransactions } from "../../server/member-data";
+import type { OlderData } from "../older-data/steps";
 import { isDead, type ServerState } from "./observe";
 import { selectAuthoritative, type Roster } from "./roster";
 
@@ -40,6 +41,8 @@ export interface Round {
    * overlap, so the new member must not vote while any survivor still counts the dead one.
    */
   readonly restartsTogether?: true;
+  /** All members stop, and restart on this data. Such a round does not come from {@link planRounds}. */
+  readonly olderData?: OlderData;
 }
 
 export interface PlannedRounds {

@@ -86,7 +86,9 @@ export async function distributeSnapshot(
     ...(params.isForwarded && to.side === "target" ? checkNoIpAcls(where, written) : []),
   ];
   if (problems.length > 0) throw new Refusal(problems);
-  if (isReplicating) await writeEpochFiles(hosts, to.dataDir, getEpoch(zxid) + EPOCHS_AHEAD);
+  // With an accepted loss, clients may have seen later epochs than the donor has.
+  if (isReplicating || limits.acceptDataLoss)
+    await writeEpochFiles(hosts, to.dataDir, getEpoch(zxid) + EPOCHS_AHEAD);
 
   const { znodes, dataBytes, digest, aclDigest, ephemerals } = written;
   const fate = isReplicating ? "live on" : "end";

@@ -27,6 +27,7 @@ export function listStackOperations(
     ["add or remove a member", isResized],
     ["replace a running member", replaced.some(({ process }) => process)],
     ["replace a dead member", replaced.some(({ process }) => !process)],
+    ["restore a backup", wanted.restoreFrom !== undefined && wanted.restoreFrom !== old.restoreFrom],
     ["add a consumer", wanted.hasConsumer && !old.hasConsumer],
     ["remove the source", old.hasSource && !wanted.hasSource],
   ];

@@ -15,6 +15,8 @@ export interface Configuration {
   readonly acceptDataLoss?: true;
   readonly acceptEmptyMajority?: true;
   readonly acceptForeignClients?: true;
+  /** The number of writes in the backup to restore, which also identifies that backup. */
+  readonly restoreFrom?: number;
   /** Whether an `up` has succeeded with this configuration. */
   readonly isApplied?: boolean;
   /** The configuration before the last edit. */
@@ -36,6 +38,7 @@ export const EDITS: Readonly<Record<string, Edit>> = {
   acceptDataLoss: setFlag("acceptDataLoss"),
   acceptEmptyMajority: setFlag("acceptEmptyMajority"),
   acceptForeignClients: setFlag("acceptForeignClients"),
+  restoreFrom: (old, writes) => ({ ...old, restoreFrom: writes === "false" ? undefined : Number(writes) }),
   add: (old, machine) => ({ ...old, members: { [machine]: `${machine}a`, ...old.members } }),
   remove(old, machine) {
     const { [machine]: _removed, ...members } = old.members;

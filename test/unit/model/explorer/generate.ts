@@ -227,6 +227,11 @@ class Chooser {
           "finalized=true sourceRetired=true",
         ]),
       ],
+      // Without a migration, a restored target would be a second ensemble beside the source by the user's own choice.
+      [
+        isFinal ? 4 : Number(configuration.hasSource) * 0.3,
+        `restoreFrom=${configuration.restoreFrom === 1 ? 2 : 1}`,
+      ],
       [isFinal ? 2 : 0.2, `source=${!configuration.hasSource}`],
     ];
     const similar = edits.filter(([weight, edit]) => weight > 0 && edit.split("=")[0] === key);

@@ -29,6 +29,8 @@ export class Ledger {
   hasLostMajority = false;
   /** Whether the user has accepted an ensemble that has none of the clients' znodes. */
   hasAcceptedEmptyTree = false;
+  /** The backups that an `up` has asked for, by their number of writes. The target may go back to each of them once. */
+  restores: ReadonlyMap<number, "requested" | "applied"> = new Map();
   /** The first violation. What happens afterwards has no meaning. */
   violation?: Violation;
   private latestStored = 0;
@@ -58,6 +60,10 @@ export class Ledger {
     this.hasUsedTarget ||= side === "target";
     this.hasLostMajority = false;
     this.latestStored = cluster.acknowledged;
+  }
+
+  requestRestore(writes: number): void {
+    this.restores = new Map([[writes, "requested"], ...this.restores]);
   }
 
   /** Applies an event. The product is not to blame for the data that the event itself destroys. */
@@ -116,6 +122,11 @@ export class Ledger {
 
   private checkOpening(side: ActiveSide): void {
     const { cluster } = this;
+    const writes = countServedWrites(cluster, side)!;
+    if (side === "target" && this.restores.get(writes) === "requested") {
+      this.restores = new Map([...this.restores, [writes, "applied"]]);
+      cluster.acknowledged = this.latestStored = writes;
+    }
     const isOpenedByHand = (some: ActiveSide) =>
       getMembers(cluster, some).some((server) => server.isEnabledByHand && isServing(server));
     const other = getOppositeSide(side);
@@ -125,7 +136,6 @@ export class Ledger {
       const summary = `the ${side} opens while the ${other} accepts writes${isOpenedByHand(other) ? " after a start by hand" : ""}`;
       this.violation ??= { property: "one writer", summary };
     }
-    const writes = countServedWrites(cluster, side)!;
     if (writes === cluster.acknowledged) return;
     if (this.hasConsent) cluster.acknowledged = this.latestStored = writes;
     else if (side !== this.side || !this.hasLostMajority)

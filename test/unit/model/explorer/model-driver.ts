@@ -3,6 +3,7 @@ import { recoverStack } from "../../../../cli/recover";
 import { loadStackMigration } from "../../../../cli/stack-state";
 import { queryStatus } from "../../../../cli/status";
 import type { ActiveSide } from "../../../../core/engine/operation";
+import { FINALIZED_MARKER_FILE } from "../../../../core/journal/state-directory";
 import { discardStandby, runStandby } from "../../../../core/migration/operations/standby";
 import { createCaller, setProgressSink } from "../../../../core/migration/session/progress";
 import { EMPTY_STATE, FakeEngine, type Resource } from "../../../chaos/fake-engine";
@@ -15,7 +16,7 @@ import type { Configuration } from "./configuration";
 import { listErrorCodes, type Driver, type Interrupter, type Outcome, type UpRequest } from "./driver";
 import { applyEvent } from "./events";
 import { Ledger } from "./ledger";
-import { buildProgram, hideTargetAddresses } from "./program";
+import { buildBackup, buildProgram, hideTargetAddresses } from "./program";
 import type { Event, Topology } from "./sequence";
 import { findOpenServer, listDeclaredServers, listRestartedServers, snapshotProcesses } from "./truth";
 
@@ -142,6 +143,13 @@ export class ModelDriver implements Driver {
   private async runProgram(engine: FakeEngine, request: UpRequest, isPreview: boolean): Promise<void> {
     const { configuration, refresh, replace } = request;
     if (configuration.hasConsumer) this.deployConsumer(configuration);
+    if (configuration.restoreFrom !== undefined) {
+      const { content, argument } = buildBackup(configuration.restoreFrom);
+      this.files.set(argument.path, content.toString("latin1"));
+      const isAllowed = this.cluster.servers.some(({ disk }) => disk.exists(FINALIZED_MARKER_FILE));
+      if (!isPreview && (isAllowed || !configuration.hasSource))
+        this.ledger.requestRestore(configuration.restoreFrom);
+    }
     if (refresh) await engine.refresh();
     const program = buildProgram(this.cluster, this.topology, configuration);
     const hides = isPreview && request.hasUnknownAddresses;

@@ -1,4 +1,5 @@
 /** Builds the resources of a stack on the fake hosts, as `stacks/migration.ts` and the classes in `providers/` do. */
+import { createHash } from "node:crypto";
 import { UNKNOWN_VALUE } from "../../../../core/arguments/unknown-values";
 import { mustTargetStartWithData } from "../../../../core/migration/state/args";
 import type { Properties } from "../../../../core/resources/lifecycle";
@@ -6,6 +7,7 @@ import type { Resource } from "../../../chaos/fake-engine";
 import { EXISTING_ENSEMBLE, SHA512 } from "../../zookeeper/samples";
 import { CONSUMER } from "../clients";
 import { getMembers, LAYOUTS, type Cluster } from "../cluster";
+import { EMPTY_TREE, encodeSnapshot } from "../data-files";
 import type { Configuration } from "./configuration";
 import type { Topology } from "./sequence";
 
@@ -16,6 +18,7 @@ export function buildProgram(cluster: Cluster, topology: Topology, configuration
     hasConsumer,
     heap,
     acceptEmptyMajority,
+    restoreFrom,
     version = LAYOUTS.target.version,
     previous: _previous,
     isApplied: _isApplied,
@@ -34,6 +37,7 @@ export function buildProgram(cluster: Cluster, topology: Topology, configuration
     jvm: heap && { initialHeap: heap, maxHeap: heap },
     metrics: false,
     acceptEmptyMajority,
+    restoreFrom: restoreFrom === undefined ? undefined : buildBackup(restoreFrom).argument,
   };
   if (!hasSource)
     return [toResource("ensemble", "ZooKeeperEnsemble", { ...ensemble, consumers, standsAlone: true })];
@@ -59,12 +63,20 @@ export function buildProgram(cluster: Cluster, topology: Topology, configuration
   return [
     toResource("ensemble", "ZooKeeperEnsemble", {
       ...target,
-      consumers: finalized && consumers,
+      consumers: (finalized ?? acceptEmptyMajority) && consumers,
+      keepsConsumers: finalized ? undefined : acceptEmptyMajority,
       activeSide: active,
     }),
     toResource("data", "ZkDataMigration", migration),
     ...(hasConsumer ? [toResource("app", "ConsumerRepoint", { consumer: CONSUMER, migration })] : []),
   ];
+}
+
+/** Builds a backup that has this number of writes, and the `restoreFrom` that names it. */
+export function buildBackup(writes: number) {
+  const content = encodeSnapshot({ ...EMPTY_TREE, counter: { version: writes, mzxid: 0n } });
+  const sha256 = createHash("sha256").update(content).digest("hex");
+  return { content, argument: { path: `/backups/${writes}`, sha256, replaceData: true } };
 }
 
 /** Returns the program as a preview sees it if the target's addresses are outputs that are not known yet. */

@@ -197,6 +197,8 @@ function translateAction(
       return action.command === "pulumi up" ? [] : undefined;
     case "restore":
       if (action.setting.startsWith("consumers.")) return ["consumer=true"];
+      if (action.setting === "restoreFrom")
+        return [`restoreFrom=${findLastRestore(stack.configuration) ?? false}`];
       return [action.setting === "source" ? "source=true" : REVERT];
     case "unset": {
       const member = Object.entries(stack.configuration.members).find(
@@ -210,6 +212,10 @@ function translateAction(
       if (action.setting === "finalized" && action.value === true && stack.state !== "finalized") return [];
       return CONSENTS_TO_LOSS.includes(action.setting) ? undefined : toEdit(action.setting, action.value);
   }
+}
+
+function findLastRestore(configuration: Configuration | undefined): number | undefined {
+  return configuration && (configuration.restoreFrom ?? findLastRestore(configuration.previous));
 }
 
 function toEdit(setting: string, value: string | boolean): string[] | undefined {

@@ -3,6 +3,7 @@ import { CommandFailed } from "../../../../core/engine/errors";
 import { BACKUP_PREFIX, NO_LOG, NO_LOG_DIR } from "../../../../core/zookeeper/protocol/files/file-name";
 import {
   backUpScript,
+  findServerOwnerScript,
   hasBackupScript,
   observeBackupScript,
   restoreScript,
@@ -84,7 +85,10 @@ modelScript(unmarkClosedScript, ({ server, disk }, { record, mark, link }) => {
 // The fake disk has no owners, so access is never denied.
 modelScript(checkFileAccessScript, ({ server }) => ({ isStopped: !server.process }));
 
-modelScript(backUpScript, ({ disk }, { dataDir, dataLogDir, backup }) => {
+modelScript(findServerOwnerScript, () => "0:0");
+modelScript(backUpScript, ({ disk, machine }, { dataDir, dataLogDir, backup, staged, snapshot }) => {
+  if (snapshot && !disk.exists(`${dataDir}/${staged}`))
+    throw new CommandFailed(machine.name, backUpScript.name, { code: 1, output: `${staged} is missing` });
   for (const directory of [dataDir, dataLogDir]) {
     disk.makeDirectory(`${directory}/version-2`);
     if (disk.exists(`${directory}/${backup}`))
@@ -92,6 +96,7 @@ modelScript(backUpScript, ({ disk }, { dataDir, dataLogDir, backup }) => {
     else disk.move(`${directory}/version-2`, `${directory}/${backup}`);
     disk.makeDirectory(`${directory}/version-2`);
   }
+  if (snapshot) disk.move(`${dataDir}/${staged}`, `${dataDir}/version-2/${snapshot}`);
 });
 modelScript(restoreScript, ({ disk }, { dataDir, dataLogDir, backup }) => {
   for (const directory of [dataDir, dataLogDir]) {

@@ -1,0 +1,321 @@
+/**
+ * Decides whether a managed ensemble restarts on older data, and on which: a backup (`restoreFrom`), or the files of the
+ * survivors of a lost majority (`acceptEmptyMajority`). `steps/older-data/` has the mechanism. Changes nothing.
+ */
+import { listHostNames } from "../../arguments/hosts";
+import { defineProblem, ifReachable, Refusal, type Problem } from "../../engine/errors";
+import { reconstructRuns, type Run } from "../../engine/journal";
+import { advise, OR, repair, restore, SAME_COMMAND, setting, unset, UP } from "../../engine/remedy";
+import { resolveLocalPath } from "../../host/local-path";
+import { inspectBackup } from "../../zookeeper/backup/backup-file";
+import { formatTxnPoint } from "../../zookeeper/backup/unbroken-logs";
+import {
+  getHostAddress,
+  getRestoreId,
+  type EnsembleArgs,
+  type RestoreFrom,
+} from "../../zookeeper/config/args";
+import { formatZxid, parseFileZxid } from "../../zookeeper/protocol/files/file-name";
+import { getEpoch } from "../../zookeeper/protocol/files/zxid-order";
+import { listServerFiles } from "../../zookeeper/server/data/data-directory";
+import { formatServers, type Ensemble } from "../../zookeeper/server/ensemble";
+import { hasEmptiedFiles, type DataBaseline } from "../../zookeeper/server/lineage";
+import { hasTransactions } from "../../zookeeper/server/member-data";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { configure } from "../../zookeeper/steps/install/configure";
+import { retire } from "../../zookeeper/steps/install/member-steps";
+import type { ServerState } from "../../zookeeper/steps/install/observe";
+import { selectAuthoritative, selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
+import type { Round } from "../../zookeeper/steps/install/rounds";
+import {
+  activateOlderData,
+  chooseRestartEpoch,
+  stageOlderData,
+  type OlderData,
+} from "../../zookeeper/steps/older-data/steps";
+import { reviewSurvivors, type ReviewedOlderData } from "../../zookeeper/steps/older-data/survivors";
+import { checkTreeLoadable, getServerLimits } from "../../zookeeper/steps/seed/server-limits";
+import { findDataBaseline } from "../preflight/data-intact";
+import type { FoundMigration } from "../preflight/found-migrations";
+import { readJournal } from "../session/session";
+import { checkOperation, restoreDuringMigration, type Situation } from "../state/allowed-operations";
+import { applyConsent, hasMovedDataTo, type KnownInstallation } from "./lost-data";
+
+export interface EnsembleObservation {
+  readonly runtime: RuntimeContext;
+  readonly roster: Roster;
+  /** The reachable hosts of the roster. */
+  readonly servers: readonly ServerState[];
+  readonly migrations: readonly FoundMigration[];
+  readonly situation: Situation;
+  readonly known: KnownInstallation;
+}
+
+/** Why all members must restart together. An empty majority is only found later, by `findLostData`. */
+export type RestartCause =
+  | { readonly kind: "restore"; readonly backup: RestoreFrom }
+  | { readonly kind: "interrupted"; readonly earlier: OlderData }
+  | { readonly kind: "dead majority" | "empty majority" };
+
+/** @throws Refusal if a restore is requested in a state that does not allow it */
+export async function findRestartCause(observation: EnsembleObservation): Promise<RestartCause | undefined> {
+  const { runtime, roster, servers, situation, known } = observation;
+  const backup = roster.args.restoreFrom;
+  if (backup && !(await isRestored(observation, backup))) {
+    const request = { operation: "restore a backup" } as const;
+    const awaitsData = known.isTarget && situation.state === "installed";
+    const problems = awaitsData ? [restoreDuringMigration(situation)] : checkOperation(situation, request);
+    if (problems.length > 0) throw new Refusal(problems);
+    return { kind: "restore", backup };
+  }
+  const members = runtime.ensemble("target").selectServers(roster.wanted);
+  const interrupted = await findInterruptedRestart(runtime, members, observation);
+  if (interrupted?.mustFinish) return { kind: "interrupted", earlier: interrupted.data };
+  const isLost = ({ address }: { readonly address: string }) =>
+    roster.lost.some((name) => getHostAddress(roster.args.hosts, name) === address);
+  const lists = listMemberLists(servers);
+  const isMajorityLost =
+    lists.length > 0 && lists.every((voters) => voters.filter(isLost).length > voters.length / 2);
+  return isMajorityLost ? { kind: "dead majority" } : undefined;
+}
+
+/** The one round in which the wanted members restart. No list of members is in use meanwhile, so any change is safe. */
+export function buildRestartRound({ args, wanted }: Roster, servers: readonly ServerState[]): Round {
+  const listed = listMemberLists(servers).flat();
+  const isListed = (name: string) =>
+    listed.some(({ address }) => address === getHostAddress(args.hosts, name));
+  return {
+    members: wanted,
+    live: wanted,
+    added: listed.length > 0 ? wanted.filter((name) => !isListed(name)) : [],
+    removed: listHostNames(args.hosts).filter((name) => !wanted.includes(name)),
+  };
+}
+
+function listMemberLists(servers: readonly ServerState[]) {
+  const sightings = servers.map(({ voters = [], mode }) => ({ voters, isRunning: mode !== "down" }));
+  return selectAuthoritative(sightings).map(({ voters }) => voters);
+}
+
+/**
+ * Finds a restart on older data that has disabled the servers, but has not given a quorum of them the data. Once a
+ * quorum has the data, it may have served, and an ordinary repair starts it.
+ *
+ * @returns `mustFinish` if data or members may have changed. Otherwise the servers can also start as they are
+ */
+export async function findInterruptedRestart(
+  runtime: RuntimeContext,
+  ensemble: Ensemble,
+  { situation, known }: Pick<EnsembleObservation, "situation" | "known">,
+): Promise<{ readonly data: OlderData; readonly mustFinish: boolean } | undefined> {
+  // In any other state, a move has disabled the servers.
+  const mayServe = known.isTarget ? ["migrated", "finalized"] : ["installed", "migrated", "finalized"];
+  if (!mayServe.includes(situation.state) || !(await isQuorumDisabled(ensemble))) return undefined;
+  const runs = await readRuns(runtime);
+  const unfinished = runs.slice(runs.findLastIndex(({ outcome }) => outcome) + 1);
+  const attempts = unfinished.filter(({ plan }) => stageOlderData.isIn(plan));
+  const data = attempts.flatMap(({ plan }) => stageOlderData.findParams(plan) ?? []).at(-1);
+  if (!data || (await hasQuorumInEpoch(ensemble, data.epoch))) return undefined;
+  const changing = [retire.kind, configure.kind, activateOlderData.kind];
+  return {
+    data,
+    mustFinish: attempts.some(({ begunSteps }) => begunSteps.some(({ kind }) => changing.includes(kind))),
+  };
+}
+
+/**
+ * Whether too many servers are disabled for the rest to form a quorum. A single disabled server has merely missed a
+ * move.
+ */
+export async function isQuorumDisabled({ servers, quorum }: Ensemble): Promise<boolean> {
+  const disabledFlags = await Promise.all(servers.map((server) => ifReachable(server.isDisabled())));
+  return disabledFlags.filter((disabled) => !disabled).length < quorum;
+}
+
+/** The journal on the hosts outlives Pulumi's state, and the state outlives rebuilt hosts. */
+async function isRestored(
+  { runtime, roster, known }: EnsembleObservation,
+  backup: RestoreFrom,
+): Promise<boolean> {
+  const id = getRestoreId(backup);
+  if (known.restored === id) return true;
+  for (const { plan, outcome } of await readRuns(runtime)) {
+    const params = stageOlderData.findParams(plan);
+    if (params?.restores !== id) continue;
+    const members = runtime.ensemble("target").selectServers(roster.wanted);
+    if (outcome === "done" || (await hasQuorumInEpoch(members, params.epoch))) return true;
+  }
+  return false;
+}
+
+async function hasQuorumInEpoch({ servers, quorum }: Ensemble, epoch: number): Promise<boolean> {
+  const files = await Promise.all(
+    servers.map(({ host, ensemble }) => ifReachable(listServerFiles(host, ensemble))),
+  );
+  const hasEpoch = (names: readonly { readonly name: string }[] = []) =>
+    names.some(({ name }) => getEpoch(parseFileZxid(name)) >= epoch);
+  return files.filter((found) => hasEpoch(found?.logs)).length >= quorum;
+}
+
+async function readRuns(runtime: RuntimeContext): Promise<Run[]> {
+  return reconstructRuns(await readJournal(runtime, runtime.hostNames));
+}
+
+/**
+ * @returns undefined if an empty majority has no survivor, so that there is no data to restart on
+ * @throws Refusal without the user's consent, or if the data is not usable
+ */
+export async function reviewOlderData(
+  observation: EnsembleObservation,
+  cause: RestartCause,
+): Promise<ReviewedOlderData | undefined> {
+  const { runtime, roster, servers, known } = observation;
+  const restarts = (await readRuns(runtime)).flatMap(({ plan }) => stageOlderData.findParams(plan) ?? []);
+  const knownZxids = [
+    ...servers.flatMap(({ data }) => [data.fileZxid, data.servingZxid]),
+    ...listBaselines(observation).map(({ zxid }) => zxid),
+    ...restarts.map(({ epoch }) => BigInt(epoch) << 32n),
+  ];
+  if (cause.kind === "restore") {
+    // What an interrupted attempt has placed on a host is no data to ask consent for.
+    const attempts = restarts.filter(({ restores }) => restores === getRestoreId(cause.backup));
+    const others = servers.filter((state) => !hasUnusedCopy(state, attempts));
+    return reviewBackup({ ...observation, servers: others }, cause.backup, knownZxids);
+  }
+
+  const earlier = cause.kind === "interrupted" ? cause.earlier : undefined;
+  const survivors = await findSurvivors(observation, restarts, earlier);
+  if (cause.kind === "empty majority")
+    return survivors.servers.length > 0 ? reviewSurvivors(survivors, knownZxids) : undefined;
+  if (survivors.servers.length === 0) throw new Refusal([noSurvivorProblem(roster.lost)]);
+  const reviewed = await reviewSurvivors(survivors, knownZxids);
+  const args = selectMembers(roster.args, roster.wanted);
+  const problem = earlier
+    ? interruptedProblem(args, earlier, reviewed)
+    : deadMajorityProblem(roster.lost, reviewed);
+  const problems = await applyConsent({ ...runtime, installed: () => args }, [problem], known.hadConsent);
+  if (problems.length > 0) throw new Refusal(problems);
+  return reviewed;
+}
+
+/**
+ * Selects the servers whose files descend from the ensemble's data. That excludes new hosts, and members that have
+ * started empty since a move.
+ * @param interrupted knows the members from before it has changed their list
+ */
+async function findSurvivors(
+  observation: EnsembleObservation,
+  restarts: readonly OlderData[],
+  interrupted: OlderData | undefined,
+): Promise<Ensemble> {
+  const { runtime, roster, servers } = observation;
+  const { added } = buildRestartRound(roster, servers);
+  const wasMember = (name: string) =>
+    interrupted && !interrupted.restores ? interrupted.donors.includes(name) : !added.includes(name);
+  const isSurvivor = async (state: ServerState) => {
+    const { name, data } = state;
+    const { fileZxid = 0n } = data;
+    if (hasUnusedCopy(state, restarts)) return true;
+    if (!wasMember(name) || !hasTransactions(data)) return false;
+    const files = await listServerFiles(runtime.host(name), roster.args);
+    return listBaselines(observation).every(
+      (baseline) => fileZxid >= (baseline.seed?.zxid ?? 0n) && !hasEmptiedFiles(files, fileZxid, baseline),
+    );
+  };
+  const flags = await Promise.all(servers.map(isSurvivor));
+  return runtime
+    .ensemble("target")
+    .selectServers(servers.filter((_, index) => flags[index]).map(({ name }) => name));
+}
+
+/** Whether the server has the data of one of these restarts, and has not served since, which begins another epoch. */
+function hasUnusedCopy({ data }: ServerState, restarts: readonly OlderData[]): boolean {
+  return restarts.some(({ epoch }) => getEpoch(data.fileZxid ?? 0n) === BigInt(epoch));
+}
+
+function listBaselines({ roster, migrations }: EnsembleObservation): DataBaseline[] {
+  return migrations
+    .filter((migration) => hasMovedDataTo(roster.args, migration))
+    .map(({ history }) => findDataBaseline(history, "target"));
+}
+
+async function reviewBackup(
+  { runtime, roster, servers }: EnsembleObservation,
+  backup: RestoreFrom,
+  knownZxids: readonly (bigint | undefined)[],
+): Promise<ReviewedOlderData> {
+  const { tree, lastModifiedMs } = await inspectBackup(backup);
+  const members = runtime.ensemble("target").selectServers(roster.wanted);
+  const holders = [
+    ...servers.filter(({ data }) => hasTransactions(data)).map(({ name }) => name),
+    ...roster.lost,
+  ];
+  const problems: Problem[] = [
+    ...checkTreeLoadable(formatServers(members), getServerLimits(members, false), tree),
+    ...(holders.length > 0 && !backup.replaceData ? [replacesDataProblem(holders)] : []),
+  ];
+  if (problems.length > 0) throw new Refusal(problems);
+  const current = servers
+    .map(({ data }) => data.servingZxid ?? data.fileZxid ?? 0n)
+    .reduce((a, b) => (a > b ? a : b), 0n);
+  const lost =
+    holders.length > 0
+      ? `. It replaces the data of ${holders.join(", ")}, which has reached zxid ${formatZxid(current)}`
+      : "";
+  const point = formatTxnPoint({ zxid: tree.maxZxid, timeMs: lastModifiedMs });
+  return {
+    data: {
+      donors: [],
+      restores: getRestoreId(backup),
+      zxid: String(tree.maxZxid),
+      epoch: chooseRestartEpoch([tree.maxZxid, ...knownZxids]),
+    },
+    description: `the ${tree.znodes} znodes of ${resolveLocalPath(backup.path)}, last changed at zxid ${point}${lost}`,
+  };
+}
+
+const CONSENT = setting("target.acceptEmptyMajority", true);
+
+const deadMajorityProblem = defineProblem(
+  "dead-majority",
+  (lost: readonly string[], { description }: ReviewedOlderData) => ({
+    where: lost.join(", "),
+    found: "a majority of the members gone, which alone may have the last acknowledged writes",
+    expected: "a majority of the members, before any is replaced",
+    ...advise`Set ${restore("hosts")} back, bring ${repair(lost, "one of them")} back, and run ${SAME_COMMAND} again. ${OR}If they are gone
+      for good, set ${CONSENT}, run ${UP}, and remove the setting again. The ensemble then continues with ${description}.`,
+  }),
+);
+
+const noSurvivorProblem = defineProblem("no-surviving-data", (lost: readonly string[]) => ({
+  where: lost.join(", ") || "hosts",
+  found: "no reachable member that has the ensemble's data",
+  expected: "at least one, to continue with its data",
+  ...advise`Bring ${repair(lost, "a member with data")} back, and run ${SAME_COMMAND} again. ${OR}Or restore a backup with restoreFrom.`,
+}));
+
+const interruptedProblem = defineProblem(
+  "older-data-unfinished",
+  ({ hosts }: EnsembleArgs, { restores }: OlderData, { description }: ReviewedOlderData) => ({
+    where: listHostNames(hosts).join(", "),
+    found: `servers that an interrupted ${restores ? "restore" : "restart on older data"} has stopped and disabled`,
+    expected: "the setting that asked for it, until it has finished",
+    ...advise`${restores ? advise`Put ${restore("restoreFrom")} back, and run ${UP}. ${OR}Or set` : "Set"} ${CONSENT} for one ${UP},
+      which continues with ${description}.`,
+  }),
+);
+
+const replacesDataProblem = defineProblem("restore-replaces-data", (holders: readonly string[]) => ({
+  where: "restoreFrom",
+  found: `data on ${holders.join(", ")}`,
+  expected: "empty servers, or your consent to replace their data",
+  ...advise`Remove ${unset("restoreFrom")}, and run ${UP}. ${OR}Or set restoreFrom.replaceData: true. Every write since the backup is then
+    lost, and stays only in version-2.aside-… on the hosts.`,
+}));
+
+export const restoreWhileStoppedProblem = defineProblem("restore-while-stopped", (reason: string) => ({
+  where: "restoreFrom",
+  found: `a backup to restore, for servers that must stay stopped: ${reason}`,
+  expected: "an ensemble that may serve",
+  ...advise`Remove ${unset("restoreFrom")}, and run ${UP}. Restore the backup in the stack of the ensemble that serves.`,
+}));

@@ -1,0 +1,193 @@
+/**
+ * Gives stopped servers data that lacks acknowledged writes: the files of a survivor, or a backup. Every such restart
+ * uses these two steps, because starting on the files as they are does harm afterwards:
+ *
+ * - A server refuses a client that has seen a higher zxid, so the data gets a much higher epoch.
+ * - A client whose session survived would keep a lock that it took later, and miss its watches. So every session ends.
+ *
+ * One snapshot is first staged on every host. Each server then exchanges its `version-2` for it, and keeps the old one.
+ * The servers must be disabled before the first exchange, so that no quorum can form on a mixture of the two.
+ */
+import { Readable } from "node:stream";
+import { z } from "zod";
+import { defineProblem, gatherOrRefuse, MigrationError, Refusal } from "../../../engine/errors";
+import { advise, SAME_COMMAND } from "../../../engine/remedy";
+import type { Step } from "../../../engine/step";
+import { streamBackup } from "../../backup/backup-file";
+import { exportTree } from "../../backup/export-tree";
+import { formatZxid, parseFileZxid } from "../../protocol/files/file-name";
+import type { Bytes } from "../../protocol/files/jute-stream";
+import { TailWriter } from "../../protocol/files/tail-writer";
+import { getEpoch } from "../../protocol/files/zxid-order";
+import {
+  backUpVersionDirs,
+  hasBackup,
+  removeStagedSnapshot,
+  restoreVersionDirs,
+  stageSnapshot,
+} from "../../server/data/backup";
+import { listServerFiles } from "../../server/data/data-directory";
+import { writeToServers } from "../../server/data/write-to-servers";
+import { enableServer } from "../../server/disable";
+import { listServerNames, type Ensemble, type Server } from "../../server/ensemble";
+import { readServerWrites } from "../../server/writes-since";
+import {
+  createAlwaysApplyObserver,
+  defineEnsembleStep,
+  defineServerStep,
+  zxidParam,
+  type StepContextFor,
+} from "../definition/define-step";
+import { namesParam } from "../definition/params";
+import { requireServerStopped } from "../undo/back-up-data";
+
+/** What an ensemble restarts on, as found during planning. */
+const olderDataSchema = z.object({
+  /** The servers whose files may be used. The most advanced of them is. Empty if a backup is restored. */
+  donors: namesParam,
+  /** Identifies the backup, see `getRestoreId`. */
+  restores: z.string().optional(),
+  /** The last transaction in the data. */
+  zxid: zxidParam,
+  /** The lowest epoch that the data may get, see {@link chooseRestartEpoch}. */
+  epoch: z.int().min(1),
+});
+
+export type OlderData = z.output<typeof olderDataSchema>;
+
+/** Exceeds the elections, and the live moves of 1000 epochs each, that no reachable host knows of. */
+const EPOCH_MARGIN = 10_000n;
+
+/** @param knownZxids every zxid that a client may have seen, on either ensemble */
+export function chooseRestartEpoch(knownZxids: readonly (bigint | undefined)[]): number {
+  const highest = knownZxids.reduce<bigint>((a, b = 0n) => (a > b ? a : b), 0n);
+  return Number(getEpoch(highest) + EPOCH_MARGIN);
+}
+
+const stageParams = olderDataSchema.extend({
+  servers: namesParam,
+  /** The new content of /zookeeper/config. @default its old content */
+  membership: z.string().optional(),
+});
+
+type StageContext = StepContextFor<typeof stageParams, { readonly ensemble: Ensemble }>;
+
+/** @param ensemble the servers that restart */
+export function stageOlderDataStep(ensemble: Ensemble, data: OlderData): Step {
+  const params = { ...data, servers: listServerNames(ensemble), membership: ensemble.membership };
+  return stageOlderData.step({ ensemble }, { params });
+}
+
+export const stageOlderData = defineEnsembleStep({
+  kind: "zk.stageOlderData",
+  id: "stage older data",
+  role: "copy",
+  params: stageParams,
+  /** `zxid` names the snapshot, and begins the new epoch. */
+  result: z.object({ zxid: zxidParam }),
+  describe: ({ params: { donors, restores, servers } }) => ({
+    action: `copy ${restores ? "the backup" : `the newest data of ${donors.join(", ")}`} to ${servers.join(", ")}, without its sessions`,
+    undo: "remove the copy",
+  }),
+  observe: createAlwaysApplyObserver("copied", "not copied yet"),
+  async apply(context) {
+    const { ensemble, params } = context;
+    const hosts = ensemble.selectServers(params.servers).servers.map(({ host }) => host);
+    const write = (bytes: Bytes) => stageSnapshot(hosts, ensemble, bytes);
+    const zxid = await (params.restores === undefined ? copySurvivor : copyBackup)(context, write);
+    const epoch =
+      BigInt(params.epoch) > getEpoch(zxid) ? BigInt(params.epoch) : getEpoch(zxid) + EPOCH_MARGIN;
+    return { zxid: String(epoch << 32n) };
+  },
+  async undo({ ensemble, params }) {
+    const { servers } = ensemble.selectServers(params.servers);
+    await gatherOrRefuse(servers.map(({ host }) => removeStagedSnapshot(host, ensemble)));
+  },
+  canSkipUndo: async (_context, failure) => failure instanceof MigrationError,
+});
+
+type Write = (bytes: Bytes) => Promise<void>;
+
+async function copySurvivor({ ensemble, params, run, log }: StageContext, write: Write): Promise<bigint> {
+  // A run that starts over must also read the servers that have got the data, since they may have served meanwhile.
+  const { servers } = ensemble.selectServers(params.servers);
+  const exchanged = await Promise.all(servers.map((server) => hasBackup(server.host, toBackup(server, run))));
+  const donors = new Set([...params.donors, ...params.servers.filter((_, index) => exchanged[index])]);
+  const request = { write, log, membership: params.membership, allowsBareSnapshot: true };
+  const { server, zxid } = await exportTree(ensemble.selectServers([...donors]), request);
+  if (zxid < BigInt(params.zxid)) throw new Refusal([donorLostProblem(server, zxid, BigInt(params.zxid))]);
+  return zxid;
+}
+
+async function copyBackup({ runtime, params }: StageContext, write: Write): Promise<bigint> {
+  const { restoreFrom } = runtime.installed();
+  if (!restoreFrom) throw new Error("a restore was planned without restoreFrom");
+  await write(streamBackup(restoreFrom, params.membership));
+  return BigInt(params.zxid);
+}
+
+export function activateOlderDataStep(server: Server): Step {
+  return activateOlderData.step({ server }, { id: `exchange data ${server.name}`, params: {} });
+}
+
+export const activateOlderData = defineServerStep({
+  kind: "zk.activateOlderData",
+  role: "prepare",
+  params: z.object({}),
+  describe: () => ({
+    action: "back up version-2, and replace it with that copy, in a new epoch",
+    undo: "restore version-2, unless clients have written since",
+  }),
+  observe: createAlwaysApplyObserver("exchanged", "not exchanged yet"),
+  async apply({ server, host, run, result }) {
+    const zxid = BigInt(result(stageOlderData).zxid);
+    const { snapshots } = await listServerFiles(host, server.ensemble);
+    await requireServerStopped(server);
+    if (!snapshots.some(({ name }) => parseFileZxid(name) === zxid))
+      await backUpVersionDirs(host, toBackup(server, run), `snapshot.${zxid.toString(16)}`);
+    // A rollback opens the source with its start steps. A managed ensemble must be startable by any later repair.
+    if (server.ensemble.side === "source") await server.disable();
+    else await enableServer(host, server.ensemble);
+    await writeFirstLog(server, zxid);
+  },
+  async undo({ server, host, run, resultIfAny }) {
+    const staged = resultIfAny(stageOlderData);
+    if (!staged || !(await hasBackup(host, toBackup(server, run)))) return;
+    await requireServerStopped(server);
+    // Writes stay where the checks of an abandoned ensemble find them.
+    if ((await readServerWrites(server, staged)).state !== "known")
+      await restoreVersionDirs(host, toBackup(server, run));
+    await server.disable();
+  },
+});
+
+/** No session has this id, so closing it changes nothing. */
+const UNUSED_SESSION_ID = 1n;
+
+/** A server without any log counts as one that has lost its data (`member-data.ts`). */
+async function writeFirstLog({ host, directories }: Server, after: bigint): Promise<void> {
+  const name = `log.${(after + 1n).toString(16)}`;
+  const log = new TailWriter(name, {
+    after,
+    sessions: [UNUSED_SESSION_ID],
+    unknown: new Set(),
+    now: new Date().getTime(),
+  });
+  log.closeOpenSessions();
+  await writeToServers([host], { folder: directories.log, name }, Readable.from(log.takeOutput()));
+}
+
+function toBackup({ directories }: Server, run: string) {
+  return { dataDir: directories.data, dataLogDir: directories.log, run };
+}
+
+// @cause The server with the newest data has failed since the restart on older data was planned.
+const donorLostProblem = defineProblem(
+  "older-data-changed",
+  (server: string, found: bigint, planned: bigint) => ({
+    where: server,
+    found: `data up to zxid ${formatZxid(found)}, and no readable server with more`,
+    expected: `${formatZxid(planned)}, as planned`,
+    ...advise`This copy is not used. Run ${SAME_COMMAND} again, whose preview says what is left.`,
+  }),
+);

@@ -1,0 +1,203 @@
+/** Tests restarts on older data through all resources: after a lost majority, in a rollback, and from a backup. */
+import "./operator";
+import type { ActiveSide } from "../../../core/engine/operation";
+import { getLeader, getMembers, isServing, LAYOUTS } from "./cluster";
+import { listErrorCodes } from "./explorer/driver";
+import { parseCommand, parseSequence } from "./explorer/sequence";
+import { createSimulator, type Simulation } from "./explorer/simulation";
+import { countServedWrites } from "./explorer/truth";
+import { commitTxn, getReportedZxid } from "./zookeeper";
+import { encodeInt } from "./data-files";
+import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
+
+const MIGRATED = "default; up active=target";
+const STANDING_ALONE = `${MIGRATED}; up finalized=true; up source=false`;
+const NEW = "zk-new1 zk-new2 zk-new3";
+const SESSION = 77n;
+const simulate = createSimulator({ property: "true preview" });
+
+async function run(stack: Simulation, ...commands: string[]): Promise<string> {
+  let shown = "";
+  for (const command of commands) {
+    const { preview, outcome = preview } = await stack.perform(parseCommand(command));
+    expect({ command, error: outcome?.error ?? "" }).toEqual({ command, error: "" });
+    shown = Object.values(preview?.output ?? {}).join();
+  }
+  expect(stack.driver.ledger.violation).toBeUndefined();
+  return shown;
+}
+
+async function listRefusals(stack: Simulation, command: string): Promise<string[]> {
+  return listErrorCodes((await stack.perform(parseCommand(command))).preview!.error);
+}
+
+/** Opens a session, and returns the zxid that its client has seen. */
+function openSession({ driver: { cluster } }: Simulation, side: ActiveSide): bigint {
+  const request = { session: SESSION, cxid: 0, type: OpCode.createSession, body: encodeInt(30_000) };
+  return commitTxn(cluster, side, request)!.zxid;
+}
+
+/** That client must neither be refused for its zxid, nor find its session again. */
+function expectClientExpires({ driver: { cluster } }: Simulation, side: ActiveSide, seenZxid: bigint): void {
+  const leader = getLeader(cluster, side)!.process!;
+  expect(getReportedZxid(leader)).toBeGreaterThan(seenZxid);
+  expect([...leader.tree.sessions.keys()]).not.toContain(SESSION);
+}
+
+/** Repeats the command on a copy of the stack for every `step`th crash point, and kills it there. */
+async function forEachKill(
+  stack: Simulation,
+  command: string,
+  step: number,
+  check: (killed: Simulation) => Promise<void>,
+) {
+  let kills = 0;
+  for (let point = 0; ; point += step, kills++) {
+    const copy = stack.copy();
+    let remaining = point;
+    await copy.run(parseCommand(command), () => (remaining-- === 0 ? { name: "kill", args: [] } : undefined));
+    if (copy.visits.at(-1)?.end !== "killed") break;
+    await check(copy);
+  }
+  expect(kills).toBeGreaterThan(3);
+}
+
+describe("a rollback with acceptDataLoss", () => {
+  const ROLL_BACK = "up active=source acceptDataLoss=true";
+
+  test.each([NEW, "zk-new1 zk-new2"])(
+    "raises the epoch and ends the sessions after a power cut of %s",
+    async (hosts) => {
+      const stack = await simulate(parseSequence("default; up"));
+      openSession(stack, "source");
+      await run(stack, "up active=target");
+      // The clients of the target have seen elections that the remaining disks lack.
+      const seenZxid = getReportedZxid(getLeader(stack.driver.cluster, "target")!.process!) + (5n << 32n);
+      const shown = await run(stack, `power-off ${hosts}`, ROLL_BACK);
+      expect(shown).toMatch(/Older data +the .*zxid 0x[0-9a-f]+.*Every later write is lost/);
+      expectClientExpires(stack, "source", seenZxid);
+      expect(stack.driver.ledger.isWritable).toBe(true);
+    },
+  );
+
+  test("can be finished, or given up for a target that returns, after a kill", async () => {
+    const stack = await simulate(parseSequence(`${MIGRATED}; power-off ${NEW}`));
+    await forEachKill(stack, ROLL_BACK, 7, async (killed) => {
+      const [finished, reverted] = [killed.copy(), killed];
+      await run(finished, "up");
+      expect(finished.driver.ledger).toMatchObject({ side: "source", isWritable: true });
+      if (getMembers(reverted.driver.cluster, "source").some(({ process }) => process)) return;
+      await run(reverted, `repair ${NEW}`, "up active=target acceptDataLoss=false", "up active=source");
+    });
+  });
+});
+
+describe("acceptEmptyMajority", () => {
+  const CONSENT = "up --refresh acceptEmptyMajority=true";
+
+  test.each([MIGRATED, STANDING_ALONE])(
+    "restarts on the survivor's data without its sessions: %s",
+    async (opening) => {
+      const stack = await simulate(parseSequence(opening));
+      const seenZxid = openSession(stack, "target") + (5n << 32n);
+      // A broken server does not start again after its disk is wiped.
+      await run(stack, "break zk-new1 zk-new2", "wipe zk-new1 zk-new2");
+      for (const server of stack.driver.cluster.servers) server.isBroken = false;
+      expect(await listRefusals(stack, "up --refresh")).toEqual(["empty-majority"]);
+      const { acknowledged } = stack.driver.cluster;
+      expect(await run(stack, CONSENT)).toMatch(/Older data +the 4 znodes of zk-new3/);
+      expectClientExpires(stack, "target", seenZxid);
+      expect(countServedWrites(stack.driver.cluster, "target")).toBeGreaterThanOrEqual(acknowledged);
+      const { disk } = stack.driver.cluster.servers.find(({ name }) => name === "zk-new3")!;
+      expect(disk.list(LAYOUTS.target.dataDir).join()).toContain("version-2.aside-");
+    },
+  );
+
+  const REPLACE = "up replace=zk-new1:zk-new4 replace=zk-new2:zk-new5";
+
+  test.each([MIGRATED, STANDING_ALONE])(
+    "replaces a dead majority, whose ids are never used again: %s",
+    async (opening) => {
+      const stack = await simulate(parseSequence(`${opening}; power-off zk-new1 zk-new2`));
+      expect(await listRefusals(stack.copy(), REPLACE)).toEqual(["dead-majority"]);
+      await run(stack, `${REPLACE} acceptEmptyMajority=true`);
+      const serving = getMembers(stack.driver.cluster, "target").filter(isServing);
+      expect(serving.map(({ launch }) => launch!.voterIds.toSorted())).toEqual(Array(3).fill([3, 4, 5]));
+      expect(stack.driver.ledger.isWritable).toBe(true);
+      await stack.perform(parseCommand("repair zk-new1 zk-new2"));
+      expect(await stack.driver.status()).toMatchObject({ level: "critical" });
+    },
+  );
+
+  test("finishes the replacement of a dead majority after a kill", async () => {
+    const stack = await simulate(parseSequence(`${STANDING_ALONE}; power-off zk-new1 zk-new2`));
+    await forEachKill(stack, `${REPLACE} acceptEmptyMajority=true`, 5, async (killed) => {
+      await run(killed, "reboot zk-new3 zk-new4 zk-new5", "up");
+      expect(killed.driver.ledger.isWritable).toBe(true);
+    });
+  });
+});
+
+describe("restoreFrom", () => {
+  /** Clients write at every opportunity, so a restore shows as a counter that has gone back. */
+  const countRestores = ({ driver: { cluster } }: Simulation) =>
+    getMembers(cluster, "target")[0]!
+      .disk.list(LAYOUTS.target.dataDir)
+      .filter((name) => name.includes("aside")).length;
+
+  test("applies once, even if it stays, is reverted to, or the state is lost", async () => {
+    const stack = await simulate(parseSequence(STANDING_ALONE));
+    const [seenZxid, before] = [openSession(stack, "target"), countRestores(stack)];
+    expect(await run(stack, "up restoreFrom=1")).toMatch(/Older data +the 4 znodes of \/backups\/1/);
+    expectClientExpires(stack, "target", seenZxid);
+    expect(stack.driver.ledger.restores.get(1)).toBe("applied");
+    await run(stack, "up", "up heap=640m", "up restoreFrom=2");
+    expect(await run(stack, "up restoreFrom=1")).toContain("restoreFrom has been applied before");
+    await run(stack, "lose-state", "up");
+    expect(countRestores(stack) - before).toBe(2);
+  });
+
+  test("installs new hosts with the data", async () => {
+    const stack = await simulate(parseSequence("default; power-off zk-old1 zk-old2 zk-old3"));
+    await forEachKill(stack, "up source=false restoreFrom=9", 6, async (killed) => {
+      await run(killed, "up");
+      expect(killed.driver.ledger.restores.get(9)).toBe("applied");
+    });
+  });
+
+  test.each(["default; up", MIGRATED, `${MIGRATED}; standby`])("is refused after %s", async (opening) => {
+    const stack = await simulate(parseSequence(opening));
+    const { preview } = await stack.perform(parseCommand("up restoreFrom=1"));
+    // While the source is to be active, the ensemble's changes are postponed instead.
+    expect(preview!.error || JSON.stringify(preview!.output)).toMatch(/restore-during-migration|postponed/);
+    expect(stack.driver.restarters).toEqual([]);
+  });
+
+  test("is finished after a kill and a reboot, and never applied twice", async () => {
+    const stack = await simulate(parseSequence(STANDING_ALONE));
+    await forEachKill(stack, "up restoreFrom=1", 3, async (killed) => {
+      await run(killed, `reboot ${NEW}`, "up");
+      expect(killed.driver.ledger).toMatchObject({ isWritable: true, restores: new Map([[1, "applied"]]) });
+    });
+  });
+
+  test("that is removed before any server has the data leaves the ensemble as it was", async () => {
+    const stack = await simulate(parseSequence(STANDING_ALONE));
+    const isStopped = () => getMembers(stack.driver.cluster, "target").every(({ process }) => !process);
+    await stack.run(parseCommand("up restoreFrom=1"), () =>
+      isStopped() ? { name: "kill", args: [] } : undefined,
+    );
+    expect(stack.visits.at(-1)?.end).toBe("killed");
+    await run(stack, "up restoreFrom=false");
+    expect(stack.driver.ledger).toMatchObject({ isWritable: true, restores: new Map([[1, "requested"]]) });
+  });
+
+  test("that is removed half way is asked for again, while status is critical", async () => {
+    const stack = await simulate(
+      parseSequence(`${STANDING_ALONE}; up restoreFrom=1 @ intent exchange data zk-new3#1 @ kill`),
+    );
+    expect(await stack.driver.status()).toMatchObject({ level: "critical" });
+    expect(await listRefusals(stack, "up restoreFrom=false heap=640m")).toEqual(["older-data-unfinished"]);
+    await run(stack, "up restoreFrom=1");
+  });
+});
