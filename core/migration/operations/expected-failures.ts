@@ -18,7 +18,7 @@ import { predictHistory } from "../state/next";
 import { getRecordedEnsemble } from "../state/sides";
 import { isOriginDown, verifyMigration } from "./verification";
 
-/** The checks of a migration refuse the faults that a rollback is warned of. */
+/** Only a rollback is warned of faults on its destination, because a migration's preflight refuses them. */
 export async function predictMoveFailure(context: MigrationContext, to: ActiveSide): Promise<string[]> {
   const faults = await Promise.all([
     to === "source" ? listSideFaults(context, to, { skipsUnreachable: true }) : [],
@@ -27,7 +27,8 @@ export async function predictMoveFailure(context: MigrationContext, to: ActiveSi
   return formatFaultWarning(faults.flat());
 }
 
-export async function predictRepointFailure(context: MigrationContext): Promise<string[]> {
+/** For work that leaves the data where it is, such as a repointing. */
+export async function warnOfActiveSideFaults(context: MigrationContext): Promise<string[]> {
   return formatFaultWarning(
     await listSideFaults(context, context.history.active, { skipsUnreachable: true }),
   );
@@ -36,7 +37,7 @@ export async function predictRepointFailure(context: MigrationContext): Promise<
 /** Deferred steps, and a repair of the ensemble in the same update, may resolve a finding. */
 export async function predictMaintenanceFailure(context: MigrationContext): Promise<string[]> {
   const [warnings, critical] = await Promise.all([
-    predictRepointFailure(context),
+    warnOfActiveSideFaults(context),
     listCriticalFindings(context),
   ]);
   return [

@@ -64,7 +64,7 @@ import { collectMigrationSecrets } from "../session/secrets";
 import { formatStandbyRow, observeStandby, standbyDivergedProblem } from "./standby-status";
 import {
   predictMaintenanceFailure,
-  predictRepointFailure,
+  warnOfActiveSideFaults,
   predictResumeFailure,
   predictMoveFailure,
   predictUndoFailure,
@@ -126,10 +126,10 @@ function previewPendingActions(
     if (pause) caller.log(pause.text);
     await checkMigration(context);
     const deferred = await planDeferred(context);
-    // Work that is due may stop a target that serves again, and it may have to end a write pause.
-    const staysAsItIs =
+    // An abandoned target is not refused while work is due, because that work may stop it or end a write pause.
+    const mustBeStoppedAlready =
       args.active === "source" ? actions.length === 0 && !deferred : findServingSide(history) === "target";
-    const problems = staysAsItIs ? await checkAbandonedSideStopped(context) : [];
+    const problems = mustBeStoppedAlready ? await checkAbandonedSideStopped(context) : [];
     if (problems.length > 0) return { problems };
     await checkBeforeActions(context, actions);
     if (actions.some(({ kind }) => kind === "finalize")) await checkBeforeFinalize(context);
@@ -213,7 +213,7 @@ async function previewVerification(context: PreviewContext): Promise<Row[]> {
   const status = await observeServers(context);
   const rows = formatStatusRows(status);
   const repoints = !history.finalized && args.consumers.some(({ name }) => history.awaitsRepointing(name));
-  if (repoints) rows.push(...(await warnOfFailure(context, () => predictRepointFailure(context))));
+  if (repoints) rows.push(...(await warnOfFailure(context, () => warnOfActiveSideFaults(context))));
   if (findWorstLevel(status.findings) !== "critical") return rows;
   const outcome = repoints
     ? "the repointing is expected to fail"

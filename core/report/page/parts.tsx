@@ -12,7 +12,7 @@ export function Section({ title, children }: { title: string; children: Componen
 }
 
 /** A section that stays closed until the reader opens it. */
-export function Folded({ title, children }: { title: string; children: ComponentChildren }) {
+export function CollapsibleSection({ title, children }: { title: string; children: ComponentChildren }) {
   return (
     <details>
       <summary>{title}</summary>

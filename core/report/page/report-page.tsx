@@ -1,7 +1,16 @@
 /** The report as an HTML page: one screen with the outcome and the next step, and the details folded below it. */
 import type { Report, ReportedRun, Row, StepState } from "../model";
 import { renderDocument } from "./document";
-import { Diffs, Facts, Figures, Folded, Lines, OnCall, formatDuration, formatTime } from "./parts";
+import {
+  Diffs,
+  Facts,
+  Figures,
+  CollapsibleSection,
+  Lines,
+  OnCall,
+  formatDuration,
+  formatTime,
+} from "./parts";
 import { Timeline } from "./timeline";
 
 export function renderReportPage(report: Report): string {
@@ -23,44 +32,44 @@ export function renderReportPage(report: Report): string {
       )}
       <Facts facts={report.outlook} />
       <OnCall people={report.onCall} />
-      <Folded title="What was moved">
+      <CollapsibleSection title="What was moved">
         <Facts
           facts={[...report.facts, ["by", formatOperators(report)], ["ended", formatTime(report.whole.to)]]}
         />
-      </Folded>
-      <Folded title="Timeline">
+      </CollapsibleSection>
+      <CollapsibleSection title="Timeline">
         <Timeline report={report} />
         {report.runs
           .flatMap(({ restarted }) => restarted)
           .map((because) => (
             <p class="warn">Started over: {because}</p>
           ))}
-      </Folded>
-      <Folded title="Verified">
+      </CollapsibleSection>
+      <CollapsibleSection title="Verified">
         <Verifications report={report} />
-      </Folded>
+      </CollapsibleSection>
       {report.diffs.length > 0 && (
-        <Folded title="Edited files">
+        <CollapsibleSection title="Edited files">
           <Diffs diffs={report.diffs} />
-        </Folded>
+        </CollapsibleSection>
       )}
-      <Folded title="Accepted, and found before the move">
+      <CollapsibleSection title="Accepted, and found before the move">
         <Lines lines={report.accepted.length > 0 ? report.accepted : ["No risks were accepted."]} />
         {report.found.length > 0 && <Facts facts={report.found} />}
-      </Folded>
-      <Folded title="The rollback">
+      </CollapsibleSection>
+      <CollapsibleSection title="The rollback">
         <p>{report.rollbackUntil}</p>
         {report.rollback.length > 0 && <Lines lines={report.rollback} numbered />}
-      </Folded>
-      <Folded title="Every step">
+      </CollapsibleSection>
+      <CollapsibleSection title="Every step">
         {report.runs.map((run) => (
           <Run run={run} />
         ))}
-      </Folded>
+      </CollapsibleSection>
       {report.before.length > 0 && (
-        <Folded title="Runs before this one">
+        <CollapsibleSection title="Runs before this one">
           <Lines lines={report.before} />
-        </Folded>
+        </CollapsibleSection>
       )}
       <footer>
         Written {formatTime(report.written)} from the journal on the servers. Times are the operator's clock.

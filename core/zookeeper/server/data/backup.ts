@@ -82,3 +82,11 @@ export const observeBackupScript = defineScript<BackupParams>(
 function toBackupScriptParams({ dataDir, dataLogDir, run }: Backup): BackupParams {
   return { dataDir, dataLogDir, backup: `${BACKUP_PREFIX}${run}` };
 }
+
+/** Identifies the backup that a run makes of a server's data directories. */
+export function toBackup(
+  { directories }: { readonly directories: { readonly data: string; readonly log: string } },
+  run: string,
+): Backup {
+  return { dataDir: directories.data, dataLogDir: directories.log, run };
+}

@@ -25,6 +25,7 @@ import {
   removeStagedSnapshot,
   restoreVersionDirs,
   stageSnapshot,
+  toBackup,
 } from "../../server/data/backup";
 import { listServerFiles } from "../../server/data/data-directory";
 import { writeToServers } from "../../server/data/write-to-servers";
@@ -175,10 +176,6 @@ async function writeFirstLog({ host, directories }: Server, after: bigint): Prom
   });
   log.closeOpenSessions();
   await writeToServers([host], { folder: directories.log, name }, Readable.from(log.takeOutput()));
-}
-
-function toBackup({ directories }: Server, run: string) {
-  return { dataDir: directories.data, dataLogDir: directories.log, run };
 }
 
 // @cause The server with the newest data has failed since the restart on older data was planned.

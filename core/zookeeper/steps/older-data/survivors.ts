@@ -1,4 +1,4 @@
-/** Finds out, without changing anything, which data a restart on the files of the surviving servers would have. */
+/** Previews a restart from the surviving servers' files: which server has the newest data, and up to which zxid. Read-only. */
 import { Refusal } from "../../../engine/errors";
 import { exportTree } from "../../backup/export-tree";
 import { formatTxnPoint } from "../../backup/unbroken-logs";
