@@ -54,7 +54,9 @@ export class LabClients {
       areWritersPaused: existsSync(lab.host("app1").ownDisk + PAUSED_FILE),
     };
     for (const side of new Set([this.side, "source", "target"] as const)) {
-      const server = servers[sides.indexOf(side)];
+      // A request through a forwarded address would delay finalizing by a minute, which passes at once on the model.
+      const entrances = servers.filter((_, index) => sides[index] === side);
+      const server = side === "source" ? entrances.at(0) : entrances.at(-1);
       if (server)
         view[side] = (await this.incrementCounter(server, side)) ? "has every write" : "lacks a write";
     }
