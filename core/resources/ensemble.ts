@@ -103,7 +103,11 @@ export const ensembleLifecycle: Lifecycle = withStoredState({
     const review = await reviewEnsemble(args, getChangeOptions(olds, news));
     if (review.problems.length > 0) {
       // With unchanged arguments, accept despite the problems, so that a broken ensemble does not block a rollback.
-      if (same) return acceptInputs(news, { plan: olds["plan"] });
+      if (same) {
+        for (const { where, found } of review.problems)
+          toCaller(news).log(`postponed: an unfinished change cannot continue yet: ${where}: ${found}`);
+        return acceptInputs(news, { plan: olds["plan"] });
+      }
       if (hasUnknownValue(preparedBy)) return checkPartly(review.problems);
       if (!old && news[INSTALL_PROBLEMS_PROPERTY] !== undefined)
         return acceptInputs(news, { plan: {}, [INSTALL_PROBLEMS_PROPERTY]: review.problems });

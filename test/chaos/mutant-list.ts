@@ -488,7 +488,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "the preview of a change ignores a partition",
     file: "core/migration/operations/install.ts",
-    text: "await listMemberFaults(runtime, wanted)",
+    text: "await listMemberFaults(runtime, change)",
     instead: "[]",
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
     title: "missed that a member was cut off",

@@ -8,12 +8,13 @@ import type { Run } from "../../engine/journal";
 import type { ActiveSide, Move } from "../../engine/operation";
 import { probePort } from "../../zookeeper/protocol/try-port";
 import { start } from "../../zookeeper/steps/service/start";
+import { backUpData } from "../../zookeeper/steps/undo/back-up-data";
 import { predictGuardedLoss } from "../../zookeeper/steps/undo/data-guard";
 import { checkAbandonedSideStopped } from "../preflight/abandoned-side";
 import { formatFaultWarning, listHostFaults, type FaultScope } from "../preflight/host-faults";
 import { listConsumerEndpoints } from "../state/consumers";
 import type { MigrationContext } from "../state/context";
-import type { OperationRun } from "../state/history";
+import { readHistory, type OperationRun } from "../state/history";
 import { predictHistory } from "../state/next";
 import { getRecordedEnsemble } from "../state/sides";
 import { isOriginDown, verifyMigration } from "./verification";
@@ -136,6 +137,10 @@ async function findLostData(context: MigrationContext, run: Run): Promise<string
 /** An undo stops only the servers that its move has started. */
 async function findUnstoppedDestination(context: MigrationContext, run: Run): Promise<string[]> {
   if (run.begunSteps.some(({ kind }) => kind === start.kind)) return [];
-  const history = predictHistory(context.history, { kind: "undo", run });
+  // The files of a running server are not restored, which leaves the undo unfinished.
+  const unrestored = { ...run, isUndoing: true, begunSteps: [] };
+  const history = run.begunSteps.some(({ kind }) => kind === backUpData.kind)
+    ? readHistory(context.history.runs.map((other) => (other === run ? unrestored : other)))
+    : predictHistory(context.history, { kind: "undo", run });
   return (await checkAbandonedSideStopped({ ...context, history })).map(formatProblem);
 }

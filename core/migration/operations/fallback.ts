@@ -1,5 +1,7 @@
-/** Decides whether a failed live rollback can fall back to a snapshot. */
+/** Decides whether a live move that has failed and was undone can be planned again in the same command. */
+import { RunFailedError } from "../../engine/advice";
 import { StepFailed } from "../../engine/execute";
+import { isDivergence } from "../../zookeeper/relay/diverged";
 import { closePort } from "../../zookeeper/steps/fence/close-port";
 import { replicate } from "../../zookeeper/steps/cutover/replicate";
 import { keepSessions } from "../../zookeeper/steps/cutover/keep-sessions";
@@ -16,6 +18,16 @@ export function isReplicationRefusal(error: unknown): boolean {
   const { cause } = error;
   return (
     cause instanceof StepFailed && isRefusal(cause) && REPLICATION_STEP_KINDS.includes(cause.failed.kind)
+  );
+}
+
+/** Whether the move failed only because the replicas no longer had the replicated data. */
+export function isUndoneAfterDivergence(error: unknown): error is RunFailedError {
+  return (
+    error instanceof RunFailedError &&
+    (error.code === "move-undone" || error instanceof RollbackRefused) &&
+    error.cause instanceof StepFailed &&
+    isDivergence(error.cause)
   );
 }
 

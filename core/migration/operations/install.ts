@@ -144,7 +144,7 @@ async function runRound(session: Session, roster: Roster, change: Change): Promi
   const { servers, leftDown, rounds } = change;
   const [round] = rounds;
   await session.own("ensemble");
-  await saveIdRecords(runtime, roster);
+  if (!round.restoresQuorum) await saveIdRecords(runtime, roster);
   const plan = planEnsemble(roster.args, { servers, round }, leftDown !== undefined);
   const down = servers.filter(({ mode }) => mode === "down").map(({ name }) => name);
   if (leftDown && down.length > 0) progress.log(`left stopped: ${down.join(", ")}; ${leftDown}`);
@@ -293,7 +293,7 @@ async function reviewChange(
       ...collectChangeWarnings(roster, wanted),
       ...(args.restoreFrom && !olderData ? [ALREADY_RESTORED] : []),
       ...formatFaultWarning([
-        ...(leftDown ? [] : await listMemberFaults(runtime, wanted)),
+        ...(leftDown ? [] : await listMemberFaults(runtime, change)),
         ...(repointRows.length > 0
           ? await listFollowingFaults({ roster, members: roster.wanted, consumers })
           : []),
@@ -305,11 +305,13 @@ async function reviewChange(
 const ALREADY_RESTORED =
   "restoreFrom has been applied before, and is ignored. To restore the same backup again, raise restoreFrom.attempt";
 
-/** The plan restarts a member that hangs beside a quorum. Ports are probed only if another one does not serve. */
-async function listMemberFaults(runtime: RuntimeContext, members: readonly ServerState[]): Promise<string[]> {
-  const others = members.filter(({ mode }) => mode !== "hung");
-  if (!others.some((state) => state.voters?.length && !isServing(state))) return [];
-  return listHostFaults(runtime.ensemble("target").selectServers(others.map(({ name }) => name)));
+/** Covers every server that some round needs, even one that leaves later. Ports are probed only if a member does not serve. */
+async function listMemberFaults(runtime: RuntimeContext, { servers, rounds }: Change): Promise<string[]> {
+  const needed = servers.filter(({ name }) => rounds.some(({ live }) => live.includes(name)));
+  if (!needed.some((state) => state.voters?.length && !isServing(state))) return [];
+  return listHostFaults(runtime.ensemble("target").selectServers(needed.map(({ name }) => name)), {
+    restarted: needed.filter(({ mode }) => mode === "hung").map(({ name }) => name),
+  });
 }
 
 /** Describes how the hosts differ from the arguments. */

@@ -50,7 +50,7 @@ import { summarizeFacts } from "../review/review";
 import { planRollback } from "../prepare/rollback";
 import { type ReviewedChoices, findMigrationRoute, requestsWholeEnsemble, mayFallBack } from "../state/route";
 import { isOriginDown, requireOutcomeVerified } from "./verification";
-import { isReplicationRefusal } from "./fallback";
+import { isReplicationRefusal, isUndoneAfterDivergence } from "./fallback";
 import {
   dropCachedDiscovery,
   deleteMigrationDiscovery,
@@ -224,11 +224,7 @@ async function runAction(
 ): Promise<Run | undefined> {
   switch (action.kind) {
     case "resume":
-      // Check outside `withMoveRecovery`, which would treat the refusal as a failed step.
-      checkResume(action.run, args);
-      return withMoveRecovery(session, buildRecoveryOptions(args, action.run.plan.operation.to), () =>
-        session.resume(action.run),
-      );
+      return resumeMove(session, args, action);
     case "undo":
     case "tidy":
       await undoPendingMove(session, args, action.run);
@@ -237,6 +233,25 @@ async function runAction(
       return runMove(session, args, action);
     case "finalize":
       return runFinalize(session, args);
+  }
+}
+
+/** The destination's copy may have been damaged since the interruption. The move is then undone, and starts over. */
+async function resumeMove(
+  session: Session,
+  args: MigrationArgs,
+  { run, reviewed }: MoveOptions & { readonly run: OperationRun<Move> },
+): Promise<Run | undefined> {
+  const { to } = run.plan.operation;
+  // Check outside `withMoveRecovery`, which would treat the refusal as a failed step.
+  checkResume(run, args);
+  try {
+    return await withMoveRecovery(session, buildRecoveryOptions(args, to), () => session.resume(run));
+  } catch (error) {
+    if (!isUndoneAfterDivergence(error)) throw error;
+    session.progress.log(getErrorText(error.cause));
+    session.progress.log("the interrupted copy is out of date: copying the data again");
+    return runMove(session, args, { to, reviewed });
   }
 }
 

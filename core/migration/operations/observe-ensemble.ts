@@ -188,11 +188,10 @@ export async function observeChange(
   const observation = { runtime, roster, servers, migrations, situation, known: options };
   const cause = await findRestartCause(observation);
   const together = buildRestartRound(roster, servers);
-  const { rounds, problems } = cause ? { rounds: [together], problems: [] } : planRounds(roster, servers);
-  const [first, ...later] = rounds;
-  if (!first) throw new Refusal(problems);
+  const planned = cause ? { rounds: [together], problems: [] } : planRounds(roster, servers);
+  requireNoProblems(planned.problems);
   const staying = ensemble.selectServers(
-    roster.wanted.filter((name) => !rounds.some(({ added }) => added.includes(name))),
+    roster.wanted.filter((name) => !planned.rounds.some(({ added }) => added.includes(name))),
   );
   const leftDown = await findReasonToStayStopped(staying, args, {
     migrations,
@@ -203,6 +202,8 @@ export async function observeChange(
       (await findInterruptedRestart(runtime, ensemble.selectServers(roster.wanted), observation)) !==
       undefined,
   });
+  const rounds = planned.rounds.filter(({ restoresQuorum }) => !(restoresQuorum && leftDown));
+  const [first, ...later] = rounds as [Round, ...Round[]];
   requireNoProblems(
     checkChange({ roster, servers, rounds, situation, leftDown, previousHosts: options.previousHosts }),
   );

@@ -14,18 +14,21 @@ export interface FaultScope {
   readonly clients?: readonly Endpoint<Host>[];
   /** Whether the work leaves out the servers whose hosts are unreachable. @default false */
   readonly skipsUnreachable?: boolean;
+  /** The servers that the work restarts because they hang. @default none */
+  readonly restarted?: readonly string[];
 }
 
 /** @returns one phrase for each kind of fault, such as `no connection from zk1 to zk2` */
 export async function listHostFaults(
   ensemble: Ensemble,
-  { clients = [], skipsUnreachable = false }: FaultScope = {},
+  { clients = [], skipsUnreachable = false, restarted = [] }: FaultScope = {},
 ): Promise<string[]> {
   const reachable = await findReachable([...ensemble.servers, ...clients].map(({ host }) => host));
   const needed = [...(skipsUnreachable ? [] : ensemble.servers), ...clients].map(({ host }) => host.name);
   const unreachable = [...new Set(needed)].filter((name) => !reachable.has(name));
   const reached = ensemble.selectServers(listServerNames(ensemble).filter((name) => reachable.has(name)));
-  const [hung, links] = await Promise.all([listHungServers(reached), listBrokenLinks(reached, clients)]);
+  const [silent, links] = await Promise.all([listHungServers(reached), listBrokenLinks(reached, clients)]);
+  const hung = silent.filter((name) => !restarted.includes(name));
   return Object.entries({ "no login to": unreachable, "no answer from": hung, "no connection from": links })
     .filter(([, names]) => names.length > 0)
     .map(([fault, names]) => `${fault} ${names.join(", ")}`);

@@ -25,7 +25,8 @@ export const CONSUMER = {
 
 export type Route =
   | { readonly server: ServerMachine; readonly seenAs: string }
-  | { readonly failure: "refused" | "unanswered" };
+  /** `closed`: the proxy has accepted the connection, and cannot reach its destination. */
+  | { readonly failure: "refused" | "unanswered" | "closed" };
 
 /**
  * Determines which server a connection from `from` to `address:port` reaches, or how it fails. Mirrors the firewall
@@ -43,7 +44,8 @@ export function routeToClientPort(cluster: Cluster, from: Machine, address: stri
     if (forwarding?.hasRule && forwarding.to) {
       const isLoop = isServer(from) && from.forwarding?.hasRule && from.forwarding.to?.address === address;
       if (isLoop && forwarding.to.address === from.address) return { failure: "unanswered" };
-      return routeToClientPort(cluster, server, forwarding.to.address, forwarding.to.port);
+      const onward = routeToClientPort(cluster, server, forwarding.to.address, forwarding.to.port);
+      return "server" in onward ? onward : { failure: "closed" };
     }
     if (portRule === "reject") return { failure: "refused" };
   }

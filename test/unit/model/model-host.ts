@@ -209,7 +209,11 @@ export class ModelHost implements Host {
         : createFakeSocket(() => undefined);
     }
     const route = routeToClientPort(cluster, machine, address, port);
-    return "server" in route ? acceptClient(cluster, route.server) : route.failure;
+    if ("server" in route) return acceptClient(cluster, route.server);
+    if (route.failure !== "closed") return route.failure;
+    const socket = createFakeSocket(() => undefined);
+    socket.push(null);
+    return socket;
   }
 
   private async runCommandModel(model: CommandModel, { accept = [0] }: RunOptions = {}) {

@@ -6,6 +6,7 @@ import { renderConfigFiles, getFileEncoding, UNIT_PATH, type ConfigFile } from "
 import type { EnsembleArgs } from "../../config/args";
 import { createAlwaysApplyObserver, nameParam } from "../definition/define-step";
 import { defineInstallStep } from "./define";
+import { stopIfRunning } from "./member-steps";
 import { findExposedSecrets, type ServerState } from "./observe";
 import { savePreviousFile } from "./previous-files";
 import { selectMembers } from "./roster";
@@ -59,7 +60,8 @@ export const configure = defineInstallStep({
     }
     return { done: true, found: "the files are as they should be" };
   },
-  async apply({ host, installed, params: selection }) {
+  async apply(context) {
+    const { host, installed, params: selection } = context;
     const files = selectConfigFiles(installed, host.name, selection);
     await createServerDirectories(host, installed);
     const parents = files.flatMap(({ path, secret }) => (secret ? posix.dirname(path) : []));
@@ -77,6 +79,8 @@ export const configure = defineInstallStep({
       await host.run(["systemctl", "daemon-reload"]);
       await host.run(["systemctl", "enable", "zookeeper"]);
     }
+    // A reboot since the stop has started the server on the old files, and the next step would leave it running.
+    await stopIfRunning(context);
   },
 });
 

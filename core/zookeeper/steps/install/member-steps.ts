@@ -12,6 +12,7 @@ import { removeDiscovered } from "../../../journal/discovered";
 import { FINALIZED_MARKER_FILE } from "../../../journal/state-directory";
 import { getEnsembleId, type EnsembleArgs } from "../../config/args";
 import { UNIT_PATH } from "../../config/config-files";
+import { findServerProcesses } from "../../discovery/process";
 import { toEnsemble } from "../../server/build-ensemble";
 import type { Server } from "../../server/ensemble";
 import { probeWrite } from "../../server/probe";
@@ -71,10 +72,8 @@ export const disableMember = defineInstallStep({
     return (await server.isDisabled()) ? server.observeStopped() : { done: false, found: "not disabled" };
   },
   async apply(context) {
-    const server = await findInstalledServer(context);
-    await server.disable();
-    // A new host has no stop command yet.
-    if (!(await server.observeStopped()).done) await server.stop({ kill: context.params.isHung });
+    await (await findInstalledServer(context)).disable();
+    await stopIfRunning(context, { kill: context.params.isHung });
   },
 });
 
@@ -163,13 +162,21 @@ export const retire = defineInstallStep({
   },
 });
 
-/** Returns the host's server, with the start and stop commands of the release that is configured there. */
-async function findInstalledServer(context: {
+interface MemberContext {
   readonly runtime: RuntimeContext;
   readonly host: Host;
   readonly installed: EnsembleArgs;
-}): Promise<Server> {
-  const { runtime, host, installed } = context;
+}
+
+/** Stops the host's server only if it runs, because a new host has no stop command yet. */
+export async function stopIfRunning(context: MemberContext, { kill = false } = {}): Promise<void> {
+  const { endpoint } = context.runtime.ensemble("target").server(context.host.name);
+  if ((await findServerProcesses(endpoint)).length > 0)
+    await (await findInstalledServer(context)).stop({ kill });
+}
+
+/** Returns the host's server, with the start and stop commands of the release that is configured there. */
+async function findInstalledServer({ runtime, host, installed }: MemberContext): Promise<Server> {
   const [version = installed.version] = (await inspectInstallation(host, installed)).versions;
   return toEnsemble("target", { ...installed, version })
     .withHosts(runtime)

@@ -41,6 +41,11 @@ export interface Round {
    * overlap, so the new member must not vote while any survivor still counts the dead one.
    */
   readonly restartsTogether?: true;
+  /**
+   * The round only starts the stopped members of an ensemble without a leader. If that fails, no member has been
+   * disabled and no id has been passed on, so the change can be taken back or replaced by another.
+   */
+  readonly restoresQuorum?: true;
   /** All members stop, and restart on this data. Such a round does not come from {@link planRounds}. */
   readonly olderData?: OlderData;
 }
@@ -136,6 +141,11 @@ function simulateRounds(
       restartsFollowers: leader !== undefined && behind.some(([name]) => name !== leader),
       restartsAny: leader !== undefined && behind.length > 0,
     });
+  else if (leader === undefined) {
+    const live = current.filter(isLive);
+    if (live.length > current.length / 2 && subtract(live, [...running]).length > 0)
+      addRound({ members: current, live, added: [], removed: [], restoresQuorum: true });
+  }
 
   for (const { members, before, added, removed, restartsFollowers, restartsAny } of steps) {
     const live = members.filter(isLive);

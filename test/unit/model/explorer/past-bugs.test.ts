@@ -174,6 +174,14 @@ const PAST_BUGS = {
     "target=1 forwarding=false; up; partition zk-new1; up active=target",
   "the advice was to replace a host with a member":
     "default; up active=target; up finalized=true; fill-disk zk-new1; up replace=zk-new1:zk-new6 @ intent stop zk-new3#2 @ kill; up --unknown add=zk-new1; recover finalize",
+  "a reboot during a rolling change left a member on its old files":
+    "default; up active=target; up finalized=true; up add=zk-new6 @ intent stop zk-new1#2 @ kill; up @ intent stop zk-new2#2 @ reboot zk-new2; recover finalize",
+  "the preview of an undo missed a destination that had started again":
+    "target=1; up; up active=target @ intent verify tree#1 @ kill; up active=source @ undoing close zk-new1#2 @ kill zk-new1; wipe zk-new1; up active=source",
+  "a resumed move failed on replicas that were wiped meanwhile":
+    "consumer=true; up active=target; up active=source @ end#3 @ kill; up active=target @ intent data guard#1 @ kill; wipe zk-new1 zk-new3; wipe zk-new1 zk-new3; wipe zk-new2; up",
+  "a member was disabled although the others could not form a quorum":
+    "default; up active=target; up finalized=true; break zk-new1 zk-new3; up readdress=zk-new1:zk-new6; up revert=1 readdress=zk-new3:zk-new4; recover finalize",
 };
 
 const simulate = createSimulator();

@@ -181,14 +181,14 @@ async function checkSecondUp({ driver, command, configuration, outcome }: Step):
     return undefined;
   const { end, error, changed, output } = await driver.copy().up({ configuration });
   const wasPostponed = outcome.output["ensemble"]?.includes("postponed: ");
-  if (end === "failed" && wasPostponed && driver.cluster.servers.some(hasFault)) return undefined;
+  const hasFaults = driver.cluster.servers.some(hasFault);
+  if (end === "failed" && wasPostponed && hasFaults) return undefined;
   if (end === "failed") return { summary: `a second up fails ${summarizeError(error)}`, details: error };
   // Work that was postponed for a rollback is now due, and deferred work is tried again while a fault lasts.
   const isExpected = (name: string) =>
     name === "ensemble"
-      ? wasPostponed && outcome.changed.some((other) => other !== name)
-      : / {2}deferred "|left for the next run/.test(output[name] ?? "") &&
-        driver.cluster.servers.some(hasFault);
+      ? wasPostponed && (outcome.changed.some((other) => other !== name) || hasFaults)
+      : / {2}deferred "|left for the next run/.test(output[name] ?? "") && hasFaults;
   const first = changed.find((name) => !isExpected(name));
   return first === undefined
     ? undefined

@@ -97,6 +97,8 @@ async function followAdvice(
   const contradictsGoal = (arg: string) => arg !== goal && arg.split("=")[0] === goal?.split("=")[0];
   let advised: string[] = [];
   let error = "";
+  // An operator does not repeat a command that has failed, but turns to the advice's alternative.
+  let hasDiscardFailed = false;
   for (let count = 1; count <= MAX_COMMANDS; count++) {
     const isDetour = advised.some(contradictsGoal);
     // A revert goes first, so that it does not take the other edits back.
@@ -118,12 +120,14 @@ async function followAdvice(
       ({ remedies = [] }) => {
         const possible = remedies
           .map((remedy) => toArguments(stack, remedy, goal))
-          .filter((edits) => edits !== undefined);
+          .filter((edits) => edits !== undefined)
+          .filter((edits) => !(hasDiscardFailed && edits.includes(DISCARD)));
         return [...possible.filter((edits) => !edits.some(contradictsGoal)), ...possible].slice(0, 1);
       },
     );
     if (chosen.length === 0) break;
-    if (chosen.flat().includes(DISCARD)) await stack.perform({ name: DISCARD, args: [] });
+    if (chosen.flat().includes(DISCARD))
+      hasDiscardFailed = (await stack.perform({ name: DISCARD, args: [] })).outcome?.end === "failed";
     for (const arg of new Set(chosen.flat()))
       if (arg.startsWith(DISABLE))
         await stack.perform({ name: "disable", args: [arg.slice(DISABLE.length)] });
