@@ -8,7 +8,7 @@
  * This file defines the entries and reconstructs runs from them. A {@link JournalStore} persists them.
  */
 import { createSerialQueue } from "./serial-queue";
-import { formatOperation, isStandbyOperation } from "./operation";
+import { formatOperation, isStandbyOperation, type ActiveSide } from "./operation";
 import type { JsonObject, Plan, Step } from "./step";
 import { listSteps } from "./step";
 import type { StepDescriber, StoredPlan } from "./stored-plan";
@@ -49,10 +49,18 @@ export type Entry = {
   | { readonly event: "kept"; readonly because: string }
   | { readonly event: "end"; readonly outcome: Outcome }
   /** Lists the consents that are spent from now on (`migration/session/consent.ts`). Not part of any run. */
-  | { readonly event: "consents"; readonly spent: readonly string[] }
+  | { readonly event: "consents"; readonly spent: readonly string[]; readonly scope?: ConsentScope }
   /** Records which resource manages `what` from now on. Not part of any run. */
   | ({ readonly event: "owned"; readonly what: string } & Owner)
 );
+
+/** The copies that existed when an unspent `acceptDataLoss` was first used. */
+export interface ConsentScope {
+  /** The side that was serving. */
+  readonly side: ActiveSide;
+  /** The addresses of its voters that had its data. */
+  readonly holders: readonly string[];
+}
 
 export interface Owner {
   /** The resource's URN, and its previous one if it was renamed. */

@@ -1,6 +1,7 @@
 /** The Pulumi lifecycle of `ZkDataMigration`, which delegates to `operations/move.ts`. */
-import { mergeProblems, Refusal, MigrationError, type Problem } from "../engine/errors";
+import { defineProblem, mergeProblems, Refusal, MigrationError, type Problem } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
+import { advise, unset, UP } from "../engine/remedy";
 import { checkConsumerNames } from "../migration/preflight/check-consumers";
 import { listOfflineConsumers } from "../migration/state/consumers";
 import type { WrittenMigration } from "../migration/state/args";
@@ -9,7 +10,7 @@ import { hasUnknownValue } from "../arguments/unknown-values";
 import { getMigrationId } from "../migration/state/args";
 import { listHostNames } from "../arguments/hosts";
 import { listLeavingHosts } from "../zookeeper/steps/install/roster";
-import { FINALIZED, type Situation } from "../migration/state/allowed-operations";
+import { FINALIZED } from "../migration/state/allowed-operations";
 import { requireGoalAllowed } from "../migration/state/next";
 import { discoverFinalized, findFinalizedId, restoreFinalizedMarks } from "../migration/session/finalized";
 import { excludeRetiredHosts } from "../migration/session/retired-source";
@@ -79,8 +80,8 @@ export const migrationLifecycle: Lifecycle = withStoredState({
         return acceptInputs(news, { plan: olds["plan"] ?? {}, planPage: olds["planPage"] });
       }
       // A rollback can complete on the old hosts alone. Once they are retired, only Pulumi's state remembers it.
-      if (read.args.sourceRetired && olds["active"] === "source")
-        requireGoalAllowed(LEFT_ON_SOURCE, read.args);
+      if (read.args.finalized && read.args.sourceRetired && olds["active"] === "source")
+        return refuseInputs(news, [retiredWithDataProblem()]);
       const args = await discoverMigration(read.args);
       const caller = toCaller(news, olds);
       const shown = isPreviewCheck(news)
@@ -189,11 +190,13 @@ async function listOwnProblems(
   }
 }
 
-const LEFT_ON_SOURCE: Situation = {
-  state: "rolled back",
-  active: "source",
-  description: "the last successful pulumi up has left the data on the source",
-};
+const retiredWithDataProblem = defineProblem("retired-source-has-data", () => ({
+  where: "sourceRetired",
+  found: "true, although the last successful pulumi up has left the data on the source",
+  expected: "a migration that has finished, before its old hosts are retired",
+  ...advise`Remove ${unset("finalized")}, bring the old hosts back, and run ${UP}. If they are gone for good, so are their
+    latest writes: to keep what the target has, run pulumi up with this configuration in a new stack.`,
+}));
 
 const FINALIZED_DELETE_MESSAGE = "the migration is finalized: no host is touched";
 

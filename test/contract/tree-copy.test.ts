@@ -8,6 +8,7 @@ import {
   type Namespace,
 } from "../../core/zookeeper/tree";
 import type { CopyOptions } from "../../core/zookeeper/tree/options";
+import { listReplacedRoots, readRootStamps } from "../../core/zookeeper/tree/root-stamps";
 import { Refusal } from "../../core/engine/errors";
 import { DialFailed } from "../../core/host/contract";
 import { OPEN_ACL, type MultiOp, type ZooKeeperClient } from "../../core/zookeeper/protocol/client";
@@ -311,4 +312,18 @@ test("removes a tree, unless it contains an ephemeral znode", async () => {
   await client.close();
   expect(await removeTree(createTestNamespace(next), ["/gone", "/not-there"])).toBe(809);
   expect(await target.exists("/gone")).toBeUndefined();
+});
+
+test("a root is recognized after changes below it, but not once it is missing or on another ensemble", async () => {
+  for (const client of [source, target])
+    for (const path of ["/stamped", "/stamped/child"]) await client.create(path, Buffer.alloc(0));
+  await target.create("/stamped/second", Buffer.alloc(0));
+  const namespace = createTestNamespace(next);
+  const stamps = await readRootStamps(namespace, ["/stamped"]);
+  for (const path of ["/stamped/child", "/stamped/second"]) await target.delete(path);
+
+  expect(await listReplacedRoots(namespace, stamps)).toEqual([]);
+  expect(await listReplacedRoots(createTestNamespace(old), stamps)).toEqual(["/stamped"]);
+  await target.delete("/stamped");
+  expect(await listReplacedRoots(namespace, stamps)).toEqual(["/stamped"]);
 });

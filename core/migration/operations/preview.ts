@@ -2,7 +2,14 @@
  * Previews a migration: the same actions that `up` will run, with details of the first. If an unfinished move must be
  * undone or finished first, the rest cannot be planned until afterwards.
  */
-import { formatProblem, ifObservable, mergeProblems, Refusal, type Problem } from "../../engine/errors";
+import {
+  formatProblem,
+  ifObservable,
+  mergeProblems,
+  MigrationError,
+  Refusal,
+  type Problem,
+} from "../../engine/errors";
 import { formatRun, type Run } from "../../engine/journal";
 import type { ActiveSide, Move } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
@@ -24,7 +31,7 @@ import {
 } from "../session/open";
 import { ConsentRecord, explainSpentConsents, listConfiguredConsents } from "../session/consent";
 import { findCommitToWithdraw } from "../preflight/interrupted-commit";
-import { readHistory, type History, type OperationRun } from "../state/history";
+import { findServingSide, readHistory, type History, type OperationRun } from "../state/history";
 import { findOtherOwner, formatTakeoverNotice } from "../session/owner";
 import { excludeRetiredHosts } from "../session/retired-source";
 import type { Caller } from "../session/progress";
@@ -69,7 +76,6 @@ import {
   predictMoveFailure,
   predictUndoFailure,
 } from "./expected-failures";
-import { findServingSide } from "./verification";
 import { planFinalize } from "../plan/finalize";
 import { inspectMigration, prepareMigration } from "../prepare/migration";
 
@@ -114,29 +120,44 @@ function previewPendingActions(
   options: PreviewOptions,
 ): Promise<Preview> {
   return withMigrationRuntime(args, async (runtime) => {
-    const { entries, history: recorded, owner } = await readPendingActions(runtime, args, caller);
-    await new ConsentRecord(openMigrationJournal(runtime, args), entries).forgetRemoved(
-      listConfiguredConsents(args),
+    const { entries, history, owner } = await readPendingActions(runtime, args, caller);
+    const consents = new ConsentRecord(openMigrationJournal(runtime, args), entries);
+    const renewConsents = (shown: string) => consents.renewRequested(listConfiguredConsents(args), shown);
+    const preview = await checkAndPreview({ runtime, args, history, ...options }, caller).catch(
+      async (error: unknown) => {
+        if (error instanceof MigrationError) await renewConsents(error.message);
+        throw error;
+      },
     );
-    const history = await predictWithdrawal({ runtime, args, history: recorded });
-    const actions = decideNextActions(history, toGoal(args));
-    const context = { runtime, args, history, ...options };
-    // Logged before the checks, so that a refusal does not hide the outage.
-    const pause = options.runsCheckSteps === false ? undefined : await observeWritePause(context);
-    if (pause) caller.log(pause.text);
-    await checkMigration(context);
-    const deferred = await planDeferred(context);
-    // An abandoned target is not refused while work is due, because that work may stop it or end a write pause.
-    const mustBeStoppedAlready =
-      args.active === "source" ? actions.length === 0 && !deferred : findServingSide(history) === "target";
-    const problems = mustBeStoppedAlready ? await checkAbandonedSideStopped(context) : [];
-    if (problems.length > 0) return { problems };
-    await checkBeforeActions(context, actions);
-    if (actions.some(({ kind }) => kind === "finalize")) await checkBeforeFinalize(context);
-    if (deferred) return previewWithDeferredSteps(context, { deferred, actions }, caller);
-    const preview = await previewActions(context, actions, caller);
+    await renewConsents(listShownTexts(preview).join("\n"));
     return "isSettled" in preview ? { ...preview, takesOver: owner && formatTakeoverNotice(owner) } : preview;
   });
+}
+
+function listShownTexts(preview: Preview): string[] {
+  if ("problems" in preview) return preview.problems.map(formatProblem);
+  return ("isSettled" in preview ? preview.found : preview.summary).flat();
+}
+
+async function checkAndPreview(recorded: PreviewContext, caller: Caller): Promise<Preview> {
+  const history = await predictWithdrawal(recorded);
+  const context = { ...recorded, history };
+  const { args } = context;
+  const actions = decideNextActions(history, toGoal(args));
+  // Logged before the checks, so that a refusal does not hide the outage.
+  const pause = context.runsCheckSteps === false ? undefined : await observeWritePause(context);
+  if (pause) caller.log(pause.text);
+  await checkMigration(context);
+  const deferred = await planDeferred(context);
+  // An abandoned target is not refused while work is due, because that work may stop it or end a write pause.
+  const mustBeStoppedAlready =
+    args.active === "source" ? actions.length === 0 && !deferred : findServingSide(history) === "target";
+  const problems = mustBeStoppedAlready ? await checkAbandonedSideStopped(context) : [];
+  if (problems.length > 0) return { problems };
+  await checkBeforeActions(context, actions);
+  if (actions.some(({ kind }) => kind === "finalize")) await checkBeforeFinalize(context);
+  if (deferred) return previewWithDeferredSteps(context, { deferred, actions }, caller);
+  return previewActions(context, actions, caller);
 }
 
 /** Returns the history as it will be once `up` has withdrawn an interrupted commit, if it has to. */

@@ -13,7 +13,7 @@ import { findMigrationsOnHosts, type FoundMigration } from "../preflight/found-m
 import { readFinalizedIds } from "../session/finalized";
 import { findWritePauseInJournal } from "../session/status";
 import { hasAcceptedLossSince, hasMovedDataTo } from "./lost-data";
-import { findServingSide } from "./verification";
+import { findServingSide } from "../state/history";
 
 interface RecordedMigrations {
   readonly findings: readonly Finding[];

@@ -1,7 +1,8 @@
 /** Prevents `removeData` from deleting what clients wrote to an ensemble after a move abandoned it. */
 import type { Problem } from "../../engine/errors";
+import type { Plan } from "../../engine/step";
 import { type Ensemble, formatServers } from "../../zookeeper/server/ensemble";
-import { readEarlierMove } from "../state/earlier-move";
+import { listRetiredHosts } from "../../zookeeper/steps/service/stop";
 import { formatStrayWrites, findLastCopiedZxid } from "../preflight/abandoned-writes";
 import type { History } from "../state/history";
 import { readWritesSince } from "../../zookeeper/server/writes-since";
@@ -20,12 +21,12 @@ export async function checkRemovalLosesNoWrites(
     return move ? [{ history, move }] : [];
   });
   const [latest] = lastMoves.sort((a, b) => b.move.begun.localeCompare(a.move.begun));
-  if (!latest) return [];
-  const from = readEarlierMove(latest.move)?.donor;
-  if (!ensemble.servers.some(({ name }) => name === from)) return [];
+  if (!latest || !hasAbandoned(latest.move.plan, ensemble)) return [];
   const side = latest.history.active === "source" ? "target" : "source";
-  const writes = await readWritesSince(ensemble, findLastCopiedZxid(latest.history, side));
-  if (writes.state === "absent") return [];
+  const copied = findLastCopiedZxid(latest.history, side);
+  const writes = await readWritesSince(ensemble, copied);
+  // A rollback copies nothing if it cannot read the logs, so only those that are readable now can hold a surprise.
+  if (writes.state === "absent" || (!copied && writes.state === "unknown")) return [];
   return [
     {
       code: "writes-would-be-removed",
@@ -35,4 +36,10 @@ export async function checkRemovalLosesNoWrites(
       fix: "Nothing was removed. Set removeData: false, and after a rollback active: source. Run pulumi up, and then pulumi destroy: the data stays.",
     },
   ];
+}
+
+/** Compares addresses, because hosts may have been renamed since. */
+function hasAbandoned(move: Plan, { servers }: Ensemble): boolean {
+  const retired = listRetiredHosts(move).map((name) => move.members?.[name]);
+  return servers.some(({ address }) => retired.includes(address));
 }

@@ -6,7 +6,6 @@ import { listHostNames } from "../../arguments/hosts";
 import { getOppositeSide } from "../../engine/advice";
 import { ifReachable, MigrationError } from "../../engine/errors";
 import { activate, advise, OR, RECOVER, repair, SAME_COMMAND, UP } from "../../engine/remedy";
-import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { showProgress, type Progress } from "../../engine/progress";
@@ -34,7 +33,7 @@ import {
 } from "../../zookeeper/observation/verify-serving";
 import type { MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
-import { hasFenced, readHistory, type History } from "../state/history";
+import { findServingSide, hasFenced, readHistory, type History } from "../state/history";
 import { listDeferredSteps } from "../prepare/deferred";
 import { checkAbandonedSide, findAbandonedSide } from "../preflight/abandoned-side";
 import type { Session } from "../session/session";
@@ -232,14 +231,6 @@ function reportFindings(
   }
   showProgress(progress, `verified: the ${side} accepts writes on ${formatServers({ servers: open })}`);
   for (const { level, text } of findings) progress.log(`${level}: ${text}`);
-}
-
-/**
- * Returns the side that should accept writes. A move's destination takes over at the point of no return, before the
- * journal calls it active.
- */
-export function findServingSide({ pendingMove, active }: History): ActiveSide {
-  return pendingMove && isPastPointOfNoReturn(pendingMove) ? pendingMove.plan.operation.to : active;
 }
 
 /** Reports the servers of the serving side that an interrupted cutover has left frozen or pinned. */

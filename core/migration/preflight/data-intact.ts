@@ -7,6 +7,7 @@ import { advise, OR, setting, UP, UP_WITH_REFRESH } from "../../engine/remedy";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
+import type { Route } from "../../engine/route";
 import { formatZxid } from "../../zookeeper/protocol/files/file-name";
 import { findHighestZxid, hasLeader } from "../../zookeeper/protocol/srvr";
 import { listServerFiles, listVersionDirs } from "../../zookeeper/server/data/data-directory";
@@ -21,6 +22,11 @@ import { stageOlderData } from "../../zookeeper/steps/older-data/steps";
 import { seed } from "../../zookeeper/steps/seed/seed";
 import { tail } from "../../zookeeper/steps/tail/tail";
 import { dataGuard, findFenceZxid } from "../../zookeeper/steps/undo/data-guard";
+import { createDigestCredentialsReader } from "../../zookeeper/steps/tree/tree-args";
+import { verifyCopy } from "../../zookeeper/steps/tree/verify-copy";
+import { createNamespace } from "../../zookeeper/tree/namespace";
+import { listReplacedRoots } from "../../zookeeper/tree/root-stamps";
+import type { MigrationContext } from "../state/context";
 import type { History } from "../state/history";
 
 /**
@@ -75,6 +81,24 @@ export async function checkDataIntact(
   return checkNoSurvivorAhead(ensemble, members);
 }
 
+/**
+ * A rollback by `tree` deletes what the target lacks, so the target must still have the subtrees that were copied to it.
+ * @param silent the servers that do not serve
+ */
+export async function checkRootsKept(
+  { runtime, args, history }: MigrationContext,
+  { roots = [] }: Route,
+  silent: ReadonlySet<string>,
+): Promise<Problem[]> {
+  const { stamps = [] } = verifyCopy.findResult(history.findLastMoveTo("target")) ?? {};
+  const copied = stamps.filter(({ path }) => roots.includes(path));
+  if (copied.length === 0 || args.acceptDataLoss) return [];
+  const servers = runtime.ensemble("target").servers.filter(({ name }) => !silent.has(name));
+  const target = createNamespace({ name: "target", servers, digest: createDigestCredentialsReader(runtime) });
+  const replaced = await listReplacedRoots(target, copied);
+  return replaced.length > 0 ? [rootsReplacedProblem(replaced)] : [];
+}
+
 /** @returns undefined if the host is unreachable or broken */
 async function observeFiles({ name, server, answer }: ServerStatus) {
   if (!answer) return undefined;
@@ -120,3 +144,13 @@ const writesMissingProblem = defineProblem(
       ${setting("target.acceptEmptyMajority", true)} for one ${UP}.`,
   }),
 );
+
+const rootsReplacedProblem = defineProblem("tree-root-replaced", (paths: readonly string[]) => ({
+  where: `target: ${paths.join(", ")}`,
+  found:
+    "a subtree that is missing or was created again since the migration, as after a loss of the target's data",
+  expected:
+    "the subtree that the migration has copied, because a rollback deletes the source's znodes that it lacks",
+  ...advise`Restore the target's files if you can. ${OR}If this tree is the right one, set ${setting("acceptDataLoss", true)}
+    and run ${UP}. The source's znodes then stay only in a dump beside the journal.`,
+}));

@@ -35,14 +35,17 @@ export async function reviewFinalize(
   };
 }
 
-function describeRetiredHosts({ args: { retiredHosts = [] } }: MigrationContext): Row[] {
+function describeRetiredHosts({ runtime, args: { retiredHosts = [] } }: MigrationContext): Row[] {
   if (retiredHosts.length === 0) return [];
-  return [
-    [
-      "Retired",
-      `${retiredHosts.join(", ")}: not cleaned up, now or later. Their data and any forwarding stay there`,
-    ],
-  ];
+  const retired = `${retiredHosts.join(", ")}: not cleaned up, now or later. Their data and any forwarding stay there`;
+  const rows: Row[] = [["Retired", retired]];
+  // The journal's other hosts are those of the target, which a rollback can do without.
+  if (retiredHosts.length > runtime.ensemble("source").servers.length)
+    rows.push([
+      "Warning",
+      "if somebody has rolled back while the target's hosts were off, only the retired hosts have the writes since",
+    ]);
+  return rows;
 }
 
 /** One row for each old host, with the directories that `cleanUpSource` deletes there. */

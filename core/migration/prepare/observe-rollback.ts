@@ -19,7 +19,7 @@ import { computeSnapshotLeaseSeconds } from "../plan/pause-limit";
 import { planMove, toMoveArgs } from "../plan/whole-ensemble";
 import type { MigrationContext } from "../state/context";
 import { findLastCopiedZxid } from "../preflight/abandoned-writes";
-import { findDataBaseline } from "../preflight/data-intact";
+import { checkRootsKept, findDataBaseline } from "../preflight/data-intact";
 import { classifyClients } from "../preflight/clients";
 import { applyObservedTraits, applyRecordedTraits, findNonServingServerNames } from "../state/sides";
 import type { Ensembles } from "../preflight/facts";
@@ -42,14 +42,16 @@ interface Rollback {
 }
 
 export async function observePartialRollback(
-  { runtime }: MigrationContext,
+  context: MigrationContext,
   ensembles: Ensembles,
   route: Route,
 ): Promise<Rollback> {
+  const problems = await checkPartialRollback(ensembles, route);
+  const silent = findNonServingServerNames(ensembles.source, ensembles.target);
   return {
-    problems: await checkPartialRollback(ensembles, route),
-    source: applyObservedTraits(runtime.ensemble("source"), ensembles.source),
-    plan: (move) => planPartialMove(move, findNonServingServerNames(ensembles.source, ensembles.target)),
+    problems: problems.length > 0 ? problems : await checkRootsKept(context, route, silent),
+    source: applyObservedTraits(context.runtime.ensemble("source"), ensembles.source),
+    plan: (move) => planPartialMove(move, silent),
   };
 }
 

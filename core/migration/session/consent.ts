@@ -3,14 +3,14 @@
  * configuration does not apply to a later loss.
  *
  * A consent is spent when an operation succeeds with it, and is ignored from then on. A killed or failed operation spends
- * nothing, so it can be repeated, unless a rollback has lost its donor.
- * Once a command has run without the setting, setting it again is a new consent.
+ * nothing, so it can be repeated, unless the loss has grown meanwhile (`consent-scope.ts`).
  *
- * A preview counts as such a command, because a refused `pulumi up` ends in its preview. These entries belong to no run,
- * so they are appended without the lock.
+ * Setting it again is a new consent once an operation has run without the setting, or a preview without it has described
+ * a loss, because a refused `pulumi up` ends in its preview. These entries belong to no run, so they are appended without
+ * the lock.
  */
 import { defineProblem, formatProblem, MigrationError, Refusal, type Problem } from "../../engine/errors";
-import type { Entry, JournalStore } from "../../engine/journal";
+import type { ConsentScope, Entry, JournalStore } from "../../engine/journal";
 import { advise, unset, UP_WITH_REFRESH } from "../../engine/remedy";
 import type { Consent, MigrationArgs } from "../state/args";
 
@@ -38,6 +38,7 @@ export function ignoreConsents(
 /** The spent consents in one journal. */
 export class ConsentRecord {
   readonly spent: readonly string[];
+  readonly scope?: ConsentScope;
   private readonly nextSeq: number;
 
   /** @param presumed the consents that count as spent if the journal has no record. @default none */
@@ -48,19 +49,37 @@ export class ConsentRecord {
   ) {
     const [last] = entries.filter((entry) => entry.event === "consents").sort((a, b) => b.seq - a.seq);
     this.spent = last?.spent ?? presumed;
+    this.scope = last?.scope;
     this.nextSeq = (last?.seq ?? -1) + 1;
   }
 
-  /** Call this before a command can be refused. */
-  forgetRemoved(configured: readonly Consent[]): Promise<void> {
-    return this.spend(configured.filter((consent) => this.spent.includes(consent)));
+  /**
+   * Call this before an operation can be refused.
+   * @param scope @default the recorded scope
+   */
+  forgetRemoved(configured: readonly string[], scope = this.scope): Promise<void> {
+    return this.spend(
+      this.spent.filter((consent) => configured.includes(consent)),
+      configured.includes("acceptDataLoss") ? scope : undefined,
+    );
   }
 
-  /** Replaces the spent consents. Writes nothing unless the record changes. */
-  async spend(spent: readonly string[]): Promise<void> {
-    if (spent.length === this.spent.length && spent.every((consent) => this.spent.includes(consent))) return;
+  /**
+   * For a preview, which may be of a configuration that is never applied: forgets only the removed consents for which its
+   * text asks.
+   */
+  renewRequested(configured: readonly Consent[], shown: string): Promise<void> {
+    const unrequested = [...this.spent, "acceptDataLoss"].filter((consent) => !isRequested(consent, shown));
+    return this.forgetRemoved([...configured, ...unrequested]);
+  }
+
+  /** Replaces the record. Writes nothing unless it changes. */
+  async spend(spent: readonly string[], scope?: ConsentScope): Promise<void> {
+    const isSame =
+      spent.length === this.spent.length && spent.every((consent) => this.spent.includes(consent));
+    if (isSame && scope === this.scope) return;
     const position = { run: CONSENT_RUN_ID, seq: this.nextSeq, at: new Date().toISOString() };
-    await this.store.append([{ ...position, event: "consents", spent }]);
+    await this.store.append([{ ...position, event: "consents", spent, scope }]);
   }
 }
 
@@ -84,9 +103,13 @@ export function explainSpentConsentsInError(error: unknown, spent: readonly Cons
 
 function listSpentConsentProblems(text: string, spent: readonly Consent[]): Problem[] {
   return spent
-    .filter((consent) => text.includes(`${consent}: true`))
+    .filter((consent) => isRequested(consent, text))
     .map(consentSpentProblem)
     .filter((problem) => !text.includes(formatProblem(problem)));
+}
+
+function isRequested(consent: string, text: string): boolean {
+  return text.includes(`${consent}: true`);
 }
 
 const consentSpentProblem = defineProblem("consent-spent", (consent: Consent) => ({

@@ -1,12 +1,8 @@
 /** Opens what an operation on a migration needs: its hosts, its lock and its journal. */
 import { listHostNames } from "../../arguments/hosts";
-import { ifObservable, MigrationError } from "../../engine/errors";
-import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Entry, JournalStore } from "../../engine/journal";
 import { reconstructRuns } from "../../engine/journal";
 import { getHostAddress, listMemberNames } from "../../zookeeper/config/args";
-import { listServerFiles } from "../../zookeeper/server/data/data-directory";
-import { pin } from "../../zookeeper/steps/cutover/pin";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { MigrationArgs, WrittenMigration } from "../state/args";
 import {
@@ -16,7 +12,6 @@ import {
   listHostMaps,
   getMigrationId,
 } from "../state/args";
-import { readEarlierMove } from "../state/earlier-move";
 import type { History } from "../state/history";
 import { readHistory } from "../state/history";
 import { checkResume, checkUndo, createStepDescriber, isTrustedEntry } from "./check-run";
@@ -26,6 +21,7 @@ import {
   ignoreConsents,
   listConfiguredConsents,
 } from "./consent";
+import { hasLossGrown, observeConsentScope } from "./consent-scope";
 import type { Caller } from "./progress";
 import { withRecoveryProcess } from "./recovery-process";
 import type { Session, RunValidator } from "./session";
@@ -102,7 +98,10 @@ export async function withValidConsents<T>(
 ): Promise<T> {
   const readSpent = async (runtime: RuntimeContext) => {
     const journal = openMigrationJournal(runtime, configured);
-    return new ConsentRecord(journal, await journal.read()).spent;
+    const entries = await journal.read();
+    const { spent, scope } = new ConsentRecord(journal, entries);
+    const isExceeded = scope && (await hasLossGrown(runtime, toHistory(entries, configured), scope));
+    return isExceeded ? [...spent, "acceptDataLoss"] : spent;
   };
   const isDecided = configured.spentConsents !== undefined || listConfiguredConsents(configured).length === 0;
   const args = isDecided
@@ -137,37 +136,16 @@ export function withConsentingSession<T>(
 ): Promise<T> {
   const consents = listConfiguredConsents(configured);
   return withMigrationSession(configured, caller, async (session, args) => {
-    await (await session.consents()).forgetRemoved(consents);
-    const earlier = args.acceptDataLoss ? (await session.runs()).length : 0;
-    const result = await act(session, args).catch(async (error: unknown) => {
-      if (error instanceof MigrationError && args.acceptDataLoss)
-        await endConsentIfDonorLost(session, earlier, error);
-      throw error;
-    });
+    const record = await session.consents();
+    const isFirstUse = args.acceptDataLoss && !record.scope;
+    const scope = isFirstUse
+      ? await observeConsentScope(session.runtime, readHistory(await session.runs()))
+      : record.scope;
+    await record.forgetRemoved(consents, scope);
+    const result = await act(session, args);
     await (await session.consents()).spend(consents);
     return result;
   });
-}
-
-/**
- * The user has accepted the loss of what the donor lacks. Without that donor, the same command would lose more.
- * @param earlier the number of runs before this session
- */
-async function endConsentIfDonorLost(
-  session: Session,
-  earlier: number,
-  failure: MigrationError,
-): Promise<void> {
-  const move = (await ifObservable(session.runs()))
-    ?.slice(earlier)
-    .findLast(({ plan }) => pin.findParams(plan)?.acceptsLoss);
-  const donor = readEarlierMove(move)?.donor;
-  if (!move || donor === undefined || isPastPointOfNoReturn(move)) return;
-  const { host, ensemble } = session.runtime.ensemble("target").server(donor);
-  if (await ifObservable(listServerFiles(host, ensemble))) return;
-  const record = await session.consents();
-  await ifObservable(record.spend([...record.spent, "acceptDataLoss"]));
-  failure.message += `\nMore would be lost without ${donor}. Remove acceptDataLoss before the next pulumi up, which says what is left.`;
 }
 
 function runSession<T>(

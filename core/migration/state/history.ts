@@ -226,6 +226,14 @@ function isDestinationSetupStep({ kind }: Step): boolean {
   return [backUpData, activateOlderData, start, closePort].some((step) => step.kind === kind);
 }
 
+/**
+ * Returns the side that should accept writes. A move's destination takes over at the point of no return, before the
+ * journal calls it active.
+ */
+export function findServingSide({ pendingMove, active }: History): ActiveSide {
+  return pendingMove && isPastPointOfNoReturn(pendingMove) ? pendingMove.plan.operation.to : active;
+}
+
 /** Whether a move was undone except on unreachable destination hosts. The next move cleans those hosts up first. */
 export function isUndoneExceptOnDestination({ isUndoing, begunSteps }: Run): boolean {
   return isUndoing && begunSteps.every((step) => step.undo === undefined || isDestinationSetupStep(step));

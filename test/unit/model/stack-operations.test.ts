@@ -88,7 +88,7 @@ describe("finalizing without old hosts", () => {
     const rollBack = `power-off ${NEW}; up active=source acceptDataLoss=true`;
     const stack = await simulate(parseSequence(`${MIGRATED}; ${rollBack}; power-off ${OLD}; repair ${NEW}`));
     expect(await stack.driver.readActiveSide()).toBe("source");
-    await expectRefusal(stack, FINALIZE, "finalized-too-early");
+    await expectRefusal(stack, FINALIZE, "retired-source-has-data");
   });
 });
 

@@ -4,7 +4,7 @@
  */
 import { z } from "zod";
 import { HostUnreachable } from "../../../engine/errors";
-import type { Observation, Step } from "../../../engine/step";
+import { listSteps, type Observation, type Plan, type Step } from "../../../engine/step";
 import type { StepContextFor } from "../definition/define-step";
 import { defineServerStep, isAboutToApply, NOT_APPLIED_YET } from "../definition/define-step";
 import type { Server, Ensemble } from "../../server/ensemble";
@@ -54,6 +54,12 @@ export function stopStep(ensemble: Ensemble, { name }: Pick<Server, "name">, opt
 export function retireStep(server: Server, note?: "no answer"): Step {
   const options = { note, disable: true, isFinal: true };
   return stop.step({ server }, { id: getStopStepId(server), params: options });
+}
+
+export function listRetiredHosts(plan: Plan): string[] {
+  return listSteps(plan).flatMap((step) =>
+    step.kind === stop.kind && step.params["isFinal"] ? step.host : [],
+  );
 }
 
 function getStopStepId({ name }: Pick<Server, "name">): string {

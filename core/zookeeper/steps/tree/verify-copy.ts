@@ -9,6 +9,7 @@ import { createAlwaysApplyObserver } from "../definition/define-step";
 import { compareTrees, type TreeComparison } from "../../tree/compare";
 import { copyTree } from "../../tree/copy";
 import { formatTreeProgress } from "../../tree/progress";
+import { readRootStamps, rootStampSchema } from "../../tree/root-stamps";
 import {
   defineTreeStep,
   resolveStepTreeCopySpec,
@@ -27,7 +28,7 @@ export const verifyCopy = defineTreeStep({
   preview: { name: "verifying the copied data", runs: "never" },
   role: "verify",
   params: treeParams,
-  result: z.object({ znodes: z.number(), bytes: z.number() }),
+  result: z.object({ znodes: z.number(), bytes: z.number(), stamps: z.array(rootStampSchema).optional() }),
   describe: () => ({
     action:
       "copy what has changed since, remove what is gone; read both sides again: same paths, data and ACLs, no sequence counter " +
@@ -35,7 +36,11 @@ export const verifyCopy = defineTreeStep({
     verifies: "the copy is the same",
   }),
   observe: createAlwaysApplyObserver("equal", "not compared by this process"),
-  apply: (context) => copyAndVerify(resolveStepTreeCopySpec(context), context.log),
+  async apply(context) {
+    const spec = resolveStepTreeCopySpec(context);
+    const copied = await copyAndVerify(spec, context.log);
+    return { ...copied, stamps: await readRootStamps(spec.to, spec.roots) };
+  },
 });
 
 /**

@@ -25,6 +25,8 @@ export class Ledger {
   hasConsent = false;
   /** Whether `acceptDataLoss` is left from an `up` that has succeeded. */
   isConsentSpent = false;
+  /** The number of writes that could still be saved when the consent was first used. Their loss was not accepted. */
+  consentFloor?: number;
   /** Whether events have left the last write on less than a majority, which ZooKeeper itself does not survive. */
   hasLostMajority = false;
   /** Whether the user has accepted an ensemble that has none of the clients' znodes. */
@@ -46,6 +48,11 @@ export class Ledger {
   /** Whether an ensemble accepts writes, and has all earlier ones. */
   get isWritable(): boolean {
     return SIDES.some((side) => countServedWrites(this.cluster, side) === this.cluster.acknowledged);
+  }
+
+  /** Whether the user has agreed to continue with only this many writes. */
+  accepts(writes: number): boolean {
+    return this.hasConsent && writes >= (this.consentFloor ?? 0);
   }
 
   /** Clients try every old and new address. They shun an ensemble that lacks a write, so the history never forks. */
@@ -94,7 +101,7 @@ export class Ledger {
 
   checkCopies(): void {
     const latest = findLatestStoredWrite(this.cluster);
-    if (latest < this.latestStored && !this.hasConsent)
+    if (latest < this.latestStored && !this.accepts(latest))
       this.violation ??= {
         property: "durability",
         summary: "the last copy of an acknowledged write was deleted",
@@ -137,7 +144,7 @@ export class Ledger {
       this.violation ??= { property: "one writer", summary };
     }
     if (writes === cluster.acknowledged) return;
-    if (this.hasConsent) cluster.acknowledged = this.latestStored = writes;
+    if (this.accepts(writes)) cluster.acknowledged = this.latestStored = writes;
     else if (side !== this.side || !this.hasLostMajority)
       this.violation ??= {
         property: "durability",

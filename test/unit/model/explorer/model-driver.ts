@@ -18,7 +18,13 @@ import { applyEvent } from "./events";
 import { Ledger } from "./ledger";
 import { buildBackup, buildProgram, hideTargetAddresses } from "./program";
 import type { Event, Topology } from "./sequence";
-import { findOpenServer, listDeclaredServers, listRestartedServers, snapshotProcesses } from "./truth";
+import {
+  findLatestStoredWrite,
+  findOpenServer,
+  listDeclaredServers,
+  listRestartedServers,
+  snapshotProcesses,
+} from "./truth";
 
 const SPARE_HOSTS = 3;
 
@@ -62,21 +68,27 @@ export class ModelDriver implements Driver {
 
   async preview(request: UpRequest): Promise<Outcome> {
     const { stack } = this;
-    this.ledger.isConsentSpent &&= request.configuration.acceptDataLoss === true;
     const outcome = await this.runProcess((engine) => this.runProgram(engine, request, true));
     this.stack = stack;
+    const hasShownLoss = [outcome.error, ...Object.values(outcome.output)]
+      .join()
+      .includes("acceptDataLoss: true");
+    if (hasShownLoss) this.renewConsent(request);
     return outcome;
   }
 
   async up(request: UpRequest, interrupt?: Interrupter): Promise<Outcome> {
     const { ledger } = this;
+    this.renewConsent(request);
     ledger.hasConsent = request.configuration.acceptDataLoss === true && !ledger.isConsentSpent;
+    if (ledger.hasConsent) ledger.consentFloor ??= this.countSavableWrites();
     const outcome = await this.runProcess((engine) => this.runProgram(engine, request, false), interrupt);
     const spendsConsent =
       ledger.hasConsent && outcome.end === "succeeded" && outcome.changed.includes("data");
     ledger.isConsentSpent ||= spendsConsent;
     const open = findOpenServer(this.cluster, request.configuration.active);
-    ledger.hasAcceptedEmptyTree ||= spendsConsent && open !== undefined && !open.process!.tree.counter;
+    ledger.hasAcceptedEmptyTree ||=
+      spendsConsent && ledger.accepts(0) && open !== undefined && !open.process!.tree.counter;
     return outcome;
   }
 
@@ -138,6 +150,24 @@ export class ModelDriver implements Driver {
     this.ledger.excuse(event, () => applyEvent(this.cluster, event));
     this.letTimePass();
     if (this.runningStandby) await this.startStandby();
+  }
+
+  /** Setting `acceptDataLoss` again is a new consent after an `up` without it, or after a preview has shown the loss. */
+  private renewConsent({ configuration }: UpRequest): void {
+    if (configuration.acceptDataLoss) return;
+    this.ledger.isConsentSpent = false;
+    this.ledger.consentFloor = undefined;
+  }
+
+  /** After the loss of a majority, the user may also give up the copies that are left. */
+  private countSavableWrites(): number {
+    const { cluster, ledger } = this;
+    if (ledger.hasLostMajority) return 0;
+    const reachable = cluster.servers.filter(({ outage, isLoginBroken }) => !outage && !isLoginBroken);
+    return findLatestStoredWrite({
+      ...cluster,
+      servers: reachable.filter(({ side }) => side === ledger.side),
+    });
   }
 
   private async runProgram(engine: FakeEngine, request: UpRequest, isPreview: boolean): Promise<void> {

@@ -182,6 +182,12 @@ const PAST_BUGS = {
     "consumer=true; up active=target; up active=source @ end#3 @ kill; up active=target @ intent data guard#1 @ kill; wipe zk-new1 zk-new3; wipe zk-new1 zk-new3; wipe zk-new2; up",
   "a member was disabled although the others could not form a quorum":
     "default; up active=target; up finalized=true; break zk-new1 zk-new3; up readdress=zk-new1:zk-new6; up revert=1 readdress=zk-new3:zk-new4; recover finalize",
+  "a preview without acceptDataLoss renewed the spent consent":
+    "default; up active=target acceptDataLoss=true; preview acceptDataLoss=false; power-off zk-new1 zk-new2 zk-new3; up active=source",
+  "the consent of a killed migration accepted an empty target":
+    "default; up active=target acceptDataLoss=true @ intent keep forwarding zk-old3#2 @ kill; wipe zk-new1 zk-new2 zk-new3; up",
+  "the consent of a killed rollback covered the loss of its donor":
+    "default; up active=target; power-off zk-new1 zk-new2; up active=source acceptDataLoss=true @ intent seed#1 @ kill; power-off zk-new3; up; up",
 };
 
 const simulate = createSimulator();

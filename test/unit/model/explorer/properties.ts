@@ -51,7 +51,7 @@ function checkSuccessHasData({ driver, command, outcome }: Step): Finding {
   if (outcome?.end !== "succeeded" || !driver.restarters.includes("data")) return undefined;
   // The data may have been lost after the last check.
   if (command.interruption?.event.name === "wipe") return undefined;
-  if (ledger.isWritable || ledger.hasConsent || !SIDES.some((side) => findOpenServer(cluster, side)))
+  if (ledger.isWritable || ledger.accepts(0) || !SIDES.some((side) => findOpenServer(cluster, side)))
     return undefined;
   return { summary: `a move from the ${ledger.side} reports success without the acknowledged writes` };
 }

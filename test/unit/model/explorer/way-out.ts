@@ -167,8 +167,13 @@ function translateRepair(
   hosts: readonly string[],
   goal: string | undefined,
 ): string[] | undefined {
-  const isNamed = ({ name }: Machine) =>
-    hosts.some((host) => [name, configuration.members[name]].includes(host.replace(/-replaced$/, "")));
+  // A member that the state does not know is named after its address.
+  const isNamed = ({ name, address }: Machine) =>
+    hosts.some((host) =>
+      [name, configuration.members[name], `at-${address.replaceAll(".", "-")}`].includes(
+        host.replace(/-replaced$/, ""),
+      ),
+    );
   const faulty = getMachines(cluster).filter(isNamed).filter(hasFault);
   const isLeavingTarget = goal === "active=source" && ledger.side === "target";
   const repaired = faulty.filter(

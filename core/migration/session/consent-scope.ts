@@ -1,0 +1,42 @@
+/**
+ * Ties `acceptDataLoss` to the copies that existed when it was first used. An interrupted operation can then be repeated
+ * with the same setting, but not after the loss has grown.
+ */
+import { ifWorking } from "../../engine/errors";
+import type { ConsentScope } from "../../engine/journal";
+import { listServerFiles } from "../../zookeeper/server/data/data-directory";
+import { hasEmptiedFiles } from "../../zookeeper/server/lineage";
+import { toMemberData } from "../../zookeeper/server/member-data";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { findDataBaseline } from "../preflight/data-intact";
+import { findServingSide, type History } from "../state/history";
+import { getRecordedEnsemble } from "../state/sides";
+
+/** Finds the voters of the serving side whose hosts can be reached, and whose files have its data. */
+export async function observeConsentScope(runtime: RuntimeContext, history: History): Promise<ConsentScope> {
+  const side = findServingSide(history);
+  const baseline = findDataBaseline(history, side);
+  const { voters } = getRecordedEnsemble(runtime, history.runs, side);
+  const holders = await Promise.all(
+    voters.servers.map(async ({ name, address, host, ensemble }) => {
+      const files = await ifWorking(listServerFiles(host, ensemble));
+      const zxid = files && toMemberData(name, { ...files, answer: { kind: "refused" } }).fileZxid;
+      return files && zxid && !hasEmptiedFiles(files, zxid, baseline) ? [address] : [];
+    }),
+  );
+  return { side, holders: holders.flat() };
+}
+
+/**
+ * Whether a copy that the user has counted on is gone. Once the move is committed, only the copies on its destination
+ * matter.
+ */
+export async function hasLossGrown(
+  runtime: RuntimeContext,
+  history: History,
+  accepted: ConsentScope,
+): Promise<boolean> {
+  const { side, holders } = await observeConsentScope(runtime, history);
+  if (side === accepted.side) return accepted.holders.some((address) => !holders.includes(address));
+  return holders.length < getRecordedEnsemble(runtime, history.runs, side).quorum;
+}
