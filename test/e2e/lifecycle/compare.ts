@@ -36,7 +36,13 @@ export function canRunOnLab({ steps }: Trace): boolean {
   );
   // The lab's stack runs the packaged program, whose addresses are always known.
   const isModelOnly = (arg: string) => arg === "--unknown" || arg.startsWith("restoreFrom=");
-  return events.every(canInject) && !steps.some(({ command }) => command.args.some(isModelOnly));
+  // The lab stops just after a journal entry and just before the next. The model also stops inside a step.
+  const stopsInsideStep = steps.some(({ command }) => Number(command.interruption?.point.split("#")[1]) > 2);
+  return (
+    events.every(canInject) &&
+    !stopsInsideStep &&
+    !steps.some(({ command }) => command.args.some(isModelOnly))
+  );
 }
 
 /** Registers the hook that shuts each test's lab down, and returns the function that a test calls. */
@@ -113,7 +119,7 @@ async function findDifference(
   await pollUntil("the hosts settle", compareHosts);
   const { level, text } = await driver.status();
   return (
-    compare(`status (${text})`, level, step.status) ??
+    compare(`status (${text})`, step.isStandbyRunning && level === "ok" ? "warning" : level, step.status) ??
     (step.activeSide && compare("activeSide", await driver.readActiveSide(), step.activeSide)) ??
     // The hosts must not merely have passed through the expected state.
     compareHosts()

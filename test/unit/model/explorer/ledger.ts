@@ -35,6 +35,8 @@ export class Ledger {
   restores: ReadonlyMap<number, "requested" | "applied"> = new Map();
   /** The first violation. What happens afterwards has no meaning. */
   violation?: Violation;
+  /** Whether the operator has stopped an ensemble that was enabled by hand. The advice says that its writes stay there. */
+  private hasGivenUpStrayWrites = false;
   private latestStored = 0;
   private isInEvent = false;
   private openSides: readonly ActiveSide[] = [];
@@ -66,6 +68,7 @@ export class Ledger {
     this.side = side;
     this.hasUsedTarget ||= side === "target";
     this.hasLostMajority = false;
+    this.hasGivenUpStrayWrites = false;
     this.latestStored = cluster.acknowledged;
   }
 
@@ -76,6 +79,11 @@ export class Ledger {
   /** Applies an event. The product is not to blame for the data that the event itself destroys. */
   excuse({ name, args }: Event, apply: () => void): void {
     this.isInEvent = true;
+    this.hasGivenUpStrayWrites ||=
+      name === "disable" &&
+      getMembers(this.cluster, this.side).some(
+        (server) => server.isEnabledByHand && args.includes(server.name),
+      );
     if (name === "wipe") this.excuseLoss(args, apply);
     else apply();
     this.isInEvent = false;
@@ -144,7 +152,8 @@ export class Ledger {
       this.violation ??= { property: "one writer", summary };
     }
     if (writes === cluster.acknowledged) return;
-    if (this.accepts(writes)) cluster.acknowledged = this.latestStored = writes;
+    if (this.accepts(writes) || (side !== this.side && this.hasGivenUpStrayWrites))
+      cluster.acknowledged = this.latestStored = writes;
     else if (side !== this.side || !this.hasLostMajority)
       this.violation ??= {
         property: "durability",

@@ -34,9 +34,10 @@ export class ModelDriver implements Driver {
   restarters: string[] = [];
   /** Receives what the commands print. */
   log?: (line: string) => void;
+  /** The destination of the standby whose process counts as running. */
+  runningStandby?: ActiveSide;
   private files = new Map<string, string>();
   private now = Date.UTC(2026, 0);
-  private runningStandby?: ActiveSide;
 
   private constructor(
     readonly topology: Topology,

@@ -22,6 +22,8 @@ export interface TraceStep {
   readonly serving: readonly string[];
   readonly clients: ClientView;
   readonly status: Level;
+  /** The model only pretends that a standby keeps running, so its `status` warns that the standby has stopped. */
+  readonly isStandbyRunning: boolean;
   /** The stack's output. Present only after a successful `up`, because Pulumi keeps the old outputs otherwise. */
   readonly activeSide?: ActiveSide;
 }
@@ -69,6 +71,7 @@ async function recordTrace(finished: Simulation): Promise<Trace> {
         areWritersPaused: cluster.consumer.areWritersPaused,
       },
       status: (await driver.copy().status()).level,
+      isStandbyRunning: driver.runningStandby !== undefined,
       activeSide: command.name === "up" && end === "succeeded" ? await driver.readActiveSide() : undefined,
     });
   }
