@@ -552,8 +552,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a replacement cannot be finished after a rollback",
     file: "core/migration/preflight/check-change.ts",
-    text: "(resumesReplacement ?? servers.some(listsWanted))",
-    instead: "!(resumesReplacement ?? servers.some(listsWanted))",
+    text: "!rounds[0]?.isOffline",
+    instead: "rounds.length > 0",
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
     title: "a replacement that a rollback had interrupted could not be finished",
   },

@@ -10,7 +10,7 @@ import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { getEnsembleId, getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
 import { observeServers } from "../../zookeeper/steps/install/observe";
-import { describeDrift } from "../../zookeeper/steps/install/plan";
+import { describeDrift, isServing } from "../../zookeeper/steps/install/plan";
 import { checkLogDirUnchanged } from "../../zookeeper/steps/install/check-directories";
 import { checkPreflight } from "../../zookeeper/steps/install/check-preflight";
 import { inspectHosts } from "../../zookeeper/steps/install/preflight";
@@ -22,7 +22,12 @@ import {
   toPlainRoster,
   type Roster,
 } from "../../zookeeper/steps/install/roster";
-import { planRounds, type Round } from "../../zookeeper/steps/install/rounds";
+import {
+  changesMembers,
+  planOfflineRound,
+  planRounds,
+  type Round,
+} from "../../zookeeper/steps/install/rounds";
 import { formatEnableCommand } from "../../zookeeper/server/disable";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { readIdRecords } from "../../zookeeper/server/id-records";
@@ -47,6 +52,7 @@ import { findReachable } from "../../host/reachable";
 import { hasServingQuorum } from "../../zookeeper/server/quorum";
 import {
   hasOutdatedCopy,
+  isLeftByRollback,
   isStoppedByMove,
   isMigrationOver,
   listRemainingConsumers,
@@ -188,10 +194,9 @@ export async function observeChange(
   const observation = { runtime, roster, servers, migrations, situation, known: options };
   const cause = await findRestartCause(observation);
   const together = buildRestartRound(roster, servers);
-  const planned = cause ? { rounds: [together], problems: [] } : planRounds(roster, servers);
-  requireNoProblems(planned.problems);
+  const rolling = cause ? { rounds: [together], problems: [] } : planRounds(roster, servers);
   const staying = ensemble.selectServers(
-    roster.wanted.filter((name) => !planned.rounds.some(({ added }) => added.includes(name))),
+    roster.wanted.filter((name) => ![together, ...rolling.rounds].some(({ added }) => added.includes(name))),
   );
   const leftDown = await findReasonToStayStopped(staying, args, {
     migrations,
@@ -202,6 +207,14 @@ export async function observeChange(
       (await findInterruptedRestart(runtime, ensemble.selectServers(roster.wanted), observation)) !==
       undefined,
   });
+  const isAbandoned =
+    leftDown !== undefined &&
+    situation.state === "rolled back" &&
+    migrations.some(({ history }) => isLeftByRollback(args, history)) &&
+    !servers.some(isServing);
+  const hasOtherMembers = rolling.problems.length > 0 || rolling.rounds.some(changesMembers);
+  const planned = isAbandoned && hasOtherMembers ? planOfflineRound(roster, servers, together) : rolling;
+  requireNoProblems(planned.problems);
   const rounds = planned.rounds.filter(({ restoresQuorum }) => !(restoresQuorum && leftDown));
   const [first, ...later] = rounds as [Round, ...Round[]];
   requireNoProblems(

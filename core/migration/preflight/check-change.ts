@@ -47,27 +47,10 @@ export function checkChange(facts: ChangeFacts): Problem[] {
     .find((version) => !hasReleaseTrait(version, "rollingChanges"));
   return [
     ...(silent.length > 0 ? [membersSilentProblem(silent)] : []),
-    ...(leftDown && !finishesAfterRollback(facts) ? [membersFixedProblem(leftDown)] : []),
+    ...(leftDown && !rounds[0]?.isOffline ? [membersFixedProblem(leftDown)] : []),
     ...(tooOld === undefined ? [] : [releaseTooOldProblem(tooOld)]),
     ...(isAuthorizedByHost && added.length > 0 ? [newMemberUnauthorizedProblem(added)] : []),
   ];
-}
-
-/** Whether only the files of a replacement remain to be written, because a rollback has stopped the servers during it. */
-function finishesAfterRollback({
-  roster: { args, wanted, resumesReplacement },
-  servers,
-  rounds,
-  situation,
-}: ChangeFacts): boolean {
-  const listsWanted = ({ voters = [] }: ServerState) =>
-    wanted.every((name) => voters.some(({ address }) => address === getHostAddress(args.hosts, name)));
-  return (
-    situation.state === "rolled back" &&
-    rounds.length === 1 &&
-    servers.every(({ mode }) => mode === "down") &&
-    (resumesReplacement ?? servers.some(listsWanted))
-  );
 }
 
 /** Names the operations that the difference between the hosts and the arguments amounts to. */

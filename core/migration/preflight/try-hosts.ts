@@ -3,6 +3,7 @@
  * then report a login without root privileges, or outdated tools.
  */
 import { defineProblem, CommandFailed, HostUnreachable, Refusal, type Problem } from "../../engine/errors";
+import { advise, repair } from "../../engine/remedy";
 import type { Host } from "../../host/contract";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { defineScript } from "../../host/script";
@@ -90,7 +91,7 @@ const toolFailedProblem = defineProblem(
       where: host,
       found: `that its tools fail: ${lastLine || `exit code ${code}`}`,
       expected: "GNU coreutils 8.20 or newer, diffutils, findutils, procps and util-linux",
-      fix: "Install or update them.",
+      ...advise`Install or update ${repair([host], "them")}, or free some space if a disk is full.`,
     };
   },
 );

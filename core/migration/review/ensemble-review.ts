@@ -98,10 +98,10 @@ export function describeRound(
     const how = lost.includes(name) ? "it is dead" : "stopped and disabled; its files stay";
     return ["Remove", `${formatMember(name)}: ${how}`];
   });
-  if (round.olderData) {
-    const additions = round.added.map((name): Row => ["Add", formatMember(name)]);
+  const additions = round.added.map((name): Row => ["Add", formatMember(name)]);
+  if (round.isOffline) return [...removals, ...additions];
+  if (round.olderData)
     return [...removals, ...additions, ["Restart", `${round.live.join(", ")}: ${ON_OLDER_DATA}`]];
-  }
   const hasLeaderLeft = servers.some(({ name, mode }) => mode === "leader" && round.removed.includes(name));
   const restarts =
     isFirst && !hasLeaderLeft

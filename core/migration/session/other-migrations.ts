@@ -65,7 +65,7 @@ export function hasOutdatedCopy(
 }
 
 /** Only a rollback that started the source has left the target stopped. After any other, both ensembles keep running. */
-function isLeftByRollback(ensemble: EnsembleArgs, history: History): boolean {
+export function isLeftByRollback(ensemble: EnsembleArgs, history: History): boolean {
   const back = history.findLastMoveTo("source");
   if (!back) return false;
   const started = listSteps(back.plan).filter(({ kind }) => kind === start.kind);

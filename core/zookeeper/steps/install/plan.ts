@@ -85,11 +85,11 @@ export function planEnsemble(
       roster,
       servers.filter((state) => state.mode === "hung" && !members.includes(state)),
     ),
-    ...(round.olderData
-      ? planRestartOnOlderData(
+    ...(round.olderData || round.isOffline
+      ? planWhileDisabled(
           context,
-          round.olderData,
           early.map(({ name }) => retireStep(roster, name)),
+          round.olderData,
         )
       : planChange(context, planRetirements(roster, servers, early), early)),
   ];
@@ -180,21 +180,27 @@ function planChange(
   ];
 }
 
-/** A backup is copied while the servers still run, whereas the files of survivors are final only once they have stopped. */
-function planRestartOnOlderData(context: Planning, data: OlderData, retirements: readonly Step[]): Stage[] {
+/** @param data the data on which the members restart. Without it, they stay disabled */
+function planWhileDisabled(context: Planning, retirements: readonly Step[], data?: OlderData): Stage[] {
   const { args, ensemble, members } = context;
-  const names = listNames(members);
-  const copy: Stage = { phase: "install", steps: [stageOlderDataStep(ensemble, data)] };
-  return [
-    { phase: "install", steps: names.map((name) => createDirectoriesStep(args, name)) },
-    ...(data.restores ? [copy] : []),
+  const directories: Stage = {
+    phase: "install",
+    steps: members.map(({ name }) => createDirectoriesStep(args, name)),
+  };
+  const change: Stage[] = [
     {
       phase: "install",
       steps: members.map(({ name, mode }) => disableMemberStep(args, name, mode === "hung")),
     },
     { phase: "install", steps: retirements },
     planConfiguration(args, members),
-    ...(data.restores ? [] : [copy]),
+  ];
+  if (!data) return [directories, ...change];
+  const copy: Stage = { phase: "install", steps: [stageOlderDataStep(ensemble, data)] };
+  return [
+    directories,
+    // A backup is copied while the servers still run, whereas the files of survivors are final only once they have stopped.
+    ...(data.restores ? [copy, ...change] : [...change, copy]),
     { phase: "install", steps: ensemble.servers.map(activateOlderDataStep) },
     { phase: "start", steps: planStarts(ensemble, members) },
     planJoin(context, members),

@@ -27,8 +27,6 @@ export interface Roster {
   readonly idRecords?: readonly IdRecord[];
   /** The new hosts that an earlier run has found empty and given their ids. @default none */
   readonly admitted?: readonly string[];
-  /** Set if an earlier run has already given each new host the id of a leaving member, which cannot be taken back. */
-  readonly resumesReplacement?: true;
 }
 
 /** What was found on a reachable host. */
@@ -142,9 +140,6 @@ export function buildRoster(args: EnsembleArgs, { leaving, sightings, records }:
   const admitted = toVoters(wanted)
     .filter(isAdmitted)
     .map(({ name }) => name);
-  const heirs = toVoters(newcomers).filter(
-    (voter) => leavers.some((name) => ids.get(name) === voter.id) && isAdmitted(voter),
-  );
 
   // A leaving host keeps the `files` that it has: their content for that host may be gone from the arguments.
   const files = Object.entries(args.files).map(([key, file]) => [key, { hosts: wanted, ...file }] as const);
@@ -155,7 +150,6 @@ export function buildRoster(args: EnsembleArgs, { leaving, sightings, records }:
     lost: leavers.filter((name) => !sightings.has(name)),
     ...(updates.length > 0 && { idRecords: mergeIdRecords([...records, ...updates]) }),
     ...(admitted.length > 0 && { admitted }),
-    ...(heirs.length > 0 && heirs.length === newcomers.length && { resumesReplacement: true }),
   };
 }
 

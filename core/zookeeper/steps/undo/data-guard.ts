@@ -86,7 +86,11 @@ export async function predictGuardedLoss(
   return describeLoss(from, selectRequiredZxid(reported, seed.findResult({ results })));
 }
 
-async function describeLoss(from: Ensemble, required: bigint | undefined): Promise<string | undefined> {
+/** @returns undefined unless a quorum is known to lack the `required` zxid */
+export async function describeLoss(
+  from: Ensemble,
+  required: bigint | undefined,
+): Promise<string | undefined> {
   if (required === undefined) return undefined;
   const lacking = await listServersLackingData(from, required);
   // If fewer than a quorum lack the data, every quorum includes a server that has it, and the highest zxid wins the
@@ -108,7 +112,7 @@ export function findFenceZxid({ found: results }: Pick<Run, "found">): bigint | 
  * of 0 marks a new epoch rather than a transaction. The staged zxid may be uncommitted, so it only shows that there was
  * some data.
  */
-function selectRequiredZxid(
+export function selectRequiredZxid(
   reported: readonly ({ readonly zxid?: string } | undefined)[],
   staged?: { readonly lastZxid: string },
 ): bigint | undefined {

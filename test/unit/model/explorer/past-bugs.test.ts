@@ -188,6 +188,10 @@ const PAST_BUGS = {
     "default; up active=target acceptDataLoss=true @ intent keep forwarding zk-old3#2 @ kill; wipe zk-new1 zk-new2 zk-new3; up",
   "the consent of a killed rollback covered the loss of its donor":
     "default; up active=target; power-off zk-new1 zk-new2; up active=source acceptDataLoss=true @ intent seed#1 @ kill; power-off zk-new3; up; up",
+  "a replacement that a rollback had interrupted was refused for its own data":
+    "default; up active=target; break zk-new2; up replace=zk-new2:zk-new6 @ intent start zk-new6a#2 @ kill; up active=source @ intent stop zk-new6a#2 @ cut-ssh zk-new3; repair zk-new2 zk-new3; recover finalize",
+  "a resumed undo deleted the only copy":
+    "target=1; up active=target; up active=source @ intent arm zk-new1#2 @ wipe zk-new1; power-off zk-new1; recover-writes; repair zk-new1; recover-writes",
 };
 
 const simulate = createSimulator();
