@@ -1,11 +1,11 @@
 /** Closes a destination server's client port in the host's firewall, so that no client writes there before the commit. */
 import { z } from "zod";
-import { MigrationError } from "../../../engine/errors";
+import { ifReachable, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { findReachable } from "../../../host/reachable";
 import { probePort } from "../../protocol/try-port";
 import { defineServerStep } from "../definition/define-step";
 import { closeServer, discardClosedState, isFullyClosed } from "../../server/closed";
+import { hasBackup, toBackup } from "../../server/data/backup";
 import type { Server } from "../../server/ensemble";
 import { toPortObservation } from "../../server/port-rule";
 import { formatClientPorts } from "../../config/client-ports";
@@ -48,7 +48,7 @@ export const closePort = defineServerStep({
         "port-rule-still-needed",
         `${host.name}: ZooKeeper still runs there, so its port stays closed. Stop it.`,
       );
-    const peer = await findRunningPeer(server, wasStarted);
+    const peer = await findRunningPeer(server, context.run, wasStarted);
     if (peer)
       // @cause A client port was not reopened, because its server could join one that still runs with the copied data.
       // @remedy Restore SSH access to that host or switch it off, and run the same command again.
@@ -66,12 +66,16 @@ export const closePort = defineServerStep({
  */
 async function findRunningPeer(
   { name, host, ensemble }: Server,
+  run: string,
   wasStarted: (name: string) => boolean,
 ): Promise<string | undefined> {
   const peers = ensemble.servers.filter((peer) => peer.name !== name);
-  const reachable = await findReachable(peers.map((peer) => peer.host));
+  // A member whose own files are restored already may have been started at boot, but has no copy.
+  const hasCopy = await Promise.all(
+    peers.map((peer) => ifReachable(hasBackup(peer.host, toBackup(peer, run)))),
+  );
   const probes = peers
-    .filter((peer) => wasStarted(peer.name) || !reachable.has(peer.name))
+    .filter((peer, index) => hasCopy[index] === undefined || (hasCopy[index] && wasStarted(peer.name)))
     .flatMap(({ name: peer, address }) =>
       (ensemble.electionPorts ?? []).map(async (port) =>
         (await probePort({ host, port, address })).kind === "open" ? peer : undefined,

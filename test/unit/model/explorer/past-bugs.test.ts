@@ -192,6 +192,8 @@ const PAST_BUGS = {
     "default; up active=target; break zk-new2; up replace=zk-new2:zk-new6 @ intent start zk-new6a#2 @ kill; up active=source @ intent stop zk-new6a#2 @ cut-ssh zk-new3; repair zk-new2 zk-new3; recover finalize",
   "a resumed undo deleted the only copy":
     "target=1; up active=target; up active=source @ intent arm zk-new1#2 @ wipe zk-new1; power-off zk-new1; recover-writes; repair zk-new1; recover-writes",
+  "a member with its own files kept an undo from finishing":
+    "default; up; up active=target @ intent close zk-new3#2 @ cut-ssh zk-new1; repair zk-new1; wipe zk-new3; up active=source",
 };
 
 const simulate = createSimulator();
