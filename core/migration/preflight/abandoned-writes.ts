@@ -4,10 +4,10 @@
  */
 import { getOppositeSide } from "../../engine/advice";
 import type { Problem } from "../../engine/errors";
-import { advise, OR, setting, UP } from "../../engine/remedy";
+import { advise, OR, repair, setting, UP } from "../../engine/remedy";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
-import { type Ensemble, type Server, formatServers } from "../../zookeeper/server/ensemble";
+import { type Ensemble, type Server, formatServers, listServerNames } from "../../zookeeper/server/ensemble";
 import { getEpoch } from "../../zookeeper/protocol/files/zxid-order";
 import { cutover } from "../../zookeeper/steps/cutover/cutover";
 import { pin } from "../../zookeeper/steps/cutover/pin";
@@ -105,13 +105,18 @@ export async function checkOverwrittenWrites(
   if (context.args.acceptDataLoss) return [];
   const writes = await readWritesSinceAbandoned(context, side);
   if (writes.state === "absent") return [];
+  const ensemble = context.runtime.ensemble(side);
+  const avoidLoss =
+    writes.state === "known"
+      ? "Copy what is needed of it to the other ensemble"
+      : advise`Bring ${repair(listServerNames(ensemble), "its hosts")} back if they are down`;
   return [
     {
       code: "writes-would-be-replaced",
-      where: formatServers(context.runtime.ensemble(side)),
+      where: formatServers(ensemble),
       found: formatStrayWrites(writes, side),
       expected: `a ${side} as it was left: the move replaces its data`,
-      ...advise`${writes.state === "known" ? "Copy what is needed of it to the other ensemble" : "Bring its hosts back if they are down"}.
+      ...advise`${avoidLoss}.
         ${OR}To proceed without it, set ${setting("acceptDataLoss", true)} and run ${UP}. It then stays only in
         version-2.aside-… on these hosts.`,
     },

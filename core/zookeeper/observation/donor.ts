@@ -6,7 +6,7 @@
  * server has all of them if the disks of a quorum can be read.
  */
 import { defineProblem, type Problem } from "../../engine/errors";
-import { advise, OR, setting } from "../../engine/remedy";
+import { advise, OR, repair, setting } from "../../engine/remedy";
 import { getKnownValue } from "../../engine/fact";
 import { type Ensemble, type Member, getQuorumSize } from "../server/ensemble";
 import { isStartOfHistory } from "../protocol/files/choose-file-set";
@@ -237,7 +237,8 @@ function listUnreachableHostProblems({ servers }: EnsembleFacts): Problem[] {
       where: server.name,
       found: `that it cannot be asked over SSH: ${unreachable ?? "no answer"}`,
       expected: "every server of the ensemble reachable",
-      fix: "Check its connection and the host itself. If it is a dead host of the source, move it from source.hosts to source.lost.",
+      ...advise`Check its connection and ${repair([server.name], "the host itself")}. If it is a dead host of the source, move it
+        from source.hosts to source.lost.`,
     }));
 }
 

@@ -36,7 +36,7 @@ export function readWritesSince(members: Members, since: WriteBaseline | undefin
 
 /**
  * Like {@link readWritesSince}, for servers with different baselines. Every acknowledged write is in the logs of a
- * quorum, so the result is `absent` if no server has a write and fewer than a quorum are unreadable or unreachable.
+ * quorum, so the result is `absent` if no server has a write and fewer than a quorum of voters are unreadable or unreachable.
  */
 export async function collectWrites(
   { servers, quorum, lost = [] }: Members,
@@ -45,7 +45,7 @@ export async function collectWrites(
   const answers = await Promise.all(servers.map((server) => ifReachable(read(server))));
   const writes = [...new Set(answers.flatMap((answer) => getKnownValue(answer) ?? []))];
   if (writes.length > 0) return knownFact(writes);
-  const undecided = answers.filter((answer) => answer?.state !== "absent");
+  const undecided = servers.filter(({ observer }, index) => !observer && answers[index]?.state !== "absent");
   return undecided.length + lost.length < quorum ? ABSENT : unknownFact("too few readable logs");
 }
 

@@ -121,6 +121,9 @@ export class Ledger {
   checkOpenEnsembles(): void {
     const { cluster, openSides: before } = this;
     this.openSides = SIDES.filter((side) => countServedWrites(cluster, side) !== undefined);
+    const remaining = countServedWrites(cluster, getOppositeSide(this.side));
+    if (this.hasGivenUpStrayWrites && remaining !== undefined && !this.openSides.includes(this.side))
+      cluster.acknowledged = this.latestStored = remaining;
     for (const side of this.openSides) if (!before.includes(side)) this.checkOpening(side);
     const hazard = findMembershipHazard(cluster);
     if (hazard) this.violation ??= { property: "one writer", summary: hazard };
@@ -152,8 +155,7 @@ export class Ledger {
       this.violation ??= { property: "one writer", summary };
     }
     if (writes === cluster.acknowledged) return;
-    if (this.accepts(writes) || (side !== this.side && this.hasGivenUpStrayWrites))
-      cluster.acknowledged = this.latestStored = writes;
+    if (this.accepts(writes)) cluster.acknowledged = this.latestStored = writes;
     else if (side !== this.side || !this.hasLostMajority)
       this.violation ??= {
         property: "durability",

@@ -194,6 +194,8 @@ const PAST_BUGS = {
     "target=1; up active=target; up active=source @ intent arm zk-new1#2 @ wipe zk-new1; power-off zk-new1; recover-writes; repair zk-new1; recover-writes",
   "a member with its own files kept an undo from finishing":
     "default; up; up active=target @ intent close zk-new3#2 @ cut-ssh zk-new1; repair zk-new1; wipe zk-new3; up active=source",
+  "two unreachable observers made a rollback ask for consent":
+    "observers=true; up active=target; power-off zk-old4 zk-old5; up active=source; recover roll-back",
 };
 
 const simulate = createSimulator();
