@@ -223,8 +223,17 @@ async function runAction(
   action: Action & MoveOptions,
 ): Promise<Run | undefined> {
   switch (action.kind) {
-    case "resume":
-      return resumeMove(session, args, action);
+    case "resume": {
+      const { run, reviewed } = action;
+      const { to } = run.plan.operation;
+      // Check outside `withMoveRecovery`, which would treat the refusal as a failed step.
+      checkResume(run, args);
+      return continueOrStartOver(
+        session,
+        () => withMoveRecovery(session, buildRecoveryOptions(args, to), () => session.resume(run)),
+        () => runMove(session, args, { to, reviewed }),
+      );
+    }
     case "undo":
     case "tidy":
       await undoPendingMove(session, args, action.run);
@@ -236,22 +245,19 @@ async function runAction(
   }
 }
 
-/** The destination's copy may have been damaged since the interruption. The move is then undone, and starts over. */
-async function resumeMove(
+/** Runs a move that continues on an earlier copy. If that copy has been damaged since, the move is undone and starts over. */
+async function continueOrStartOver(
   session: Session,
-  args: MigrationArgs,
-  { run, reviewed }: MoveOptions & { readonly run: OperationRun<Move> },
+  continueMove: () => Promise<Run>,
+  startOver: () => Promise<Run | undefined>,
 ): Promise<Run | undefined> {
-  const { to } = run.plan.operation;
-  // Check outside `withMoveRecovery`, which would treat the refusal as a failed step.
-  checkResume(run, args);
   try {
-    return await withMoveRecovery(session, buildRecoveryOptions(args, to), () => session.resume(run));
+    return await continueMove();
   } catch (error) {
     if (!isUndoneAfterDivergence(error)) throw error;
     session.progress.log(getErrorText(error.cause));
-    session.progress.log("the interrupted copy is out of date: copying the data again");
-    return runMove(session, args, { to, reviewed });
+    session.progress.log("the earlier copy is out of date: copying the data again");
+    return startOver();
   }
 }
 
@@ -290,7 +296,12 @@ async function runMove(
   if (to === "target") {
     const planned = await planMoveToTarget(context, reviewed);
     await saveMigrationDiscovery(runtime, args);
-    return runPlan(planned);
+    if (!standby) return runPlan(planned);
+    return continueOrStartOver(
+      session,
+      () => runPlan(planned),
+      () => runMove(session, args, { to, reviewed }),
+    );
   }
   const { plan, route } = await planRollback(context, { reviewed });
   if (standby && route.strategy !== "live") {

@@ -61,13 +61,20 @@ export interface PlannedRounds {
 /** A restart costs a smaller ensemble its quorum. */
 const MIN_ROLLING_MEMBERS = 3;
 
+interface Fallback {
+  /** A leaving server that is stopped counts as dead, unless its vote is needed. An interrupted run may have stopped it. */
+  readonly startsLeavers?: true;
+  /** Removing a dead member, or finishing a round beside one, may restart the others together. Nothing else would help. */
+  readonly losesQuorum?: true;
+}
+
+const FALLBACKS: readonly Fallback[] = [{ startsLeavers: true }, { losesQuorum: true }];
+
 /** @param servers the states of all reachable hosts in the roster */
 export function planRounds(roster: Roster, servers: readonly ServerState[]): PlannedRounds {
-  const withoutStopped = simulateRounds(roster, servers, false);
-  if (withoutStopped.problems.length === 0) return withoutStopped;
-  // A leaving server that is stopped counts as dead, unless its vote is needed. An interrupted run may have stopped it.
-  const withStopped = simulateRounds(roster, servers, true);
-  return withStopped.problems.length === 0 ? withStopped : withoutStopped;
+  const plain = simulateRounds(roster, servers, {});
+  const plans = [plain, ...FALLBACKS.map((fallback) => simulateRounds(roster, servers, fallback))];
+  return plans.find(({ problems }) => problems.length === 0) ?? plain;
 }
 
 /**
@@ -93,7 +100,7 @@ export function changesMembers({ added, removed }: Round): boolean {
 function simulateRounds(
   roster: Roster,
   servers: readonly ServerState[],
-  startsLeavers: boolean,
+  { startsLeavers, losesQuorum }: Fallback,
 ): PlannedRounds {
   const { wanted } = roster;
   const ids = assignServerIds(roster.args);
@@ -179,9 +186,16 @@ function simulateRounds(
     const isIdReused = members.some((name) => ids.get(name) === ids.get(leaver ?? ""));
     const stopsLate = !stopsEarly && leaver && !isIdReused && canSpareOne(before, [...live, leaver]);
     const round = { members, live, added, removed, ...(stopsLate && { stopsLate: leaver }) };
-    if ((!stopsEarly && !stopsLate) || (restartsAny && !canSpareOne(members, live)))
+    const keepsQuorum = (stopsEarly || stopsLate) && (!restartsAny || canSpareOne(members, live));
+    const mayLoseQuorum =
+      losesQuorum &&
+      !leaver &&
+      (members === current || added.length === 0) &&
+      members.length >= MIN_ROLLING_MEMBERS &&
+      [before, members].every((list) => countVotes(list, live) > list.length / 2);
+    if (!keepsQuorum && !mayLoseQuorum)
       return { rounds: [], problems: [quorumNotKeptProblem(round, before, subtract(before, [...running]))] };
-    addRound(round);
+    addRound(keepsQuorum ? round : { ...round, restartsTogether: true });
   }
   const problems = checkNewcomersEmpty(roster, servers, lists);
   return { rounds: problems.length > 0 ? [] : rounds, problems };

@@ -196,6 +196,10 @@ const PAST_BUGS = {
     "default; up; up active=target @ intent close zk-new3#2 @ cut-ssh zk-new1; repair zk-new1; wipe zk-new3; up active=source",
   "two unreachable observers made a rollback ask for consent":
     "observers=true; up active=target; power-off zk-old4 zk-old5; up active=source; recover roll-back",
+  "a cutover failed after a wiped replica had become the standby's leader":
+    "default; up; standby; wipe zk-new3; elect zk-new3; up active=target",
+  "a member that died halfway through its replacement could not be removed":
+    "default; up active=target; up finalized=true; elect zk-new3; up replace=zk-new2:zk-new6 @ intent start zk-new6a#2 @ kill; up @ intent configure zk-new2#1 @ kill; power-off zk-new2; up; recover finalize",
 };
 
 const simulate = createSimulator();
