@@ -395,13 +395,7 @@ test("the preview shows every added line, and the restarts in their order", asyn
 
 test.each<[string, State, State, number[], string]>([
   ["shrinking to 2", THREE, { members: [1, 2] }, [], "change-loses-quorum"],
-  [
-    "removing a dead member of 4",
-    { members: [1, 2, 3, 4] },
-    { members: [2, 3, 4] },
-    [1],
-    "change-loses-quorum",
-  ],
+  ["removing a dead member of 3", THREE, { members: [2, 3] }, [1], "change-loses-quorum"],
   ["replacing a dead majority", THREE, { members: [3, 4, 5] }, [1, 2], "dead-majority"],
   ["the id of a dead member", THREE, { members: [2, 3, 4], myIds: { zk4: 1 } }, [1], "myid-of-former-member"],
   ["another id for a member", THREE, { ...THREE, myIds: { zk1: 9 } }, [], "installed-ids-changed"],
@@ -423,6 +417,17 @@ test.each<[string, State, State, number[], string]>([
   ],
 ])("%s is refused", async (_, before, after, dead, code) => {
   expect(await runUp(await install(before, dead), { before, after })).toContain(`[${code}]`);
+});
+
+test("removing a dead member of 4 costs an interruption, which the preview names", async () => {
+  const command = { before: { members: [1, 2, 3, 4] }, after: { members: [2, 3, 4] } };
+  const cluster = await install(command.before, [1]);
+  expect(await preview(cluster, command)).toContainEqual(
+    expect.stringMatching(/^Restart zk2, zk3, zk4: together/),
+  );
+  expect(await runUp(cluster, command)).toBeUndefined();
+  expect(cluster.servers.filter(isServing).map(({ name }) => name)).toEqual(["zk2", "zk3", "zk4"]);
+  expect([...cluster.violations]).toEqual([]);
 });
 
 test("a member that still runs is not taken for dead because SSH cannot reach it", async () => {
