@@ -1,6 +1,8 @@
 /**
  * The warnings of a move's preview, by route. A warning in the arrays must not contain a value that keeps changing,
  * because `up` compares its plan with the reviewed one.
+ *
+ * A warning applies to these hosts, and the operator can act on it. Any other consequence is a note, which the terminal omits.
  */
 import { movesWholeEnsemble } from "../../engine/route";
 import type { Plan } from "../../engine/step";
@@ -8,11 +10,7 @@ import { hasExpiringZnodes } from "../../zookeeper/protocol/files/tree-summary";
 import { listServersWithExpiryMode } from "../../zookeeper/server/expiry";
 import { collectReloadWarnings } from "../../zookeeper/server/port-rule";
 import { commit } from "../../zookeeper/steps/cutover/commit";
-import {
-  formatDeadSessionsWarning,
-  keepSessions,
-  mayLeaveDeadSessionsOpen,
-} from "../../zookeeper/steps/cutover/keep-sessions";
+import { keepSessions, mayLeaveDeadSessionsOpen } from "../../zookeeper/steps/cutover/keep-sessions";
 import { freeze } from "../../zookeeper/steps/fence/freeze";
 import { collectRebootWarnings } from "../../zookeeper/steps/forwarding/try-forwarding";
 import {
@@ -50,7 +48,7 @@ const WHOLE_ENSEMBLE: readonly Warning[] = [
 
 const LIVE: readonly Warning[] = [
   (move) => warnOfShortSessions(move.args, move),
-  warnOfExpiryAndRollback,
+  warnOfRollbackBySnapshot,
   ({ target }) => collectReloadWarnings(target),
   ({ source }) => collectReloadWarnings(source),
 ];
@@ -63,8 +61,6 @@ const EVERY_MOVE: readonly Warning[] = [
   ({ settings }) => settings.problems.map(({ found }) => `the old servers have ${found}`),
   async (move) => (await probeTargetPorts(move)).untried,
   warnOfUnfilteredTarget,
-  ({ source, target }) =>
-    source.servers.length === 1 && target.servers.length > 1 ? [SINGLE_HOST_WARNING] : [],
   (move) => warnOfConfigManagement(move.runtime, move, movesWholeEnsemble(move.route)),
 ];
 
@@ -93,21 +89,34 @@ export function collectPlanWarnings(
   chosen?: ReviewedChoices,
 ): string[] {
   return [
-    ...warnOfLongFreeze(plan),
+    ...(isLeased(plan) && !commit.findParams(plan)?.isClosed ? [NO_THAW_WARNING] : []),
     ...(chosen?.forwarding?.warnings ?? []),
     ...(mayFallBack(args, route, chosen) ? [FALLBACK_WARNING] : []),
-    ...(keepSessions.findParams(plan)?.lingers ? [formatDeadSessionsWarning("the cutover")] : []),
+    ...(keepSessions.findParams(plan)?.lingers ? [DEAD_SESSIONS_WARNING] : []),
   ];
 }
 
-function warnOfLongFreeze(plan: Plan): string[] {
-  if (freeze.findParams(plan)?.leaseSeconds === undefined) return [];
+/** Returns the notes that follow from the plan of a migration or rollback. Pure. */
+export function collectPlanNotes(plan: Plan): string[] {
+  return isLeased(plan) && commit.findParams(plan)?.isClosed ? [LONG_FREEZE_NOTE] : [];
+}
+
+export async function collectMigrationNotes(move: PlannedMigration): Promise<string[]> {
+  const { source, target, route, args } = move;
+  const isLive = route.strategy === "live";
+  const rollbackKeepsSessions =
+    isLive && (args.acceptForeignClients || route.forwards) && !(await findLiveRollbackBlocker(move));
   return [
-    commit.findParams(plan)?.isClosed
-      ? "an abort after a freeze that is longer than a client's session timeout expires its session"
-      : "the destination cannot be closed to clients with a firewall, so the frozen servers cannot thaw by themselves: " +
-        "if this machine fails during the pause, writes stay paused until the next pulumi up",
+    ...(isLive && (await mayHaveExpiringZnodes(move)) ? [ROLLING_RESTART_NOTE] : []),
+    ...(rollbackKeepsSessions && mayLeaveDeadSessionsOpen(source)
+      ? [describeDeadSessions("a rollback")]
+      : []),
+    ...(source.servers.length === 1 && target.servers.length > 1 ? [SINGLE_HOST_NOTE] : []),
   ];
+}
+
+function isLeased(plan: Plan): boolean {
+  return freeze.findParams(plan)?.leaseSeconds !== undefined;
 }
 
 function warnOfSkippedRehearsal({ plan, source, ensemble, clients }: PlannedMigration): string[] {
@@ -116,23 +125,21 @@ function warnOfSkippedRehearsal({ plan, source, ensemble, clients }: PlannedMigr
   return obstacle ? [formatUntestedWarning(obstacle)] : [];
 }
 
-async function warnOfExpiryAndRollback(move: ObservedMigration): Promise<string[]> {
-  const { route, source } = move;
-  const { source: written, acceptForeignClients } = move.args;
-  const isExpiring = await mayHaveExpiringZnodes(move);
+async function warnOfRollbackBySnapshot(move: ObservedMigration): Promise<string[]> {
+  const why = await findLiveRollbackBlocker(move);
+  return why ? [`a rollback is by snapshot, with a longer pause, and ends all sessions: ${why}`] : [];
+}
+
+async function findLiveRollbackBlocker(move: ObservedMigration): Promise<string | undefined> {
+  const { source: written } = move.args;
   const supervisors = isManaged(written) ? [] : Object.values(written.supervisors ?? {});
-  const other = isExpiring ? supervisors.find(({ kind }) => kind !== "systemd") : undefined;
-  const why =
-    findReplicationBlocker(source) ??
-    (other && `under ${other.kind}, the old servers would delete containers while replicating`);
-  const rollbackKeepsSessions = !why && (acceptForeignClients || route.forwards);
-  return [
-    ...(isExpiring ? [ROLLING_RESTART_WARNING] : []),
-    ...(why ? [`a rollback is by snapshot, with a longer pause, and ends all sessions: ${why}`] : []),
-    ...(rollbackKeepsSessions && mayLeaveDeadSessionsOpen(source)
-      ? [formatDeadSessionsWarning("a rollback")]
-      : []),
-  ];
+  const other = (await mayHaveExpiringZnodes(move))
+    ? supervisors.find(({ kind }) => kind !== "systemd")
+    : undefined;
+  return (
+    findReplicationBlocker(move.source) ??
+    (other && `under ${other.kind}, the old servers would delete containers while replicating`)
+  );
 }
 
 async function mayHaveExpiringZnodes(move: ObservedMigration): Promise<boolean> {
@@ -141,12 +148,31 @@ async function mayHaveExpiringZnodes(move: ObservedMigration): Promise<boolean> 
   return tree !== undefined && hasExpiringZnodes(tree);
 }
 
-const ROLLING_RESTART_WARNING =
+/** See {@link mayLeaveDeadSessionsOpen}. @param move a noun phrase such as `a rollback` */
+function describeDeadSessions(move: string): string {
+  return (
+    `ZooKeeper 3.4 cannot shorten a session's deadline: a client that dies or is restarted soon after ${move} may keep ` +
+    "its ephemerals and locks for about ten minutes. Only the old sessions of the consumers that are repointed are closed"
+  );
+}
+
+const DEAD_SESSIONS_WARNING = `${describeDeadSessions("the cutover")}. Restart no other client in that time`;
+
+const NO_THAW_WARNING =
+  "the destination cannot be closed to clients with a firewall, so the frozen servers cannot thaw by themselves: " +
+  "if this machine fails during the pause, writes stay paused until the next pulumi up";
+
+/** `warnOfShortSessions` warns if a client of the source has such a timeout. */
+const LONG_FREEZE_NOTE =
+  "an abort after a freeze that is longer than a client's session timeout expires its session";
+
+const ROLLING_RESTART_NOTE =
   "there are container or TTL znodes: after the move, the new servers are restarted one at a time, with one election";
 
 /** The journal is stored on a majority of all hosts (`journal/quorum.ts`), which a single old host cannot form. */
-const SINGLE_HOST_WARNING =
+const SINGLE_HOST_NOTE =
   "a rollback needs hosts of the target too: the single old host is no majority for the journal";
 
 const FALLBACK_WARNING =
-  "if live replication fails, the rollback falls back to a snapshot: a longer pause, and all sessions end";
+  "if live replication fails, the rollback falls back to a snapshot: a longer pause, and all sessions end. " +
+  "With strategy live, it stops instead";

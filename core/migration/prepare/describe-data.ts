@@ -88,7 +88,9 @@ async function describeWholeTree(facts: ObservedMigration): Promise<DataReview> 
   const tree = (await scanLeaderSnapshot(facts))?.tree;
   const limits = getServerLimits(facts.target, facts.args.acceptDataLoss);
   const znodes = estimateZnodes(facts, tree);
-  const bytes = tree ? `, under ${formatBytesUpperBound(tree.dataBytes)} in the newest snapshot` : "";
+  const bytes = tree?.dataBytes
+    ? `, under ${formatBytesUpperBound(tree.dataBytes)} in the newest snapshot`
+    : "";
   return {
     size: `under ${formatCountUpperBound(znodes)} znodes${bytes}`,
     data: facts.standby ? `under ${formatCountUpperBound(znodes)} znodes` : formatDataSize(znodes, tree),

@@ -28,7 +28,12 @@ import {
   runSlowChecks,
 } from "../preflight/migration-checks";
 import { scanLeaderSnapshot } from "../preflight/source-data";
-import { collectDataWarnings, collectMigrationWarnings, type PlannedMigration } from "../preflight/warnings";
+import {
+  collectDataWarnings,
+  collectMigrationNotes,
+  collectMigrationWarnings,
+  type PlannedMigration,
+} from "../preflight/warnings";
 import { describeData, type DataReview } from "./describe-data";
 
 /** How long to wait for consumers after an undo. A consumer that lost its session needs some seconds to reconnect. */
@@ -43,6 +48,7 @@ export interface Inspection {
   readonly warnings: readonly string[];
   /** Warnings about the content of znodes, which may vary between previews. */
   readonly dataWarnings: readonly string[];
+  readonly notes: readonly string[];
 }
 
 /** This is the only way to get a migration's plan, so that no caller can plan without checking. */
@@ -92,6 +98,7 @@ export async function inspectMigration(migration: PlannedMigration): Promise<Ins
     data: await describeData(migration),
     warnings: await collectMigrationWarnings(migration),
     dataWarnings: await collectDataWarnings(migration),
+    notes: await collectMigrationNotes(migration),
   };
 }
 

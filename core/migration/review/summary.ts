@@ -21,7 +21,7 @@ import type { MigrationArgs } from "../state/args";
 import type { ReviewBrief, Review } from "./review";
 import type { Route } from "../../engine/route";
 import { formatSkippedChecks, SKIPPED_CHECKS_LABEL } from "../session/preview-checks";
-import { collectPlanWarnings } from "../preflight/warnings";
+import { collectPlanNotes, collectPlanWarnings } from "../preflight/warnings";
 import type { History } from "../state/history";
 import type { ReviewedChoices } from "../state/route";
 import { isForwarding } from "../preflight/forwarding";
@@ -90,6 +90,7 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
       joinNonEmpty([...new Set(repointings.flatMap(({ state, stages }) => listChecks(args, state, stages)))]),
     ],
     ...formatSkippedChecks(reviewed.leftToUp),
+    ...[...(brief?.notes ?? []), ...collectPlanNotes(plan)].map((note): Row => ["Note", note]),
     ...warnings.map((warning): Row => ["Warning", warning]),
     formatRollbackRow(active),
   ];
@@ -193,6 +194,7 @@ const DETAIL_LABELS = [
   "Preparation",
   "Applied by",
   "Checks",
+  "Note",
   SKIPPED_CHECKS_LABEL,
 ];
 

@@ -224,14 +224,6 @@ export function mayLeaveDeadSessionsOpen(ensemble: Pick<EnsembleTraits, "version
   return !hasContainerSupport(ensemble);
 }
 
-/** Returns the preview's warning about {@link mayLeaveDeadSessionsOpen}. @param move a noun phrase such as `the rollback` */
-export function formatDeadSessionsWarning(move: string): string {
-  return (
-    `ZooKeeper 3.4 cannot shorten a session's deadline: a client that dies or is restarted soon after ${move} may keep ` +
-    "its ephemerals and locks for about ten minutes. Only the old sessions of the consumers that are repointed are closed"
-  );
-}
-
 /** Returns a preview line for each server whose clients would lose their sessions. */
 export async function formatSessionLossWarnings(ensemble: Ensemble): Promise<string[]> {
   const { silent } = await listSessions(ensemble);
