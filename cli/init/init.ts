@@ -9,10 +9,10 @@ import { setDefaultAtPath } from "../../core/configuration/configuration";
 import type { PlainObject } from "../../core/configuration/connections";
 import { findForwardingObstacle, proposeStrategyWithoutForwarding } from "./choose-strategy";
 import { groupConsumers, nameConsumerGroups } from "./group-consumers";
-import { MachineRegistry, withListenableAddress, type Machine } from "./machines";
+import { MachineRegistry, requireTcpForwarding, withListenableAddress, type Machine } from "./machines";
 import { OperatorPrompt } from "./operator";
 import { ensureProject } from "./project";
-import { findRelease, verifyLocalArchive } from "./release";
+import { chooseVersion, findRelease, verifyLocalArchive } from "./release";
 import { findSource, type Source } from "./source";
 import { openStackFile, writeStackFile } from "./stack-file";
 import { chooseTargetSettings } from "./target-settings";
@@ -52,6 +52,10 @@ async function discoverAndWriteStackFile(
   // The project comes first, because local paths are written relative to its directory.
   const project = ensureProject(process.cwd(), (line) => operator.log(line));
   const file = openStackFile(project, options.stack);
+  // A release that cannot be had is refused before the operator has answered any question.
+  const assumed = await findRelease(options, undefined);
+  if (options.distribution !== undefined)
+    operator.log(verifyLocalArchive(options.distribution, assumed.distribution.sha512));
   const ssh = {
     ...(user && { user }),
     ...(user && user !== "root" && { sudo: true }),
@@ -64,10 +68,13 @@ async function discoverAndWriteStackFile(
     const machine = await machines.logInAndRegister(address.trim(), "a new host");
     targetMachines.push(await withListenableAddress(machine, listQuorumHosts(source.facts)));
   }
-  const release = await findRelease(options, source.version);
-  if (options.distribution !== undefined)
-    operator.log(verifyLocalArchive(options.distribution, release.distribution.sha512));
+  const isAsAssumed = chooseVersion(options, source.version) === assumed.version;
+  const release = isAsAssumed ? assumed : await findRelease(options, source.version);
   const target = await chooseTargetSettings(source, targetMachines, release);
+  await requireTcpForwarding([
+    { machines: source.machines, port: source.clientPort },
+    { machines: targetMachines, port: target.clientPort },
+  ]);
   const recognized = source.consumers.map((consumer) => consumer.recognized);
   const obstacle = recognized.some(({ withoutForwarding }) => withoutForwarding)
     ? await findForwardingObstacle(source, targetMachines, { ...release, ...target.settings })
@@ -80,7 +87,7 @@ async function discoverAndWriteStackFile(
     source: {
       hosts: toHostsConfig(source.machines),
       ...(lostNames.length > 0 && { lost: source.lost }),
-      clientPort: source.found.clientPort,
+      clientPort: source.clientPort,
       ...(await resolveServiceCommands(source, operator)),
     },
     target: {

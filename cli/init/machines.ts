@@ -2,9 +2,9 @@
 import { isIPv6 } from "node:net";
 import { hostSchema } from "../../core/arguments/hosts";
 import { readArguments } from "../../core/arguments/read";
-import { defineProblem, MigrationError, Refusal, getErrorText } from "../../core/engine/errors";
+import { defineProblem, MigrationError, Refusal, getErrorText, type Problem } from "../../core/engine/errors";
 import { withRuntime } from "../../core/migration/session/runtime";
-import type { Connection, Host, Hosts } from "../../core/host/contract";
+import { DialFailed, type Connection, type Host, type Hosts } from "../../core/host/contract";
 import {
   findAddressesNear,
   isLoopback,
@@ -169,9 +169,42 @@ export function withHosts<T>(
   );
 }
 
+/**
+ * Without TCP forwarding, servers look as if they were down, and the stack's file would lack what they report.
+ * @param groups machines, with the port on which they serve or will serve clients
+ * @throws Refusal that names every host whose sshd forbids it
+ */
+export async function requireTcpForwarding(
+  groups: readonly { readonly machines: readonly Machine[]; readonly port: number }[],
+): Promise<void> {
+  const endpoints = groups.flatMap(({ machines, port }) => machines.map(({ name }) => ({ name, port })));
+  const problems = await withHosts(
+    groups.flatMap(({ machines }) => machines),
+    (getHost) => Promise.all(endpoints.map(({ name, port }) => checkTcpForwarding(getHost(name), port))),
+  );
+  if (problems.flat().length > 0) throw new Refusal(problems.flat());
+}
+
+async function checkTcpForwarding(host: Host, port: number): Promise<Problem[]> {
+  try {
+    (await host.dial(port)).destroy();
+    return [];
+  } catch (error) {
+    if (!(error instanceof DialFailed)) throw error;
+    return error.kind === "forbidden" ? [forwardingForbiddenProblem(host.name)] : [];
+  }
+}
+
 export function toHostsArgument(machines: readonly Pick<Machine, "name" | "host">[]): Hosts {
   return Object.fromEntries(machines.map(({ name, host }) => [name, host]));
 }
+
+const forwardingForbiddenProblem = defineProblem("init-ssh-forwarding-forbidden", (where: string) => ({
+  where,
+  found: "an SSH server that forbids TCP forwarding",
+  expected: "one that allows it, because ZooKeeper is reached through SSH",
+  fix: "Set `AllowTcpForwarding local` for this user in sshd_config, check PermitOpen, and reload sshd.",
+}));
 
 const noSshServerProblem = defineProblem("init-host-unreachable", (where: string, reason: string) => ({
   where,

@@ -1,8 +1,10 @@
 /** Chooses the ZooKeeper release for the new hosts and determines its checksum. */
+import { execFile } from "node:child_process";
 import { createHash } from "node:crypto";
 import { createReadStream, existsSync, readFileSync } from "node:fs";
 import { basename } from "node:path";
 import { pipeline } from "node:stream/promises";
+import { promisify } from "node:util";
 import { gt, valid } from "semver";
 import { defineProblem, Refusal, getErrorText } from "../../core/engine/errors";
 import { resolveLocalPath, toPortablePath } from "../../core/host/local-path";
@@ -18,17 +20,9 @@ interface ReleaseOptions {
  * @param running the source's version
  * @returns the arguments `version` and `distribution`
  */
-export async function findRelease(
-  { release, distribution }: ReleaseOptions,
-  running: string | undefined,
-  get = fetch,
-) {
-  const defaultVersion = ensembleSchema.shape.version.parse(undefined);
-  const versionInFileName = /\d+\.\d+\.\d+/.exec(basename(distribution ?? ""))?.[0];
-  const version =
-    release ??
-    versionInFileName ??
-    (valid(running) && running && gt(running, defaultVersion) ? running : defaultVersion);
+export async function findRelease(options: ReleaseOptions, running: string | undefined, get = download) {
+  const { distribution } = options;
+  const version = chooseVersion(options, running);
   if (distribution !== undefined) {
     const path = resolveLocalPath(distribution);
     const hash = createHash("sha512");
@@ -39,6 +33,17 @@ export async function findRelease(
   }
   const url = `https://archive.apache.org/dist/zookeeper/zookeeper-${version}/apache-zookeeper-${version}-bin.tar.gz`;
   return { version, distribution: { url, sha512: await fetchChecksum(`${url}.sha512`, get) } };
+}
+
+/** @param running the source's version, which is chosen if it is newer than the default and the options name none */
+export function chooseVersion(
+  { release, distribution }: ReleaseOptions,
+  running: string | undefined,
+): string {
+  const defaultVersion = ensembleSchema.shape.version.parse(undefined);
+  const versionInFileName = /\d+\.\d+\.\d+/.exec(basename(distribution ?? ""))?.[0];
+  const isNewer = running !== undefined && valid(running) !== null && gt(running, defaultVersion);
+  return release ?? versionInFileName ?? (isNewer ? running : defaultVersion);
 }
 
 /**
@@ -60,10 +65,10 @@ function findChecksum(text: string): string | undefined {
   return /\b[0-9a-f]{128}\b/i.exec(text)?.[0];
 }
 
-async function fetchChecksum(url: string, get: typeof fetch): Promise<string> {
+async function fetchChecksum(url: string, get: typeof download): Promise<string> {
   const createRefusal = (found: string) => new Refusal([checksumUnavailableProblem(url, found)]);
   try {
-    const answer = await get(url, { redirect: "error", signal: AbortSignal.timeout(30_000) });
+    const answer = await get(url);
     const sha512 = findChecksum(await answer.text());
     if (answer.ok && sha512) return sha512;
     throw createRefusal(answer.ok ? "no checksum in the answer" : `the status ${answer.status}`);
@@ -73,11 +78,29 @@ async function fetchChecksum(url: string, get: typeof fetch): Promise<string> {
   }
 }
 
+const DOWNLOAD_TIMEOUT_SECONDS = 30;
+
+/**
+ * Node's `fetch` ignores HTTPS_PROXY. With a proxy, curl is used instead, which also honours NO_PROXY and trusts the
+ * system's certificates, as a proxy that inspects TLS requires.
+ */
+async function download(url: string): Promise<Response> {
+  if (!process.env["HTTPS_PROXY"] && !process.env["https_proxy"])
+    return fetch(url, { redirect: "error", signal: AbortSignal.timeout(DOWNLOAD_TIMEOUT_SECONDS * 1000) });
+  const args = ["-qsS", "--max-time", String(DOWNLOAD_TIMEOUT_SECONDS), "--write-out", "%{http_code}", url];
+  const { stdout } = await promisify(execFile)("curl", args, { env: process.env }).catch(
+    ({ stderr }: { stderr?: string }) => {
+      throw new Error(`${stderr?.trim() || "curl cannot be run"} (HTTPS_PROXY is set)`);
+    },
+  );
+  return new Response(stdout.slice(0, -3), { status: Number(stdout.slice(-3)) });
+}
+
 const checksumUnavailableProblem = defineProblem("init-release-unknown", (where: string, found: string) => ({
   where,
   found,
   expected: "the SHA-512 of a release",
-  fix: "Check --release. Without internet, fetch apache-zookeeper-VERSION-bin.tar.gz yourself, check it, and name it by --distribution.",
+  fix: "Check --release, and set HTTPS_PROXY if you need a proxy. Without internet, fetch apache-zookeeper-VERSION-bin.tar.gz yourself, check it, and name it by --distribution.",
 }));
 
 // @cause The release archive does not match the .sha512 file beside it.

@@ -33,6 +33,7 @@ export interface Source {
   readonly machines: readonly Machine[];
   /** The address of each member that the operator has declared lost, by name. */
   readonly lost: Readonly<Record<string, string>>;
+  readonly clientPort: number;
   readonly found: DiscoveredExisting;
   readonly facts: EnsembleFacts;
   readonly settings: EnsembleSettings;
@@ -101,6 +102,7 @@ export async function findSource(
   return {
     machines,
     lost,
+    clientPort: server.clientPort,
     found,
     facts,
     settings,

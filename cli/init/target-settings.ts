@@ -40,7 +40,7 @@ export async function chooseTargetSettings(
   source: Source,
   machines: readonly Machine[],
   release: PlainObject,
-): Promise<TargetChoice & { readonly problems: readonly Problem[] }> {
+): Promise<TargetChoice & { readonly clientPort: number; readonly problems: readonly Problem[] }> {
   const hosts = toHostsArgument(machines);
   const { inherited } = selectInheritedSettings(source.settings);
   const toArgs = (...choices: TargetChoice[]) =>
@@ -69,6 +69,7 @@ export async function chooseTargetSettings(
   const args = toArgs(choice);
   return {
     ...choice,
+    clientPort: args.clientPort,
     problems: [...checkPreflight(args, facts), ...compareSettings(source.settings, args).problems],
   };
 }

@@ -25,7 +25,10 @@ const MAX_MEGABYTES = 100;
 const ROUNDS = 3;
 /** ZooKeeper's listen queue holds 50 connections. */
 const CONNECT_BATCH_SIZE = 40;
-const READ_PEAK_KILOBYTES = `awk '$1 == "VmHWM:" { print $2 }' /proc/$(pgrep -f 'forwarding-prox[y]')/status`;
+const PROXY_PROCESS = "/proc/$(pgrep -f 'forwarding-prox[y]')";
+const READ_PEAK_KILOBYTES = `awk '$1 == "VmHWM:" { print $2 }' ${PROXY_PROCESS}/status`;
+/** The times in user mode and in the kernel, which Linux counts in hundredths of a second. */
+const READ_CPU_SECONDS = `awk '{ print $14 / 100, $15 / 100 }' ${PROXY_PROCESS}/stat`;
 
 export function createForwardingCommand(): Command {
   return new Command("forwarding")
@@ -65,9 +68,15 @@ async function benchForwarding(options: Options): Promise<void> {
       forwarded.push(await measureRate(old.spec.address, options));
     }
     const megabytes = Number((await old.exec(["sh", "-c", READ_PEAK_KILOBYTES])).stdout) / 1024;
+    const cpuSeconds = (await old.exec(["sh", "-c", READ_CPU_SECONDS])).stdout.split(" ").map(Number);
+    const requests = forwarded.reduce((sum, rate) => sum + rate * options.seconds, 0);
+    const [own, kernel] = cpuSeconds.map((seconds) => ((1e6 * seconds) / requests).toFixed(1));
 
     for (const [label, rates] of Object.entries({ direct, forwarded }))
       console.log(`${label.padEnd(20)} ${rates.map(Math.round).join(", ")} requests/s`);
+    console.log(
+      `${"proxy's CPU time".padEnd(20)} ${own} µs a request in the proxy, ${kernel} µs in the kernel`,
+    );
     const ratio = median(forwarded) / median(direct);
     const verdicts = [
       printVerdict("forwarded to direct", ratio.toFixed(2), ratio >= MIN_RATIO, `at least ${MIN_RATIO}`),

@@ -107,7 +107,7 @@ export class InvariantMonitor {
       const processes = running.get(host.getPidNamespace() ?? "") ?? [];
       if (processes.some(({ pid, line }) => SERVER_PROCESS.test(line) && isProcessStopped(pid))) return [];
       const clients = listClientConnections(this.subject, server);
-      if (clients.length === 0 || !processes.some(({ line }) => line.includes("forwarding-proxy.py")))
+      if (clients.length === 0 || !processes.some(({ line }) => line.includes("forwarding-proxy.")))
         return clients;
       const accepted = host.listConnectionsHeldBy(SERVER_PROCESS).map(({ remote }) => remote);
       return clients.filter((client) => includesSocketAddress(accepted, client));

@@ -55,7 +55,7 @@ export async function waitForNoLeftovers(lab: Lab, forwarding: readonly HostSpec
 const EXPECTED_PROCESSES =
   /^(sh \/etc\/lab\/init\.sh|sleep |sshd: \/usr\/sbin\/sshd|\/usr\/sbin\/sshd|.*QuorumPeerMain \/opt\/\S*zoo\.cfg|.*clickhouse-(server|service)|.*pegasus)/;
 
-const FORWARDING_PROCESSES = /^sh$|forwarding-proxy\.py serve/;
+const FORWARDING_PROCESSES = /^sh$|forwarding-proxy\.p[yl] serve/;
 
 function formatRunningProcess({ pid, line }: RunningProcess): string {
   const { parent, children } = readParentAndChildren(pid);

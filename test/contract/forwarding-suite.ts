@@ -157,6 +157,9 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
       "left",
     ]);
     expect(run(old, `ps -o user= -p ${PROXY_PID}`)).toBe("nobody");
+    expect(run(old, `ps -o supgrp= -o args= -p ${PROXY_PID}`)).toMatch(
+      toolset.hidden ? /^nogroup +perl / : /^- +python/,
+    );
   });
 
   test("remote and local clients are forwarded past a closed port, except at the reserved address", async () => {
@@ -271,20 +274,28 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
     await waitUntilForwarded();
   }, 150_000);
 
-  test("a client behind a bridge whose frames pass the firewall is recognized, and reaches no closed server", async () => {
+  test("a client behind a new bridge whose frames pass the firewall is forwarded by nftables, and recognized otherwise", async () => {
     run(
       old,
-      `ip link add docker0 up type bridge && ip address add 198.51.100.1/24 dev docker0 &&
-       echo 1 >/proc/sys/net/bridge/bridge-nf-call-iptables && ip netns add guest &&
+      `echo 1 | tee /proc/sys/net/bridge/bridge-nf-call-iptables >/proc/sys/net/bridge/bridge-nf-call-ip6tables &&
+       ip link add docker0 up type bridge && ip address add 198.51.100.1/24 dev docker0 && ip netns add guest &&
        ip link add guest up master docker0 type veth peer eth0 netns guest &&
-       ip -n guest address add 198.51.100.2/24 dev eth0 && ip -n guest link set eth0 up`,
+       ip -n guest address add 198.51.100.2/24 dev eth0 && ip -n guest link set eth0 up &&
+       ip -n guest route add default via 198.51.100.1`,
     );
-    const greet = () =>
-      old.run("ip netns exec guest timeout 1 bash -c 'head -n 1 </dev/tcp/198.51.100.1/2181'").stdout.trim();
+    const greet = (address = "198.51.100.1") =>
+      old.run(`ip netns exec guest timeout 1 bash -c 'head -n 1 </dev/tcp/${address}/2181'`).stdout.trim();
     const findBridged = () => old.host.query(findBridgedPeersScript, { args: [CLIENT, "198.51.100.2"] });
-    expect([greet(), await findBridged()]).toEqual(["", [{ peer: "198.51.100.2", bridge: "docker0" }]]);
-    run(old, "echo 0 >/proc/sys/net/bridge/bridge-nf-call-iptables");
-    expect([greet(), await findBridged()]).toEqual([FORWARDED, []]);
+    await waitUntilForwarded();
+    if (usesNft()) {
+      expect([greet(), greet(OLD), await findBridged()]).toEqual([FORWARDED, FORWARDED, []]);
+      run(old, "nft add rule inet owner input iifname docker0 tcp dport 2181 reject");
+      expect(greet()).toBe("");
+    } else {
+      expect([greet(), await findBridged()]).toEqual(["", [{ peer: "198.51.100.2", bridge: "docker0" }]]);
+      run(old, "echo 0 >/proc/sys/net/bridge/bridge-nf-call-iptables");
+      expect([greet(), await findBridged()]).toEqual([FORWARDED, []]);
+    }
     run(old, "ip link delete guest && ip link delete docker0");
   });
 

@@ -7,5 +7,8 @@ describe.each([
   ["iptables alone, and bash as sh", buildIptablesToolset("legacy", { sh: "/bin/bash" })],
 ])("with %s", (_, toolset) => testForwarding(() => toolset));
 
-describe("with iptables, and a fake nft that cannot load the forwarding", () =>
-  testForwarding(() => buildIptablesToolset("nft", { nft: `${__dirname}/scripts/fake-old-nft.sh` })));
+describe("with iptables, a fake nft that cannot load the forwarding, and Perl instead of Python", () =>
+  testForwarding(() => ({
+    ...buildIptablesToolset("nft", { nft: `${__dirname}/scripts/fake-old-nft.sh` }),
+    hidden: /^python/,
+  })));

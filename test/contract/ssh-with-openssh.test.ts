@@ -14,6 +14,7 @@ describe.each([
   "host-lock",
   "run",
   "scripts",
+  "session-limit",
   "sudo",
 ])("ssh-%s", (name) => {
   jest.requireActual(`./ssh-${name}.test`);

@@ -93,7 +93,9 @@ export class HostConnection {
       const transport = await dialSsh(connection, { ...this.options, name, signal: this.closing.signal });
       this.lastFailure = undefined;
       unreachableAddresses.delete(address);
-      return new SshLink(transport, name);
+      // The pool may hand the link to a later operation, so this one's signal must not cancel its logins.
+      const context = { ...this.options, name, signal: new AbortController().signal };
+      return new SshLink(transport, name, () => dialSsh({ ...connection, dialErrorLimit: 1 }, context));
     } catch (error) {
       if (error instanceof HostUnreachable && !this.closing.signal.aborted) {
         this.lastFailure = { error, at: performance.now() };

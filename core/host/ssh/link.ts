@@ -8,6 +8,9 @@
  * sshd also counts programs that we no longer wait for, and for a moment those that have just ended. So when it refuses
  * a program, we ask again until the deadline. That is safe: a refused program was not started. Forwarded connections do
  * not count.
+ *
+ * Hardening guides lower MaxSessions to 2 or 3, and a move needs more programs than that. If the refusals persist, the
+ * link therefore logs in again. Its connections count as one: when any of them ends, all are closed.
  */
 import { once, setMaxListeners } from "node:events";
 import { setTimeout as delay } from "node:timers/promises";
@@ -17,6 +20,8 @@ import { formatMs, type Deadline } from "../deadline";
 import { ChannelRefused, type SshChannel, type SshTransport, type StartedProgram } from "./transport";
 
 const MAX_CONCURRENT_PROGRAMS = 8;
+/** The attempts take about 0.1 s, which is enough for sshd to forget the programs that have ended. */
+const REFUSALS_BEFORE_NEXT_LOGIN = 5;
 
 /** The channel of a program that was started. */
 export interface ProgramChannel extends StartedProgram {
@@ -31,15 +36,18 @@ export class SshLink {
   private running = 0;
   private readonly waiting: (() => void)[] = [];
 
+  private readonly extraTransports: SshTransport[] = [];
+  private extraLogin: "possible" | "running" | "failed" = "possible";
+
+  /** @param logInAgain opens another connection like `transport` */
   constructor(
     private readonly transport: SshTransport,
     private readonly name: string,
+    private readonly logInAgain: () => Promise<SshTransport>,
   ) {
     // Each forwarded connection adds a listener, and there may be any number of them.
     setMaxListeners(0, this.lost);
-    transport.onClose((failure) =>
-      this.markLost(failure ? `the SSH connection was lost: ${failure}` : "the SSH connection was closed"),
-    );
+    transport.onClose((failure) => this.markLost(failure));
   }
 
   isIdle(): boolean {
@@ -77,6 +85,7 @@ export class SshLink {
           if (!(error instanceof ChannelRefused) || deadline.remaining() === 0)
             throw this.createNotStartedError(error, description);
         }
+        if (refusals >= REFUSALS_BEFORE_NEXT_LOGIN) void this.addTransport();
         // We do not wait before the second attempt, because the round trip usually gives sshd enough time.
         await delay(Math.min(100, refusals * 10, deadline.remaining()));
       }
@@ -109,7 +118,7 @@ export class SshLink {
     deadline: Deadline,
   ): Promise<StartedProgram> {
     this.lost.throwIfAborted();
-    const opening = this.transport.exec(command);
+    const opening = this.execOnAnyTransport(command);
     try {
       return await deadline.race(opening, () =>
         this.createTimeoutError(`\`${description}\` was not started`, deadline),
@@ -121,6 +130,28 @@ export class SshLink {
       );
       throw error;
     }
+  }
+
+  private async execOnAnyTransport(command: string): Promise<StartedProgram> {
+    for (const transport of this.extraTransports.toReversed()) {
+      try {
+        return await transport.exec(command);
+      } catch (error) {
+        if (!(error instanceof ChannelRefused)) throw error;
+      }
+    }
+    return this.transport.exec(command);
+  }
+
+  /** A failed login is not repeated, because the host may ban the operator for that. The refused programs keep waiting. */
+  private async addTransport(): Promise<void> {
+    if (this.extraLogin !== "possible" || this.extraTransports.length + 1 >= this.running) return;
+    this.extraLogin = "running";
+    const transport = await this.logInAgain().catch(() => undefined);
+    this.extraLogin = transport ? "possible" : "failed";
+    if (!transport || this.lost.aborted) return transport?.destroy();
+    this.extraTransports.push(transport);
+    transport.onClose((failure) => this.markLost(failure));
   }
 
   /** Closes the connection without waiting for the host, and resolves when it is closed. */
@@ -145,18 +176,20 @@ export class SshLink {
     else this.running--;
   }
 
-  private markLost(cause: string): void {
+  private markLost(failure: string | undefined): void {
+    if (this.lost.aborted) return;
     const fix = "The running commands may or may not have ended: check before you run them again.";
     this.losing.abort(
       new HostUnreachable(this.name, {
         // @cause An established SSH connection was lost.
         // @remedy Restore the connection, and run the same pulumi command again.
         code: "ssh-connection-lost",
-        reason: cause,
+        reason: failure ? `the SSH connection was lost: ${failure}` : "the SSH connection was closed",
         fix,
       }),
     );
     for (const waiting of this.waiting.splice(0)) waiting();
+    for (const transport of [this.transport, ...this.extraTransports]) transport.destroy();
   }
 
   private createTimeoutError(what: string, deadline: Deadline): HostUnreachable {

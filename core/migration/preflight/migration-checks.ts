@@ -61,6 +61,7 @@ import {
 import { checkForwardingRoute, checkSessionsIdentifiable, checkSourceCertificatesKnown } from "./forwarding";
 import { checkReplicationCanKeepUp } from "./load";
 import { checkLostMembers } from "./lost-members";
+import { checkAnnouncedAddresses } from "./quorum-network";
 import { checkAclsReadable, checkTargetHeap, scanLeaderSnapshot } from "./source-data";
 import { checkFormerMembersStopped } from "./former-members";
 import { checkStrayServers } from "./stray-servers";
@@ -101,6 +102,7 @@ const WHOLE_ENSEMBLE: readonly Check[] = [
   ({ args, source, target, ensemble }) =>
     compareSecurity({ from: source, to: target, facts: ensemble, target: args.target }),
   ({ settings }) => settings.problems,
+  checkAnnouncedAddresses,
   ({ source, ensemble }) => checkServiceCommands(source, ensemble),
 ];
 

@@ -1,7 +1,8 @@
-/** Warns if the new quorum would leave the old quorum's network, which is often the private one. */
-import { ifObservable } from "../../engine/errors";
-import { findAddressesNear, readInterfaces, resolveNames } from "../../host/addresses";
-import { parseMembers } from "../../zookeeper/config/members";
+/** Examines the addresses at which the members of a quorum reach each other. */
+import { defineProblem, ifObservable, type Problem } from "../../engine/errors";
+import { findAddressesNear, isLoopback, readInterfaces, resolveNames } from "../../host/addresses";
+import { normalizeServerId, parseMembers } from "../../zookeeper/config/members";
+import { hasReleaseTrait } from "../../zookeeper/config/releases";
 import { getConfigEntries, type EnsembleFacts } from "../../zookeeper/observation/observe";
 import type { MigrationFacts } from "./facts";
 
@@ -11,6 +12,38 @@ export function listQuorumHosts({ servers }: EnsembleFacts): string[] {
   return [...new Set(members.flatMap(({ hosts }) => hosts))];
 }
 
+/**
+ * Refuses old servers that could not rejoin after the restart in a rehearsal or a rollback. A member with a higher id
+ * answers a vote by connecting to the address that the voter has announced (`QuorumCnxManager.handleConnection`).
+ * Without `quorumListenOnAllIPs`, servers on different hosts would not have formed a quorum with such addresses.
+ */
+export async function checkAnnouncedAddresses({ source, ensemble }: MigrationFacts): Promise<Problem[]> {
+  const { version, servers } = ensemble;
+  if (version === undefined || !hasReleaseTrait(version, "announcesResolvedAddress")) return [];
+  const problems = servers.map(async ({ server: { name }, seen }) => {
+    const entries = getConfigEntries(seen);
+    if (entries.get("quorumListenOnAllIPs")?.toLowerCase() !== "true") return [];
+    const members = parseMembers(entries);
+    const own = members.find(({ id }) => id === normalizeServerId(seen?.myid ?? ""));
+    if (!own || !members.some(({ id }) => Number(id) > Number(own.id))) return [];
+    const resolved = await ifObservable(resolveNames(source.server(name).host, own.hosts));
+    const loopback = own.hosts.flatMap((host) => resolved?.get(host)?.slice(1) ?? []).find(isLoopback);
+    return loopback ? [announcesLoopbackProblem(name, loopback)] : [];
+  });
+  return (await Promise.all(problems)).flat();
+}
+
+const announcesLoopbackProblem = defineProblem(
+  "member-announces-loopback",
+  (where: string, address: string) => ({
+    where,
+    found: `that its own name in zoo.cfg resolves to ${address} there`,
+    expected: "an address that the other members can reach, or the server cannot rejoin them after a restart",
+    fix: "Remove that name from the loopback line of its /etc/hosts. The server need not be restarted.",
+  }),
+);
+
+/** Warns if the new quorum would leave the old quorum's network, which is often the private one. */
 export async function warnOfOtherNetwork({ ensemble, target }: MigrationFacts): Promise<string[]> {
   const quorumHosts = listQuorumHosts(ensemble);
   const findings = target.servers.map(async ({ host, name, address }) => {

@@ -71,9 +71,9 @@ const REQUIRED_SSH_CHANNELS = 6;
 
 const tooFewChannelsProblem = defineProblem("ssh-sessions-too-few", (where: string) => ({
   where,
-  found: `an SSH server that does not run ${REQUIRED_SSH_CHANNELS} programs on one connection at the same time`,
+  found: `an SSH server that does not run ${REQUIRED_SSH_CHANNELS} programs at the same time, even on several connections`,
   expected: `at least ${REQUIRED_SSH_CHANNELS}: a move would wait for itself`,
-  fix: "Set MaxSessions 10 in its sshd_config, which is the default.",
+  fix: "Set MaxSessions 10 in its sshd_config, which is the default, or let the user log in several times.",
 }));
 
 const notRootProblem = defineProblem("login-not-root", (where: string, user: string) => ({

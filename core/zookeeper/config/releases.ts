@@ -12,6 +12,8 @@ const TRAITS = {
   localSessions: ">=3.5.0-0",
   /** Of the four-letter words, only `srvr` is allowed by default (ZOOKEEPER-2693). */
   wordWhitelist: ">=3.5.3-0",
+  /** In an election, a server announces the address of its own name, and not the name (`NetUtils.formatInetAddr`). */
+  announcesResolvedAddress: ">=3.5.7 <3.8.2",
   digests: ">=3.6.0",
   /** A change of members by rolling restarts leaves a leader that can commit (ZOOKEEPER-3829). */
   rollingChanges: ">=3.7.1",

@@ -7,7 +7,6 @@ import { pollUntil } from "../../lab/wait";
 import { discoverMigrationArgs, runPreview } from "../direct/discovered";
 import { SOURCE_SERVER_SCRIPT, Scene } from "../direct/scene";
 import { readTree, withZooKeeperSession, createZnodes } from "../direct/tree";
-import { closeConnectionPool } from "../../../core/host/ssh/connection-pool";
 
 const CONF = "/opt/zookeeper-3.4.14/conf";
 
@@ -201,18 +200,10 @@ test.each(["drop", "reject with tcp reset"])(
   },
 );
 
-test("the preview reports why Java does not start, and that sshd allows too few sessions", async () => {
+test("the preview reports why Java does not start", async () => {
   await scene.runOnHost("zk-new1", "echo export JAVA_TOOL_OPTIONS=-XX:+Nonsense >>/root/.bashrc");
   expect((await runPreview(buildArgsWithMinimalSource(SCRIPT_COMMANDS))).refused).toContain(
     "zk-new1: found a Java that does not start: Unrecognized VM option",
   );
   await scene.runOnHost("zk-new1", "sed -i '$d' /root/.bashrc");
-  await scene.runOnHost("zk-old3", "sed -i 's/^MaxSessions.*/MaxSessions 2/' /etc/ssh/sshd_config");
-  await scene.lab.host("zk-old3").kill();
-  await scene.lab.host("zk-old3").start();
-  await waitForLabQuorum(scene.lab.oldEnsemble);
-  await closeConnectionPool();
-  expect((await runPreview(buildArgsWithMinimalSource(SCRIPT_COMMANDS))).refused).toContain(
-    "[ssh-sessions-too-few]",
-  );
 });

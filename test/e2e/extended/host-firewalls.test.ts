@@ -1,6 +1,7 @@
 /**
  * Migrates and rolls back on old hosts that admit only some clients: zk-old1 with ufw and an unrelated Docker container,
- * zk-old2 with firewalld, and zk-old3 with plain nftables. Each test continues from the state that the previous test left.
+ * zk-old2 with firewalld, and zk-old3 with plain nftables and without Python. The container is also a client of its own host.
+ * Each test continues from the state that the previous test left.
  */
 import { findForwardingLeftovers } from "../../lab/forwarding";
 import { BRIDGE_ADDRESS, ZK_CLIENT_PORT } from "../../lab/layout";
@@ -14,6 +15,7 @@ import { useStage } from "../harness/stage";
 const stage = useStage({ scenario: "apps", systemd: true, layout: "unit", znodes: 50 });
 
 const STRANGER = "app2";
+const DOCKER_NETWORK = "172.17.0.0/16";
 /** Sorted, because ufw and Docker add their rules in either order at boot. */
 const DESCRIBE_NETWORK = `nft -s list ruleset | sort; ip -4 rule; ip -4 route; ip xfrm policy
   grep . /proc/sys/net/ipv4/conf/{all,eth0,lo}/{forwarding,route_localnet,disable_policy}`;
@@ -26,14 +28,19 @@ let original: string[];
 
 beforeAll(async () => {
   const { lab } = stage;
-  const allowed = [BRIDGE_ADDRESS, ...[...stage.old, ...stage.new].map(({ address }) => address)];
+  const allowed = [
+    BRIDGE_ADDRESS,
+    DOCKER_NETWORK,
+    ...[...stage.old, ...stage.new].map(({ address }) => address),
+  ];
   await Promise.all([
     installUfw(lab.host("zk-old1"), allowed).then(() => installDocker(lab.host("zk-old1"))),
     installFirewalld(lab.host("zk-old2"), allowed),
     run(
       "zk-old3",
       `nft 'table inet owner { chain input { type filter hook input priority 0; iif lo accept
-        tcp dport ${ZK_CLIENT_PORT} ip saddr != { ${allowed.join(", ")} } reject; }; }'`,
+        tcp dport ${ZK_CLIENT_PORT} ip saddr != { ${allowed.join(", ")} } reject; }; }'
+      rm /usr/bin/python3`,
     ),
   ]);
   original = await describeNetworks();
@@ -56,6 +63,14 @@ async function expectAccessUnchanged(): Promise<void> {
     const outcome = await connect(stage.lab.host("zk-old1").spec.address, WEB_PORT);
     return outcome === "open" ? undefined : outcome;
   });
+  await pollUntil("the container is served by its own host", async () => {
+    const ask = `exec 3<>/dev/tcp/${stage.lab.host("zk-old1").spec.address}/${ZK_CLIENT_PORT}; echo srvr >&3; cat <&3`;
+    const answer = await run(
+      "zk-old1",
+      `docker exec $(docker ps -q) timeout 2 bash --norc -c '${ask}' 2>&1 || :`,
+    );
+    return /Mode: /.test(answer) ? undefined : answer;
+  });
   const outcomes = await Promise.all(stage.old.map(({ address }) => connect(address, ZK_CLIENT_PORT)));
   expect(outcomes).toEqual(["blocked", "blocked", "blocked"]);
 }
@@ -66,6 +81,8 @@ test("the migration forwards without a change to any firewall, and warns that th
   const output = expectSuccess(await stage.pulumi.up()).replace(/\s+/g, " ");
   expect(output).toContain("DONE the target is active");
   expect(await stage.readPlan()).toMatch(/firewall of zk-old1, zk-old2, zk-old3 seems to limit/);
+  expect(await run("zk-old1", "cat /proc/sys/net/bridge/bridge-nf-call-iptables")).toBe("1");
+  expect(await run("zk-old3", "pgrep -af 'forwarding-prox[y]'")).toContain("perl forwarding-proxy.pl");
   await expectAccessUnchanged();
 });
 

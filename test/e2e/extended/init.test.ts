@@ -24,6 +24,18 @@ test("init overwrites nothing, accepts no key by itself, and asks for what it ca
   expect([code, stderr]).toEqual([1, expect.stringContaining("--set 'consumers.pegasus.start=…'")]);
 });
 
+test("init names every host whose sshd forbids TCP forwarding", async () => {
+  const names = ["zk-old2", "zk-new3"];
+  // sshd reads the options of a key at each login.
+  const editKeys = (edit: string) =>
+    Promise.all(
+      names.map((name) => stage.lab.host(name).exec(["sed", "-i", edit, "/root/.ssh/authorized_keys"])),
+    );
+  await editKeys("s/^/no-port-forwarding /");
+  const { stderr } = await runInit("--accept-host-keys").finally(() => editKeys("s/^no-port-forwarding //"));
+  for (const expected of [...names, "[init-ssh-forwarding-forbidden]"]) expect(stderr).toContain(expected);
+});
+
 test("the stack file that init writes migrates without edits", async () => {
   const answers = ["start", "stop"].map((verb) => `consumers.pegasus.${verb}=${PEGASUS_SERVICE} ${verb}`);
   const wrote = await withZooKeeperSession(stage.lab.inventory.old, () =>

@@ -4,12 +4,16 @@ import { Readable } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { listenOnPortsScript } from "../../../core/host/listen";
 import { inspectMigration, prepareMigration } from "../../../core/migration/prepare/migration";
-import { warnOfOtherNetwork } from "../../../core/migration/preflight/quorum-network";
+import {
+  checkAnnouncedAddresses,
+  warnOfOtherNetwork,
+} from "../../../core/migration/preflight/quorum-network";
 import { toStepArguments } from "../../../core/migration/state/args";
 import { readHistory } from "../../../core/migration/state/history";
 import { listStoredFilesScript } from "../../../core/zookeeper/observation/observe";
 import { readRecordedFile } from "../zookeeper/protocol/recorded";
 import { buildEnsembleInput } from "../zookeeper/samples";
+import { fakeNameResolution } from "../sockets";
 import { listAffectedServicesScript } from "../../../core/migration/preflight/check-service";
 import { listSteps } from "../../../core/engine/step";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
@@ -72,6 +76,25 @@ test("the preview warns of a new host that has an address in the old quorum's ne
   ]);
   expect(await listWarnings("10.0.0.5", 27)).toEqual([]);
   expect(await listWarnings("192.0.2.5", 28)).toEqual([]);
+});
+
+test("old servers that would announce a loopback address after a restart are refused, except the last", async () => {
+  const members = OLD.map((name, index) => `server.${index + 1}=${name}:2888:3888`);
+  setServerState(OLD, "serving", { cfg: [...members, "quorumListenOnAllIPs=true"].join("\n") });
+  const addresses = Object.fromEntries(OLD.map((name, index) => [name, `10.0.0.1${index + 1}`]));
+  for (const name of OLD) fakeNameResolution(fake.runtime.host(name), addresses);
+  const move = await prepare("preview");
+  const listRefused = async (version: string) =>
+    (await checkAnnouncedAddresses({ ...move, ensemble: { ...move.ensemble, version } })).map(
+      ({ where }) => where,
+    );
+  expect(await listRefused("3.7.1")).toEqual([]);
+  for (const name of OLD) fakeNameResolution(fake.runtime.host(name), { [name]: "127.0.1.1" });
+  expect(await Promise.all(["3.4.14", "3.7.1", "3.8.2"].map(listRefused))).toEqual([
+    [],
+    ["zk-old1", "zk-old2"],
+    [],
+  ]);
 });
 
 test("auto does not forward to a host that could not answer the trial once its server is stopped", async () => {

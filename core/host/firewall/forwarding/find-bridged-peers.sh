@@ -1,17 +1,24 @@
 #!/bin/sh
-# Prints `bridged=ADDRESS BRIDGE` for each argument that this host reaches through a bridge whose frames pass the IP
-# firewall (br_netfilter). The kernel forgets the socket that TPROXY has chosen for such a frame.
+# Prints `bridged=ADDRESS BRIDGE` for each argument that cannot be forwarded, because this host reaches it through a
+# filtered bridge (see bridges.sh) and would have to forward with iptables.
+. ./bridges.sh
 PATH=$PATH:/usr/sbin:/sbin
 
-is_enabled() { grep -qsx 1 "$1"; }
-[ -d /proc/sys/net/bridge ] && bridges=$(ip -o link show type bridge | awk -F ': ' '{ print $2 }') && [ -n "$bridges" ] || exit 0
+can_divert_with_nft() {
+  nft -f - -c 2>/dev/null <<RULES
+table inet pulumi_zookeeper_forward_probe {
+  chain to_proxy {
+    tcp dport 1 socket transparent 1 tproxy ip to 127.0.0.1:1
+  }
+}
+RULES
+}
+
+[ -n "$(list_filtered_bridges iptables ip6tables)" ] && ! can_divert_with_nft || exit 0
 for peer; do
   address=$(getent ahosts "$peer" | awk 'NR == 1 { print $1 }')
   route=$(ip -o route get "${address:-$peer}" 2>/dev/null) || continue
   device=${route#* dev } device=${device%% *}
-  echo "$bridges" | grep -qxF "$device" || continue
   case ${address:-$peer} in *:*) tool=ip6tables ;; *) tool=iptables ;; esac
-  if is_enabled "/proc/sys/net/bridge/bridge-nf-call-$tool" || is_enabled "/sys/class/net/$device/bridge/nf_call_$tool"; then
-    echo "bridged=$peer $device"
-  fi
+  ! list_filtered_bridges "$tool" | grep -qxF "$device" || echo "bridged=$peer $device"
 done

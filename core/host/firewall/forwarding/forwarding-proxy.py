@@ -1,9 +1,11 @@
 # A TCP proxy for Python 2.7 and 3, which accepts the connections that a TPROXY rule diverts to it. See index.ts.
+# forwarding-proxy.pl must change with this file.
 #
 # - `serve ADDRESS MARK PAIRS...` prints `PID IPV4_PORT [IPV6_PORT]` once it listens, and continues in the background.
 # - `clients` prints what the proxy in the working directory knows of its clients; see Proxy.describe_clients.
 # - `dial ADDRESS PORT` connects as the proxy would, and prints the error if that fails.
-import errno, os, pwd, resource, select, socket, struct, sys, time
+import errno, os, pwd, select, socket, struct, sys, time
+from select import EPOLLIN, EPOLLOUT
 
 # Older versions of Python lack these constants.
 SO_MARK, IP_TRANSPARENT, IPV6_TRANSPARENT = 36, 19, 75
@@ -11,9 +13,7 @@ SO_MARK, IP_TRANSPARENT, IPV6_TRANSPARENT = 36, 19, 75
 LISTEN_ADDRESS = "127.80.90.76"
 CONTROL_SOCKET = "control"
 HEARTBEAT_FILE = "heartbeat"
-LOCK_DESCRIPTOR = 9
 READ_BYTES = 65536
-MAX_DESCRIPTORS = 131072
 HISTORY_SECONDS = 7 * 86400
 MAX_HISTORY_ADDRESSES = 65536
 # In a rollback, two hosts may forward to each other for a moment. This limit ends the resulting chain of connections.
@@ -46,7 +46,7 @@ class Proxy(object):
         self.poller = select.epoll()
         for listener in listeners + [control]:
             listener.setblocking(False)
-            self.poller.register(listener.fileno(), select.EPOLLIN)
+            self.poller.register(listener.fileno(), EPOLLIN)
 
     def run(self):
         while True:
@@ -125,8 +125,11 @@ class Proxy(object):
         try:
             if end.unsent:
                 self.write(end)
-            if end.events & select.EPOLLIN and events != select.EPOLLOUT:
-                self.read(end)
+                self.watch(end)
+                self.watch(end.peer)
+            # This runs for every request, and usually neither end has to be watched differently afterwards.
+            if not end.events & EPOLLIN or events == EPOLLOUT or self.relay(end):
+                return
         except EnvironmentError:
             return self.close(end, reset)
         if end.has_ended and end.peer.has_ended:
@@ -134,23 +137,26 @@ class Proxy(object):
         self.watch(end)
         self.watch(end.peer)
 
-    def read(self, end):
+    # Passes on what `end` has received. Returns False if some of it has to wait, or if that direction has ended.
+    def relay(self, end):
+        peer, data = end.peer, b""
         try:
             data = end.socket.recv(READ_BYTES)
+            if not data:
+                # Only one direction ends, because `echo srvr | nc` still waits for its answer.
+                end.has_ended = True
+                peer.socket.shutdown(socket.SHUT_WR)
+                return False
+            if end.last_read is None:
+                end.has_requests = bool(end.client) and data[:1] in FIRST_BYTES_OF_REQUEST
+                self.unanswered.discard(end)
+            end.last_read = self.now
+            data = data[peer.socket.send(data):]
         except EnvironmentError as error:
-            if error.errno in WOULD_BLOCK:
-                return
-            raise
-        if not data:
-            # Only one direction ends, because `echo srvr | nc` still waits for its answer.
-            end.has_ended = True
-            return end.peer.socket.shutdown(socket.SHUT_WR)
-        if end.last_read is None:
-            end.has_requests = bool(end.client) and data[:1] in FIRST_BYTES_OF_REQUEST
-            self.unanswered.discard(end)
-        end.last_read = self.now
-        end.peer.unsent = data
-        self.write(end.peer)
+            if error.errno not in WOULD_BLOCK:
+                raise
+        peer.unsent = data
+        return not data
 
     def write(self, end):
         try:
@@ -161,7 +167,7 @@ class Proxy(object):
 
     # A socket is not read while its peer has unsent data, which limits the memory that a slow reader can occupy.
     def watch(self, end):
-        events = (0 if end.has_ended or end.peer.unsent else select.EPOLLIN) | (select.EPOLLOUT if end.unsent else 0)
+        events = (0 if end.has_ended or end.peer.unsent else EPOLLIN) | (EPOLLOUT if end.unsent else 0)
         if events == end.events:
             return
         if not events:
@@ -249,14 +255,6 @@ def has_ipv6():
         return bool(addresses.read())
 
 
-def raise_descriptor_limit():
-    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    try:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (MAX_DESCRIPTORS, MAX_DESCRIPTORS))
-    except (ValueError, resource.error):
-        resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
-
-
 def drop_privileges():
     try:
         user, group = pwd.getpwnam("nobody")[2:4]
@@ -272,9 +270,6 @@ def drop_privileges():
 
 
 def serve(address, mark, *pairs):
-    # The caller's locks must not stay held.
-    os.closerange(3, LOCK_DESCRIPTOR)
-    raise_descriptor_limit()
     listeners = [listen_transparently(socket.AF_INET, LISTEN_ADDRESS, (socket.IPPROTO_IP, IP_TRANSPARENT), int(mark, 0))]
     if has_ipv6():
         listeners.append(listen_transparently(socket.AF_INET6, "::1", (socket.IPPROTO_IPV6, IPV6_TRANSPARENT), int(mark, 0)))

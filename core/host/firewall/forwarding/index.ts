@@ -11,7 +11,7 @@
  * A second rule gives {@link PROXIED_MARK} to the packets that are about to reach the proxy's socket, so that they pass
  * our rules that close the port. It never changes a mark that the host has set.
  *
- * The proxy starts before the write pause, so that beginning to forward only adds a rule. A keeper process restores the
+ * The proxy starts before the write pause, so that beginning to forward only adds a jump to the rules. A keeper process restores the
  * proxy and the rules within a second after a crash or a firewall reload and, with systemd, after a reboot. It also replaces
  * a proxy that hangs.
  */
@@ -109,12 +109,16 @@ export function renderKeeper(params: ForwardingParams): string {
 }
 
 export function getProxyParams() {
-  return { proxyProgram: readShellText(join(__dirname, "forwarding-proxy.py")), mark: PROXIED_MARK };
+  return {
+    pythonProxy: readShellText(join(__dirname, "forwarding-proxy.py")),
+    perlProxy: readShellText(join(__dirname, "forwarding-proxy.pl")),
+    mark: PROXIED_MARK,
+  };
 }
 
 /** Whether this is the command line of the proxy, whose connections are really those of its clients. */
 export function isProxyCommand(args: readonly string[]): boolean {
-  return args[3] === "forwarding-proxy.py";
+  return args[3] === "forwarding-proxy.py" || args[1] === "forwarding-proxy.pl";
 }
 
 function parseProxyClients(output: ScriptOutput): ProxyClients {

@@ -1,25 +1,29 @@
 # shellcheck shell=sh disable=SC2154 # forwarding.sh sets `run`, `address` and `pairs`
-# Starts, queries and stops forwarding-proxy.py. It holds `$run/proxy.lock` while it runs, and `$run/proxy` has its pid
-# and the ports on which it listens.
-: "${proxy_program?}" "${mark?}"
+# Starts, queries and stops the proxy: forwarding-proxy.py or, without Python, forwarding-proxy.pl. It holds
+# `$run/proxy.lock` while it runs, and `$run/proxy` has its pid and the ports on which it listens.
+: "${python_proxy?}" "${perl_proxy?}" "${mark?}"
 
-# The path is relative, so that the proxy has no arguments for `pkill -f zookeeper` to match.
-run_proxy_program() {
+# The path is relative, so that the proxy has no arguments for `pkill -f zookeeper` to match. The caller's locks must not
+# stay held, so their descriptors are closed.
+# shellcheck disable=SC3045 # dash and bash have these options of ulimit
+run_proxy_program() (
+  cd "$run" && exec 3>&- 4>&- 5>&- 6>&- 7>&- 8>&- || exit
+  ulimit -n 131072 2>/dev/null || ulimit -n "$(ulimit -H -n)"
   for python in python3 /usr/libexec/platform-python python python2; do
-    command -v "$python" >/dev/null || continue
-    (cd "$run" && exec "$python" -E -S forwarding-proxy.py "$@")
-    return
+    ! command -v "$python" >/dev/null || exec "$python" -E -S forwarding-proxy.py "$@"
   done
-  echo "neither python3 nor python" >&2
-  return 1
-}
+  ! command -v perl >/dev/null || LC_ALL=C exec perl forwarding-proxy.pl "$@"
+  echo "neither python nor perl" >&2
+  exit 1
+)
 # shellcheck disable=SC2034 # nft.sh and iptables.sh use the ports
 has_proxy() { is_locked "$run/proxy.lock" && [ -s "$run/proxy" ] && read -r proxy_pid proxy_port proxy_port6 <"$run/proxy"; }
 is_proxy_answering() { has_proxy && run_proxy_program clients >/dev/null 2>&1; }
 
 start_proxy() {
   ! has_proxy || return 0
-  printf '%s\n' "$proxy_program" >"$run/forwarding-proxy.py" && rm -f "$run/control" "$run/proxy" || return 1
+  printf '%s\n' "$python_proxy" >"$run/forwarding-proxy.py" && printf '%s\n' "$perl_proxy" >"$run/forwarding-proxy.pl" &&
+    rm -f "$run/control" "$run/proxy" || return 1
   # shellcheck disable=SC2086 # the pairs are a list of words
   { flock -w 5 9 && run_proxy_program serve "$address" "$mark" $pairs >"$run/proxy"; } 9>>"$run/proxy.lock" && has_proxy
 }

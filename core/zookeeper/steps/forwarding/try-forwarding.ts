@@ -70,8 +70,9 @@ async function checkNoBridgedPeers(
     code: "forwarding-through-bridge",
     where: name,
     found: `that ${peer} reaches it through the bridge ${bridge}, whose frames pass the IP firewall`,
-    expected: "for forwardClientPort, no such client, because the kernel cannot hand its packets to a proxy",
-    fix: "Give a container on that host only the other hosts' addresses, or the host's network. Or set the sysctl net.bridge.bridge-nf-call-iptables=0, if nothing there needs it.",
+    expected:
+      "for forwardClientPort, nftables, because iptables cannot hand such a client's packets to a proxy",
+    fix: "Install nftables there, which needs Linux 4.19. Or give a container on that host only the other hosts' addresses, or the host's network. Or set the sysctl net.bridge.bridge-nf-call-iptables=0, if nothing there needs it.",
   }));
 }
 
@@ -111,7 +112,7 @@ const cannotForwardProblem = defineProblem("forwarding-not-possible", (where: st
   where,
   found: `that it cannot forward a port: ${reason}`,
   expected:
-    "for forwardClientPort, Python, nftables or iptables, a kernel with TPROXY, and a firewall that accepts loopback connections",
+    "for forwardClientPort, Python or Perl, nftables or iptables, a kernel with TPROXY, and a firewall that accepts loopback connections",
   fix: "Provide what is missing. Or repoint every client as a consumer.",
 }));
 
