@@ -193,7 +193,8 @@ function benchMoveAtTreeSize(
   });
 }
 
-async function measureWritePauseDuring(
+/** @returns the steady client's longest wait, in milliseconds */
+export async function measureWritePauseDuring(
   servers: readonly HostSpec[],
   action: () => Promise<unknown>,
 ): Promise<number> {

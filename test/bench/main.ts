@@ -6,6 +6,7 @@ import { createReplicationCommand } from "./replication";
 import { createForwardingCommand } from "./forwarding";
 import { createLiveCommand } from "./live";
 import { createPegasusCommand } from "./pegasus";
+import { createReconfigCommand } from "./reconfig";
 import { createRecoverCommand } from "./recover";
 import { createStandbyCommand } from "./standby";
 import { createSwitchoverCommand } from "./switchover";
@@ -20,6 +21,7 @@ const program = new Command("bench")
   .showHelpAfterError()
   .addCommand(createSwitchoverCommand())
   .addCommand(createLiveCommand())
+  .addCommand(createReconfigCommand())
   .addCommand(createForwardingCommand())
   .addCommand(createUpCommand())
   .addCommand(createRecoverCommand())
