@@ -93,13 +93,25 @@ export interface ConsumerDriver<Args extends ConsumerArgs, Facts extends object>
    * @default false
    */
   hasPossibleWrites?(context: ConsumerContext<Args>): Promise<boolean>;
-  /** What the consumer needs if ZooKeeper restarts on older data. @default no check, and a general warning */
+  /** What the consumer needs if ZooKeeper restarts on older data. @default a general warning */
   readonly olderData?: {
-    /** What the operator has to do afterwards. */
+    /** What happens to the consumer, and what the operator has to do afterwards. */
     readonly advice: string;
-    /** Refuses while the consumer would damage its own data. ZooKeeper may be down. */
-    check?(context: ConsumerContext<Args>): Promise<Problem[]>;
+    /** @default the consumer is left alone */
+    readonly procedure?: OlderDataProcedure<Args>;
   };
+}
+
+/** For a consumer that would damage its own data if ZooKeeper, the ensemble `to`, went back in time. */
+export interface OlderDataProcedure<Args> {
+  /** Refuses what cannot be held or rebuilt. ZooKeeper may be down. */
+  check(context: ConsumerContext<Args>): Promise<Problem[]>;
+  /** Plans the steps that *hold* the consumer: it cannot write until it is rebuilt, even if it restarts. */
+  planHold(subject: ConsumerEndpoints<Args>): Step[];
+  /** Asks the consumer's hosts, because the run that has held it may be in another journal. */
+  isHeld(context: { readonly runtime: RuntimeContext; readonly consumer: Args }): Promise<boolean>;
+  /** Plans steps with the role `rebuild`, which end the hold. They must also be safe if no data was lost after all. */
+  planRebuild(subject: ConsumerEndpoints<Args>): Step[];
 }
 
 export type ConsumerSchema<Args> = z.ZodType<Args> & {
@@ -153,6 +165,8 @@ export interface ConsumerState<Args = ConsumerArgs, Facts = object> {
    * Nothing was fenced and no writer is paused, so `planRepoint` must plan a rolling change.
    */
   readonly staleHosts?: readonly string[];
+  /** Whether the move holds the consumer, and the repointing rebuilds it. See {@link OlderDataProcedure}. @default false */
+  readonly meetsOlderData?: boolean;
 }
 
 /** A consumer, the ensemble that it leaves (`from`), and its destination (`to`). */

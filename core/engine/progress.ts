@@ -9,7 +9,7 @@ export interface StepEvent {
   /** The plan that the step belongs to. */
   readonly plan: Plan;
   readonly seconds: number;
-  /** The step's result, as it is journaled. Absent if the step was undone. */
+  /** The step's result, as it is journaled. Its `notice`, if any, is logged. Absent if the step was undone. */
   readonly result?: JsonObject;
 }
 
@@ -44,6 +44,8 @@ export function emitStepEvent(progress: Progress, event: StepEvent): void {
   const unchanged = step.role === "check" || step.role === "verify" ? "ok" : state;
   const duration = state === "already done" ? unchanged : `${seconds.toFixed(1)} s`;
   showProgress(progress, `${step.host}  ${state === "undone" ? step.undo : step.description}  ${duration}`);
+  const notice = event.result?.["notice"];
+  if (typeof notice === "string") progress.log(notice);
   progress.step?.(event);
 }
 

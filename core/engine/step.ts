@@ -44,6 +44,7 @@ export const ROLE_NAMES = [
   "copy",
   "edit",
   "restart",
+  "rebuild",
   "verify",
   "resume",
   "cleanup",

@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { listHostNames } from "../arguments/hosts";
 import type { Problem } from "../engine/errors";
-import { Refusal } from "../engine/errors";
+import { ifObservable, MigrationError, Refusal } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
 import { advise, OR, restore, UP } from "../engine/remedy";
 import { readArguments } from "../arguments/read";
@@ -26,6 +26,11 @@ import {
   type ChangeOptions,
 } from "../migration/operations/observe-ensemble";
 import type { KnownInstallation } from "../migration/operations/lost-data";
+import {
+  findReturnedMembers,
+  retireReturnedMember,
+  selectLostHosts,
+} from "../migration/operations/returned-members";
 import { formatInstallRows } from "../migration/review/ensemble-review";
 import { formatFacts } from "../report/plan-text";
 import type { EnsembleArgs, WrittenEnsemble } from "../zookeeper/config/args";
@@ -128,8 +133,12 @@ export const ensembleLifecycle: Lifecycle = withStoredState({
   },
 
   async diff(_id, olds, news) {
+    const returned = await listReturnedMembers(olds, news);
+    for (const address of returned)
+      toCaller(news).log(`${address}: a former member runs again, and will be stopped and disabled`);
     return {
       changes:
+        returned.length > 0 ||
         (await decideWork(olds, news, toCaller(news).log)) === "due" ||
         !areArgumentsEqual(extractArguments(olds), extractArguments(news)) ||
         (await isOwnedByAnother(parseEnsembleArguments(news), toCaller(news, olds))),
@@ -152,13 +161,16 @@ export const ensembleLifecycle: Lifecycle = withStoredState({
     }
   },
 
-  async update(id, olds, news) {
-    const { neverRan } = olds;
+  async update(id, olds, inputs) {
+    const { neverRan, lostHosts } = olds;
+    const news = { ...inputs, lostHosts };
     try {
+      const hasRetired = await retireReturnedMembers(olds, news);
       const wasReclaimed = await reclaimEnsemble(parseEnsembleArguments(news), toCaller(news, olds));
       // Only the state is updated if just the login or the owner has changed, or if the work is postponed. Pulumi calls `update`
       // after a partial failure whatever `diff` says.
       const mayBeIdle =
+        hasRetired ||
         wasReclaimed ||
         (await mayPostpone(olds, news)) ||
         !areArgumentsEqual(extractArguments(olds), extractArguments(news));
@@ -399,7 +411,42 @@ async function applyEnsemble(
   // New members have got their ids during the change.
   const installed =
     !args.installedIds || haveAddressesChanged(olds, inputs) ? await resolveEnsembleArgs(inputs) : args;
-  return buildOutputs(installed, { ...inputs, timeline });
+  const lostHosts = haveAddressesChanged(olds, inputs)
+    ? await selectLostHosts(installed, getLostHosts(olds), parseEnsembleArguments(olds).hosts)
+    : getLostHosts(olds);
+  return buildOutputs(installed, {
+    ...inputs,
+    timeline,
+    lostHosts: listHostNames(lostHosts).length > 0 ? lostHosts : undefined,
+  });
+}
+
+function getLostHosts({ lostHosts = {} }: Properties): Hosts {
+  return lostHosts as Hosts;
+}
+
+async function listReturnedMembers(olds: Properties, news: Properties): Promise<string[]> {
+  if (olds["lostHosts"] === undefined || hasUnknownValue(news)) return [];
+  const find = async () => findReturnedMembers(await resolveEnsembleArgs(news), getLostHosts(olds));
+  return (await ifObservable(find())) ?? [];
+}
+
+/** A failure is only logged, so that it blocks neither a repair nor a rollback. `status` stays critical. */
+async function retireReturnedMembers(olds: Properties, news: Properties): Promise<boolean> {
+  const { log } = toCaller(news);
+  const returned = await listReturnedMembers(olds, news);
+  for (const address of returned) {
+    try {
+      await retireReturnedMember(await resolveEnsembleArgs(news), getLostHosts(olds)[address]);
+      log(`${address}: the former member is stopped and disabled`);
+    } catch (error) {
+      if (!(error instanceof MigrationError)) throw error;
+      log(
+        `warning: ${address}: the former member could not be stopped, so switch that host off: ${error.text}`,
+      );
+    }
+  }
+  return returned.length > 0;
 }
 
 function buildOutputs(args: EnsembleArgs, properties: Properties): Properties {

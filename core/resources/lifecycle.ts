@@ -76,6 +76,7 @@ const NON_ARGUMENT_PROPERTIES = new Set([
   "drift",
   "incomplete",
   "neverRan",
+  "lostHosts",
   "unsettled",
   "connectString",
   "servers",

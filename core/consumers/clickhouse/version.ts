@@ -30,6 +30,11 @@ export function canRetryInserts(version: string | undefined): boolean {
   return isAtLeast(version, 23, 8);
 }
 
+/** The oldest long-term release that has every statement and column that `older-data/` uses. */
+export function canRebuildTables(version: string | undefined): boolean {
+  return isAtLeast(version, 23, 8);
+}
+
 function isAtLeast(version: string | undefined, year: number, month: number): boolean {
   const [major = 0, minor = 0] = (version ?? "").split(".").map(Number);
   return major > year || (major === year && minor >= month);

@@ -1,8 +1,11 @@
 /** `pulumi-zookeeper status` for a managed ensemble, whether it stands alone or its migration is finalized. */
-import { MigrationError } from "../../engine/errors";
+import { ifObservable, MigrationError } from "../../engine/errors";
+import { reconstructRuns } from "../../engine/journal";
+import { advise, UP } from "../../engine/remedy";
 import type { Row } from "../../report/model";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import {
+  createFinding,
   formatMode,
   toFinding,
   verifyServing,
@@ -15,8 +18,16 @@ import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { checkFormerMembersStopped } from "../preflight/former-members";
 import { withEnsembleRuntime } from "../session/members";
 import { shortenConnectTimeouts } from "../session/runtime";
+import { readJournal } from "../session/session";
+import { isRebuildDue } from "./follow-members";
 import { observeDrift } from "./observe-ensemble";
 import { verifyRecordedMigrations } from "./recorded-migrations";
+
+export const CONSUMERS_HELD = createFinding(
+  "critical",
+  "WRITES ARE PAUSED for consumers that await their rebuild after a restart on older data.",
+  advise`Run ${UP}.`,
+);
 
 export interface MemberStatus {
   /** `leader`, `follower`, `stopped`, `no quorum`, `unreachable`, … */
@@ -81,6 +92,9 @@ export function observeEnsembleStatus(
       ...drift.map((text): Finding => ({ level: "warning", text: `drift: ${text}` })),
       ...(unchecked ? [{ level: "unknown", text: `drift was not checked: ${unchecked}` } as const] : []),
       ...(await describeFormerMembers(ensemble, args)),
+      ...(isRebuildDue(reconstructRuns((await ifObservable(readJournal(runtime, runtime.hostNames))) ?? []))
+        ? [CONSUMERS_HELD]
+        : []),
     ];
     return { ensemble: health, findings, isLeftDown: leftDown !== undefined };
   });

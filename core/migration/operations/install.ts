@@ -28,7 +28,14 @@ import {
   observeClients,
 } from "../../zookeeper/observation/clients";
 import { testPortConnectivity } from "../../zookeeper/steps/install/try-ports";
-import { followMembers, listFollowingFaults, reviewFollowingMembers } from "./follow-members";
+import {
+  followMembers,
+  holdConsumers,
+  isRebuildDue,
+  listFollowingFaults,
+  rebuildConsumers,
+  reviewFollowingMembers,
+} from "./follow-members";
 import {
   isFinalized,
   observeChange,
@@ -79,14 +86,18 @@ export async function ensureEnsemble(
   const timeline: PhaseSpan[] = [];
   let hasOtherMembers = haveHostsChanged(args, previousHosts);
   let followed: string | undefined;
+  let [hasHeld, mustRebuild] = [false, false];
+  const allConsumers = { roster, members: roster.wanted, consumers: options.consumers ?? [] };
   for (let attempt = 0, isDone = false; !isDone; attempt++) {
     if (attempt > MAX_PASSES_PER_HOST * listHostNames(roster.args.hosts).length)
       throw createNoProgressError();
-    const toFollow = await withRosterRuntime(roster, (opened) =>
+    const due = await withRosterRuntime(roster, (opened) =>
       withSession({ opened, ...sessionOptions }, async (session) => {
         const change = await observeChange(session.runtime, roster, options);
         const [round, ...later] = change.rounds;
         hasOtherMembers ||= change.rounds.some(changesMembers);
+        if (round.olderData && !hasHeld && allConsumers.consumers.length > 0) return "hold";
+        mustRebuild = isRebuildDue(await session.runs());
         const members = consumers.length > 0 ? listMembersToFollow(roster, change.servers, round) : undefined;
         if (members && members.join() !== followed) return members;
         timeline.push(...(await runRound(session, roster, change)));
@@ -95,10 +106,16 @@ export async function ensureEnsemble(
         return undefined;
       }),
     );
-    if (toFollow) await followMembers({ roster, members: toFollow, consumers }, caller);
-    followed = toFollow?.join() ?? followed;
+    if (due === "hold") {
+      await holdConsumers(allConsumers, caller);
+      hasHeld = true;
+    } else if (due) {
+      await followMembers({ roster, members: due, consumers }, caller);
+      followed = due.join();
+    }
   }
   if (hasOtherMembers) await followMembers({ roster, members: roster.wanted, consumers }, caller);
+  if (mustRebuild) await rebuildConsumers(allConsumers, caller);
   for (const warning of listLostMemberWarnings(roster)) caller.log(`warning: ${warning}`);
   return timeline;
 }
@@ -171,8 +188,11 @@ async function runRound(session: Session, roster: Roster, change: Change): Promi
 /** Whether a change or removal of the ensemble is unfinished, or another resource now owns the ensemble. */
 export async function hasPendingEnsembleWork(args: WrittenEnsemble, caller: Caller): Promise<boolean> {
   const entries = await peekAtJournal(args);
+  const runs = reconstructRuns(entries);
   return (
-    isLastRunUnfinished(reconstructRuns(entries)) || findOtherOwner(entries, "ensemble", caller) !== undefined
+    isLastRunUnfinished(runs) ||
+    isRebuildDue(runs) ||
+    findOtherOwner(entries, "ensemble", caller) !== undefined
   );
 }
 
@@ -224,7 +244,7 @@ function tryOnHosts<T>(
  * saving its state.
  */
 function isLastRunUnfinished(runs: readonly Run[]): boolean {
-  const last = runs[runs.length - 1];
+  const last = runs.findLast(({ plan }) => plan.operation.kind !== "maintenance");
   return last !== undefined && (last.outcome === undefined || last.plan.operation.kind === "remove");
 }
 
@@ -276,6 +296,10 @@ async function reviewChange(
   const actions = rounds.map((round) => describeRound(roster, change, round));
   const firstStop = rounds.findIndex((round) => listMembersToFollow(roster, servers, round));
   actions.splice(firstStop === -1 ? actions.length : firstStop, 0, repointRows);
+  if (options.consumers?.length && !olderData && isRebuildDue(reconstructRuns(await peekAtJournal(args))))
+    actions.push([
+      ["Rebuild", "the consumers that an interrupted restart on older data has kept from writing"],
+    ]);
   return {
     plan,
     problems: [],

@@ -59,6 +59,8 @@ import {
 } from "../session/discover";
 import { planDeferred } from "../prepare/deferred";
 import { planMaintenance } from "../prepare/maintenance";
+import { planOlderDataForUndo } from "../prepare/older-data";
+import { formatFacts } from "../../report/plan-text";
 import { checkResume } from "../session/check-run";
 import { planFinalize } from "../plan/finalize";
 import { prepareMigration } from "../prepare/migration";
@@ -375,8 +377,17 @@ async function undoPendingMove(
   const { to } = run.plan.operation;
   const from = getOppositeSide(to);
   const { runtime } = session;
+  const older = await planOlderDataForUndo(
+    { runtime, args, history: readHistory(await session.runs()) },
+    run,
+  );
+  if (older) {
+    await session.run(older.plan);
+    session.progress.log(formatFacts(older.rows));
+  }
   try {
     await undoToleratingDestinationFailures(session, run, listSideHosts(args, to));
+    if (older) await runPlanIfDue(session, args, planDeferred);
   } catch (error) {
     if (!(error instanceof UndoFailed)) throw error;
     // Tolerate the failed undo if the target is down and another rollback follows, which can work from the target's

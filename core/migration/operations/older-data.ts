@@ -16,7 +16,7 @@ import {
   type RestoreFrom,
 } from "../../zookeeper/config/args";
 import { formatZxid, parseFileZxid } from "../../zookeeper/protocol/files/file-name";
-import { getEpoch } from "../../zookeeper/protocol/files/zxid-order";
+import { getEpoch, maxZxid } from "../../zookeeper/protocol/files/zxid-order";
 import { listServerFiles } from "../../zookeeper/server/data/data-directory";
 import { formatServers, type Ensemble } from "../../zookeeper/server/ensemble";
 import { hasEmptiedFiles, type DataBaseline } from "../../zookeeper/server/lineage";
@@ -111,7 +111,7 @@ export async function findInterruptedRestart(
   // In any other state, a move has disabled the servers.
   const mayServe = known.isTarget ? ["migrated", "finalized"] : ["installed", "migrated", "finalized"];
   if (!mayServe.includes(situation.state) || !(await isQuorumDisabled(ensemble))) return undefined;
-  const runs = await readRuns(runtime);
+  const runs = (await readRuns(runtime)).filter(({ plan }) => plan.operation.kind !== "maintenance");
   const unfinished = runs.slice(runs.findLastIndex(({ outcome }) => outcome) + 1);
   const attempts = unfinished.filter(({ plan }) => stageOlderData.isIn(plan));
   const data = attempts.flatMap(({ plan }) => stageOlderData.findParams(plan) ?? []).at(-1);
@@ -255,9 +255,7 @@ async function reviewBackup(
     ...(holders.length > 0 && !backup.replaceData ? [replacesDataProblem(holders)] : []),
   ];
   if (problems.length > 0) throw new Refusal(problems);
-  const current = servers
-    .map(({ data }) => data.servingZxid ?? data.fileZxid ?? 0n)
-    .reduce((a, b) => (a > b ? a : b), 0n);
+  const current = maxZxid(servers.map(({ data }) => data.servingZxid ?? data.fileZxid));
   const lost =
     holders.length > 0
       ? `. It replaces the data of ${holders.join(", ")}, which has reached zxid ${formatZxid(current)}`

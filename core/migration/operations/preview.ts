@@ -66,6 +66,7 @@ import {
 } from "./status";
 import { planDeferred } from "../prepare/deferred";
 import { planMaintenance } from "../prepare/maintenance";
+import { planOlderDataForUndo } from "../prepare/older-data";
 import { concealSecrets } from "../../report/conceal";
 import { collectMigrationSecrets } from "../session/secrets";
 import { formatStandbyRow, observeStandby, standbyDivergedProblem } from "./standby-status";
@@ -418,7 +419,9 @@ async function previewUndo(context: PreviewContext, read: Run, then: string): Pr
   const { run } = checkUndo(read, context.args);
   const summary = [["Undoes", `the ${formatRun(run)}`] as const, ["Then", then] as const];
   const notes = await warnOfFailure(context, () => predictUndoFailure(context, read));
-  return buildStepsPreview(summary, describeUndo(run), notes);
+  const older = await planOlderDataForUndo(context, read);
+  const steps = [...(older ? describeSteps(older.plan) : []), ...describeUndo(run)];
+  return buildStepsPreview(summary, steps, [...(older?.rows ?? []), ...notes]);
 }
 
 /**

@@ -67,8 +67,10 @@ export async function reviewRepoint(args: RepointArgs, reviewed?: ReviewedChoice
     const found = [...drift.changed, ...drift.unseen].map((line) => ["Found", line] as const);
     const todo = action.kind !== "nothing" || isRepair ? plan : undefined;
     const isAlone = history.isSettledOn(request.to) && todo !== undefined;
+    // A rebuild becomes due only during the move, whose own preview announces it.
+    const steps = (todo ? listSteps(todo) : []).filter(({ role }) => role !== "rebuild");
     return {
-      steps: (todo ? listSteps(todo) : []).map(({ host, description }) => `${host} ${description}`).sort(),
+      steps: steps.map(({ host, description }) => `${host} ${description}`).sort(),
       diffs: request.consumer.after?.length
         ? {}
         : diffConfigFiles(observed.files, runtime.ensemble(request.to)),

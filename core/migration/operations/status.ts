@@ -7,6 +7,7 @@ import { createFinding, LEVELS, type Finding, type Level } from "../../zookeeper
 import type { MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
 import {
+  CONSUMERS_HELD,
   describeFormerMembers,
   formatEnsembleRows,
   observeEnsembleStatus,
@@ -23,6 +24,7 @@ import { readJournal } from "../session/session";
 import { listHostNames } from "../../arguments/hosts";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { formatForwardedClient, type ForwardedClient } from "../../zookeeper/observation/forwarded-clients";
+import { planConsumerRebuilds } from "../prepare/older-data";
 import { listForwardedClients } from "../preflight/forwarding";
 import { formatStandbyRow, observeStandby, type StandbyStatus } from "./standby-status";
 
@@ -138,6 +140,7 @@ async function observeConsumers(context: MigrationContext): Promise<Finding[]> {
   if (pause) return [pause];
   if (pendingMove)
     return [{ level: "warning", text: `a ${formatOperation(pendingMove.plan.operation)} is half done` }];
+  if (!history.finalized && (await planConsumerRebuilds(context, to)).length > 0) return [CONSUMERS_HELD];
   const drifts = await Promise.all(
     args.consumers.map((consumer) => readConsumerDrift(runtime, { consumer, migration: args, to }, history)),
   );

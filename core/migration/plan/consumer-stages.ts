@@ -1,5 +1,5 @@
 /** Plans the consumers' stages: they stop writing before a move, and are repointed and resumed after it. Pure. */
-import type { ConsumerMove, ConsumerState } from "../../consumers/driver";
+import type { ConsumerArgs, ConsumerEndpoints, ConsumerMove, ConsumerState } from "../../consumers/driver";
 import { getConsumerDriver } from "../../consumers/drivers";
 import { sortForStopping } from "../../consumers/order";
 import { commandSteps } from "../../consumers/steps/command";
@@ -46,7 +46,20 @@ function planConsumerFence(move: ConsumerMove): Stage[] {
   const gone =
     addresses.length > 0 ? [awaitWritersDisconnectedStep({ name, writers: { addresses } }, move.from)] : [];
   const pauses = commandSteps(move, "pause").map((step) => [step]);
-  return [...buildStages("fence", ...pauses, gone), ...getConsumerDriver(move.consumer).planFence(move)];
+  const holds = move.meetsOlderData ? planHold(move) : [];
+  return [
+    ...buildStages("fence", ...pauses, gone, holds),
+    ...getConsumerDriver(move.consumer).planFence(move),
+  ];
+}
+
+/** See `OlderDataProcedure`. */
+export function planHold(subject: ConsumerEndpoints<ConsumerArgs>): Step[] {
+  return getConsumerDriver(subject.consumer).olderData?.procedure?.planHold(subject) ?? [];
+}
+
+export function planRebuild(subject: ConsumerEndpoints<ConsumerArgs>): Step[] {
+  return getConsumerDriver(subject.consumer).olderData?.procedure?.planRebuild(subject) ?? [];
 }
 
 /**
@@ -72,6 +85,7 @@ export function planRepointStages(args: MigrationArgs, state: ConsumerState, rou
   return [
     ...buildStages("repoint", guard),
     ...stages.slice(0, resumeAt),
+    ...buildStages("repoint", state.meetsOlderData ? planRebuild(move) : []),
     ...buildStages("release", ...resumes.map((step) => [step])),
     ...stages.slice(resumeAt),
   ].filter(({ steps }) => steps.length > 0);

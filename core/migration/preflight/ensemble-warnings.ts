@@ -36,11 +36,11 @@ export function listLostMemberWarnings({ args, lost, wanted }: Roster): string[]
   const ofEach = lost.map(
     (name) =>
       `${getHostAddress(args.hosts, name)} cannot be reached, so its server is not disabled, but it loses its vote. ` +
-      `If the host comes back, stop the server and run there: ${formatDisableCommand(args.dataLogDir)}`,
+      `If the host comes back, run pulumi up, or stop the server and run there: ${formatDisableCommand(args.dataLogDir)}`,
   );
   if (lost.length <= wanted.length / 2) return ofEach;
   return [
     ...ofEach,
-    "together, these hosts may be a quorum of the old ensemble, and would serve its data. They must never return",
+    "together, these hosts may be a quorum of the old ensemble, and would serve its data from their boot until that pulumi up. Keep them off, or keep clients away from them",
   ];
 }

@@ -122,7 +122,7 @@ const formerMemberRunsProblem = defineProblem(
     where: address,
     found: `a running server on the host of the former member with id ${id}, which could not be disabled`,
     expected: "no server there, because it serves clients outside the ensemble's control",
-    ...advise`${disableServerAt(address, "Keep it from running")}, and run ${SAME_COMMAND} again. Either switch that host
-      off, or stop the server and run there: ${formatDisableCommand(dataLogDir)}`,
+    ...advise`${disableServerAt(address, "Keep it from running")}, and run ${SAME_COMMAND} again. A pulumi up without other
+      changes does that, if this stack has replaced the member and can log in there. Otherwise switch that host off, or stop the server and run there: ${formatDisableCommand(dataLogDir)}`,
   }),
 );

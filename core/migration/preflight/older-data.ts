@@ -7,15 +7,23 @@ import type { Row } from "../../report/model";
 import { buildConsumerContext } from "../state/consumers";
 import type { MigrationContext } from "../state/context";
 
-/** Refuses while one of these consumers would damage its own data by continuing on older data. */
+/** A consumer that has not reached the side since it became active has nothing to lose there. */
+export function listConsumersThatUsed({ args, history }: MigrationContext, side: ActiveSide): Consumer[] {
+  return args.consumers.filter(({ name }) => {
+    const { on, perhapsOn } = history.getPlacement(name);
+    return [on, perhapsOn].includes(side) || history.isForwarded(name);
+  });
+}
+
+/** Refuses if one of these consumers would damage its own data on older data, and cannot be kept from that. */
 export async function checkConsumersReadyForOlderData(
   context: MigrationContext,
   consumers: readonly Consumer[],
   to: ActiveSide,
 ): Promise<Problem[]> {
   const checks = consumers.map(async (consumer) => {
-    const check = getConsumerDriver(consumer).olderData?.check;
-    return check ? check(buildConsumerContext(context, consumer, { kind: "move", to })) : [];
+    const procedure = getConsumerDriver(consumer).olderData?.procedure;
+    return procedure ? procedure.check(buildConsumerContext(context, consumer, { kind: "move", to })) : [];
   });
   return (await Promise.all(checks)).flat();
 }

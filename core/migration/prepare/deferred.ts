@@ -8,6 +8,7 @@ import { listServerNames, type Ensemble, type Member } from "../../zookeeper/ser
 import { openPort } from "../../zookeeper/steps/cutover/open-port";
 import { checkAbandonedSideStopped } from "../preflight/abandoned-side";
 import { arm } from "../../zookeeper/steps/fence/arm";
+import { activateOlderData } from "../../zookeeper/steps/older-data/steps";
 import { cleanStaging } from "../../zookeeper/steps/seed/clean-staging";
 import { seed } from "../../zookeeper/steps/seed/seed";
 import { start, startStep } from "../../zookeeper/steps/service/start";
@@ -76,15 +77,19 @@ function listMembers(runtime: Sources["runtime"]): Member[] {
 }
 
 /**
- * Returns the steps that thaw or restart the active side's servers, on hosts that an undo could not
- * reach.
+ * Returns the steps that thaw or restart the active side's servers: on hosts that an undo could not reach, and those that
+ * were given older data before an undo, which starts only the servers that its move has stopped.
  */
 function listDeferredUndo(ensemble: Ensemble, { runs, active, findLastMoveTo }: History): Step[][] {
   const move = findLastMoveTo(active);
   const laterRuns = runs.slice(move ? runs.indexOf(move) + 1 : 0);
   const steps = laterRuns.flatMap((run) =>
     toCurrentHosts(run.plan, listSteps(run.plan), ensemble.servers)
-      .filter(({ id, kind }) => run.deferredUndo.has(id) && (kind === stop.kind || kind === arm.kind))
+      .filter(({ id, kind }) =>
+        kind === activateOlderData.kind
+          ? run.plan.operation.kind === "maintenance"
+          : run.deferredUndo.has(id) && (kind === stop.kind || kind === arm.kind),
+      )
       .filter(({ params }) => params["side"] === active)
       .filter(({ host }) => !ensemble.lost.some(({ name }) => name === host))
       .map(({ host }) => startStep(ensemble, { name: host }, { servesOthers: true }))

@@ -13,6 +13,7 @@ import { listServersWithExpiryMode } from "../../zookeeper/server/expiry";
 import { findReachable } from "../../host/reachable";
 import type { MigrationContext } from "../state/context";
 import { findForwardingDrift, isForwarding } from "../preflight/forwarding";
+import { planConsumerRebuilds } from "./older-data";
 import { resumeExpiry, resumeExpiryStep } from "../../zookeeper/steps/service/resume-expiry";
 
 /** @returns undefined if there is nothing to do, or not yet */
@@ -20,7 +21,8 @@ export async function planMaintenance(context: MigrationContext): Promise<Plan |
   const { runtime, args, history } = context;
   const { active, isSettledOn, awaitsRepointing } = history;
   if (!isSettledOn(active) || args.consumers.some(({ name }) => awaitsRepointing(name))) return undefined;
-  const [forwarding, restart] = await Promise.all([
+  const [rebuilds, forwarding, restart] = await Promise.all([
+    planConsumerRebuilds(context, active),
     planForwardingRepair(context),
     planExpiryRestarts(context),
   ]);
@@ -29,6 +31,7 @@ export async function planMaintenance(context: MigrationContext): Promise<Plan |
     : BEST_EFFORT;
   const stages = [
     ...buildStages("clean up", ...forwarding).map((stage) => ({ ...stage, quorum })),
+    ...rebuilds,
     ...buildStages("clean up", restart),
   ];
   return stages.length > 0

@@ -1,5 +1,5 @@
 /** Observes and checks whatever is left of both ensembles before a rollback. */
-import type { Problem } from "../../engine/errors";
+import { ifObservable, type Problem } from "../../engine/errors";
 import { listSteps, type Plan } from "../../engine/step";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { hasProcess, type EnsembleFacts } from "../../zookeeper/observation/observe";
@@ -134,7 +134,7 @@ export async function observeWholeEnsembleRollback(
       : undefined;
   return {
     problems,
-    olderData: acceptDataLoss ? describeAcceptedLoss(choice, own) : undefined,
+    olderData: acceptDataLoss ? await describeAcceptedLoss(target, choice, own) : undefined,
     source,
     // Live replication needs a leader, and the relay needs every host, because any server may become the leader.
     canReplicate:
@@ -162,13 +162,18 @@ export async function observeWholeEnsembleRollback(
   };
 }
 
-function describeAcceptedLoss(
+async function describeAcceptedLoss(
+  target: Ensemble,
   { chosen, mayLackWrites }: DonorChoice,
   own: ReviewedOlderData | undefined,
-): string | undefined {
+): Promise<string | undefined> {
   if (!chosen) return own?.description ?? "what is left on the source, which may be an EMPTY tree";
+  if (!mayLackWrites) return undefined;
+  // Only the time of the last transaction depends on this, so a failure must not stop the rollback.
+  const reviewed = await ifObservable(reviewSurvivors(target.selectServers([chosen.donor]), []));
   return (
-    mayLackWrites && `the data of ${chosen.donor} (${chosen.donorDescription}). Every later write is lost`
+    reviewed?.description ??
+    `the data of ${chosen.donor} (${chosen.donorDescription}). Every later write is lost`
   );
 }
 

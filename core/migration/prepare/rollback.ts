@@ -20,7 +20,11 @@ import { addConsumerFence } from "../plan/consumer-stages";
 import { movesWholeEnsemble } from "../../engine/route";
 import { omitSeeding } from "../plan/standby";
 import { checkChosenRollback } from "../preflight/migration-checks";
-import { checkConsumersReadyForOlderData, describeOlderData } from "../preflight/older-data";
+import {
+  checkConsumersReadyForOlderData,
+  describeOlderData,
+  listConsumersThatUsed,
+} from "../preflight/older-data";
 import { observePartialRollback, observeWholeEnsembleRollback } from "./observe-rollback";
 
 /**
@@ -47,7 +51,7 @@ export async function planRollback(
   const contradictions = checkRollbackRoute(wanted, migrationRoute);
   if (contradictions.length > 0) throw new Refusal(contradictions);
   const [from, to] = [runtime.ensemble("target"), runtime.ensemble("source")];
-  const [target, source, consumers] = await Promise.all([
+  const [target, source, observed] = await Promise.all([
     observeEnsemble(from),
     observeEnsemble(to),
     observeConsumers(context, "source"),
@@ -61,13 +65,11 @@ export async function planRollback(
       allowsLive && rollback.canReplicate ? wanted : toSnapshotRoute(wanted),
       reviewed?.forwarding,
     );
-  // A consumer that has never reached the target has lost nothing.
-  const affected = args.consumers.filter(({ name }) => {
-    const { on, perhapsOn } = history.getPlacement(name);
-    return (
-      rollback.olderData !== undefined && ([on, perhapsOn].includes("target") || history.isForwarded(name))
-    );
-  });
+  const affected = rollback.olderData === undefined ? [] : listConsumersThatUsed(context, "target");
+  const consumers = observed.map((state) => ({
+    ...state,
+    meetsOlderData: affected.some(({ name }) => name === state.consumer.name),
+  }));
   const problems = [
     ...rollback.problems,
     ...(await checkChosenRollback({ ...context, route, consumers })),

@@ -20,6 +20,7 @@ import { cleanStaging } from "../../zookeeper/steps/seed/clean-staging";
 import { checkReconnected } from "../../zookeeper/steps/cutover/check-reconnected";
 import { rejoin } from "../../zookeeper/steps/undo/rejoin";
 import { tryLogin } from "../../zookeeper/steps/install/try-login";
+import { activateOlderData, stageOlderData } from "../../zookeeper/steps/older-data/steps";
 import { resumeExpiry } from "../../zookeeper/steps/service/resume-expiry";
 import { checkFileAccess } from "../../zookeeper/steps/rehearsal/check-file-access";
 import { restartFollower, selectFollower } from "../../zookeeper/steps/rehearsal/restart-follower";
@@ -39,9 +40,11 @@ const HANDLERS_BY_OPERATION: Readonly<Record<Operation["kind"], Handlers>> = {
     ...indexHandlersByKind([tryLogin, selectFollower, restartFollower, checkFileAccess]),
   },
   repoint: { ...consumerHandlers, ...indexHandlersByKind([checkFenced]) },
-  // Includes the steps that a move may defer.
+  // Includes the steps that a move may defer. These runs are never resumed.
   maintenance: {
     ...forwardingHandlers,
+    ...consumerHandlers,
+    ...indexHandlersByKind([stageOlderData, activateOlderData]),
     ...indexHandlersByKind([resumeExpiry, start, stop, openPort, cleanStaging, checkReconnected, rejoin]),
   },
   finalize: {

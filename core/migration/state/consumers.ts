@@ -30,7 +30,10 @@ export async function observeConsumer(
 ): Promise<ConsumerState> {
   const driver = getConsumerDriver(consumer);
   const consumerContext = buildConsumerContext(context, consumer, operation);
-  const facts = await driver.observe(consumerContext);
+  const [facts, meetsOlderData] = await Promise.all([
+    driver.observe(consumerContext),
+    operation.kind === "repoint" ? driver.olderData?.procedure?.isHeld(consumerContext) : undefined,
+  ]);
   const loadHostFiles = async (name: string) => {
     const hostContext = { ...consumerContext, facts, host: context.runtime.host(name) };
     return loadConfigFiles(hostContext, await driver.configFiles(hostContext));
@@ -44,7 +47,7 @@ export async function observeConsumer(
       }),
     ),
   );
-  return { consumer, past: consumerContext.past, facts, files: files.flat() };
+  return { consumer, past: consumerContext.past, facts, files: files.flat(), meetsOlderData };
 }
 
 /** Returns consumer states for an offline plan, without contacting any host. */

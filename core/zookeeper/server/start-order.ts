@@ -9,7 +9,9 @@ import { formatEnableCommand } from "./disable";
 import type { Ensemble, Server } from "./ensemble";
 import {
   checkMajorityHasData,
+  findEmptyMajority,
   hasData,
+  hasTransactions,
   observeMemberData,
   computeStartOrder,
   type MemberData,
@@ -81,7 +83,9 @@ async function startInOrder(name: string, peers: Ensemble, expectedZxid: bigint 
   await gatherOrRefuse(
     findRunningMembersWithoutData(order).map((member) => ensemble.server(member.name).stop()),
   );
-  const problems = checkMajorityHasData(ensemble, members, expectedZxid);
+  // Consent starts only an empty tree here. A survivor's sessions must end first (`steps/older-data/`).
+  const check = members.some(hasTransactions) ? findEmptyMajority : checkMajorityHasData;
+  const problems = check(ensemble, members, expectedZxid);
   const first = order.first.filter((member) => problems.length === 0 || hasData(member, expectedZxid));
   await gatherOrRefuse(first.map((member) => startUnlessAlreadyStarting(ensemble.server(member.name))));
   if (problems.length > 0) throw new Refusal(problems);

@@ -1,30 +1,40 @@
-/** What an operator and a client do around a restart on older data. The statements are those of docs/guides/backup.md. */
+/** What clients do around a restart on older data. */
 import { createDirectDialler } from "../../../core/host/direct";
 import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connect";
-import { queryClickHouse, waitForWritableTables } from "../../lab/clickhouse";
+import { queryClickHouse } from "../../lab/clickhouse";
 import { ZK_CLIENT_PORT, type HostSpec } from "../../lab/layout";
 
-/** @returns a function that rebuilds the tables' metadata, once ZooKeeper has restarted */
-export async function detachReplicatedTables(hosts: readonly HostSpec[]): Promise<() => Promise<void>> {
-  const list = "SELECT database || '.' || table, zookeeper_path, replica_name FROM system.replicas";
-  const replicas: { host: HostSpec; table: string; path: string; name: string }[] = [];
-  for (const host of hosts)
-    for (const row of (await queryClickHouse(host, list)).split("\n")) {
-      const [table = "", path = "", name = ""] = row.split("\t");
-      replicas.push({ host, table, path, name });
+/** The rows that ClickHouse has acknowledged for `lab.events`. Each is a part of its own, until it is merged. */
+export class InsertedRows {
+  private count = 0;
+
+  constructor(private readonly listReplicas: () => readonly HostSpec[]) {}
+
+  /** Merges the rows, because ClickHouse on older metadata drops the inserts whose blocks a merged part covers. */
+  async insertAndMerge(rows: number): Promise<void> {
+    const [first] = this.listReplicas();
+    await this.insert(first!, rows);
+    await queryClickHouse(first!, "OPTIMIZE TABLE lab.events FINAL SETTINGS alter_sync = 2");
+  }
+
+  /** Leaves each replica with rows that no other has. It fetches again once its table has been detached. */
+  async insertUnreplicated(rows: number): Promise<void> {
+    for (const host of this.listReplicas()) await queryClickHouse(host, "SYSTEM STOP FETCHES lab.events");
+    for (const host of this.listReplicas()) await this.insert(host, rows);
+  }
+
+  async expectOnEveryReplica(): Promise<void> {
+    for (const host of this.listReplicas()) {
+      await queryClickHouse(host, "SYSTEM SYNC REPLICA lab.events");
+      const counts = await queryClickHouse(host, "SELECT count(), uniqExact(id) FROM lab.events");
+      expect(counts).toBe(`${this.count}\t${this.count}`);
     }
-  await Promise.all(
-    replicas.map(({ host, table }) => queryClickHouse(host, `DETACH TABLE ${table} PERMANENTLY`, 120_000)),
-  );
-  return async () => {
-    for (const { host, path, name } of replicas)
-      await queryClickHouse(host, `SYSTEM DROP REPLICA '${name}' FROM ZKPATH '${path}'`);
-    for (const { host, table } of replicas) {
-      await queryClickHouse(host, `ATTACH TABLE ${table}`);
-      await queryClickHouse(host, `SYSTEM RESTORE REPLICA ${table}`);
-    }
-    await waitForWritableTables(hosts);
-  };
+  }
+
+  private async insert(host: HostSpec, rows: number): Promise<void> {
+    for (const end = this.count + rows; this.count < end; this.count++)
+      await queryClickHouse(host, `INSERT INTO lab.events (id) VALUES (${this.count})`);
+  }
 }
 
 /**

@@ -10,7 +10,6 @@ import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
 import { StandbyProcess } from "../../lab/standby";
 import { pollUntil } from "../../lab/wait";
 import { expectSuccess } from "../harness/expect";
-import { detachReplicatedTables } from "../harness/older-data";
 import { useStage } from "../harness/stage";
 
 const stage = useStage({ sourceSettings: ["snapCount=100"] });
@@ -128,9 +127,7 @@ test("if the whole target dies, the rollback keeps what the standby has replicat
       Object.assign(config, { active: "source", options: { ...config.options, acceptDataLoss: true } }),
     { withLoad: true },
   );
-  const rebuildTables = await detachReplicatedTables(stage.clickhouse);
   expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the source is active/);
-  await rebuildTables();
   await stage.expectNoWritesLost("old");
 });
 

@@ -11,6 +11,7 @@ import { planOperationOffline } from "../../../core/migration/plan/offline";
 import { sessionIds, sessionIdsOnUndo } from "../../../core/zookeeper/steps/service/session-ids";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
+import { detachTables, rebuildTables } from "../../../core/consumers/clickhouse/older-data/steps";
 import { tryReload } from "../../../core/consumers/clickhouse/steps/try-reload";
 import { tryLogin } from "../../../core/zookeeper/steps/install/try-login";
 import { undoGuard } from "../../../core/zookeeper/steps/undo/undo-guard";
@@ -78,7 +79,7 @@ function listStepKindsInPause(): Set<string> {
   const stages = PLANS.flatMap((plan) => plan.stages);
   const behind = stages.filter(({ phase }) => PAUSE_PHASES.includes(phase));
   // Add these steps by hand: they depend on the server version or the firewall, so an offline plan omits them.
-  const others = [sessionIds, sessionIdsOnUndo, undoGuard];
+  const others = [detachTables, rebuildTables, sessionIds, sessionIdsOnUndo, undoGuard];
   return new Set([...behind.flatMap(({ steps }) => steps), ...others].map(({ kind }) => kind));
 }
 

@@ -1,7 +1,7 @@
 /** Tests restarts on older data through all resources: after a lost majority, in a rollback, and from a backup. */
 import "./operator";
 import type { ActiveSide } from "../../../core/engine/operation";
-import { getLeader, getMembers, isServing, LAYOUTS } from "./cluster";
+import { getClientAddresses, getLeader, getMembers, isServing, LAYOUTS } from "./cluster";
 import { listErrorCodes } from "./explorer/driver";
 import { parseCommand, parseSequence } from "./explorer/sequence";
 import { createSimulator, type Simulation } from "./explorer/simulation";
@@ -80,6 +80,18 @@ describe("a rollback with acceptDataLoss", () => {
     },
   );
 
+  test("leaves a target that returns without its consumer, until the next up disables it", async () => {
+    const stack = await simulate(parseSequence(`consumer=true; up active=target; power-off ${NEW}`));
+    await run(stack, ROLL_BACK);
+    await stack.perform(parseCommand(`repair ${NEW}`));
+    const { cluster } = stack.driver;
+    expect(getMembers(cluster, "target").filter(isServing)).toHaveLength(3);
+    expect(cluster.consumer.process!.servers).toEqual(getClientAddresses(cluster, "source"));
+    expect(await stack.driver.status()).toMatchObject({ level: "critical" });
+    await run(stack, "up", `reboot ${NEW}`);
+    expect(getMembers(cluster, "target").filter(({ process }) => process)).toEqual([]);
+  });
+
   test("can be finished, or given up for a target that returns, after a kill", async () => {
     const stack = await simulate(parseSequence(`${MIGRATED}; power-off ${NEW}`));
     await forEachKill(stack, ROLL_BACK, 7, async (killed) => {
@@ -124,10 +136,49 @@ describe("acceptEmptyMajority", () => {
       const serving = getMembers(stack.driver.cluster, "target").filter(isServing);
       expect(serving.map(({ launch }) => launch!.voterIds.toSorted())).toEqual(Array(3).fill([3, 4, 5]));
       expect(stack.driver.ledger.isWritable).toBe(true);
+      // Nothing can keep them from serving until the next up, so the ledger must not count that.
+      for (const server of stack.driver.cluster.servers) server.isEnabledByHand = server.outage !== undefined;
       await stack.perform(parseCommand("repair zk-new1 zk-new2"));
       expect(await stack.driver.status()).toMatchObject({ level: "critical" });
+      expect(await run(stack, "up acceptEmptyMajority=false")).toContain("a former member runs again");
+      await run(stack, "reboot zk-new1 zk-new2");
+      expect(getMembers(stack.driver.cluster, "target").filter(({ process }) => process)).toHaveLength(3);
+      expect(await stack.driver.status()).toMatchObject({ level: "ok" });
     },
   );
+
+  describe.each([
+    ["live", "tail"],
+    ["snapshot", "pin"],
+  ])("in the undo of a %s rollback", (strategy, step) => {
+    const UNDO = "up active=target acceptEmptyMajority=true acceptDataLoss=true";
+
+    /** Kills the rollback during its fence. Two servers of the target then lose their disks. */
+    async function loseFencedMajority() {
+      const stack = await simulate(parseSequence(`strategy=${strategy}; up active=target`));
+      const seenZxid = openSession(stack, "target") + (5n << 32n);
+      await stack.run(parseCommand(`up active=source @ intent ${step}#1 @ kill`));
+      await run(stack, "break zk-new1 zk-new2", "wipe zk-new1 zk-new2");
+      for (const server of stack.driver.cluster.servers) server.isBroken = false;
+      return { stack, seenZxid };
+    }
+
+    test("restarts on the survivor's data without its sessions", async () => {
+      const { stack, seenZxid } = await loseFencedMajority();
+      expect(await run(stack, UNDO)).toMatch(/Older data +the 4 znodes of zk-new3/);
+      expectClientExpires(stack, "target", seenZxid);
+      expect(stack.driver.ledger).toMatchObject({ side: "target", isWritable: true });
+    });
+
+    test("does that after a kill too", async () => {
+      const { stack, seenZxid } = await loseFencedMajority();
+      await forEachKill(stack, UNDO, 3, async (killed) => {
+        await run(killed, "up");
+        expectClientExpires(killed, "target", seenZxid);
+        expect(getMembers(killed.driver.cluster, "target").filter(isServing)).toHaveLength(3);
+      });
+    });
+  });
 
   test("finishes the replacement of a dead majority after a kill", async () => {
     const stack = await simulate(parseSequence(`${STANDING_ALONE}; power-off zk-new1 zk-new2`));

@@ -17,6 +17,11 @@ export function getZxidCounter(zxid: bigint): bigint {
   return zxid & COUNTER_MASK;
 }
 
+/** @returns 0 if no zxid is known */
+export function maxZxid(zxids: readonly (bigint | undefined)[]): bigint {
+  return zxids.reduce<bigint>((highest, zxid = 0n) => (zxid > highest ? zxid : highest), 0n);
+}
+
 /** How `next` relates to `previous`, the transaction before it (read, or covered by a snapshot). */
 export type ZxidOrder = "next" | "new-epoch" | "gap" | "backwards";
 

@@ -149,23 +149,25 @@ export const retire = defineInstallStep({
     if (!applied) return { done: false, found: "not retired yet" };
     return (await server.isDisabled()) ? server.observeStopped() : { done: false, found: "not disabled" };
   },
-  async apply(context) {
-    const { host, installed } = context;
-    // Another ensemble that is later installed on this host must not take these files for its own.
-    await removeDiscovered([host], getEnsembleId(installed));
-    await removePath(host, FINALIZED_MARKER_FILE);
-    await (await findInstalledServer(context)).stop({ disable: true });
-    if (installed.service !== "systemd" || !(await inspectInstallation(host, installed)).hasUnit) return;
-    await host.exec(disableUnitScript, { unitPath: UNIT_PATH });
-    await removePath(host, UNIT_PATH);
-    await host.run(["systemctl", "daemon-reload"]);
-  },
+  apply: retireMember,
 });
 
-interface MemberContext {
+export interface MemberContext {
   readonly runtime: RuntimeContext;
   readonly host: Host;
   readonly installed: EnsembleArgs;
+}
+
+export async function retireMember(context: MemberContext): Promise<void> {
+  const { host, installed } = context;
+  // Another ensemble that is later installed on this host must not take these files for its own.
+  await removeDiscovered([host], getEnsembleId(installed));
+  await removePath(host, FINALIZED_MARKER_FILE);
+  await (await findInstalledServer(context)).stop({ disable: true });
+  if (installed.service !== "systemd" || !(await inspectInstallation(host, installed)).hasUnit) return;
+  await host.exec(disableUnitScript, { unitPath: UNIT_PATH });
+  await removePath(host, UNIT_PATH);
+  await host.run(["systemctl", "daemon-reload"]);
 }
 
 /** Stops the host's server only if it runs, because a new host has no stop command yet. */

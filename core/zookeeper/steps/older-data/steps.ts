@@ -18,7 +18,7 @@ import { exportTree } from "../../backup/export-tree";
 import { formatZxid, parseFileZxid } from "../../protocol/files/file-name";
 import type { Bytes } from "../../protocol/files/jute-stream";
 import { TailWriter } from "../../protocol/files/tail-writer";
-import { getEpoch } from "../../protocol/files/zxid-order";
+import { getEpoch, maxZxid } from "../../protocol/files/zxid-order";
 import {
   backUpVersionDirs,
   hasBackup,
@@ -61,8 +61,7 @@ const EPOCH_MARGIN = 10_000n;
 
 /** @param knownZxids every zxid that a client may have seen, on either ensemble */
 export function chooseRestartEpoch(knownZxids: readonly (bigint | undefined)[]): number {
-  const highest = knownZxids.reduce<bigint>((a, b = 0n) => (a > b ? a : b), 0n);
-  return Number(getEpoch(highest) + EPOCH_MARGIN);
+  return Number(getEpoch(maxZxid(knownZxids)) + EPOCH_MARGIN);
 }
 
 const stageParams = olderDataSchema.extend({

@@ -9,6 +9,7 @@ import type { LogFacts } from "../../protocol/files/chain-logs";
 import type { FileSet } from "../../protocol/files/choose-file-set";
 import type { TreeSummary } from "../../protocol/files/tree-summary";
 import { OpCode } from "../../protocol/files/txn-types";
+import { maxZxid } from "../../protocol/files/zxid-order";
 import { type DataDirectories, getDataFilePath } from "../../server/data/data-directory";
 import type { InspectedFiles } from "../../server/data/inspect-files";
 import { inspectDataFiles, requireUsableFileSet } from "../../server/data/inspect-files";
@@ -107,7 +108,7 @@ async function copyAndValidate({
       });
     });
     const logged = listing.logs.map(({ verdict }) => verdict.lastZxid ?? 0n);
-    const ahead = (listing.tree?.maxZxid ?? 0n) > logged.reduce((a, b) => (a > b ? a : b), 0n);
+    const ahead = (listing.tree?.maxZxid ?? 0n) > maxZxid(logged);
     if (!ahead || attemptsLeft === 1) return listing;
   }
 }

@@ -16,7 +16,7 @@ import { CannotUndo } from "../../../engine/undo";
 import { defineMoveStep, createAlwaysApplyObserver, zxidParam } from "../definition/define-step";
 import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
 import { formatZxid } from "../../protocol/files/file-name";
-import { getZxidCounter } from "../../protocol/files/zxid-order";
+import { getZxidCounter, maxZxid } from "../../protocol/files/zxid-order";
 import { freeze } from "../fence/freeze";
 import { findHighestZxid } from "../../protocol/srvr";
 import { readLastLoggedZxid } from "../../server/last-logged";
@@ -119,7 +119,7 @@ export function selectRequiredZxid(
   const zxids = reported
     .map((result) => BigInt(result?.zxid ?? 0))
     .filter((zxid) => getZxidCounter(zxid) > 0n);
-  if (zxids.length > 0) return zxids.reduce((highest, zxid) => (zxid > highest ? zxid : highest));
+  if (zxids.length > 0) return maxZxid(zxids);
   return getZxidCounter(BigInt(staged?.lastZxid ?? 0)) > 0n ? 1n : undefined;
 }
 

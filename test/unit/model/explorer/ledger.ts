@@ -33,6 +33,8 @@ export class Ledger {
   hasAcceptedEmptyTree = false;
   /** The backups that an `up` has asked for, by their number of writes. The target may go back to each of them once. */
   restores: ReadonlyMap<number, "requested" | "applied"> = new Map();
+  /** The servers of a quorum that a rollback could not fence. The next `up` that reaches them must stop them. */
+  unfenced: readonly string[] = [];
   /** The first violation. What happens afterwards has no meaning. */
   violation?: Violation;
   /** Whether the operator has stopped an ensemble that was enabled by hand. The advice says that its writes stay there. */
@@ -134,8 +136,9 @@ export class Ledger {
     const off = getMembers(this.cluster, "target").filter(
       ({ launch, outage }) => launch && outage === "powered off",
     );
-    if (off.some((server) => isMajorityFor(server, off)))
-      for (const server of off) server.isEnabledByHand = true;
+    if (!off.some((server) => isMajorityFor(server, off))) return;
+    for (const server of off) server.isEnabledByHand = true;
+    this.unfenced = off.map(({ name }) => name);
   }
 
   private checkOpening(side: ActiveSide): void {

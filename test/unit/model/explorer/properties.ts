@@ -26,6 +26,7 @@ export const CHECKS: readonly (readonly [
   (step: Step) => Finding | Promise<Finding>,
 ])[] = [
   ["durability", checkSuccessHasData],
+  ["one writer", checkReturnedQuorumStopped],
   ["true preview", checkPreview],
   ["true status", checkOutputs],
   ["true status", checkStatus],
@@ -54,6 +55,18 @@ function checkSuccessHasData({ driver, command, outcome }: Step): Finding {
   if (ledger.isWritable || ledger.accepts(0) || !SIDES.some((side) => findOpenServer(cluster, side)))
     return undefined;
   return { summary: `a move from the ${ledger.side} reports success without the acknowledged writes` };
+}
+
+function checkReturnedQuorumStopped({ driver, command, outcome, hadFault }: Step): Finding {
+  if (command.name !== "up" || command.interruption || outcome?.end !== "succeeded" || hadFault)
+    return undefined;
+  const { cluster, ledger } = driver;
+  const returned = cluster.servers.filter(
+    (server) => ledger.unfenced.includes(server.name) && server.isEnabledByHand,
+  );
+  return ledger.side === "source" && returned.some(isServing)
+    ? { summary: "up leaves a target serving that has returned after a rollback" }
+    : undefined;
 }
 
 function checkPreview({ driver, command, configuration, preview, outcome, hadFault }: Step): Finding {

@@ -1,0 +1,179 @@
+/** Refuses a restart on older data while ClickHouse has tables that `steps.ts` cannot rebuild safely. Changes nothing. */
+import { listHostNames } from "../../../arguments/hosts";
+import { defineProblem, formatTruncatedList, MigrationError, type Problem } from "../../../engine/errors";
+import { groupBy } from "../../../engine/group-by";
+import { isListening } from "../../../host/sockets";
+import type { ConsumerContext, HostContext } from "../../driver";
+import type { ClickHouseArgs } from "../args";
+import { ignoreUnknownIdentifier, query, QueryFailed, type ClickHouseServer } from "../query";
+import { toClickHouseServer } from "../server";
+import { canRebuildTables, readVersion } from "../version";
+import { checkPartNamesUnused, groupReplicasByTable, planShares } from "./parts";
+import {
+  formatTable,
+  getRecordPath,
+  listAttachedTables,
+  mapInBatches,
+  quoteTable,
+  readHeldTables,
+  type Replica,
+} from "./tables";
+
+export async function checkTablesRebuildable(context: ConsumerContext<ClickHouseArgs>): Promise<Problem[]> {
+  const inspect = (name: string) =>
+    inspectServer({ ...context, host: context.runtime.host(name) }).catch((error: unknown) => {
+      if (!(error instanceof MigrationError)) throw error;
+      return { replicas: [], problems: [tablesUnknownProblem(name, error.text)] };
+    });
+  const servers = await Promise.all(listHostNames(context.consumer.hosts).map(inspect));
+  const problems = servers.flatMap((server) => server.problems);
+  if (problems.length > 0) return problems;
+  const tables = groupReplicasByTable(servers.flatMap(({ replicas }) => replicas));
+  return (await mapInBatches(tables, checkParts)).flat();
+}
+
+async function inspectServer(
+  context: HostContext<ClickHouseArgs>,
+): Promise<{ readonly replicas: readonly Replica[]; readonly problems: readonly Problem[] }> {
+  const server = toClickHouseServer(context);
+  const { name } = server.host;
+  const held = await readHeldTables(server);
+  // Its replicas number their blocks differently until they are all restored.
+  if (held?.tables.some(({ share }) => share))
+    return { replicas: [], problems: [rebuildUnfinishedProblem(server)] };
+  // Any other server that is down is refused, because it attaches its tables when it starts.
+  if (held && !(await isListening(server))) return { replicas: [], problems: [] };
+
+  const { tables, usesOnlyMain } = await listAttachedTables(context);
+  const replicas = tables.map((table) => ({ ...table, server }));
+  const databases = await query(
+    server,
+    "SELECT name FROM system.databases WHERE engine = 'Replicated'",
+  ).catch(ignoreUnknownIdentifier);
+  if (databases?.length) return { replicas, problems: [replicatedDatabaseProblem(name, databases.flat())] };
+  if (replicas.length === 0) return { replicas, problems: [] };
+  const refuseAll = (reason: string) => ({ replicas, problems: [manualRebuildProblem(replicas, reason)] });
+  const version = await readVersion(server);
+  if (!canRebuildTables(version)) return refuseAll(`ClickHouse ${version} is too old`);
+  if (!usesOnlyMain) return refuseAll("this ensemble is not just the server's main <zookeeper>");
+  return {
+    replicas,
+    problems: [...(await checkSettings(server, replicas)), ...(await checkGrants(replicas))],
+  };
+}
+
+const ZERO_COPY = "allow_remote_fs_zero_copy_replication";
+
+/** What only ZooKeeper knows of a table, and the query that selects the tables concerned. */
+const UNRECOVERABLE = {
+  "an unfinished mutation would stay half applied":
+    "SELECT database, table FROM system.mutations WHERE NOT is_done",
+  "the locks of zero-copy replication would be lost":
+    "SELECT database, name FROM system.tables WHERE storage_policy != 'default' AND " +
+    `(match(engine_full, '${ZERO_COPY} = (1|true)') OR ` +
+    `(SELECT value FROM system.merge_tree_settings WHERE name = '${ZERO_COPY}') = '1')`,
+};
+
+async function checkSettings(server: ClickHouseServer, replicas: readonly Replica[]): Promise<Problem[]> {
+  const problems: Problem[] = [];
+  for (const [reason, sql] of Object.entries(UNRECOVERABLE)) {
+    const names = new Set((await query(server, sql)).map((row) => row.join(".")));
+    const found = replicas.filter((replica) => names.has(formatTable(replica)));
+    if (found.length > 0) problems.push(manualRebuildProblem(found, reason));
+  }
+  return problems;
+}
+
+/** Tries the statements of the rebuild on a table that does not exist, because ClickHouse checks the grants first. */
+async function checkGrants(replicas: readonly Replica[]): Promise<Problem[]> {
+  for (const [{ server, database }] of groupBy(replicas, (replica) => replica.database)) {
+    const table = quoteTable({ database, table: "pulumi_zookeeper_none" });
+    for (const sql of [
+      `DETACH TABLE ${table}`,
+      `SYSTEM DROP REPLICA 'none' FROM TABLE ${table}`,
+      `ATTACH TABLE ${table}`,
+      `SYSTEM RESTORE REPLICA ${table}`,
+      `ALTER TABLE ${table} ATTACH PART 'none'`,
+      `ALTER TABLE ${table} DROP DETACHED PART 'none'`,
+      `SYSTEM SYNC REPLICA ${table}`,
+    ]) {
+      const failure = await query(server, sql).catch((error: unknown) => {
+        if (error instanceof QueryFailed) return error;
+        throw error;
+      });
+      if (failure instanceof QueryFailed && failure.is("ACCESS_DENIED", "READONLY"))
+        return [grantsMissingProblem(server, failure)];
+    }
+  }
+  return [];
+}
+
+async function checkParts(replicas: readonly [Replica, ...Replica[]]): Promise<Problem[]> {
+  const shares = await planShares(replicas);
+  if (!shares) return [manualRebuildProblem(replicas, "each replica has rows that the others lack")];
+  const checks = replicas.map(async (replica, index) =>
+    shares[index] ? checkPartNamesUnused(replica, shares[index]) : [],
+  );
+  return (await Promise.all(checks)).flat();
+}
+
+const MAX_LISTED_TABLES = 5;
+const EXPECTED =
+  "tables whose metadata can be rebuilt, because ClickHouse loses acknowledged inserts on older metadata";
+const STOP_INSTEAD =
+  "stop ClickHouse on every replica, remove it from consumers, and rebuild its metadata before it takes writes again";
+
+const manualRebuildProblem = defineProblem(
+  "clickhouse-rebuild-by-hand",
+  (replicas: readonly Replica[], reason: string) => ({
+    where: [...new Set(replicas.map(({ server }) => server.host.name))].join(", "),
+    found: `${formatTruncatedList([...new Set(replicas.map(formatTable))].sort(), MAX_LISTED_TABLES)}, where ${reason}`,
+    expected: EXPECTED,
+    fix:
+      "On every replica, save the output of SELECT database, table, zookeeper_path, replica_name FROM system.replicas, and run " +
+      "DETACH TABLE … PERMANENTLY for these tables. Run the same command again. Afterwards, for each of them, run SYSTEM DROP REPLICA " +
+      "'NAME' FROM ZKPATH 'PATH' for every replica, and then ATTACH TABLE and SYSTEM RESTORE REPLICA on each, first on the one with the most rows. " +
+      "docs/guides/backup.md has the statements.",
+  }),
+);
+
+const grantsMissingProblem = defineProblem(
+  "clickhouse-rebuild-not-granted",
+  ({ host, user }: ClickHouseServer, { reason }: QueryFailed) => ({
+    where: host.name,
+    found: `that ${user} may not rebuild the tables: ${reason}`,
+    expected: EXPECTED,
+    fix: `Run GRANT SELECT, INSERT, CREATE TABLE, DROP TABLE, ALTER DELETE, SYSTEM DROP REPLICA, SYSTEM RESTORE REPLICA, SYSTEM SYNC REPLICA ON *.* TO ${user}, or name another query.user.`,
+  }),
+);
+
+const rebuildUnfinishedProblem = defineProblem(
+  "clickhouse-rebuild-unfinished",
+  (server: ClickHouseServer) => ({
+    where: server.host.name,
+    found: "tables whose rebuild after an earlier restart on older data is unfinished",
+    expected: EXPECTED,
+    fix:
+      `If ZooKeeper serves, run pulumi up without this change first. Otherwise detach the tables that ${getRecordPath(server)} lists, ` +
+      "delete that file, run the same command again, and rebuild them by hand (docs/guides/backup.md).",
+  }),
+);
+
+const replicatedDatabaseProblem = defineProblem(
+  "clickhouse-database-replicated",
+  (where: string, databases: readonly string[]) => ({
+    where,
+    found: `the Replicated databases ${databases.join(", ")}, which we know no safe way to rebuild`,
+    expected: EXPECTED,
+    fix: `Bring back the newest ZooKeeper data if you can. Otherwise ${STOP_INSTEAD}.`,
+  }),
+);
+
+const tablesUnknownProblem = defineProblem("clickhouse-tables-unknown", (where: string, reason: string) => ({
+  where,
+  found: `that its tables cannot be listed: ${reason}`,
+  expected: EXPECTED,
+  fix:
+    "Start or repair that server, which needs no ZooKeeper to start, and run the same command again. " +
+    `If it is gone for good, take it out of the consumer's hosts. Or ${STOP_INSTEAD}.`,
+}));

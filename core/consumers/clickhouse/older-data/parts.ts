@@ -1,0 +1,152 @@
+/**
+ * Chooses the parts from which a table is rebuilt.
+ *
+ * SYSTEM RESTORE REPLICA keeps the parts of the first replica, and detaches those of the others. But each replica may have
+ * acknowledged inserts that the others had not fetched when ZooKeeper stopped, so those parts are attached afterwards.
+ * A part's name has the range of block numbers that it holds, which all replicas of a table share.
+ */
+import { defineProblem, formatTruncatedList, type Problem } from "../../../engine/errors";
+import { groupBy } from "../../../engine/group-by";
+import { query, quoteSqlString } from "../query";
+import { formatTable, matchTable, type Replica, type Share } from "./tables";
+
+export interface Part {
+  readonly name: string;
+  readonly partition: string;
+  readonly minBlock: number;
+  readonly maxBlock: number;
+  readonly rows: number;
+}
+
+export function groupReplicasByTable(replicas: readonly Replica[]): [Replica, ...Replica[]][] {
+  return groupBy(replicas, ({ root, path }) => `${root}${path}`);
+}
+
+/**
+ * Divides the rebuild of one table among its replicas.
+ * @returns a share for each, or undefined if {@link chooseParts} finds none
+ */
+export async function planShares(replicas: readonly [Replica, ...Replica[]]): Promise<Share[] | undefined> {
+  const active = await Promise.all(replicas.map((replica) => readParts(replica, "active")));
+  const keepsRows = (await Promise.all(replicas.map(mergesKeepRows))).every(Boolean);
+  const chosen = chooseParts(active, keepsRows);
+  if (!chosen) return undefined;
+  const toShare = async (replica: Replica, index: number): Promise<Share> => {
+    const parts = chosen.parts[index] ?? [];
+    const detached = await listDetachedParts(replica);
+    const outdated = (await readParts(replica, "NOT active")).filter(({ name }) => !detached.has(name));
+    return {
+      isFirst: index === chosen.first,
+      parts: parts.map(({ name }) => name),
+      rows: countRows(parts),
+      keepsRows,
+      outdated: outdated.map(({ name }) => name),
+    };
+  };
+  return Promise.all(replicas.map(toShare));
+}
+
+export async function listDetachedParts(replica: Replica): Promise<Set<string>> {
+  const sql = `SELECT name FROM system.detached_parts WHERE ${matchTable(replica)}`;
+  return new Set((await query(replica.server, sql)).flat());
+}
+
+/** The restore moves each part to `detached/` and attaches it by name, so it would take an older part of that name. */
+export async function checkPartNamesUnused(replica: Replica, { parts }: Share): Promise<Problem[]> {
+  const detached = await listDetachedParts(replica);
+  const taken = parts.filter((name) => detached.has(name));
+  return taken.length > 0 ? [partNameTakenProblem(replica, taken)] : [];
+}
+
+async function readParts(replica: Replica, state: "active" | "NOT active"): Promise<Part[]> {
+  const columns = "name, partition_id, min_block_number, max_block_number, rows";
+  const sql = `SELECT ${columns} FROM system.parts WHERE ${state} AND ${matchTable(replica)}`;
+  return (await query(replica.server, sql)).map(([name = "", partition = "", minBlock, maxBlock, rows]) => ({
+    name,
+    partition,
+    minBlock: Number(minBlock),
+    maxBlock: Number(maxBlock),
+    rows: Number(rows),
+  }));
+}
+
+/** False with a TTL, after a lightweight DELETE, and for an engine such as ReplacingMergeTree. */
+async function mergesKeepRows(replica: Replica): Promise<boolean> {
+  const rows = await query(
+    replica.server,
+    "SELECT 1 FROM system.tables WHERE engine = 'ReplicatedMergeTree' AND engine_full NOT LIKE '% TTL %' " +
+      `AND database = ${quoteSqlString(replica.database)} AND name = ${quoteSqlString(replica.table)} ` +
+      `AND (SELECT countIf(has_lightweight_delete) FROM system.parts WHERE active AND ${matchTable(replica)}) = 0`,
+  );
+  return rows.length > 0;
+}
+
+/**
+ * Selects parts that hold every block of the table exactly once. Pure.
+ *
+ * @param replicas the active parts of each replica
+ * @param keepsRows see {@link mergesKeepRows}
+ * @returns the index of the replica to restore first, and the parts that each replica contributes. Undefined if every
+ *   replica lacks rows that another one has merged with rows that both have
+ */
+export function chooseParts(
+  replicas: readonly (readonly Part[])[],
+  keepsRows: boolean,
+): { readonly first: number; readonly parts: readonly (readonly Part[])[] } | undefined {
+  const widestFirst = replicas
+    .flatMap((parts, replica) => parts.map((part) => ({ ...part, replica })))
+    .sort((a, b) => countBlocks(b) - countBlocks(a));
+  const partitions = groupBy(widestFirst, ({ partition }) => partition);
+  const candidates = [...replicas.entries()].sort(([, a], [, b]) => countRows(b) - countRows(a));
+  for (const [first] of candidates) {
+    const chosen = partitions.map((parts) => {
+      const taken = parts.filter(({ replica }) => replica === first);
+      for (const part of parts) {
+        const overlapping = taken.filter((other) => overlaps(other, part));
+        if (overlapping.length === 0) taken.push(part);
+        else if (!holdAllRows(overlapping, part, keepsRows)) return undefined;
+      }
+      return taken;
+    });
+    if (!chosen.every((parts) => parts !== undefined)) continue;
+    const all = chosen.flat();
+    return { first, parts: replicas.map((_, index) => all.filter(({ replica }) => replica === index)) };
+  }
+  return undefined;
+}
+
+function countRows(parts: readonly Part[]): number {
+  return parts.reduce((sum, { rows }) => sum + rows, 0);
+}
+
+/** Failed inserts and mutations leave gaps in the block numbers, which only the row counts tell from missing parts. */
+function holdAllRows(parts: readonly Part[], other: Part, keepsRows: boolean): boolean {
+  if (parts.some((part) => contains(part, other))) return true;
+  if (!parts.every((part) => contains(other, part))) return false;
+  const hasNoGap = parts.reduce((sum, part) => sum + countBlocks(part), 0) === countBlocks(other);
+  return hasNoGap || (keepsRows && countRows(parts) === other.rows);
+}
+
+function countBlocks({ minBlock, maxBlock }: Part): number {
+  return maxBlock - minBlock + 1;
+}
+
+function overlaps(a: Part, b: Part): boolean {
+  return a.minBlock <= b.maxBlock && b.minBlock <= a.maxBlock;
+}
+
+function contains(outer: Part, inner: Part): boolean {
+  return outer.minBlock <= inner.minBlock && inner.maxBlock <= outer.maxBlock;
+}
+
+const MAX_LISTED_PARTS = 5;
+
+const partNameTakenProblem = defineProblem(
+  "clickhouse-part-name-taken",
+  (replica: Replica, names: readonly string[]) => ({
+    where: replica.server.host.name,
+    found: `detached parts of ${formatTable(replica)} that have the names of active ones: ${formatTruncatedList(names, MAX_LISTED_PARTS)}`,
+    expected: "other names, because SYSTEM RESTORE REPLICA would attach these in their place",
+    fix: "Move them out of detached/, and run the same command again. system.detached_parts has their paths.",
+  }),
+);

@@ -1,0 +1,120 @@
+/**
+ * Keeps ClickHouse from writing on metadata that is older than its parts. It would hand out block numbers a second time,
+ * acknowledge the inserts, and drop them as obsolete. Its tables stay writable, so no health check would notice.
+ *
+ * The tables are therefore detached before ZooKeeper restarts on older data, and get new metadata afterwards.
+ */
+import { z } from "zod";
+import { listHostNames } from "../../../arguments/hosts";
+import { ifObservable } from "../../../engine/errors";
+import { isListening } from "../../../host/sockets";
+import { createMigrationDirectory } from "../../../journal/state-directory";
+import { hasServingQuorum } from "../../../zookeeper/server/quorum";
+import {
+  createAlwaysApplyObserver,
+  isAboutToApply,
+  NOT_APPLIED_YET,
+} from "../../../zookeeper/steps/definition/define-step";
+import type { OlderDataProcedure } from "../../driver";
+import type { ClickHouseArgs } from "../args";
+import { toClickHouseServer } from "../server";
+import { defineClickHouseStep, type Context } from "../steps/define";
+import { checkTablesRebuildable } from "./check";
+import { rebuildHeldTables } from "./rebuild";
+import {
+  formatTable,
+  listAttachedTables,
+  quoteTable,
+  readHeldTables,
+  removeHeldTables,
+  setAttached,
+  writeHeldTables,
+} from "./tables";
+
+export const olderDataProcedure: OlderDataProcedure<ClickHouseArgs> = {
+  check: checkTablesRebuildable,
+  planHold: (subject) =>
+    listHostNames(subject.consumer.hosts).map((host) =>
+      detachTables.step(subject, {
+        id: `detach ${subject.consumer.name} ${host}`,
+        host,
+        params: {},
+        lasting: true,
+      }),
+    ),
+  async isHeld(context) {
+    // An unreachable server cannot be rebuilt now, and keeps its record.
+    const records = listServers(context).map((server) => ifObservable(readHeldTables(server)));
+    return (await Promise.all(records)).some((held) => held !== undefined);
+  },
+  planRebuild(subject) {
+    const [host] = listHostNames(subject.consumer.hosts);
+    return [rebuildTables.step(subject, { id: `rebuild ${subject.consumer.name}`, host, params: {} })];
+  },
+};
+
+export const detachTables = defineClickHouseStep({
+  kind: "ck.detachTables",
+  role: "fence",
+  params: z.object({}),
+  describe: () => ({ action: "detach the replicated tables", undo: "attach them" }),
+  async observe(context) {
+    if (isAboutToApply(context)) return NOT_APPLIED_YET;
+    const attached = await listTablesToDetach(context);
+    return {
+      done: attached.length === 0,
+      found: `attached: ${attached.map(formatTable).join(", ") || "none"}`,
+    };
+  },
+  async apply(context) {
+    const { host, run, runtime } = context;
+    const server = toClickHouseServer(context);
+    const [earlier, attached] = [await readHeldTables(server), await listTablesToDetach(context)];
+    const tables = new Map(
+      [...(earlier?.tables ?? []), ...attached].map((table) => [quoteTable(table), table]),
+    );
+    await createMigrationDirectory(host, runtime.migration);
+    await writeHeldTables(server, {
+      undoableBy: !earlier || earlier.undoableBy === run ? run : undefined,
+      tables: [...tables.values()],
+    });
+    await setAttached(server, attached, false);
+  },
+  /** Leaves the tables to a later rebuild if any ensemble may serve older data. */
+  async undo(context) {
+    const server = toClickHouseServer(context);
+    const held = await readHeldTables(server);
+    if (held?.undoableBy !== context.run) return;
+    if (await hasServingQuorum(context.runtime.ensemble(context.to.side))) return;
+    await setAttached(server, held.tables, true);
+    await removeHeldTables(server);
+  },
+});
+
+/** A server that was stopped after its tables were detached leaves them detached when it starts. */
+async function listTablesToDetach(context: Context) {
+  const server = toClickHouseServer(context);
+  if ((await readHeldTables(server)) && !(await isListening(server))) return [];
+  return (await listAttachedTables(context)).tables;
+}
+
+export const rebuildTables = defineClickHouseStep({
+  kind: "ck.rebuildTables",
+  role: "rebuild",
+  params: z.object({}),
+  result: z.object({ notice: z.string() }),
+  describe: () => ({
+    action:
+      "rebuild the tables' metadata on every replica (SYSTEM RESTORE REPLICA), and compare their row counts",
+  }),
+  observe: createAlwaysApplyObserver("rebuilt", "not rebuilt yet"),
+  apply: async (context) => ({
+    notice: `${context.consumer.name}: rebuilt ${await rebuildHeldTables(listServers(context), context.log)}`,
+  }),
+});
+
+function listServers({ runtime, consumer }: Pick<Context, "runtime" | "consumer">) {
+  return listHostNames(consumer.hosts).map((name) =>
+    toClickHouseServer({ host: runtime.host(name), consumer }),
+  );
+}

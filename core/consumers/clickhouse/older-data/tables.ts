@@ -1,0 +1,146 @@
+/**
+ * Lists a server's replicated tables, and records on its host which of them await a rebuild. ClickHouse says nothing
+ * about a detached table's znodes, and the run that rebuilds it may belong to another resource, with another journal.
+ */
+import { z } from "zod";
+import { gatherOrRefuse } from "../../../engine/errors";
+import { removePath } from "../../../host/safe-paths";
+import { STATE_DIRECTORY } from "../../../journal/state-directory";
+import type { HostContext } from "../../driver";
+import type { ClickHouseArgs } from "../args";
+import { readConfiguration } from "../configuration";
+import { checkSeesAllTables, selectMovingReplicas } from "../health";
+import { MAIN_ENSEMBLE } from "../loaded-config";
+import { splitMovingAndStayingEnsembles } from "../observe";
+import { query, quoteSqlString, type ClickHouseServer } from "../query";
+import { toClickHouseServer } from "../server";
+
+/** Statements that move parts take as long as the table is large. */
+export const STATEMENT_TIMEOUT_MS = 3_600_000;
+
+const shareSchema = z.object({
+  isFirst: z.boolean(),
+  /** The parts that this replica contributes, and their rows. */
+  parts: z.array(z.string()),
+  rows: z.number(),
+  /** Whether the table can only gain rows by itself, so that fewer rows afterwards are a loss. */
+  keepsRows: z.boolean(),
+  /** Parts that merges have replaced, and that the server has not deleted yet. */
+  outdated: z.array(z.string()),
+});
+
+const tableSchema = z.object({
+  database: z.string(),
+  table: z.string(),
+  /** The table's znode, below the server's `root`. */
+  path: z.string(),
+  root: z.string(),
+  replica: z.string(),
+  /** This replica's share of the rebuild, which is decided before any replica is restored. */
+  share: shareSchema.or(z.literal("manual")).optional(),
+});
+
+const recordSchema = z.object({
+  /** The run whose undo may attach the tables as they are. Absent if a second run has held them too. */
+  undoableBy: z.string().optional(),
+  tables: z.array(tableSchema),
+});
+
+export type Share = z.output<typeof shareSchema>;
+export type Table = z.output<typeof tableSchema>;
+export type HeldTables = z.output<typeof recordSchema>;
+
+/** One table on one server. */
+export interface Replica extends Table {
+  readonly server: ClickHouseServer;
+}
+
+export function getRecordPath({ port }: Pick<ClickHouseServer, "port">): string {
+  return `${STATE_DIRECTORY}/detached-tables-${port}.json`;
+}
+
+export async function readHeldTables(server: ClickHouseServer): Promise<HeldTables | undefined> {
+  const content = await server.host.readFile(getRecordPath(server));
+  return content && recordSchema.parse(JSON.parse(String(content)));
+}
+
+export async function writeHeldTables(server: ClickHouseServer, held: HeldTables): Promise<void> {
+  const content = `${JSON.stringify(recordSchema.parse(held))}\n`;
+  await server.host.writeFile(getRecordPath(server), content, { mode: "0600" });
+}
+
+export function removeHeldTables(server: ClickHouseServer): Promise<void> {
+  return removePath(server.host, getRecordPath(server));
+}
+
+/**
+ * Lists the attached tables that may use the ensemble. Does not query ZooKeeper, which may be down.
+ * @returns `usesOnlyMain` if the ensemble is known to be the server's main one, and not an auxiliary one
+ */
+export async function listAttachedTables(
+  context: HostContext<ClickHouseArgs>,
+): Promise<{ readonly tables: Table[]; readonly usesOnlyMain: boolean }> {
+  const server = toClickHouseServer(context);
+  const configuration = await readConfiguration(context);
+  const { moving = [], staying } = splitMovingAndStayingEnsembles(configuration);
+  await checkSeesAllTables(server);
+  const columns = "database, table, zookeeper_path, replica_name";
+  const rows = await selectMovingReplicas(server, columns, moving.length > 0 ? staying : []);
+  const root = configuration.loaded?.roots.get(MAIN_ENSEMBLE) ?? "";
+  return {
+    tables: rows.map(([database = "", table = "", path = "", replica = ""]) => ({
+      database,
+      table,
+      path,
+      root,
+      replica,
+    })),
+    usesOnlyMain: moving.join() === MAIN_ENSEMBLE,
+  };
+}
+
+/** Skips the tables that are already in that state. */
+export async function setAttached(
+  server: ClickHouseServer,
+  tables: readonly Table[],
+  attaches: boolean,
+): Promise<void> {
+  if (tables.length === 0) return;
+  const rows = await query(server, "SELECT database, table FROM system.replicas");
+  const attached = new Set(rows.map(([database = "", table = ""]) => quoteTable({ database, table })));
+  // A plain DETACH would end with the server's next start.
+  const toStatement = (name: string) =>
+    attaches
+      ? `ATTACH TABLE ${name}`
+      : `DETACH TABLE ${name} PERMANENTLY SYNC SETTINGS check_table_dependencies = 0`;
+  const due = tables.map(quoteTable).filter((name) => attached.has(name) !== attaches);
+  await mapInBatches(due, (name) => query(server, toStatement(name), STATEMENT_TIMEOUT_MS));
+}
+
+type TableName = Pick<Table, "database" | "table">;
+
+export function quoteTable({ database, table }: TableName): string {
+  return [database, table].map((name) => `\`${name.replace(/[\\`]/g, "\\$&")}\``).join(".");
+}
+
+export function formatTable({ database, table }: TableName): string {
+  return `${database}.${table}`;
+}
+
+/** Returns the condition that selects the table's rows in a system table. */
+export function matchTable({ database, table }: TableName): string {
+  return `database = ${quoteSqlString(database)} AND table = ${quoteSqlString(table)}`;
+}
+
+/** Far below the 100 queries that a server accepts at once by default. */
+const BATCH_SIZE = 8;
+
+export async function mapInBatches<Item, Result>(
+  items: readonly Item[],
+  act: (item: Item) => Promise<Result>,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  for (let start = 0; start < items.length; start += BATCH_SIZE)
+    results.push(...(await gatherOrRefuse(items.slice(start, start + BATCH_SIZE).map(act))));
+  return results;
+}

@@ -1,0 +1,118 @@
+/**
+ * Plans the restarts on older data that are no part of a move or of an installation: the consumers' share
+ * (`OlderDataProcedure`), and the exchange of an ensemble's data before an undo starts it again.
+ */
+import { getConsumerDriver, type Consumer } from "../../consumers/drivers";
+import { Refusal } from "../../engine/errors";
+import type { Run } from "../../engine/journal";
+import type { ActiveSide } from "../../engine/operation";
+import { buildStages, type Plan, type Stage } from "../../engine/step";
+import type { Row } from "../../report/model";
+import { hasProcess, observeEnsemble } from "../../zookeeper/observation/observe";
+import { listServerNames } from "../../zookeeper/server/ensemble";
+import { hasEmptiedFiles } from "../../zookeeper/server/lineage";
+import { findEmptyMajority, hasTransactions, toMemberData } from "../../zookeeper/server/member-data";
+import {
+  activateOlderData,
+  activateOlderDataStep,
+  stageOlderDataStep,
+} from "../../zookeeper/steps/older-data/steps";
+import { reviewSurvivors } from "../../zookeeper/steps/older-data/survivors";
+import { seed } from "../../zookeeper/steps/seed/seed";
+import { stopStep } from "../../zookeeper/steps/service/stop";
+import { predictGuardedLoss } from "../../zookeeper/steps/undo/data-guard";
+import { planHold, planRebuild } from "../plan/consumer-stages";
+import { findDataBaseline } from "../preflight/data-intact";
+import {
+  checkConsumersReadyForOlderData,
+  describeOlderData,
+  listConsumersThatUsed,
+} from "../preflight/older-data";
+import { buildConsumerContext } from "../state/consumers";
+import type { MigrationContext } from "../state/context";
+import { getRecordedEnsemble } from "../state/sides";
+
+export function planConsumerHolds(
+  context: MigrationContext,
+  consumers: readonly Consumer[],
+  to: ActiveSide,
+): Stage[] {
+  const subjects = consumers.map((consumer) => buildConsumerContext(context, consumer, { kind: "move", to }));
+  return buildStages("fence", subjects.flatMap(planHold));
+}
+
+/** Plans the rebuild of each consumer that is held. */
+export async function planConsumerRebuilds(context: MigrationContext, to: ActiveSide): Promise<Stage[]> {
+  const rebuilds = context.args.consumers.map(async (consumer) => {
+    const subject = buildConsumerContext(context, consumer, { kind: "move", to });
+    return (await getConsumerDriver(consumer).olderData?.procedure?.isHeld(subject))
+      ? planRebuild(subject)
+      : [];
+  });
+  return buildStages("release", (await Promise.all(rebuilds)).flat());
+}
+
+/**
+ * Plans the exchange of the active side's data, if that side has lost writes since the move stopped it, and the user
+ * accepts that. The plan starts no server, because the move's destination may be open until the undo.
+ *
+ * @returns undefined if the undo needs none, or if it is left to refuse the loss
+ * @throws Refusal if the data is not usable, or a consumer cannot be held
+ */
+export async function planOlderDataForUndo(
+  context: MigrationContext,
+  move: Run,
+): Promise<{ readonly plan: Plan; readonly rows: readonly Row[] } | undefined> {
+  const { runtime, args, history } = context;
+  const side = history.active;
+  // The rollback that follows works from the target's files.
+  if (side === "target" && args.active === "source") return undefined;
+  const ensemble = getRecordedEnsemble(runtime, history.runs, side);
+  const earlier = history.runs
+    .slice(history.runs.findIndex(({ id }) => id === move.id) + 1)
+    .findLast(({ plan }) => activateOlderData.isIn(plan));
+  const isHalfExchanged =
+    !earlier?.outcome && earlier?.begunSteps.some(({ kind }) => kind === activateOlderData.kind);
+  if (!args.acceptDataLoss && !ensemble.acceptsEmptyMajority && !isHalfExchanged) return undefined;
+
+  const { servers } = await observeEnsemble(ensemble);
+  // Frozen servers still have the data in memory.
+  const intact = servers.filter((facts) => hasProcess(facts) && facts.seen?.answer.kind !== "notServing");
+  if (intact.length >= ensemble.quorum) return undefined;
+  const members = servers.flatMap(({ server, seen }) =>
+    seen ? { ...toMemberData(server.name, seen), seen } : [],
+  );
+  const seeded = seed.findResult({ results: move.found })?.lastZxid;
+  const isMajorityEmpty =
+    findEmptyMajority(ensemble, members, seeded === undefined ? undefined : BigInt(seeded)).length > 0;
+  const isGuarded = (await predictGuardedLoss(move, ensemble)) !== undefined;
+  const isAccepted =
+    (!isMajorityEmpty || ensemble.acceptsEmptyMajority) && (!isGuarded || args.acceptDataLoss);
+  if (!isHalfExchanged && !((isMajorityEmpty || isGuarded) && isAccepted)) return undefined;
+
+  const baseline = findDataBaseline(history, side);
+  const holders = members.filter(hasTransactions);
+  const survivors = holders.filter(({ seen, fileZxid = 0n }) => !hasEmptiedFiles(seen, fileZxid, baseline));
+  if (holders.length === 0) return undefined;
+  const { data, description } = await reviewSurvivors(
+    ensemble.selectServers(listServerNames({ servers: survivors.length > 0 ? survivors : holders })),
+    [baseline.zxid, ...members.map(({ fileZxid }) => fileZxid)],
+  );
+  const consumers = listConsumersThatUsed(context, side);
+  const problems = await checkConsumersReadyForOlderData(context, consumers, side);
+  if (problems.length > 0) throw new Refusal(problems);
+  const reachable = ensemble.selectServers(listServerNames({ servers: members }));
+  const stages = [
+    ...planConsumerHolds(context, consumers, side),
+    ...buildStages(
+      "copy",
+      reachable.servers.map((server) => stopStep(ensemble, server, { disable: true })),
+      [stageOlderDataStep(reachable, data)],
+      reachable.servers.map(activateOlderDataStep),
+    ),
+  ];
+  return {
+    plan: { title: `give the ${side} older data`, operation: { kind: "maintenance" }, stages },
+    rows: describeOlderData(description, consumers),
+  };
+}
