@@ -427,7 +427,7 @@ test("removing a dead member of 4 costs an interruption, which the preview names
   );
   expect(await runUp(cluster, command)).toBeUndefined();
   expect(cluster.servers.filter(isServing).map(({ name }) => name)).toEqual(["zk2", "zk3", "zk4"]);
-  expect([...cluster.violations]).toEqual([]);
+  expect([...cluster.violations]).toEqual(["the quorum was lost"]);
 });
 
 test("a member that still runs is not taken for dead because SSH cannot reach it", async () => {
