@@ -21,6 +21,7 @@ import { logToEngineAndExit, logToTerminalAndExit } from "./exit-message";
 import { watchForEngineCancel } from "./engine-cancel";
 import { watchForEngineExit } from "./engine-watchdog";
 import { getEngineAddress, createEngineLog } from "./engine-log";
+import { PauseBanner } from "./pause-banner";
 import { createErrorDeduplicator, filterEchoedErrors } from "./report-once";
 import { createSshLookups, withCurrentSettings } from "./with-current-settings";
 import { getEngineTerminalColumns, wrapLines } from "./wrap";
@@ -35,7 +36,11 @@ const log = createEngineLog(engine);
 const columns = engine === undefined ? undefined : getEngineTerminalColumns();
 const deduplicateError = createErrorDeduplicator();
 const suppressEcho = filterEchoedErrors(console);
-setProgressSink((line) => log.write(line.passing ? line : { ...line, text: wrapToTerminal(line.text) }));
+const banner = columns === undefined ? undefined : PauseBanner.open();
+setProgressSink((line) => {
+  log.write(line.passing ? line : { ...line, text: wrapToTerminal(line.text) });
+  if (line.isPaused !== undefined) banner?.setPaused(line.urn, line.isPaused);
+});
 
 adviseForOwnProgram(!runsPackagedProgram());
 
@@ -80,7 +85,10 @@ function withLogFlush(lifecycle: Lifecycle): Lifecycle {
     return (...args: Args) =>
       method(...args)
         .catch((error: unknown) => rethrowFormatted(error, args.at(-1) as Properties))
-        .finally(() => log.flushed());
+        .finally(() => {
+          banner?.setPaused(getSelfUrn(args.at(-1) as Properties), false);
+          return log.flushed();
+        });
   };
   const { check, diff, create, update, read, delete: remove } = lifecycle;
   return {

@@ -3,14 +3,24 @@ import { closeSync, constants, existsSync, openSync } from "node:fs";
 import { isatty, WriteStream } from "node:tty";
 import { findEngineProcess } from "./engine-process";
 
-/** The width of the terminal on which the engine prints. Undefined if it prints into a file or a pipe. */
-export function getEngineTerminalColumns(): number | undefined {
+/** Opens the terminal on which the engine prints. Undefined if it prints into a file or a pipe. */
+export function openEngineTerminal(): number | undefined {
   try {
     const output = openSync(
       existsSync("/proc/self") ? `/proc/${findEngineProcess()?.pid}/fd/1` : "/dev/tty",
       NONBLOCKING_WRITE_FLAGS,
     );
-    if (!isatty(output)) return void closeSync(output);
+    return isatty(output) ? output : void closeSync(output);
+  } catch {
+    return undefined;
+  }
+}
+
+/** The width of that terminal. */
+export function getEngineTerminalColumns(): number | undefined {
+  const output = openEngineTerminal();
+  if (output === undefined) return undefined;
+  try {
     const terminal = new WriteStream(output);
     terminal.destroy();
     return terminal.columns || undefined;

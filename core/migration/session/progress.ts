@@ -25,6 +25,8 @@ export interface ProgressLine {
   readonly urn?: string;
   /** Whether the line is transient: replaced by the next line, and omitted from the final output. */
   readonly passing?: boolean;
+  /** Whether the resource has paused writes from now on. Absent if the line does not change that. */
+  readonly isPaused?: boolean;
 }
 
 let sink = ({ text }: ProgressLine): void => void process.stderr.write(`${text}\n`);
@@ -43,13 +45,13 @@ export function createCaller(urn: string | undefined, earlier?: string): Caller 
     show: (text) => sink({ text: markPause(text, isPaused), urn, passing: true }),
     begin(event) {
       isPaused = beginsPause(event) || (isPaused && (event.phase === "copy" || event.phase === "start"));
-      sink({ text: markPause(`${formatTimeOfDay()}  ${formatPhase(event)}`, isPaused), urn });
+      sink({ text: markPause(`${formatTimeOfDay()}  ${formatPhase(event)}`, isPaused), urn, isPaused });
     },
     step(event) {
       const text = formatForwardedResume(event);
       if (text === undefined) return;
       isPaused = false;
-      sink({ text, urn });
+      sink({ text, urn, isPaused });
     },
   };
 }

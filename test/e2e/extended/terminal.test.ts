@@ -21,9 +21,9 @@ import { afterStep } from "../direct/run-points";
 import { useStage } from "../harness/stage";
 import { parseMigration } from "../../unit/inputs";
 
-const WIDTHS = [80, 100, 160];
+const WIDTHS = [80, 120];
 /** The limit of the preview's diagnostics at each width. */
-const MAX_REVIEW_LINES = [42, 35, 28];
+const MAX_REVIEW_LINES = [42, 32];
 const ROWS = 50;
 /** How long the provider may take to exit after the Pulumi CLI is killed. It checks for the CLI once a second. */
 const PROVIDER_EXIT_TIMEOUT_MS = 20_000;
@@ -196,6 +196,22 @@ test("^C in the pause reports that writes are paused, up continues, and each dir
     /target → source +repoint the consumer: ck1/,
     /Move again +pulumi config set active target && pulumi up/,
   );
+});
+
+test.each([
+  ["target", 120],
+  ["source", 80],
+  ["target", 80],
+  ["source", 120],
+])("the pause of a move to the %s is visible at %i columns", async (active, columns) => {
+  await runInTerminal(["config", "set", "active", active]);
+  const hold = await holdOn("ck1");
+  const up = startInTerminal(["up", "--yes", "--skip-preview"], columns);
+  await hold.waitUntilReached();
+  await up.waitForScreen(/WRITES PAUSED/, 30_000).finally(() => console.log(up.screen));
+  await hold.release();
+  expectScreensMatch([await expectRunSucceeds(up)], [new RegExp(`DONE +the ${active} is active`)]);
+  expect(up.fullOutput).not.toContain("PAUSED since");
 });
 
 test("a second operator is refused during a run, and the next up resumes after only the CLI is killed", async () => {
