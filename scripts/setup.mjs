@@ -5,8 +5,8 @@
  * - `unit` is enough to compile and run the unit tests, and needs only Node.
  * - `pulumi` is `unit` and the Pulumi CLI.
  * - `round-trip` is `unit` and a lab of ZooKeeper servers, for `npm test`. It never installs a system package.
- * - `demo` is all of these, ClickHouse and the native ZooKeeper client.
- * - `tests` (the default) adds what only the tests use, such as a browser and Prometheus.
+ * - `demo` is all of these, and ClickHouse.
+ * - `tests` (the default) adds what only the tests use, such as a browser, Prometheus and the native ZooKeeper client.
  *
  * Setup is idempotent and prints one line per step. The slowest step, building the Pulumi CLI, runs in parallel with the
  * others.
@@ -31,14 +31,22 @@ export async function setUp(purpose) {
   const needsLab = purpose !== "pulumi";
   if (needsLab) await setUpMachine(purpose);
   const installed = ensureNodeModulesLocked();
-  const cli = installed.then(() => withSetupLock("pulumi", () => runSetupStep("pulumi", ensurePulumi)));
-  await waitForAll(needsLab ? [cli, setUpLabDependencies(installed, purpose)] : [cli]);
+  await waitForAll([
+    installed,
+    withSetupLock("pulumi", () => runSetupStep("pulumi", () => ensurePulumi(installed))),
+    needsLab && setUpServers(purpose),
+    purpose === "tests" && installed.then(setUpNativeClient),
+  ]);
 }
 
 /** Sets up everything except the Pulumi CLI, so that a lab can boot before the CLI is built. */
 export async function setUpLabOnly(purpose = "tests") {
   await setUpMachine(purpose);
-  await setUpLabDependencies(ensureNodeModulesLocked(), purpose);
+  const installed = ensureNodeModulesLocked();
+  await waitForAll([
+    setUpServers(purpose),
+    purpose === "round-trip" ? installed : installed.then(setUpNativeClient),
+  ]);
 }
 
 /** Precedes every other step, so that a machine that cannot host a lab is refused before any download. */
@@ -49,17 +57,17 @@ export function setUpMachine(purpose) {
 const ensureNodeModulesLocked = () =>
   withSetupLock("node_modules", () => runSetupStep("node_modules", ensureNodeModules));
 
-/** @param {Promise<void>} installed resolves when node_modules is there. The servers are fetched in the meantime. */
-async function setUpLabDependencies(installed, purpose) {
-  const hasConsumers = purpose !== "round-trip";
-  const servers = withSetupLock("lab", async () => {
+const setUpNativeClient = () =>
+  withSetupLock("native-client", () => runSetupStep("zookeeper npm", ensureNativeClient));
+
+function setUpServers(purpose) {
+  return withSetupLock("lab", async () => {
     await runSetupStep("lab packages", () => ensureLabPackages({ forTests: purpose === "tests" }));
-    await runSetupStep("zookeeper", ensureZooKeeperReleases);
-    if (hasConsumers) await runSetupStep("clickhouse", ensureClickHouse);
+    await waitForAll([
+      runSetupStep("zookeeper", ensureZooKeeperReleases),
+      purpose !== "round-trip" && runSetupStep("clickhouse", ensureClickHouse),
+    ]);
   });
-  const buildClient = () =>
-    withSetupLock("native-client", () => runSetupStep("zookeeper npm", ensureNativeClient));
-  await waitForAll([servers, hasConsumers ? installed.then(buildClient) : installed]);
 }
 
 /** Lets all tasks settle before reporting the first failure, so that no task is interrupted halfway. */

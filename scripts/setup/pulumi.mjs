@@ -27,7 +27,8 @@ const VENDOR_SITE = "https://get.pulumi.com/";
 const VENDOR_DEADLINE_MS = 4_000;
 const DOWNLOAD_DEADLINE_MS = 300_000;
 
-export async function ensurePulumi() {
+/** @param {Promise<void>} installed resolves when node_modules is there. A build from source begins before that. */
+export async function ensurePulumi(installed) {
   if (paths.findPulumiBinDir()) {
     const { version, origin } = JSON.parse(readFileSync(paths.getPulumiChoiceFile(), "utf8"));
     return `reused: Pulumi ${version}, ${origin}`;
@@ -35,8 +36,8 @@ export async function ensurePulumi() {
   const found =
     (await findInstalledCli()) ??
     (await findCachedCli()) ??
-    (await downloadVendorCli()) ??
-    (await buildCliFromSource());
+    (await downloadVendorCli(installed)) ??
+    (await buildCliFromSource(installed));
   mkdirSync(paths.getCacheDir(), { recursive: true });
   const temporary = `${paths.getPulumiChoiceFile()}.${process.pid}`;
   writeFileSync(temporary, `${JSON.stringify(found, null, 2)}\n`);
@@ -59,21 +60,22 @@ async function findCachedCli() {
 }
 
 /** The launcher of the `pulumi` npm package downloads the vendor's build at its first use. */
-async function downloadVendorCli() {
+async function downloadVendorCli(installed) {
+  const isReachable = await fetch(VENDOR_SITE, {
+    method: "HEAD",
+    signal: AbortSignal.timeout(VENDOR_DEADLINE_MS),
+  }).then(
+    () => true,
+    () => false,
+  );
+  if (!isReachable) return undefined;
+  await installed;
   const require = createRequire(join(paths.CHECKOUT, "package.json"));
   const launcher = require.resolve("pulumi/package.json");
   const { version } = require(launcher);
   const { cacheDir } = require(join(dirname(launcher), "lib/cache.js"));
   const bin = join(cacheDir(version), "bin");
   if (!paths.isExecutable(join(bin, "pulumi"))) {
-    const isReachable = await fetch(VENDOR_SITE, {
-      method: "HEAD",
-      signal: AbortSignal.timeout(VENDOR_DEADLINE_MS),
-    }).then(
-      () => true,
-      () => false,
-    );
-    if (!isReachable) return undefined;
     try {
       await runLogged(process.execPath, [join(dirname(launcher), "run.js"), "version"], {
         title: "pulumi download",
@@ -87,7 +89,7 @@ async function downloadVendorCli() {
   return found && { bin, origin: "the vendor's build, by the npm launcher", version: found };
 }
 
-async function buildCliFromSource() {
+async function buildCliFromSource(installed) {
   const go = findGo();
   if (!go) {
     throw new SetupError(
@@ -114,6 +116,7 @@ async function buildCliFromSource() {
       packages: { "github.com/pulumi/pulumi/sdk/v3/nodejs/cmd/pulumi-language-nodejs": version },
       libraries: readCliDependencies(directory, { withPulumi: false }),
     });
+    await installed;
     const plugin = "pulumi-resource-pulumi-nodejs";
     copyFileSync(findDynamicProviderPlugin(plugin), join(bin, plugin));
     chmodSync(join(bin, plugin), 0o755);

@@ -4,7 +4,7 @@
  * We do not use the product's own client here, because the check of a migration must not share its code. The C client
  * has hardly any types, so the lab's clients use it only through this file. Failures are thrown as {@link ZkFailure}.
  */
-import ZooKeeper from "zookeeper";
+import type ZooKeeper from "zookeeper";
 
 export interface ZooKeeperSession {
   /**
@@ -81,7 +81,9 @@ export async function openNativeSession(
   options: SessionOptions = {},
 ): Promise<ZooKeeperSession> {
   const { timeoutMs = 30_000, connectWithinMs = 60_000, inOrder = false, digest } = options;
-  const client = new ZooKeeper({
+  // Loaded only now, because the demo opens no such session and therefore does not build the library.
+  const { default: NativeClient } = await import("zookeeper");
+  const client = new NativeClient({
     connect: padToOddServerCount(connectString),
     timeout: timeoutMs,
     debug_level: LOG_LEVEL_ERROR,
