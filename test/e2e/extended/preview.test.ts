@@ -4,6 +4,7 @@
 import { readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { STATE_DIRECTORY } from "../../../core/journal/state-directory";
 import type { Report } from "../../../core/report/model";
 import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
 import { METRIKA_XML, queryClickHouse, waitForWritableTables } from "../../lab/clickhouse";
@@ -39,6 +40,13 @@ beforeAll(async () => {
     IGNORED_PATHS.push(directory.replace(/\/$/, ""));
   }
 });
+
+/** If this machine has the directory, the preview's flush of it would copy it into a host's overlay, as if it were new. */
+beforeAll(() =>
+  Promise.all(
+    stage.old.map(({ name }) => stage.lab.host(name).exec(["touch", "--no-create", STATE_DIRECTORY])),
+  ),
+);
 
 test("a preview says what will be done, and changes nothing on any host", async () => {
   const secret = "never-to-be-seen-1f6b";

@@ -208,7 +208,7 @@ test.each([
   const hold = await holdOn("ck1");
   const up = startInTerminal(["up", "--yes", "--skip-preview"], columns);
   await hold.waitUntilReached();
-  await up.waitForScreen(/WRITES PAUSED/, 30_000).finally(() => console.log(up.screen));
+  await up.waitForScreen(/WRITES PAUSED/, 30_000);
   await hold.release();
   expectScreensMatch([await expectRunSucceeds(up)], [new RegExp(`DONE +the ${active} is active`)]);
   expect(up.fullOutput).not.toContain("PAUSED since");
