@@ -193,10 +193,8 @@ function translateAction(
         .filter(({ address }) => address === action.address)
         .map(({ name }) => DISABLE + name);
     case "replace": {
-      const { servers } = stack.driver.cluster;
-      const leaving = servers.find(({ name }) => stack.configuration.members[name] === action.host);
-      const joining = servers.find(({ address }) => address === action.address);
-      return leaving && joining && [`readdress=${leaving.name}:${joining.name}`];
+      const joining = stack.driver.cluster.servers.find(({ address }) => address === action.address);
+      return joining && [`assign=${action.host}:${joining.name}`];
     }
     case "retry":
       return [];
