@@ -14,7 +14,7 @@
  * the quorum, and one round exchanges the dead id for a new one: see {@link Round.restartsTogether}.
  */
 import { defineProblem, type Problem } from "../../../engine/errors";
-import { advise, OR, repair, replaceHost, restore, UP } from "../../../engine/remedy";
+import { advise, OR, repair, replaceHost, restore, unset, UP } from "../../../engine/remedy";
 import { listHostNames } from "../../../arguments/hosts";
 import { assignServerIds, getHostAddress } from "../../config/args";
 import { listVersionDirs } from "../../server/data/data-directory";
@@ -335,10 +335,12 @@ const newcomerHasDataProblem = defineProblem(
     found: "a ZooKeeper server or its data, on a host that is not a member",
     expected: "an empty host, because its data could replace the ensemble's in an election",
     ...advise`Check hosts.${name} for a typo. If nobody needs that data, stop the server and rename
-      ${directories.join(" and ")} there.${memberAddress ? adviseKeepingMember(name, memberAddress) : ""}`,
+      ${directories.join(" and ")} there. ${OR}${adviseWithdrawal(name, memberAddress)}, and run ${UP}.`,
   }),
 );
 
-function adviseKeepingMember(name: string, address: string) {
-  return advise` ${OR}Or keep the member that the servers list: ${replaceHost(name, address)}, and run ${UP}.`;
+/** @param address the member that the host was to replace, if any */
+function adviseWithdrawal(name: string, address: string | undefined) {
+  if (address === undefined) return advise`Or take ${unset(`hosts.${name}`, name)} out of hosts`;
+  return advise`Or keep the member that the servers list: ${replaceHost(name, address)}`;
 }
