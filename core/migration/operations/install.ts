@@ -318,9 +318,7 @@ async function reviewChange(
       ...(args.restoreFrom && !olderData ? [ALREADY_RESTORED] : []),
       ...formatFaultWarning([
         ...(leftDown ? [] : await listMemberFaults(runtime, change)),
-        ...(repointRows.length > 0
-          ? await listFollowingFaults({ roster, members: roster.wanted, consumers })
-          : []),
+        ...(follows ? await listFollowingFaults({ roster, members: roster.wanted, consumers }) : []),
       ]),
     ],
   };

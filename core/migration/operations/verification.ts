@@ -114,7 +114,8 @@ export async function requireOutcomeVerified(
   failure?: Error,
 ): Promise<void> {
   const { runtime, progress } = session;
-  if (args.acceptDataLoss && !failure) await acceptMissingWrites(session);
+  if (args.acceptDataLoss && !failure && (await session.acceptsDataLoss()))
+    await acceptMissingWrites(session);
   const history = readHistory(await session.runs());
   // Nothing was ever changed, so there is no outcome to report.
   if (history.runs.length === 0) return;

@@ -1,7 +1,7 @@
 /** Finds the hosts that take part in a change of a managed ensemble, and opens them. */
 import { listHostNames } from "../../arguments/hosts";
 import { defineProblem, gatherOrRefuse, ifReachable, Refusal } from "../../engine/errors";
-import { advise, OR, restore, UP } from "../../engine/remedy";
+import { advise, OR, replaceHost, restore, UP } from "../../engine/remedy";
 import type { Hosts } from "../../host/contract";
 import { getEnsembleId, getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
 import { hasLeader, type SrvrAnswer } from "../../zookeeper/protocol/srvr";
@@ -87,7 +87,9 @@ export async function discoverRoster(args: EnsembleArgs, previous: Hosts = {}): 
       roster.lost.map(async (name) => {
         const address = getHostAddress(roster.args.hosts, name);
         const seenBy = await listServersThatReach(reached, address);
-        return seenBy.length > 0 ? [leaverUnreachableProblem(name in leaving ? name : address, seenBy)] : [];
+        return seenBy.length > 0
+          ? [leaverUnreachableProblem({ name: name in leaving ? name : undefined, address }, seenBy)]
+          : [];
       }),
     );
     if (problems.flat().length > 0) throw new Refusal(problems.flat());
@@ -121,10 +123,10 @@ function toSighting({ voters, answer: { kind }, isLeaving }: InspectedServer, is
 
 const leaverUnreachableProblem = defineProblem(
   "leaving-member-unreachable",
-  (where: string, seenBy: readonly string[]) => ({
-    where,
+  ({ name, address }: { readonly name?: string; readonly address: string }, seenBy: readonly string[]) => ({
+    where: name ?? address,
     found: `a member that is not in hosts and that we cannot log in to, though its server runs, as ${seenBy.join(" and ")} can see`,
     expected: "a login with which it can be stopped and disabled, or a host that is gone for good",
-    ...advise`Put it back into ${restore("hosts")} with a login that works, run ${UP}, and then remove it. ${OR}Or switch that host off.`,
+    ...advise`Put it back into ${name ? restore("hosts") : { ...replaceHost(address, address), fix: "hosts" }} with a login that works, run ${UP}, and then remove it. ${OR}Or switch that host off.`,
   }),
 );

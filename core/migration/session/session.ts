@@ -31,7 +31,9 @@ import { RemoteJournal } from "../../journal/remote-journal";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { findRecordedTraits } from "../state/sides";
 import { concealJournal, concealProgress } from "./conceal-secrets";
+import { readHistory } from "../state/history";
 import { ConsentRecord } from "./consent";
+import { hasLossGrown } from "./consent-scope";
 import { crashHereIfRequested } from "./crash-point";
 import { getOperationHandlers } from "./handlers";
 import { findOtherOwner } from "./owner";
@@ -61,6 +63,8 @@ export interface Session {
   /** Takes back the intent of a step that is known to have had no effect. The run must then be undone. */
   withdrawStep(run: Run, step: Step): Promise<void>;
   consents(): Promise<ConsentRecord>;
+  /** Whether `acceptDataLoss` is set, and no further copy of the data has been lost, even during this session. */
+  acceptsDataLoss(): Promise<boolean>;
   /** Makes the calling resource the owner, see owner.ts. */
   own(what: string): Promise<void>;
   /** Returns the owner's URN, unless the calling resource is the owner. */
@@ -218,6 +222,12 @@ function openSession({
     if (!run) throw new Error(`run ${id} vanished from the journal`);
     return run;
   };
+  const readConsents = async () => new ConsentRecord(store, await store.read());
+  const acceptsDataLoss = async () => {
+    if (!acceptDataLoss) return false;
+    const { scope } = await readConsents();
+    return !scope || !(await hasLossGrown(runtime, readHistory(await readRuns()), scope));
+  };
   // Plans made by this session need no validation, so a failed move can always be undone.
   const planned = new Set<string>();
   const isPlannedByThisSession = ({ entries: [first] }: Run) =>
@@ -281,12 +291,13 @@ function openSession({
         handlers: getOperationHandlers(run.plan.operation),
         runtime,
         progress,
-        acceptDataLoss,
+        acceptDataLoss: await acceptsDataLoss(),
       });
     },
     withdrawStep: (run, { id }) =>
       Journal.resume(store, run, getCurrentTime).write([{ event: "undone", step: id }]),
-    consents: async () => new ConsentRecord(store, await store.read()),
+    consents: readConsents,
+    acceptsDataLoss,
     async own(what) {
       const entries = await store.read();
       const { urns = [], instance } = caller;

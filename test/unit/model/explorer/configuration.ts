@@ -49,11 +49,13 @@ export const EDITS: Readonly<Record<string, Edit>> = {
   replace: (old, machines) => replaceMember(old, machines, (_name, machine) => `${machine}a`),
   /** `OLD:NEW` machine. The new member takes over the name. */
   readdress: (old, machines) => replaceMember(old, machines, (name) => name),
-  /** `NAME:MACHINE`. Like `readdress`, for advice, which knows a member only by its name. */
+  /** `NAME:MACHINE`. Like `readdress`, for advice, which knows a member only by its name. An unknown one is added. */
   assign(old, pair) {
-    const [name, joining] = pair.split(":");
+    const [name, joining = ""] = pair.split(":");
     const leaving = Object.keys(old.members).find((machine) => old.members[machine] === name);
-    return replaceMember(old, `${leaving}:${joining}`, (kept) => kept);
+    return leaving
+      ? replaceMember(old, `${leaving}:${joining}`, (kept) => kept)
+      : EDITS["add"]!(old, joining);
   },
   /** Goes back by this many edits, or with `applied` to the last successful `up`. */
   revert(old, count) {

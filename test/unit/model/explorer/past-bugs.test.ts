@@ -200,6 +200,8 @@ const PAST_BUGS = {
     "default; up; standby; wipe zk-new3; elect zk-new3; up active=target",
   "a member that died halfway through its replacement could not be removed":
     "default; up active=target; up finalized=true; elect zk-new3; up replace=zk-new2:zk-new6 @ intent start zk-new6a#2 @ kill; up @ intent configure zk-new2#1 @ kill; power-off zk-new2; up; recover finalize",
+  "the undo of a failed rollback used its consent to delete the only copy":
+    "strategy=snapshot; up active=target; up active=source acceptDataLoss=true @ done start zk-old3#1 @ wipe zk-new1 zk-new2 zk-new3",
 };
 
 const simulate = createSimulator();

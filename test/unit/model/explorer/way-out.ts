@@ -51,7 +51,9 @@ export async function findWayOut(stack: Stack, goal: string | undefined): Promis
       edit,
       ({ outcome }) => outcome?.end === "succeeded" && isServing() && driver.ledger.side === side,
     );
-  const isFinal = stack.configuration.finalized || stack.state === "finalized";
+  // A stack without a source ignores `finalized`.
+  const { finalized, hasSource } = stack.configuration;
+  const isFinal = (finalized && hasSource) || stack.state === "finalized";
   if (goal === "roll-back" && !isFinal) {
     await repair(stack, listServers(stack, "source"));
     // A target that was never used is not being left, and a stack cannot be completed without it.
@@ -61,7 +63,7 @@ export async function findWayOut(stack: Stack, goal: string | undefined): Promis
   await repair(stack, listServers(stack, "target"));
   if (isFinal || stack.state === "migrated") return reach("finalize", "target", "finalized=true");
   await repair(stack, listServers(stack, "source"));
-  if (!stack.configuration.hasSource) await stack.perform({ name: "up", args: ["source=true"] });
+  if (!hasSource) await stack.perform({ name: "up", args: ["source=true", "finalized=false"] });
   return (await reach("migrate", "target", "active=target")) ?? reach("finalize", "target", "finalized=true");
 }
 
