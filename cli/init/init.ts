@@ -62,12 +62,13 @@ async function discoverAndWriteStackFile(
     ...(sshKey && { privateKeyFile: toPortablePath(sshKey) }),
   };
   const machines = new MachineRegistry(ssh, operator);
-  const source = await findSource(options.source, machines, operator);
+  const discovered = await findSource(options.source, machines, operator);
   const targetMachines: Machine[] = [];
   for (const address of options.target.split(",")) {
     const machine = await machines.logInAndRegister(address.trim(), "a new host");
-    targetMachines.push(await withListenableAddress(machine, listQuorumHosts(source.facts)));
+    targetMachines.push(await withListenableAddress(machine, listQuorumHosts(discovered.facts)));
   }
+  const source = withoutUnverifiedConsumers(discovered, machines);
   const isAsAssumed = chooseVersion(options, source.version) === assumed.version;
   const release = isAsAssumed ? assumed : await findRelease(options, source.version);
   const target = await chooseTargetSettings(source, targetMachines, release);
@@ -131,6 +132,20 @@ async function discoverAndWriteStackFile(
   ])
     operator.log(line);
   return machines;
+}
+
+/** Lists a consumer's host among the other clients if declaring it would hand it the sudo password. */
+function withoutUnverifiedConsumers(source: Source, machines: MachineRegistry): Source {
+  const unverified = source.consumers.filter(({ machine }) => machines.wouldExposePassword(machine));
+  const lines = unverified.map(
+    ({ machine }) =>
+      `${machine.host.connection.host} (not declared, because it would get the sudo password: add its key to known_hosts, and run init again)`,
+  );
+  return {
+    ...source,
+    consumers: source.consumers.filter((consumer) => !unverified.includes(consumer)),
+    others: [...new Set(lines), ...source.others],
+  };
 }
 
 const MAX_PRINTED_CLIENTS = 10;

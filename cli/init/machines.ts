@@ -30,6 +30,10 @@ export interface Machine {
 
 export class MachineRegistry {
   private readonly known: Machine[] = [];
+  /** The clients that the operator has not named. Anyone who can connect to ZooKeeper may control one. */
+  private readonly strangers = new Set<Machine>();
+  /** Those of them whose host key was accepted without a question. */
+  private readonly unverified = new Set<Machine>();
   private readonly connections: ConnectionResolver;
   private readonly sudo: unknown;
   /** Set once a host has asked for it. */
@@ -52,9 +56,10 @@ export class MachineRegistry {
    * @throws MigrationError if the login fails
    */
   async logInAndRegister(address: string, role: string, { isStranger = false } = {}): Promise<Machine> {
-    const earlier = this.known.find(
+    const claimants = this.known.filter(
       (machine) => machine.addresses.has(address) || machine.host.connection.host === address,
     );
+    const earlier = claimants.find((machine) => isStranger || !this.strangers.has(machine));
     if (earlier) return earlier;
     const given = this.buildHostArgs(address, {});
     const key =
@@ -75,6 +80,15 @@ export class MachineRegistry {
         this.buildHostArgs(address, { ...key, sudoPassword: this.sudoPassword }),
       );
     });
+    // A stranger can claim any address, but cannot show the key of the host that really has it.
+    const confirmed = claimants.find(
+      (machine) => machine.host.connection.hostKey === host.connection.hostKey,
+    );
+    if (confirmed) {
+      this.strangers.delete(confirmed);
+      this.unverified.delete(confirmed);
+      return confirmed;
+    }
     const own = new Set([...addresses].filter((ip) => !isLoopback(ip)));
     // Only IPv4 addresses are listed, so an IPv6 address is taken to be the machine's own.
     const isOwn = (ip: string) => own.has(ip) || (isIPv6(ip) && !isLoopback(ip));
@@ -91,7 +105,14 @@ export class MachineRegistry {
     };
     const registered = withServiceAddress(machine, machine.ownAddress ?? host.connection.host);
     this.known.push(registered);
+    if (isStranger) this.strangers.add(registered);
+    if (!mayGetPassword) this.unverified.add(registered);
     return registered;
+  }
+
+  /** Whether the stack's sudo password would be at risk if the stack declared this machine, whose sudo could ask for it. */
+  wouldExposePassword(machine: Machine): boolean {
+    return this.sudoPassword !== undefined && this.unverified.has(machine) && machine.host.sudo === true;
   }
 
   private buildHostArgs(address: string, key: PlainObject): Hosts[string] {
@@ -203,7 +224,7 @@ const forwardingForbiddenProblem = defineProblem("init-ssh-forwarding-forbidden"
   where,
   found: "an SSH server that forbids TCP forwarding",
   expected: "one that allows it, because ZooKeeper is reached through SSH",
-  fix: "Set `AllowTcpForwarding local` for this user in sshd_config, check PermitOpen, and reload sshd.",
+  fix: "Set `AllowTcpForwarding local` for this user in sshd_config, and reload sshd. Also check DisableForwarding and PermitOpen there, no-port-forwarding and restrict in authorized_keys, and permit-port-forwarding in a certificate.",
 }));
 
 const noSshServerProblem = defineProblem("init-host-unreachable", (where: string, reason: string) => ({

@@ -55,6 +55,8 @@ export class ConnectionResolver {
     const connection = entry
       ? { ...given, ...toConnectionSettings(given, entry, login.otherwiseUser) }
       : given;
+    if (entry?.revokedKeys?.some((key) => String(connection["hostKey"]).includes(key)))
+      this.problems.push(hostKeyRevokedProblem(where));
     const jumps = login.jumps + 1;
     const addJumpHost = (jump: unknown, by: Omit<Login, "jumps">) => ({
       ...connection,
@@ -158,6 +160,13 @@ function toProxyChain(jumps: readonly string[], host: unknown): PlainObject | un
     };
   }, undefined);
 }
+
+const hostKeyRevokedProblem = defineProblem("host-key-revoked", (where: string) => ({
+  where,
+  found: "a host key that known_hosts marks as @revoked",
+  expected: "a key that is still trusted",
+  fix: "Give the host a new key, and replace the old one in known_hosts and in the connection's hostKey.",
+}));
 
 const proxyCommandProblem = defineProblem("proxy-command-unsupported", (where: string) => ({
   where,

@@ -30,6 +30,8 @@ export interface SshEntry {
   readonly hasOpenSshLogin?: boolean;
   /** Whether known_hosts trusts a certificate authority for the host. */
   readonly hasHostAuthority?: boolean;
+  /** The keys that known_hosts marks as `@revoked` for this host. */
+  readonly revokedKeys?: readonly string[];
   /** A configuration with which `ssh -F` reads the same files as this lookup. */
   readonly configText?: string;
   /** From known_hosts: `ssh-ed25519 AAAA…` */
@@ -170,7 +172,7 @@ function lookUpKnownHost(
   { host, port }: Required<Pick<SshEntry, "host" | "port">>,
   alias: string | undefined,
   files: string[],
-): Pick<SshEntry, "hostKey" | "hasHostAuthority"> {
+): Pick<SshEntry, "hostKey" | "hasHostAuthority" | "revokedKeys"> {
   const present = files.filter((file) => existsSync(file));
   // As in ssh: a key that is known without a port is valid for every port.
   const names = [
@@ -186,7 +188,11 @@ function lookUpKnownHost(
   const [hostKey] = usable.flatMap((keys) =>
     PREFERRED_KEY_TYPES.flatMap((type) => keys.filter((key) => key.startsWith(type))),
   );
-  return { hostKey, hasHostAuthority: listKeysWithMark("@cert-authority").flat().length > 0 };
+  return {
+    hostKey,
+    hasHostAuthority: listKeysWithMark("@cert-authority").flat().length > 0,
+    ...(revoked.size > 0 && { revokedKeys: [...revoked] }),
+  };
 }
 
 interface KnownLine {

@@ -3,6 +3,7 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { ConnectionResolver } from "../../core/configuration/connections";
 import { createSshConfigLookup } from "../../core/configuration/openssh";
 import { generateKeyPair, readPublicKey } from "./sshd";
 
@@ -78,6 +79,11 @@ test("finds a host's key, hashed or plain and with or without a port, but never 
   expect(resolveHost({ host: "10.0.0.1", port: 2200 })?.hostKey).toBe(right);
   expect(resolveHost({ host: "10.0.0.2" })?.hostKey).toBeUndefined();
   expect(resolveHost({ host: "10.0.0.3" })).toMatchObject({ hostKey: undefined, hasHostAuthority: true });
+
+  const resolver = new ConnectionResolver(resolveHost, {});
+  resolver.complete("trusted", { host: "10.0.0.1" });
+  resolver.complete("pinned", { host: "10.0.0.2", hostKey: `${revoked} a comment` });
+  expect(resolver.problems).toMatchObject([{ code: "host-key-revoked", where: "pinned" }]);
 });
 
 test("reports an invalid or missing configuration", () => {

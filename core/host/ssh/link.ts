@@ -221,7 +221,8 @@ export class SshLink {
 const DIAL_FIXES: Readonly<Record<DialFailure, string>> = {
   refused: "Nothing listens there. Check whether the server runs.",
   unanswered: "Check whether that machine is up, and whether a firewall is between the two.",
-  forbidden: "Set `AllowTcpForwarding yes` (or `local`) for this user in sshd_config and reload sshd.",
+  forbidden:
+    "Set `AllowTcpForwarding yes` (or `local`) for this user in sshd_config and reload sshd. Also check DisableForwarding and PermitOpen there, no-port-forwarding and restrict in authorized_keys, and permit-port-forwarding in a certificate.",
   failed: "Try the same with `nc -vz` on the host.",
 };
 

@@ -1,5 +1,5 @@
 /** Tests the estimate of whether a host's own firewall admits only some clients to port 2181. */
-import { restrictsPort } from "../../../core/host/firewall/port-filter";
+import { findMarkSensitiveRule, restrictsPort } from "../../../core/host/firewall/port-filter";
 
 const formatChain = (rules: string, chain = "input", table = "owner") =>
   `table inet ${table} {\n\tchain ${chain} {\n\t\t${rules}\n\t}\n}\n`;
@@ -22,3 +22,21 @@ test.each([
   ["Docker", "-P INPUT ACCEPT\n-P FORWARD DROP\n-A DOCKER-ISOLATION-STAGE-2 -o docker0 -j DROP"],
   ["our own rule", formatChain("tcp dport 2181 reject", "input", "pulumi_zookeeper_2181")],
 ])("%s does not restrict the port", (_, listing) => expect(restrictsPort(listing, 2181)).toBe(false));
+
+test.each([
+  ["-A INPUT -p tcp --dport 2181 -m mark --mark 0x0 -j DROP", true],
+  ["-A INPUT -m mark ! --mark 0x0/0xffff0000 -j ACCEPT", true],
+  ["-A INPUT -m mark --mark 0x100000/0x100000 -j ACCEPT", true],
+  ["meta mark != 0x00000000 accept", true],
+  ["meta mark & 0x10000000 == 0x10000000 accept", true],
+  ["meta mark { 0x00000000, 0x00000001 } drop", true],
+  ["-A KUBE-FIREWALL -m mark --mark 0x8000/0x8000 -j DROP", false],
+  ["-A INPUT -m mark --mark 0x1 -j ACCEPT", false],
+  ["-A INPUT -m connmark --mark 0x0 -j DROP", false],
+  ["-A PREROUTING -m mark --mark 0x0 -j RETURN", false],
+  ["meta mark & 0x00008000 != 0x00000000 drop", false],
+  ["ct mark set meta mark accept", false],
+  ["table inet pulumi_zookeeper_2181 {\nmeta mark != 0x10100000 tcp dport 2181 reject", false],
+])("whether `%s` tells the proxy's packets from unmarked ones is %s", (listing, expected) =>
+  expect(findMarkSensitiveRule(listing) !== undefined).toBe(expected),
+);

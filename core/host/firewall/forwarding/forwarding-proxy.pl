@@ -95,7 +95,7 @@ sub create_end {
   set_nonblocking($socket);
   setsockopt($socket, IPPROTO_TCP, TCP_NODELAY, 1);
   setsockopt($socket, SOL_SOCKET, SO_KEEPALIVE, 1);
-  return { socket => $socket, descriptor => fileno $socket, client => $client, unsent => "" };
+  return { socket => $socket, descriptor => fileno $socket, client => $client };
 }
 
 # `$move` is read_end or write_end, which return false if the connection has failed.
@@ -118,8 +118,7 @@ sub read_end {
     delete $unanswered{ $end->{descriptor} };
   }
   $end->{last_read} = time;
-  # Appending copies only the data, whereas an assignment would keep the whole buffer for every connection.
-  $end->{peer}{unsent} .= $data;
+  $end->{peer}{unsent} = $data;
   return write_end($end->{peer});
 }
 
@@ -127,6 +126,8 @@ sub write_end {
   my ($end) = @_;
   my $count = syswrite($end->{socket}, $end->{unsent}) // return would_block();
   substr($end->{unsent}, 0, $count, "");
+  # An empty string would keep its buffer, in every connection.
+  delete $end->{unsent} if !length $end->{unsent};
   return 1;
 }
 

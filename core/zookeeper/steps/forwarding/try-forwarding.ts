@@ -10,6 +10,8 @@ import type { Client } from "../../observation/clients";
 import { probePort } from "../../protocol/try-port";
 import { formatServers, type Ensemble, type Server, type EnsemblePair } from "../../server/ensemble";
 import { findBridgedPeersScript, hasSystemdScript } from "../../../host/firewall/forwarding";
+import { findMarkSensitiveRule, listRulesScript } from "../../../host/firewall/port-filter";
+import { PROXIED_MARK } from "../../../host/firewall/ruleset";
 import { buildForwardingSpec, getForwardingDestination, listPortPairs } from "../../server/forwarding-pairs";
 import { forwardTemporarily } from "../../server/forwarding-rules";
 import { isPortClosed } from "../../server/port-rule";
@@ -48,11 +50,30 @@ async function testServerForwarding(
   server: Server,
   clients: readonly Client[],
 ): Promise<Problem[]> {
-  const problems = await checkNoBridgedPeers(move, server, clients);
+  const obstacles = [
+    ...(await checkNoBridgedPeers(move, server, clients)),
+    ...(await checkMarkIgnored(server)),
+  ];
+  const problems: Problem[] = [];
   // The trials run one at a time, because they use the same spare port.
   for (const [, toPort] of listPortPairs(move))
     if (problems.length === 0) problems.push(...(await testForwardedPort(move, server, toPort)));
-  return problems;
+  return [...obstacles, ...problems];
+}
+
+/** The host's own input rules see the mark of the proxy's packets. The trial fails if they cannot be listed. */
+async function checkMarkIgnored({ name, host }: Server): Promise<Problem[]> {
+  const rule = findMarkSensitiveRule((await host.query(listRulesScript, {})) ?? "");
+  if (rule === undefined) return [];
+  return [
+    {
+      code: "forwarding-mark-compared",
+      where: name,
+      found: `the firewall rule \`${rule}\``,
+      expected: `for forwardClientPort, no input rule that tells the mark ${PROXIED_MARK} from none, because it could admit forwarded clients that it keeps out now`,
+      fix: "Compare only the bits that the host uses, with a mask. Or repoint every client as a consumer.",
+    },
+  ];
 }
 
 /** The other servers stand for the clients on other hosts. */
