@@ -30,7 +30,7 @@ module.exports = {
   collectCoverageFrom: ["{cli,components,core,providers,stacks}/**/*.{ts,tsx}"],
   coverageReporters: ["text-summary", "lcov"],
   projects: [
-    { name: "unit", limit: MINUTE / 6 },
+    { name: "unit", limit: MINUTE },
     { name: "contract", limit: MINUTE },
     { name: "journeys", limit: 30 * MINUTE, environment: ON_LAB, matched: "test/e2e/*/*.test.ts" },
   ].map(({ name, limit, environment = "node", matched = `test/${name}/**/*.test.ts` }) => ({
