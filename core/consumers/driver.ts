@@ -108,8 +108,14 @@ export interface OlderDataProcedure<Args> {
   check(context: ConsumerContext<Args>): Promise<Problem[]>;
   /** Plans the steps that *hold* the consumer: it cannot write until it is rebuilt, even if it restarts. */
   planHold(subject: ConsumerEndpoints<Args>): Step[];
-  /** Asks the consumer's hosts, because the run that has held it may be in another journal. */
-  isHeld(context: { readonly runtime: RuntimeContext; readonly consumer: Args }): Promise<boolean>;
+  /**
+   * Asks the consumer's hosts, because the run that has held it may be in another journal.
+   * @returns undefined if that depends on a host that does not answer
+   */
+  isHeld(context: {
+    readonly runtime: RuntimeContext;
+    readonly consumer: Args;
+  }): Promise<boolean | undefined>;
   /** Plans steps with the role `rebuild`, which end the hold. They must also be safe if no data was lost after all. */
   planRebuild(subject: ConsumerEndpoints<Args>): Step[];
 }

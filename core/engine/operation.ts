@@ -29,7 +29,11 @@ export type Operation =
       readonly baseline?: { readonly side: ActiveSide; readonly zxid: string };
     }
   | { readonly kind: "finalize" }
-  | { readonly kind: "install" }
+  | {
+      readonly kind: "install";
+      /** The id of a backup that the ensemble already has. The run that restored it may have been killed before its end. */
+      readonly restored?: string;
+    }
   | { readonly kind: "remove" };
 
 export function createMoveOperation(to: ActiveSide): Move {

@@ -480,7 +480,8 @@ function checkImmutableArguments(old: EnsembleArgs, wanted: EnsembleArgs): Probl
       expected: `at least one of ${listHostNames(old.hosts)
         .map((name) => getHostAddress(old.hosts, name))
         .join(", ")}`,
-      ...advise`Set ${restore("hosts")} back. Then replace the members in two updates, or migrate the data to the new hosts in a new stack.`,
+      ...advise`Set ${restore("hosts")} back. Then replace the members in two updates, or migrate the data to the new hosts in a new stack.
+        If all members are lost, create a new stack that has only the new hosts as its target, and restoreFrom.`,
     });
   }
   for (const key of [

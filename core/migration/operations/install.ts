@@ -12,7 +12,12 @@ import type { Hosts } from "../../host/contract";
 import type { Row } from "../../report/model";
 import { formatFacts } from "../../report/plan-text";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { getEnsembleId, type EnsembleArgs, type WrittenEnsemble } from "../../zookeeper/config/args";
+import {
+  getEnsembleId,
+  getRestoreId,
+  type EnsembleArgs,
+  type WrittenEnsemble,
+} from "../../zookeeper/config/args";
 import { findLostServers } from "../../zookeeper/steps/install/lost-servers";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
 import { isServing, planEnsemble } from "../../zookeeper/steps/install/plan";
@@ -173,9 +178,13 @@ async function runRound(session: Session, roster: Roster, change: Change): Promi
   for (const server of change.isCommitted && !leftDown ? members.servers : [])
     if (down.includes(server.name) && (await isRecordedAsClosed(server))) await openToClients(server);
   const zxidBefore = findHighestZxid(await members.status({ quick: true }));
-  const run = await session.run(plan).catch(async (error: unknown) => {
-    throw error instanceof StepFailed ? await recoverFromFailure(session, { roster, round }, error) : error;
-  });
+  const { restoreFrom } = roster.args;
+  const restored = restoreFrom && !round.olderData?.restores ? getRestoreId(restoreFrom) : undefined;
+  const run = await session
+    .run({ ...plan, operation: { kind: "install", restored } })
+    .catch(async (error: unknown) => {
+      throw error instanceof StepFailed ? await recoverFromFailure(session, { roster, round }, error) : error;
+    });
   if (leftDown || removesLeader(servers, round)) return buildTimeline(run);
   await requireServing(session, round.live, zxidBefore);
   if (change.olderData) progress.log(formatFacts(change.olderData));

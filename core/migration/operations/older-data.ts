@@ -75,7 +75,7 @@ export async function findRestartCause(observation: EnsembleObservation): Promis
     roster.lost.some((name) => getHostAddress(roster.args.hosts, name) === address);
   const lists = listMemberLists(servers);
   const isMajorityLost =
-    lists.length > 0 && lists.every((voters) => voters.filter(isLost).length > voters.length / 2);
+    lists.length > 0 && lists.every((voters) => voters.filter(isLost).length >= voters.length / 2);
   return isMajorityLost ? { kind: "dead majority" } : undefined;
 }
 
@@ -140,6 +140,7 @@ async function isRestored(
   const id = getRestoreId(backup);
   if (known.restored === id) return true;
   for (const { plan, outcome } of await readRuns(runtime)) {
+    if (plan.operation.kind === "install" && plan.operation.restored === id) return true;
     const params = stageOlderData.findParams(plan);
     if (params?.restores !== id) continue;
     const members = runtime.ensemble("target").selectServers(roster.wanted);
@@ -278,7 +279,7 @@ const deadMajorityProblem = defineProblem(
   "dead-majority",
   (lost: readonly string[], { description }: ReviewedOlderData) => ({
     where: lost.join(", "),
-    found: "a majority of the members gone, which alone may have the last acknowledged writes",
+    found: "too many members gone for a quorum, and they alone may have the last acknowledged writes",
     expected: "a majority of the members, before any is replaced",
     ...advise`Set ${restore("hosts")} back, bring ${repair(lost, "one of them")} back, and run ${SAME_COMMAND} again. ${OR}If they are gone
       for good, set ${CONSENT}, run ${UP}, and remove the setting again. The ensemble then continues with ${description}.`,

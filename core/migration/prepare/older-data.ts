@@ -41,13 +41,19 @@ export function planConsumerHolds(
   return buildStages("fence", subjects.flatMap(planHold));
 }
 
-/** Plans the rebuild of each consumer that is held. */
-export async function planConsumerRebuilds(context: MigrationContext, to: ActiveSide): Promise<Stage[]> {
+/**
+ * Plans the rebuild of each consumer that is held.
+ * @param options.presumesHeld whether a consumer that cannot be asked is included, so that the run fails
+ */
+export async function planConsumerRebuilds(
+  context: MigrationContext,
+  to: ActiveSide,
+  { presumesHeld = false } = {},
+): Promise<Stage[]> {
   const rebuilds = context.args.consumers.map(async (consumer) => {
+    const procedure = getConsumerDriver(consumer).olderData?.procedure;
     const subject = buildConsumerContext(context, consumer, { kind: "move", to });
-    return (await getConsumerDriver(consumer).olderData?.procedure?.isHeld(subject))
-      ? planRebuild(subject)
-      : [];
+    return procedure && ((await procedure.isHeld(subject)) ?? presumesHeld) ? planRebuild(subject) : [];
   });
   return buildStages("release", (await Promise.all(rebuilds)).flat());
 }
@@ -108,7 +114,7 @@ export async function planOlderDataForUndo(
       "copy",
       reachable.servers.map((server) => stopStep(ensemble, server, { disable: true })),
       [stageOlderDataStep(reachable, data)],
-      reachable.servers.map(activateOlderDataStep),
+      reachable.servers.map((server) => activateOlderDataStep(server)),
     ),
   ];
   return {

@@ -49,12 +49,17 @@ test("the rollback expires the target's clients, and keeps every row, even those
   for (const host of stage.clickhouse)
     for (const sql of ["CREATE USER IF NOT EXISTS reader", "GRANT SELECT, SHOW ON *.* TO reader"])
       await queryClickHouse(host, sql);
+  const buffer = "CREATE TABLE lab.buffer AS lab.events ENGINE = Buffer(lab, events, 1, 9, 99, 9, 99, 9, 99)";
+  await queryClickHouse(stage.clickhouse[1]!, buffer);
   await rows.insertUnreplicated(2);
   const reconnect = await takeLock(stage.new[0]!, "/lock");
   await Promise.all(stage.new.map(({ name }) => stage.lab.host(name).kill()));
 
   configureRollback("reader");
-  expect(expectRefusal(await stage.pulumi.preview())).toContain("[clickhouse-rebuild-not-granted]");
+  const refusal = expectRefusal(await stage.pulumi.preview());
+  expect(refusal).toContain("[clickhouse-rebuild-not-granted]");
+  expect(refusal).toContain("[clickhouse-buffer-attached]");
+  await queryClickHouse(stage.clickhouse[1]!, "DETACH TABLE lab.buffer PERMANENTLY");
   configureRollback();
   const output = expectSuccess(await stage.pulumi.up());
 

@@ -170,6 +170,14 @@ describe("acceptEmptyMajority", () => {
       expect(stack.driver.ledger).toMatchObject({ side: "target", isWritable: true });
     });
 
+    test("keeps the servers disabled until the undo has stopped the source", async () => {
+      const { stack } = await loseFencedMajority();
+      await stack.run(parseCommand(`${UNDO} @ undoing data guard#1 @ kill`));
+      expect(stack.visits.at(-1)?.end).toBe("killed");
+      await run(stack, `reboot ${NEW}`);
+      expect(getMembers(stack.driver.cluster, "target").filter(({ process }) => process)).toEqual([]);
+    });
+
     test("does that after a kill too", async () => {
       const { stack, seenZxid } = await loseFencedMajority();
       await forEachKill(stack, UNDO, 3, async (killed) => {
@@ -178,6 +186,15 @@ describe("acceptEmptyMajority", () => {
         expect(getMembers(killed.driver.cluster, "target").filter(isServing)).toHaveLength(3);
       });
     });
+  });
+
+  test("replaces two dead members of four", async () => {
+    const stack = await simulate(
+      parseSequence(`${STANDING_ALONE}; up add=zk-new6; power-off zk-new1 zk-new2`),
+    );
+    expect(await listRefusals(stack.copy(), REPLACE)).toEqual(["dead-majority"]);
+    await run(stack, `${REPLACE} acceptEmptyMajority=true`);
+    expect(getMembers(stack.driver.cluster, "target").filter(isServing)).toHaveLength(4);
   });
 
   test("finishes the replacement of a dead majority after a kill", async () => {
@@ -230,6 +247,15 @@ describe("restoreFrom", () => {
       await run(killed, `reboot ${NEW}`, "up");
       expect(killed.driver.ledger).toMatchObject({ isWritable: true, restores: new Map([[1, "applied"]]) });
     });
+  });
+
+  test("that a repair has finished is not applied again after the disks and the state are lost", async () => {
+    const stack = await simulate(
+      parseSequence(`${STANDING_ALONE}; up restoreFrom=1 @ intent start zk-new1#1 @ kill; up`),
+    );
+    await run(stack, "break zk-new1 zk-new2", "wipe zk-new1 zk-new2", "lose-state");
+    for (const server of stack.driver.cluster.servers) server.isBroken = false;
+    expect(await listRefusals(stack, "up")).toEqual(["empty-majority"]);
   });
 
   test("that is removed before any server has the data leaves the ensemble as it was", async () => {

@@ -58,7 +58,11 @@ async function inspectServer(
   if (!usesOnlyMain) return refuseAll("this ensemble is not just the server's main <zookeeper>");
   return {
     replicas,
-    problems: [...(await checkSettings(server, replicas)), ...(await checkGrants(replicas))],
+    problems: [
+      ...(await checkSettings(server, replicas)),
+      ...(await checkBuffers(server, replicas)),
+      ...(await checkGrants(replicas)),
+    ],
   };
 }
 
@@ -82,6 +86,18 @@ async function checkSettings(server: ClickHouseServer, replicas: readonly Replic
     if (found.length > 0) problems.push(manualRebuildProblem(found, reason));
   }
   return problems;
+}
+
+/** A Buffer table discards the rows that it has acknowledged if their destination is detached (`StorageBuffer.cpp`). */
+async function checkBuffers(server: ClickHouseServer, replicas: readonly Replica[]): Promise<Problem[]> {
+  const buffers = await query(
+    server,
+    "SELECT database, name, engine_full FROM system.tables WHERE engine = 'Buffer'",
+  );
+  const names = buffers
+    .filter(([, , engine = ""]) => replicas.some(({ table }) => engine.includes(table)))
+    .map(([database = "", table = ""]) => formatTable({ database, table }));
+  return names.length > 0 ? [bufferAttachedProblem(server.host.name, names)] : [];
 }
 
 /** Tries the statements of the rebuild on a table that does not exist, because ClickHouse checks the grants first. */
@@ -134,6 +150,18 @@ const manualRebuildProblem = defineProblem(
       "DETACH TABLE … PERMANENTLY for these tables. Run the same command again. Afterwards, for each of them, run SYSTEM DROP REPLICA " +
       "'NAME' FROM ZKPATH 'PATH' for every replica, and then ATTACH TABLE and SYSTEM RESTORE REPLICA on each, first on the one with the most rows. " +
       "docs/guides/backup.md has the statements.",
+  }),
+);
+
+const bufferAttachedProblem = defineProblem(
+  "clickhouse-buffer-attached",
+  (where: string, names: readonly string[]) => ({
+    where,
+    found: `the Buffer tables ${formatTruncatedList(names, MAX_LISTED_TABLES)}, which would discard inserts while their destinations are detached`,
+    expected: EXPECTED,
+    fix:
+      "Stop their writers, and flush them with OPTIMIZE TABLE. If ZooKeeper is down, that fails, so copy their recent rows to a local table. " +
+      "Then run DETACH TABLE … PERMANENTLY for each, run the same command again, and attach them afterwards.",
   }),
 );
 

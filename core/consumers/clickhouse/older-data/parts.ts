@@ -51,10 +51,14 @@ export async function listDetachedParts(replica: Replica): Promise<Set<string>> 
   return new Set((await query(replica.server, sql)).flat());
 }
 
-/** The restore moves each part to `detached/` and attaches it by name, so it would take an older part of that name. */
+/**
+ * The restore moves each part to `detached/` and attaches it by name, so it would take an older part of that name. A part
+ * that is no longer active has been moved there by an interrupted restore.
+ */
 export async function checkPartNamesUnused(replica: Replica, { parts }: Share): Promise<Problem[]> {
   const detached = await listDetachedParts(replica);
-  const taken = parts.filter((name) => detached.has(name));
+  const active = new Set((await readParts(replica, "active")).map(({ name }) => name));
+  const taken = parts.filter((name) => detached.has(name) && active.has(name));
   return taken.length > 0 ? [partNameTakenProblem(replica, taken)] : [];
 }
 

@@ -43,9 +43,10 @@ export const olderDataProcedure: OlderDataProcedure<ClickHouseArgs> = {
       }),
     ),
   async isHeld(context) {
-    // An unreachable server cannot be rebuilt now, and keeps its record.
-    const records = listServers(context).map((server) => ifObservable(readHeldTables(server)));
-    return (await Promise.all(records)).some((held) => held !== undefined);
+    const checks = listServers(context).map((server) => ifObservable(readHeldTables(server).then(Boolean)));
+    const flags = await Promise.all(checks);
+    if (flags.includes(true)) return true;
+    return flags.includes(undefined) ? undefined : false;
   },
   planRebuild(subject) {
     const [host] = listHostNames(subject.consumer.hosts);

@@ -201,7 +201,10 @@ function planWhileDisabled(context: Planning, retirements: readonly Step[], data
     directories,
     // A backup is copied while the servers still run, whereas the files of survivors are final only once they have stopped.
     ...(data.restores ? [copy, ...change] : [...change, copy]),
-    { phase: "install", steps: ensemble.servers.map(activateOlderDataStep) },
+    {
+      phase: "install",
+      steps: ensemble.servers.map((server) => activateOlderDataStep(server, { enables: true })),
+    },
     { phase: "start", steps: planStarts(ensemble, members) },
     planJoin(context, members),
     ...planConfirmations({ ...context, writes: true }, members),

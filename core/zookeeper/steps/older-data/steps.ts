@@ -126,28 +126,31 @@ async function copyBackup({ runtime, params }: StageContext, write: Write): Prom
   return BigInt(params.zxid);
 }
 
-export function activateOlderDataStep(server: Server): Step {
-  return activateOlderData.step({ server }, { id: `exchange data ${server.name}`, params: {} });
+/** @param options.enables whether any later repair may start the server. Otherwise the other ensemble may still be open */
+export function activateOlderDataStep(server: Server, { enables = false } = {}): Step {
+  return activateOlderData.step(
+    { server },
+    { id: `exchange data ${server.name}`, params: { enables: enables || undefined } },
+  );
 }
 
 export const activateOlderData = defineServerStep({
   kind: "zk.activateOlderData",
   role: "prepare",
-  params: z.object({}),
+  params: z.object({ enables: z.literal(true).optional() }),
   describe: () => ({
     action: "back up version-2, and replace it with that copy, in a new epoch",
     undo: "restore version-2, unless clients have written since",
   }),
   observe: createAlwaysApplyObserver("exchanged", "not exchanged yet"),
-  async apply({ server, host, run, result }) {
+  async apply({ server, host, run, result, params }) {
     const zxid = BigInt(result(stageOlderData).zxid);
     const { snapshots } = await listServerFiles(host, server.ensemble);
     await requireServerStopped(server);
     if (!snapshots.some(({ name }) => parseFileZxid(name) === zxid))
       await backUpVersionDirs(host, toBackup(server, run), `snapshot.${zxid.toString(16)}`);
-    // A rollback opens the source with its start steps. A managed ensemble must be startable by any later repair.
-    if (server.ensemble.side === "source") await server.disable();
-    else await enableServer(host, server.ensemble);
+    if (params.enables) await enableServer(host, server.ensemble);
+    else await server.disable();
     await writeFirstLog(server, zxid);
   },
   async undo({ server, host, run, resultIfAny }) {

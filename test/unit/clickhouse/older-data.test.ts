@@ -1,0 +1,36 @@
+import { checkPartNamesUnused } from "../../../core/consumers/clickhouse/older-data/parts";
+import { olderDataProcedure } from "../../../core/consumers/clickhouse/older-data/steps";
+import { HostUnreachable } from "../../../core/engine/errors";
+import type { Host } from "../../../core/host/contract";
+import type { RuntimeContext } from "../../../core/zookeeper/steps/definition/runtime";
+import { buildClickHouseArgs, createSqlHttpStream } from "./fake-server";
+
+test.each([
+  ["is refused while it is also active", "all_0_0_0\tall\t0\t0\t1\n", ["clickhouse-part-name-taken"]],
+  ["is the table's own after an interrupted restore", "", []],
+])("a detached part with a chosen name %s", async (_title, activeParts, codes) => {
+  const answer = (sql: string) => (sql.includes("detached_parts") ? "all_0_0_0\n" : activeParts);
+  const host = { name: "ck1", address: "10.0.0.31", dial: async () => createSqlHttpStream(answer) };
+  const server = { host: host as unknown as Host, port: 8123, user: "default" };
+  const replica = { server, database: "db", table: "events", root: "", path: "/events", replica: "ck1" };
+  const share = { isFirst: true, parts: ["all_0_0_0"], rows: 1, keepsRows: true, outdated: [] };
+
+  expect((await checkPartNamesUnused(replica, share)).map(({ code }) => code)).toEqual(codes);
+});
+
+test.each([
+  [{ ck1: "free", ck2: "free" }, false],
+  [{ ck1: "held", ck2: "down" }, true],
+  [{ ck1: "free", ck2: "down" }, undefined],
+])("with the hosts %j, isHeld is %s", async (states: Record<string, string>, expected) => {
+  const host = (name: string) => ({
+    async readFile() {
+      if (states[name] === "down")
+        throw new HostUnreachable(name, { code: "ssh-unreachable", reason: "off", fix: "Boot it." });
+      return states[name] === "held" ? Buffer.from('{"tables":[]}') : undefined;
+    },
+  });
+  const runtime = { host } as unknown as RuntimeContext;
+
+  expect(await olderDataProcedure.isHeld({ runtime, consumer: buildClickHouseArgs() })).toBe(expected);
+});
