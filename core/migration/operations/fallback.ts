@@ -21,13 +21,13 @@ export function isReplicationRefusal(error: unknown): boolean {
   );
 }
 
-/** Whether the move failed only because the replicas no longer had the replicated data. */
-export function isUndoneAfterDivergence(error: unknown): error is RunFailedError {
+/** Whether the move failed only because its copy no longer fits: the replicas have diverged, or the donor no longer leads. */
+export function isUndoneAsOutdated(error: unknown): error is RunFailedError {
   return (
     error instanceof RunFailedError &&
     (error.code === "move-undone" || error instanceof RollbackRefused) &&
     error.cause instanceof StepFailed &&
-    isDivergence(error.cause)
+    (isDivergence(error.cause) || error.cause.problems.some(({ code }) => code === "leader-changed"))
   );
 }
 

@@ -50,7 +50,7 @@ import { summarizeFacts } from "../review/review";
 import { planRollback } from "../prepare/rollback";
 import { type ReviewedChoices, findMigrationRoute, requestsWholeEnsemble, mayFallBack } from "../state/route";
 import { isOriginDown, requireOutcomeVerified } from "./verification";
-import { isReplicationRefusal, isUndoneAfterDivergence } from "./fallback";
+import { isReplicationRefusal, isUndoneAsOutdated } from "./fallback";
 import {
   dropCachedDiscovery,
   deleteMigrationDiscovery,
@@ -247,7 +247,7 @@ async function runAction(
   }
 }
 
-/** Runs a move that continues on an earlier copy. If that copy has been damaged since, the move is undone and starts over. */
+/** Runs a move that continues on an earlier copy. If that copy is out of date, the move is undone and starts over. */
 async function continueOrStartOver(
   session: Session,
   continueMove: () => Promise<Run>,
@@ -256,7 +256,7 @@ async function continueOrStartOver(
   try {
     return await continueMove();
   } catch (error) {
-    if (!isUndoneAfterDivergence(error)) throw error;
+    if (!isUndoneAsOutdated(error)) throw error;
     session.progress.log(getErrorText(error.cause));
     session.progress.log("the earlier copy is out of date: copying the data again");
     return startOver();

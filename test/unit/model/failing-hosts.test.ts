@@ -98,11 +98,7 @@ async function runFaultCase(before: Cluster, scenario: Scenario, { point, fault,
   };
   let isHealed = false;
   const runUpAndListViolations = async (active: ActiveSide) => {
-    let failure = await runUpWithClients(cluster, scenario, { active, atCrashPoint });
-    // Retry once after a `leader-changed` refusal, as its message advises: the leader in a resumed plan may have
-    // changed since planning.
-    if (failure?.includes("[leader-changed]"))
-      failure = await runUpWithClients(cluster, scenario, { active });
+    const failure = await runUpWithClients(cluster, scenario, { active, atCrashPoint });
     const expected = { ...scenario, active };
     if (failure) return [...cluster.violations, ...(isHealed ? [failure] : [])];
     return isHealed

@@ -202,6 +202,8 @@ const PAST_BUGS = {
     "default; up active=target; up finalized=true; elect zk-new3; up replace=zk-new2:zk-new6 @ intent start zk-new6a#2 @ kill; up @ intent configure zk-new2#1 @ kill; power-off zk-new2; up; recover finalize",
   "the undo of a failed rollback used its consent to delete the only copy":
     "strategy=snapshot; up active=target; up active=source acceptDataLoss=true @ done start zk-old3#1 @ wipe zk-new1 zk-new2 zk-new3",
+  "a resumed move failed after an election on the source":
+    "strategy=snapshot; up; up active=target @ intent data guard#2 @ kill; elect zk-old1; up",
 };
 
 const simulate = createSimulator();

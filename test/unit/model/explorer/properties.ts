@@ -194,7 +194,9 @@ async function checkSecondUp({ driver, command, configuration, outcome }: Step):
     return undefined;
   const { end, error, changed, output } = await driver.copy().up({ configuration });
   const wasPostponed = outcome.output["ensemble"]?.includes("postponed: ");
-  const hasFaults = driver.cluster.servers.some(hasFault);
+  const hasFaults = driver.cluster.servers.some(
+    (server) => hasFault(server) || (server.isEnabledByHand && server.process),
+  );
   if (end === "failed" && wasPostponed && hasFaults) return undefined;
   if (end === "failed") return { summary: `a second up fails ${summarizeError(error)}`, details: error };
   // Work that was postponed for a rollback is now due, and deferred work is tried again while a fault lasts.

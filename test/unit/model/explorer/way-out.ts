@@ -169,10 +169,10 @@ function translateRepair(
   hosts: readonly string[],
   goal: string | undefined,
 ): string[] | undefined {
-  // A member that the state does not know is named after its address.
+  // A leaving member keeps the name with which it was added. One that the state does not know is named after its address.
   const isNamed = ({ name, address }: Machine) =>
     hosts.some((host) =>
-      [name, configuration.members[name], `at-${address.replaceAll(".", "-")}`].includes(
+      [name, `${name}a`, configuration.members[name], `at-${address.replaceAll(".", "-")}`].includes(
         host.replace(/-replaced$/, ""),
       ),
     );

@@ -1,7 +1,6 @@
 /** Undoing a move reopens the client port, except on a server that is still running with the copied data. */
 import type { Step } from "../../../../core/engine/step";
 import { removeRulesScript } from "../../../../core/host/firewall";
-import { pingScript } from "../../../../core/host/reachable";
 import { listServerNames } from "../../../../core/zookeeper/server/ensemble";
 import { closePort, closePortStep } from "../../../../core/zookeeper/steps/fence/close-port";
 import { fakeSockets } from "../../sockets";
@@ -17,8 +16,8 @@ const server = side.servers[0]!;
 /** Undoes the step of a move that has started the server, and returns whether the firewall rules were removed. */
 async function doesUndoOpenPort(step: Step, listener?: number): Promise<boolean> {
   const runtime = new FakeRuntime(listServerNames(side)).withArguments({ ensemble: () => side });
-  for (const { name } of side.servers) runtime.host(name).on(pingScript, () => true);
-  const host = fakeDataDirectory(fakeEmptyFirewall(runtime.host(server.name)));
+  for (const { name } of side.servers) fakeDataDirectory(runtime.host(name));
+  const host = fakeEmptyFirewall(runtime.host(server.name));
   fakeSockets(host, { listener });
   const has = (id: string) => id === `start ${server.name}`;
   await closePort.handler.undo?.({ ...createTestContext(step, runtime), has });
