@@ -12,6 +12,7 @@ import { getKnownValue } from "../../engine/fact";
 import { listTcpConnections } from "../../host/sockets";
 import { parseMntr } from "../../zookeeper/protocol/four-letter-words";
 import { listObserverNames, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
+import type { IdRecord } from "../../zookeeper/server/id-records";
 import { parseMembers, type Member } from "../../zookeeper/config/members";
 import { isLoopback, readOwnAddresses, resolveNames } from "../../host/addresses";
 import { getConfigEntries, type EnsembleFacts, type ServerFacts } from "../../zookeeper/observation/observe";
@@ -36,14 +37,18 @@ interface MembershipView {
   readonly members: readonly Member[];
 }
 
-/**
- * Stopped servers are ignored, so a fully stopped ensemble passes.
- * @param options.onlyUndeclared accepts declared hosts that are not members, because they may be about to join
- */
+interface MemberCheckOptions {
+  /** Accepts declared hosts that are not members, because they may be about to join. @default false */
+  readonly onlyUndeclared?: boolean;
+  /** The ids that new members were given. Their predecessors are disabled, but may still be listed. @default none */
+  readonly heirs?: readonly Pick<IdRecord, "id" | "address">[];
+}
+
+/** Stopped servers are ignored, so a fully stopped ensemble passes. */
 export async function checkMembers(
   ensemble: Ensemble,
   facts: EnsembleFacts,
-  { onlyUndeclared = false } = {},
+  { onlyUndeclared = false, heirs = [] }: MemberCheckOptions = {},
 ): Promise<Problem[]> {
   if (!facts.servers.some(isMember)) return [];
   const found = ensemble.withTraits({
@@ -56,7 +61,20 @@ export async function checkMembers(
   const read = hosts.filter(isMember).map((host) => ifReachable(readMembershipViews(host)));
   const views = (await Promise.all(read)).flatMap((hostViews) => hostViews ?? []);
   const lost = ensemble.lost.map((server) => ({ server, addresses: new Set([server.address]) }));
-  const undeclared = checkUndeclaredMembers(views, [...hosts, ...lost], ensemble);
+  // An heir appears in a list of members only after its predecessor has been disabled.
+  const passedOn = heirs.flatMap(({ id, address }) =>
+    hosts.some(({ server }) => server.address === address) &&
+    views.some(({ members }) =>
+      members.some((member) => member.id === String(id) && member.hosts.includes(address)),
+    )
+      ? String(id)
+      : [],
+  );
+  const current = views.map((view) => ({
+    ...view,
+    members: view.members.filter(({ id }) => !passedOn.includes(id)),
+  }));
+  const undeclared = checkUndeclaredMembers(current, [...hosts, ...lost], ensemble);
   if (undeclared.length > 0) return undeclared;
   return [
     ...((leader && (await ifReachable(checkLeaderHasNoUndeclaredPeers(leader, [...hosts, ...lost])))) ?? []),

@@ -7,7 +7,8 @@
 import type { ConsumerState } from "../../consumers/driver";
 import type { Problem } from "../../engine/errors";
 import { movesWholeEnsemble, type Route } from "../../engine/route";
-import type { EnsembleArgs } from "../../zookeeper/config/args";
+import { getEnsembleId, type EnsembleArgs } from "../../zookeeper/config/args";
+import { readIdRecords, type IdRecord } from "../../zookeeper/server/id-records";
 import { getConfiguredSettings } from "../../zookeeper/config/config-files";
 import { readInteger } from "../../zookeeper/config/setting-values";
 import {
@@ -187,11 +188,7 @@ const WHOLE_ENSEMBLE_ROLLBACK: readonly Check<ObservedRollback>[] = [
   (rollback) => (rollback.usesStandby ? [] : checkOverwrittenWrites(rollback, "source")),
   ({ args, clients }) => checkForeignClients(args, clients, "target"),
   ({ runtime, ensembles }) => checkAllMembersStoppable(runtime.ensemble("source"), ensembles.source),
-  // A former member serves nobody unless the target has a leader.
-  ({ runtime, args, ensembles: { target } }) =>
-    target.leader
-      ? checkTargetMembers(runtime.ensemble("target"), target, args.target)
-      : checkAllMembersStoppable(runtime.ensemble("target"), target),
+  checkTargetMembersForRollback,
   ({ source, ensembles }) => checkServerIdsExist(source, ensembles.source),
 ];
 
@@ -287,10 +284,14 @@ function replacesTargetData({ standby, route, stoppedTarget, target }: ObservedM
   return !standby && (movesWholeEnsemble(route) || stoppedTarget?.outdated.length === target.servers.length);
 }
 
-async function checkAllMembersStoppable(ensemble: Ensemble, facts: EnsembleFacts): Promise<Problem[]> {
+async function checkAllMembersStoppable(
+  ensemble: Ensemble,
+  facts: EnsembleFacts,
+  heirs?: readonly IdRecord[],
+): Promise<Problem[]> {
   return [
     ...(await checkServerProcessesVisible(ensemble, facts)),
-    ...(await checkMembers(ensemble, facts, { onlyUndeclared: true })),
+    ...(await checkMembers(ensemble, facts, { onlyUndeclared: true, heirs })),
   ];
 }
 
@@ -300,7 +301,32 @@ async function checkTargetMembers(
   facts: EnsembleFacts,
   args: EnsembleArgs,
 ): Promise<Problem[]> {
-  const reachable = facts.servers.flatMap(({ server, seen }) => (seen ? server.name : []));
-  const former = await checkFormerMembersStopped(target.selectServers(reachable), args);
+  const former = await checkFormerMembersStopped(selectSeen(target, facts), args);
   return former.length > 0 ? former : checkAllMembersStoppable(target, facts);
+}
+
+/** Unlike a migration, a rollback does not wait for the rest of a replacement. */
+async function checkTargetMembersForRollback({
+  runtime,
+  args,
+  ensembles,
+}: ObservedRollback): Promise<Problem[]> {
+  const [target, facts] = [runtime.ensemble("target"), ensembles.target];
+  const seen = selectSeen(target, facts);
+  // A former member serves nobody unless the target has a leader.
+  const former = facts.leader ? await checkFormerMembersStopped(seen, args.target) : [];
+  if (former.length > 0) return former;
+  const records = await readIdRecords(
+    seen.servers.map(({ host }) => host),
+    getEnsembleId(args.target),
+  );
+  return checkAllMembersStoppable(
+    target,
+    facts,
+    records.filter(({ isIssued }) => isIssued),
+  );
+}
+
+function selectSeen(ensemble: Ensemble, facts: EnsembleFacts): Ensemble {
+  return ensemble.selectServers(facts.servers.flatMap(({ server, seen }) => (seen ? server.name : [])));
 }

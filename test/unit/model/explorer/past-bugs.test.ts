@@ -204,6 +204,8 @@ const PAST_BUGS = {
     "strategy=snapshot; up active=target; up active=source acceptDataLoss=true @ done start zk-old3#1 @ wipe zk-new1 zk-new2 zk-new3",
   "a resumed move failed after an election on the source":
     "strategy=snapshot; up; up active=target @ intent data guard#2 @ kill; elect zk-old1; up",
+  "a hung member that still listed a replaced one blocked the rollback":
+    "target=5; up active=target @ intent commit#2 @ hang zk-new1 zk-new2 zk-new5; repair zk-new2; up readdress=zk-new5:zk-new8 @ intent retire zk-new5-replaced#1 @ hang zk-new1 zk-new2 zk-new5; recover roll-back",
 };
 
 const simulate = createSimulator();
