@@ -17,6 +17,7 @@ import { buildEnsembleArgs } from "../../unit/zookeeper/samples";
 const SCRIPTS = [
   "create-directories.sh",
   "disable-unit.sh",
+  "find-listeners.sh",
   "find-matching.sh",
   "find-remaining.sh",
   "inspect-installation.sh",
