@@ -1,4 +1,4 @@
-/** Decides whether a live move that has failed and was undone can be planned again in the same command. */
+/** Decides whether a move that has failed and was undone can be planned again in the same command. */
 import { RunFailedError } from "../../engine/advice";
 import { StepFailed } from "../../engine/execute";
 import { isDivergence } from "../../zookeeper/relay/diverged";

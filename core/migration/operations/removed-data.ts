@@ -25,7 +25,7 @@ export async function checkRemovalLosesNoWrites(
   const side = latest.history.active === "source" ? "target" : "source";
   const copied = findLastCopiedZxid(latest.history, side);
   const writes = await readWritesSince(ensemble, copied);
-  // A rollback copies nothing if it cannot read the logs, so only those that are readable now can hold a surprise.
+  // If the rollback could not read the logs, the user has accepted their loss. Only writes that are readable now are protected.
   if (writes.state === "absent" || (!copied && writes.state === "unknown")) return [];
   return [
     {

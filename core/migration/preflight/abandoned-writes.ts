@@ -14,7 +14,6 @@ import { pin } from "../../zookeeper/steps/cutover/pin";
 import { replicate } from "../../zookeeper/steps/cutover/replicate";
 import { hasBackup } from "../../zookeeper/server/data/backup";
 import type { WriteBaseline } from "../../zookeeper/server/data/changes-after";
-import { readEarlierMove } from "../state/earlier-move";
 import { getRecordedEnsemble } from "../state/sides";
 import { seed } from "../../zookeeper/steps/seed/seed";
 import { tail } from "../../zookeeper/steps/tail/tail";
@@ -38,7 +37,7 @@ export function findLastCopiedZxid(history: History, side: ActiveSide): WriteBas
   const zxid = tail.findResult(move)?.lastZxid;
   if (!move || zxid === undefined) return undefined;
   // If the rollback accepted data loss, return the end of that epoch, so that the lost writes are not reported again.
-  const isRestLost = side === "target" && readEarlierMove(move)?.acceptDataLoss === true;
+  const isRestLost = side === "target" && seed.findParams(move.plan)?.limits.acceptDataLoss === true;
   return isRestLost ? toEndOfEpoch({ zxid }) : { zxid };
 }
 

@@ -61,15 +61,7 @@ export async function checkMembers(
   const read = hosts.filter(isMember).map((host) => ifReachable(readMembershipViews(host)));
   const views = (await Promise.all(read)).flatMap((hostViews) => hostViews ?? []);
   const lost = ensemble.lost.map((server) => ({ server, addresses: new Set([server.address]) }));
-  // An heir appears in a list of members only after its predecessor has been disabled.
-  const passedOn = heirs.flatMap(({ id, address }) =>
-    hosts.some(({ server }) => server.address === address) &&
-    views.some(({ members }) =>
-      members.some((member) => member.id === String(id) && member.hosts.includes(address)),
-    )
-      ? String(id)
-      : [],
-  );
+  const passedOn = heirs.filter((heir) => hasTakenOverId(heir, hosts, views)).map(({ id }) => String(id));
   const current = views.map((view) => ({
     ...view,
     members: view.members.filter(({ id }) => !passedOn.includes(id)),
@@ -80,6 +72,17 @@ export async function checkMembers(
     ...((leader && (await ifReachable(checkLeaderHasNoUndeclaredPeers(leader, [...hosts, ...lost])))) ?? []),
     ...(onlyUndeclared ? [] : checkHostsListedAsMembers(views, hosts, ensemble)),
   ];
+}
+
+/** A replacement appears in a list of members only after the member whose id it takes over has been disabled. */
+function hasTakenOverId(
+  { id, address }: Pick<IdRecord, "id" | "address">,
+  hosts: readonly DeclaredHost[],
+  views: readonly MembershipView[],
+): boolean {
+  const isDeclared = hosts.some(({ server }) => server.address === address);
+  const listed = views.flatMap(({ members }) => members);
+  return isDeclared && listed.some((member) => member.id === String(id) && member.hosts.includes(address));
 }
 
 /**

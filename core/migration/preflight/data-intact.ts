@@ -85,7 +85,7 @@ export async function checkDataIntact(
  * A rollback by `tree` deletes what the target lacks, so the target must still have the subtrees that were copied to it.
  * @param silent the servers that do not serve
  */
-export async function checkRootsKept(
+export async function checkTreeRootsNotReplaced(
   { runtime, args, history }: MigrationContext,
   { roots = [] }: Route,
   silent: ReadonlySet<string>,

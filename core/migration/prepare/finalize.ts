@@ -39,7 +39,7 @@ function describeRetiredHosts({ runtime, args: { retiredHosts = [] } }: Migratio
   if (retiredHosts.length === 0) return [];
   const retired = `${retiredHosts.join(", ")}: not cleaned up, now or later. Their data and any forwarding stay there`;
   const rows: Row[] = [["Retired", retired]];
-  // The journal's other hosts are those of the target, which a rollback can do without.
+  // A rollback can be journaled on a majority of the old hosts alone, so the remaining hosts may have missed it.
   if (retiredHosts.length > runtime.ensemble("source").servers.length)
     rows.push([
       "Warning",

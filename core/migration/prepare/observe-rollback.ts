@@ -19,7 +19,7 @@ import { computeSnapshotLeaseSeconds } from "../plan/pause-limit";
 import { planMove, toMoveArgs } from "../plan/whole-ensemble";
 import type { MigrationContext } from "../state/context";
 import { findLastCopiedZxid } from "../preflight/abandoned-writes";
-import { checkRootsKept, findDataBaseline } from "../preflight/data-intact";
+import { checkTreeRootsNotReplaced, findDataBaseline } from "../preflight/data-intact";
 import { classifyClients } from "../preflight/clients";
 import { applyObservedTraits, applyRecordedTraits, findNonServingServerNames } from "../state/sides";
 import type { Ensembles } from "../preflight/facts";
@@ -49,7 +49,7 @@ export async function observePartialRollback(
   const problems = await checkPartialRollback(ensembles, route);
   const silent = findNonServingServerNames(ensembles.source, ensembles.target);
   return {
-    problems: problems.length > 0 ? problems : await checkRootsKept(context, route, silent),
+    problems: problems.length > 0 ? problems : await checkTreeRootsNotReplaced(context, route, silent),
     source: applyObservedTraits(context.runtime.ensemble("source"), ensembles.source),
     plan: (move) => planPartialMove(move, silent),
   };

@@ -1,6 +1,6 @@
 /** Interrupts the rebuild of a real ClickHouse's table at many points. Only the hosts' files are faked. */
 import { rebuildHeldTables } from "../../../core/consumers/clickhouse/older-data/rebuild";
-import { setAttached, writeHeldTables } from "../../../core/consumers/clickhouse/older-data/tables";
+import { setTablesAttached, writeHeldTables } from "../../../core/consumers/clickhouse/older-data/tables";
 import type { ClickHouseServer } from "../../../core/consumers/clickhouse/query";
 import type { Host } from "../../../core/host/contract";
 import { createDirectDialler } from "../../../core/host/direct";
@@ -42,7 +42,7 @@ async function holdTable(): Promise<void> {
     const [path = "", replica = ""] = (await queryClickHouse(lab.clickhouse[index]!, sql)).split("\t");
     const tables = [{ database: "lab", table: "events", root: "", path, replica }];
     await writeHeldTables(server, { tables });
-    await setAttached(server, tables, false);
+    await setTablesAttached(server, tables, false);
   }
 }
 

@@ -11,7 +11,7 @@ import { canRebuildTables, readVersion } from "../version";
 import { checkPartNamesUnused, groupReplicasByTable, planShares } from "./parts";
 import {
   formatTable,
-  getRecordPath,
+  getHeldTablesPath,
   listAttachedTables,
   mapInBatches,
   quoteTable,
@@ -182,7 +182,7 @@ const rebuildUnfinishedProblem = defineProblem(
     found: "tables whose rebuild after an earlier restart on older data is unfinished",
     expected: EXPECTED,
     fix:
-      `If ZooKeeper serves, run pulumi up without this change first. Otherwise detach the tables that ${getRecordPath(server)} lists, ` +
+      `If ZooKeeper serves, run pulumi up without this change first. Otherwise detach the tables that ${getHeldTablesPath(server)} lists, ` +
       "delete that file, run the same command again, and rebuild them by hand (docs/guides/backup.md).",
   }),
 );

@@ -12,13 +12,13 @@ import { query, quoteSqlString, type ClickHouseServer } from "../query";
 import { checkPartNamesUnused, groupReplicasByTable, listDetachedParts, planShares } from "./parts";
 import {
   formatTable,
-  getRecordPath,
+  getHeldTablesPath,
   mapInBatches,
   matchTable,
   quoteTable,
   readHeldTables,
   removeHeldTables,
-  setAttached,
+  setTablesAttached,
   STATEMENT_TIMEOUT_MS,
   writeHeldTables,
   type Replica,
@@ -76,10 +76,10 @@ async function prepareRebuild(
 
   await forEachServer(held, async (server, own) => {
     if (own.length > 0) await awaitSession(server);
-    await setAttached(server, own, false);
+    await setTablesAttached(server, own, false);
   });
   await mapInBatches(tables, ([replica]) => removeZnodes(replica));
-  await forEachServer(held, (server, own) => setAttached(server, own, true));
+  await forEachServer(held, (server, own) => setTablesAttached(server, own, true));
 
   const planned = await mapInBatches(tables, async (replicas) => {
     const shares = await planShares(replicas);
@@ -186,6 +186,6 @@ const notRebuiltProblem = defineProblem(
     expected: "a writable table with every row that its replicas had",
     fix:
       "Fix the cause, and run the same command again. Or finish that table by hand (docs/guides/backup.md), and delete " +
-      `${getRecordPath(replica.server)} on every replica first.`,
+      `${getHeldTablesPath(replica.server)} on every replica first.`,
   }),
 );

@@ -27,7 +27,7 @@ import {
   quoteTable,
   readHeldTables,
   removeHeldTables,
-  setAttached,
+  setTablesAttached,
   writeHeldTables,
 } from "./tables";
 
@@ -79,7 +79,7 @@ export const detachTables = defineClickHouseStep({
       undoableBy: !earlier || earlier.undoableBy === run ? run : undefined,
       tables: [...tables.values()],
     });
-    await setAttached(server, attached, false);
+    await setTablesAttached(server, attached, false);
   },
   /** Leaves the tables to a later rebuild if any ensemble may serve older data. */
   async undo(context) {
@@ -87,7 +87,7 @@ export const detachTables = defineClickHouseStep({
     const held = await readHeldTables(server);
     if (held?.undoableBy !== context.run) return;
     if (await hasServingQuorum(context.runtime.ensemble(context.to.side))) return;
-    await setAttached(server, held.tables, true);
+    await setTablesAttached(server, held.tables, true);
     await removeHeldTables(server);
   },
 });

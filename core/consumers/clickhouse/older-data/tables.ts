@@ -55,22 +55,22 @@ export interface Replica extends Table {
   readonly server: ClickHouseServer;
 }
 
-export function getRecordPath({ port }: Pick<ClickHouseServer, "port">): string {
+export function getHeldTablesPath({ port }: Pick<ClickHouseServer, "port">): string {
   return `${STATE_DIRECTORY}/detached-tables-${port}.json`;
 }
 
 export async function readHeldTables(server: ClickHouseServer): Promise<HeldTables | undefined> {
-  const content = await server.host.readFile(getRecordPath(server));
+  const content = await server.host.readFile(getHeldTablesPath(server));
   return content && recordSchema.parse(JSON.parse(String(content)));
 }
 
 export async function writeHeldTables(server: ClickHouseServer, held: HeldTables): Promise<void> {
   const content = `${JSON.stringify(recordSchema.parse(held))}\n`;
-  await server.host.writeFile(getRecordPath(server), content, { mode: "0600" });
+  await server.host.writeFile(getHeldTablesPath(server), content, { mode: "0600" });
 }
 
 export function removeHeldTables(server: ClickHouseServer): Promise<void> {
-  return removePath(server.host, getRecordPath(server));
+  return removePath(server.host, getHeldTablesPath(server));
 }
 
 /**
@@ -100,7 +100,7 @@ export async function listAttachedTables(
 }
 
 /** Skips the tables that are already in that state. */
-export async function setAttached(
+export async function setTablesAttached(
   server: ClickHouseServer,
   tables: readonly Table[],
   attaches: boolean,

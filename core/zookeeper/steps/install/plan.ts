@@ -180,7 +180,10 @@ function planChange(
   ];
 }
 
-/** @param data the data on which the members restart. Without it, they stay disabled */
+/**
+ * Plans a change during which every member is stopped and disabled.
+ * @param data the older data on which the members restart. @default the members stay disabled
+ */
 function planWhileDisabled(context: Planning, retirements: readonly Step[], data?: OlderData): Stage[] {
   const { args, ensemble, members } = context;
   const directories: Stage = {

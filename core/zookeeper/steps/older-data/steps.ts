@@ -83,7 +83,7 @@ export const stageOlderData = defineEnsembleStep({
   id: "stage older data",
   role: "copy",
   params: stageParams,
-  /** `zxid` names the snapshot, and begins the new epoch. */
+  /** `zxid` is the first of the new epoch, and becomes the staged snapshot's file name. */
   result: z.object({ zxid: zxidParam }),
   describe: ({ params: { donors, restores, servers } }) => ({
     action: `copy ${restores ? "the backup" : `the newest data of ${donors.join(", ")}`} to ${servers.join(", ")}, without its sessions`,
@@ -167,7 +167,7 @@ export const activateOlderData = defineServerStep({
 /** No session has this id, so closing it changes nothing. */
 const UNUSED_SESSION_ID = 1n;
 
-/** A server without any log counts as one that has lost its data (`member-data.ts`). */
+/** Writes a log with one harmless transaction, because a server without any log counts as one that has lost its data (`member-data.ts`). */
 async function writeFirstLog({ host, directories }: Server, after: bigint): Promise<void> {
   const name = `log.${(after + 1n).toString(16)}`;
   const log = new TailWriter(name, {

@@ -55,7 +55,7 @@ export const dataGuard = defineMoveStep({
   },
   async undo({ from, to, has, resultIfAny }): Promise<void> {
     const required = selectRequiredZxid([resultIfAny(dataGuard), resultIfAny(freeze)], resultIfAny(seed));
-    const missing = await describeLoss(from, required);
+    const missing = await describeQuorumDataLoss(from, required);
     if (missing === undefined) return;
     const loss = `The ${from.side} has lost data since it was stopped: ${missing}. Its servers were not started.`;
     // Only a run whose destination is open already can continue without a serving `from`.
@@ -83,11 +83,11 @@ export async function predictGuardedLoss(
 ): Promise<string | undefined> {
   if (!begunSteps.some(({ kind }) => kind === dataGuard.kind)) return undefined;
   const reported = [dataGuard.findResult({ results }), freeze.findResult({ results })];
-  return describeLoss(from, selectRequiredZxid(reported, seed.findResult({ results })));
+  return describeQuorumDataLoss(from, selectRequiredZxid(reported, seed.findResult({ results })));
 }
 
 /** @returns undefined unless a quorum is known to lack the `required` zxid */
-export async function describeLoss(
+export async function describeQuorumDataLoss(
   from: Ensemble,
   required: bigint | undefined,
 ): Promise<string | undefined> {
