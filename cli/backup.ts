@@ -58,7 +58,7 @@ function describeBackup(
   side: ActiveSide,
   backup: Awaited<ReturnType<typeof writeBackup>>,
 ): Row[] {
-  const { server, zxid, timeMs = backup.lastModifiedMs, tree, ended, matchesDigest } = backup;
+  const { server, zxid, timeMs, tree, ended, matchesDigest } = backup;
   return [
     ["Backup", `${file}, ${formatMegabytes(backup.bytes)} MB, from ${server} of the ${side}`],
     ["Zxid", formatZxid(zxid)],

@@ -122,6 +122,18 @@ export function testBackups(scene: SshFixture, version: Version): void {
     expect(byTime).toMatchObject({ zxid: before.zxid, tree: { digest: backup.tree.digest } });
   });
 
+  test("a backup at the zxid of a server's snapshot has a time, although no transaction is replayed", async () => {
+    const { ensemble, directory } = await openStopped();
+    const { path } = await backUp(ensemble, { zxid: before.zxid });
+    // A server chooses at random when it begins a snapshot.
+    fs.cpSync(path, `${directory}/snapshot.${before.zxid.toString(16)}`);
+
+    const backup = await backUp(ensemble, { zxid: before.zxid });
+
+    expect(backup.lines.join("\n")).toContain(`to snapshot.${before.zxid.toString(16)}`);
+    expect(backup).toMatchObject({ zxid: before.zxid, timeMs: before.timeMs });
+  });
+
   test("a backup is exact right after each snapshot that began during the delete", async () => {
     const { snapshots } = await listServerFiles(scene.zk1, openServing());
     const counts = snapshots.map(({ name }) => Number(parseFileZxid(name) - before.zxid) + 1);

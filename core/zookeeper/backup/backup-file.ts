@@ -13,6 +13,7 @@ import type { TreeSummary } from "../protocol/files/tree-summary";
 import type { Ensemble } from "../server/ensemble";
 import type { ExportRequest } from "./export-server";
 import { exportTree, type ExportedEnsemble } from "./export-tree";
+import type { TxnPoint } from "./unbroken-logs";
 
 export interface BackupFile {
   readonly sha256: string;
@@ -35,7 +36,7 @@ export async function writeBackup(
   ensemble: Ensemble,
   path: string,
   request: Omit<ExportRequest, "write">,
-): Promise<ExportedEnsemble & BackupFile> {
+): Promise<ExportedEnsemble & BackupFile & TxnPoint> {
   requireNewFile(path);
   const part = `${path}.${process.pid}.part`;
   const removePart = () => rmSync(part, { force: true });
@@ -53,7 +54,8 @@ export async function writeBackup(
     requireNewFile(path);
     await rename(part, path);
     await syncDirectory(dirname(path));
-    return { ...exported, ...file };
+    // A server's snapshot has no time, so a backup at exactly its zxid is dated by its znodes.
+    return { ...exported, ...file, timeMs: exported.timeMs ?? file.lastModifiedMs };
   } catch (error) {
     throw isSystemError(error) ? createUnwritableError(path, error.message) : error;
   } finally {
