@@ -12,14 +12,14 @@ export interface Execution<Runtime> {
   readonly handlers: Handlers<Runtime>;
   readonly runtime: Runtime;
   readonly progress: Progress;
-  /** Whether an undo continues even if a guard objects. @default false */
-  readonly acceptDataLoss?: boolean;
+  /** See {@link HandlerContext.acceptsDataLoss}. With it, an undo continues even if a guard objects. */
+  readonly acceptsDataLoss?: () => Promise<boolean>;
   /** See `cancellation.ts`. @default never */
   readonly cancelled?: AbortSignal;
 }
 
 export function createHandlerContext<Runtime>(
-  execution: Pick<Execution<Runtime>, "plan" | "runtime" | "journal" | "progress" | "cancelled">,
+  execution: Omit<Execution<Runtime>, "earlier" | "handlers">,
   step: Step,
   results: ReadonlyMap<string, JsonObject>,
 ): HandlerContext<Runtime> {
@@ -30,6 +30,7 @@ export function createHandlerContext<Runtime>(
     run: execution.journal.run,
     applied: false,
     cancelled: execution.cancelled,
+    acceptsDataLoss: execution.acceptsDataLoss,
     result(stepId) {
       const result = results.get(stepId);
       if (!result) throw new Error(`step "${step.id}" needs the result of "${stepId}", which has none`);

@@ -77,7 +77,7 @@ export async function runUndoGuards<Runtime>(
       emitStepEvent(progress, { step, state: "undone", plan: run.plan, seconds: getSecondsSince(startedAt) });
       passed.push({ event: "undone", step: step.id });
     } catch (error) {
-      if (!execution.acceptDataLoss || !(error instanceof MigrationError)) {
+      if (!(error instanceof MigrationError) || !(await execution.acceptsDataLoss?.())) {
         if (error instanceof CannotUndo) await journal.write([{ event: "kept", because: error.message }]);
         throw error;
       }

@@ -377,10 +377,9 @@ async function undoPendingMove(
   const { to } = run.plan.operation;
   const from = getOppositeSide(to);
   const { runtime } = session;
-  const older = await planOlderDataForUndo(
-    { runtime, args, history: readHistory(await session.runs()) },
-    run,
-  );
+  const history = readHistory(await session.runs());
+  const acceptDataLoss = await session.acceptsDataLoss();
+  const older = await planOlderDataForUndo({ runtime, args: { ...args, acceptDataLoss }, history }, run);
   if (older) {
     await session.run(older.plan);
     session.progress.log(formatFacts(older.rows));

@@ -85,7 +85,7 @@ export interface SessionOptions {
   readonly concealed?: readonly string[];
   /** @default no run of another session is resumed or undone */
   readonly trust?: RunValidator;
-  /** See {@link Execution.acceptDataLoss}. */
+  /** See {@link Session.acceptsDataLoss}. @default false */
   readonly acceptDataLoss?: boolean;
   /** Wraps the journal store to observe reads and writes. @default not wrapped */
   readonly watch?: (journal: JournalStore) => JournalStore;
@@ -240,7 +240,7 @@ function openSession({
       handlers: getOperationHandlers(run.plan.operation),
       runtime,
       progress,
-      acceptDataLoss,
+      acceptsDataLoss,
       cancelled: caller.cancelled,
     });
     return rereadRun(run.id);
@@ -291,7 +291,7 @@ function openSession({
         handlers: getOperationHandlers(run.plan.operation),
         runtime,
         progress,
-        acceptDataLoss: await acceptsDataLoss(),
+        acceptsDataLoss,
       });
     },
     withdrawStep: (run, { id }) =>

@@ -52,6 +52,17 @@ test("a finalization that was killed after its first marker has closed the rollb
   await expectSuccess(stack, "up");
 });
 
+test("acceptDataLoss does not let an undo retire a copy whose original is lost during that undo", async () => {
+  const killed = "up active=source @ intent verify tree#1 @ kill";
+  const stack = await simulate(parseSequence(`target=1; up active=target; ${killed}`));
+  const lines: string[] = [];
+  stack.driver.log = (line) => lines.push(line);
+
+  await stack.run(parseCommand("up active=target acceptDataLoss=true @ undone data guard#1 @ wipe zk-new1"));
+
+  expect(lines.join("\n")).toContain("zk-old1:/var/lib/zookeeper/version-2 keeps the copied data");
+});
+
 describe("finalizing without old hosts", () => {
   const OLD = "zk-old1 zk-old2 zk-old3";
   const NEW = "zk-new1 zk-new2 zk-new3";
