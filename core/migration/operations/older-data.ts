@@ -115,7 +115,7 @@ export async function findInterruptedRestart(
   const unfinished = runs.slice(runs.findLastIndex(({ outcome }) => outcome) + 1);
   const attempts = unfinished.filter(({ plan }) => stageOlderData.isIn(plan));
   const data = attempts.flatMap(({ plan }) => stageOlderData.findParams(plan) ?? []).at(-1);
-  if (!data || (await hasQuorumInEpoch(ensemble, data.epoch))) return undefined;
+  if (!data || (await hasQuorumInEpoch(runtime, data))) return undefined;
   const changing = [retire.kind, configure.kind, activateOlderData.kind];
   return {
     data,
@@ -133,29 +133,31 @@ export async function isQuorumDisabled({ servers, quorum }: Ensemble): Promise<b
 }
 
 /** The journal on the hosts outlives Pulumi's state, and the state outlives rebuilt hosts. */
-async function isRestored(
-  { runtime, roster, known }: EnsembleObservation,
-  backup: RestoreFrom,
-): Promise<boolean> {
+async function isRestored({ runtime, known }: EnsembleObservation, backup: RestoreFrom): Promise<boolean> {
   const id = getRestoreId(backup);
   if (known.restored === id) return true;
   for (const { plan, outcome } of await readRuns(runtime)) {
     if (plan.operation.kind === "install" && plan.operation.restored === id) return true;
     const params = stageOlderData.findParams(plan);
     if (params?.restores !== id) continue;
-    const members = runtime.ensemble("target").selectServers(roster.wanted);
-    if (outcome === "done" || (await hasQuorumInEpoch(members, params.epoch))) return true;
+    if (outcome === "done" || (await hasQuorumInEpoch(runtime, params))) return true;
   }
   return false;
 }
 
-async function hasQuorumInEpoch({ servers, quorum }: Ensemble, epoch: number): Promise<boolean> {
+/** Whether a restart may have served. The quorum is that of its own members, because the hosts may have changed since. */
+async function hasQuorumInEpoch(
+  runtime: RuntimeContext,
+  { epoch, servers }: { readonly epoch: number; readonly servers: readonly string[] },
+): Promise<boolean> {
   const files = await Promise.all(
-    servers.map(({ host, ensemble }) => ifReachable(listServerFiles(host, ensemble))),
+    runtime
+      .ensemble("target")
+      .servers.map(({ host, ensemble }) => ifReachable(listServerFiles(host, ensemble))),
   );
   const hasEpoch = (names: readonly { readonly name: string }[] = []) =>
     names.some(({ name }) => getEpoch(parseFileZxid(name)) >= epoch);
-  return files.filter((found) => hasEpoch(found?.logs)).length >= quorum;
+  return files.filter((found) => hasEpoch(found?.logs)).length > servers.length / 2;
 }
 
 async function readRuns(runtime: RuntimeContext): Promise<Run[]> {
