@@ -18,6 +18,7 @@ import { CannotMergeError } from "../../protocol/files/log-changes";
 import { rewriteSnapshot } from "../../protocol/files/rewrite-snapshot";
 import { ensureEmptyTreeIsLogged } from "../../server/empty-tree";
 import { formatZxid, parseFileZxid } from "../../protocol/files/file-name";
+import { findHighestZxid } from "../../protocol/srvr";
 import { listServerFiles } from "../../server/data/data-directory";
 import type { EnsemblePair, Server } from "../../server/ensemble";
 import { requireEpochsComplete } from "../../server/epoch-ends";
@@ -45,6 +46,8 @@ const params = distributionParams.extend({
 const result = distributedSchema.extend({
   /** The donor's last transaction that the snapshot holds. */
   lastZxid: zxidParam,
+  /** The zxid that the donor reported before the copy. Unlike `lastZxid`, it is committed. Absent if it did not serve. */
+  reportedZxid: zxidParam.optional(),
   /** The position of that transaction in the donor's logs. Absent if no log follows the donor's snapshot. */
   last: z.object({ log: fileNameParam, offset: z.int().min(0) }).optional(),
 });
@@ -88,6 +91,7 @@ export const seed = defineMoveStep({
   async apply(context) {
     const donor = context.from.server(context.params.donor);
     const isEmptyTree = await ensureEmptyTreeIsLogged(donor);
+    const reported = findHighestZxid(await context.from.selectServers([donor.name]).status({ quick: true }));
     const compact = () => stageAndCompact(context, isEmptyTree);
     const needsTrial = context.to.side === "target" && !context.params.isReplicating;
     const trial = needsTrial ? await compact() : undefined;
@@ -102,7 +106,7 @@ export const seed = defineMoveStep({
     const minZxid = BigInt(context.params.minZxid ?? 0);
     if (seeded.lastZxid < minZxid)
       throw new Refusal([donorEmptiedProblem(donor.name, seeded.lastZxid, minZxid)]);
-    return { ...seeded, lastZxid: seeded.lastZxid.toString() };
+    return { ...seeded, lastZxid: seeded.lastZxid.toString(), reportedZxid: reported?.toString() };
   },
   undo: (context) => removeStagedFiles(context.host, locateStagingDirectory(context).folder),
   // The undo may skip a failing host, because only the staging directory is left behind, and it is removed later.

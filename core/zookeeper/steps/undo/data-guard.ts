@@ -13,7 +13,12 @@ import { advise, OR, SAME_COMMAND, setting, UP } from "../../../engine/remedy";
 import type { Run } from "../../../engine/journal";
 import type { Step } from "../../../engine/step";
 import { CannotUndo } from "../../../engine/undo";
-import { defineMoveStep, createAlwaysApplyObserver, zxidParam } from "../definition/define-step";
+import {
+  defineMoveStep,
+  createAlwaysApplyObserver,
+  zxidParam,
+  type StepContext,
+} from "../definition/define-step";
 import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
 import { formatZxid } from "../../protocol/files/file-name";
 import { getZxidCounter, maxZxid } from "../../protocol/files/zxid-order";
@@ -54,8 +59,7 @@ export const dataGuard = defineMoveStep({
     };
   },
   async undo({ from, to, has, resultIfAny }): Promise<void> {
-    const required = selectRequiredZxid([resultIfAny(dataGuard), resultIfAny(freeze)], resultIfAny(seed));
-    const missing = await describeQuorumDataLoss(from, required);
+    const missing = await describeQuorumDataLoss(from, selectRequiredZxid(resultIfAny));
     if (missing === undefined) return;
     const loss = `The ${from.side} has lost data since it was stopped: ${missing}. Its servers were not started.`;
     // Only a run whose destination is open already can continue without a serving `from`.
@@ -77,13 +81,9 @@ export const dataGuard = defineMoveStep({
 });
 
 /** For a preview: describes the loss for which the guard would refuse to undo the run, if there is one. */
-export async function predictGuardedLoss(
-  { begunSteps, found: results }: Run,
-  from: Ensemble,
-): Promise<string | undefined> {
-  if (!begunSteps.some(({ kind }) => kind === dataGuard.kind)) return undefined;
-  const reported = [dataGuard.findResult({ results }), freeze.findResult({ results })];
-  return describeQuorumDataLoss(from, selectRequiredZxid(reported, seed.findResult({ results })));
+export async function predictGuardedLoss(run: Run, from: Ensemble): Promise<string | undefined> {
+  if (!run.begunSteps.some(({ kind }) => kind === dataGuard.kind)) return undefined;
+  return describeQuorumDataLoss(from, selectRequiredZxid(toResultReader(run)));
 }
 
 /** @returns undefined unless a quorum is known to lack the `required` zxid */
@@ -103,24 +103,31 @@ export async function describeQuorumDataLoss(
  * The highest zxid that the abandoned ensemble of a move is known to have acknowledged before the fence.
  * @returns undefined if the move recorded none
  */
-export function findFenceZxid({ found: results }: Pick<Run, "found">): bigint | undefined {
-  return selectRequiredZxid([dataGuard.findResult({ results }), freeze.findResult({ results })]);
+export function findFenceZxid(run: Pick<Run, "found">): bigint | undefined {
+  return selectAcknowledgedZxid(toResultReader(run));
+}
+
+type ResultReader = StepContext<never>["resultIfAny"];
+
+function toResultReader({ found: results }: Pick<Run, "found">): ResultReader {
+  return (source) => source.findResult({ results });
 }
 
 /**
- * Picks the zxid that the files must reach. Only zxids from `srvr` are certain to be on a quorum, except that a counter
- * of 0 marks a new epoch rather than a transaction. The staged zxid may be uncommitted, so it only shows that there was
- * some data.
+ * Only zxids from `srvr` are certain to be on a quorum, except that a counter of 0 marks a new epoch rather than a
+ * transaction. The earliest one matters too, because the data may have been lost before the others were recorded.
  */
-export function selectRequiredZxid(
-  reported: readonly ({ readonly zxid?: string } | undefined)[],
-  staged?: { readonly lastZxid: string },
-): bigint | undefined {
-  const zxids = reported
-    .map((result) => BigInt(result?.zxid ?? 0))
+export function selectAcknowledgedZxid(readResult: ResultReader): bigint | undefined {
+  const zxids = [readResult(seed)?.reportedZxid, readResult(dataGuard)?.zxid, readResult(freeze)?.zxid]
+    .map((zxid) => BigInt(zxid ?? 0))
     .filter((zxid) => getZxidCounter(zxid) > 0n);
-  if (zxids.length > 0) return maxZxid(zxids);
-  return getZxidCounter(BigInt(staged?.lastZxid ?? 0)) > 0n ? 1n : undefined;
+  return zxids.length > 0 ? maxZxid(zxids) : undefined;
+}
+
+/** Picks the zxid that the files must reach. The seed's last zxid may be uncommitted, so it only shows that there was some data. */
+function selectRequiredZxid(readResult: ResultReader): bigint | undefined {
+  const hadData = getZxidCounter(BigInt(readResult(seed)?.lastZxid ?? 0)) > 0n;
+  return selectAcknowledgedZxid(readResult) ?? (hadData ? 1n : undefined);
 }
 
 /** Describes each reachable voter whose files do not reach the `required` zxid. */

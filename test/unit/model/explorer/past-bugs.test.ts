@@ -206,6 +206,10 @@ const PAST_BUGS = {
     "strategy=snapshot; up; up active=target @ intent data guard#2 @ kill; elect zk-old1; up",
   "a hung member that still listed a replaced one blocked the rollback":
     "target=5; up active=target @ intent commit#2 @ hang zk-new1 zk-new2 zk-new5; repair zk-new2; up readdress=zk-new5:zk-new8 @ intent retire zk-new5-replaced#1 @ hang zk-new1 zk-new2 zk-new5; recover roll-back",
+  "an undo deleted the only copy of a source that was wiped just before its fence":
+    "strategy=snapshot forwarding=false consumer=true; up; standby; up active=target @ intent pause writers of app 1#2 @ wipe zk-old1 zk-old2 zk-old3",
+  "a new member made a restore that had served happen again":
+    "target=1; up active=target; up finalized=true; up restoreFrom=1 @ intent start zk-new1#2 @ kill; reload-firewall zk-new1; up add=zk-new2",
 };
 
 const simulate = createSimulator();
