@@ -13,6 +13,12 @@ export interface StackFile {
   readonly kept: PlainObject;
 }
 
+/**
+ * Pulumi's parser ends a line at these characters, as YAML 1.1 does, but the `yaml` package does not escape them. A path
+ * or a command that any user of a host has chosen could then add settings to the stack.
+ */
+const UNICODE_LINE_BREAKS = /[\u0085\u2028\u2029]/g;
+
 /** @throws Refusal for a stack that is configured already */
 export function openStackFile(project: Project, stack: string): StackFile {
   const path = `Pulumi.${stack.split("/").at(-1)}.yaml`;
@@ -34,6 +40,9 @@ export function writeStackFile(
   const docs = join(project.packageDirectory, "docs");
   document.commentBefore = ` yaml-language-server: $schema=${docs}/stack.schema.json\n ${docs}/reference/configuration.yaml has all other settings.`;
   visit(document, {
+    Scalar(_, scalar) {
+      if (String(scalar.value).match(UNICODE_LINE_BREAKS)) scalar.type = "QUOTE_DOUBLE";
+    },
     Pair(_, { key, value }) {
       if (!isScalar(key)) return;
       if (key.value === "connection" && isMap(value)) value.flow = true;
@@ -44,7 +53,11 @@ export function writeStackFile(
         key.commentBefore = lines.map((line) => ` ${line.replace(/\p{C}/gu, "?")}`).join("\n");
     },
   });
-  writeFileSync(path, document.toString({ lineWidth: 0 }));
+  writeFileSync(path, document.toString({ lineWidth: 0 }).replace(UNICODE_LINE_BREAKS, escapeCharacter));
+}
+
+function escapeCharacter(character: string): string {
+  return `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
 }
 
 const stackConfiguredProblem = defineProblem("init-stack-configured", (where: string) => ({
