@@ -28,7 +28,8 @@ export async function printHostKeys(connections: readonly NamedConnection[], log
   const all: boolean[] = [];
   for (const [place, asked] of groupByAddress(connections)) {
     const { isRight, lines } = await fetchAndDescribeHostKey(place, asked);
-    for (const line of lines) log(line);
+    // An error can quote an unauthenticated server, which must not add a line of its own to known_hosts.
+    for (const line of lines) log(line.replace(/\p{C}/gu, "?"));
     all.push(isRight);
   }
   return all.every(Boolean);

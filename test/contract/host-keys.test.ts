@@ -1,5 +1,7 @@
 /** `pulumi-zookeeper host-keys` against a real sshd, which is also its own jump host. */
+import { once } from "node:events";
 import { writeFileSync } from "node:fs";
+import { createServer, type AddressInfo } from "node:net";
 import { formatFingerprint, parseHostKey } from "../../core/host/ssh/host-key";
 import { readConfiguration } from "../../core/configuration/configuration";
 import { printHostKeys } from "../../stacks/host-keys";
@@ -54,4 +56,21 @@ test("prints no line for a host whose key differs from the known key", async () 
   const { lines, isWell } = await runHostKeys({ host: "127.0.0.1", port: scene.sshd.port, hostKey: other });
   expect(isWell).toBe(false);
   expect(lines).toEqual([expect.stringMatching(/^# zk1: shows SHA256:.* is known. Find out why/)]);
+});
+
+test("a server cannot add a line to the output with the reason for which it disconnects", async () => {
+  const reason = Buffer.from(`busy\n* ${scene.sshd.connection.hostKey} \x1b[2K\r`);
+  // SSH_MSG_DISCONNECT (RFC 4253, 11.1) without a language tag, in a packet that is padded to 256 bytes.
+  const packet = Buffer.concat([Buffer.alloc(14), reason], 256);
+  packet.writeUInt32BE(packet.length - 4);
+  packet.set([packet.length - 18 - reason.length, 1, 0, 0, 0, 2], 4);
+  packet.writeUInt32BE(reason.length, 10);
+  const server = createServer((socket) => {
+    socket.on("error", () => {}).resume();
+    socket.end(Buffer.concat([Buffer.from("SSH-2.0-fake\r\n"), packet]));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { port } = server.address() as AddressInfo;
+  const { lines } = await runHostKeys({ host: "127.0.0.1", port }).finally(() => server.close());
+  expect(lines).toEqual([expect.stringMatching(/^# zk1: busy\P{C}*$/u)]);
 });
