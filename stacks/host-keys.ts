@@ -4,6 +4,8 @@
  * The keys are not saved. Another machine could have answered, so the user must compare them first.
  */
 import { connectionSchema } from "../core/arguments/hosts";
+import { readArguments } from "../core/arguments/read";
+import { formatProblem, type Problem } from "../core/engine/errors";
 import type { Connection } from "../core/host/contract";
 import { formatFingerprint, parseHostKey } from "../core/host/ssh/host-key";
 import { fetchPresentedHostKey } from "../core/host/ssh/fetch-host-key";
@@ -22,10 +24,12 @@ interface HostAddress {
   readonly connection: Connection;
 }
 
-/** @returns false when a host did not answer, or has another key than the known one */
+/** @returns false when a connection is invalid, or its host did not answer or has another key than the known one */
 export async function printHostKeys(connections: readonly NamedConnection[], log: (line: string) => void) {
   log(HEADER);
-  const all: boolean[] = [];
+  const problems = connections.flatMap(checkConnectionArguments);
+  for (const problem of problems) log(`# ${formatProblem(problem)}`);
+  const all = [problems.length === 0];
   for (const [place, asked] of groupByAddress(connections)) {
     const { isRight, lines } = await fetchAndDescribeHostKey(place, asked);
     // An error can quote an unauthenticated server, which must not add a line of its own to known_hosts.
@@ -33,6 +37,12 @@ export async function printHostKeys(connections: readonly NamedConnection[], log
     all.push(isRight);
   }
   return all.every(Boolean);
+}
+
+function checkConnectionArguments({ where, connection }: NamedConnection): Problem[] {
+  const read = readArguments(connectionSchema, connection);
+  if ("args" in read) return [];
+  return read.problems.map((problem) => ({ ...problem, where: `${where}: ${problem.where}` }));
 }
 
 async function fetchAndDescribeHostKey(place: string, { names, connection }: HostAddress) {
