@@ -99,7 +99,7 @@ function resolveSshEntry(query: SshQuery, includes: string): SshEntry | undefine
     user: login === NO_USER ? undefined : login,
     keyFiles,
     hasOpenSshLogin: hasCertificate || selectsAgentKey,
-    configText: includes,
+    configText: getSetting("knownhostscommand") ? disableKnownHostsCommand(query.host, includes) : includes,
     agent: agent === "SSH_AUTH_SOCK" ? undefined : agent,
     ...parseJumpHosts(getSetting("proxyjump"), getSetting("proxycommand")),
     ...lookUpKnownHost(
@@ -111,6 +111,14 @@ function resolveSshEntry(query: SshQuery, includes: string): SshEntry | undefine
         .map((file) => resolveLocalPath(file)),
     ),
   };
+}
+
+/**
+ * `ssh` would accept the keys that the command prints besides the pinned one. This cannot be a fixed option, because
+ * OpenSSH before 8.5 rejects the keyword. Jump hosts keep the command.
+ */
+function disableKnownHostsCommand(host: string, includes: string): string {
+  return `Match originalhost ${host}\n  KnownHostsCommand none\nMatch all\n${includes}`;
 }
 
 /** The values of each keyword, as `ssh -G` prints them. */

@@ -98,6 +98,16 @@ test("the pinned host key counts, whatever the configuration trusts", async () =
   expect(error.message).toContain(formatKeyFingerprint(sshd.connection.hostKey ?? ""));
 });
 
+test("a key that a KnownHostsCommand prints does not replace the pinned one", async () => {
+  const lines = [
+    `IdentityFile ${path("signed")}`,
+    `KnownHostsCommand /bin/echo %H ${sshd.connection.hostKey}`,
+  ];
+  const connection = resolveConnection(lines, { hostKey: readPublicKey(path("a.pub")) });
+  expect(await captureRejection(runOnce(connection))).toMatchObject({ code: "host-key-mismatch" });
+  await expect(runOnce(resolveConnection(lines))).resolves.toBe("root\n");
+});
+
 test("the pinned address counts, whatever the alias stands for now", async () => {
   const connection = resolveConnection([`IdentityFile ${path("signed")}`, "HostName 127.0.0.2"]);
   const { host, hostKey } = sshd.connection;
