@@ -9,7 +9,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { isMap } from "../arguments/schema-lookup";
 import { hasUnknownValue } from "../arguments/unknown-values";
-import { MigrationError } from "../engine/errors";
+import { MigrationError, Refusal } from "../engine/errors";
 import { ConnectionResolver, isPlainWord, type PlainObject } from "./connections";
 import type { CompletedConnection } from "./logins";
 import { createSshConfigLookup, type SshConfigLookup } from "./openssh";
@@ -44,6 +44,7 @@ export function toPortableConnection(
 /**
  * Returns a function that makes the connections of a user's own program portable. A connection to whose address, port
  * and host key OpenSSH adds nothing stays as it is, so that a plan saved before its address was known still applies.
+ * The function throws a Refusal for a host key that known_hosts marks as revoked.
  */
 export function createConnectionPinner(): (properties: PlainObject) => PlainObject {
   let resolver: ConnectionResolver | undefined;
@@ -51,7 +52,9 @@ export function createConnectionPinner(): (properties: PlainObject) => PlainObje
     mapConnections(properties, (written) => {
       if ("openssh" in written) return written;
       resolver ??= new ConnectionResolver(createSshConfigLookup(), {});
-      const connection = resolver.complete("", written);
+      const connection = resolver.complete(String(written["host"]), written);
+      const revoked = resolver.problems.splice(0).filter(({ code }) => code === "host-key-revoked");
+      if (revoked.length > 0) throw new Refusal(revoked);
       const { openssh, ...pinned } = toPortableConnection({ written, connection }, {});
       return isDeepStrictEqual(pinned, written) ? written : { ...pinned, openssh };
     });

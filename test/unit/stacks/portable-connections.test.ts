@@ -113,6 +113,12 @@ describe("a connection of a user's own program", () => {
     expect(alice.stored).toEqual(bob.stored);
   });
 
+  test("is refused if its host key has been revoked", async () => {
+    await expect(checkAs({ revokedKeys: [HOST_KEY] }, { host: "zk1", hostKey: HOST_KEY })).rejects.toThrow(
+      /^zk1: .*\[host-key-revoked\]$/,
+    );
+  });
+
   test("is stored as it is written if it has both", async () => {
     const connection = { host: "192.0.2.22", hostKey: HOST_KEY };
     expect((await checkAs(ALICE, connection)).stored).toEqual(connection);
