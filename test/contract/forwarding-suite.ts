@@ -33,6 +33,7 @@ const STOPPED_PORT = 2281;
 const FORWARDED = `new sees ${OLD}`;
 
 const buildServer = (name: string, ports: readonly number[], address = "::") => `
+  process.title = "java";
   for (const port of ${JSON.stringify(ports)})
     require("node:net")
       .createServer((socket) => {

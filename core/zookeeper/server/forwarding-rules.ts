@@ -44,9 +44,11 @@ export async function prepareForwarding(forwarding: Forwarding): Promise<void> {
   const ownPorts = pairs.map(([port]) => port);
   // A proxy such as stunnel may guard the same port on another address, which must stay with that proxy.
   const listeners = await findPortListeners(host, ownPorts);
-  const servers = listeners.filter(canBeZooKeeper).map(({ pid }) => pid);
-  const owners = servers.length > 0 && servers.length < listeners.length ? servers : undefined;
-  const { sockets } = await readSockets(host, { states: ["listening"], ownPorts, owners });
+  const owners = listeners.filter(canBeZooKeeper).map(({ pid }) => pid);
+  const { sockets } =
+    owners.length > 0
+      ? await readSockets(host, { states: ["listening"], ownPorts, owners })
+      : { sockets: [] };
   const endpoints = sockets.flatMap(({ own: { address, port } }) =>
     // Java's wildcard socket accepts both families.
     (address === "::" ? ["0.0.0.0", "::"] : [address]).map((bound) => `${bound}/${port}`),

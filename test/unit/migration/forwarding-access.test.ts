@@ -8,11 +8,13 @@ import type { Ensemble } from "../../../core/zookeeper/server/ensemble";
 import { prepareForwarding } from "../../../core/zookeeper/server/forwarding-rules";
 import { FakeHost } from "../fake-host";
 
-test("an address on which another program guards the port is not forwarded", async () => {
-  const listeners = [
-    { pid: 7, port: 2181, args: ["/usr/bin/java"], address: "192.0.2.11" },
-    { pid: 8, port: 2181, args: ["/usr/bin/stunnel"], address: "192.0.2.111" },
-  ];
+const SERVER = { pid: 7, port: 2181, args: ["/usr/bin/java"], address: "192.0.2.11" };
+const GUARD = { pid: 8, port: 2181, args: ["/usr/bin/stunnel"], address: "192.0.2.111" };
+
+test.each([
+  ["runs", [SERVER, GUARD], "192.0.2.11/2181"],
+  ["is down", [GUARD], ""],
+])("another program's address is not forwarded while the server %s", async (_, listeners, endpoints) => {
   const forwarded: unknown[] = [];
   const host = new FakeHost("zk-old1")
     .on(findListenersScript, () => listeners)
@@ -31,7 +33,7 @@ test("an address on which another program guards the port is not forwarded", asy
     .on(prepareForwardingScript, ({ listeningOn }) => void forwarded.push(listeningOn))
     .on(startKeeperScript, () => undefined);
   await prepareForwarding({ host, port: 2181, toAddress: "192.0.2.21", pairs: [[2181, 2181]] });
-  expect(forwarded).toEqual(["192.0.2.11/2181"]);
+  expect(forwarded).toEqual([endpoints]);
 });
 
 test.each([
