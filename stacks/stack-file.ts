@@ -1,8 +1,7 @@
 /** Checks what only the stack's file shows, because Pulumi hands the program its settings already selected and decrypted. */
-import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { parse } from "yaml";
 import { isMap } from "../core/arguments/schema-lookup";
+import { parseStackFile } from "../core/configuration/project";
 import { defineProblem, type Problem } from "../core/engine/errors";
 import { componentSchema } from "../core/resources/monitoring-args";
 import { listChildren, staysHidden } from "../providers/secrets";
@@ -10,9 +9,8 @@ import { listChildren, staysHidden } from "../providers/secrets";
 /** @param directory the directory of Pulumi.yaml. A stack file that is kept elsewhere is not checked. */
 export function checkStackFile(directory: string, stack: string, project: string): Problem[] {
   const file = `Pulumi.${stack}.yaml`;
-  const path = join(directory, file);
   // Pulumi has already parsed the file, so it is valid YAML.
-  const content: unknown = existsSync(path) ? parse(readFileSync(path, "utf8")) : undefined;
+  const content = parseStackFile(join(directory, file));
   const prefix = `${project}:`;
   const listOwnEntries = (map: unknown) =>
     Object.entries(isMap(map) ? map : {}).filter(([key]) => key.startsWith(prefix));

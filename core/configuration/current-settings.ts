@@ -5,8 +5,7 @@
  * dynamic provider is no help: it is stored as the inputs of the provider resource, and so is just as old
  * (`providers.Registry.Same`). So the stack's configuration is read here.
  */
-import { existsSync, readFileSync } from "node:fs";
-import { parse } from "yaml";
+import { existsSync } from "node:fs";
 import { isMap } from "../arguments/schema-lookup";
 import type { ActiveSide } from "../engine/operation";
 import { getSelfUrn, type Properties } from "../resources/lifecycle";
@@ -14,6 +13,7 @@ import { dropMissingKeyFiles, replaceOperatorSettings } from "../resources/opera
 import { resolveLocalPath } from "../host/local-path";
 import { readConfiguration, stackSchema, toPortableArguments } from "./configuration";
 import { createLoginCompleter } from "./portable-connections";
+import { parseStackFile } from "./project";
 import { runPulumi } from "./run-pulumi";
 
 export type ResourceKind = "ensemble" | "migration" | "monitoring" | "repoint";
@@ -84,9 +84,9 @@ function readDecryptedConfig(stack: string): StackConfig | undefined {
 }
 
 function readStackFile(stack: string): StackConfig | undefined {
-  const path = resolveLocalPath(`Pulumi.${stack}.yaml`);
-  if (!existsSync(path)) return undefined;
-  const { config, environment } = toMap(parse(readFileSync(path, "utf8")));
+  const content = parseStackFile(resolveLocalPath(`Pulumi.${stack}.yaml`));
+  if (content === undefined) return undefined;
+  const { config, environment } = toMap(content);
   let lacksSecrets = environment !== undefined;
   const omitSecrets = (_key: string, value: unknown) => {
     const isSecret = isMap(value) && "secure" in value && typeof value["secure"] === "string";

@@ -1,5 +1,5 @@
-/** Tells a project that runs this package's program from one with a user's own program. */
-import { readFileSync } from "node:fs";
+/** Reads the files of the Pulumi project, and tells this package's program from a user's own. */
+import { existsSync, readFileSync } from "node:fs";
 import { parse } from "yaml";
 import { isMap } from "../arguments/schema-lookup";
 import { resolveLocalPath } from "../host/local-path";
@@ -11,6 +11,15 @@ export function runsPackagedProgram(): boolean {
     packageDirectory !== undefined &&
     readField(`${packageDirectory}package.json`, "name") === "pulumi-zookeeper"
   );
+}
+
+/**
+ * Parses `Pulumi.NAME.yaml` as Pulumi does: with merge keys, and with any number of aliases.
+ * @returns undefined if there is no such file
+ */
+export function parseStackFile(path: string): unknown {
+  if (!existsSync(path)) return undefined;
+  return parse(readFileSync(path, "utf8"), { merge: true, maxAliasCount: -1 });
 }
 
 /** Reads a field of a YAML or JSON file. Pulumi itself reports a project whose files cannot be read. */

@@ -98,6 +98,19 @@ test("every resource gets the current logins and local paths, and keeps its othe
   });
 });
 
+test("merge keys and any number of aliases are read as Pulumi reads them", () => {
+  const names = Array.from({ length: 150 }, (_, index) => `new${index}`);
+  const hosts = names.map((name) => `${name}: { connection: { <<: *login, host: 192.0.2.21 } }`);
+  writeFileSync(
+    join(project, "Pulumi.production.yaml"),
+    `config:\n  zk:ssh: &login { user: bob }\n  zk:target: { hosts: { ${hosts.join(", ")} } }\n`,
+  );
+  const stored = { hosts: buildSingleHostArgs("new0", "192.0.2.21"), selfUrn };
+  expect(applyCurrentSettings("ensemble", stored)["hosts"]).toEqual(
+    buildSingleHostArgs("new0", "192.0.2.21", { user: "bob" }),
+  );
+});
+
 test("a name that now stands for another machine does not redirect a destroy there", () => {
   writeStackConfig({ ...CONFIG, target: { hosts: buildSingleHostArgs("new", "192.0.2.99") } });
   expect(applyCurrentSettings("ensemble", { ...STORED.target, selfUrn })["hosts"]).toEqual(
