@@ -2,6 +2,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { parse } from "yaml";
 import { isMap } from "../arguments/schema-lookup";
+import { defineProblem, getErrorText, Refusal } from "../engine/errors";
 import { resolveLocalPath } from "../host/local-path";
 
 /** Whether the Pulumi project around the working directory is one that `init` creates, or a clone of this repository. */
@@ -16,10 +17,16 @@ export function runsPackagedProgram(): boolean {
 /**
  * Parses `Pulumi.NAME.yaml` as Pulumi does: with merge keys, and with any number of aliases.
  * @returns undefined if there is no such file
+ * @throws Refusal if the file cannot be read or parsed, which `pulumi stack export` does not notice
  */
 export function parseStackFile(path: string): unknown {
   if (!existsSync(path)) return undefined;
-  return parse(readFileSync(path, "utf8"), { merge: true, maxAliasCount: -1 });
+  try {
+    return parse(readFileSync(path, "utf8"), { merge: true, maxAliasCount: -1 });
+  } catch (error) {
+    // Only the first line: the parser's message goes on to quote the file.
+    throw new Refusal([stackFileUnreadableProblem(path, getErrorText(error).replace(/:?\n.*/s, ""))]);
+  }
 }
 
 /** Reads a field of a YAML or JSON file. Pulumi itself reports a project whose files cannot be read. */
@@ -31,3 +38,13 @@ function readField(path: string, key: string): unknown {
     return undefined;
   }
 }
+
+const stackFileUnreadableProblem = defineProblem(
+  "stack-file-unreadable",
+  (where: string, reason: string) => ({
+    where,
+    found: `a file that cannot be read: ${reason}`,
+    expected: "valid YAML",
+    fix: "Correct the file, and run the same command again.",
+  }),
+);

@@ -191,3 +191,13 @@ test("paths are stored in a form that also works on a colleague's machine", () =
   expect(portable).toEqual(["~/.ssh/key", "keys/key", "~/key", "../key", "/etc/key"]);
   expect(portable.slice(0, 2).map((path) => resolveLocalPath(path))).toEqual(paths.slice(0, 2));
 });
+
+test("a stack file that is not valid YAML is refused in one line", () => {
+  writeFileSync(
+    join(project, "Pulumi.production.yaml"),
+    "config:\n  zk:active: target\n  zk:active: source\n",
+  );
+  expect(() => applyCurrentSettings("migration", { ...STORED, selfUrn })).toThrow(
+    /^\S+Pulumi.production.yaml: .*at line 3.*\[stack-file-unreadable\]$/,
+  );
+});
