@@ -6,6 +6,8 @@ import { basename } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { promisify } from "node:util";
 import { gt, valid } from "semver";
+import { z } from "zod";
+import { readArguments } from "../../core/arguments/read";
 import { defineProblem, Refusal, getErrorText } from "../../core/engine/errors";
 import { resolveLocalPath, toPortablePath } from "../../core/host/local-path";
 import { ensembleSchema } from "../../core/zookeeper/config/args";
@@ -16,12 +18,16 @@ interface ReleaseOptions {
   readonly distribution?: string;
 }
 
+const releaseOptionSchema = z.object({ "--release": ensembleSchema.shape.version });
+
 /**
  * @param running the source's version
  * @returns the arguments `version` and `distribution`
  */
 export async function findRelease(options: ReleaseOptions, running: string | undefined, get = download) {
-  const { distribution } = options;
+  const { release, distribution } = options;
+  const read = readArguments(releaseOptionSchema, { "--release": release });
+  if ("problems" in read) throw new Refusal(read.problems);
   const version = chooseVersion(options, running);
   if (distribution !== undefined) {
     const path = resolveLocalPath(distribution);

@@ -41,3 +41,9 @@ test("a local archive is verified only if a checksum file is beside it, and refu
     rmSync(directory, { recursive: true });
   }
 });
+
+test("a malformed --release is refused, also together with a local archive", async () => {
+  await expect(findRelease({ release: "3.8", distribution: __filename }, undefined)).rejects.toThrow(
+    /^--release: found "3.8"; expected a release such as 3.7.1.*\[argument-invalid\]$/,
+  );
+});
