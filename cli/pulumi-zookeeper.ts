@@ -71,7 +71,7 @@ program
   .option("--reports <directory>", "the directory of plan pages, as in the stack's configuration", "reports")
   .action(({ reports }: { reports: string }) => {
     const directory = resolveReportsDirectory(reports);
-    const newest = existsSync(directory) ? findNewestPlan(directory) : undefined;
+    const newest = findNewestPlan(directory);
     if (newest === undefined) {
       return program.error(
         `${directory}: found no plan, expected one of a preview. Run pulumi preview first, or name the directory with --reports.`,
@@ -141,6 +141,7 @@ program.parseAsync().catch((error: unknown) => {
 });
 
 function findNewestPlan(directory: string): string | undefined {
+  if (!existsSync(directory) || !statSync(directory).isDirectory()) return undefined;
   const names = readdirSync(directory, { withFileTypes: true })
     .filter((entry) => entry.isFile() && /^plan-.*\.json$/.test(entry.name))
     .map(({ name }) => join(directory, name));
