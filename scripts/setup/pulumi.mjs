@@ -16,7 +16,7 @@ import {
   renameSync,
   writeFileSync,
 } from "node:fs";
-import { createRequire } from "node:module";
+import { homedir } from "node:os";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { findGo, buildGoPrograms, readCliDependencies } from "./go.mjs";
@@ -61,23 +61,12 @@ async function findCachedCli() {
 
 /** The launcher of the `pulumi` npm package downloads the vendor's build at its first use. */
 async function downloadVendorCli(installed) {
-  const isReachable = await fetch(VENDOR_SITE, {
-    method: "HEAD",
-    signal: AbortSignal.timeout(VENDOR_DEADLINE_MS),
-  }).then(
-    () => true,
-    () => false,
-  );
-  if (!isReachable) return undefined;
-  await installed;
-  const require = createRequire(join(paths.CHECKOUT, "package.json"));
-  const launcher = require.resolve("pulumi/package.json");
-  const { version } = require(launcher);
-  const { cacheDir } = require(join(dirname(launcher), "lib/cache.js"));
-  const bin = join(cacheDir(version), "bin");
+  const bin = getVendorBinDir();
   if (!paths.isExecutable(join(bin, "pulumi"))) {
+    if (!(await isVendorReachable())) return undefined;
+    await installed;
     try {
-      await runLogged(process.execPath, [join(dirname(launcher), "run.js"), "version"], {
+      await runLogged(process.execPath, [join(paths.CHECKOUT, "node_modules/pulumi/run.js"), "version"], {
         title: "pulumi download",
         timeoutMs: DOWNLOAD_DEADLINE_MS,
       });
@@ -85,8 +74,22 @@ async function downloadVendorCli(installed) {
       return undefined; // The build from Go modules does not need the vendor.
     }
   }
-  const found = await readCliVersion(join(bin, "pulumi"));
-  return found && { bin, origin: "the vendor's build, by the npm launcher", version: found };
+  const version = await readCliVersion(join(bin, "pulumi"));
+  return version && { bin, origin: "the vendor's build, by the npm launcher", version };
+}
+
+/** Mirrors `lib/cache.js` of the launcher, which may not be installed yet. */
+function getVendorBinDir() {
+  const { packages } = JSON.parse(readFileSync(join(paths.CHECKOUT, "package-lock.json"), "utf8"));
+  const home = process.env.PULUMI_HOME || join(homedir(), ".pulumi");
+  return join(home, "versions", packages["node_modules/pulumi"].version, "bin");
+}
+
+function isVendorReachable() {
+  return fetch(VENDOR_SITE, { method: "HEAD", signal: AbortSignal.timeout(VENDOR_DEADLINE_MS) }).then(
+    () => true,
+    () => false,
+  );
 }
 
 async function buildCliFromSource(installed) {

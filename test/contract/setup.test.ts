@@ -2,7 +2,7 @@
  * What setup asks of apt on a fresh machine. The machine is a PATH with nothing but fakes of `apt-get` and Pulumi, and
  * a cache in which only the servers are present, as empty directories.
  */
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import type { Assets } from "../lab/assets";
@@ -92,6 +92,23 @@ test("the old nftables comes from this machine's mirror, although apt has no lis
   writeFileSync(join(machine, "apt-get"), FAKE_APT_GET + recordSources);
   await runOrThrow(buildCommand("old-nftables.mjs"));
   expect(readCalls()).toContain("] http://mirror.example.com/debian/ bullseye main");
+});
+
+test("a CLI that was downloaded earlier is used although the vendor's site does not answer", async () => {
+  const launcher = readFileSync(join(getCheckoutDir(), "node_modules/pulumi/package.json"), "utf8");
+  const bin = join(machine, "versions", (JSON.parse(launcher) as { version: string }).version, "bin");
+  mkdirSync(bin, { recursive: true });
+  for (const program of ["pulumi", "pulumi-language-nodejs"])
+    renameSync(join(machine, program), join(bin, program));
+  writeFileSync(join(machine, "go"), "#!/bin/sh\nexit 1", { mode: 0o755 });
+  const offline = "NODE_OPTIONS=--import=data:text/javascript,globalThis.fetch=()=>Promise.reject(Error())";
+  await runOrThrow([
+    "env",
+    `PULUMI_HOME=${machine}`,
+    offline,
+    ...buildCommand("setup.mjs", "--for", "pulumi"),
+  ]);
+  expect(JSON.parse(await runOrThrow(buildCommand("setup/paths.mjs")))).toMatchObject({ pulumiBin: bin });
 });
 
 function buildCommand(script: string, ...args: string[]): string[] {
