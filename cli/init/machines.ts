@@ -212,7 +212,7 @@ async function checkTcpForwarding(host: Host, port: number): Promise<Problem[]> 
     return [];
   } catch (error) {
     if (!(error instanceof DialFailed)) throw error;
-    return error.kind === "forbidden" ? [forwardingForbiddenProblem(host.name)] : [];
+    return error.kind === "forbidden" ? [forwardingForbiddenProblem(host.name, error.fix)] : [];
   }
 }
 
@@ -220,12 +220,16 @@ export function toHostsArgument(machines: readonly Pick<Machine, "name" | "host"
   return Object.fromEntries(machines.map(({ name, host }) => [name, host]));
 }
 
-const forwardingForbiddenProblem = defineProblem("init-ssh-forwarding-forbidden", (where: string) => ({
-  where,
-  found: "an SSH server that forbids TCP forwarding",
-  expected: "one that allows it, because ZooKeeper is reached through SSH",
-  fix: "Set `AllowTcpForwarding local` for this user in sshd_config, and reload sshd. Also check DisableForwarding and PermitOpen there, no-port-forwarding and restrict in authorized_keys, and permit-port-forwarding in a certificate.",
-}));
+// @remedy Set AllowTcpForwarding local in its sshd_config, and check the other settings that the message names.
+const forwardingForbiddenProblem = defineProblem(
+  "init-ssh-forwarding-forbidden",
+  (where: string, fix: string) => ({
+    where,
+    found: "an SSH server that forbids TCP forwarding",
+    expected: "one that allows it, because ZooKeeper is reached through SSH",
+    fix,
+  }),
+);
 
 const noSshServerProblem = defineProblem("init-host-unreachable", (where: string, reason: string) => ({
   where,
