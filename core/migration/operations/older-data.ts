@@ -132,11 +132,15 @@ export async function isQuorumDisabled({ servers, quorum }: Ensemble): Promise<b
   return disabledFlags.filter((disabled) => !disabled).length < quorum;
 }
 
-/** The journal on the hosts outlives Pulumi's state, and the state outlives rebuilt hosts. */
+/**
+ * The journal on the hosts decides, and Pulumi's state only if the hosts were rebuilt. A preview gets the stored inputs,
+ * which also name the backup of an update that has failed.
+ */
 async function isRestored({ runtime, known }: EnsembleObservation, backup: RestoreFrom): Promise<boolean> {
   const id = getRestoreId(backup);
-  if (known.restored === id) return true;
-  for (const { plan, outcome } of await readRuns(runtime)) {
+  const runs = await readRuns(runtime);
+  if (!runs.some(({ plan }) => plan.operation.kind === "install")) return known.restored === id;
+  for (const { plan, outcome } of runs) {
     if (plan.operation.kind === "install" && plan.operation.restored === id) return true;
     const params = stageOlderData.findParams(plan);
     if (params?.restores !== id) continue;

@@ -249,6 +249,17 @@ describe("restoreFrom", () => {
     });
   });
 
+  test("that has failed is announced again by the next preview", async () => {
+    const stack = await simulate(
+      parseSequence(
+        `${STANDING_ALONE}; up restoreFrom=1 @ intent stage older data#1 @ cut-ssh zk-new1; repair zk-new1`,
+      ),
+    );
+    const shown = await run(stack, "up");
+    expect(stack.driver.ledger.restores.get(1)).toBe("applied");
+    expect(shown).toMatch(/Older data +the 4 znodes of \/backups\/1/);
+  });
+
   test("that a repair has finished is not applied again after the disks and the state are lost", async () => {
     const stack = await simulate(
       parseSequence(`${STANDING_ALONE}; up restoreFrom=1 @ intent start zk-new1#1 @ kill; up`),

@@ -80,6 +80,8 @@ function checkPreview({ driver, command, configuration, preview, outcome, hadFau
     return outcome.output["data"]?.includes("WRITES PAUSED")
       ? { summary: "up cuts over after a green preview that could not check it" }
       : undefined;
+  if (outcome.output["ensemble"]?.includes("Older data") && !shown.includes("Older data"))
+    return { summary: "up restarts on older data after a preview that did not say so", details: shown };
   const unannounced = driver.restarters.find(
     (name) => !preview.changed.includes(name) || preview.output[name]?.includes("nothing to do"),
   );
