@@ -140,10 +140,11 @@ async function isRestored({ runtime, known }: EnsembleObservation, backup: Resto
   const id = getRestoreId(backup);
   const runs = await readRuns(runtime);
   if (!runs.some(({ plan }) => plan.operation.kind === "install")) return known.restored === id;
-  for (const { plan, outcome } of runs) {
+  for (const { plan, outcome, begunSteps } of runs) {
     if (plan.operation.kind === "install" && plan.operation.restored === id) return true;
     const params = stageOlderData.findParams(plan);
-    if (params?.restores !== id) continue;
+    // Unless this run has exchanged data, a quorum in its epoch is the work of a later restart.
+    if (params?.restores !== id || !begunSteps.some(({ kind }) => kind === activateOlderData.kind)) continue;
     if (outcome === "done" || (await hasQuorumInEpoch(runtime, params))) return true;
   }
   return false;

@@ -260,6 +260,14 @@ describe("restoreFrom", () => {
     expect(shown).toMatch(/Older data +the 4 znodes of \/backups\/1/);
   });
 
+  test("that was abandoned while it was copied does not count as applied after another restore", async () => {
+    const stack = await simulate(
+      parseSequence(`${STANDING_ALONE}; up restoreFrom=1 @ intent stage older data#1 @ kill`),
+    );
+    await run(stack, "up restoreFrom=2", "up restoreFrom=1");
+    expect(stack.driver.ledger.restores.get(1)).toBe("applied");
+  });
+
   test("that a repair has finished is not applied again after the disks and the state are lost", async () => {
     const stack = await simulate(
       parseSequence(`${STANDING_ALONE}; up restoreFrom=1 @ intent start zk-new1#1 @ kill; up`),
