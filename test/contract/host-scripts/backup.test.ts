@@ -26,7 +26,7 @@ let root: string;
 beforeEach(() => (root = mkdtempSync(join(tmpdir(), "backup-"))));
 afterEach(() => rmSync(root, { recursive: true }));
 
-describe.each(["data", "logs"])("with the logs in %s", (logs) => {
+describe.each(["data", "data/", "logs"])("with the logs in %s", (logs) => {
   const buildBackupParams = () => ({ dataDir: join(root, "data"), dataLogDir: join(root, logs), run: "r" });
   const listFileNames = () =>
     readdirSync(root, { recursive: true, encoding: "utf8" })

@@ -18,8 +18,8 @@ for dir in "$data_dir" "$data_log_dir"; do
   if [ -n "$snapshot" ]; then
     # version-2 is entered first, because its owner could replace it with a link.
     (enter_dir "$dir/version-2"; mv -T "../$staged" "$snapshot"; flush_paths .)
-    # Both directories are done if they are the same.
-    [ "$data_dir" != "$data_log_dir" ] || { flush_paths .; break; }
+    # Both directories are done if they are the same, which their names need not show.
+    [ ! "$data_dir" -ef "$data_log_dir" ] || { flush_paths .; break; }
     snapshot=
   fi
   flush_paths .
