@@ -4,13 +4,14 @@
  * Add a check here, to `preflight/migration-checks.ts` or as a step of the plan, and never to
  * `move.ts`: the preview would then pass where `up` fails.
  */
-import { defineProblem, Refusal } from "../../engine/errors";
+import { defineProblem, Refusal, type Problem } from "../../engine/errors";
 import { advise, OR, repair, SAME_COMMAND, unset, UP_WITH_REFRESH } from "../../engine/remedy";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import { findReachable } from "../../host/reachable";
 import { checkQuorumServes } from "../../zookeeper/observation/donor";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
-import { checkDataIntact, findDataBaseline } from "../preflight/data-intact";
+import { hasLeader } from "../../zookeeper/protocol/srvr";
+import { checkDataIntact, checkTreeRootsNotReplaced, findDataBaseline } from "../preflight/data-intact";
 import { hasArmed } from "../state/history";
 import type { Action } from "../state/next";
 import { getRequestedRoute } from "../state/route";
@@ -43,9 +44,10 @@ export async function checkMigration({ runtime, args, history }: MigrationContex
  * @throws Refusal
  */
 export async function checkBeforeActions(
-  { runtime, args, history }: MigrationContext,
+  context: MigrationContext,
   actions: readonly Action[],
 ): Promise<void> {
+  const { runtime, args, history } = context;
   const { pendingMove, active } = history;
   // Clients are waiting for an interrupted cutover, which `interrupted-commit.ts` and the undo's guards check instead.
   if (pendingMove && (hasArmed(pendingMove) || isPastPointOfNoReturn(pendingMove))) return;
@@ -59,7 +61,21 @@ export async function checkBeforeActions(
     ...outages.map((problem) => ({ ...problem, ...REPAIR_FIRST })),
     ...(await checkDataIntact(ensemble, await ensemble.status(), findDataBaseline(history, active))),
   ];
+  if (problems.length === 0) problems.push(...(await checkResumedRollback(context, actions)));
   if (problems.length > 0) throw new Refusal(problems);
+}
+
+/** A resumed rollback by `tree` is not planned again, although a loss of the target's data may be what interrupted it. */
+async function checkResumedRollback(
+  context: MigrationContext,
+  [action]: readonly Action[],
+): Promise<Problem[]> {
+  const route = action?.kind === "resume" ? action.run.plan.route : undefined;
+  if (route?.to !== "source" || route.strategy !== "tree") return [];
+  const statuses = await context.runtime.ensemble("target").status();
+  if (!statuses.some(hasLeader)) return [];
+  const silent = statuses.filter((status) => !hasLeader(status)).map(({ name }) => name);
+  return checkTreeRootsNotReplaced(context, route, new Set(silent));
 }
 
 /** @throws Refusal if finalizing would cut off a client or delete data, or cannot log in to a host of the target */

@@ -1,0 +1,40 @@
+/** A rollback by `tree` deletes what the target lacks, and may have been interrupted because the target lost its data. */
+import { buildHistoryAfterMove, buildMigrationArgs, fake, NEW, setServerState } from "./fake-migration";
+import { checkBeforeActions } from "../../../core/migration/operations/checks";
+import { attachArgumentFingerprint } from "../../../core/migration/plan/choices";
+import { planMoveOffline } from "../../../core/migration/plan/offline";
+import { toGoal } from "../../../core/migration/session/goal";
+import { readHistory } from "../../../core/migration/state/history";
+import { decideNextActions } from "../../../core/migration/state/next";
+import { TreeReader } from "../../../core/zookeeper/tree/read";
+import { buildFakeRun } from "../engine/fake-execution";
+
+const STAMP = { path: "/pegasus", ctime: 1000, cversion: 3 };
+
+afterEach(() => jest.restoreAllMocks());
+
+function checkBeforeResuming(stat: { ctime: number; cversion: number }, options: object = {}): Promise<void> {
+  const reader = { listChildren: async () => [{ stat }], close: async () => undefined };
+  jest.spyOn(TreeReader, "open").mockResolvedValue(reader as unknown as TreeReader);
+  setServerState(NEW, "serving");
+  const strategy = { kind: "tree", roots: [STAMP.path] };
+  const args = buildMigrationArgs({ strategy, active: "source", ...options });
+  const results = new Map([["verify copy", { znodes: 4, bytes: 0, stamps: [STAMP] }]]);
+  const history = readHistory([
+    ...buildHistoryAfterMove(args, results).runs,
+    buildFakeRun({ id: "run-2", plan: attachArgumentFingerprint(planMoveOffline(args, "source"), args) }),
+  ]);
+  const actions = decideNextActions(history, toGoal(args));
+  expect(actions.map(({ kind }) => kind)).toEqual(["resume"]);
+  return checkBeforeActions({ runtime: fake.runtime, args, history }, actions);
+}
+
+test("it is resumed while the target has the copied roots", async () => {
+  await expect(checkBeforeResuming(STAMP)).resolves.toBeUndefined();
+});
+
+test("it needs consent once a root was created again", async () => {
+  const recreated = { ctime: 2000, cversion: 0 };
+  await expect(checkBeforeResuming(recreated)).rejects.toThrow("tree-root-replaced");
+  await expect(checkBeforeResuming(recreated, { acceptDataLoss: true })).resolves.toBeUndefined();
+});
