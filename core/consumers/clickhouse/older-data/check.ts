@@ -2,7 +2,6 @@
 import { listHostNames } from "../../../arguments/hosts";
 import { defineProblem, formatTruncatedList, MigrationError, type Problem } from "../../../engine/errors";
 import { groupBy } from "../../../engine/group-by";
-import { isListening } from "../../../host/sockets";
 import type { ConsumerContext, HostContext } from "../../driver";
 import type { ClickHouseArgs } from "../args";
 import { ignoreUnknownIdentifier, query, QueryFailed, type ClickHouseServer } from "../query";
@@ -12,6 +11,7 @@ import { checkPartNamesUnused, groupReplicasByTable, planShares } from "./parts"
 import {
   formatTable,
   getHeldTablesPath,
+  isStoppedWhileDetached,
   listAttachedTables,
   mapInBatches,
   quoteTable,
@@ -42,7 +42,7 @@ async function inspectServer(
   if (held?.tables.some(({ share }) => share))
     return { replicas: [], problems: [rebuildUnfinishedProblem(server)] };
   // Any other server that is down is refused, because it attaches its tables when it starts.
-  if (held && !(await isListening(server))) return { replicas: [], problems: [] };
+  if (await isStoppedWhileDetached(server)) return { replicas: [], problems: [] };
 
   const { tables, usesOnlyMain } = await listAttachedTables(context);
   const replicas = tables.map((table) => ({ ...table, server }));

@@ -79,7 +79,10 @@ async function prepareRebuild(
     await setTablesAttached(server, own, false);
   });
   await mapInBatches(tables, ([replica]) => removeZnodes(replica));
-  await forEachServer(held, (server, own) => setTablesAttached(server, own, true));
+  await forEachServer(held, async (server, own) => {
+    await writeHeldTables(server, { tables: own });
+    await setTablesAttached(server, own, true);
+  });
 
   const planned = await mapInBatches(tables, async (replicas) => {
     const shares = await planShares(replicas);

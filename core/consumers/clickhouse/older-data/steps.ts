@@ -7,7 +7,6 @@
 import { z } from "zod";
 import { listHostNames } from "../../../arguments/hosts";
 import { ifObservable } from "../../../engine/errors";
-import { isListening } from "../../../host/sockets";
 import { createMigrationDirectory } from "../../../journal/state-directory";
 import { hasServingQuorum } from "../../../zookeeper/server/quorum";
 import {
@@ -23,6 +22,7 @@ import { checkTablesRebuildable } from "./check";
 import { rebuildHeldTables } from "./rebuild";
 import {
   formatTable,
+  isStoppedWhileDetached,
   listAttachedTables,
   quoteTable,
   readHeldTables,
@@ -62,8 +62,9 @@ export const detachTables = defineClickHouseStep({
   async observe(context) {
     if (isAboutToApply(context)) return NOT_APPLIED_YET;
     const attached = await listTablesToDetach(context);
+    const held = await readHeldTables(toClickHouseServer(context));
     return {
-      done: attached.length === 0,
+      done: attached.length === 0 && held?.isDetached === true,
       found: `attached: ${attached.map(formatTable).join(", ") || "none"}`,
     };
   },
@@ -75,11 +76,13 @@ export const detachTables = defineClickHouseStep({
       [...(earlier?.tables ?? []), ...attached].map((table) => [quoteTable(table), table]),
     );
     await createMigrationDirectory(host, runtime.migration);
-    await writeHeldTables(server, {
+    const held = {
       undoableBy: !earlier || earlier.undoableBy === run ? run : undefined,
       tables: [...tables.values()],
-    });
+    };
+    if (attached.length > 0) await writeHeldTables(server, held);
     await setTablesAttached(server, attached, false);
+    await writeHeldTables(server, { ...held, isDetached: true });
   },
   /** Leaves the tables to a later rebuild if any ensemble may serve older data. */
   async undo(context) {
@@ -87,15 +90,14 @@ export const detachTables = defineClickHouseStep({
     const held = await readHeldTables(server);
     if (held?.undoableBy !== context.run) return;
     if (await hasServingQuorum(context.runtime.ensemble(context.to.side))) return;
+    await writeHeldTables(server, { ...held, isDetached: undefined });
     await setTablesAttached(server, held.tables, true);
     await removeHeldTables(server);
   },
 });
 
-/** A server that was stopped after its tables were detached leaves them detached when it starts. */
 async function listTablesToDetach(context: Context) {
-  const server = toClickHouseServer(context);
-  if ((await readHeldTables(server)) && !(await isListening(server))) return [];
+  if (await isStoppedWhileDetached(toClickHouseServer(context))) return [];
   return (await listAttachedTables(context)).tables;
 }
 

@@ -5,6 +5,7 @@
 import { z } from "zod";
 import { gatherOrRefuse } from "../../../engine/errors";
 import { removePath } from "../../../host/safe-paths";
+import { isListening } from "../../../host/sockets";
 import { STATE_DIRECTORY } from "../../../journal/state-directory";
 import type { HostContext } from "../../driver";
 import type { ClickHouseArgs } from "../args";
@@ -43,6 +44,8 @@ const tableSchema = z.object({
 const recordSchema = z.object({
   /** The run whose undo may attach the tables as they are. Absent if a second run has held them too. */
   undoableBy: z.string().optional(),
+  /** Set after the last table was detached, and removed before the first is attached again. */
+  isDetached: z.literal(true).optional(),
   tables: z.array(tableSchema),
 });
 
@@ -67,6 +70,11 @@ export async function readHeldTables(server: ClickHouseServer): Promise<HeldTabl
 export async function writeHeldTables(server: ClickHouseServer, held: HeldTables): Promise<void> {
   const content = `${JSON.stringify(recordSchema.parse(held))}\n`;
   await server.host.writeFile(getHeldTablesPath(server), content, { mode: "0600" });
+}
+
+/** Whether the server is down, and leaves its tables detached when it starts. */
+export async function isStoppedWhileDetached(server: ClickHouseServer): Promise<boolean> {
+  return (await readHeldTables(server))?.isDetached === true && !(await isListening(server));
 }
 
 export function removeHeldTables(server: ClickHouseServer): Promise<void> {
