@@ -38,6 +38,8 @@ function createReplicas() {
     olderDataProcedure.planRebuild(MIGRATION),
   ];
   return {
+    attached,
+    znodes,
     failing,
     hold: (index: number) => detachTables.handler.apply(createTestContext(holds[index]!, runtime)),
     rebuild: () => rebuildTables.handler.apply(createTestContext(rebuild!, runtime)),
@@ -86,4 +88,13 @@ describe("a server that is down", () => {
 
     expect(await listRefusals()).toEqual(["ck1: clickhouse-tables-unknown"]);
   });
+});
+
+test("a rebuild includes the replica that an interrupted hold has not reached", async () => {
+  const { attached, znodes, hold, rebuild } = createReplicas();
+  await hold(0);
+
+  await rebuild();
+
+  expect([[...attached].sort(), [...znodes].sort()]).toEqual([NAMES, NAMES]);
 });

@@ -6,7 +6,7 @@
  */
 import { z } from "zod";
 import { listHostNames } from "../../../arguments/hosts";
-import { ifObservable } from "../../../engine/errors";
+import { gatherOrRefuse, ifObservable } from "../../../engine/errors";
 import { createMigrationDirectory } from "../../../journal/state-directory";
 import { hasServingQuorum } from "../../../zookeeper/server/quorum";
 import {
@@ -68,22 +68,7 @@ export const detachTables = defineClickHouseStep({
       found: `attached: ${attached.map(formatTable).join(", ") || "none"}`,
     };
   },
-  async apply(context) {
-    const { host, run, runtime } = context;
-    const server = toClickHouseServer(context);
-    const [earlier, attached] = [await readHeldTables(server), await listTablesToDetach(context)];
-    const tables = new Map(
-      [...(earlier?.tables ?? []), ...attached].map((table) => [quoteTable(table), table]),
-    );
-    await createMigrationDirectory(host, runtime.migration);
-    const held = {
-      undoableBy: !earlier || earlier.undoableBy === run ? run : undefined,
-      tables: [...tables.values()],
-    };
-    if (attached.length > 0) await writeHeldTables(server, held);
-    await setTablesAttached(server, attached, false);
-    await writeHeldTables(server, { ...held, isDetached: true });
-  },
+  apply: holdTables,
   /** Leaves the tables to a later rebuild if any ensemble may serve older data. */
   async undo(context) {
     const server = toClickHouseServer(context);
@@ -95,6 +80,23 @@ export const detachTables = defineClickHouseStep({
     await removeHeldTables(server);
   },
 });
+
+async function holdTables(context: Context): Promise<void> {
+  const { host, run, runtime } = context;
+  const server = toClickHouseServer(context);
+  const [earlier, attached] = [await readHeldTables(server), await listTablesToDetach(context)];
+  const tables = new Map(
+    [...(earlier?.tables ?? []), ...attached].map((table) => [quoteTable(table), table]),
+  );
+  await createMigrationDirectory(host, runtime.migration);
+  const held = {
+    undoableBy: !earlier || earlier.undoableBy === run ? run : undefined,
+    tables: [...tables.values()],
+  };
+  if (attached.length > 0) await writeHeldTables(server, held);
+  await setTablesAttached(server, attached, false);
+  await writeHeldTables(server, { ...held, isDetached: true });
+}
 
 async function listTablesToDetach(context: Context) {
   if (await isStoppedWhileDetached(toClickHouseServer(context))) return [];
@@ -111,10 +113,21 @@ export const rebuildTables = defineClickHouseStep({
       "rebuild the tables' metadata on every replica (SYSTEM RESTORE REPLICA), and compare their row counts",
   }),
   observe: createAlwaysApplyObserver("rebuilt", "not rebuilt yet"),
-  apply: async (context) => ({
-    notice: `${context.consumer.name}: rebuilt ${await rebuildHeldTables(listServers(context), context.log)}`,
-  }),
+  async apply(context) {
+    await finishInterruptedHold(context);
+    const summary = await rebuildHeldTables(listServers(context), context.log);
+    return { notice: `${context.consumer.name}: rebuilt ${summary}` };
+  },
 });
+
+/** The rebuild removes the znodes of all replicas, so it needs those too that an interrupted hold has not reached. */
+async function finishInterruptedHold(context: Context): Promise<void> {
+  const servers = listServers(context);
+  const records = await gatherOrRefuse(servers.map(readHeldTables));
+  if (!records.some((record) => record?.tables.some(({ share }) => !share))) return;
+  const missed = servers.filter((_, index) => !records[index]);
+  await gatherOrRefuse(missed.map(({ host }) => holdTables({ ...context, host })));
+}
 
 function listServers({ runtime, consumer }: Pick<Context, "runtime" | "consumer">) {
   return listHostNames(consumer.hosts).map((name) =>
