@@ -54,7 +54,7 @@ export type Entry = {
   | ({ readonly event: "owned"; readonly what: string } & Owner)
 );
 
-/** The copies that existed when an unspent `acceptDataLoss` was first used. */
+/** The copies that existed when an unspent `acceptDataLoss`, or an ensemble's `acceptEmptyMajority`, was first used. */
 export interface ConsentScope {
   /** The side that was serving. */
   readonly side: ActiveSide;

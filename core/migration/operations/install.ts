@@ -101,6 +101,7 @@ export async function ensureEnsemble(
         const change = await observeChange(session.runtime, roster, options);
         const [round, ...later] = change.rounds;
         hasOtherMembers ||= change.rounds.some(changesMembers);
+        if (round.olderData && !round.olderData.restores) await recordConsentScope(session, change);
         if (round.olderData && !hasHeld && allConsumers.consumers.length > 0) return "hold";
         mustRebuild = isRebuildDue(await session.runs());
         const members = consumers.length > 0 ? listMembersToFollow(roster, change.servers, round) : undefined;
@@ -123,6 +124,12 @@ export async function ensureEnsemble(
   if (mustRebuild) await rebuildConsumers(allConsumers, caller);
   for (const warning of listLostMemberWarnings(roster)) caller.log(`warning: ${warning}`);
   return timeline;
+}
+
+/** Ties `acceptEmptyMajority` to the survivors of its first use, so that a repeated run cannot lose more. */
+async function recordConsentScope(session: Session, { holders }: Change): Promise<void> {
+  const record = await session.consents();
+  if (!record.scope) await record.spend(record.spent, { side: "target", holders });
 }
 
 function listFollowingConsumers({ consumers = [], keepsConsumers }: ChangeOptions) {

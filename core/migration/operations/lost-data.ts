@@ -12,6 +12,7 @@ import {
   checkNoMemberAheadOfLeader,
   findEmptyMajority,
   describeMissingData,
+  FIRST_EPOCH_ZXID,
   hasData,
   hasTransactions,
   type MemberData,
@@ -56,44 +57,67 @@ export function listEnsembleConsents({
   return acceptEmptyMajority ? ["target.acceptEmptyMajority"] : [];
 }
 
+export interface ConsentFacts extends Pick<KnownInstallation, "hadConsent"> {
+  /** See {@link listDataHolders}. @default none */
+  readonly holders?: readonly string[];
+}
+
+/** Lists the addresses of the servers that have data. The copy from an interrupted restart may lack a log. */
+export function listDataHolders(runtime: RuntimeContext, members: readonly MemberData[]): string[] {
+  return members
+    .filter((member) => hasTransactions(member) || (member.fileZxid ?? 0n) > FIRST_EPOCH_ZXID)
+    .map(({ name }) => runtime.ensemble("target").server(name).address);
+}
+
+/** Returns {@link LostData.findings}. Leaves the record of consents alone, so the arguments may be stored ones. */
+export async function describeLostData(
+  runtime: RuntimeContext,
+  members: readonly MemberData[],
+  known: KnownInstallation,
+): Promise<string[]> {
+  const empty = members.filter((member) => !hasData(member));
+  if (empty.length === 0 || !(await hasHeldData(runtime, members, known))) return [];
+  return empty.map((member) => `${member.name}: ${describeMissingData(member)}`);
+}
+
 /** @param members the members whose hosts are reachable */
 export async function findLostData(
   runtime: RuntimeContext,
   members: readonly MemberData[],
-  known: KnownInstallation,
+  known: KnownInstallation & ConsentFacts,
 ): Promise<LostData> {
   const ensemble = runtime.ensemble("target");
-  const empty = members.filter((member) => !hasData(member));
-  if (empty.length > 0 && !(await hasHeldData(runtime, members, known))) return NO_LOST_DATA;
+  const findings = await describeLostData(runtime, members, known);
+  if (findings.length === 0 && !members.every((member) => hasData(member))) return NO_LOST_DATA;
   const emptyMajority = findEmptyMajority(ensemble, members);
   return {
     isMajorityEmpty: emptyMajority.length > 0,
-    findings: empty.map((member) => `${member.name}: ${describeMissingData(member)}`),
+    findings,
     problems: [
-      ...(await applyConsent(runtime, emptyMajority, known.hadConsent)),
+      ...(await applyConsent(runtime, emptyMajority, known)),
       ...checkNoMemberAheadOfLeader(ensemble, members),
     ],
   };
 }
 
-/** Drops the problems of an empty majority if the user's consent is not spent. */
+/** Drops the problems of an empty majority if the user's consent is not spent, and the loss has not grown since its first use. */
 export async function applyConsent(
   runtime: RuntimeContext,
   problems: Problem[],
-  hadConsent?: boolean,
+  { hadConsent, holders = [] }: ConsentFacts,
 ): Promise<Problem[]> {
   if (problems.length === 0) return [];
   const journal = openEnsembleJournal(runtime);
   const entries = await readEntries(journal);
   if (!entries) return problems;
-  const record = new ConsentRecord(
-    journal,
-    entries,
-    listEnsembleConsents({ acceptEmptyMajority: hadConsent }),
-  );
+  const record = new ConsentRecord(journal, entries, {
+    presumed: listEnsembleConsents({ acceptEmptyMajority: hadConsent }),
+    scoped: "target.acceptEmptyMajority",
+  });
   const configured = listEnsembleConsents(runtime.installed());
   await record.forgetRemoved(configured);
-  return configured.some((consent) => !record.spent.includes(consent))
+  const hasLossGrown = record.scope?.holders.some((address) => !holders.includes(address));
+  return !hasLossGrown && configured.some((consent) => !record.spent.includes(consent))
     ? []
     : explainSpentConsents(problems, configured);
 }

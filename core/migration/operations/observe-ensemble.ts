@@ -31,7 +31,13 @@ import {
 import { formatEnableCommand } from "../../zookeeper/server/disable";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { readIdRecords } from "../../zookeeper/server/id-records";
-import { findLostData, NO_LOST_DATA, type KnownInstallation } from "./lost-data";
+import {
+  describeLostData,
+  findLostData,
+  listDataHolders,
+  NO_LOST_DATA,
+  type KnownInstallation,
+} from "./lost-data";
 import { checkConsumersBeforeRestart } from "./follow-members";
 import {
   buildRestartRound,
@@ -79,6 +85,8 @@ export interface Change {
   /** Why stopped servers must stay stopped, or undefined if they should be started. */
   readonly leftDown?: string;
   readonly lostData: readonly string[];
+  /** See {@link listDataHolders}. */
+  readonly holders: readonly string[];
   /** Describes the older data on which the only round restarts the servers, if it does. */
   readonly olderData?: readonly Row[];
   /** Whether a move to this ensemble is committed, and no later move has begun. */
@@ -116,7 +124,7 @@ export async function observeDrift(
     isRestarting,
   });
   const members = observed.servers.map(({ data }) => data);
-  const { findings } = leftDown ? NO_LOST_DATA : await findLostData(runtime, members, known);
+  const findings = leftDown ? [] : await describeLostData(runtime, members, known);
   return {
     drift: [...unreachable, ...describeDrift(args, observed, leftDown !== undefined), ...findings],
     leftDown,
@@ -191,7 +199,12 @@ export async function observeChange(
   if (options.keepsLogDir) requireNoProblems(checkLogDirUnchanged(args, servers));
   const ensemble = runtime.ensemble("target");
   const situation = findSituation(migrations, finalizedIds);
-  const observation = { runtime, roster, servers, migrations, situation, known: options };
+  const holders = listDataHolders(
+    runtime,
+    servers.map(({ data }) => data),
+  );
+  const known = { ...options, holders };
+  const observation = { runtime, roster, servers, migrations, situation, known };
   const cause = await findRestartCause(observation);
   const together = buildRestartRound(roster, servers);
   const rolling = cause ? { rounds: [together], problems: [] } : planRounds(roster, servers);
@@ -223,13 +236,13 @@ export async function observeChange(
 
   const voters = { ...runtime, ensemble: () => ensemble.selectServers(first.live), installed: () => args };
   const members = servers.filter(({ name }) => first.live.includes(name)).map(({ data }) => data);
-  const lost = leftDown || cause ? NO_LOST_DATA : await findLostData(voters, members, options);
+  const lost = leftDown || cause ? NO_LOST_DATA : await findLostData(voters, members, known);
   requireNoProblems(lost.problems);
   const lostData = lost.findings.filter(
     (finding) => !first.added.some((name) => finding.startsWith(`${name}:`)),
   );
   const isCommitted = situation.state === "migrated" || situation.state === "finalized";
-  const change = { servers, leftDown, lostData, isCommitted };
+  const change = { servers, leftDown, lostData, holders, isCommitted };
   if (cause?.kind === "restore" && leftDown) throw new Refusal([restoreWhileStoppedProblem(leftDown)]);
   const due = lost.isMajorityEmpty ? ({ kind: "empty majority" } as const) : cause;
   const older = due && !leftDown ? await reviewOlderData(observation, due) : undefined;

@@ -39,7 +39,7 @@ import { findDataBaseline } from "../preflight/data-intact";
 import type { FoundMigration } from "../preflight/found-migrations";
 import { readJournal } from "../session/session";
 import { checkOperation, restoreDuringMigration, type Situation } from "../state/allowed-operations";
-import { applyConsent, hasMovedDataTo, type KnownInstallation } from "./lost-data";
+import { applyConsent, hasMovedDataTo, type ConsentFacts, type KnownInstallation } from "./lost-data";
 
 export interface EnsembleObservation {
   readonly runtime: RuntimeContext;
@@ -48,7 +48,7 @@ export interface EnsembleObservation {
   readonly servers: readonly ServerState[];
   readonly migrations: readonly FoundMigration[];
   readonly situation: Situation;
-  readonly known: KnownInstallation;
+  readonly known: KnownInstallation & ConsentFacts;
 }
 
 /** Why all members must restart together. An empty majority is only found later, by `findLostData`. */
@@ -201,7 +201,7 @@ export async function reviewOlderData(
   const problem = earlier
     ? interruptedProblem(args, earlier, reviewed)
     : deadMajorityProblem(roster.lost, reviewed);
-  const problems = await applyConsent({ ...runtime, installed: () => args }, [problem], known.hadConsent);
+  const problems = await applyConsent({ ...runtime, installed: () => args }, [problem], known);
   if (problems.length > 0) throw new Refusal(problems);
   return reviewed;
 }

@@ -35,18 +35,26 @@ export function ignoreConsents(
   return { ...args, spentConsents, acceptDataLoss: args.acceptDataLoss && !spent.includes("acceptDataLoss") };
 }
 
+interface ConsentRecordOptions {
+  /** The consents that count as spent if the journal has no record. @default none */
+  readonly presumed?: readonly Consent[];
+  /** The consent to which the recorded scope belongs. @default acceptDataLoss */
+  readonly scoped?: Consent;
+}
+
 /** The spent consents in one journal. */
 export class ConsentRecord {
   readonly spent: readonly string[];
   readonly scope?: ConsentScope;
+  private readonly scoped: Consent;
   private readonly nextSeq: number;
 
-  /** @param presumed the consents that count as spent if the journal has no record. @default none */
   constructor(
     private readonly store: JournalStore,
     entries: readonly Entry[],
-    presumed: readonly Consent[] = [],
+    { presumed = [], scoped = "acceptDataLoss" }: ConsentRecordOptions = {},
   ) {
+    this.scoped = scoped;
     const [last] = entries.filter((entry) => entry.event === "consents").sort((a, b) => b.seq - a.seq);
     this.spent = last?.spent ?? presumed;
     this.scope = last?.scope;
@@ -60,7 +68,7 @@ export class ConsentRecord {
   forgetRemoved(configured: readonly string[], scope = this.scope): Promise<void> {
     return this.spend(
       this.spent.filter((consent) => configured.includes(consent)),
-      configured.includes("acceptDataLoss") ? scope : undefined,
+      configured.includes(this.scoped) ? scope : undefined,
     );
   }
 

@@ -125,6 +125,22 @@ describe("acceptEmptyMajority", () => {
     },
   );
 
+  test.each([MIGRATED, STANDING_ALONE])(
+    "lapses if the survivor is lost after a kill, and can then be given again: %s",
+    async (opening) => {
+      const stack = await simulate(parseSequence(opening));
+      await run(stack, "break zk-new1 zk-new2", "wipe zk-new1 zk-new2");
+      await stack.run(parseCommand(`${CONSENT} @ intent stage older data#1 @ kill`));
+      await run(stack, "break zk-new3", "wipe zk-new3");
+      for (const server of stack.driver.cluster.servers) server.isBroken = false;
+      for (const command of ["up", "up --refresh", "up --refresh"])
+        expect(await listRefusals(stack, command)).toContain("consent-spent");
+      expect(await listRefusals(stack, "up --refresh acceptEmptyMajority=false")).toEqual(["empty-majority"]);
+      await stack.perform(parseCommand(CONSENT));
+      expect(getMembers(stack.driver.cluster, "target").filter(isServing)).toHaveLength(3);
+    },
+  );
+
   const REPLACE = "up replace=zk-new1:zk-new4 replace=zk-new2:zk-new5";
 
   test.each([MIGRATED, STANDING_ALONE])(
