@@ -107,8 +107,10 @@ export const ensembleLifecycle: Lifecycle = withStoredState({
     }
     const review = await reviewEnsemble(args, getChangeOptions(olds, news));
     if (review.problems.length > 0) {
-      // With unchanged arguments, accept despite the problems, so that a broken ensemble does not block a rollback.
-      if (same) {
+      // With unchanged arguments, accept despite the problems, so that a broken ensemble does not block a rollback. After
+      // an interrupted restart on older data, that would report success while every server is stopped.
+      const isStopped = review.problems.some(({ code }) => code === "older-data-unfinished");
+      if (same && (!isStopped || wantsSource(olds, news))) {
         for (const { where, found } of review.problems)
           toCaller(news).log(`postponed: an unfinished change cannot continue yet: ${where}: ${found}`);
         return acceptInputs(news, { plan: olds["plan"] });

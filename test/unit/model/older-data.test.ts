@@ -309,7 +309,8 @@ describe("restoreFrom", () => {
       parseSequence(`${STANDING_ALONE}; up restoreFrom=1 @ intent exchange data zk-new3#1 @ kill`),
     );
     expect(await stack.driver.status()).toMatchObject({ level: "critical" });
-    expect(await listRefusals(stack, "up restoreFrom=false heap=640m")).toEqual(["older-data-unfinished"]);
+    for (const command of ["up restoreFrom=false", "up restoreFrom=false heap=640m"])
+      expect(await listRefusals(stack, command)).toEqual(["older-data-unfinished"]);
     await run(stack, "up restoreFrom=1");
   });
 });
