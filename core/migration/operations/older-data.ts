@@ -21,8 +21,11 @@ import { listServerFiles } from "../../zookeeper/server/data/data-directory";
 import { formatServers, type Ensemble } from "../../zookeeper/server/ensemble";
 import { hasEmptiedFiles, type DataBaseline } from "../../zookeeper/server/lineage";
 import { hasTransactions } from "../../zookeeper/server/member-data";
+import { mayHostBeUp } from "../../zookeeper/server/stopped";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { unfencedQuorumProblem } from "../../zookeeper/steps/fence/unfenced-quorum";
 import { configure } from "../../zookeeper/steps/install/configure";
+import type { Voter } from "../../zookeeper/steps/install/installation";
 import { retire } from "../../zookeeper/steps/install/member-steps";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
 import { selectAuthoritative, selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
@@ -178,6 +181,7 @@ export async function reviewOlderData(
   cause: RestartCause,
 ): Promise<ReviewedOlderData | undefined> {
   const { runtime, roster, servers, known } = observation;
+  await requireLostQuorumOff(observation);
   const restarts = (await readRuns(runtime)).flatMap(({ plan }) => stageOlderData.findParams(plan) ?? []);
   const knownZxids = [
     ...servers.flatMap(({ data }) => [data.fileZxid, data.servingZxid]),
@@ -204,6 +208,18 @@ export async function reviewOlderData(
   const problems = await applyConsent({ ...runtime, installed: () => args }, [problem], known);
   if (problems.length > 0) throw new Refusal(problems);
   return reviewed;
+}
+
+/** Hosts that are up behind a failed SSH connection may restart their servers at any time, and would be a second writer. */
+async function requireLostQuorumOff({ runtime, roster, servers }: EnsembleObservation): Promise<void> {
+  const { hosts, clientPort } = roster.args;
+  const lost = roster.lost.map((name) => ({ name, address: getHostAddress(hosts, name) }));
+  const peers = runtime.ensemble("target").servers;
+  const flags = await Promise.all(lost.map((member) => mayHostBeUp(member, peers, [clientPort])));
+  const running = lost.filter((_, index) => flags[index]);
+  const isUp = (voter: Voter) => running.some(({ address }) => address === voter.address);
+  if (listMemberLists(servers).some((voters) => voters.filter(isUp).length > voters.length / 2))
+    throw new Refusal([unfencedQuorumProblem(running.map(({ name }) => name))]);
 }
 
 /**

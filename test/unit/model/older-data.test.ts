@@ -204,6 +204,18 @@ describe("acceptEmptyMajority", () => {
     });
   });
 
+  test.each(["acceptEmptyMajority=true", "restoreFrom=1"])(
+    "does not replace a majority whose hosts are up without SSH, since its servers may restart: %s",
+    async (consent) => {
+      const stack = await simulate(
+        parseSequence(`${STANDING_ALONE}; break zk-new1 zk-new2; break-login zk-new1 zk-new2`),
+      );
+      expect(await listRefusals(stack, `${REPLACE} ${consent}`)).toEqual(["unfenced-quorum-runs"]);
+      await run(stack, "power-off zk-new1 zk-new2", `${REPLACE} ${consent}`);
+      expect(getMembers(stack.driver.cluster, "target").filter(isServing)).toHaveLength(3);
+    },
+  );
+
   test("replaces two dead members of four", async () => {
     const stack = await simulate(
       parseSequence(`${STANDING_ALONE}; up add=zk-new6; power-off zk-new1 zk-new2`),

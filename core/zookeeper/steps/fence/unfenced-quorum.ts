@@ -24,7 +24,7 @@ export async function checkNoUnfencedQuorum(
   return running.length < from.quorum ? [] : [unfencedQuorumProblem(running)];
 }
 
-const unfencedQuorumProblem = defineProblem("unfenced-quorum-runs", (names: readonly string[]) => ({
+export const unfencedQuorumProblem = defineProblem("unfenced-quorum-runs", (names: readonly string[]) => ({
   where: names.join(", "),
   found: "a quorum of hosts that are up, but on which we cannot stop and disable the servers",
   expected: "no quorum there, because both ensembles would accept writes",

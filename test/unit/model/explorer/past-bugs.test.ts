@@ -98,6 +98,8 @@ const PAST_BUGS = {
     "default; up active=target; cut-ssh zk-new1 zk-new2 zk-new3; up active=source acceptDataLoss=true",
   "a rollback that accepted a loss left a majority of the target running":
     "default; up active=target; cut-ssh zk-new1 zk-new2; up active=source acceptDataLoss=true",
+  "a majority was replaced while its hosts were up without SSH":
+    "default; up active=target; up finalized=true; break zk-new1 zk-new2; break-login zk-new1 zk-new2; up replace=zk-new1:zk-new4 replace=zk-new2:zk-new5 acceptEmptyMajority=true; repair zk-new1 zk-new2",
   "a standby's closed servers kept a new consumer from being repointed":
     "default; up active=target; standby; up consumer=true",
   "members with the new list could not join after an interrupted addition":
