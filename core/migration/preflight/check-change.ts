@@ -84,9 +84,11 @@ function classifyMemberChange({
 }: ChangeFacts): OperationRequest {
   const [added, removed] = [rounds.flatMap((round) => round.added), rounds.flatMap((round) => round.removed)];
   // After an interruption the servers' own lists show only the rest of the change, so Pulumi's state is asked first.
+  // Without that state, a host that has got its id in an earlier round counts as the successor of a removed member.
+  const newcomers = removed.length > 0 ? added : added.filter((name) => !admitted.includes(name));
   const sizeBefore = previousHosts
     ? listHostNames(previousHosts).length
-    : wanted.length - added.length + removed.length;
+    : wanted.length - newcomers.length + removed.length;
   if (sizeBefore !== wanted.length)
     return {
       operation: "add or remove a member",

@@ -212,6 +212,8 @@ const PAST_BUGS = {
     "strategy=snapshot forwarding=false consumer=true; up; standby; up active=target @ intent pause writers of app 1#2 @ wipe zk-old1 zk-old2 zk-old3",
   "a new member made a restore that had served happen again":
     "target=1; up active=target; up finalized=true; up restoreFrom=1 @ intent start zk-new1#2 @ kill; reload-firewall zk-new1; up add=zk-new2",
+  "a replacement without Pulumi's state was refused half way as a change of size":
+    "target=5; up active=target; lose-state; power-off zk-new4; up readdress=zk-new4:zk-new7; recover finalize",
 };
 
 const simulate = createSimulator();
