@@ -2,6 +2,7 @@
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { buffer } from "node:stream/consumers";
 import { disableServer } from "../../../core/zookeeper/server/disable";
 import {
   backUpVersionDirs,
@@ -9,8 +10,11 @@ import {
   observeBackup,
   restoreVersionDirs,
 } from "../../../core/zookeeper/server/data/backup";
+import { activateOlderData, activateOlderDataStep } from "../../../core/zookeeper/steps/older-data/steps";
+import { createTestContext, fakeEnsemble, FakeRuntime } from "../../unit/runtime";
+import { fakeIdleHost } from "../../unit/sockets";
 import { createShellHost } from "../../unit/shell";
-import { listServerFiles } from "../../../core/zookeeper/server/data/data-directory";
+import { listFilesScript, listServerFiles } from "../../../core/zookeeper/server/data/data-directory";
 
 const SCRIPTS = [
   "back-up.sh",
@@ -64,6 +68,42 @@ describe.each(["data", "data/", "logs"])("with the logs in %s", (logs) => {
     expect(listFileNames()).toEqual([
       "version-2.aside-r/log.1",
       "version-2.aside-r/snapshot.1",
+      "version-2/snapshot.9",
+    ]);
+  });
+
+  test("finishes an exchange that was killed between the two directories", async () => {
+    createFiles("snapshot.1", "log.1");
+    const { dataDir, dataLogDir, run } = buildBackupParams();
+    writeFileSync(join(dataDir, ".pulumi-zookeeper-older-data"), "");
+    await backUpVersionDirs(host, { dataDir, dataLogDir: dataDir, run }, "snapshot.9");
+
+    const serverHost = fakeIdleHost(createShellHost("zk1", SCRIPTS));
+    serverHost.on(listFilesScript, (directories) => listServerFiles(host, directories));
+    Object.assign(serverHost, {
+      run: async () => ({ stdout: "0:0" }),
+      async writeStream(path: string, content: AsyncIterable<Buffer>) {
+        writeFileSync(path, await buffer(content));
+        return { sha256: "" };
+      },
+    });
+    const ensemble = fakeEnsemble("source", ["zk1"], { dataDir, dataLogDir });
+    const runtime = new FakeRuntime([]).withArguments({ ensemble: () => ensemble });
+    runtime.hosts.set("zk1", serverHost);
+    const step = activateOlderDataStep(ensemble.server("zk1"));
+    const context = {
+      ...createTestContext(step, runtime),
+      run,
+      has: () => true,
+      result: () => ({ zxid: "9" }),
+    };
+    await activateOlderData.handler.apply(context);
+    await activateOlderData.handler.apply(context);
+
+    expect(listFileNames().filter((path) => !path.includes("log.7fff"))).toEqual([
+      "version-2.aside-r/log.1",
+      "version-2.aside-r/snapshot.1",
+      "version-2/log.a",
       "version-2/snapshot.9",
     ]);
   });

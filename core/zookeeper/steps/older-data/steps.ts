@@ -145,10 +145,14 @@ export const activateOlderData = defineServerStep({
   observe: createAlwaysApplyObserver("exchanged", "not exchanged yet"),
   async apply({ server, host, run, result, params }) {
     const zxid = BigInt(result(stageOlderData).zxid);
-    const { snapshots } = await listServerFiles(host, server.ensemble);
+    const { snapshots, logs } = await listServerFiles(host, server.ensemble);
+    const backup = toBackup(server, run);
     await requireServerStopped(server);
     if (!snapshots.some(({ name }) => parseFileZxid(name) === zxid))
-      await backUpVersionDirs(host, toBackup(server, run), `snapshot.${zxid.toString(16)}`);
+      await backUpVersionDirs(host, backup, `snapshot.${zxid.toString(16)}`);
+    // Older logs beside the snapshot show that the exchange was interrupted before it reached a separate dataLogDir.
+    else if (logs.some(({ name }) => parseFileZxid(name) < zxid))
+      await backUpVersionDirs(host, { ...backup, dataDir: backup.dataLogDir });
     if (params.enables) await enableServer(host, server.ensemble);
     else await server.disable();
     await writeFirstLog(server, zxid);
