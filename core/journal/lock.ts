@@ -7,7 +7,8 @@
  * half a minute.
  *
  * The lock counts when it is held on a majority of all hosts. So two operators cannot both have it, and a rollback can
- * run while some hosts are down.
+ * run while some hosts are down. A change of one ensemble locks only that ensemble's hosts, so a migration's lock also
+ * requires that no other run has half of either ensemble.
  *
  * A run that may last for weeks gives the lock to every other run that asks for it.
  */
@@ -78,9 +79,10 @@ export async function lockHosts(
     result.status === "rejected" ? [result.reason as Error] : [],
   );
   const refused = failures.find((failure) => failure instanceof LockHeld);
-  // A quorum suffices even if another run holds the lock on some hosts: that run has no quorum, or has lost its
-  // network.
+  const ensembles = [settled.slice(0, sourceHosts), settled.slice(sourceHosts)];
+  // Another run that holds fewer hosts has no quorum, or has lost its network.
   if (
+    !ensembles.some(isHalfHeldByAnother) &&
     isQuorum(
       holders.map((holder) => holder !== undefined),
       sourceHosts,
@@ -95,6 +97,12 @@ export async function lockHosts(
     `cannot lock a majority of ${hosts.map((host) => host.name).join(", ")}: ` +
       `${failures.map((failure) => failure.message).join("; ")}. Nothing was changed.`,
   );
+}
+
+/** Hosts that did not answer do not count, because a change that replaces them does not lock them. */
+function isHalfHeldByAnother(attempts: readonly PromiseSettledResult<HeldProcess>[]): boolean {
+  const held = attempts.filter((result) => result.status === "rejected" && result.reason instanceof LockHeld);
+  return held.length > 0 && held.length >= attempts.filter(({ status }) => status === "fulfilled").length;
 }
 
 function watchForLockLoss(holders: readonly (HeldProcess | undefined)[], sourceHosts: number): AbortSignal {

@@ -179,6 +179,23 @@ test("refuses a lock that another operator holds, names the owner, and releases 
   expect(hosts.map(({ released }) => released)).toEqual([1, 1, 1]);
 });
 
+test.each([
+  ["target", [3, 4, 5]],
+  ["target", [4, 5]],
+  ["source", [1, 2]],
+])("refuses a migration's lock while a change of its %s holds the hosts %j", async (_side, held) => {
+  const hosts = createHosts(6);
+  for (const index of held) hosts[index]!.holds = "held by bob@ops2, pid 7";
+  await expect(lockHosts(hosts, "ana", { sourceHosts: 3 })).rejects.toMatchObject({ code: "lock-held" });
+  expect(hosts.map(({ released }) => released)).toEqual([1, 1, 1, 1, 1, 1]);
+});
+
+test("acquires a migration's lock although another run holds it on a minority of each ensemble", async () => {
+  const hosts = createHosts(6);
+  hosts[2]!.holds = hosts[5]!.holds = "held by bob@ops2, pid 7";
+  expect((await lockHosts(hosts, "ana", { sourceHosts: 3 })).lost.aborted).toBe(false);
+});
+
 test("refuses the lock without a quorum, and releases every host", async () => {
   const hosts = createHosts(4);
   hosts[0]!.down = hosts[1]!.down = "no route";
