@@ -12,13 +12,16 @@
  *
  * A run that may last for weeks gives the lock to every other run that asks for it.
  */
-import { ifReachable, MigrationError } from "../engine/errors";
+import { CommandFailed, ifReachable, MigrationError } from "../engine/errors";
 import type { HeldProcess, Host } from "../host/contract";
 import { defineScript } from "../host/script";
 import { STATE_DIRECTORY } from "./state-directory";
 import { isQuorum } from "./quorum";
 
 export const holdLockScript = defineScript(__dirname, "scripts/hold-lock.sh");
+
+/** The exit code with which that script gives its lock to another run. */
+const YIELDED_EXIT_CODE = 75;
 
 export const hasYieldingOwnerScript = defineScript<{ directory: string }>(
   __dirname,
@@ -48,7 +51,7 @@ export class LockHeld extends MigrationError {
 }
 
 export interface Lock {
-  /** Aborted when the lock is no longer held on a majority of the hosts: another run may have begun. */
+  /** Aborted when the lock is no longer held on a majority of the hosts, or one has yielded it: another run may have begun. */
   readonly lost: AbortSignal;
   release(): Promise<void>;
 }
@@ -109,11 +112,17 @@ function watchForLockLoss(holders: readonly (HeldProcess | undefined)[], sourceH
   const losing = new AbortController();
   const abortIfQuorumLost = () => {
     const held = holders.map((holder) => holder !== undefined && holder.lost?.aborted !== true);
-    if (!isQuorum(held, sourceHosts)) losing.abort(createLockLostError());
+    // A change of one ensemble asks only its own hosts, and the others may still be a quorum.
+    if (holders.some(hasYielded) || !isQuorum(held, sourceHosts)) losing.abort(createLockLostError());
   };
   for (const holder of holders) holder?.lost?.addEventListener("abort", abortIfQuorumLost, { once: true });
   abortIfQuorumLost();
   return losing.signal;
+}
+
+function hasYielded(holder: HeldProcess | undefined): boolean {
+  const reason: unknown = holder?.lost?.reason;
+  return reason instanceof CommandFailed && reason.exitCode === YIELDED_EXIT_CODE;
 }
 
 function createLockLostError(): MigrationError {

@@ -4,7 +4,9 @@ import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { hasYieldingOwnerScript, holdLockScript } from "../../core/journal/lock";
+import { CommandFailed } from "../../core/engine/errors";
+import { hasYieldingOwnerScript, holdLockScript, lockHosts } from "../../core/journal/lock";
+import { FakeHost } from "../unit/fake-host";
 import { createShellHost } from "../unit/shell";
 
 let directory: string;
@@ -42,4 +44,19 @@ test("it does not yield to a second standby, and no longer counts as running onc
   standby.holder.stdin.end();
   await standby.exited;
   expect(await hasYieldingOwner()).toBe(false);
+});
+
+test("it gives up the whole lock if one host yields, but not if one host's process is killed", async () => {
+  const hosts = ["old1", "old2", "old3", "new1", "new2", "new3"].map((name) => new FakeHost(name));
+  const lock = await lockHosts(hosts, "standby", { yields: true, sourceHosts: 3 });
+  const endProcess = ({ name, lost }: FakeHost, code: number) =>
+    lost.abort(new CommandFailed(name, holdLockScript.name, { code, output: "" }));
+  endProcess(hosts[3]!, 143);
+  expect(lock.lost.aborted).toBe(false);
+
+  const standby = await askForLock("standby", "yields");
+  await askForLock("a change of the target", "");
+  const [code] = (await standby.exited) as [number];
+  endProcess(hosts[4]!, code);
+  expect(lock.lost.reason).toMatchObject({ code: "lock-lost" });
 });

@@ -9,7 +9,7 @@
 # process of a run that was just killed takes a moment to end.
 #
 # `lock.yields` marks an owner that yields. Another run asks for the lock by creating `lock.wanted`, and gets it within
-# half a second.
+# half a second. The owner's script then exits with 75.
 
 IFS= read -r directory && IFS= read -r owner && IFS= read -r yields || exit 1
 mkdir -p -m 0700 "$directory" || exit 1
@@ -28,7 +28,7 @@ take_lock() {
 hold_lock() {
   silent_polls=0
   while [ "$silent_polls" -lt "$2" ]; do
-    [ -n "$yields" ] && rm "$directory/lock.wanted" 2>/dev/null && return
+    [ -n "$yields" ] && rm "$directory/lock.wanted" 2>/dev/null && exit 75
     if heartbeat=$(timeout "$1" dd bs=512 count=1 2>/dev/null); then
       [ -n "$heartbeat" ] || return 0
       silent_polls=0
