@@ -1,5 +1,8 @@
 /** Removes a consumer from the arguments after a killed `pulumi up` has paused its writers. */
-import { runPulumiUp, runStatus } from "./operator";
+import { buildCommandArgs, runPulumiUp, runStatus } from "./operator";
+import { holdConsumers, rebuildConsumers } from "../../../core/migration/operations/follow-members";
+import { toPlainRoster } from "../../../core/zookeeper/steps/install/roster";
+import { runInVirtualTime } from "./operator-process";
 import { prepareCluster, SCENARIOS } from "./scenarios";
 import { CONSUMER } from "./clients";
 import { copyCluster, readJournal, type Cluster } from "./cluster";
@@ -47,4 +50,27 @@ test("a paused consumer can be abandoned by name", async () => {
     configure: (args) => ({ ...args, consumers: [], abandonedConsumers: [CONSUMER.name] }),
   });
   expect(level).toBe("ok");
+});
+
+test("removing a ClickHouse that awaits its rebuild warns that its writes stay paused", async () => {
+  const scenario = { ...SCENARIO, hasConsumer: false, replicas: "ClickHouse 25.8" } as const;
+  const cluster = await prepareCluster(scenario);
+  const { target, consumers } = buildCommandArgs({ ...scenario, active: "target" });
+  const roster = toPlainRoster(target);
+  const change = { roster, members: roster.wanted, consumers };
+  // The fake ClickHouse cannot detach tables, and a failed hold makes the rebuild due too.
+  for (const replica of cluster.replicas) replica.outage = "cut off";
+  await expect(
+    runInVirtualTime(cluster, undefined, () => holdConsumers(change, { log: () => undefined })),
+  ).rejects.toThrow("detach the replicated tables");
+  const rebuildWithoutConsumers = async () => {
+    const lines: string[] = [];
+    await runInVirtualTime(cluster, undefined, () =>
+      rebuildConsumers({ ...change, consumers: [] }, { log: (line) => void lines.push(line) }),
+    );
+    return lines;
+  };
+
+  expect(await rebuildWithoutConsumers()).toEqual([expect.stringMatching(/^warning: replicas .* by hand/)]);
+  expect(await rebuildWithoutConsumers()).toEqual([]);
 });
