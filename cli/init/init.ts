@@ -68,6 +68,7 @@ async function discoverAndWriteStackFile(
     const machine = await machines.logInAndRegister(address.trim(), "a new host");
     targetMachines.push(await withListenableAddress(machine, listQuorumHosts(discovered.facts)));
   }
+  machines.requireVerifiedMembers(discovered.machines);
   const source = withoutUnverifiedConsumers(discovered, machines);
   const isAsAssumed = chooseVersion(options, source.version) === assumed.version;
   const release = isAsAssumed ? assumed : await findRelease(options, source.version);

@@ -30,7 +30,7 @@ export interface Machine {
 
 export class MachineRegistry {
   private readonly known: Machine[] = [];
-  /** The clients that the operator has not named. Anyone who can connect to ZooKeeper may control one. */
+  /** The hosts that the operator has not named. Anyone can add a client, and ZooKeeper's user can add a member. */
   private readonly strangers = new Set<Machine>();
   /** Those of them whose host key was accepted without a question. */
   private readonly unverified = new Set<Machine>();
@@ -52,7 +52,7 @@ export class MachineRegistry {
    * Logs in to a host once its key is known or accepted. A host already known under another address is not added again.
    * @param address a destination as `ssh` accepts it
    * @param role what the host is, for the question about its key: `a new host`
-   * @param options.isStranger whether the operator has not named the host or its ensemble
+   * @param options.isStranger whether the operator has not named the host
    * @throws MigrationError if the login fails
    */
   async logInAndRegister(address: string, role: string, { isStranger = false } = {}): Promise<Machine> {
@@ -72,8 +72,7 @@ export class MachineRegistry {
       address,
       this.buildHostArgs(address, key),
     ).catch(async (error: unknown) => {
-      if (!(error instanceof MigrationError && error.code === "sudo-needs-password" && mayGetPassword))
-        throw error;
+      if (!needsSudoPassword(error) || !mayGetPassword) throw error;
       this.sudoPassword ??= await this.operator.askForSudoPassword(address);
       return inspectMachine(
         address,
@@ -110,6 +109,23 @@ export class MachineRegistry {
     return registered;
   }
 
+  /**
+   * Logs in to a member that a server's configuration names.
+   * @throws Refusal if its sudo asks for the password, but nobody has confirmed its key
+   */
+  logInToMember(address: string): Promise<Machine> {
+    return this.logInAndRegister(address, "an old server", { isStranger: true }).catch((error: unknown) => {
+      throw needsSudoPassword(error) ? new Refusal([memberUnverifiedProblem(address)]) : error;
+    });
+  }
+
+  /** @throws Refusal if declaring one of these members would put the stack's sudo password at risk */
+  requireVerifiedMembers(members: readonly Machine[]): void {
+    const exposing = members.filter((member) => this.wouldExposePassword(member));
+    if (exposing.length > 0)
+      throw new Refusal(exposing.map(({ host }) => memberUnverifiedProblem(host.connection.host)));
+  }
+
   /** Whether the stack's sudo password would be at risk if the stack declared this machine, whose sudo could ask for it. */
   wouldExposePassword(machine: Machine): boolean {
     return this.sudoPassword !== undefined && this.unverified.has(machine) && machine.host.sudo === true;
@@ -141,6 +157,10 @@ export class MachineRegistry {
     const short = /^[A-Za-z0-9][\w-]*/.exec(hostname)?.[0] ?? "host";
     return this.known.some(({ name }) => name === short) ? `${short}-${this.known.length + 1}` : short;
   }
+}
+
+function needsSudoPassword(error: unknown): boolean {
+  return error instanceof MigrationError && error.code === "sudo-needs-password";
 }
 
 function inspectMachine(address: string, host: Hosts[string]) {
@@ -230,6 +250,14 @@ const forwardingForbiddenProblem = defineProblem(
     fix,
   }),
 );
+
+const memberUnverifiedProblem = defineProblem("init-member-unverified", (where: string) => ({
+  where,
+  found:
+    "a member that would get the sudo password, although only zoo.cfg names it and its host key is unknown",
+  expected: "a host that you have confirmed, because ZooKeeper's user may be able to add members",
+  fix: "Add the keys of all old servers to known_hosts; `pulumi-zookeeper host-keys HOST…` prints them. Or run init in a terminal, without --accept-host-keys.",
+}));
 
 const noSshServerProblem = defineProblem("init-host-unreachable", (where: string, reason: string) => ({
   where,

@@ -68,7 +68,7 @@ export async function findSource(
   const silent: SilentMember[] = [];
   for (const { isOwn, dialled, name } of peers) {
     try {
-      const machine = isOwn ? first : await registry.logInAndRegister(dialled, "an old server");
+      const machine = isOwn ? first : await registry.logInToMember(dialled);
       machines.push(
         isLoopback(dialled) ? machine : withServiceAddress(machine, machine.ownAddress ?? dialled),
       );

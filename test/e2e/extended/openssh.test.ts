@@ -13,6 +13,7 @@ import { useStage } from "../harness/stage";
 const PASSWORD = "correct horse battery";
 
 const stage = useStage({ scenario: "zookeeper", znodes: 50 });
+const getKnownHostsPath = () => join(stage.pulumi.folder, "operator/.ssh/known_hosts");
 
 beforeAll(async () => {
   const home = join(stage.pulumi.folder, "operator");
@@ -35,6 +36,7 @@ beforeAll(async () => {
     `HostName node-%h.invalid
 User ${PLAIN_USER}
 IdentityFile ${key}
+UserKnownHostsFile ${getKnownHostsPath()}
 ProxyCommand ssh -F none -i ${gateway.keyPath} ${trustsAnyKey} -W %n:%p root@${gateway.address}
 `,
   );
@@ -49,6 +51,10 @@ test("init stores the password, and writes the service addresses and the source'
   expect((await runInit()).stderr).toContain("[init-sudo-password-missing]");
 
   Object.assign(stage.pulumi.env, { PULUMI_ZOOKEEPER_SUDO_PASSWORD: PASSWORD });
+  expect((await runInit()).stderr).toContain("[init-member-unverified]");
+
+  const keys = await stage.runCli("host-keys", ...stage.old.map(({ address }) => address));
+  writeFileSync(getKnownHostsPath(), keys.stdout);
   expect(await runInit()).toMatchObject({ code: 0, stdout: expect.stringContaining("Next: pulumi preview") });
   const written = readFileSync(STACK_CONFIG, "utf8");
   for (const { address } of [...stage.old, ...stage.new]) expect(written).toContain(`address: ${address}`);

@@ -1,8 +1,11 @@
 /** Which of the hosts that `init` logs in to it trusts. The hosts and their SSH are fakes. */
 import { MachineRegistry } from "../../../cli/init/machines";
 import { OperatorPrompt } from "../../../cli/init/operator";
+import { findSource } from "../../../cli/init/source";
+import { MigrationError } from "../../../core/engine/errors";
+import type { Hosts } from "../../../core/host/contract";
 
-const [CLIENT, TARGET] = ["192.0.2.66", "192.0.2.21"];
+const [CLIENT, TARGET, SOURCE, MEMBER] = ["192.0.2.66", "192.0.2.21", "192.0.2.11", "192.0.2.12"];
 const toKey = (character: string) => `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${character.repeat(43)}`;
 const mockKeys: Record<string, string> = {};
 
@@ -11,19 +14,45 @@ jest.mock("../../../stacks/host-keys", () => ({
   formatKeyFingerprint: () => "SHA256:…",
 }));
 jest.mock("../../../core/configuration/openssh", () => ({ createSshConfigLookup: () => () => undefined }));
-// Every host claims both addresses.
 jest.mock("../../../core/migration/session/runtime", () => ({
-  withRuntime: async ({ hosts: [hosts] }: { hosts: object[] }) => ({
-    host: Object.values(hosts!)[0] as unknown,
-    hostname: "host",
-    addresses: ["192.0.2.66", "192.0.2.21"],
-    resolved: new Map(),
-  }),
+  withRuntime: async ({ hosts: [hosts] }: { hosts: Hosts[] }) => mockQuery(Object.values(hosts!)[0]!),
 }));
 
+let hostsThatAsk: string[], passwordRecipients: string[];
+beforeEach(() => {
+  [hostsThatAsk, passwordRecipients] = [[], []];
+});
+
+/** Answers all queries of `init` at once. Every host claims the addresses of the client and of the new host. */
+function mockQuery(host: Hosts[string]) {
+  const { host: address, sudoPassword } = host.connection;
+  if (hostsThatAsk.includes(address)) {
+    if (sudoPassword === undefined) throw new MigrationError("sudo-needs-password", address);
+    passwordRecipients.push(address);
+  }
+  return {
+    host,
+    hostname: "host",
+    addresses: [CLIENT, TARGET],
+    resolved: new Map(),
+    server: { clientPort: 2181 },
+    peers: [SOURCE, MEMBER].map((dialled) => ({ dialled, isOwn: dialled === SOURCE })),
+    facts: {},
+    named: [],
+    uncounted: [],
+  };
+}
+
+function createRegistry({ acceptsKeys = true } = {}) {
+  const operator = Object.assign(new OperatorPrompt([], acceptsKeys), {
+    confirmHostKey: async () => true,
+    askForSudoPassword: async () => "secret",
+  });
+  return { operator, registry: new MachineRegistry({ user: "ops" }, operator) };
+}
+
 async function registerClient() {
-  const operator = Object.assign(new OperatorPrompt([], true), { log: () => undefined });
-  const registry = new MachineRegistry({ user: "ops" }, operator);
+  const { registry } = createRegistry();
   return { registry, client: await registry.logInAndRegister(CLIENT, "a client", { isStranger: true }) };
 }
 
@@ -42,4 +71,31 @@ test("a client may get the sudo password only once it has proved to be a host th
   expect(registry.wouldExposePassword(client)).toBe(true);
   expect(await registry.logInAndRegister(TARGET, "a new host")).toBe(client);
   expect(registry.wouldExposePassword(client)).toBe(false);
+});
+
+describe("a member that only zoo.cfg names", () => {
+  beforeEach(() => void Object.assign(mockKeys, { [SOURCE]: toKey("S"), [MEMBER]: toKey("M") }));
+
+  test("does not get the sudo password if its key was accepted without a question", async () => {
+    hostsThatAsk = [SOURCE, MEMBER];
+    const { registry, operator } = createRegistry();
+    const outcome = await findSource(SOURCE, registry, operator).catch((error: unknown) => error);
+    expect(passwordRecipients).not.toContain(MEMBER);
+    expect(outcome).toMatchObject({ code: "init-member-unverified" });
+  });
+
+  test("is refused if it could ask for the stack's password later", async () => {
+    const { registry, operator } = createRegistry();
+    const { machines } = await findSource(SOURCE, registry, operator);
+    registry.requireVerifiedMembers(machines);
+    registry.sudoPassword = "secret";
+    expect(() => registry.requireVerifiedMembers(machines)).toThrow(MEMBER);
+  });
+
+  test("gets the password once the operator has confirmed its key", async () => {
+    hostsThatAsk = [SOURCE, MEMBER];
+    const { registry, operator } = createRegistry({ acceptsKeys: false });
+    registry.requireVerifiedMembers((await findSource(SOURCE, registry, operator)).machines);
+    expect(passwordRecipients).toContain(MEMBER);
+  });
 });
