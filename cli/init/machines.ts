@@ -155,7 +155,10 @@ export class MachineRegistry {
 
   private chooseShortName(hostname: string): string {
     const short = /^[A-Za-z0-9][\w-]*/.exec(hostname)?.[0] ?? "host";
-    return this.known.some(({ name }) => name === short) ? `${short}-${this.known.length + 1}` : short;
+    const taken = new Set(this.known.map(({ name }) => name));
+    let name = short;
+    for (let number = taken.size + 1; taken.has(name); number++) name = `${short}-${number}`;
+    return name;
   }
 }
 

@@ -23,7 +23,7 @@ beforeEach(() => {
   [hostsThatAsk, passwordRecipients] = [[], []];
 });
 
-/** Answers all queries of `init` at once. Every host claims the addresses of the client and of the new host. */
+/** Answers all queries of `init` at once. All hosts but the source claim the addresses of the client and of the new host. */
 function mockQuery(host: Hosts[string]) {
   const { host: address, sudoPassword } = host.connection;
   if (hostsThatAsk.includes(address)) {
@@ -32,8 +32,8 @@ function mockQuery(host: Hosts[string]) {
   }
   return {
     host,
-    hostname: "host",
-    addresses: [CLIENT, TARGET],
+    hostname: address === CLIENT ? "host-3" : "host",
+    addresses: address === SOURCE ? [] : [CLIENT, TARGET],
     resolved: new Map(),
     server: { clientPort: 2181 },
     peers: [SOURCE, MEMBER].map((dialled) => ({ dialled, isOwn: dialled === SOURCE })),
@@ -71,6 +71,14 @@ test("a client may get the sudo password only once it has proved to be a host th
   expect(registry.wouldExposePassword(client)).toBe(true);
   expect(await registry.logInAndRegister(TARGET, "a new host")).toBe(client);
   expect(registry.wouldExposePassword(client)).toBe(false);
+});
+
+test("a client's hostname cannot make two hosts share a short name", async () => {
+  Object.assign(mockKeys, { [CLIENT]: toKey("C"), [SOURCE]: toKey("S"), [TARGET]: toKey("T") });
+  const { registry, client } = await registerClient();
+  const source = await registry.logInAndRegister(SOURCE, "an old server");
+  const target = await registry.logInAndRegister(TARGET, "a new host");
+  expect([client.name, source.name, target.name]).toEqual(["host-3", "host", "host-4"]);
 });
 
 describe("a member that only zoo.cfg names", () => {
