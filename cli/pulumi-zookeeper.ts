@@ -77,7 +77,13 @@ program
         `${directory}: found no plan, expected one of a preview. Run pulumi preview first, or name the directory with --reports.`,
       );
     }
-    console.log(formatPlanReview(JSON.parse(readFileSync(newest, "utf8")) as PlanReview));
+    try {
+      console.log(formatPlanReview(JSON.parse(readFileSync(newest, "utf8")) as PlanReview));
+    } catch {
+      program.error(
+        `${newest}: found a file that cannot be read as a plan, expected one of a preview. Run pulumi preview again, or name the directory with --reports.`,
+      );
+    }
   });
 program
   .command("backup")
