@@ -22,6 +22,7 @@ import type { Server } from "../../core/zookeeper/server/ensemble";
 import { pollUntil } from "../lab/wait";
 import { fakeEnsemble } from "../unit/runtime";
 import { NFTABLES, startNamespaceHost, type NamespaceHost } from "./namespace-host";
+import { asServiceUser } from "./service-user";
 
 const DATA = "/var/lib/zk";
 const LOG = `${DATA}/version-2/log.1`;
@@ -88,6 +89,20 @@ test("rule 1: the log is read only after the server has stopped, and so it is co
   expect(isStopped()).toBe(true);
   expect(files).toMatchObject({ epoch: 5n, logs: ["log.1"] });
   expect(String(files.window)).toBe(run(`cat ${LOG}`));
+});
+
+test.each([
+  ["its epoch", "ln -sf /var/lib/private/currentEpoch version-2/"],
+  ["its version-2", "mv version-2 own; ln -s /var/lib/private version-2"],
+])("root's files are not read if the server's user replaces %s with a link", async (_, attack) => {
+  await startServer();
+  const { attempt } = await armFence(server);
+  run(`mkdir -m 700 /var/lib/private; echo 1234 | tee /var/lib/private/currentEpoch /var/lib/private/log.2`);
+  // The fake server would end if it missed its log.
+  run(`kill -s STOP ${findPid()}`);
+  run(`chown -R nobody ${DATA}; cd ${DATA}; ${asServiceUser(attack)}`);
+  const files = await freezeServer(server, attempt, { ...LONG_LEASE, readFrom: { log: "log.2", bytes: 0 } });
+  expect(files).toMatchObject({ epoch: undefined, window: undefined });
 });
 
 test("rule 1: a server with a thread that does not stop is not read, and its lease still ends", async () => {

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Starts the lease, stops the server, and waits until all its threads have stopped. Then prints its `epoch`, its logs, and
 # as `window` the bytes of one log from `offset` on, in base64. Prints `refused=REASON` instead on failure.
+. ../../../host/safe-paths.sh
 . ./fence.sh
 . ./logs.sh
 : "${attempt?}" "${lease_centiseconds?}" "${data_dir?}" "${log?}" "${offset?}" "${length?}"
@@ -27,11 +28,14 @@ done
 
 logs=$(list_logs) && printf '%s\n' "$logs" >"$fence/logs" || exit 1
 printf '%s\n' "$logs"
-epoch=
-{ read -r epoch <"$data_dir/$VERSION_DIR/currentEpoch"; } 2>/dev/null
-echo "epoch=$epoch"
+# read_bytes PATH OFFSET LENGTH
+read_bytes() (
+  enter_parent "$1"
+  exec dd if="./$file_name" bs=64K iflag=skip_bytes,count_bytes,fullblock,nofollow skip="$2" count="$3" status=none
+) 2>/dev/null
+epoch=$(read_bytes "$data_dir/$VERSION_DIR/currentEpoch" 0 20)
+echo "epoch=${epoch%%[!0-9]*}"
 [ -n "$log" ] || exit 0
 printf window=
-dd if="$data_log_dir/$VERSION_DIR/$log" bs=64K iflag=skip_bytes,count_bytes,fullblock,nofollow skip="$offset" count="$length" \
-  status=none 2>/dev/null | base64 -w 0
+read_bytes "$data_log_dir/$VERSION_DIR/$log" "$offset" "$length" | base64 -w 0
 echo
