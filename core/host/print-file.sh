@@ -4,7 +4,20 @@
 # If another user has chosen which file the path leads to, the file is read with that user's rights:
 # - behind a link that safe-paths.sh does not trust. `chown -R` leaves harmless ones, such as Debian's myid.
 # - below /proc/PID/root and /proc/PID/cwd, where the path comes from the arguments or the settings of that process.
+#   If the process is in a container, the file must be too: the kernel resolves an absolute link from the host's root.
 . ./safe-paths.sh
+
+# Takes a path and MAX_BYTES. Descriptor 4 is the container's mountinfo, whose first field is the id of a mount.
+# shellcheck disable=SC2016 # the text of a script
+PRINT_CONTAINED_FILE='
+  [ -f "$1" ] && exec <"$1" && grep -q "^$(sed -n "s/^mnt_id:[[:space:]]*//p" /proc/self/fdinfo/0) " <&4 &&
+    exec head -c "$2"
+  echo "the file cannot be read, or its path leads out of its container" >&2
+  exit 1'
+
+is_contained() {
+  [ ! "/proc/$1/root" -ef / ] && [ "$(readlink "/proc/$1/ns/mnt")" != "$(readlink /proc/self/ns/mnt)" ]
+}
 
 # print_file_of_process PID root|cwd RELATIVE_PATH MAX_BYTES
 print_file_of_process() {
@@ -14,9 +27,16 @@ print_file_of_process() {
   set -- "$@" $(printf '%s\n' "$process_status" | awk '
     /^[UG]id:/ { print $2; groups = $2 }
     /^Groups:/ { for (i = 2; i <= NF; i++) groups = groups "," $i; print groups }')
-  if [ "$5" = 0 ] || [ "$(id -u)" != 0 ]; then exec head -c "$4" "/proc/$1/$2/$3"; fi
+  process_uid=$5 process_gid=$6 process_groups=$7
+  exec 3<"/proc/$1/$2"
+  if is_contained "$1"; then
+    exec 4<"/proc/$1/mountinfo"
+    set -- sh -c "$PRINT_CONTAINED_FILE" sh "/proc/self/fd/3/$3" "$4"
+  else set -- head -c "$4" "/proc/self/fd/3/$3"
+  fi
+  if [ "$process_uid" = 0 ] || [ "$(id -u)" != 0 ]; then exec "$@"; fi
   # chroot takes numeric ids, which the user of a container needs.
-  exec chroot --userspec="+$5:+$6" --groups="$7" / head -c "$4" "/proc/self/fd/3/$3" 3<"/proc/$1/$2"
+  exec chroot --userspec="+$process_uid:+$process_gid" --groups="$process_groups" / "$@"
 }
 
 print_file() {

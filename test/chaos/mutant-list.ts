@@ -195,7 +195,7 @@ const TRUST_MUTANTS: readonly Mutant[] = [
   {
     name: "a file that a process names is read as root",
     file: "core/host/print-file.sh",
-    text: '[ "$5" = 0 ]',
+    text: '[ "$process_uid" = 0 ]',
     instead: "true",
     caughtBy: LINK_TESTS,
   },

@@ -1,6 +1,7 @@
 /** What root does, through a real sshd, in directories where a service's user has planted links. */
 import { execFileSync, spawn } from "node:child_process";
 import { createHash } from "node:crypto";
+import { once } from "node:events";
 import {
   chmodSync,
   chownSync,
@@ -173,6 +174,28 @@ test("a file that a process names is read with the rights of that process", asyn
     server.kill();
   }
 });
+
+test.each([0, SERVICE_UID])(
+  "uid %d in a container cannot name a file of the host through a link",
+  async (uid) => {
+    chownSync(shadow, uid, uid);
+    const start = `mount -t tmpfs image "$PWD"; cd "$PWD"; mkdir usr; mount --rbind /usr usr; ln -s usr/bin usr/lib usr/lib64 .
+    printf keys >store; ln -s store relative; ln -s ${shadow} absolute
+    exec chroot --userspec=${uid}:${uid} . sh -c 'echo started; exec sleep 600'`;
+    const server = spawn("unshare", ["--mount", "sh", "-ec", start], { cwd: home });
+    const read = (path: string) => host.readFile(resolveProcessPath(server.pid!, path));
+    try {
+      await once(server.stdout, "data");
+      for (const directory of ["/", ""]) {
+        expect(String(await read(`${directory}relative`))).toBe("keys");
+        expect(await read(`${directory}missing`)).toBeUndefined();
+        await expect(read(`${directory}absolute`)).rejects.toThrow("leads out of its container");
+      }
+    } finally {
+      server.kill();
+    }
+  },
+);
 
 test.each(["/proc/net/fib_trie", `/proc/${process.pid}/net/fib_trie`])(
   "the kernel's files are read: %#",
