@@ -68,6 +68,23 @@ describe("with a password", () => {
     }),
   );
 
+  test("a login shell that traces its commands is not taken for sudo's prompt", async () => {
+    const sshd = await startSshd(
+      ['ForceCommand dash -xc "$SSH_ORIGINAL_COMMAND"'],
+      "ops ALL=(root) NOPASSWD: ALL\n",
+    );
+    const connection = { ...sshd.connection, user: PLAIN_USER, sudoPassword: PLAIN_USER_PASSWORD };
+    const host = await openHost("zk1", { connection, sudo: true });
+    try {
+      await expect(execInlineScript(host, "cat", [], { stdin: "input" })).resolves.toMatchObject({
+        stdout: "input",
+      });
+    } finally {
+      await host.close();
+      await sshd.stop();
+    }
+  });
+
   test("a wrong password is tried only once, however many commands wait", () =>
     withSudoHost(
       "Defaults logfile=/root/sudo.log\nops ALL=(root) ALL\n",

@@ -63,7 +63,8 @@ export class SudoPassword {
       const mark = createOutputMark();
       // The mark of the start is printed in two parts, because sudo quotes the command when it refuses it.
       const announced = ["sh", "-c", 'printf "%s-started" "$1" >&2; shift; exec "$@"', "sh", mark, ...argv];
-      const sudo = ["sudo", "-S", "-p", `${mark}-prompt\n`, "--", ...announced];
+      // sudo prints `%%` as `%`, so a login shell that echoes the command line does not print the prompt.
+      const sudo = ["sudo", "-S", "-p", `${mark}%%prompt\n`, "--", ...announced];
       return this.authenticate(await startCommand(buildCommandLine(sudo, false)), mark);
     };
     if (this.verdict === "accepted") return attempt();
@@ -99,7 +100,7 @@ export class SudoPassword {
       const onData = (chunk: Buffer) => {
         stderr = Buffer.concat([stderr, chunk]);
         const text = stderr.toString("latin1");
-        const prompts = text.split(`${mark}-prompt`).length - 1;
+        const prompts = text.split(`${mark}%prompt`).length - 1;
         if (text.includes(`${mark}-started`)) {
           this.recordStart(hasAnswered);
           finish();

@@ -16,14 +16,14 @@ afterEach(() => clock.mockRestore());
 async function runSudo(password: SudoPassword, answer: "accepted" | "rejected"): Promise<string> {
   let outcome = "withheld";
   const startFakeSudo = async (commandLine: string) => {
-    const mark = /([^\s']+)-prompt/.exec(commandLine)?.[1];
+    const mark = /([^\s']+)%%prompt/.exec(commandLine)?.[1];
     const stderr = new PassThrough();
     const channel = Object.assign(new PassThrough(), { stderr, close: () => undefined });
     channel.once("data", () => {
       outcome = answer;
-      stderr.write(`${mark}-${answer === "accepted" ? "started" : "prompt"}`);
+      stderr.write(`${mark}${answer === "accepted" ? "-started" : "%prompt"}`);
     });
-    stderr.write(`${mark}-prompt\n`);
+    stderr.write(`${mark}%prompt\n`);
     return { channel, deadline: new Deadline(60_000), free: () => undefined } as unknown as StartedCommand;
   };
   await password
