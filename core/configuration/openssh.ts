@@ -99,7 +99,7 @@ function resolveSshEntry(query: SshQuery, includes: string): SshEntry | undefine
     user: login === NO_USER ? undefined : login,
     keyFiles,
     hasOpenSshLogin: hasCertificate || selectsAgentKey,
-    configText: getSetting("knownhostscommand") ? disableKnownHostsCommand(query.host, includes) : includes,
+    configText: `${disableOtherHostChecks(query.host, settings)}${includes}`,
     agent: agent === "SSH_AUTH_SOCK" ? undefined : agent,
     ...parseJumpHosts(getSetting("proxyjump"), getSetting("proxycommand")),
     ...lookUpKnownHost(
@@ -114,11 +114,14 @@ function resolveSshEntry(query: SshQuery, includes: string): SshEntry | undefine
 }
 
 /**
- * `ssh` would accept the keys that the command prints besides the pinned one. This cannot be a fixed option, because
- * OpenSSH before 8.5 rejects the keyword. Jump hosts keep the command.
+ * Turns off the settings with which `ssh` would accept a host that lacks the pinned key. They cannot be fixed options,
+ * because some builds of OpenSSH reject the keywords. Jump hosts keep them.
  */
-function disableKnownHostsCommand(host: string, includes: string): string {
-  return `Match originalhost ${host}\n  KnownHostsCommand none\nMatch all\n${includes}`;
+function disableOtherHostChecks(host: string, settings: (key: string) => string[]): string {
+  const lines = Object.entries({ knownhostscommand: "none", gssapikeyexchange: "no" })
+    .filter(([key]) => settings(key).length > 0)
+    .map(([key, off]) => `  ${key} ${off}\n`);
+  return lines.length === 0 ? "" : `Match originalhost ${host}\n${lines.join("")}Match all\n`;
 }
 
 /** The values of each keyword, as `ssh -G` prints them. */

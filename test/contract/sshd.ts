@@ -148,7 +148,7 @@ async function spawnSshd(directory: string): Promise<ChildProcess> {
     directory,
     join(directory, "config"),
   ];
-  const child = spawn("unshare", argv, { stdio: ["ignore", "ignore", "pipe"] });
+  const child = spawn("unshare", argv, { stdio: ["ignore", "ignore", "pipe"], env: process.env });
   let stderr = "";
   await new Promise<void>((resolve, reject) => {
     child.stderr.on("data", (chunk: Buffer) => {
