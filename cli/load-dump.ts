@@ -12,7 +12,7 @@ import { createNamespace, loadTree } from "../core/zookeeper/tree";
  */
 export async function loadDump(dump: string, server: string): Promise<string> {
   const [, address, port] = /^\[?(.+?)\]?:(\d+)$/.exec(server) ?? [];
-  if (address === undefined)
+  if (address === undefined || Number(port) > 65535)
     // @remedy Pass --server as ADDRESS:PORT.
     throw new MigrationError(
       "server-option-invalid",
