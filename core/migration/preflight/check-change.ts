@@ -77,18 +77,19 @@ function listRequests(facts: ChangeFacts): OperationRequest[] {
 }
 
 function classifyMemberChange({
-  roster: { args, wanted, admitted = [] },
+  roster: { args, wanted, lost, admitted = [] },
   servers,
   rounds,
   previousHosts,
 }: ChangeFacts): OperationRequest {
   const [added, removed] = [rounds.flatMap((round) => round.added), rounds.flatMap((round) => round.removed)];
   // After an interruption the servers' own lists show only the rest of the change, so Pulumi's state is asked first.
-  // Without that state, a host that has got its id in an earlier round counts as the successor of a removed member.
-  const newcomers = removed.length > 0 ? added : added.filter((name) => !admitted.includes(name));
+  // Without that state, an addition that has been accepted before is the second half of a replacement.
+  const hasBegun = added.every((name) => admitted.includes(name));
+  const isSecondHalf = removed.length === 0 && (hasBegun || lost.length > 0);
   const sizeBefore = previousHosts
     ? listHostNames(previousHosts).length
-    : wanted.length - newcomers.length + removed.length;
+    : wanted.length - (isSecondHalf ? 0 : added.length) + removed.length;
   if (sizeBefore !== wanted.length)
     return {
       operation: "add or remove a member",
@@ -105,7 +106,6 @@ function classifyMemberChange({
   const alive = servers
     .filter((state) => removed.includes(state.name) && !isDead(state) && !isDropped(state.name))
     .map(({ name }) => name);
-  const hasBegun = added.every((name) => admitted.includes(name));
   if (alive.length === 0 || hasBegun) return { operation: "replace a dead member" };
   return {
     operation: "replace a running member",
