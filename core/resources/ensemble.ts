@@ -358,13 +358,12 @@ function offerRollback(problems: readonly Problem[], edited: string): readonly P
   return [...problems.slice(0, -1), { ...last, ...advice }];
 }
 
-/** Whether a new resource, as after the loss of the state, finds its ensemble damaged while a rollback is due. */
+/** Whether a new resource, as after the loss of the state, finds its ensemble installed while a rollback is due. */
 async function adoptsWithoutRepair(args: EnsembleArgs, inputs: Properties): Promise<boolean> {
   const { hosts, installedIds = {}, origin, version } = args;
   const isInstalled =
     origin?.version === version && listHostNames(hosts).every((name) => name in installedIds);
-  if (inputs["activeSide"] !== "source" || !isInstalled) return false;
-  return (await isRollbackDue(args)) && (await readEnsembleDrift(args)).length > 0;
+  return inputs["activeSide"] === "source" && isInstalled && isRollbackDue(args);
 }
 
 /**

@@ -214,6 +214,8 @@ const PAST_BUGS = {
     "target=1; up active=target; up finalized=true; up restoreFrom=1 @ intent start zk-new1#2 @ kill; reload-firewall zk-new1; up add=zk-new2",
   "a replacement without Pulumi's state was refused half way as a change of size":
     "target=5; up active=target; lose-state; power-off zk-new4; up readdress=zk-new4:zk-new7; recover finalize",
+  "a full disk blocked an interrupted rollback after the state was lost":
+    "default; up active=target; up active=source @ intent arm zk-new3#2 @ kill; fill-disk zk-new2; lose-state; recover roll-back",
 };
 
 const simulate = createSimulator();
