@@ -35,6 +35,8 @@ export class Ledger {
   restores: ReadonlyMap<number, "requested" | "applied"> = new Map();
   /** The servers of a quorum that a rollback could not fence. The next `up` that reaches them must stop them. */
   unfenced: readonly string[] = [];
+  /** Whether writes that the operator has given up are left on a stopped ensemble. Replacing them takes a consent. */
+  hasAbandonedWrites = false;
   /** The first violation. What happens afterwards has no meaning. */
   violation?: Violation;
   /** Whether the operator has stopped an ensemble that was enabled by hand. The advice says that its writes stay there. */
@@ -124,8 +126,10 @@ export class Ledger {
     const { cluster, openSides: before } = this;
     this.openSides = SIDES.filter((side) => countServedWrites(cluster, side) !== undefined);
     const remaining = countServedWrites(cluster, getOppositeSide(this.side));
-    if (this.hasGivenUpStrayWrites && remaining !== undefined && !this.openSides.includes(this.side))
+    if (this.hasGivenUpStrayWrites && remaining !== undefined && !this.openSides.includes(this.side)) {
+      this.hasAbandonedWrites ||= remaining < cluster.acknowledged;
       cluster.acknowledged = this.latestStored = remaining;
+    }
     for (const side of this.openSides) if (!before.includes(side)) this.checkOpening(side);
     const hazard = findMembershipHazard(cluster);
     if (hazard) this.violation ??= { property: "one writer", summary: hazard };

@@ -4,7 +4,7 @@
  *
  * The network heals, and a failed majority is repaired. Other hosts are repaired only if the data is to stay on them, or
  * if the advice names them. A rollback must do without any such repair of the target. The operator knows only the
- * remedies of the errors and of `status`, and never consents to a loss.
+ * remedies of the errors and of `status`, and consents only to the loss of writes that they have given up before.
  */
 import type { ActiveSide } from "../../../../core/engine/operation";
 import type { OperatorAction, Remedy } from "../../../../core/engine/remedy";
@@ -219,6 +219,8 @@ function translateAction(
     case "set":
       // Finalizing is irreversible, so only the goal may ask for it.
       if (action.setting === "finalized" && action.value === true && stack.state !== "finalized") return [];
+      if (action.setting === "acceptDataLoss" && stack.driver.ledger.hasAbandonedWrites)
+        return toEdit(action.setting, action.value);
       return CONSENTS_TO_LOSS.includes(action.setting) ? undefined : toEdit(action.setting, action.value);
   }
 }
