@@ -6,6 +6,7 @@ import type { Problem } from "../../engine/errors";
 import type { Plan } from "../../engine/step";
 import type { Row } from "../../report/model";
 import { assignServerIds, getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
+import { hasTransactions } from "../../zookeeper/server/member-data";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
 import { isServing, listChangedFiles, listRollingRestarts } from "../../zookeeper/steps/install/plan";
 import { selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
@@ -113,11 +114,14 @@ export function describeRound(
     (state) => isFirst && !leftDown && !isServing(state) && (state.voters?.length ?? 0) > 0,
   );
   const oldVersion = isFirst ? members.find(({ replaced }) => replaced)?.replaced?.version : undefined;
+  const together = servers.some(({ data }) => hasTransactions(data))
+    ? TOGETHER
+    : "together; they have no data yet";
   const rows: Row[] = [
     ["Release", oldVersion ? `${oldVersion} → ${args.version}; ${oldVersion} stays on the hosts` : ""],
     ["Start", idle.map(({ name, mode }) => `${name} (${mode})`).join(", ")],
     ...(round.stopsLate ? [] : removals),
-    ["Restart", round.restartsTogether ? `${existing.map(({ name }) => name).join(", ")}: ${TOGETHER}` : ""],
+    ["Restart", round.restartsTogether ? `${existing.map(({ name }) => name).join(", ")}: ${together}` : ""],
     ["Add", round.added.map(formatMember).join(", ")],
     ["Restart", round.restartsTogether ? "" : restarts],
     ...(round.stopsLate ? removals : []),

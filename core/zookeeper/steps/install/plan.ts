@@ -215,7 +215,7 @@ function planWhileDisabled(context: Planning, retirements: readonly Step[], data
 }
 
 function planRestarts(context: Planning): Stage[] {
-  const { args, ensemble, members, leaveDown, leftDown, late, restartsTogether } = context;
+  const { args, ensemble, members, leaveDown, leftDown, late, restartsTogether, writes } = context;
   const voters = [...members, ...(late ? [late] : [])];
   const order = computeStartOrder(
     voters.filter((state) => !leftDown.includes(state)).map(({ data }) => data),
@@ -225,6 +225,7 @@ function planRestarts(context: Planning): Stage[] {
     (state) =>
       (restartsTogether || !isServing(state)) &&
       ((isDead(state) && !leftDown.includes(state)) ||
+        (restartsTogether && !writes && !leaveDown) ||
         needsChange(args, state) ||
         premature.includes(state.data)),
   );

@@ -195,10 +195,23 @@ function simulateRounds(
       [before, members].every((list) => countVotes(list, live) > list.length / 2);
     if (!keepsQuorum && !mayLoseQuorum)
       return { rounds: [], problems: [quorumNotKeptProblem(round, before, subtract(before, [...running]))] };
-    addRound(keepsQuorum ? round : { ...round, restartsTogether: true });
+    const needsElection = changes.length === 0 && removed.length === 0 && mayRefuseEmptyLeader(servers);
+    addRound(keepsQuorum && !needsElection ? round : { ...round, restartsTogether: true });
   }
   const problems = checkNewcomersEmpty(roster, servers, lists);
   return { rounds: problems.length > 0 ? [] : rounds, problems };
+}
+
+/**
+ * A member refuses a leader whose epoch is older than its own (`Learner.registerWithLeader`), as after the others have
+ * lost their files. Without any transaction, its file names do not show that, and an election costs nothing.
+ */
+function mayRefuseEmptyLeader(servers: readonly ServerState[]): boolean {
+  return (
+    includesLeader(servers) &&
+    servers.some((state) => state.voters?.length && !isJoined(state)) &&
+    !servers.some(({ data }) => hasTransactions(data))
+  );
 }
 
 function includesLeader(servers: readonly ServerState[]): boolean {
