@@ -33,6 +33,8 @@ export type Operation =
       readonly kind: "install";
       /** The id of a backup that the ensemble already has. The run that restored it may have been killed before its end. */
       readonly restored?: string;
+      /** The addresses of the members after this run. Absent if it only takes a failed change back. */
+      readonly members?: readonly string[];
     }
   | { readonly kind: "remove" };
 

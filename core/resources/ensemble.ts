@@ -4,7 +4,7 @@ import { listHostNames } from "../arguments/hosts";
 import type { Problem } from "../engine/errors";
 import { ifObservable, MigrationError, Refusal } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
-import { advise, OR, restore, UP } from "../engine/remedy";
+import { advise, OR, restore, setting, UP } from "../engine/remedy";
 import { readArguments } from "../arguments/read";
 import { hasUnknownValue } from "../arguments/unknown-values";
 import { checkOperation } from "../migration/state/allowed-operations";
@@ -110,7 +110,9 @@ export const ensembleLifecycle: Lifecycle = withStoredState({
       // With unchanged arguments, accept despite the problems, so that a broken ensemble does not block a rollback. After
       // an interrupted restart on older data, that would report success while every server is stopped.
       const isStopped = review.problems.some(({ code }) => code === "older-data-unfinished");
-      if (same && (!isStopped || wantsSource(olds, news))) {
+      const blocksMigration =
+        asksToMigrate(olds, news) && review.problems.some(advisesOtherHosts) && !(await isRollbackDue(args));
+      if (same && !blocksMigration && (!isStopped || wantsSource(olds, news))) {
         for (const { where, found } of review.problems)
           toCaller(news).log(`postponed: an unfinished change cannot continue yet: ${where}: ${found}`);
         return acceptInputs(news, { plan: olds["plan"] });
@@ -120,7 +122,8 @@ export const ensembleLifecycle: Lifecycle = withStoredState({
         return acceptInputs(news, { plan: {}, [INSTALL_PROBLEMS_PROPERTY]: review.problems });
       const blocksRollback = wantsSource(olds, news) && (await isRollbackDue(args));
       const edited = haveAddressesChanged(olds, news) ? "hosts" : "version";
-      return refuseInputs(news, blocksRollback ? offerRollback(review.problems, edited) : review.problems);
+      const problems = adviseSeparateUpdate(review.problems, olds, news);
+      return refuseInputs(news, blocksRollback ? offerRollback(problems, edited) : problems);
     }
     if (!review.plan) return acceptInputs(news, { unsettled: same || undefined });
     const { plan, diffs, actions } = review;
@@ -326,7 +329,8 @@ async function decideWork(
     if (!isChanged) log(formatFacts(formatInstallRows(args, plan, review)));
     return "due";
   }
-  if (!(await mayPostpone(olds, news))) throw stripStackTrace(new Refusal(problems));
+  if (!(await mayPostpone(olds, news)))
+    throw stripStackTrace(new Refusal(adviseSeparateUpdate(problems, olds, news)));
   for (const { where, found } of problems)
     log(`postponed: not repaired, since the source is to be active: ${where}: ${found}`);
   return "postponed";
@@ -356,6 +360,28 @@ function offerRollback(problems: readonly Problem[], edited: string): readonly P
   const own = { fix: last.fix, remedies: last.remedies ?? [[]] };
   const advice = advise`${own} ${OR}To roll back without this change, set ${restore(edited)} back, and run ${UP}.`;
   return [...problems.slice(0, -1), { ...last, ...advice }];
+}
+
+function asksToMigrate(olds: Properties, news: Properties): boolean {
+  return olds["activeSide"] === "source" && news["activeSide"] === "target";
+}
+
+function advisesOtherHosts({ remedies: [preferred = []] = [] }: Problem): boolean {
+  return preferred.some(
+    (action) => action.kind === "replace" || (action.kind === "unset" && action.setting.startsWith("hosts.")),
+  );
+}
+
+/** A migration is refused while the members differ from `hosts`, so advice to change them must hold it back too. */
+function adviseSeparateUpdate(problems: readonly Problem[], olds: Properties, news: Properties): Problem[] {
+  return problems.map((problem) => {
+    if (!asksToMigrate(olds, news) || !advisesOtherHosts(problem)) return problem;
+    const [preferred = [], ...others] = problem.remedies ?? [];
+    const own = { fix: problem.fix, remedies: [preferred] };
+    const { fix, remedies } =
+      advise`${own} Set ${setting("active", "source")} for that update, and migrate afterwards.`;
+    return { ...problem, fix, remedies: [...remedies, ...others] };
+  });
 }
 
 /** Whether a new resource, as after the loss of the state, finds its ensemble installed while a rollback is due. */

@@ -1,4 +1,5 @@
 /** The operations of `ZooKeeperEnsemble`: install, change server by server, compare with the arguments, remove. */
+import { isDeepStrictEqual } from "node:util";
 import { listHostNames } from "../../arguments/hosts";
 import { defineProblem } from "../../engine/errors";
 import { Refusal, MigrationError } from "../../engine/errors";
@@ -14,6 +15,7 @@ import { formatFacts } from "../../report/plan-text";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import {
   getEnsembleId,
+  getHostAddress,
   getRestoreId,
   type EnsembleArgs,
   type WrittenEnsemble,
@@ -177,7 +179,8 @@ async function runRound(session: Session, roster: Roster, change: Change): Promi
   const plan = planEnsemble(roster.args, { servers, round }, leftDown !== undefined);
   const down = servers.filter(({ mode }) => mode === "down").map(({ name }) => name);
   if (leftDown && down.length > 0) progress.log(`left stopped: ${down.join(", ")}; ${leftDown}`);
-  if (plan.stages.length === 0 && !isLastRunUnfinished(await session.runs())) return [];
+  const addresses = round.members.map((name) => getHostAddress(roster.args.hosts, name));
+  if (plan.stages.length === 0 && isRecordedAsDone(await session.runs(), addresses)) return [];
   await saveEnsembleDiscovery(runtime, selectMembers(roster.args, roster.wanted));
   await copyFinalizedMarks(runtime, roster.wanted);
   const members = runtime.ensemble("target").selectServers(round.live);
@@ -188,7 +191,7 @@ async function runRound(session: Session, roster: Roster, change: Change): Promi
   const { restoreFrom } = roster.args;
   const restored = restoreFrom && !round.olderData?.restores ? getRestoreId(restoreFrom) : undefined;
   const run = await session
-    .run({ ...plan, operation: { kind: "install", restored } })
+    .run({ ...plan, operation: { kind: "install", restored, members: addresses } })
     .catch(async (error: unknown) => {
       throw error instanceof StepFailed ? await recoverFromFailure(session, { roster, round }, error) : error;
     });
@@ -205,8 +208,9 @@ async function runRound(session: Session, roster: Roster, change: Change): Promi
 export async function hasPendingEnsembleWork(args: WrittenEnsemble, caller: Caller): Promise<boolean> {
   const entries = await peekAtJournal(args);
   const runs = reconstructRuns(entries);
+  const addresses = listHostNames(args.hosts).map((name) => getHostAddress(args.hosts, name));
   return (
-    isLastRunUnfinished(runs) ||
+    !isRecordedAsDone(runs, addresses) ||
     isRebuildDue(runs) ||
     findOtherOwner(entries, "ensemble", caller) !== undefined
   );
@@ -262,6 +266,14 @@ function tryOnHosts<T>(
 function isLastRunUnfinished(runs: readonly Run[]): boolean {
   const last = runs.findLast(({ plan }) => plan.operation.kind !== "maintenance");
   return last !== undefined && (last.outcome === undefined || last.plan.operation.kind === "remove");
+}
+
+/** Whether the last run has finished with these members. Pulumi's state lacks a change of members that was killed between runs. */
+function isRecordedAsDone(runs: readonly Run[], addresses: readonly string[]): boolean {
+  const recorded = runs
+    .map(({ plan: { operation } }) => (operation.kind === "install" ? operation.members : undefined))
+    .findLast((members) => members !== undefined);
+  return !isLastRunUnfinished(runs) && isDeepStrictEqual(new Set(recorded ?? addresses), new Set(addresses));
 }
 
 /** Returns what {@link ensureEnsemble} would do, or the problems that prevent it. Changes nothing. */
@@ -346,7 +358,7 @@ const ALREADY_RESTORED =
 /** Covers every server that some round needs, even one that leaves later. Ports are probed only if a member does not serve. */
 async function listMemberFaults(runtime: RuntimeContext, { servers, rounds }: Change): Promise<string[]> {
   const needed = servers.filter(({ name }) => rounds.some(({ live }) => live.includes(name)));
-  if (!needed.some((state) => state.voters?.length && !isServing(state))) return [];
+  if (!needed.some((state) => (state.unpacked || state.voters?.length) && !isServing(state))) return [];
   return listHostFaults(runtime.ensemble("target").selectServers(needed.map(({ name }) => name)), {
     restarted: needed.filter(({ mode }) => mode === "hung").map(({ name }) => name),
   });

@@ -1,7 +1,7 @@
 /** Finds the hosts that take part in a change of a managed ensemble, and opens them. */
 import { listHostNames } from "../../arguments/hosts";
 import { defineProblem, gatherOrRefuse, ifReachable, Refusal } from "../../engine/errors";
-import { advise, OR, replaceHost, restore, UP } from "../../engine/remedy";
+import { advise, OR, replaceHost, restore, UP, type Advice } from "../../engine/remedy";
 import type { Hosts } from "../../host/contract";
 import { getEnsembleId, getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
 import { hasLeader, type SrvrAnswer } from "../../zookeeper/protocol/srvr";
@@ -83,12 +83,24 @@ export async function discoverRoster(args: EnsembleArgs, previous: Hosts = {}): 
       getEnsembleId(args),
     );
     const roster = buildRoster(args, { leaving, sightings, records });
+    const listed = [...sightings.values()]
+      .filter(({ isRunning }) => isRunning)
+      .flatMap(({ voters }) => voters);
+    const newcomer = servers.find(
+      ({ name, address }) => name in args.hosts && !listed.some((voter) => voter.address === address),
+    )?.name;
     const problems = await Promise.all(
       roster.lost.map(async (name) => {
         const address = getHostAddress(roster.args.hosts, name);
         const seenBy = await listServersThatReach(reached, address);
         return seenBy.length > 0
-          ? [leaverUnreachableProblem({ name: name in leaving ? name : undefined, address }, seenBy)]
+          ? [
+              leaverUnreachableProblem(
+                { name: name in leaving ? name : undefined, address },
+                seenBy,
+                newcomer,
+              ),
+            ]
           : [];
       }),
     );
@@ -121,12 +133,27 @@ function toSighting({ voters, answer: { kind }, isLeaving }: InspectedServer, is
   return { voters, isRunning: kind !== "refused" && !(isLeaving && isStuck) };
 }
 
+interface Leaver {
+  /** Absent if Pulumi's state does not know the member. */
+  readonly name?: string;
+  readonly address: string;
+}
+
 const leaverUnreachableProblem = defineProblem(
   "leaving-member-unreachable",
-  ({ name, address }: { readonly name?: string; readonly address: string }, seenBy: readonly string[]) => ({
-    where: name ?? address,
+  (leaver: Leaver, seenBy: readonly string[], newcomer: string | undefined) => ({
+    where: leaver.name ?? leaver.address,
     found: `a member that is not in hosts and that we cannot log in to, though its server runs, as ${seenBy.join(" and ")} can see`,
     expected: "a login with which it can be stopped and disabled, or a host that is gone for good",
-    ...advise`Put it back into ${name ? restore("hosts") : { ...replaceHost(address, address), fix: "hosts" }} with a login that works, run ${UP}, and then remove it. ${OR}Or switch that host off.`,
+    ...advise`Put it back into ${nameHostsWith(leaver, newcomer)} with a login that works, run ${UP}, and then remove it. ${OR}Or switch that host off.`,
   }),
 );
+
+/** @param newcomer a host that no running server lists, and that was to take the leaver's place */
+function nameHostsWith({ name, address }: Leaver, newcomer: string | undefined): Advice {
+  if (name) return restore("hosts");
+  return {
+    ...replaceHost(newcomer ?? address, address),
+    fix: newcomer ? `hosts in place of ${newcomer},` : "hosts",
+  };
+}

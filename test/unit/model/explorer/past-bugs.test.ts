@@ -216,6 +216,16 @@ const PAST_BUGS = {
     "target=5; up active=target; lose-state; power-off zk-new4; up readdress=zk-new4:zk-new7; recover finalize",
   "a full disk blocked an interrupted rollback after the state was lost":
     "default; up active=target; up active=source @ intent arm zk-new3#2 @ kill; fill-disk zk-new2; lose-state; recover roll-back",
+  "the operator had to give up the writes to a source that was enabled by hand":
+    "target=1 consumer=true; up; up active=target @ intent pin#5 @ power-off zk-new1; enable zk-old1 zk-old2 zk-old3; lose-state; up consumer=false; recover roll-back",
+  "a finished replacement went unnoticed after a kill and a revert":
+    "strategy=snapshot consumer=true; up; up readdress=zk-new2:zk-new4 @ end#5 @ kill; up revert=1; recover finalize",
+  "the advice to finish a replacement was refused because of the migration":
+    "target=5 strategy=snapshot; up; up readdress=zk-new4:zk-new6 @ intent retire zk-new4-replaced#2 @ kill; up revert=1; recover finalize",
+  "a member of an empty ensemble never joined a leader with an older epoch":
+    "default; up; elect zk-new3; elect zk-new3; wipe zk-new1 zk-new2; up --refresh; up version=3.9.4; recover roll-back",
+  "the preview of an interrupted installation missed a partition":
+    "default; up @ intent configure zk-new3#1 @ kill; partition zk-new1; up",
 };
 
 const simulate = createSimulator();
