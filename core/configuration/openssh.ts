@@ -99,7 +99,7 @@ function resolveSshEntry(query: SshQuery, includes: string): SshEntry | undefine
     user: login === NO_USER ? undefined : login,
     keyFiles,
     hasOpenSshLogin: hasCertificate || selectsAgentKey,
-    configText: `${disableOtherHostChecks(query.host, settings)}${includes}`,
+    configText: `${disableOtherHostChecks(query.host)}${includes}`,
     agent: agent === "SSH_AUTH_SOCK" ? undefined : agent,
     ...parseJumpHosts(getSetting("proxyjump"), getSetting("proxycommand")),
     ...lookUpKnownHost(
@@ -116,13 +116,19 @@ function resolveSshEntry(query: SshQuery, includes: string): SshEntry | undefine
 /**
  * Turns off the settings with which `ssh` would accept a host that lacks the pinned key. They cannot be fixed options,
  * because some builds of OpenSSH reject the keywords. Jump hosts keep them.
+ *
+ * It does so even if the lookup has not found them, because a `Match` block may apply only to the actual login.
  */
-function disableOtherHostChecks(host: string, settings: (key: string) => string[]): string {
-  const lines = Object.entries({ knownhostscommand: "none", gssapikeyexchange: "no" })
-    .filter(([key]) => settings(key).length > 0)
-    .map(([key, off]) => `  ${key} ${off}\n`);
+function disableOtherHostChecks(host: string): string {
+  supportedOverrides ??= HOST_CHECK_OVERRIDES.filter(
+    (option) => spawnSync("ssh", ["-G", "-F", "/dev/null", "-o", option, "localhost"]).status === 0,
+  );
+  const lines = supportedOverrides.map((option) => `  ${option}\n`);
   return lines.length === 0 ? "" : `Match originalhost ${host}\n${lines.join("")}Match all\n`;
 }
+
+const HOST_CHECK_OVERRIDES = ["KnownHostsCommand=none", "GSSAPIKeyExchange=no"];
+let supportedOverrides: readonly string[] | undefined;
 
 /** The values of each keyword, as `ssh -G` prints them. */
 function readSshSettings(

@@ -108,6 +108,17 @@ test("a key that a KnownHostsCommand prints does not replace the pinned one", as
   await expect(runOnce(resolveConnection(lines))).resolves.toBe("root\n");
 });
 
+test("a KnownHostsCommand that applies only to the default user does not replace the pinned key either", async () => {
+  const config = path("ssh-config-match");
+  const command = `KnownHostsCommand /bin/echo %H ${sshd.connection.hostKey}`;
+  // Without `final`, the lookup would match too, because the local user is root.
+  writeFileSync(config, `IdentityFile ${path("signed")}\nMatch final user root\n${command}\n`);
+  const resolver = new ConnectionResolver(createSshConfigLookup(config), { dialErrorLimit: 1 });
+  const written = { host: "127.0.0.1", port: sshd.port, hostKey: readPublicKey(path("a.pub")) };
+  const connection = connectionSchema.parse(resolver.complete("zk1", written));
+  expect(await captureRejection(runOnce(connection))).toMatchObject({ code: "host-key-mismatch" });
+});
+
 test("the pinned address counts, whatever the alias stands for now", async () => {
   const connection = resolveConnection([`IdentityFile ${path("signed")}`, "HostName 127.0.0.2"]);
   const { host, hostKey } = sshd.connection;
