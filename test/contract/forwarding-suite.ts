@@ -227,6 +227,20 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
     expect(run(client, `${process.execPath} -e '${program}'`)).toBe("true");
   });
 
+  test("a client that keeps its socket after the server has closed holds no descriptor of the proxy", async () => {
+    const countDescriptors = () => Number(run(old, `ls /proc/${PROXY_PID}/fd | wc -l`));
+    const before = countDescriptors();
+    const leaking = client.start(
+      `bash -c 'for _ in {1..10}; do exec {fd}<>/dev/tcp/${OLD}/2181; echo srvr >&$fd; cat <&$fd >/dev/null; done; echo ready; cat'`,
+    );
+    await once(leaking.stdout!, "data");
+    const during = countDescriptors();
+    leaking.stdin!.end();
+    await once(leaking, "exit");
+    // The last connection may still be closing.
+    expect(during).toBeLessThanOrEqual(before + 2);
+  });
+
   test("a client is listed once it has sent a request, but not for a four-letter word", async () => {
     await (await connect("ruok")).close();
     expect((await readForwardedClients(forwarding)).addresses).toEqual([]);

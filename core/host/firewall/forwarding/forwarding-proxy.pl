@@ -102,7 +102,8 @@ sub create_end {
 sub transfer {
   my ($end, $move) = @_;
   $move->($end) or return close_ends($end, \&reset_socket);
-  return close_ends($end, sub { close $_[0] }) if $end->{has_ended} && $end->{peer}{has_ended};
+  # ZooKeeper never closes only one direction, and waiting for the client would let it use up the descriptors.
+  return close_ends($end, sub { close $_[0] }) if $end->{has_ended} && !$end->{client};
   watch($_) for $end, $end->{peer};
 }
 

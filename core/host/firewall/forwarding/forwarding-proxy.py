@@ -132,7 +132,8 @@ class Proxy(object):
                 return
         except EnvironmentError:
             return self.close(end, reset)
-        if end.has_ended and end.peer.has_ended:
+        # ZooKeeper never closes only one direction, and waiting for the client would let it use up the descriptors.
+        if end.has_ended and not end.client:
             return self.close(end, lambda connection: connection.close())
         self.watch(end)
         self.watch(end.peer)
