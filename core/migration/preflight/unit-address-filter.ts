@@ -6,6 +6,7 @@
  */
 import { defineProblem, type Problem } from "../../engine/errors";
 import { getKnownValue } from "../../engine/fact";
+import type { Host } from "../../host/contract";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 
@@ -16,12 +17,19 @@ export async function checkUnitsDoNotFilter(
   const checks = servers.map(async ({ server: { name }, seen }) => {
     const supervisor = getKnownValue(seen?.supervisor);
     if (supervisor?.kind !== "systemd") return [];
-    // Before systemd 235 the property does not exist, and nothing is printed.
-    const argv = ["systemctl", "show", "--property=IPAddressDeny", "--", supervisor.unit];
-    const { stdout } = await source.server(name).host.run(argv);
-    return /^IPAddressDeny=\S/m.test(stdout) ? [unitFiltersProblem(name, supervisor.unit)] : [];
+    const unit = await findFilteringUnit(source.server(name).host, supervisor.unit);
+    return unit === undefined ? [] : [unitFiltersProblem(name, unit)];
   });
   return (await Promise.all(checks)).flat();
+}
+
+/** A unit inherits the filters of the slices above it, which `systemctl show` does not include. */
+async function findFilteringUnit(host: Host, unit: string): Promise<string | undefined> {
+  // Before systemd 235, IPAddressDeny does not exist, and is not printed.
+  const { stdout } = await host.run(["systemctl", "show", "--property=IPAddressDeny,Slice", "--", unit]);
+  if (/^IPAddressDeny=\S/m.test(stdout)) return unit;
+  const slice = /^Slice=(\S+)/m.exec(stdout)?.[1];
+  return slice === undefined || slice === unit ? undefined : findFilteringUnit(host, slice);
 }
 
 const unitFiltersProblem = defineProblem("forwarding-past-unit-filter", (where: string, unit: string) => ({

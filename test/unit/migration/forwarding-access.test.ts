@@ -36,12 +36,23 @@ test.each([
   expect(forwarded).toEqual([endpoints]);
 });
 
-test.each([
-  ["IPAddressDeny=0.0.0.0/0 ::/0\n", ["forwarding-past-unit-filter"]],
-  ["IPAddressDeny=\n", []],
-  ["", []],
-])("a unit that shows %j has the problems %j", async (stdout, codes) => {
-  const host = { run: async () => ({ code: 0, stdout, stderr: "" }) };
+const DENIES_ALL = "IPAddressDeny=0.0.0.0/0 ::/0\n";
+const IN_SLICES = {
+  "zookeeper.service": "Slice=data.slice\nIPAddressDeny=\n",
+  "data.slice": "Slice=-.slice\nIPAddressDeny=\n",
+  "-.slice": "IPAddressDeny=\n",
+};
+
+test.each<[string, Record<string, string>, string[]]>([
+  ["the unit filters", { "zookeeper.service": DENIES_ALL }, ["forwarding-past-unit-filter"]],
+  ["its slice filters", { ...IN_SLICES, "data.slice": DENIES_ALL }, ["forwarding-past-unit-filter"]],
+  ["the root slice filters", { ...IN_SLICES, "-.slice": DENIES_ALL }, ["forwarding-past-unit-filter"]],
+  ["nothing filters", IN_SLICES, []],
+  ["systemd has no filters", {}, []],
+])("checks the server's unit and the slices above it: %s", async (_, properties, codes) => {
+  const host = {
+    run: async (argv: string[]) => ({ code: 0, stdout: properties[argv.at(-1)!] ?? "", stderr: "" }),
+  };
   const source = { server: () => ({ host }) } as unknown as Ensemble;
   const supervisor = knownFact({ kind: "systemd", unit: "zookeeper.service" });
   const facts = {
