@@ -212,10 +212,12 @@ export async function reviewOlderData(
 
 /** Hosts that are up behind a failed SSH connection may restart their servers at any time, and would be a second writer. */
 async function requireLostQuorumOff({ runtime, roster, servers }: EnsembleObservation): Promise<void> {
-  const { hosts, clientPort } = roster.args;
+  const { hosts, clientPort, electionPort } = roster.args;
   const lost = roster.lost.map((name) => ({ name, address: getHostAddress(hosts, name) }));
   const peers = runtime.ensemble("target").servers;
-  const flags = await Promise.all(lost.map((member) => mayHostBeUp(member, peers, [clientPort])));
+  // A firewall may admit only clients to the client port, but it must admit the peers to the election port.
+  const ports = [clientPort, electionPort];
+  const flags = await Promise.all(lost.map((member) => mayHostBeUp(member, peers, ports)));
   const running = lost.filter((_, index) => flags[index]);
   const isUp = (voter: Voter) => running.some(({ address }) => address === voter.address);
   if (listMemberLists(servers).some((voters) => voters.filter(isUp).length > voters.length / 2))

@@ -216,6 +216,17 @@ describe("acceptEmptyMajority", () => {
     },
   );
 
+  test("does not take a majority for switched off because its firewalls admit only clients to the client port", async () => {
+    const stack = await simulate(
+      parseSequence(`${STANDING_ALONE}; break zk-new1 zk-new2; break-login zk-new1 zk-new2`),
+    );
+    for (const server of getMembers(stack.driver.cluster, "target").slice(0, 2))
+      server.filteredPort = LAYOUTS.target.clientPort;
+    expect(await listRefusals(stack, `${REPLACE} acceptEmptyMajority=true`)).toEqual([
+      "unfenced-quorum-runs",
+    ]);
+  });
+
   test("replaces two dead members of four", async () => {
     const stack = await simulate(
       parseSequence(`${STANDING_ALONE}; up add=zk-new6; power-off zk-new1 zk-new2`),
