@@ -90,6 +90,13 @@ test("copy: blind while every meta runs, then they stop; the primary stops last 
   ]);
 });
 
+test("the canary stores no value, so the report claims no write or read", () => {
+  const move = buildMove("copy");
+  const stages = planRepoint({ ...move, consumer: { ...move.consumer, canary: true } });
+  const canary = listSteps({ stages }).find(({ kind }) => kind === "pg.canary");
+  expect(canary?.verifies).toBe("a test table can be created, configured and dropped");
+});
+
 test.each(["copy", "recover"] as const)("%s: an offline plan needs no configuration", (method) => {
   const stop = pegasus.planFence(fakeConsumerMove(buildArgs(method), TREE));
   const record = stop.flatMap(({ steps }) => steps).find(({ kind }) => kind === "pg.record");

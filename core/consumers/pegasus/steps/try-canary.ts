@@ -19,7 +19,7 @@ export const tryCanary = definePegasusStep({
   describe: () => ({
     action: "canary: create a table, every partition fully healthy, set_app_envs, drop it",
     brief: "canary",
-    verifies: "a test table accepts a write and a read",
+    verifies: "a test table can be created, configured and dropped",
   }),
   observe: createAlwaysApplyObserver("the canary worked", "not tried yet"),
   apply: (context) => runPegasusCanary(context.runtime, getShellLocation(context), context.run),
