@@ -105,6 +105,16 @@ test.each([
   expect(files).toMatchObject({ epoch: undefined, window: undefined });
 });
 
+test("the files are read through the service user's link to its own directory", async () => {
+  run(`mkdir -p /var/lib/disk/zk; ln -s disk/zk ${DATA}`);
+  await startServer();
+  run(`chown -R nobody /var/lib/disk/zk; chown -h nobody ${DATA}`);
+  const { attempt } = await armFence(server);
+  const files = await freezeServer(server, attempt, { ...LONG_LEASE, readFrom: { log: "log.1", bytes: 0 } });
+  expect(files).toMatchObject({ epoch: 5n, logs: ["log.1"] });
+  expect(String(files.window)).toBe(run(`cat ${LOG}`));
+});
+
 test("rule 1: a server with a thread that does not stop is not read, and its lease still ends", async () => {
   await startServer();
   const { attempt } = await armFence(server);
