@@ -103,17 +103,20 @@ function toLeaderDonor({ server }: ServerFacts): Donor {
 
 const EMPTIED_FILES = { kind: "unusable", why: "files that began empty after the move" } as const;
 
+interface RollbackFacts extends EnsembleFacts {
+  readonly acceptDataLoss: boolean;
+  readonly baseline?: DataBaseline;
+  /** Lists the servers in whose place another host may have voted, so that their disks do not count. @default none */
+  readonly listSuperseded?: () => Promise<readonly string[]>;
+}
+
 /**
  * Chooses the donor of a rollback, even without a quorum. If too few disks can be read, the problems state which writes
  * could be lost.
  */
 export async function chooseRollbackDonor(
   ensemble: Ensemble,
-  {
-    acceptDataLoss,
-    baseline = {},
-    ...facts
-  }: EnsembleFacts & { readonly acceptDataLoss: boolean; readonly baseline?: DataBaseline },
+  { acceptDataLoss, baseline = {}, listSuperseded, ...facts }: RollbackFacts,
 ): Promise<DonorChoice> {
   const checkServerFiles = async ({ server, seen }: ServerFacts) => ({
     server,
@@ -150,10 +153,12 @@ export async function chooseRollbackDonor(
     donorLeads: false,
   };
   const needed = ensemble.servers.length - ensemble.quorum + 1;
-  if (usable.length >= needed) return { chosen, problems: [] };
+  const superseded = (await listSuperseded?.()) ?? [];
+  const counted = usable.filter(({ server }) => !superseded.includes(server.name));
+  if (counted.length >= needed) return { chosen, problems: [] };
   if (acceptDataLoss) return { chosen, mayLackWrites: true, problems: [] };
   const missing = ensemble.servers.filter(
-    ({ name }) => !usable.some((candidate) => candidate.server.name === name),
+    ({ name }) => !counted.some((candidate) => candidate.server.name === name),
   );
   return {
     chosen,
@@ -162,7 +167,7 @@ export async function chooseRollbackDonor(
       {
         code: "too-few-usable-disks",
         where: missing.map((server) => server.name).join(", "),
-        found: `${usable.length} usable disk${usable.length === 1 ? "" : "s"} of ${ensemble.servers.length} (${best.server.name}, ${chosen.donorDescription})`,
+        found: `${counted.length} usable disk${counted.length === 1 ? "" : "s"} of ${ensemble.servers.length} (${best.server.name}, ${chosen.donorDescription})`,
         expected: `at least ${needed}: acknowledged writes may exist only on the other disks`,
         ...advise`Bring one of them back. ${OR}Or set ${setting("acceptDataLoss", true)} to roll back with ${best.server.name}:
           every write acknowledged after zxid ${formatZxid(best.lastZxid)} would be lost, and none up to it.`,

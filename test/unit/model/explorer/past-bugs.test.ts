@@ -226,6 +226,8 @@ const PAST_BUGS = {
     "default; up; elect zk-new3; elect zk-new3; wipe zk-new1 zk-new2; up --refresh; up version=3.9.4; recover roll-back",
   "the preview of an interrupted installation missed a partition":
     "default; up @ intent configure zk-new3#1 @ kill; partition zk-new1; up",
+  "a rollback counted the disk of a member whose id had been passed on":
+    "source=1; up active=target; fill-disk zk-new2 zk-new3; repair zk-new3; up replace=zk-new2:zk-new6 @ intent stop zk-new3#2 @ power-off zk-new1; enable zk-new2; up revert=1; up active=source; recover roll-back",
 };
 
 const simulate = createSimulator();
