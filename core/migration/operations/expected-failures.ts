@@ -21,11 +21,8 @@ import { isOriginDown, verifyMigration } from "./verification";
 
 /** Only a rollback is warned of faults on its destination, because a migration's preflight refuses them. */
 export async function predictMoveFailure(context: MigrationContext, to: ActiveSide): Promise<string[]> {
-  const faults = await Promise.all([
-    to === "source" ? listSideFaults(context, to, { skipsUnreachable: true }) : [],
-    findIsolatedStandalone(context, to),
-  ]);
-  return formatFaultWarning(faults.flat());
+  if (to === "target") return formatFaultWarning(await findIsolatedStandalone(context, to));
+  return formatFaultWarning(await listSideFaults(context, to, { skipsUnreachable: true }));
 }
 
 /** For work that leaves the data where it is, such as a repointing. */
@@ -58,11 +55,7 @@ export async function predictResumeFailure(
     ({ id, pointOfNoReturn }) => pointOfNoReturn && run.results.has(id),
   );
   const [faults, reasons] = await Promise.all([
-    Promise.all([
-      listSideFaults(context, to),
-      listHostFaults(getEnsemble(context, from)),
-      findIsolatedStandalone(context, to),
-    ]),
+    Promise.all([listSideFaults(context, to), listHostFaults(getEnsemble(context, from))]),
     isCommitted ? listCriticalFindings(context) : findOriginOutage(context, run, from),
   ]);
   return [...formatFaultWarning(faults.flat()), ...reasons.map(formatExpectedFailure)];
@@ -90,11 +83,16 @@ function getEnsemble({ runtime, history }: MigrationContext, side: ActiveSide) {
   return getRecordedEnsemble(runtime, history.runs, side);
 }
 
-function listSideFaults(context: MigrationContext, side: ActiveSide, scope?: FaultScope): Promise<string[]> {
-  return listHostFaults(getEnsemble(context, side), {
-    ...scope,
-    clients: listConsumerEndpoints(context, side),
-  });
+async function listSideFaults(
+  context: MigrationContext,
+  side: ActiveSide,
+  scope?: FaultScope,
+): Promise<string[]> {
+  const faults = await Promise.all([
+    listHostFaults(getEnsemble(context, side), { ...scope, clients: listConsumerEndpoints(context, side) }),
+    findIsolatedStandalone(context, side),
+  ]);
+  return faults.flat();
 }
 
 /** The final verification connects from another host, and a standalone server has no peer for that. */

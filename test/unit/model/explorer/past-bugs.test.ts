@@ -228,6 +228,8 @@ const PAST_BUGS = {
     "default; up @ intent configure zk-new3#1 @ kill; partition zk-new1; up",
   "a rollback counted the disk of a member whose id had been passed on":
     "source=1; up active=target; fill-disk zk-new2 zk-new3; repair zk-new3; up replace=zk-new2:zk-new6 @ intent stop zk-new3#2 @ power-off zk-new1; enable zk-new2; up revert=1; up active=source; recover roll-back",
+  "the preview of an undo missed that the standalone target was cut off":
+    "target=1; up active=target; partition zk-new1; up active=source @ done start zk-old1#2 @ kill; up revert=1",
 };
 
 const simulate = createSimulator();
