@@ -28,7 +28,9 @@ RUN apt-get update \
 COPY --from=golang:1.26-bookworm /usr/local/go /usr/local/go
 # One test of the nightly tier needs Java 8, which Debian 12 does not have.
 COPY --from=eclipse-temurin:8-jdk /opt/java/openjdk /opt/temurin-8
-ENV PATH=$PATH:/usr/local/go/bin JAVA8_HOME=/opt/temurin-8 LANG=C.UTF-8
+# Another needs an S3 server. This is the SeaweedFS project's own image.
+COPY --from=chrislusf/seaweedfs:4.18 /usr/bin/weed /opt/seaweedfs/bin/weed
+ENV PATH=$PATH:/usr/local/go/bin JAVA8_HOME=/opt/temurin-8 SEAWEEDFS_HOME=/opt/seaweedfs LANG=C.UTF-8
 
 # A mounted checkout belongs to another user, and git refuses to work in such a directory.
 RUN git config --system --add safe.directory '*'

@@ -75,7 +75,7 @@ export interface PulumiOptions {
 
 /** A stack of this checkout's program, with a `file://` backend below `folder`. */
 export class PulumiStack {
-  readonly env: Readonly<Record<string, string>>;
+  env: Readonly<Record<string, string>>;
 
   private readonly configPath: string;
 
@@ -106,6 +106,15 @@ export class PulumiStack {
     await stack.runOrThrow(["stack", "init", STACK_NAME]);
     stack.configure(config);
     return stack;
+  }
+
+  /**
+   * Continues with an empty stack in another backend, and the same configuration.
+   * @param backendEnv `PULUMI_BACKEND_URL` and the backend's credentials
+   */
+  async switchBackend(backendEnv: Readonly<Record<string, string>>): Promise<void> {
+    this.env = { ...this.env, ...backendEnv };
+    await this.runOrThrow(["stack", "init", STACK_NAME]);
   }
 
   /** Where plan pages and reports go, unless the configuration says otherwise. */

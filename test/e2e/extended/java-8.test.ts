@@ -1,10 +1,9 @@
 /** Tests moves with Java 8 on all hosts, as in CDH. */
-import { runOrThrow } from "../../lab/shell";
-import { getCheckoutDir } from "../../lab/layout";
 import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import { discoverMigrationArgs, runPreview } from "../direct/discovered";
 import { SOURCE_SERVER_SCRIPT, Scene } from "../direct/scene";
 import { readTree, createZnodes } from "../direct/tree";
+import { ensureCondaPackage } from "../harness/conda-packages";
 
 /** Installs Java 8 from the directory $1 on this machine, and removes the lab's JVM flags, which need Java 17. */
 const INSTALL = `set -e
@@ -13,11 +12,7 @@ sed -i /JAVA_TOOL_OPTIONS/d /root/.bashrc`;
 
 let scene: Scene;
 beforeAll(async () => {
-  const home =
-    (await runOrThrow([process.execPath, `${getCheckoutDir()}/scripts/java-8.mjs`]))
-      .trim()
-      .split("\n")
-      .at(-1) ?? "";
+  const home = await ensureCondaPackage("java-8");
   scene = await Scene.openWithoutTarget({ scenario: "zookeeper", systemd: true });
   await Promise.all(scene.lab.specs.map(({ name }) => scene.runOnHost(name, INSTALL, home)));
   const restart = `${SOURCE_SERVER_SCRIPT} stop; sed -i /JVMFLAGS/d /opt/zookeeper-3.4.14/conf/java.env; ${SOURCE_SERVER_SCRIPT} start`;
