@@ -11,6 +11,7 @@ import { start } from "../../zookeeper/steps/service/start";
 import { backUpData } from "../../zookeeper/steps/undo/back-up-data";
 import { predictGuardedLoss } from "../../zookeeper/steps/undo/data-guard";
 import { checkAbandonedSideStopped } from "../preflight/abandoned-side";
+import { findForwardingOutage } from "../preflight/forwarding";
 import { formatFaultWarning, listHostFaults, type FaultScope } from "../preflight/host-faults";
 import { listConsumerEndpoints } from "../state/consumers";
 import type { MigrationContext } from "../state/context";
@@ -27,9 +28,15 @@ export async function predictMoveFailure(context: MigrationContext, to: ActiveSi
 
 /** For work that leaves the data where it is, such as a repointing. */
 export async function warnOfActiveSideFaults(context: MigrationContext): Promise<string[]> {
-  return formatFaultWarning(
-    await listSideFaults(context, context.history.active, { skipsUnreachable: true }),
-  );
+  const { args, history } = context;
+  const needsForwarding = args.consumers.some(({ name }) => history.awaitsRepointing(name));
+  const [faults, down] = await Promise.all([
+    listSideFaults(context, history.active, { skipsUnreachable: true }),
+    needsForwarding ? findForwardingOutage(context) : [],
+  ]);
+  const reasons =
+    down.length > 0 ? [`the old addresses lead only to ${down.join(", ")}, where no server answers`] : [];
+  return [...formatFaultWarning(faults), ...reasons.map(formatExpectedFailure)];
 }
 
 /** Deferred steps, and a repair of the ensemble in the same update, may resolve a finding. */

@@ -4,8 +4,8 @@
  */
 import { diffConfigFiles } from "../../consumers/config-files";
 import { RunFailedError, requiresDecision } from "../../engine/advice";
-import { MigrationError } from "../../engine/errors";
-import { advise, DESTROY, OR, SAME_COMMAND, setting, UP, type Advice } from "../../engine/remedy";
+import { ifObservable, MigrationError } from "../../engine/errors";
+import { advise, DESTROY, OR, repair, SAME_COMMAND, setting, UP, type Advice } from "../../engine/remedy";
 import { showProgress } from "../../engine/progress";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
@@ -25,6 +25,7 @@ import {
 import type { Row } from "../../report/model";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { matchesArgumentFingerprint } from "../plan/choices";
+import { findForwardingOutage } from "../preflight/forwarding";
 import type { MigrationArgs, RepointArgs } from "../state/args";
 import type { History } from "../state/history";
 import { readHistory } from "../state/history";
@@ -151,9 +152,9 @@ export async function repointConsumer(session: Session, request: RepointRequest)
   } catch (error) {
     if (!(error instanceof MigrationError) || !history.awaitsRepointing(consumer.name)) throw error;
     const runs = await session.runs().catch(() => history.runs);
-    throw readHistory(runs).isReleased(consumer.name)
-      ? new NotRestarted(consumer.name, to, error)
-      : new StaysFenced(consumer.name, to, error);
+    const down = (await ifObservable(findForwardingOutage({ runtime, history }))) ?? [];
+    const failure = { consumer: consumer.name, to, cause: error, first: adviseRestoringForwarding(down) };
+    throw readHistory(runs).isReleased(consumer.name) ? new NotRestarted(failure) : new StaysFenced(failure);
   }
 }
 
@@ -190,15 +191,28 @@ function createDataNotMovedError(to: string, history: History): MigrationError {
 /** Repointing failed after the data was moved. */
 export abstract class RepointFailed extends RunFailedError {}
 
+interface RepointFailure {
+  readonly consumer: string;
+  readonly to: ActiveSide;
+  readonly cause: Error;
+  /** What to do before the repointing is tried again. May be empty. */
+  readonly first: Advice;
+}
+
+function adviseRestoringForwarding(down: readonly string[]): Advice {
+  if (down.length === 0) return advise``;
+  return advise`The old addresses lead only to servers that are down, so bring ${repair(down, down.join(" or "))} back. `;
+}
+
 class StaysFenced extends RepointFailed {
-  constructor(consumer: string, to: ActiveSide, cause: Error) {
+  constructor({ consumer, to, cause, first }: RepointFailure) {
     const isOpen = !requiresDecision(cause);
     const lost = isOpen && to === "target" ? "; nothing is lost" : "";
     // @cause The data has moved, but a consumer could not be repointed or verified. Its writers are still paused.
     // @remedy Fix the error printed above it and run the same command again, or change active and run pulumi up.
     super("consumer-stays-fenced", {
       facts: `${cause.message}\n${consumer} stays fenced${lost}.`,
-      advice: isOpen ? RECOVERY_ADVICE[to] : undefined,
+      advice: isOpen ? advise`${first}${RECOVERY_ADVICE[to]}` : undefined,
       cause,
     });
   }
@@ -208,12 +222,12 @@ class StaysFenced extends RepointFailed {
  * The error for a repointing that failed after the consumer had reconnected by itself, so its writers are not paused.
  */
 class NotRestarted extends RepointFailed {
-  constructor(consumer: string, to: ActiveSide, cause: Error) {
+  constructor({ consumer, to, cause, first }: RepointFailure) {
     // @cause Repointing failed, but the consumer already uses the active ensemble and its writers are running.
     // @remedy Fix the error printed above it, and run the same command again.
     super("consumer-not-restarted", {
       facts: `${cause.message}\n${consumer} already uses the ${to}, and its writers are running.`,
-      advice: advise`Fix the cause and run ${SAME_COMMAND} again.`,
+      advice: advise`${first}Fix the cause and run ${SAME_COMMAND} again.`,
       cause,
     });
   }

@@ -11,7 +11,9 @@ import {
   type ForwardedClient,
 } from "../../zookeeper/observation/forwarded-clients";
 import { isPortFiltered } from "../../host/firewall/port-filter";
+import { hasLeader } from "../../zookeeper/protocol/srvr";
 import { formatServers, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
+import { getForwardingDestination } from "../../zookeeper/server/forwarding-pairs";
 import { forwardsElsewhere, readForwardingState } from "../../zookeeper/server/forwarding-rules";
 import { formatSessionLossWarnings } from "../../zookeeper/steps/cutover/keep-sessions";
 import { type MigrationArgs } from "../state/args";
@@ -134,6 +136,18 @@ export async function findForwardingDrift({ runtime, history }: MigrationContext
   const kinds = await Promise.all(servers.map((server) => ifReachable(classify(server))));
   const select = (kind: keyof ForwardingDrift) => servers.filter((_, index) => kinds[index] === kind);
   return { kept: select("kept"), missing: select("missing"), unwanted: select("unwanted") };
+}
+
+/** Names the servers to which the old addresses lead, if none of them serves. Forwarded clients then have no server. */
+export async function findForwardingOutage({
+  runtime,
+  history,
+}: Omit<MigrationContext, "args">): Promise<string[]> {
+  if (!isForwarding(history)) return [];
+  const move = { from: runtime.ensemble("source"), to: runtime.ensemble("target") };
+  const names = [...new Set(move.from.servers.map(({ name }) => getForwardingDestination(move, name).name))];
+  const statuses = await move.to.selectServers(names).status({ quick: true });
+  return statuses.some(hasLeader) ? [] : names;
 }
 
 /** Warns if a firewall limits who may use the source, while anyone may use a server of the target. */

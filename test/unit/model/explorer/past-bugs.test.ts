@@ -230,6 +230,8 @@ const PAST_BUGS = {
     "source=1; up active=target; fill-disk zk-new2 zk-new3; repair zk-new3; up replace=zk-new2:zk-new6 @ intent stop zk-new3#2 @ power-off zk-new1; enable zk-new2; up revert=1; up active=source; recover roll-back",
   "the preview of an undo missed that the standalone target was cut off":
     "target=1; up active=target; partition zk-new1; up active=source @ done start zk-old1#2 @ kill; up revert=1",
+  "nothing named the dead server to which the only old address was forwarded":
+    "source=1 consumer=true; up; up active=target @ intent pause writers of app 1#1 @ power-off zk-new1; recover roll-back",
 };
 
 const simulate = createSimulator();
