@@ -178,6 +178,7 @@ function reconstructRun(entries: readonly Entry[], describe?: StepDescriber): Ru
   const first = entries[0];
   if (first?.event !== "begin") return undefined;
   let plan = fromStoredPlan(first.plan, describe);
+  let { number } = first;
   const steps = new Map(listSteps(plan).map((step) => [step.id, step]));
   const begun = new Map<string, Step>();
   const results = new Map<string, JsonObject>();
@@ -192,6 +193,8 @@ function reconstructRun(entries: readonly Entry[], describe?: StepDescriber): Ru
     if (entry.event === "begin" && entry.seq > first.seq && isStandbyOperation(plan.operation)) {
       const rest = fromStoredPlan(entry.plan, describe);
       plan = appendPlan(plan, rest);
+      // The cutover follows whatever has run during the standby, and precedes the next run, which gets the same number.
+      if (entry.number !== undefined) number = entry.number - 0.5;
       for (const step of listSteps(rest)) {
         steps.set(step.id, step);
         for (const state of [begun, results, found]) state.delete(step.id);
@@ -235,7 +238,7 @@ function reconstructRun(entries: readonly Entry[], describe?: StepDescriber): Ru
     plan,
     owner: first.owner,
     begun: first.at,
-    number: first.number,
+    number,
     entries,
     outcome,
     begunSteps: [...begun.values()],
@@ -310,8 +313,8 @@ export class Journal {
    * Appends the rest of a move to the plan of a standby, which turns the standby into an ordinary unfinished move. Steps
    * that both plans have count as not begun, so they must leave nothing on the hosts that needs an undo.
    */
-  extend({ owner, plan }: { owner: string; plan: Plan }): Promise<void> {
-    return this.write([{ event: "begin", format: JOURNAL_FORMAT, owner, plan: toStoredPlan(plan) }]);
+  extend({ owner, plan, number }: { owner: string; plan: Plan; number?: number }): Promise<void> {
+    return this.write([{ event: "begin", format: JOURNAL_FORMAT, owner, plan: toStoredPlan(plan), number }]);
   }
 
   /**

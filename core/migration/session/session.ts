@@ -274,7 +274,8 @@ function openSession({
     async continueStandby(standby, plan) {
       trust.checkResume(standby);
       progress.log(`continuing the standby: ${formatRun(standby)}`);
-      await Journal.resume(store, standby, getCurrentTime).extend({ owner, plan });
+      const number = (await readRuns()).length;
+      await Journal.resume(store, standby, getCurrentTime).extend({ owner, plan, number });
       return executeRest(await rereadRun(standby.id));
     },
     async undoRun(read) {

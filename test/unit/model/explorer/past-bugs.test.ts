@@ -232,6 +232,8 @@ const PAST_BUGS = {
     "target=1; up active=target; partition zk-new1; up active=source @ done start zk-old1#2 @ kill; up revert=1",
   "nothing named the dead server to which the only old address was forwarded":
     "source=1 consumer=true; up; up active=target @ intent pause writers of app 1#1 @ power-off zk-new1; recover roll-back",
+  "a consumer that was added during a standby was not rolled back":
+    "forwarding=false; up active=target; standby; up consumer=true; destroy; recover roll-back",
 };
 
 const simulate = createSimulator();
