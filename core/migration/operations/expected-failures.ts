@@ -11,6 +11,7 @@ import { start } from "../../zookeeper/steps/service/start";
 import { backUpData } from "../../zookeeper/steps/undo/back-up-data";
 import { predictGuardedLoss } from "../../zookeeper/steps/undo/data-guard";
 import { checkAbandonedSideStopped } from "../preflight/abandoned-side";
+import { checkDataIntact, findDataBaseline } from "../preflight/data-intact";
 import { findForwardingOutage } from "../preflight/forwarding";
 import { formatFaultWarning, listHostFaults, type FaultScope } from "../preflight/host-faults";
 import { listConsumerEndpoints } from "../state/consumers";
@@ -132,11 +133,13 @@ async function listCriticalFindings(context: MigrationContext): Promise<string[]
 }
 
 async function findLostData(context: MigrationContext, run: Run): Promise<string[]> {
-  const { active } = context.history;
-  const loss = context.args.acceptDataLoss
-    ? undefined
-    : await predictGuardedLoss(run, getEnsemble(context, active));
-  return loss === undefined ? [] : [`the ${active} has lost data: ${loss}`];
+  const { args, history } = context;
+  if (args.acceptDataLoss) return [];
+  const origin = getEnsemble(context, history.active);
+  const loss = await predictGuardedLoss(run, origin);
+  if (loss !== undefined) return [`the ${origin.side} has lost data: ${loss}`];
+  const statuses = await origin.status({ quick: true });
+  return (await checkDataIntact(origin, statuses, findDataBaseline(history, origin.side))).map(formatProblem);
 }
 
 /** An undo stops only the servers that its move has started. */

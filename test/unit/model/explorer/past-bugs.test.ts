@@ -234,6 +234,8 @@ const PAST_BUGS = {
     "source=1 consumer=true; up; up active=target @ intent pause writers of app 1#1 @ power-off zk-new1; recover roll-back",
   "a consumer that was added during a standby was not rolled back":
     "forwarding=false; up active=target; standby; up consumer=true; destroy; recover roll-back",
+  "the preview of an undo missed that the serving ensemble had lost its data":
+    "target=1; up active=target; up active=source @ intent close zk-old3#2 @ kill; wipe zk-new1; up active=target",
 };
 
 const simulate = createSimulator();
