@@ -69,7 +69,10 @@ export async function performCommand(
     const preview = await driver.preview(request);
     if (name === "preview" || preview.end !== "succeeded") return { configuration, preview };
     const outcome = await driver.up(request, interrupt);
-    const isApplied = request.configuration.isApplied || outcome.end === "succeeded";
+    const isApplied =
+      request.configuration.isApplied ||
+      outcome.end === "succeeded" ||
+      (await hasOnlyInstalled(driver, outcome));
     return { configuration: { ...request.configuration, isApplied }, preview, outcome };
   }
   if (name === "destroy") return { configuration, outcome: await driver.destroy(interrupt) };
@@ -84,6 +87,11 @@ export async function performCommand(
   if (name === "lose-state") await driver.loseState();
   if (isEvent(command)) await driver.inject(command);
   return { configuration };
+}
+
+/** Whether the first `up` of a stack has stopped after the ensemble. Its hosts are then the ones to go back to. */
+async function hasOnlyInstalled(driver: Driver, { changed }: Outcome): Promise<boolean> {
+  return changed.slice(0, -1).includes("ensemble") && (await driver.readActiveSide()) === undefined;
 }
 
 /** Lists the error codes in a message, each once, the innermost first. */
