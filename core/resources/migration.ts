@@ -3,6 +3,7 @@ import { defineProblem, mergeProblems, Refusal, MigrationError, type Problem } f
 import { describeSteps } from "../engine/plan-text";
 import { advise, unset, UP } from "../engine/remedy";
 import { checkConsumerNames } from "../migration/preflight/check-consumers";
+import type { Review } from "../migration/review/review";
 import { listOfflineConsumers } from "../migration/state/consumers";
 import type { WrittenMigration } from "../migration/state/args";
 import { readArguments } from "../arguments/read";
@@ -102,7 +103,8 @@ export const migrationLifecycle: Lifecycle = withStoredState({
         return refuseInputs(news, concealSecrets(shown.problems, collectMigrationSecrets(args)));
       const { plan, summary, page } = shown;
       if (isPreviewCheck(news)) caller.log(formatFacts(formatPreviewRows(summary, page)));
-      const { files = {}, ...parts } = plan as { readonly files?: Readonly<Record<string, string>> };
+      // Clients change the data's size all the time. If that matters, the estimated pause changes too.
+      const { files = {}, size: _size, data: _data, ...parts } = plan as Partial<Review>;
       return acceptInputs(news, {
         plan: fingerprintPlanParts({ ...parts, ...files }),
         planPage: page && toPortablePath(page),
