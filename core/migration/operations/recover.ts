@@ -10,6 +10,7 @@ import { advise, UP } from "../../engine/remedy";
 import { CannotUndo } from "../../engine/undo";
 import { awaitConfirmedWrite } from "../../zookeeper/server/probe";
 import { arm } from "../../zookeeper/steps/fence/arm";
+import { requirePausedConsumersDeclared } from "../preflight/check-consumers";
 import { checkResume, requireHostNamesUnchanged } from "../session/check-run";
 import { ignoreConsents } from "../session/consent";
 import { withMigrationSession } from "../session/open";
@@ -72,6 +73,8 @@ export async function settleInterruptedCutover(session: Session, args: Migration
     await withMoveRecovery(session, options, () => session.resume(run));
     return true;
   }
+  // The undo would end the run, and with it the only record of that consumer's pause.
+  requirePausedConsumersDeclared(args, readHistory(await session.runs()));
   session.progress.log(`the move to the ${to} was not committed, and is undone`);
   try {
     await undoToleratingDestinationFailures(session, run, options.destinationHosts);

@@ -236,6 +236,8 @@ const PAST_BUGS = {
     "forwarding=false; up active=target; standby; up consumer=true; destroy; recover roll-back",
   "the preview of an undo missed that the serving ensemble had lost its data":
     "target=1; up active=target; up active=source @ intent close zk-old3#2 @ kill; wipe zk-new1; up active=target",
+  "recover left a consumer paused that Pulumi's state did not have":
+    "source=1 target=1 forwarding=false; up active=target; up active=source consumer=true @ done start zk-old1#1 @ kill; recover-writes; recover roll-back",
 };
 
 const simulate = createSimulator();
