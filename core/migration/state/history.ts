@@ -276,11 +276,20 @@ export function listFencedConsumers(
   const fenced = new Set<string>();
   for (const run of finalized ? [] : runs) {
     if (isRepointing(run) && isDone(run)) fenced.delete(getConsumerName(run));
-    if (!isMove(run) || run.outcome === "undone") continue;
-    for (const { params } of listBegunFenceSteps(run))
+    if (!isMove(run)) continue;
+    for (const { params } of run.outcome === "undone" ? listLastingPauses(run) : listBegunFenceSteps(run))
       if (typeof params["consumer"] === "string") fenced.add(params["consumer"]);
   }
   return [...fenced].filter((name) => !abandoned.includes(name));
+}
+
+/** An undo does not resume a consumer that already awaited its repointing, as a newly declared one does. */
+function listLastingPauses({ begunSteps }: Run): Step[] {
+  // The first pause command is the one whose undo resumes the writers.
+  return begunSteps.filter(
+    ({ kind, params, undo }) =>
+      kind === userCommand.kind && params["list"] === "pause" && params["index"] === 0 && undo === undefined,
+  );
 }
 
 function listPhaseSteps({ stages }: Plan, wanted: Phase): Step[] {
