@@ -36,6 +36,8 @@ export interface StoredState {
   readonly resources: readonly RecordedResource[];
   /** The resources whose create was called but has not returned. The engine does not know the result. */
   readonly creating: readonly Resource[];
+  /** The new inputs of an update that has not returned. Unlike a pending create, the next operation drops them. */
+  readonly updating?: Resource;
 }
 
 export const EMPTY_STATE: StoredState = { resources: [], creating: [] };
@@ -115,6 +117,7 @@ export class FakeEngine {
   }
 
   private async update(old: RecordedResource, inputs: Properties): Promise<void> {
+    this.save({ updating: { name: old.name, type: old.type, inputs } });
     try {
       const { outs } = await LIFECYCLES[old.type].update(old.id, old.outs, inputs);
       this.record(old, [{ ...old, inputs, outs, hasInitErrors: false }]);
@@ -122,6 +125,8 @@ export class FakeEngine {
       const partial = readPartialState(error);
       if (partial) this.record(old, [{ ...old, inputs, ...partial }]);
       throw error;
+    } finally {
+      this.save({});
     }
   }
 
@@ -134,7 +139,7 @@ export class FakeEngine {
   }
 
   private save(change: Partial<StoredState>): void {
-    this.state = { ...this.state, ...change };
+    this.state = { ...this.state, updating: undefined, ...change };
     this.listener.save(this.state);
   }
 }

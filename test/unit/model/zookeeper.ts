@@ -144,18 +144,7 @@ function isInQuorum({ process }: ServerMachine): boolean {
   return process?.epoch !== undefined;
 }
 
-/** The model has one leader for each side, so the empty standalone server of an abandoned installation ends when another starts. */
-function dropAbandonedStandalone(cluster: Cluster, side: ActiveSide): void {
-  const leader = getLeader(cluster, side);
-  if (!leader?.process || !isStandalone(leader) || leader.process.tree.counter) return;
-  const hasRival = getMembers(cluster, side).some(
-    (server) => server !== leader && server.process && isStandalone(server),
-  );
-  if (hasRival) leader.process = undefined;
-}
-
 function settleEnsemble(cluster: Cluster, side: ActiveSide): void {
-  dropAbandonedStandalone(cluster, side);
   const running = getMembers(cluster, side).filter(({ process }) => process);
   // A freeze is shorter than syncLimit, so frozen servers cause no election. They do not vote in one either.
   const active = running.filter(({ process }) => !process!.isFrozen && !process!.isHung);

@@ -37,6 +37,8 @@ export class Ledger {
   unfenced: readonly string[] = [];
   /** Whether writes that the operator has given up are left on a stopped ensemble. Replacing them takes a consent. */
   hasAbandonedWrites = false;
+  /** Whether the operator has caused a second, independent ensemble, which the model cannot follow. */
+  hasTwoHistories = false;
   /** The first violation. What happens afterwards has no meaning. */
   violation?: Violation;
   /** Whether the operator has stopped an ensemble that was enabled by hand. The advice says that its writes stay there. */
@@ -156,6 +158,10 @@ export class Ledger {
       getMembers(cluster, some).some((server) => server.isEnabledByHand && isServing(server));
     const other = getOppositeSide(side);
     if (isOpenedByHand(side) || ((side === this.side || this.isInEvent) && isOpenedByHand(other))) return;
+    const wroteByHand =
+      other === this.side && getMembers(cluster, other).some(({ isEnabledByHand }) => isEnabledByHand);
+    this.hasTwoHistories ||= this.isInEvent && wroteByHand && writes < cluster.acknowledged;
+    if (this.hasTwoHistories) return;
     if (side === "source" && this.hasConsent) this.excuseUnfencedTarget();
     if (this.openSides.includes(other)) {
       const summary = `the ${side} opens while the ${other} accepts writes${isOpenedByHand(other) ? " after a start by hand" : ""}`;

@@ -271,7 +271,7 @@ export class ModelDriver implements Driver {
       type: `zookeeper:index:${type}`,
       inputs,
     });
-    const { resources, creating } = this.stack;
+    const { resources, creating, updating } = this.stack;
     return JSON.stringify({
       deployment: {
         resources: resources.map((resource) => ({
@@ -279,10 +279,10 @@ export class ModelDriver implements Driver {
           outputs: resource.outs,
           delete: resource.isReplaced,
         })),
-        pending_operations: creating.map((resource) => ({
-          type: "creating",
-          resource: toExported(resource),
-        })),
+        pending_operations: [
+          ...creating.map((resource) => ({ type: "creating", resource: toExported(resource) })),
+          ...(updating ? [{ type: "updating", resource: toExported(updating) }] : []),
+        ],
       },
     });
   }

@@ -3,7 +3,7 @@ import { FINALIZED_MARKER_FILE } from "../../../../core/journal/state-directory"
 import type { StackOperation } from "../../../../core/migration/state/allowed-operations";
 import { getMachines, getMembers } from "../cluster";
 import { listStackOperations } from "./allowed-pairs";
-import { createConfiguration, type Configuration } from "./configuration";
+import { applyEdits, createConfiguration, type Configuration } from "./configuration";
 import { listErrorCodes, performCommand, type CommandResult, type Interrupter } from "./driver";
 import { hasFault } from "./events";
 import type { Violation } from "./ledger";
@@ -74,8 +74,14 @@ export class Simulation {
 
   /** The sequence also ends when no data is left to migrate. */
   get hasEnded(): boolean {
-    const { violation, hasAcceptedEmptyTree, hasLostMajority, hasUsedTarget } = this.driver.ledger;
-    return violation !== undefined || hasAcceptedEmptyTree || (hasLostMajority && !hasUsedTarget);
+    const { violation, hasAcceptedEmptyTree, hasLostMajority, hasUsedTarget, hasTwoHistories } =
+      this.driver.ledger;
+    return (
+      violation !== undefined ||
+      hasAcceptedEmptyTree ||
+      hasTwoHistories ||
+      (hasLostMajority && !hasUsedTarget)
+    );
   }
 
   get state(): State {
@@ -90,8 +96,9 @@ export class Simulation {
 
   /** @param chooseEvent may interrupt the command once, which is then recorded in {@link commands} */
   async run(command: Command, chooseEvent = toInterrupter(command)): Promise<void> {
-    if (this.hasEnded) return;
     const { ledger } = this.driver;
+    ledger.hasTwoHistories ||= this.installsSecondTarget(command);
+    if (this.hasEnded) return;
     let interruption: Interruption | undefined;
     const interrupt: Interrupter = (point) => {
       const event = interruption ? undefined : chooseEvent?.(point);
@@ -154,6 +161,14 @@ export class Simulation {
       this.report(finding && { property, ...finding });
     }
     return result;
+  }
+
+  /** A stack without state that names none of the running target's hosts is another migration. */
+  private installsSecondTarget({ name, args }: Command): boolean {
+    if (name !== "up" || this.driver.stack.resources.length > 0) return false;
+    const { members } = applyEdits(this.configuration, args);
+    const installed = getMembers(this.driver.cluster, "target").filter(({ launch }) => launch);
+    return installed.length > 0 && !installed.some((server) => server.name in members);
   }
 
   private report(violation: Violation | undefined): void {

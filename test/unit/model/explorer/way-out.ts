@@ -40,6 +40,7 @@ export async function findWayOut(stack: Stack, goal: string | undefined): Promis
   // Only a backup helps then.
   if (driver.ledger.hasLostMajority) return undefined;
   await stopFaults(stack);
+  if (driver.ledger.hasTwoHistories) return undefined;
   const isServing = () => describeOutage(driver) === undefined;
   const stuck = isServing() ? undefined : await followAdvice(stack, "end the outage", undefined, isServing);
   if (stuck) return stuck;
