@@ -49,12 +49,11 @@ export function countServedWrites(cluster: Cluster, side: ActiveSide): number | 
 /** Returns the number of the latest write that any host still has, even in a backup or a staged copy. */
 export function findLatestStoredWrite({ servers, acknowledged }: Cluster): number {
   if (servers.some(({ process }) => process?.tree.counter?.version === acknowledged)) return acknowledged;
-  return Math.max(
-    0,
-    ...servers.flatMap(({ disk }) =>
-      disk.listByAge(/\/(log|snapshot)\.\w+$/).map((path) => readLatestWrite(disk, path)),
-    ),
+  const stored = servers.flatMap(({ disk }) =>
+    disk.listByAge(/\/(log|snapshot)\.\w+$/).map((path) => readLatestWrite(disk, path)),
   );
+  // The files from before a restore have later writes, which were given up.
+  return Math.min(acknowledged, Math.max(0, ...stored));
 }
 
 /** Describes how the target's running servers could get two leaders, if they could. */
