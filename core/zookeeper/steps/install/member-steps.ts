@@ -109,8 +109,10 @@ export const confirm = defineInstallStep({
   observe: createAlwaysApplyObserver("confirmed", "not confirmed yet"),
   async apply({ runtime, host, installed, params: { witnesses } }) {
     const ensemble = runtime.ensemble("target");
-    const answer = await ensemble.server(host.name).status();
-    if (answer.kind === "serving" && answer.version !== installed.version)
+    const server = ensemble.server(host.name);
+    const answer = await server.status();
+    // After a rollback, the host of a disabled server may still forward its client port to the source.
+    if (answer.kind === "serving" && answer.version !== installed.version && !(await server.isDisabled()))
       throw new MigrationError(
         "server-runs-other-version",
         `found ZooKeeper ${answer.version} running; expected ${installed.version}. Check what starts the server on this host.`,

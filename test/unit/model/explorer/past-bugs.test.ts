@@ -238,6 +238,8 @@ const PAST_BUGS = {
     "target=1; up active=target; up active=source @ intent close zk-old3#2 @ kill; wipe zk-new1; up active=target",
   "recover left a consumer paused that Pulumi's state did not have":
     "source=1 target=1 forwarding=false; up active=target; up active=source consumer=true @ done start zk-old1#1 @ kill; recover-writes; recover roll-back",
+  "a forwarded answer was taken for that of a stopped member":
+    "consumer=true; up active=target; up heap=768m @ intent start zk-new2#2 @ kill; up active=source @ end#3 @ kill; recover roll-back",
 };
 
 const simulate = createSimulator();
