@@ -35,9 +35,8 @@ export async function warnOfActiveSideFaults(context: MigrationContext): Promise
     listSideFaults(context, history.active, { skipsUnreachable: true }),
     needsForwarding ? findForwardingOutage(context) : [],
   ]);
-  const reasons =
-    down.length > 0 ? [`the old addresses lead only to ${down.join(", ")}, where no server answers`] : [];
-  return [...formatFaultWarning(faults), ...reasons.map(formatExpectedFailure)];
+  const outage = down.length > 0 ? [`no forwarding of the old addresses without ${down.join(", ")}`] : [];
+  return formatFaultWarning([...faults, ...outage]);
 }
 
 /** Deferred steps, and a repair of the ensemble in the same update, may resolve a finding. */

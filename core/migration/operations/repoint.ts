@@ -201,7 +201,8 @@ interface RepointFailure {
 
 function adviseRestoringForwarding(down: readonly string[]): Advice {
   if (down.length === 0) return advise``;
-  return advise`The old addresses lead only to servers that are down, so bring ${repair(down, down.join(" or "))} back. `;
+  return advise`The old addresses may lead to no server. Bring ${repair(down, down.join(", "))} back, or give the
+    consumer the new addresses by hand and restart it. `;
 }
 
 class StaysFenced extends RepointFailed {

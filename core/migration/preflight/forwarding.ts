@@ -10,9 +10,10 @@ import {
   observeForwardedClients,
   type ForwardedClient,
 } from "../../zookeeper/observation/forwarded-clients";
+import { findReachable } from "../../host/reachable";
 import { isPortFiltered } from "../../host/firewall/port-filter";
 import { hasLeader } from "../../zookeeper/protocol/srvr";
-import { formatServers, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
+import { formatServers, listServerNames, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
 import { getForwardingDestination } from "../../zookeeper/server/forwarding-pairs";
 import { forwardsElsewhere, readForwardingState } from "../../zookeeper/server/forwarding-rules";
 import { formatSessionLossWarnings } from "../../zookeeper/steps/cutover/keep-sessions";
@@ -138,16 +139,24 @@ export async function findForwardingDrift({ runtime, history }: MigrationContext
   return { kept: select("kept"), missing: select("missing"), unwanted: select("unwanted") };
 }
 
-/** Names the servers to which the old addresses lead, if none of them serves. Forwarded clients then have no server. */
+/** If no old address is known to lead to a server, names the old hosts and their destinations that are down. */
 export async function findForwardingOutage({
   runtime,
   history,
 }: Omit<MigrationContext, "args">): Promise<string[]> {
   if (!isForwarding(history)) return [];
   const move = { from: runtime.ensemble("source"), to: runtime.ensemble("target") };
-  const names = [...new Set(move.from.servers.map(({ name }) => getForwardingDestination(move, name).name))];
-  const statuses = await move.to.selectServers(names).status({ quick: true });
-  return statuses.some(hasLeader) ? [] : names;
+  const [reachable, statuses] = await Promise.all([
+    findReachable(move.from.servers.map(({ host }) => host)),
+    move.to.status({ quick: true }),
+  ]);
+  const serving = listServerNames({ servers: statuses.filter(hasLeader) });
+  const downByAddress = move.from.servers.map(({ name }) =>
+    [name, getForwardingDestination(move, name).name].filter(
+      (host) => !reachable.has(host) && !serving.includes(host),
+    ),
+  );
+  return downByAddress.every((down) => down.length > 0) ? [...new Set(downByAddress.flat())] : [];
 }
 
 /** Warns if a firewall limits who may use the source, while anyone may use a server of the target. */

@@ -240,6 +240,8 @@ const PAST_BUGS = {
     "source=1 target=1 forwarding=false; up active=target; up active=source consumer=true @ done start zk-old1#1 @ kill; recover-writes; recover roll-back",
   "a forwarded answer was taken for that of a stopped member":
     "consumer=true; up active=target; up heap=768m @ intent start zk-new2#2 @ kill; up active=source @ end#3 @ kill; recover roll-back",
+  "nothing named the dead old host through which a consumer was forwarded":
+    "source=1 consumer=true; up; up active=target @ done stop forwarding zk-new1#2 @ power-off zk-old1; up; recover finalize",
 };
 
 const simulate = createSimulator();
