@@ -27,26 +27,21 @@ export async function predictMoveFailure(context: MigrationContext, to: ActiveSi
   return formatFaultWarning(await listSideFaults(context, to, { skipsUnreachable: true }));
 }
 
-/** For work that leaves the data where it is, such as a repointing. */
-export async function warnOfActiveSideFaults(context: MigrationContext): Promise<string[]> {
-  const { args, history } = context;
-  const needsForwarding = args.consumers.some(({ name }) => history.awaitsRepointing(name));
-  const [faults, down] = await Promise.all([
-    listSideFaults(context, history.active, { skipsUnreachable: true }),
-    needsForwarding ? findForwardingOutage(context) : [],
-  ]);
+/** A forwarded consumer must be healthy before its repointing begins. */
+export async function predictRepointFailure(context: MigrationContext): Promise<string[]> {
+  const [faults, down] = await Promise.all([listActiveSideFaults(context), findForwardingOutage(context)]);
   const outage = down.length > 0 ? [`no forwarding of the old addresses without ${down.join(", ")}`] : [];
   return formatFaultWarning([...faults, ...outage]);
 }
 
 /** Deferred steps, and a repair of the ensemble in the same update, may resolve a finding. */
 export async function predictMaintenanceFailure(context: MigrationContext): Promise<string[]> {
-  const [warnings, critical] = await Promise.all([
-    warnOfActiveSideFaults(context),
+  const [faults, critical] = await Promise.all([
+    listActiveSideFaults(context),
     listCriticalFindings(context),
   ]);
   return [
-    ...warnings,
+    ...formatFaultWarning(faults),
     ...critical.map((text) => `pulumi up is expected to fail, unless it resolves this: ${text}`),
   ];
 }
@@ -88,6 +83,10 @@ function formatExpectedFailure(reason: string): string {
 
 function getEnsemble({ runtime, history }: MigrationContext, side: ActiveSide) {
   return getRecordedEnsemble(runtime, history.runs, side);
+}
+
+function listActiveSideFaults(context: MigrationContext): Promise<string[]> {
+  return listSideFaults(context, context.history.active, { skipsUnreachable: true });
 }
 
 async function listSideFaults(

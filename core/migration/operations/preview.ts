@@ -72,7 +72,7 @@ import { collectMigrationSecrets } from "../session/secrets";
 import { formatStandbyRow, observeStandby, standbyDivergedProblem } from "./standby-status";
 import {
   predictMaintenanceFailure,
-  warnOfActiveSideFaults,
+  predictRepointFailure,
   predictResumeFailure,
   predictMoveFailure,
   predictUndoFailure,
@@ -235,7 +235,7 @@ async function previewVerification(context: PreviewContext): Promise<Row[]> {
   const status = await observeServers(context);
   const rows = formatStatusRows(status);
   const repoints = !history.finalized && args.consumers.some(({ name }) => history.awaitsRepointing(name));
-  if (repoints) rows.push(...(await warnOfFailure(context, () => warnOfActiveSideFaults(context))));
+  if (repoints) rows.push(...(await warnOfFailure(context, () => predictRepointFailure(context))));
   if (findWorstLevel(status.findings) !== "critical") return rows;
   const outcome = repoints
     ? "the repointing is expected to fail"
