@@ -30,6 +30,7 @@ import {
 } from "../../zookeeper/steps/install/rounds";
 import { formatEnableCommand } from "../../zookeeper/server/disable";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
+import { isForwardingActive, readForwardingState } from "../../zookeeper/server/forwarding-rules";
 import { readIdRecords } from "../../zookeeper/server/id-records";
 import {
   describeLostData,
@@ -226,7 +227,8 @@ export async function observeChange(
     migrations.some(({ history }) => isLeftByRollback(args, history)) &&
     !servers.some(isServing);
   const hasOtherMembers = rolling.problems.length > 0 || rolling.rounds.some(changesMembers);
-  const planned = isAbandoned && hasOtherMembers ? planOfflineRound(roster, servers, together) : rolling;
+  const isOffline = isAbandoned && hasOtherMembers && !(await isForwardingBack(ensemble));
+  const planned = isOffline ? planOfflineRound(roster, servers, together) : rolling;
   requireNoProblems(planned.problems);
   const rounds = planned.rounds.filter(({ restoresQuorum }) => !(restoresQuorum && leftDown));
   const [first, ...later] = rounds as [Round, ...Round[]];
@@ -251,6 +253,12 @@ export async function observeChange(
   requireNoProblems(await checkConsumersBeforeRestart({ roster, members: roster.wanted, consumers }));
   const olderData = describeOlderData(older.description, consumers);
   return { ...change, rounds: [{ ...together, olderData: older.data }], olderData };
+}
+
+/** Until a rollback has removed its forwarding, the source answers at the members' addresses, so they never seem stopped. */
+async function isForwardingBack({ servers }: Ensemble): Promise<boolean> {
+  const states = await Promise.all(servers.map(({ endpoint }) => ifReachable(readForwardingState(endpoint))));
+  return states.some((state) => state !== undefined && isForwardingActive(state));
 }
 
 /** Reads the state of an ensemble's stack from the ensemble's own hosts. */

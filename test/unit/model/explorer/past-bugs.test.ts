@@ -241,7 +241,9 @@ const PAST_BUGS = {
   "a forwarded answer was taken for that of a stopped member":
     "consumer=true; up active=target; up heap=768m @ intent start zk-new2#2 @ kill; up active=source @ end#3 @ kill; recover roll-back",
   "nothing named the dead old host through which a consumer was forwarded":
-    "source=1 consumer=true; up; up active=target @ done stop forwarding zk-new1#2 @ power-off zk-old1; up; recover finalize",
+    "source=1 consumer=true; up; standby; up active=target @ done stop forwarding zk-new1#2 @ power-off zk-old1; up; recover finalize",
+  "members were changed while their hosts forwarded to the source":
+    "consumer=true; up active=target; up active=source @ intent resume writers of app 1#2 @ kill; up readdress=zk-new1:zk-new6; recover roll-back",
 };
 
 const simulate = createSimulator();
