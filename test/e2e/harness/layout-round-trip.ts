@@ -14,7 +14,7 @@ import { useStage, type Stage, type StageOptions } from "./stage";
 export interface LayoutExpectations {
   /** Matches the stack file that `init` writes. */
   readonly stackFile: RegExp;
-  /** Each matches the preview's output, in which every run of white space is a single space. */
+  /** Each matches the preview's output or its plan, in which every run of white space is a single space. */
   readonly preview: readonly RegExp[];
   /** Whether the neighbouring service starts at boot. @default true */
   readonly startsAtBoot?: boolean;
@@ -66,7 +66,10 @@ export function testLayoutRoundTrip(
     );
     load = await stage.startLoad({ inserts: 0 });
 
-    const output = expectSuccess(await stage.pulumi.preview()).replace(/\s+/g, " ");
+    const output = `${expectSuccess(await stage.pulumi.preview())} ${await stage.readPlan()}`.replace(
+      /\s+/g,
+      " ",
+    );
     for (const pattern of preview) expect(output).toMatch(pattern);
   });
 
