@@ -71,7 +71,7 @@ export async function performCommand(
     const outcome = await driver.up(request, interrupt);
     const isApplied =
       request.configuration.isApplied ||
-      outcome.end === "succeeded" ||
+      (outcome.end === "succeeded" && !hasPostponedEdit(request.configuration, outcome)) ||
       (await hasOnlyInstalled(driver, outcome));
     return { configuration: { ...request.configuration, isApplied }, preview, outcome };
   }
@@ -87,6 +87,10 @@ export async function performCommand(
   if (name === "lose-state") await driver.loseState();
   if (isEvent(command)) await driver.inject(command);
   return { configuration };
+}
+
+function hasPostponedEdit({ heap, previous }: Configuration, { output }: Outcome): boolean {
+  return heap !== previous?.heap && output["ensemble"]?.includes("postponed: ") === true;
 }
 
 /** Whether the first `up` of a stack has stopped after the ensemble. Its hosts are then the ones to go back to. */
