@@ -90,6 +90,12 @@ export function buildRoster(args: EnsembleArgs, { leaving, sightings, records }:
     const id = findServerId(lists, address) ?? findServerId(ownList, address);
     if (id !== undefined) ids.set(name, id);
   }
+  // A former member that runs again still lists itself, with the id that its successor has now.
+  for (const name of wanted) {
+    const others = [...sightings].flatMap(([other, { voters }]) => (other === name ? [] : [voters]));
+    const isShared = wanted.some((other) => other !== name && ids.get(other) === ids.get(name));
+    if (isShared && findServerId(others, getHostAddress(hosts, name)) === undefined) ids.delete(name);
+  }
   const changed = wanted.filter(
     (name) => ids.has(name) && ids.get(name) !== (args.myIds?.[name] ?? ids.get(name)),
   );

@@ -244,6 +244,8 @@ const PAST_BUGS = {
     "source=1 consumer=true; up; standby; up active=target @ done stop forwarding zk-new1#2 @ power-off zk-old1; up; recover finalize",
   "members were changed while their hosts forwarded to the source":
     "consumer=true; up active=target; up active=source @ intent resume writers of app 1#2 @ kill; up readdress=zk-new1:zk-new6; recover roll-back",
+  "a former member was added again with the id of its successor":
+    "target=5; up active=target; up finalized=true; up rename=zk-new3; up readdress=zk-new3:zk-new7; enable zk-new3; up add=zk-new3",
 };
 
 const simulate = createSimulator();
