@@ -187,10 +187,13 @@ export class ModelDriver implements Driver {
     await engine.up(hides ? hideTargetAddresses(this.cluster, program) : program, { isPreview, replace });
   }
 
-  /** The application starts when it is first declared, and keeps running if the declaration is removed. */
+  /**
+   * The application starts on the serving side once it is declared and a side serves. It keeps running if the declaration
+   * is removed.
+   */
   private deployConsumer(configuration: Configuration): void {
     const { cluster, ledger } = this;
-    if (cluster.consumer.disk.exists(CONSUMER_CONFIG)) return;
+    if (cluster.consumer.disk.exists(CONSUMER_CONFIG) || !ledger.isWritable) return;
     const addresses = listDeclaredServers(cluster, configuration, ledger.side).map(
       ({ address, side }) => `${address}:${LAYOUTS[side].clientPort}`,
     );
