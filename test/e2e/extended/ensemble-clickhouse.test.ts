@@ -36,12 +36,14 @@ test("a dead member is replaced before finalizing, and the forwarding and ClickH
   await load.waitForWrites();
   undisturbedSince = Date.now();
 
-  // The rules are read, because a connection through an old address would count as a client and prevent finalizing.
-  const deadAddress = stage.lab.host(dead).spec.address;
+  // The rules and the proxy's arguments are read, because a connection through an old address would count as a client
+  // and prevent finalizing.
+  const memberAddresses = members.map((name) => stage.lab.host(name).spec.address);
   for (const { name } of stage.old) {
-    const { stdout } = await stage.lab.host(name).exec(["nft", "list", "ruleset"]);
-    expect(stdout).toMatch(/dnat/);
-    expect(stdout).not.toContain(deadAddress);
+    const host = stage.lab.host(name);
+    expect((await host.exec(["nft", "list", "ruleset"])).stdout).toContain("jump to_proxy");
+    const { stdout } = await host.exec(["pgrep", "-af", "forwarding-prox[y]"]);
+    expect(memberAddresses).toContain(/ serve (\S+)/.exec(stdout)?.[1]);
   }
   await expectClickHouseUndisturbed();
   expectSuccess(await stage.pulumi.preview(["--expect-no-changes"]));
