@@ -112,7 +112,7 @@ function buildRawArgs(): Arguments {
 
 /** Matches a summary line which reports a failed observation, and which may therefore replace other lines. */
 const REPORTS_GAP_PATTERN =
-  /could not|cannot|not tested|not ruled out|whoever else|are not forwarded|by snapshot, with a longer pause/;
+  /could not|cannot|not tested|not ruled out|whoever else|are not forwarded|by snapshot, with a longer pause|the cutover would not begin/;
 
 /** Splits a summary into lines, without the column padding and the estimated pause, which is measured in each preview. */
 function splitNormalizedLines(summary: string): string[] {
