@@ -147,7 +147,8 @@ test("every other command in the two documents is a part of the nightly tier", a
   const printCommands = `import { listTierParts } from "${getCheckoutDir()}/scripts/tiers/parts.mjs";
     for (const { command } of listTierParts("nightly")) console.log(command);`;
   const printed = await runOrThrow([process.execPath, "--input-type=module", "--eval", printCommands]);
-  const tierCommands = printed.split(/\n| && /);
+  // The part `fresh-clone` runs its command in another directory.
+  const tierCommands = printed.replaceAll(' --prefix "$clone"', "").split(/\n| && /);
   const remaining = [README, GUIDE].flatMap((document) => listRemainingCommands(document));
   expect(remaining.filter((command) => !tierCommands.includes(command))).toEqual([]);
 });
