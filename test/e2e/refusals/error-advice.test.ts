@@ -84,6 +84,9 @@ async function writeAsUndeclaredClient(names: readonly string[], parent: string)
 /**
  * Returns a test body that runs while no host has a working firewall. A move by snapshot then kills the abandoned servers
  * at the pin, and its destination is open to clients from the start.
+ *
+ * These tests must come before the first live move. Once a move has forwarded, a firewall that cannot be listed counts as
+ * a leftover forwarding, so the migration would never be up to date.
  */
 function withoutFirewalls(body: () => Promise<void>): () => Promise<void> {
   const disableOnHost =
@@ -155,21 +158,6 @@ test("if destroy is refused until an argument is changed, up with active: source
   });
 });
 
-test("if most target hosts die after a live cutover, acceptDataLoss lets the source serve again", async () => {
-  const buildLiveArgs = (change = {}) => buildArgs({ strategy: "live", ...change });
-  expect((await scene.up(buildLiveArgs(), simulateCrashAtPoint(afterStep("open")))).failed).toContain(
-    "dies here",
-  );
-  await killOrStartTargetMajority("kill");
-
-  const { failed } = await scene.up(buildLiveArgs({ active: "source" }));
-
-  expect(failed).toMatch(/1 usable disk of 3.*set acceptDataLoss: true/s);
-  await expectAdvisedUpSucceeds(buildLiveArgs({ active: "source", acceptDataLoss: true }));
-  await killOrStartTargetMajority("start");
-  await expectAdvisedUpSucceeds(buildLiveArgs({ active: "source" }));
-});
-
 test(
   "if most target hosts lose power after a client's write, the same command keeps the write once they are back",
   withoutFirewalls(async () => {
@@ -212,6 +200,21 @@ test(
     expect((await expectAdvisedUpSucceeds(back)).output).toContain("zk-new1  restore version-2");
   }),
 );
+
+test("if most target hosts die after a live cutover, acceptDataLoss lets the source serve again", async () => {
+  const buildLiveArgs = (change = {}) => buildArgs({ strategy: "live", ...change });
+  expect((await scene.up(buildLiveArgs(), simulateCrashAtPoint(afterStep("open")))).failed).toContain(
+    "dies here",
+  );
+  await killOrStartTargetMajority("kill");
+
+  const { failed } = await scene.up(buildLiveArgs({ active: "source" }));
+
+  expect(failed).toMatch(/1 usable disk of 3.*set acceptDataLoss: true/s);
+  await expectAdvisedUpSucceeds(buildLiveArgs({ active: "source", acceptDataLoss: true }));
+  await killOrStartTargetMajority("start");
+  await expectAdvisedUpSucceeds(buildLiveArgs({ active: "source" }));
+});
 
 test("if a target server is started during an undo, the same command restores its data once it is stopped", async () => {
   const back = buildArgs({ active: "source" });
