@@ -193,7 +193,9 @@ async function runRound(session: Session, roster: Roster, change: Change): Promi
   const run = await session
     .run({ ...plan, operation: { kind: "install", restored, members: addresses } })
     .catch(async (error: unknown) => {
-      throw error instanceof StepFailed ? await recoverFromFailure(session, { roster, round }, error) : error;
+      // The recovery starts servers, and those that must stay stopped would accept writes to an outdated copy.
+      if (!(error instanceof StepFailed) || leftDown) throw error;
+      throw await recoverFromFailure(session, { roster, round }, error);
     });
   if (leftDown || removesLeader(servers, round)) return buildTimeline(run);
   await requireServing(session, round.live, zxidBefore);
