@@ -11,7 +11,9 @@ import { findReachable } from "../../host/reachable";
 import { checkQuorumServes } from "../../zookeeper/observation/donor";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { hasLeader } from "../../zookeeper/protocol/srvr";
+import { rejoin } from "../../zookeeper/steps/undo/rejoin";
 import { checkDataIntact, checkTreeRootsNotReplaced, findDataBaseline } from "../preflight/data-intact";
+import { listDeferredSteps } from "../prepare/deferred";
 import { hasArmed } from "../state/history";
 import type { Action } from "../state/next";
 import { getRequestedRoute } from "../state/route";
@@ -57,9 +59,16 @@ export async function checkBeforeActions(
   const ensemble = getRecordedEnsemble(runtime, history.runs, active);
   // Without a leader, nothing shows which data the ensemble will serve.
   const outages = finalizes ? checkQuorumServes(await observeEnsemble(ensemble)) : [];
+  // A server that has missed a rollback loses its files before it rejoins, even if they are from a later epoch.
+  const outdated = listDeferredSteps(context)
+    .flat()
+    .flatMap(({ kind, host }) => (kind === rejoin.kind ? host : []));
+  const statuses = (await ensemble.status()).filter(
+    (status) => hasLeader(status) || !outdated.includes(status.name),
+  );
   const problems = [
     ...outages.map((problem) => ({ ...problem, ...REPAIR_FIRST })),
-    ...(await checkDataIntact(ensemble, await ensemble.status(), findDataBaseline(history, active))),
+    ...(await checkDataIntact(ensemble, statuses, findDataBaseline(history, active))),
   ];
   if (problems.length === 0) problems.push(...(await checkResumedRollback(context, actions)));
   if (problems.length > 0) throw new Refusal(problems);
