@@ -321,8 +321,11 @@ async function decideWork(
     return "postponed";
   }
   // `check` has reviewed these. It compares inputs, and so may miss that a failed change was taken back.
-  if (isUnsettled || (isChanged && (!isIncomplete || olds["neverRan"] === true))) return "due";
+  if (isUnsettled || (isChanged && !isIncomplete)) return "due";
   const args = await resolveEnsembleArgs(news);
+  // It also reviews a corrected first installation, unless no host answers and it has had to presume a rollback.
+  if (isChanged && olds["neverRan"] === true && !(await isRollbackDue(args).catch(rethrowWithoutStack)))
+    return "due";
   const review = await reviewEnsemble(args, getChangeOptions(olds, news)).catch(rethrowWithoutStack);
   const { plan, problems } = review;
   if (plan) {

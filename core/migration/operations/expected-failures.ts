@@ -4,6 +4,7 @@
  */
 import { getOppositeSide } from "../../engine/advice";
 import { formatProblem } from "../../engine/errors";
+import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide, Move } from "../../engine/operation";
 import { probePort } from "../../zookeeper/protocol/try-port";
@@ -56,11 +57,12 @@ export async function predictResumeFailure(
   const isCommitted = run.begunSteps.some(
     ({ id, pointOfNoReturn }) => pointOfNoReturn && run.results.has(id),
   );
-  const [faults, reasons] = await Promise.all([
+  const [faults, ...reasons] = await Promise.all([
     Promise.all([listSideFaults(context, to), listHostFaults(getEnsemble(context, from))]),
     isCommitted ? listCriticalFindings(context) : findOriginOutage(context, run, from),
+    !isCommitted && isPastPointOfNoReturn(run) ? findServedLoss(context, to) : [],
   ]);
-  return [...formatFaultWarning(faults.flat()), ...reasons.map(formatExpectedFailure)];
+  return [...formatFaultWarning(faults.flat()), ...reasons.flat().map(formatExpectedFailure)];
 }
 
 export async function predictUndoFailure(context: MigrationContext, run: Run): Promise<string[]> {
@@ -136,8 +138,15 @@ async function findLostData(context: MigrationContext, run: Run): Promise<string
   const origin = getEnsemble(context, history.active);
   const loss = await predictGuardedLoss(run, origin);
   if (loss !== undefined) return [`the ${origin.side} has lost data: ${loss}`];
-  const statuses = await origin.status({ quick: true });
-  return (await checkDataIntact(origin, statuses, findDataBaseline(history, origin.side))).map(formatProblem);
+  return findServedLoss(context, origin.side);
+}
+
+async function findServedLoss(context: MigrationContext, side: ActiveSide): Promise<string[]> {
+  const ensemble = getEnsemble(context, side);
+  const statuses = await ensemble.status({ quick: true });
+  return (await checkDataIntact(ensemble, statuses, findDataBaseline(context.history, side))).map(
+    formatProblem,
+  );
 }
 
 /** An undo stops only the servers that its move has started. */

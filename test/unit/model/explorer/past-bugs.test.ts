@@ -246,6 +246,14 @@ const PAST_BUGS = {
     "consumer=true; up active=target; up active=source @ intent resume writers of app 1#2 @ kill; up readdress=zk-new1:zk-new6; recover roll-back",
   "a former member was added again with the id of its successor":
     "target=5; up active=target; up finalized=true; up rename=zk-new3; up readdress=zk-new3:zk-new7; enable zk-new3; up add=zk-new3",
+  "a failed change started servers that a rollback had left stopped":
+    "default; up active=target; up active=source; up version=3.8.4 @ begin#1 @ fill-disk zk-new2",
+  "the outdated copy of a server that had missed a rollback blocked the migration":
+    "default; up active=target; standby; power-off zk-old2; up active=source; repair zk-old2; up active=target",
+  "the preview of a resumed commit missed that the destination was empty":
+    "source=1 target=1; up active=target; up active=source @ intent commit#2 @ kill; wipe zk-old1; up",
+  "the preview of a corrected installation missed that no host answered":
+    "default; break zk-new1; up rename=zk-new1; repair zk-new1; power-off zk-new1 zk-new2 zk-new3; up revert=1; recover roll-back",
 };
 
 const simulate = createSimulator();
