@@ -213,8 +213,8 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
   {
     name: "a move or a finalization does not check the active side's data",
     file: "core/migration/operations/checks.ts",
-    text: "await ensemble.status(),",
-    instead: "[],",
+    text: "checkDataIntact(ensemble, statuses,",
+    instead: "checkDataIntact(ensemble, [],",
     caughtBy: "test/unit/model/emptied-ensemble.test.ts",
     title: "nothing relies",
   },
