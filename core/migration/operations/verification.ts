@@ -4,15 +4,21 @@
  */
 import { listHostNames } from "../../arguments/hosts";
 import { getOppositeSide } from "../../engine/advice";
-import { ifReachable, MigrationError } from "../../engine/errors";
+import { ifObservable, ifReachable, MigrationError } from "../../engine/errors";
 import { activate, advise, OR, RECOVER, repair, SAME_COMMAND, UP } from "../../engine/remedy";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { showProgress, type Progress } from "../../engine/progress";
 import { buildStages } from "../../engine/step";
 import { observeServer } from "../../zookeeper/observation/client-access";
-import { formatServers, type Ensemble, type ServerStatus } from "../../zookeeper/server/ensemble";
+import {
+  formatServers,
+  type Ensemble,
+  type Server,
+  type ServerStatus,
+} from "../../zookeeper/server/ensemble";
 import { readFence } from "../../zookeeper/server/fence/fence";
+import { awaitStopCommand } from "../../zookeeper/server/stop-server";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { arm } from "../../zookeeper/steps/fence/arm";
 import {
@@ -262,7 +268,7 @@ async function describeFences({ servers }: Ensemble): Promise<Finding[]> {
 }
 
 async function verifyInactiveSide(context: MigrationContext, side: ActiveSide) {
-  const servers = await Promise.all(context.runtime.ensemble(side).servers.map(observeServer));
+  const servers = await Promise.all(context.runtime.ensemble(side).servers.map(observeStoppingServer));
   if (findAbandonedSide(context) !== side) return { servers, findings: [] };
   const problems = await checkAbandonedSide(context, side, servers);
   const running = context.history.standby ? [] : servers.filter(({ answer }) => answer?.kind !== "refused");
@@ -271,6 +277,14 @@ async function verifyInactiveSide(context: MigrationContext, side: ActiveSide) {
     ...running.map((server) => describeUnexpectedMode(server, "it should be stopped")),
   ];
   return { servers, findings };
+}
+
+/** A move leaves its stop commands running. Until they end, a supervisor may restart a disabled server, which then fails. */
+async function observeStoppingServer(server: Server): Promise<ServerStatus> {
+  const status = await observeServer(server);
+  if (!status.answer || status.answer.kind === "refused" || hasLeader(status)) return status;
+  await ifObservable(awaitStopCommand(server.endpoint));
+  return observeServer(server);
 }
 
 function describeDeferredSteps(context: MigrationContext): Finding[] {

@@ -9,6 +9,7 @@ import { DialFailed } from "../../../core/host/contract";
 import { readForwardingStateScript } from "../../../core/host/firewall/forwarding";
 import { parseSrvr } from "../../../core/zookeeper/protocol/four-letter-words";
 import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
+import { awaitStopScript } from "../../../core/zookeeper/server/stop-server";
 import { buildFakeRun } from "../engine/fake-execution";
 import { SRVR_3_4_14 } from "../host/fourlw-recorded";
 import { createFakeServerSocket, type FakeServerState } from "../zookeeper/fake-client-port";
@@ -67,6 +68,18 @@ function disconnectHostFromOperator(name: string, state: FakeServerState): void 
 }
 
 test("finds nothing when only the target serves", async () => {
+  expect(await listVerificationFindings()).toEqual([]);
+});
+
+test("a server that its supervisor has restarted is not reported if the pending stop command ends it", async () => {
+  const host = fake.runtime.host("zk-old1");
+  let own: FakeServerState = "late";
+  host.dial = async (_port, address) =>
+    createFakeServerSocket(address === RESERVED_ADDRESS ? own : "follower");
+  host.on(awaitStopScript, () => {
+    own = "stopped";
+    return { isStillRunning: false };
+  });
   expect(await listVerificationFindings()).toEqual([]);
 });
 
