@@ -254,6 +254,8 @@ const PAST_BUGS = {
     "source=1 target=1; up active=target; up active=source @ intent commit#2 @ kill; wipe zk-old1; up",
   "the preview of a corrected installation missed that no host answered":
     "default; break zk-new1; up rename=zk-new1; repair zk-new1; power-off zk-new1 zk-new2 zk-new3; up revert=1; recover roll-back",
+  "a full disk stopped a change of members without advice":
+    "default; up active=target; up finalized=true; up replace=zk-new3:zk-new5 @ intent stop zk-new2#2 @ fill-disk zk-new2; up readdress=zk-new2:zk-new6; recover finalize",
 };
 
 const simulate = createSimulator();
