@@ -255,7 +255,7 @@ const PAST_BUGS = {
   "the preview of a corrected installation missed that no host answered":
     "default; break zk-new1; up rename=zk-new1; repair zk-new1; power-off zk-new1 zk-new2 zk-new3; up revert=1; recover roll-back",
   "a full disk stopped a change of members without advice":
-    "default; up active=target; up finalized=true; up replace=zk-new3:zk-new5 @ intent stop zk-new2#2 @ fill-disk zk-new2; up readdress=zk-new2:zk-new6; recover finalize",
+    "default; up active=target; up finalized=true; up restoreFrom=1 @ intent start zk-new3#2 @ kill; up version=3.8.4; up replace=zk-new3:zk-new5 @ intent stop zk-new2#2 @ fill-disk zk-new2; up readdress=zk-new2:zk-new6; recover roll-back",
 };
 
 const simulate = createSimulator();
