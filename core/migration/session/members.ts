@@ -92,13 +92,15 @@ export async function discoverRoster(args: EnsembleArgs, previous: Hosts = {}): 
     const problems = await Promise.all(
       roster.lost.map(async (name) => {
         const address = getHostAddress(roster.args.hosts, name);
+        const { myIds = {} } = roster.args;
+        const replaced = roster.wanted.find((other) => myIds[other] === myIds[name]) ?? newcomer;
         const seenBy = await listServersThatReach(reached, address);
         return seenBy.length > 0
           ? [
               leaverUnreachableProblem(
                 { name: name in leaving ? name : undefined, address },
                 seenBy,
-                newcomer,
+                replaced,
               ),
             ]
           : [];
@@ -141,19 +143,19 @@ interface Leaver {
 
 const leaverUnreachableProblem = defineProblem(
   "leaving-member-unreachable",
-  (leaver: Leaver, seenBy: readonly string[], newcomer: string | undefined) => ({
+  (leaver: Leaver, seenBy: readonly string[], replaced: string | undefined) => ({
     where: leaver.name ?? leaver.address,
     found: `a member that is not in hosts and that we cannot log in to, though its server runs, as ${seenBy.join(" and ")} can see`,
     expected: "a login with which it can be stopped and disabled, or a host that is gone for good",
-    ...advise`Put it back into ${nameHostsWith(leaver, newcomer)} with a login that works, run ${UP}, and then remove it. ${OR}Or switch that host off.`,
+    ...advise`Put it back into ${nameHostsWith(leaver, replaced)} with a login that works, run ${UP}, and then remove it. ${OR}Or switch that host off.`,
   }),
 );
 
-/** @param newcomer a host that no running server lists, and that was to take the leaver's place */
-function nameHostsWith({ name, address }: Leaver, newcomer: string | undefined): Advice {
+/** @param replaced the host that has the leaver's place in `hosts` */
+function nameHostsWith({ name, address }: Leaver, replaced: string | undefined): Advice {
   if (name) return restore("hosts");
   return {
-    ...replaceHost(newcomer ?? address, address),
-    fix: newcomer ? `hosts in place of ${newcomer},` : "hosts",
+    ...replaceHost(replaced ?? address, address),
+    fix: replaced ? `hosts in place of ${replaced},` : "hosts",
   };
 }

@@ -256,6 +256,8 @@ const PAST_BUGS = {
     "default; break zk-new1; up rename=zk-new1; repair zk-new1; power-off zk-new1 zk-new2 zk-new3; up revert=1; recover roll-back",
   "a full disk stopped a change of members without advice":
     "default; up active=target; up finalized=true; up restoreFrom=1 @ intent start zk-new3#2 @ kill; up version=3.8.4; up replace=zk-new3:zk-new5 @ intent stop zk-new2#2 @ fill-disk zk-new2; up readdress=zk-new2:zk-new6; recover roll-back",
+  "the advice was to add a successor beside its predecessor":
+    "default; up; partition zk-new1; up replace=zk-new1:zk-new5 @ intent start zk-new3#2 @ kill; up revert=1; recover finalize",
 };
 
 const simulate = createSimulator();
