@@ -307,7 +307,8 @@ async function findReasonToStayStopped(
     return `a move has left them, and their data is out of date. The next move here starts them. To use them for something else, run on each host: ${byHand}`;
   }
   const hasData = migrations.some(({ history }) => history.finalized || !history.isSettledOn("source"));
-  if (hasData || isFinal) return undefined;
+  // Without a reachable host, nothing shows that no migration has brought data here.
+  if (hasData || isFinal || servers.length === 0) return undefined;
   // Somebody may have enabled the servers by hand. Started beside the source, they would accept writes to an old copy.
   const members = servers.map(({ data }) => data);
   if (isTarget && migrations.some((migration) => hasOutdatedCopy(args, members, migration)))

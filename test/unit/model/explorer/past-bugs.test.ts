@@ -258,6 +258,8 @@ const PAST_BUGS = {
     "default; up active=target; up finalized=true; up restoreFrom=1 @ intent start zk-new3#2 @ kill; up version=3.8.4; up replace=zk-new3:zk-new5 @ intent stop zk-new2#2 @ fill-disk zk-new2; up readdress=zk-new2:zk-new6; recover roll-back",
   "the advice was to add a successor beside its predecessor":
     "default; up; partition zk-new1; up replace=zk-new1:zk-new5 @ intent start zk-new3#2 @ kill; up revert=1; recover finalize",
+  "status took an unreachable ensemble for one that awaits its data":
+    "strategy=live; up active=target; up finalized=true; power-off zk-new1 zk-new2 zk-new3; destroy",
 };
 
 const simulate = createSimulator();
