@@ -58,7 +58,11 @@ export async function predictResumeFailure(
     ({ id, pointOfNoReturn }) => pointOfNoReturn && run.results.has(id),
   );
   const [faults, ...reasons] = await Promise.all([
-    Promise.all([listSideFaults(context, to), listHostFaults(getEnsemble(context, from))]),
+    Promise.all([
+      listSideFaults(context, to),
+      listHostFaults(getEnsemble(context, from)),
+      run.plan.route?.forwards ? listForwardingFaults(context, to) : [],
+    ]),
     isCommitted ? listCriticalFindings(context) : findOriginOutage(context, run, from),
     !isCommitted && isPastPointOfNoReturn(run) ? findServedLoss(context, to) : [],
   ]);
@@ -85,6 +89,15 @@ function formatExpectedFailure(reason: string): string {
 
 function getEnsemble({ runtime, history }: MigrationContext, side: ActiveSide) {
   return getRecordedEnsemble(runtime, history.runs, side);
+}
+
+/** The hosts that a move leaves connect to its destination, to forward their clients. */
+function listForwardingFaults(context: MigrationContext, to: ActiveSide): Promise<string[]> {
+  const destination = getEnsemble(context, to);
+  const { servers } = getEnsemble(context, getOppositeSide(to));
+  return listHostFaults(destination, {
+    clients: servers.map(({ host }) => ({ host, port: destination.clientPort })),
+  });
 }
 
 function listActiveSideFaults(context: MigrationContext): Promise<string[]> {

@@ -260,6 +260,8 @@ const PAST_BUGS = {
     "default; up; partition zk-new1; up replace=zk-new1:zk-new5 @ intent start zk-new3#2 @ kill; up revert=1; recover finalize",
   "status took an unreachable ensemble for one that awaits its data":
     "strategy=live; up active=target; up finalized=true; power-off zk-new1 zk-new2 zk-new3; destroy",
+  "the preview of a resumed move missed a partition between the ensembles":
+    "default; up; up active=target @ intent prepare forwarding#2 @ kill; partition zk-old1 zk-old2 zk-old3; up",
 };
 
 const simulate = createSimulator();
