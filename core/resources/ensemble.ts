@@ -4,7 +4,7 @@ import { listHostNames } from "../arguments/hosts";
 import type { Problem } from "../engine/errors";
 import { ifObservable, MigrationError, Refusal } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
-import { advise, OR, restore, setting, UP } from "../engine/remedy";
+import { advise, restore } from "../engine/remedy";
 import { readArguments } from "../arguments/read";
 import { hasUnknownValue } from "../arguments/unknown-values";
 import { checkOperation } from "../migration/state/allowed-operations";
@@ -41,6 +41,7 @@ import {
   ensembleSchema,
   assignServerIds,
 } from "../zookeeper/config/args";
+import { adviseSeparateUpdate, advisesOtherHosts, asksToMigrate, offerRollback } from "./ensemble-advice";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
   acceptInputs,
@@ -111,7 +112,10 @@ export const ensembleLifecycle: Lifecycle = withStoredState({
       // an interrupted restart on older data, that would report success while every server is stopped.
       const isStopped = review.problems.some(({ code }) => code === "older-data-unfinished");
       const blocksMigration =
-        asksToMigrate(olds, news) && review.problems.some(advisesOtherHosts) && !(await isRollbackDue(args));
+        same &&
+        asksToMigrate(olds, news) &&
+        review.problems.some(advisesOtherHosts) &&
+        !(await isRollbackDue(args));
       if (same && !blocksMigration && (!isStopped || wantsSource(olds, news))) {
         for (const { where, found } of review.problems)
           toCaller(news).log(`postponed: an unfinished change cannot continue yet: ${where}: ${found}`);
@@ -323,7 +327,7 @@ async function decideWork(
   // `check` has reviewed these. It compares inputs, and so may miss that a failed change was taken back.
   if (isUnsettled || (isChanged && !isIncomplete)) return "due";
   const args = await resolveEnsembleArgs(news);
-  // It also reviews a corrected first installation, unless no host answers and it has had to presume a rollback.
+  // `check` has also reviewed a corrected first installation, unless no host answered and it presumed a due rollback.
   if (isChanged && olds["neverRan"] === true && !(await isRollbackDue(args).catch(rethrowWithoutStack)))
     return "due";
   const review = await reviewEnsemble(args, getChangeOptions(olds, news)).catch(rethrowWithoutStack);
@@ -354,37 +358,6 @@ async function mayPostpone(olds: Properties, news: Properties): Promise<boolean>
 
 function wantsSource(olds: Properties, news: Properties): boolean {
   return news["activeSide"] === "source" && getKnownInstallation(olds).wasInstalled === true;
-}
-
-/** Adds to the refusal of a change that cannot be postponed that the rollback does not need that change. */
-function offerRollback(problems: readonly Problem[], edited: string): readonly Problem[] {
-  const last = problems.at(-1);
-  if (!last || last.remedies?.flat().some(({ kind }) => kind === "restore")) return problems;
-  const own = { fix: last.fix, remedies: last.remedies ?? [[]] };
-  const advice = advise`${own} ${OR}To roll back without this change, set ${restore(edited)} back, and run ${UP}.`;
-  return [...problems.slice(0, -1), { ...last, ...advice }];
-}
-
-function asksToMigrate(olds: Properties, news: Properties): boolean {
-  return olds["activeSide"] === "source" && news["activeSide"] === "target";
-}
-
-function advisesOtherHosts({ remedies: [preferred = []] = [] }: Problem): boolean {
-  return preferred.some(
-    (action) => action.kind === "replace" || (action.kind === "unset" && action.setting.startsWith("hosts.")),
-  );
-}
-
-/** A migration is refused while the members differ from `hosts`, so advice to change them must hold it back too. */
-function adviseSeparateUpdate(problems: readonly Problem[], olds: Properties, news: Properties): Problem[] {
-  return problems.map((problem) => {
-    if (!asksToMigrate(olds, news) || !advisesOtherHosts(problem)) return problem;
-    const [preferred = [], ...others] = problem.remedies ?? [];
-    const own = { fix: problem.fix, remedies: [preferred] };
-    const { fix, remedies } =
-      advise`${own} Set ${setting("active", "source")} for that update, and migrate afterwards.`;
-    return { ...problem, fix, remedies: [...remedies, ...others] };
-  });
 }
 
 /** Whether a new resource, as after the loss of the state, finds its ensemble installed while a rollback is due. */

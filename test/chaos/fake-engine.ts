@@ -36,7 +36,7 @@ export interface StoredState {
   readonly resources: readonly RecordedResource[];
   /** The resources whose create was called but has not returned. The engine does not know the result. */
   readonly creating: readonly Resource[];
-  /** The new inputs of an update that has not returned. Unlike a pending create, the next operation drops them. */
+  /** The new inputs of an update that has not returned. Pulumi forgets them at its next write of the state, unlike `creating`. */
   readonly updating?: Resource;
 }
 

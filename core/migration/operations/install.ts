@@ -270,7 +270,10 @@ function isLastRunUnfinished(runs: readonly Run[]): boolean {
   return last !== undefined && (last.outcome === undefined || last.plan.operation.kind === "remove");
 }
 
-/** Whether the last run has finished with these members. Pulumi's state lacks a change of members that was killed between runs. */
+/**
+ * Whether the journal's last run has finished, and has left the ensemble with these members. Pulumi's state cannot tell,
+ * because a killed update may have finished some runs without saving it.
+ */
 function isRecordedAsDone(runs: readonly Run[], addresses: readonly string[]): boolean {
   const recorded = runs
     .map(({ plan: { operation } }) => (operation.kind === "install" ? operation.members : undefined))

@@ -12,7 +12,7 @@ import {
   checkNoMemberAheadOfLeader,
   findEmptyMajority,
   describeMissingData,
-  FIRST_EPOCH_ZXID,
+  mayHoldData,
   hasData,
   hasTransactions,
   type MemberData,
@@ -58,15 +58,13 @@ export function listEnsembleConsents({
 }
 
 export interface ConsentFacts extends Pick<KnownInstallation, "hadConsent"> {
-  /** See {@link listDataHolders}. @default none */
+  /** The addresses of the servers that have data now. The consent lapses if an earlier one is missing. @default none */
   readonly holders?: readonly string[];
 }
 
-/** Lists the addresses of the servers that have data. The copy from an interrupted restart may lack a log. */
+/** Lists the addresses of the servers that have data. */
 export function listDataHolders(runtime: RuntimeContext, members: readonly MemberData[]): string[] {
-  return members
-    .filter((member) => hasTransactions(member) || (member.fileZxid ?? 0n) > FIRST_EPOCH_ZXID)
-    .map(({ name }) => runtime.ensemble("target").server(name).address);
+  return members.filter(mayHoldData).map(({ name }) => runtime.ensemble("target").server(name).address);
 }
 
 /** Returns {@link LostData.findings}. Leaves the record of consents alone, so the arguments may be stored ones. */

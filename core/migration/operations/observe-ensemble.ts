@@ -86,7 +86,7 @@ export interface Change {
   /** Why stopped servers must stay stopped, or undefined if they should be started. */
   readonly leftDown?: string;
   readonly lostData: readonly string[];
-  /** See {@link listDataHolders}. */
+  /** The addresses of the servers that have data. The first use of `acceptEmptyMajority` records them. */
   readonly holders: readonly string[];
   /** Describes the older data on which the only round restarts the servers, if it does. */
   readonly olderData?: readonly Row[];

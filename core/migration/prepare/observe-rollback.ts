@@ -3,7 +3,7 @@ import { ifObservable, type Problem } from "../../engine/errors";
 import { listSteps, type Plan } from "../../engine/step";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { hasProcess, type EnsembleFacts } from "../../zookeeper/observation/observe";
-import { FIRST_EPOCH_ZXID, hasTransactions, toMemberData } from "../../zookeeper/server/member-data";
+import { mayHoldData, toMemberData } from "../../zookeeper/server/member-data";
 import { reviewSurvivors, type ReviewedOlderData } from "../../zookeeper/steps/older-data/survivors";
 import { seed } from "../../zookeeper/steps/seed/seed";
 import {
@@ -118,9 +118,7 @@ export async function observeWholeEnsembleRollback(
     clients,
     usesStandby,
   });
-  const donors = members.filter(
-    (member) => hasTransactions(member) || (member.fileZxid ?? 0n) > FIRST_EPOCH_ZXID,
-  );
+  const donors = members.filter(mayHoldData);
   const knownZxids = [
     baseline.zxid,
     ...[...ensembles.source.servers, ...ensembles.target.servers].map(

@@ -38,7 +38,7 @@ export function ignoreConsents(
 interface ConsentRecordOptions {
   /** The consents that count as spent if the journal has no record. @default none */
   readonly presumed?: readonly Consent[];
-  /** The consent to which the recorded scope belongs. @default acceptDataLoss */
+  /** The consent whose removal from the configuration also clears the recorded {@link ConsentScope}. @default acceptDataLoss */
   readonly scoped?: Consent;
 }
 

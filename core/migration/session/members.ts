@@ -83,32 +83,29 @@ export async function discoverRoster(args: EnsembleArgs, previous: Hosts = {}): 
       getEnsembleId(args),
     );
     const roster = buildRoster(args, { leaving, sightings, records });
-    const listed = [...sightings.values()]
-      .filter(({ isRunning }) => isRunning)
-      .flatMap(({ voters }) => voters);
-    const newcomer = servers.find(
-      ({ name, address }) => name in args.hosts && !listed.some((voter) => voter.address === address),
-    )?.name;
     const problems = await Promise.all(
       roster.lost.map(async (name) => {
         const address = getHostAddress(roster.args.hosts, name);
-        const { myIds = {} } = roster.args;
-        const replaced = roster.wanted.find((other) => myIds[other] === myIds[name]) ?? newcomer;
         const seenBy = await listServersThatReach(reached, address);
-        return seenBy.length > 0
-          ? [
-              leaverUnreachableProblem(
-                { name: name in leaving ? name : undefined, address },
-                seenBy,
-                replaced,
-              ),
-            ]
-          : [];
+        if (seenBy.length === 0) return [];
+        const leaver = { name: name in leaving ? name : undefined, address };
+        return [leaverUnreachableProblem(leaver, seenBy, findHostInPlaceOf(name, roster, sightings))];
       }),
     );
     if (problems.flat().length > 0) throw new Refusal(problems.flat());
     return roster;
   });
+}
+
+/** Finds the wanted host that has the id of a leaving member or, failing that, one that no running server lists. */
+function findHostInPlaceOf(
+  leaver: string,
+  { args: { hosts, myIds = {} }, wanted }: Roster,
+  sightings: ReadonlyMap<string, Sighting>,
+): string | undefined {
+  const listed = [...sightings.values()].flatMap(({ isRunning, voters }) => (isRunning ? voters : []));
+  const isUnlisted = (name: string) => !listed.some(({ address }) => address === getHostAddress(hosts, name));
+  return wanted.find((name) => myIds[name] === myIds[leaver]) ?? wanted.find(isUnlisted);
 }
 
 interface InspectedServer extends Pick<Sighting, "voters"> {
@@ -147,12 +144,12 @@ const leaverUnreachableProblem = defineProblem(
     where: leaver.name ?? leaver.address,
     found: `a member that is not in hosts and that we cannot log in to, though its server runs, as ${seenBy.join(" and ")} can see`,
     expected: "a login with which it can be stopped and disabled, or a host that is gone for good",
-    ...advise`Put it back into ${nameHostsWith(leaver, replaced)} with a login that works, run ${UP}, and then remove it. ${OR}Or switch that host off.`,
+    ...advise`Put it back into ${describeReturnToHosts(leaver, replaced)} with a login that works, run ${UP}, and then remove it. ${OR}Or switch that host off.`,
   }),
 );
 
 /** @param replaced the host that has the leaver's place in `hosts` */
-function nameHostsWith({ name, address }: Leaver, replaced: string | undefined): Advice {
+function describeReturnToHosts({ name, address }: Leaver, replaced: string | undefined): Advice {
   if (name) return restore("hosts");
   return {
     ...replaceHost(replaced ?? address, address),

@@ -283,7 +283,10 @@ export function listFencedConsumers(
   return [...fenced].filter((name) => !abandoned.includes(name));
 }
 
-/** An undo does not resume a consumer that already awaited its repointing, as a newly declared one does. */
+/**
+ * Lists the pauses that an undone move has left in place. A consumer that was already waiting to be repointed, such as a
+ * newly declared one, is paused without an undo.
+ */
 function listLastingPauses({ begunSteps }: Run): Step[] {
   // The first pause command is the one whose undo resumes the writers.
   return begunSteps.filter(

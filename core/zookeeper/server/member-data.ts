@@ -94,6 +94,11 @@ export function hasTransactions({ hasLog, fileZxid = 0n }: MemberData): boolean 
   return hasLog || getZxidCounter(fileZxid) > 0n;
 }
 
+/** Like {@link hasTransactions}, but also counts a snapshot of a later epoch, which is all that an interrupted copy may leave. */
+export function mayHoldData(member: MemberData): boolean {
+  return hasTransactions(member) || (member.fileZxid ?? 0n) > FIRST_EPOCH_ZXID;
+}
+
 /** Explains why a member fails {@link hasData}. */
 export function describeMissingData({ fileZxid = 0n }: MemberData): string {
   return fileZxid === 0n ? "has no data" : "has a snapshot but no transaction log";

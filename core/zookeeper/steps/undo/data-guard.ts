@@ -114,8 +114,9 @@ function toResultReader({ found: results }: Pick<Run, "found">): ResultReader {
 }
 
 /**
- * Only zxids from `srvr` are certain to be on a quorum, except that a counter of 0 marks a new epoch rather than a
- * transaction. The earliest one matters too, because the data may have been lost before the others were recorded.
+ * Returns the highest zxid that `srvr` has reported during a move. Only such zxids are certain to be on a quorum, except
+ * that a counter of 0 marks a new epoch rather than a transaction. The seed's reading is the highest if the ensemble has
+ * lost its data before the fence.
  */
 export function selectAcknowledgedZxid(readResult: ResultReader): bigint | undefined {
   const zxids = [readResult(seed)?.reportedZxid, readResult(dataGuard)?.zxid, readResult(freeze)?.zxid]

@@ -89,6 +89,7 @@ export async function performCommand(
   return { configuration };
 }
 
+/** Whether an `up` has succeeded without applying its change of the heap. */
 function hasPostponedEdit({ heap, previous }: Configuration, { output }: Outcome): boolean {
   return heap !== previous?.heap && output["ensemble"]?.includes("postponed: ") === true;
 }

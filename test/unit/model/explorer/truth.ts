@@ -52,7 +52,7 @@ export function findLatestStoredWrite({ servers, acknowledged }: Cluster): numbe
   const stored = servers.flatMap(({ disk }) =>
     disk.listByAge(/\/(log|snapshot)\.\w+$/).map((path) => readLatestWrite(disk, path)),
   );
-  // The files from before a restore have later writes, which were given up.
+  // The directories that a restore has set aside hold higher write numbers, but the user has given those writes up.
   return Math.min(acknowledged, Math.max(0, ...stored));
 }
 

@@ -1,0 +1,41 @@
+/** Adapts the advice of a refused change of an ensemble to the migration or rollback that the same update asks for. Pure. */
+import type { Problem } from "../engine/errors";
+import { advise, OR, restore, setting, UP } from "../engine/remedy";
+import type { Properties } from "./lifecycle";
+
+/** Adds to the refusal of a change that cannot be postponed that the rollback does not need that change. */
+export function offerRollback(problems: readonly Problem[], edited: string): readonly Problem[] {
+  const last = problems.at(-1);
+  if (!last || last.remedies?.flat().some(({ kind }) => kind === "restore")) return problems;
+  const own = { fix: last.fix, remedies: last.remedies ?? [[]] };
+  const advice = advise`${own} ${OR}To roll back without this change, set ${restore(edited)} back, and run ${UP}.`;
+  return [...problems.slice(0, -1), { ...last, ...advice }];
+}
+
+/** Whether this update switches `active` from the source to the target. */
+export function asksToMigrate(olds: Properties, news: Properties): boolean {
+  return olds["activeSide"] === "source" && news["activeSide"] === "target";
+}
+
+/** Whether the preferred way out of the problem is to edit `hosts`. */
+export function advisesOtherHosts({ remedies: [preferred = []] = [] }: Problem): boolean {
+  return preferred.some(
+    (action) => action.kind === "replace" || (action.kind === "unset" && action.setting.startsWith("hosts.")),
+  );
+}
+
+/** A migration is refused while the members differ from `hosts`, so advice to change them must hold it back too. */
+export function adviseSeparateUpdate(
+  problems: readonly Problem[],
+  olds: Properties,
+  news: Properties,
+): Problem[] {
+  return problems.map((problem) => {
+    if (!asksToMigrate(olds, news) || !advisesOtherHosts(problem)) return problem;
+    const [preferred = [], ...others] = problem.remedies ?? [];
+    const own = { fix: problem.fix, remedies: [preferred] };
+    const { fix, remedies } =
+      advise`${own} Set ${setting("active", "source")} for that update, and migrate afterwards.`;
+    return { ...problem, fix, remedies: [...remedies, ...others] };
+  });
+}
