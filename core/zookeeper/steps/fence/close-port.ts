@@ -36,10 +36,8 @@ export const closePort = defineServerStep({
   apply: ({ server }) => closeServer(server),
   async undo(context) {
     const { server, host } = context;
-    // The undo of its start has stopped the server, unless somebody else has started it.
-    const wasStarted = (name: string) => context.has(`start ${name}`);
-    if (!wasStarted(server.name) && !(await server.observeStopped()).done)
-      await server.stop({ disable: true });
+    // An operator or a supervisor may have started the server, even after the undo of this run's own start.
+    if (!(await server.observeStopped()).done) await server.stop({ disable: true });
     // Opening the port of a server that still runs would let clients write to it.
     if (!(await server.observeStopped()).done)
       // @cause A client port was not reopened, because a replicating server still runs behind it.
@@ -48,7 +46,7 @@ export const closePort = defineServerStep({
         "port-rule-still-needed",
         `${host.name}: ZooKeeper still runs there, so its port stays closed. Stop it.`,
       );
-    const peer = await findRunningPeer(server, context.run, wasStarted);
+    const peer = await findRunningPeer(server, context.run, (name) => context.has(`start ${name}`));
     if (peer)
       // @cause A client port was not reopened, because its server could join one that still runs with the copied data.
       // @remedy Restore SSH access to that host or switch it off, and run the same command again.

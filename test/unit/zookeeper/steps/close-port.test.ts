@@ -3,6 +3,7 @@ import type { Step } from "../../../../core/engine/step";
 import { removeRulesScript } from "../../../../core/host/firewall";
 import { listServerNames } from "../../../../core/zookeeper/server/ensemble";
 import { closePort, closePortStep } from "../../../../core/zookeeper/steps/fence/close-port";
+import { stopScript } from "../../../../core/zookeeper/server/stop-server";
 import { fakeSockets } from "../../sockets";
 import { fakeEmptyFirewall } from "../../firewall";
 import { createTestContext, FakeRuntime } from "../../runtime";
@@ -19,6 +20,8 @@ async function doesUndoOpenPort(step: Step, listener?: number): Promise<boolean>
   for (const { name } of side.servers) fakeDataDirectory(runtime.host(name));
   const host = fakeEmptyFirewall(runtime.host(server.name));
   fakeSockets(host, { listener });
+  // The stop command succeeds, but a supervisor restarts the server at once.
+  host.on(stopScript, () => undefined);
   const has = (id: string) => id === `start ${server.name}`;
   await closePort.handler.undo?.({ ...createTestContext(step, runtime), has });
   return host.getCalls(removeRulesScript).length > 0;
