@@ -178,6 +178,8 @@ export class UnknownHost extends Refusal {
 /** A command's output, either as one string or as one string per stream. */
 type CommandOutput = string | readonly string[];
 
+const DISK_FULL = /No space left on device|Disk quota exceeded/;
+
 /** A command on a host exited with an unexpected code. */
 export class CommandFailed extends MigrationError {
   readonly exitCode: number;
@@ -188,8 +190,11 @@ export class CommandFailed extends MigrationError {
     readonly command: string,
     { code, output }: { readonly code: number; readonly output: CommandOutput },
   ) {
+    const tail = formatOutputTail(output);
     // @remedy Fix the error in the command's output on that host, and run the same pulumi command again.
-    super("command-failed", `${host}: ${command} ended with exit code ${code}: ${formatOutputTail(output)}`);
+    super("command-failed", `${host}: ${command} ended with exit code ${code}: ${tail}`, {
+      advice: DISK_FULL.test(tail) ? repair([host], `\nFree some disk space on ${host}.`) : undefined,
+    });
     this.exitCode = code;
     this.output = [output].flat().filter(Boolean).join("\n");
   }

@@ -7,7 +7,7 @@
  */
 import { z } from "zod";
 import { listHostNames } from "../../arguments/hosts";
-import { gatherOrRefuse, ifReachable, MigrationError, Refusal } from "../../engine/errors";
+import { gatherOrRefuse, ifReachable, ifWorking, MigrationError, Refusal } from "../../engine/errors";
 import { reconstructRuns } from "../../engine/journal";
 import { readDiscovered, removeDiscovered, writeDiscovered } from "../../journal/discovered";
 import type { Connections, Host, Hosts } from "../../host/contract";
@@ -167,7 +167,8 @@ export async function saveMigrationDiscovery(runtime: Connections, args: Migrati
 /**
  * Saves the values again if a member of the target was replaced. Until then only the target's hosts can tell the
  * migration's id, and a rollback must work without them. Amended values are saved too, because a supervisor cannot be
- * discovered once its server is stopped.
+ * discovered once its server is stopped. Full disks must not block a rollback or finalizing, so a failed write is left to
+ * the next update.
  */
 export async function saveDiscoveryAfterReplacement(
   runtime: Connections,
@@ -175,7 +176,8 @@ export async function saveDiscoveryAfterReplacement(
 ): Promise<void> {
   const lookupId = getLookupId(args);
   const cached = discoveryCache.get(lookupId);
-  if (cached ? cached.isAmended : lookupId !== runtime.migration) await saveMigrationDiscovery(runtime, args);
+  if (cached ? cached.isAmended : lookupId !== runtime.migration)
+    await ifWorking(saveMigrationDiscovery(runtime, args));
 }
 
 /**
