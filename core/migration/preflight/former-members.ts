@@ -4,6 +4,7 @@ import { advise, disableServerAt, replaceHost, SAME_COMMAND, UP } from "../../en
 import { createMigrationDirectory } from "../../journal/state-directory";
 import { getEnsembleId, getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
 import { hasLeader, isProcessUp } from "../../zookeeper/protocol/srvr";
+import { probePort } from "../../zookeeper/protocol/try-port";
 import { formatDisableCommand } from "../../zookeeper/server/disable";
 import { listServerNames, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
@@ -49,7 +50,7 @@ export async function checkFormerMembersStopped(
     .filter((record) => !isMember(record))
     .map(async (record) => {
       const answers = await askFromEachHost(servers, record.address);
-      if (!answers.some(isProcessUp)) return [];
+      if (!answers.some(({ isRunning }) => isRunning)) return [];
       const replaced = peers.find(({ id }) => record.isIssued && id === record.id);
       if (!replaced || !answers.some(hasLeader)) return [formerMemberRunsProblem(record, args)];
       const name = servers.find(({ address }) => address === replaced.address)?.name;
@@ -72,15 +73,26 @@ export async function listSupersededMembers({ servers }: Ensemble, args: Ensembl
 
 /** Returns the names of the servers from whose hosts a running ZooKeeper answers at the address. */
 export async function listServersThatReach(servers: readonly Server[], address: string): Promise<string[]> {
-  return (await askFromEachHost(servers, address)).filter(isProcessUp).map(({ name }) => name);
+  return (await askFromEachHost(servers, address))
+    .filter(({ isRunning }) => isRunning)
+    .map(({ name }) => name);
 }
 
+/** A closed server rejects connections to its client port, so only its election port shows that it runs. */
 function askFromEachHost(servers: readonly Server[], address: string) {
   return Promise.all(
-    servers.map(async (server) => ({
-      name: server.name,
-      answer: await ifReachable(server.status({ quick: true, from: server.host, address })),
-    })),
+    servers.map(async (server) => {
+      const { name, host, ensemble } = server;
+      const [answer, ...probes] = await Promise.all([
+        ifReachable(server.status({ quick: true, from: host, address })),
+        ...(ensemble.electionPorts ?? []).map((port) => probePort({ host, port, address })),
+      ]);
+      return {
+        name,
+        answer,
+        isRunning: isProcessUp({ answer }) || probes.some(({ kind }) => kind === "open"),
+      };
+    }),
   );
 }
 
