@@ -4,23 +4,28 @@
  */
 import { getOppositeSide } from "../../engine/advice";
 import { defineProblem, ifObservable, Refusal } from "../../engine/errors";
+import { ABSENT } from "../../engine/fact";
 import type { Run } from "../../engine/journal";
 import { advise, OR, repair, SAME_COMMAND, setting, UP } from "../../engine/remedy";
 import type { Step } from "../../engine/step";
 import { observeServer } from "../../zookeeper/observation/client-access";
+import { parseFileZxid } from "../../zookeeper/protocol/files/file-name";
 import { hasLeader, isProcessUp } from "../../zookeeper/protocol/srvr";
 import { isRecordedAsClosed } from "../../zookeeper/server/closed";
+import { listServerFiles } from "../../zookeeper/server/data/data-directory";
 import {
   formatServers,
   listServerNames,
   type Ensemble,
+  type Server,
   type ServerStatus,
 } from "../../zookeeper/server/ensemble";
 import { readFence } from "../../zookeeper/server/fence/fence";
 import { isPortClosed } from "../../zookeeper/server/port-rule";
-import { readWritesSince, type Writes } from "../../zookeeper/server/writes-since";
+import { collectWrites, readServerWrites, type Writes } from "../../zookeeper/server/writes-since";
 import { commit } from "../../zookeeper/steps/cutover/commit";
 import { readArmedFence } from "../../zookeeper/steps/fence/arm";
+import { seed } from "../../zookeeper/steps/seed/seed";
 import { tail } from "../../zookeeper/steps/tail/tail";
 import { findFenceZxid, listServersLackingData } from "../../zookeeper/steps/undo/data-guard";
 import type { MigrationContext } from "../state/context";
@@ -110,7 +115,21 @@ async function hasNeverOpened(to: Ensemble, statuses: readonly ServerStatus[], r
   const closed = await Promise.all(statuses.map((status) => ifObservable(isClosed(status))));
   const zxid = tail.findResult(run)?.zxid;
   if (!closed.every(Boolean) || zxid === undefined) return false;
-  return (await readWritesSince(to, { zxid })).state === "absent";
+  // A server that has lost its files has no earlier write that a withdrawal could discard.
+  const readWrites = async (server: Server) => {
+    const writes = await readServerWrites(server, { zxid });
+    return writes.state === "unknown" && (await hasLostCopy(server, run)) ? ABSENT : writes;
+  };
+  return (await collectWrites(to, readWrites)).state === "absent";
+}
+
+/** A server that starts without files writes an empty snapshot, which is older than the one that the move gave it. */
+async function hasLostCopy({ host, ensemble }: Server, run: Run): Promise<boolean> {
+  const seeded = seed.findResult(run);
+  const { snapshots } = await listServerFiles(host, ensemble);
+  return (
+    seeded !== undefined && snapshots.some(({ name }) => parseFileZxid(name) < parseFileZxid(seeded.name))
+  );
 }
 
 async function hasKeptData(from: Ensemble, run: Run): Promise<boolean> {
