@@ -176,7 +176,12 @@ class Chooser {
       .flatMap((name) => servers.map((server) => ({ name, args: [server.name] })))
       .find((event) => {
         const { cluster, ledger } = driver.copy();
-        ledger.excuse(event, () => applyEvent(cluster, event));
+        try {
+          ledger.excuse(event, () => applyEvent(cluster, event));
+        } catch {
+          // The sequence repeats the event, and reports the error.
+          return true;
+        }
         return ledger.violation !== undefined;
       });
   }

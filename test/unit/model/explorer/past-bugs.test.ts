@@ -262,6 +262,14 @@ const PAST_BUGS = {
     "strategy=live; up active=target; up finalized=true; power-off zk-new1 zk-new2 zk-new3; destroy",
   "the preview of a resumed move missed a partition between the ensembles":
     "default; up; up active=target @ intent prepare forwarding#2 @ kill; partition zk-old1 zk-old2 zk-old3; up",
+  "a replica that a full disk had kept from being disabled blocked its undo":
+    "strategy=live consumer=true; up; standby; stop-standby; fill-disk zk-new3; cut-ssh zk-new2; up active=target acceptDataLoss=true; recover roll-back",
+  "full disks on the old hosts blocked finalizing after a replacement":
+    "source=5; up active=target; power-off zk-new3; up readdress=zk-new3:zk-new5 @ intent stop zk-new2#2 @ fill-disk zk-new1; fill-disk zk-old1 zk-old2 zk-old3 zk-old4 zk-old5; recover finalize",
+  "a closed replica without SSH was replaced as if it were dead":
+    "default; up active=target; up active=source; up active=target @ intent tail#8 @ kill; cut-ssh zk-new1; up active=source; up replace=zk-new1:zk-new5; repair zk-new1; up active=target @ intent arm zk-old3#2 @ hang zk-new5; reboot zk-new2",
+  "replicas that were wiped during an interrupted commit kept it from being withdrawn":
+    "default; up; up active=target @ intent commit#1 @ kill; wipe zk-new1 zk-new3; enable zk-old1 zk-old2 zk-old3; up revert=1; recover roll-back",
 };
 
 const simulate = createSimulator();

@@ -179,8 +179,10 @@ function describeDegradation(
   const members = listDeclaredServers(cluster, configuration, ledger.side).filter(
     ({ launch, isObserver }) => launch && (isObserver ?? voterIds?.includes(launch.id) ?? true),
   );
-  // A former member that is being added again still has the id of its replacement.
-  const servingIds = members.filter(isServing).map(({ launch }) => launch!.id);
+  // A host that is being added again still has its earlier id, which another member may have now.
+  const servingIds = getMembers(cluster, ledger.side)
+    .filter(isServing)
+    .map(({ launch }) => launch!.id);
   return members.every(({ launch }) => servingIds.includes(launch!.id))
     ? undefined
     : "a member does not serve";
