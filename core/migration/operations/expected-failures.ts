@@ -63,7 +63,8 @@ export async function predictResumeFailure(
       listHostFaults(getEnsemble(context, from)),
       run.plan.route?.forwards ? listForwardingFaults(context, to) : [],
     ]),
-    isCommitted ? listCriticalFindings(context) : findOriginOutage(context, run, from),
+    isPastPointOfNoReturn(run) ? [] : findOriginOutage(context, run, from),
+    isCommitted ? listCriticalFindings(context) : [],
     !isCommitted && isPastPointOfNoReturn(run) ? findServedLoss(context, to) : [],
   ]);
   return [...formatFaultWarning(faults.flat()), ...reasons.flat().map(formatExpectedFailure)];

@@ -20,7 +20,7 @@ import {
 import { readFence } from "../../zookeeper/server/fence/fence";
 import { awaitStopCommand } from "../../zookeeper/server/stop-server";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { arm } from "../../zookeeper/steps/fence/arm";
+import { arm, readArmedFence } from "../../zookeeper/steps/fence/arm";
 import {
   checkReconnected,
   checkReconnectedStep,
@@ -142,13 +142,15 @@ export async function requireOutcomeVerified(
 }
 
 /**
- * Whether the side that a move copies from is down although the move has not fenced it, so that no undo brings it back.
- * A server on an unreachable host may be serving.
+ * Whether the side that a move copies from is down for another reason than the move's fence, so that no undo brings it
+ * back. A server on an unreachable host may be serving.
  */
 export async function isOriginDown(runtime: RuntimeContext, move: Run, origin: ActiveSide): Promise<boolean> {
-  if (hasFenced(move)) return false;
   const { voters, quorum } = getRecordedEnsemble(runtime, [move], origin);
-  return (await voters.status()).filter((status) => !status.answer || hasLeader(status)).length < quorum;
+  const { fences } = readArmedFence(voters, move);
+  const mayBeFenced = (name: string) => fences[name]?.isRunning ?? hasFenced(move);
+  const mayServe = (status: ServerStatus) => !status.answer || hasLeader(status) || mayBeFenced(status.name);
+  return (await voters.status({ quick: hasFenced(move) })).filter(mayServe).length < quorum;
 }
 
 /** Makes what the serving side has now the baseline, so that this loss is no longer reported, but a later one is. */

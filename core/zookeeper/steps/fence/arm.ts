@@ -6,6 +6,7 @@ import { z } from "zod";
 import { HostUnreachable, MigrationError } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
 import type { Step } from "../../../engine/step";
+import { enableForStart } from "../../server/closed";
 import type { Ensemble, Server } from "../../server/ensemble";
 import {
   armedFenceSchema,
@@ -28,13 +29,18 @@ export const arm = defineServerStep({
   kind: "zk.arm",
   role: "prepare",
   params: z.object({}),
-  /** `fence` is absent if the server could not be armed. The freeze decides whether enough servers are armed. */
-  result: z.object({ fence: armedFenceSchema.optional() }),
+  result: z.object({
+    /** Absent if the server could not be armed. The freeze decides whether enough servers are armed. */
+    fence: armedFenceSchema.optional(),
+    /** Set if the server was stopped but free to start. A pin disables it, and a release enables only running servers. */
+    isDownButEnabled: z.boolean().optional(),
+  }),
   describe: () => ({ action: "start the watchdogs that limit the pause", undo: "thaw or start" }),
   observe: createAlwaysApplyObserver("armed", "not armed yet"),
   async apply({ server, log }) {
     try {
-      return { fence: await replaceFence(server) };
+      const fence = await replaceFence(server);
+      return fence.isRunning ? { fence } : { fence, isDownButEnabled: !(await server.isDisabled()) };
     } catch (error) {
       if (!(error instanceof MigrationError)) throw error;
       log(`continuing without this server: ${error.text}`);
@@ -44,10 +50,11 @@ export const arm = defineServerStep({
   async undo({ server, step, resultIfAny }): Promise<void> {
     const { ensemble } = server;
     const seeded = resultIfAny(seed)?.lastZxid;
-    const wasRunning = resultIfAny(arm, step.id)?.fence?.isRunning === true;
+    const { fence, isDownButEnabled } = resultIfAny(arm, step.id) ?? {};
     try {
       await releaseFence(server.endpoint);
-      if (!wasRunning) return;
+      if (isDownButEnabled) await enableForStart(server);
+      if (!fence?.isRunning) return;
       const expectedZxid = seeded === undefined ? undefined : BigInt(seeded);
       await restartMember(server, { peers: ensemble, expectedZxid });
     } catch (error) {

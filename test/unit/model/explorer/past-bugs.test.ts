@@ -270,6 +270,8 @@ const PAST_BUGS = {
     "default; up active=target; up active=source; up active=target @ intent tail#8 @ kill; cut-ssh zk-new1; up active=source; up replace=zk-new1:zk-new5; repair zk-new1; up active=target @ intent arm zk-old3#2 @ hang zk-new5; reboot zk-new2",
   "replicas that were wiped during an interrupted commit kept it from being withdrawn":
     "default; up; up active=target @ intent commit#1 @ kill; wipe zk-new1 zk-new3; enable zk-old1 zk-old2 zk-old3; up revert=1; recover roll-back",
+  "an undo left servers disabled that were down when they were pinned":
+    "default; up active=target; break zk-new1 zk-new2 zk-new3; up active=source @ intent pin#5 @ kill; reboot zk-new1 zk-new2; repair zk-new1 zk-new2 zk-new3; up active=target; up --refresh; recover finalize",
 };
 
 const simulate = createSimulator();
