@@ -65,6 +65,15 @@ async function forEachKill(
 describe("a rollback with acceptDataLoss", () => {
   const ROLL_BACK = "up active=source acceptDataLoss=true";
 
+  test("is refused beside a majority whose firewalls admit only clients to the client port", async () => {
+    const stack = await simulate(parseSequence(`${MIGRATED}; cut-ssh zk-new1 zk-new2`));
+    for (const server of getMembers(stack.driver.cluster, "target").slice(0, 2))
+      server.filteredPort = LAYOUTS.target.clientPort;
+    expect(await listRefusals(stack, ROLL_BACK)).toEqual(["unfenced-quorum-runs"]);
+    await run(stack, "power-off zk-new1 zk-new2", ROLL_BACK);
+    expect(getMembers(stack.driver.cluster, "source").filter(isServing)).toHaveLength(3);
+  });
+
   test.each([NEW, "zk-new1 zk-new2"])(
     "raises the epoch and ends the sessions after a power cut of %s",
     async (hosts) => {

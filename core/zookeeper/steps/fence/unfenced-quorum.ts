@@ -19,7 +19,9 @@ export async function checkNoUnfencedQuorum(
   const peers = [...to.servers, ...from.selectServers(fenced).servers];
   const reachable = await findReachable(peers.map(({ host }) => host));
   const probers = peers.filter(({ name }) => reachable.has(name));
-  const answers = await Promise.all(others.map((server) => mayHostBeUp(server, probers, [from.clientPort])));
+  // A firewall may admit only clients to the client port, but it must admit the peers to the election port.
+  const ports = [from.clientPort, ...(from.electionPorts ?? [])];
+  const answers = await Promise.all(others.map((server) => mayHostBeUp(server, probers, ports)));
   const running = listServerNames({ servers: others.filter((_, index) => answers[index]) });
   return running.length < from.quorum ? [] : [unfencedQuorumProblem(running)];
 }
