@@ -58,6 +58,9 @@ export interface ObservedRollback extends MigrationContext {
   readonly usesStandby: boolean;
 }
 
+/** What the checks of a rollback's forwarding are given. A migration runs them too, in order to warn. */
+export type ObservedTarget = MigrationContext & Pick<MigrationFacts, "targetEnsemble">;
+
 /** Runs a query once for each observation, however many checks, warnings and candidate routes need its answer. */
 export function memoizePerObservation<Facts extends MigrationFacts, Found>(
   observe: (facts: Facts) => Promise<Found>,

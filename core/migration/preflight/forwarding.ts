@@ -1,5 +1,5 @@
 /** The checks of `forwardClientPort`. */
-import { defineProblem, ifReachable, Refusal, type Problem } from "../../engine/errors";
+import { defineProblem, ifObservable, ifReachable, Refusal, type Problem } from "../../engine/errors";
 import { advise, SAME_COMMAND } from "../../engine/remedy";
 import { isSecure } from "../../consumers/secure";
 import { isPastPointOfNoReturn } from "../../engine/execute";
@@ -13,6 +13,7 @@ import {
 import { findReachable } from "../../host/reachable";
 import { isPortFiltered } from "../../host/firewall/port-filter";
 import { hasLeader } from "../../zookeeper/protocol/srvr";
+import { readAclSchemes } from "../../zookeeper/server/acl-schemes";
 import { formatServers, listServerNames, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
 import { getForwardingDestination } from "../../zookeeper/server/forwarding-pairs";
 import { forwardsElsewhere, readForwardingState } from "../../zookeeper/server/forwarding-rules";
@@ -23,7 +24,8 @@ import type { History } from "../state/history";
 import { getConsumerDriver } from "../../consumers/drivers";
 import { buildConsumerMove, isForwardedDuringMove, listClientHosts } from "../state/consumers";
 import { findMigrationRoute } from "../state/route";
-import type { ObservedMigration } from "./facts";
+import type { ObservedMigration, ObservedTarget } from "./facts";
+import { checkUnitsDoNotFilter } from "./unit-address-filter";
 
 export async function checkSessionsIdentifiable({ args, source }: ObservedMigration): Promise<Problem[]> {
   const silent = needsConsToFindSessions(args) ? await formatSessionLossWarnings(source) : [];
@@ -43,6 +45,47 @@ const unknownCertificatesProblem = defineProblem("rollback-forwarding-tls", (con
   found: "a consumer that uses TLS, and would reach the old servers under the new hosts' names",
   expected: "old certificates that are known to have those names",
   fix: "If they have them, or the consumer checks no names, set forwardClientPort: true.",
+}));
+
+/** A unit that cannot be read only rules out the forwarding, because it must not fail a rollback. */
+export async function checkTargetUnitsDoNotFilter({
+  runtime,
+  targetEnsemble,
+}: ObservedTarget): Promise<Problem[]> {
+  const problems = await ifObservable(checkUnitsDoNotFilter(runtime.ensemble("target"), targetEnsemble));
+  return problems ?? [uncheckedProblem("a systemd unit")];
+}
+
+/**
+ * Finds the `ip:` ACLs that clients have set since the migration. Unlike a migration, a rollback cannot leave the recent
+ * ones to the copy, which could only refuse it.
+ */
+export async function checkTargetHasNoIpAcls({
+  runtime,
+  history,
+  targetEnsemble,
+}: ObservedTarget): Promise<Problem[]> {
+  if (history.active !== "target") return [];
+  const { leader } = targetEnsemble;
+  const schemes =
+    leader && (await ifObservable(readAclSchemes(runtime.ensemble("target").server(leader.name))));
+  if (!schemes) return [uncheckedProblem("a data file of the leader")];
+  return schemes.has("ip") ? [IP_ACL_PROBLEM] : [];
+}
+
+const IP_ACL_PROBLEM: Problem = {
+  code: "rollback-forwarding-ip-acl",
+  where: "target",
+  found: "an ip: ACL in the leader's newest snapshot or in the logs after it",
+  expected: "for forwardClientPort, none: every forwarded client has the address of a new host",
+  fix: "Roll back without forwarding. Or replace these ACLs by digest ones, and wait for the leader's next snapshot.",
+};
+
+const uncheckedProblem = defineProblem("rollback-forwarding-unchecked", (unreadable: string) => ({
+  where: "target",
+  found: `${unreadable} that cannot be read`,
+  expected: "for forwardClientPort, evidence that the servers do not admit clients by their address",
+  fix: "Roll back without forwarding. Or repair the host, and run the preview again.",
 }));
 
 /** Whether a consumer is stopped for the move and cannot report its sessions, which the cutover must end. */

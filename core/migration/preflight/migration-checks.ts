@@ -58,8 +58,15 @@ import {
   type Ensembles,
   type ObservedMigration,
   type ObservedRollback,
+  type ObservedTarget,
 } from "./facts";
-import { checkForwardingRoute, checkSessionsIdentifiable, checkSourceCertificatesKnown } from "./forwarding";
+import {
+  checkForwardingRoute,
+  checkSessionsIdentifiable,
+  checkSourceCertificatesKnown,
+  checkTargetHasNoIpAcls,
+  checkTargetUnitsDoNotFilter,
+} from "./forwarding";
 import { checkReplicationCanKeepUp } from "./load";
 import { checkLostMembers } from "./lost-members";
 import { checkAnnouncedAddresses } from "./quorum-network";
@@ -197,7 +204,11 @@ const PARTIAL_ROLLBACK: readonly Check<Ensembles & { readonly route: Route }>[] 
   ({ target, route }) => (route.strategy === "tree" ? checkQuorumServes(target).map(addRecoveryAdvice) : []),
 ];
 
-const ROLLBACK_FORWARDING: readonly Check<MigrationContext>[] = [checkSourceCertificatesKnown];
+const ROLLBACK_FORWARDING: readonly Check<ObservedTarget>[] = [
+  checkSourceCertificatesKnown,
+  checkTargetUnitsDoNotFilter,
+  checkTargetHasNoIpAcls,
+];
 
 /** Returns the problems that refuse a migration whatever `auto` chooses. */
 export function checkRequestedRoute(move: ObservedMigration): Promise<Problem[]> {
@@ -252,7 +263,7 @@ export function checkPartialRollback(ensembles: Ensembles, route: Route): Promis
 }
 
 /** Returns the reasons why the new hosts cannot forward to the old servers in a rollback. */
-export async function checkRollbackForwarding(context: MigrationContext): Promise<Problem[]> {
+export async function checkRollbackForwarding(context: ObservedTarget): Promise<Problem[]> {
   const { runtime } = context;
   const problems = await runChecks(ROLLBACK_FORWARDING, context);
   if (problems.length > 0) return problems;

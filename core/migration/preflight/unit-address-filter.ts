@@ -10,14 +10,11 @@ import type { Host } from "../../host/contract";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 
-export async function checkUnitsDoNotFilter(
-  source: Ensemble,
-  { servers }: EnsembleFacts,
-): Promise<Problem[]> {
+export async function checkUnitsDoNotFilter(from: Ensemble, { servers }: EnsembleFacts): Promise<Problem[]> {
   const checks = servers.map(async ({ server: { name }, seen }) => {
     const supervisor = getKnownValue(seen?.supervisor);
     if (supervisor?.kind !== "systemd") return [];
-    const unit = await findFilteringUnit(source.server(name).host, supervisor.unit);
+    const unit = await findFilteringUnit(from.server(name).host, supervisor.unit);
     return unit === undefined ? [] : [unitFiltersProblem(name, unit)];
   });
   return (await Promise.all(checks)).flat();

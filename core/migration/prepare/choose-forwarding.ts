@@ -12,9 +12,8 @@
 import type { Problem } from "../../engine/errors";
 import type { Route } from "../../engine/route";
 import { checkForeignClients } from "../preflight/clients";
-import type { MigrationContext } from "../state/context";
 import { type ForwardingChoice, chooseRollbackRoute, withoutForwarding } from "../state/route";
-import type { ObservedMigration } from "../preflight/facts";
+import type { ObservedMigration, ObservedTarget } from "../preflight/facts";
 import { checkMigrationForwarding, checkRollbackForwarding } from "../preflight/migration-checks";
 
 export interface ForwardingDecision {
@@ -54,7 +53,7 @@ export async function chooseMigrationForwarding(
 }
 
 export async function chooseRollbackForwarding(
-  context: MigrationContext,
+  context: ObservedTarget,
   wanted: Route,
   reviewed: ForwardingChoice | undefined,
 ): Promise<ForwardingDecision> {

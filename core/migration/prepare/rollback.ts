@@ -61,7 +61,7 @@ export async function planRollback(
     : await observePartialRollback(context, { source, target }, wanted);
   const { route, forwarding = wanted.forwards ? { forwards: false, warnings: [] } : undefined } =
     await chooseRollbackForwarding(
-      context,
+      { ...context, targetEnsemble: target },
       allowsLive && rollback.canReplicate ? wanted : toSnapshotRoute(wanted),
       reviewed?.forwarding,
     );

@@ -7,12 +7,24 @@ import type { Bytes } from "../protocol/files/jute-stream";
 import { CannotMergeError } from "../protocol/files/log-changes";
 import { SNAPSHOT_END_MARK } from "../protocol/files/snapshot";
 import { decompressSnapshot } from "../protocol/files/unpack";
-import { getDataFilePath, type NamedFile } from "./data/data-directory";
+import { getDataFilePath, listServerFiles, type NamedFile } from "./data/data-directory";
 import type { Server } from "./ensemble";
 import { readLastLoggedZxid } from "./last-logged";
 
 /** A leader applies a transaction once a quorum has logged it, so its own log may lag by the time of one sync. */
 const LOG_LAG_TIMEOUT_MS = 2_000;
+
+export async function findNewestCompleteSnapshot(
+  donor: Server,
+  log: (line: string) => void,
+): Promise<NamedFile | undefined> {
+  const { snapshots } = await listServerFiles(donor.host, donor.ensemble);
+  for (const snapshot of snapshots.toReversed()) {
+    if (!(await isSnapshotUnfinished(donor, snapshot))) return snapshot;
+    log(`skipped ${snapshot.name}, which is truncated or still being written`);
+  }
+  return undefined;
+}
 
 /** Whether a snapshot was truncated or still being written when it was listed. A compressed one does not show that. */
 export async function isSnapshotUnfinished(

@@ -109,12 +109,25 @@ export async function* walkTree(
  * @throws BrokenFileError if the head is damaged
  */
 export async function readSessionIds(file: string, bytes: Bytes): Promise<bigint[]> {
-  const reader = new JuteStream(file, bytes);
   const sessions: bigint[] = [];
+  await readSnapshotHead(file, bytes, { onSession: (id) => sessions.push(id) });
+  return sessions;
+}
+
+/**
+ * Visits the sessions and, if the visitor asks for them, the ACL lists. Stops before the znodes, so no seal is checked.
+ * @throws BrokenFileError if the head is damaged
+ */
+export async function readSnapshotHead(
+  file: string,
+  bytes: Bytes,
+  visitor: Pick<SnapshotVisitor, "onSession" | "onAcl">,
+): Promise<void> {
+  const reader = new JuteStream(file, bytes);
   try {
     await readHeader(reader);
-    await readSessions(reader, { onSession: (id) => sessions.push(id) });
-    return sessions;
+    await readSessions(reader, visitor);
+    if (visitor.onAcl) await readAcls(reader, visitor);
   } finally {
     await reader.close();
   }

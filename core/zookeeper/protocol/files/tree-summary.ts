@@ -150,7 +150,7 @@ const PZXID = 52;
 const ZXID_OFFSETS = [0, 8, PZXID] as const;
 
 /** Returns the distinct schemes in an encoded ACL list: `int n, n × {int permissions, ustring scheme, ustring id}`. */
-function parseAclSchemes(list: Buffer): string[] {
+export function parseAclSchemes(list: Buffer): string[] {
   const fields = new JuteReader(list);
   const schemes = new Set<string>();
   for (let left = fields.int(); left > 0; left--) {

@@ -17,7 +17,11 @@ import type { RewriteResult } from "../../protocol/files/snapshot-rewriter";
 import { listServerFiles, selectLogsToReplay, type NamedFile } from "../../server/data/data-directory";
 import { seekLog } from "../../server/data/seek-log";
 import { streamLogs } from "../../server/data/walk-logs";
-import { awaitLogsReachReportedZxid, isSnapshotUnfinished, streamSnapshot } from "../../server/donor-files";
+import {
+  awaitLogsReachReportedZxid,
+  findNewestCompleteSnapshot,
+  streamSnapshot,
+} from "../../server/donor-files";
 import type { Server } from "../../server/ensemble";
 import { requireEpochsComplete } from "../../server/epoch-ends";
 import { findLastTxnPosition, type CopiedSet } from "./copy-file-set";
@@ -62,18 +66,6 @@ export async function mergeAndDistribute(
   } catch (error) {
     throw error instanceof BrokenFileError ? new CannotMergeError(error.text) : error;
   }
-}
-
-async function findNewestCompleteSnapshot(
-  donor: Server,
-  log: (line: string) => void,
-): Promise<NamedFile | undefined> {
-  const { snapshots } = await listServerFiles(donor.host, donor.ensemble);
-  for (const snapshot of snapshots.toReversed()) {
-    if (!(await isSnapshotUnfinished(donor, snapshot))) return snapshot;
-    log(`skipped ${snapshot.name}, which is truncated or still being written`);
-  }
-  return undefined;
 }
 
 /**

@@ -1,0 +1,43 @@
+/** Finds out which ACL schemes a server's data may use, in a time that does not grow with the number of znodes. */
+import { parseFileZxid } from "../protocol/files/file-name";
+import type { Bytes } from "../protocol/files/jute-stream";
+import { readSnapshotHead } from "../protocol/files/snapshot";
+import { parseAclSchemes } from "../protocol/files/tree-summary";
+import { listTxnChanges } from "../protocol/files/txn";
+import { decompressSnapshot } from "../protocol/files/unpack";
+import { getDataFilePath, listServerFiles } from "./data/data-directory";
+import { seekLog } from "./data/seek-log";
+import { walkLogs } from "./data/walk-logs";
+import { findNewestCompleteSnapshot } from "./donor-files";
+import type { Server } from "./ensemble";
+
+/**
+ * Reads the ACL table at the head of the newest snapshot, and the logs after that snapshot. A scheme that is no longer
+ * in use is therefore included until the next snapshot.
+ *
+ * @returns undefined if a log is corrupt
+ * @throws BrokenFileError if the snapshot's head or a transaction cannot be decoded
+ */
+export async function readAclSchemes(server: Server): Promise<ReadonlySet<string> | undefined> {
+  const { host, ensemble } = server;
+  const { dataDir, dataLogDir } = ensemble;
+  const schemes = new Set<string>();
+  const addSchemes = (list: Buffer) => parseAclSchemes(list).forEach((scheme) => schemes.add(scheme));
+
+  const name = (await findNewestCompleteSnapshot(server, () => undefined))?.name;
+  if (name !== undefined) {
+    const bytes = (await host.readStream(getDataFilePath(dataDir, name))) as Bytes;
+    await readSnapshotHead(name, decompressSnapshot(name, bytes), {
+      onAcl: (_key, list) => addSchemes(list),
+    });
+  }
+
+  const after = name === undefined ? 0n : parseFileZxid(name);
+  const { logs } = await listServerFiles(host, ensemble);
+  const first = logs.findLast((log) => parseFileZxid(log.name) <= after);
+  const end = first && (await seekLog(host, { ...first, dataLogDir }, after));
+  const isIntact = await walkLogs(host, { dataLogDir, logs, after, end }, (txn, file) => {
+    for (const change of listTxnChanges(file, txn)) if ("acl" in change) addSchemes(change.acl);
+  });
+  return isIntact ? schemes : undefined;
+}
