@@ -190,10 +190,10 @@ export class CommandFailed extends MigrationError {
     readonly command: string,
     { code, output }: { readonly code: number; readonly output: CommandOutput },
   ) {
-    const tail = formatOutputTail(output);
+    const lastLines = formatOutputTail(output);
     // @remedy Fix the error in the command's output on that host, and run the same pulumi command again.
-    super("command-failed", `${host}: ${command} ended with exit code ${code}: ${tail}`, {
-      advice: DISK_FULL.test(tail) ? repair([host], `\nFree some disk space on ${host}.`) : undefined,
+    super("command-failed", `${host}: ${command} ended with exit code ${code}: ${lastLines}`, {
+      advice: DISK_FULL.test(lastLines) ? repair([host], `\nFree some disk space on ${host}.`) : undefined,
     });
     this.exitCode = code;
     this.output = [output].flat().filter(Boolean).join("\n");
