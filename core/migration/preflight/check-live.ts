@@ -6,6 +6,7 @@
 import { BlockList, isIPv4 } from "node:net";
 import type { Problem } from "../../engine/errors";
 import { getKnownValue } from "../../engine/fact";
+import { setting } from "../../engine/remedy";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import { formatClient, type Client } from "../../zookeeper/observation/clients";
 import { getCustomSettings } from "../../zookeeper/config/config-files";
@@ -30,6 +31,7 @@ export function checkTargetNotStandalone(target: Target): Problem[] {
       found: "one host",
       expected: "for strategy live, an ensemble whose leader takes observers",
       fix: USE_SNAPSHOT_ADVICE,
+      remedies: setting("strategy", "snapshot").remedies,
     },
   ];
 }

@@ -176,7 +176,7 @@ export class LabDriver implements Driver {
         jvm: { ...target!["jvm"], maxHeap: heap ?? "1g" },
       },
       consumers: hasConsumer ? { [consumerName]: consumer } : {},
-      options: { ...options, strategy, forwardClientPort: forwarding === "false" ? false : undefined },
+      options: { strategy, ...options, forwardClientPort: forwarding === "false" ? false : undefined },
     };
   }
 }

@@ -7,6 +7,8 @@ export interface Configuration {
   readonly members: Readonly<Record<string, string>>;
   readonly hasSource: boolean;
   readonly hasConsumer: boolean;
+  /** @default the topology's */
+  readonly strategy?: string;
   readonly heap?: string;
   readonly version?: string;
   readonly finalized?: true;
@@ -28,6 +30,7 @@ type Edit = (configuration: Configuration, value: string) => Configuration;
 /** Written as `KEY=VALUE`. An edit that does not apply changes nothing, so any command can be left out of a sequence. */
 export const EDITS: Readonly<Record<string, Edit>> = {
   active: (old, side) => ({ ...old, active: side === "source" ? "source" : "target" }),
+  strategy: (old, strategy) => ({ ...old, strategy }),
   heap: (old, heap) => ({ ...old, heap }),
   version: (old, version) => ({ ...old, version }),
   consumer: (old, value) => ({ ...old, hasConsumer: value === "true" }),

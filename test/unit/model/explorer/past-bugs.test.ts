@@ -272,6 +272,8 @@ const PAST_BUGS = {
     "default; up; up active=target @ intent commit#1 @ kill; wipe zk-new1 zk-new3; enable zk-old1 zk-old2 zk-old3; up revert=1; recover roll-back",
   "an undo left servers disabled that were down when they were pinned":
     "default; up active=target; break zk-new1 zk-new2 zk-new3; up active=source @ intent pin#5 @ kill; reboot zk-new1 zk-new2; repair zk-new1 zk-new2 zk-new3; up active=target; up --refresh; recover finalize",
+  "the advice for a target that had shrunk to one host was not data":
+    "strategy=live forwarding=false; up active=target; up active=source; up remove=zk-new3; up remove=zk-new2; recover finalize",
 };
 
 const simulate = createSimulator();

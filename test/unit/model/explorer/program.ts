@@ -16,6 +16,7 @@ export function buildProgram(cluster: Cluster, topology: Topology, configuration
     members,
     hasSource,
     hasConsumer,
+    strategy = topology.strategy,
     heap,
     acceptEmptyMajority,
     restoreFrom,
@@ -42,7 +43,7 @@ export function buildProgram(cluster: Cluster, topology: Topology, configuration
   if (!hasSource)
     return [toResource("ensemble", "ZooKeeperEnsemble", { ...ensemble, consumers, standsAlone: true })];
 
-  const { strategy, forwarding } = topology;
+  const { forwarding } = topology;
   const { active, finalized } = options;
   const hosts = Object.fromEntries(
     getMembers(cluster, "source").map(({ name, address }) => [name, toHost(address)]),
