@@ -274,6 +274,8 @@ const PAST_BUGS = {
     "default; up active=target; break zk-new1 zk-new2 zk-new3; up active=source @ intent pin#5 @ kill; reboot zk-new1 zk-new2; repair zk-new1 zk-new2 zk-new3; up active=target; up --refresh; recover finalize",
   "the advice for a target that had shrunk to one host was not data":
     "strategy=live forwarding=false; up active=target; up active=source; up remove=zk-new3; up remove=zk-new2; recover finalize",
+  "the operator rolled back without putting the source back":
+    "default; up active=target; lose-state; up source=false; recover roll-back",
 };
 
 const simulate = createSimulator();

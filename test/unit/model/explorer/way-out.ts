@@ -64,7 +64,6 @@ export async function findWayOut(stack: Stack, goal: string | undefined): Promis
   await repair(stack, listServers(stack, "target"));
   if (isFinal || stack.state === "migrated") return reach("finalize", "target", "finalized=true");
   await repair(stack, listServers(stack, "source"));
-  if (!hasSource) await stack.perform({ name: "up", args: ["source=true", "finalized=false"] });
   return (await reach("migrate", "target", "active=target")) ?? reach("finalize", "target", "finalized=true");
 }
 
@@ -98,7 +97,9 @@ async function followAdvice(
   isReached: (result: CommandResult) => boolean,
 ): Promise<Violation | undefined> {
   const contradictsGoal = (arg: string) => arg !== goal && arg.split("=")[0] === goal?.split("=")[0];
-  let advised: string[] = [];
+  // A stack that has lost its state can drop its source before finalizing. A move needs that source back.
+  const lacksSource = goal?.startsWith("active=") && !stack.configuration.hasSource;
+  let advised = lacksSource ? ["source=true", "finalized=false"] : [];
   let error = "";
   // An operator does not repeat a command that has failed, but turns to the advice's alternative.
   let hasDiscardFailed = false;
