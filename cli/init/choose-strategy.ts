@@ -3,7 +3,7 @@
  * loss of the operator's machine.
  */
 import type { RecognizedConsumer } from "../../core/consumers/driver";
-import type { Problem } from "../../core/engine/errors";
+import { formatAsReason, type Problem } from "../../core/engine/errors";
 import type { JsonObject } from "../../core/engine/step";
 import { checkTargetNotStandalone } from "../../core/migration/preflight/check-live";
 import { checkTopologyAllowsForwarding } from "../../core/migration/preflight/check-forwarding";
@@ -54,9 +54,9 @@ export async function findForwardingObstacle(
  */
 export function proposeStrategyWithoutForwarding(
   consumers: readonly RecognizedConsumer[],
-  { where, found }: Problem,
+  obstacle: Problem,
 ): StrategyProposal {
-  const reason = `The old addresses cannot be forwarded (${where}: ${found}).`;
+  const reason = `The old addresses cannot be forwarded, because ${formatAsReason(obstacle)}.`;
   const roots = consumers.flatMap(({ withoutForwarding }) => withoutForwarding?.root ?? []);
   if (roots.length < consumers.length)
     return {

@@ -205,8 +205,10 @@ export interface HostContext<Args, Facts = never> extends ConsumerEndpoints<Args
 export interface ConsumerDescription {
   /** Lines that describe what was observed on the consumer's hosts. */
   readonly found?: readonly string[];
-  /** Lines that describe what the consumer's clients will notice. */
+  /** Short phrases that describe what the consumer's clients will notice. They share one row of the preview. */
   readonly impact?: readonly string[];
+  /** The impact in full, which only the plan page and `pulumi-zookeeper plan` show. */
+  readonly details?: readonly string[];
   /** How much longer than ZooKeeper the consumer pauses, such as `about 9 s more`. It may change between previews. */
   readonly pause?: string;
 }

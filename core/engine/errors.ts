@@ -19,6 +19,8 @@ export interface Problem {
   readonly where: string;
   readonly found: string;
   readonly expected: string;
+  /** `where` and `found` as a clause, such as `the target has only one host`, for {@link formatAsReason}. */
+  readonly because?: string;
   /** The next thing to do, as a sentence or a command. */
   readonly fix: string;
   /** The actions in `fix`. Set by `advise`, for a problem that depends on the state of the stack or its hosts. */
@@ -202,6 +204,11 @@ export class CommandFailed extends MigrationError {
 
 export function formatProblem({ code, where, found, expected, fix }: Problem): string {
   return appendCode(`${where}: found ${found}; expected ${expected}. ${fix}`, code);
+}
+
+/** Formats a problem as a clause that follows "because", for one that changes a choice instead of causing a refusal. */
+export function formatAsReason({ where, found, because }: Problem): string {
+  return because ?? `a check of ${where} found ${found}`;
 }
 
 /** Joins lists in which several checks may have found the same problem. Each keeps its first position. */

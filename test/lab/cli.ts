@@ -17,7 +17,7 @@ import { SECURITY_KINDS } from "./security";
 import { SOURCE_LAYOUTS } from "./source-layouts";
 import { IS_ROOTLESS } from "./user-namespace";
 
-const program = new Command("lab")
+const program = new Command("npm run lab --")
   .description("Real servers on hosts of their own, on this machine: see CONTRIBUTING.md, Labs.")
   .enablePositionalOptions()
   .showHelpAfterError();

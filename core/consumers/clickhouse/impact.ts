@@ -98,12 +98,23 @@ export function formatImpact(impacts: ReadonlyMap<string, Impact>, pauses: boole
   ];
 }
 
-function formatInsertWait(all: readonly Impact[]): string {
+/** Shortens {@link formatImpact} for the terminal, but keeps every finding that the operator may have to act on. */
+export function formatBriefImpact(impacts: ReadonlyMap<string, Impact>, pauses: boolean): string[] {
+  const all = [...impacts.values()];
+  if (all.length === 0) return [];
+  const inserts = [formatInsertWait(all, { isBrief: true }), ...formatProfilesWithFewerRetries(impacts)];
+  if (all.some(({ atRisk }) => typeof atRisk === "string" || atRisk.size > 0))
+    return [...inserts, `some statements can fail; ${formatAtRiskStatements(impacts, pauses)}`];
+  return pauses ? inserts : [...inserts, "no writers.pause is needed"];
+}
+
+function formatInsertWait(all: readonly Impact[], { isBrief = false } = {}): string {
   const seconds = Math.min(
     ...all.map((impact) => computeRetrySeconds(impact, impact.settings.get(RETRIES) ?? 0)),
   );
   if (seconds === 0) return `inserts fail during the pause, since ${RETRIES} is 0`;
   const timeout = Math.min(...all.map(({ settings }) => settings.get(ASYNC_TIMEOUT) ?? Infinity));
+  if (isBrief) return `inserts wait up to ${seconds} s${timeout < seconds ? ` (async: ${timeout} s)` : ""}`;
   const async = timeout < seconds ? ` (async inserts: ${timeout} s)` : "";
   return `inserts wait and do not fail, for up to ${seconds} s${async}, if their clients wait as long`;
 }

@@ -36,11 +36,14 @@ export function checkHostKey(connection: Connection, where: string): Problem[] {
   if (connection.hostKey !== undefined && parseHostKey(connection.hostKey)) return [];
   return [
     {
+      // @remedy Set it to the line in /etc/ssh/ssh_host_ed25519_key.pub on the host. Or run `ssh-keyscan -t ed25519 HOST`, compare the key with that file, and leave out the host name before ssh-ed25519.
       code: "host-key-invalid",
       where: `${where}.hostKey`,
       found: connection.hostKey === undefined ? "nothing" : "text that is not a public key",
-      expected: "the host's public key as in known_hosts, for example ssh-ed25519 AAAA…",
-      fix: `Fetch it with \`${formatKeyscanCommand(connection)}\`, compare it with the host's console, and set it.`,
+      expected: "the type and the public key, without a host name, for example ssh-ed25519 AAAA…",
+      fix:
+        "Set it to the line in /etc/ssh/ssh_host_ed25519_key.pub on the host. " +
+        `Or run \`${formatKeyscanCommand(connection)}\`, compare the key with that file, and leave out the host name before ssh-ed25519.`,
     },
   ];
 }
@@ -56,7 +59,7 @@ export const hostKeyMismatchProblem = defineProblem(
       fix:
         "The host was reinstalled, or another machine answers in its place. No password was sent. Compare the key with " +
         "`ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub` on the host's console. If it is the same, set " +
-        `hostKey to what \`${formatKeyscanCommand(connection)}\` prints.`,
+        `hostKey to what \`${formatKeyscanCommand(connection)}\` prints after the host name.`,
     };
   },
 );

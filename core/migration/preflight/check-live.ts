@@ -29,6 +29,7 @@ export function checkTargetNotStandalone(target: Target): Problem[] {
       code: "live-takes-no-observer",
       where: "target",
       found: "one host",
+      because: "the target has only one host",
       expected: "for strategy live, an ensemble whose leader takes observers",
       fix: USE_SNAPSHOT_ADVICE,
       remedies: setting("strategy", "snapshot").remedies,
@@ -86,6 +87,7 @@ export function checkQuotaEnforcementMatches(source: EnsembleFacts, target: Targ
       code: "live-quotas-differ",
       where: "target.zooCfg.enforceQuota",
       found: "true, while the source does not enforce quotas",
+      because: "the target enforces quotas, and the source does not",
       expected: "for strategy live, a target that takes every write of the source",
       fix: `${USE_SNAPSHOT_ADVICE} Or set enforceQuota after the move.`,
     },
@@ -111,6 +113,7 @@ export function checkNoLocalSessions(source: EnsembleFacts, target: Target): Pro
       where: places.join(", "),
       found:
         "localSessionsEnabled=true, with which a session without ephemerals can be neither replicated nor kept",
+      because: `localSessionsEnabled is true for ${places.join(", ")}`,
       expected: "for strategy live, that every session is in the transaction log",
       fix: `${USE_SNAPSHOT_ADVICE} Or remove that setting, and restart the servers that have it one at a time.`,
     },

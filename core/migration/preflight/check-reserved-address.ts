@@ -25,7 +25,9 @@ export async function checkReservedAddress(source: Ensemble, target: EnsembleArg
   );
   const key = usesTls(getClientPorts(target)) ? "secureClientPortAddress" : "clientPortAddress";
   const bound = target.zooCfg[key] ?? "0.0.0.0";
-  const ofTarget = ["0.0.0.0", "::"].includes(bound) ? [] : [{ where: `target.zooCfg.${key}`, found: bound }];
+  const ofTarget = ["0.0.0.0", "::"].includes(bound)
+    ? []
+    : [{ where: `target.zooCfg.${key}`, found: bound, because: `the target listens only on ${bound}` }];
   return [...unreached.flat(), ...ofTarget].map((finding) => ({
     code: "live-reserved-address-closed",
     ...finding,

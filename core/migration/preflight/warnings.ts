@@ -40,7 +40,7 @@ type Warning = (move: PlannedMigration) => readonly string[] | Promise<readonly 
 
 const WHOLE_ENSEMBLE: readonly Warning[] = [
   ({ instead }) =>
-    instead === undefined ? [] : [`by snapshot, with a longer pause than live, because of ${instead}`],
+    instead === undefined ? [] : [`by snapshot, with a longer pause than live, because ${instead}`],
   ({ source }) => warnOfLostMembers(source),
   warnOfSkippedRehearsal,
   ({ source }) => warnOfScheduledJobs(source),

@@ -156,5 +156,7 @@ async function estimateCutoverPause({
   const [first, second] = [await sample(), await sample()];
   const best = first.ms < second.ms ? first : second;
   if (best.ms <= limitMs) return `about ${formatMs(Math.ceil(best.ms / 100) * 100)}`;
+  if (best.failure)
+    return `could not be estimated, so the cutover would not begin at present (${best.failure})`;
   return `MORE THAN maxPauseSeconds at present, so the cutover would not begin (${best.found})`;
 }

@@ -87,7 +87,7 @@ export async function prepareMigration(
 /** Names the reason why `auto` has not chosen a live move, which would have forwarded the other clients. */
 function explainForeignClients(problem: Problem, { instead }: RouteChoice): Problem {
   if (problem.code !== "foreign-clients" || instead === undefined) return problem;
-  return { ...problem, expected: `${problem.expected}, and cannot be migrated live because of ${instead}` };
+  return { ...problem, expected: `${problem.expected}, and cannot be migrated live because ${instead}` };
 }
 
 /** @throws Refusal if one of the slow checks fails, for example because the target could not load the data */

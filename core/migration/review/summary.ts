@@ -53,6 +53,17 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
   const { args, route, plan, consumers, review, brief } = reviewed;
   const { active } = args;
   const repointings = consumers.map((state) => ({ state, stages: planRepointStages(args, state, route) }));
+  const descriptions = consumers.map((state) => ({
+    name: state.consumer.name,
+    ...describeConsumer(buildConsumerMove(args, state, route)),
+  }));
+  const notes = [
+    ...descriptions.flatMap(({ name, details }) =>
+      details.length > 0 ? `${name}: ${details.join("; ")}` : [],
+    ),
+    ...(brief?.notes ?? []),
+    ...collectPlanNotes(plan),
+  ];
   const pauseLimit = describePauseLimit(args, plan);
   const warnings = [
     ...(review?.warnings ?? []),
@@ -64,10 +75,7 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
     ["Data", review?.size ?? ""],
     ["WRITES PAUSE", formatPause(chapters, [...(brief ? [brief.pause] : []), ...pauseLimit])],
     ["Clients", brief ? formatClients(brief) : ""],
-    ...consumers.map((state): Row => [
-      state.consumer.name,
-      describeConsumer(buildConsumerMove(args, state, route)).impact.join("; "),
-    ]),
+    ...descriptions.map(({ name, impact }): Row => [name, impact.join("; ")]),
     ["Forwarding", route.forwards ? describeForwarding(route.to) : ""],
     ["Rehearsal", brief?.rehearsal ?? ""],
     [
@@ -90,7 +98,7 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
       joinNonEmpty([...new Set(repointings.flatMap(({ state, stages }) => listChecks(args, state, stages)))]),
     ],
     ...formatSkippedChecks(reviewed.leftToUp),
-    ...[...(brief?.notes ?? []), ...collectPlanNotes(plan)].map((note): Row => ["Note", note]),
+    ...notes.map((note): Row => ["Note", note]),
     ...warnings.map((warning): Row => ["Warning", warning]),
     formatRollbackRow(active),
   ];

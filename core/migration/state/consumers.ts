@@ -78,7 +78,7 @@ export function checkConsumer({ facts, ...move }: ConsumerMove, healthMatters: b
 }
 
 export function describeConsumer(move: ConsumerMove) {
-  return { found: [], impact: [], ...getConsumerDriver(move.consumer).describe?.(move) };
+  return { found: [], impact: [], details: [], ...getConsumerDriver(move.consumer).describe?.(move) };
 }
 
 /** Whether the consumer keeps working through the cutover, because the old addresses are forwarded. */

@@ -25,7 +25,7 @@ afterEach(() => Promise.all(started.splice(0).map((standby) => standby.kill())))
 test("if a host has no firewall, the preview says that the data will move by snapshot", async () => {
   const preview = await withFailingFirewallTools(stage.lab.host("zk-old2"), () => stage.pulumi.preview());
   expect(expectSuccess(preview)).toMatch(
-    /Warning +by snapshot, with a longer pause than live, because of zk-old2: /,
+    /Warning +by snapshot, with a longer pause than live, because zk-old2 has no usable firewall/,
   );
 });
 

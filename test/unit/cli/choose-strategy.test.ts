@@ -14,7 +14,7 @@ test("copies each cluster's root once, and no root that lies within another", ()
   const metas = ["/pegasus/a", "/pegasus/a", "/pegasus/ab", "/pegasus/a/nested"].map(buildMeta);
   const { options, notes } = proposeStrategyWithoutForwarding(metas, OBSTACLE!);
   expect(options).toEqual({ strategy: { kind: "tree", roots: ["/pegasus/a", "/pegasus/ab"] } });
-  expect(notes[0]).toBe("The old addresses cannot be forwarded (target: one host).");
+  expect(notes[0]).toBe("The old addresses cannot be forwarded, because the target has only one host.");
 });
 
 test.each([

@@ -1,5 +1,5 @@
 /** Tests the preview's description of the impact on writers. */
-import { formatImpact, type Impact } from "../../../core/consumers/clickhouse/impact";
+import { formatBriefImpact, formatImpact, type Impact } from "../../../core/consumers/clickhouse/impact";
 
 function buildImpact(retries: number, more: Partial<Impact> = {}): Impact {
   const settings = new Map([
@@ -42,4 +42,13 @@ test("says that no pause is needed only if every query log could be read", () =>
   expect(unknown).not.toContain("no writers.pause is needed");
   const absent = formatImpacts(buildImpact(20), buildImpact(20, { atRisk: "there is none" }));
   expect(absent).toContain("no system.query_log on ck2. Stop them with writers.pause");
+});
+
+test.each<[Impact["atRisk"], string]>([
+  [new Map(), "inserts wait up to 143 s (async: 120 s); no writers.pause is needed"],
+  [new Map([["ON CLUSTER", ["etl"]]]), "ON CLUSTER (etl). Stop them with writers.pause"],
+  ["no grant", "cannot be read on ck1 (no grant). Stop them with writers.pause"],
+])("the brief form says whether writers must be paused (%#)", (atRisk, expected) => {
+  const lines = formatBriefImpact(new Map([["ck1", buildImpact(20, { atRisk })]]), false);
+  expect(lines.join("; ")).toContain(expected);
 });

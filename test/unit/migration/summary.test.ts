@@ -54,8 +54,8 @@ test("a preview of two consumers fits on a screen, and shows the steps of the wr
     "PREVIEW       checks passed; no changes were made
     Plan          move zk-old1, zk-old2, zk-old3 to zk-new1, zk-new2, zk-new3
     WRITES PAUSE  aborted after 3 s (3 attempts), from step 22 to step 27
-    clickhouse    reconnects through the old addresses, and is then restarted one replica at a time; a replica answers no query while it restarts
-    stats         reconnects through the old addresses, and is then restarted one replica at a time; a replica answers no query while it restarts
+    clickhouse    restarted one replica at a time; a replica answers no query while it restarts
+    stats         restarted one replica at a time; a replica answers no query while it restarts
     Forwarding    the old hosts forward their client port until finalized or a rollback
     Edits         ck1, ck2 the ZooKeeper configuration; ck3 the ZooKeeper configuration
     Rollback      pulumi config set active source && pulumi up

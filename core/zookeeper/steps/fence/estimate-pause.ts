@@ -17,6 +17,8 @@ export interface PauseEstimate {
   readonly ms: number;
   /** What was measured on each host, for a message. */
   readonly found: string;
+  /** Why the pause is unknown, if too many measurements have failed. One that timed out shows a slow host instead. */
+  readonly failure?: string;
 }
 
 interface EstimateOptions {
@@ -32,24 +34,32 @@ export async function estimatePause(
 ): Promise<PauseEstimate> {
   const deadline = new Deadline(timeoutMs);
   const measure = (server: Server) =>
-    deadline.race(measureHostLatency(server, timeoutMs), () =>
-      createMeasurementTimeoutError(server, timeoutMs),
-    );
+    deadline.race(measureHostLatency(server, timeoutMs), () => new MeasurementTimeout(server, timeoutMs));
   const { results, failures } = await runUntilEnough(from.servers, measure, {
     isEnough: (servers) => isEnough(servers.map(({ name }) => name)),
     graceMs: STRAGGLER_TIMEOUT_MS.paused,
   });
-  const ranked = [...results]
-    .map(([{ name }, latency]) => ({ name, latency, ms: computePauseMs(latency) }))
-    .sort((first, second) => first.ms - second.ms);
+  const samples = [...results].map(([{ name }, latency]) => ({ name, latency, ms: computePauseMs(latency) }));
+  const ranked = samples.filter(({ ms }) => !Number.isNaN(ms)).sort((first, second) => first.ms - second.ms);
   const slowestNeeded = ranked.find((_, index) =>
     isEnough(ranked.slice(0, index + 1).map(({ name }) => name)),
   );
+  const timedOut = [...failures].filter(([, error]) => error instanceof MeasurementTimeout);
+  const reasons = [
+    ...samples.flatMap(({ name, ms }) => (Number.isNaN(ms) ? `${name}: timing fsync gave no result` : [])),
+    ...[...failures.values()].flatMap((error) => (error instanceof MeasurementTimeout ? [] : error.text)),
+  ];
+  const isKnown = isEnough([...ranked, ...timedOut.map(([server]) => server)].map(({ name }) => name));
   const found = [
     ...ranked.map(({ name, latency }) => `${name}: ${formatLatency(latency)}`),
-    ...[...failures.values()].map(({ text }) => text),
+    ...timedOut.map(([, { text }]) => text),
+    ...reasons,
   ];
-  return { ms: slowestNeeded?.ms ?? Infinity, found: found.join("; ") };
+  return {
+    ms: slowestNeeded?.ms ?? Infinity,
+    found: found.join("; "),
+    failure: isKnown ? undefined : reasons.join("; "),
+  };
 }
 
 function computePauseMs({ roundTripMs, dataMs, journalMs }: HostLatency): number {
@@ -60,11 +70,10 @@ function formatLatency({ roundTripMs, dataMs, journalMs }: HostLatency): string 
   return `a round trip takes ${formatMs(Math.round(roundTripMs))}, and fsync ${formatMs(dataMs + journalMs)}`;
 }
 
-function createMeasurementTimeoutError({ name }: Server, timeoutMs: number): MigrationError {
-  // @cause A host did not flush its directories within maxPauseSeconds, when that was tried before the pause.
-  // @remedy See cutover-too-slow.
-  return new MigrationError(
-    "fsync-timeout",
-    `${name}: a round trip with fsync takes over ${formatMs(timeoutMs)}`,
-  );
+class MeasurementTimeout extends MigrationError {
+  constructor({ name }: Server, timeoutMs: number) {
+    // @cause A host did not flush its directories within maxPauseSeconds, when that was tried before the pause.
+    // @remedy See cutover-too-slow.
+    super("fsync-timeout", `${name}: a round trip with fsync takes over ${formatMs(timeoutMs)}`);
+  }
 }
