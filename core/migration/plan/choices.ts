@@ -12,6 +12,7 @@ import { isStandbyOperation, type Operation } from "../../engine/operation";
 import { computeFingerprint } from "../../engine/plan-text";
 import type { Plan } from "../../engine/step";
 import { listSteps } from "../../engine/step";
+import type { Hosts } from "../../host/contract";
 import { getHostAddress } from "../../zookeeper/config/args";
 import type { MigrationArgs } from "../state/args";
 import { toStepArguments } from "../state/args";
@@ -60,6 +61,8 @@ function fingerprintChoices(args: MigrationArgs, operation: Operation): string {
     // Include these properties of the target, because the copied data is converted to suit them.
     target: isMove ? [version, membership, juteMaxBuffer, extendedTypes] : [],
     ...(isStandbyOperation(operation) && { forwardClientPort: args.forwardClientPort }),
+    // A member may be replaced after an interrupted repointing has written the addresses into the consumer's files.
+    ...(operation.kind === "repoint" && { addresses: listSortedAddresses(args[operation.to].hosts) }),
     consumers: consumers
       .filter(({ name }) => operation.kind !== "repoint" || name === operation.consumer)
       // Include the pause commands, so that correcting one replans the move and the corrected command runs.
@@ -68,6 +71,12 @@ function fingerprintChoices(args: MigrationArgs, operation: Operation): string {
         isMove ? [consumer.writers?.pause, consumer.writers?.addresses] : [],
       ]),
   });
+}
+
+function listSortedAddresses(hosts: Hosts): string[] {
+  return Object.keys(hosts)
+    .map((name) => getHostAddress(hosts, name))
+    .sort();
 }
 
 /** Returns the places as JSON values, keyed by argument path. Only a repointing touches a consumer's files. */

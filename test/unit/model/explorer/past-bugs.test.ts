@@ -276,6 +276,8 @@ const PAST_BUGS = {
     "strategy=live forwarding=false; up active=target; up active=source; up remove=zk-new3; up remove=zk-new2; recover finalize",
   "the operator rolled back without putting the source back":
     "default; up active=target; lose-state; up source=false; recover roll-back",
+  "a resumed repointing left the address of a replaced member":
+    "target=5; up active=target; up consumer=true @ intent healthy app app1#1 @ kill; power-off zk-new5; up replace=zk-new5:zk-new7",
 };
 
 const simulate = createSimulator();
