@@ -62,7 +62,7 @@ import {
   withStoredState,
 } from "./lifecycle";
 import { discoverEnsemble } from "../migration/session/discover";
-import { withEnsembleRuntime } from "../migration/session/members";
+import { discoverRoster, withEnsembleRuntime } from "../migration/session/members";
 import { listLeavingHosts } from "../zookeeper/steps/install/roster";
 import { resolveLocalPath } from "../host/local-path";
 import type { Hosts } from "../host/contract";
@@ -365,7 +365,10 @@ async function adoptsWithoutRepair(args: EnsembleArgs, inputs: Properties): Prom
   const { hosts, installedIds = {}, origin, version } = args;
   const isInstalled =
     origin?.version === version && listHostNames(hosts).every((name) => name in installedIds);
-  return inputs["activeSide"] === "source" && isInstalled && isRollbackDue(args);
+  if (inputs["activeSide"] !== "source" || !isInstalled || !(await isRollbackDue(args))) return false;
+  // A rollback refuses a member that is not in `hosts`, and adding it later would be a change that cannot be postponed.
+  const roster = await ifObservable(discoverRoster(args));
+  return roster !== undefined && listHostNames(roster.args.hosts).length === roster.wanted.length;
 }
 
 /**
