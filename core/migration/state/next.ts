@@ -9,6 +9,7 @@ import { sortForRepointing } from "../../consumers/order";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide, Move, Repointing } from "../../engine/operation";
+import { pin } from "../../zookeeper/steps/cutover/pin";
 import { readSituation, requireAllowed, type Situation } from "./allowed-operations";
 import type { History, OperationRun } from "./history";
 import { hasArmed, isUndoneExceptOnDestination, readHistory } from "./history";
@@ -139,9 +140,10 @@ type UnfinishedMoveAction = Extract<Action, { readonly run: OperationRun<Move> }
 function resolveUnfinishedMove(run: OperationRun<Move>, goal: Goal): UnfinishedMoveAction {
   const { to, standby } = run.plan.operation;
   // Resuming a standby would not finish the move, because its plan has no cutover. A move that was interrupted
-  // between the freeze and the commit is undone first, which ends the pause at once.
-  const isWanted =
-    to === goal.active && !standby && !run.isUndoing && !hasArmed(run) && goal.isStillWanted(run);
+  // between the freeze and the commit is undone first, which ends the pause at once. A plan that gives up a quorum's
+  // writes is made again, because those hosts may be back.
+  const isResumable = !standby && !run.isUndoing && !hasArmed(run) && !pin.findParams(run.plan)?.acceptsLoss;
+  const isWanted = to === goal.active && isResumable && goal.isStillWanted(run);
   // Past its point of no return, a move can only be finished, and the rollback is a separate move. If only client
   // writes prevent the undo, `acceptDataLoss` discards them.
   if (isWanted || isPastPointOfNoReturn(goal.acceptDataLoss ? { ...run, kept: false } : run))
