@@ -277,14 +277,15 @@ export function listFencedConsumers(
   for (const run of finalized ? [] : runs) {
     if (isRepointing(run) && isDone(run)) fenced.delete(getConsumerName(run));
     if (!isMove(run)) continue;
-    for (const { params } of run.outcome === "undone" ? listLastingPauses(run) : listBegunFenceSteps(run))
+    const begun = run.outcome === "undone" ? [] : listBegunFenceSteps(run);
+    for (const { params } of [...begun, ...listLastingPauses(run)])
       if (typeof params["consumer"] === "string") fenced.add(params["consumer"]);
   }
   return [...fenced].filter((name) => !abandoned.includes(name));
 }
 
 /**
- * Lists the pauses that an undone move has left in place. A consumer that was already waiting to be repointed, such as a
+ * Lists the pauses that the undo of a move leaves in place. A consumer that was already waiting to be repointed, such as a
  * newly declared one, is paused without an undo.
  */
 function listLastingPauses({ begunSteps }: Run): Step[] {
