@@ -1,6 +1,6 @@
 /**
  * Chooses random commands while they run, so that each fits the state which the earlier ones have left. The weights say
- * what is plausible in a state. They must not describe a particular bug.
+ * what is plausible in a state. They must not describe a particular bug: only `nearPastBugs` knows of any.
  *
  * The choices come from fast-check's `gen`. Its `commands` would have to choose before the run, when neither the hosts'
  * states nor the crash points are known.
@@ -12,10 +12,12 @@ import { getMachines, getMembers, isDisabled, isServing, type Cluster, type Mach
 import { applyEdits } from "./configuration";
 import type { Interrupter } from "./driver";
 import { applyEvent, hasFault } from "./events";
+import { PAST_BUGS } from "./past-bugs";
 import { describeOutage } from "./properties";
 import {
   EVENTS,
   parseCommand,
+  parseSequence,
   TOPOLOGIES,
   type Command,
   type Event,
@@ -49,17 +51,30 @@ const FAULT_WEIGHTS: Partial<Record<Event["name"], number>> = {
 
 type Weighted<Value> = readonly (readonly [weight: number, value: Value])[];
 
+interface GenerateOptions {
+  /** Sequences with the same one share their topology, and their past bug. @default the sequence's own seed */
+  readonly batchSeed?: string;
+  /** Whether to continue a sequence that has failed in the past, instead of an undisturbed opening. @default false */
+  readonly nearPastBugs?: boolean;
+}
+
 /** @param seed determines the sequence, as long as the product behaves the same */
 export async function runRandomSequence(
   seed: string,
   simulate: (sequence: Sequence) => Promise<Simulation>,
-  topologySeed = seed,
+  { batchSeed = seed, nearPastBugs }: GenerateOptions = {},
 ): Promise<Simulation> {
   const random = new Random(seed);
-  const topology = chooseTopology(new Random(`topology ${topologySeed}`));
-  const simulation = await simulate({ topology, commands: random.pick(OPENINGS).map(parseCommand) });
+  const batch = new Random(`topology ${batchSeed}`);
+  const simulation = await simulate(
+    nearPastBugs
+      ? choosePastOpening(random, batch)
+      : { topology: chooseTopology(batch), commands: random.pick(OPENINGS).map(parseCommand) },
+  );
   const chooser = new Chooser(random, simulation);
-  const length = 4 + random.below(MAX_COMMANDS - 4);
+  const length = nearPastBugs
+    ? Math.min(MAX_COMMANDS - 1, simulation.commands.length + 1 + random.below(4))
+    : 4 + random.below(MAX_COMMANDS - 4);
   // Without this chance, a frequent violation would hide whatever comes after it.
   const looksAhead = random.chance(0.7);
   while (simulation.commands.length < length && !simulation.hasEnded) {
@@ -75,6 +90,19 @@ export async function runRandomSequence(
     : ["recover finalize", "recover roll-back"];
   await simulation.run(parseCommand(finalizes ? finalize : rollBack));
   return simulation;
+}
+
+/** A fix often covers only its example, so the states around an old failure have many more bugs than others. */
+function choosePastOpening(random: Random, batch: Random): Sequence {
+  const { topology, commands } = parseSequence(batch.pick(Object.values(PAST_BUGS)));
+  const { consumer, forwarding, strategy } = chooseTopology(batch);
+  // A standalone server rules out `live`, which `auto` chooses where it can.
+  const varied = { ...topology, consumer, forwarding, strategy: strategy === "live" ? "auto" : strategy };
+  const opening = commands.filter(({ name }) => name !== "recover");
+  return {
+    topology: batch.chance(0.5) ? varied : topology,
+    commands: opening.slice(0, Math.max(2, opening.length - random.below(3))),
+  };
 }
 
 function chooseTopology(random: Random): Topology {

@@ -13,6 +13,8 @@ export interface Sample {
   /** No sequence begins after this time. @default no limit */
   readonly minutes?: number;
   readonly jobs: number;
+  /** @default false */
+  readonly nearPastBugs?: boolean;
 }
 
 interface SequenceResult extends Pick<Simulation, "visits" | "failures"> {
@@ -36,7 +38,7 @@ export async function runWorkerJob(): Promise<void> {
 }
 
 export async function* runJob(
-  { seed, sequences, minutes = Infinity, jobs }: Sample,
+  { seed, sequences, minutes = Infinity, jobs, nearPastBugs }: Sample,
   job: number,
 ): AsyncGenerator<SequenceResult> {
   const simulate = createSimulator();
@@ -44,7 +46,10 @@ export async function* runJob(
   for (let number = 1; number <= sequences && process.uptime() < minutes * 60; number++) {
     const batch = Math.floor((number - 1) / SEQUENCES_PER_TOPOLOGY);
     if (batch % jobs !== job) continue;
-    const { visits, failures } = await runRandomSequence(`${seed}/${number}`, simulate, `${seed}/${batch}`);
+    const { visits, failures } = await runRandomSequence(`${seed}/${number}`, simulate, {
+      batchSeed: `${seed}/${batch}`,
+      nearPastBugs,
+    });
     yield { number, visits, failures };
   }
 }

@@ -2,7 +2,7 @@
 import { getOppositeSide } from "../../../../core/engine/advice";
 import type { ActiveSide } from "../../../../core/engine/operation";
 import { incrementCounter } from "../clients";
-import { getMembers, isServing, SIDES, type Cluster } from "../cluster";
+import { getMembers, isServing, SIDES, type Cluster, type ServerMachine } from "../cluster";
 import { countWrites } from "../invariants";
 import { isMajorityFor } from "../member-lists";
 import type { Event } from "./sequence";
@@ -98,11 +98,20 @@ export class Ledger {
   private excuseLoss(wiped: readonly string[], apply: () => void): void {
     const { cluster } = this;
     this.checkCopies();
-    const holders = getMembers(cluster, this.side).filter(
-      (server) => server.launch && countWrites(server) === cluster.acknowledged,
+    const losesMajority = (holders: readonly ServerMachine[]) => {
+      const remaining = holders.filter((server) => !wiped.includes(server.name));
+      return !remaining.some((server) => isMajorityFor(server, remaining));
+    };
+    const members = getMembers(cluster, this.side);
+    this.hasLostMajority ||= losesMajority(
+      members.filter((server) => server.launch && countWrites(server) === cluster.acknowledged),
     );
-    const remaining = holders.filter((server) => !wiped.includes(server.name));
-    this.hasLostMajority ||= !remaining.some((server) => isMajorityFor(server, remaining));
+    // Clients have written to an ensemble that was enabled by hand, and the one that the stack relies on loses its data.
+    const others = getMembers(cluster, getOppositeSide(this.side)).filter(
+      (server) => server.launch && countWrites(server) !== undefined,
+    );
+    this.hasTwoHistories ||=
+      members.some(({ isEnabledByHand }) => isEnabledByHand) && others.length > 0 && losesMajority(others);
     apply();
     this.latestStored = findLatestStoredWrite(cluster);
   }

@@ -24,6 +24,13 @@ const options = program
       "inserts this bug of mutant-list.ts, and counts the sequences until it is found",
     ).conflicts("jobs"),
   )
+  .addOption(
+    new Option("--near-past-bugs", "continues the sequences of past-bugs.ts in new ways").conflicts([
+      "mutant",
+      "lab",
+      "trace",
+    ]),
+  )
   .addOption(new Option("--original <bundle>").hideHelp())
   .option("--replay <sequence>", "runs this sequence instead", parseReplayed)
   .option("--shrink", "shortens the failing sequences (default, except with --replay or --mutant)")

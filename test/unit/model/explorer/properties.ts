@@ -15,7 +15,7 @@ import { countServedWrites, findOpenServer, isFormerMemberRunning, listDeclaredS
 export interface Step extends CommandResult {
   readonly driver: ModelDriver;
   readonly command: Command;
-  /** Whether some host had a fault when the command began. */
+  /** Whether some host had a fault, or no ensemble served, when the command began. */
   readonly hadFault: boolean;
 }
 

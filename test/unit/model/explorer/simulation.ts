@@ -132,7 +132,7 @@ export class Simulation {
     const { driver, configuration, state, options } = this;
     const sideBefore = driver.ledger.side;
     const operations = listStackOperations(planned, configuration, driver.cluster);
-    const hadFault = getMachines(driver.cluster).some(hasFault);
+    const hadFault = getMachines(driver.cluster).some(hasFault) || !driver.ledger.isWritable;
     const result = await performCommand(driver, planned, { configuration, interrupt });
     const command = { ...planned, interruption: getInterruption?.() };
     const { preview, outcome } = result;

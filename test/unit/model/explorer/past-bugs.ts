@@ -1,0 +1,285 @@
+/** Each sequence has violated a property in the past. To watch one: `npm run explore -- --verbose --replay 'SEQUENCE'`. */
+export const PAST_BUGS = {
+  "a rollback copied an empty tree":
+    "default; up active=target; wipe zk-new1 zk-new2 zk-new3; up active=source",
+  "finalizing deleted the only copy":
+    "default; up active=target; wipe zk-new1 zk-new2 zk-new3; up finalized=true cleanUpSource=true",
+  "a server that broke at the commit blocked the rollback":
+    "default; up; up active=target @ intent commit#1 @ break zk-new1; recover roll-back",
+  "a failed change blocked the rollback":
+    "default; up active=target; break zk-new1; up heap=512m; recover roll-back",
+  "a target host with a broken login blocked the rollback":
+    "default; up active=target; break-login zk-new1; recover roll-back",
+  "a rollback read the logs of a voter that served, but whose login was broken":
+    "default; up active=target; elect zk-new1; break-login zk-new1; up active=source",
+  "new host names blocked the rollback":
+    "default; up active=target; up rename=zk-new1 rename=zk-new2 rename=zk-new3; recover roll-back",
+  "a rename during a standby left a replica running":
+    "default; up; standby; up rename=zk-new1; up active=target; reboot zk-new2",
+  "a rollback copied a target that was emptied after the checks":
+    "default; up active=target; up active=source @ intent stop zk-old3#1 @ wipe zk-new1 zk-new2 zk-new3",
+  "the preview missed that an undo would be refused":
+    "target=1; up active=target; up active=source; up active=target @ intent tail#1 @ kill; wipe zk-new1; up @ intent tail#2 @ wipe zk-old1 zk-old3; up active=source",
+  "a reinstalled target blocked a new consumer of the source":
+    "target=1 forwarding=false; up active=target; up active=source; destroy; wipe zk-new1; up consumer=true",
+  "the preview accepted an unreachable target host":
+    "strategy=snapshot consumer=true; up; power-off zk-new3; up active=target",
+  "a resumed move wrote into directories that were gone":
+    "strategy=snapshot consumer=true; up; up active=target @ intent seed#1 @ kill; wipe zk-new1 zk-new3; up",
+  "a change during a standby let a rebooted replica accept writes":
+    "default; up; standby; up heap=512m; reboot zk-new1",
+  "a wiped replica accepted writes after a reboot": "default; up; standby; wipe zk-new3; reboot zk-new3",
+  "replacing a hung member timed out":
+    "default; up active=target; up finalized=true; hang zk-new1; up replace=zk-new1:zk-new4",
+  "a resumed commit opened the target beside a source that was started by hand":
+    "default; up; up active=target @ intent commit#1 @ kill; enable zk-old1 zk-old2 zk-old3; up active=source",
+  "a stack could not be finalized without its old hosts":
+    "default; up active=target; power-off zk-old1 zk-old2 zk-old3; recover finalize",
+  "replacing the migration's resource rolled back": "default; up active=target; up --replace=data",
+  "replacing the ensemble's resource uninstalled it": "default; up; up --replace=ensemble",
+  "the id of an abandoned addition was assigned again":
+    "default; up active=target; up finalized=true; up add=zk-new4 @ intent start zk-new4a#2 @ kill; up revert=1 add=zk-new5",
+  "a replaced member could form a second quorum":
+    "default; up active=target; power-off zk-new3; up replace=zk-new3:zk-new4; repair zk-new3",
+  "only up could end the pause of an interrupted commit":
+    "default; up active=target @ intent commit#1 @ kill; recover-writes; recover roll-back",
+  "status missed the outage after the first up was killed":
+    "default; up active=target @ intent commit#1 @ kill",
+  "an interrupted restart blocked finalizing":
+    "default; up active=target; up heap=512m @ intent stop zk-new1#2 @ kill; recover finalize",
+  "a replacement did not end the outage of a failed majority":
+    "strategy=live; up active=target; fill-disk zk-new1; break zk-new3; up consumer=true; up replace=zk-new1:zk-new4; up; recover finalize",
+  "the members of a hung ensemble were changed":
+    "forwarding=false consumer=true; up active=target; up finalized=true; hang zk-new1 zk-new2 zk-new3; up add=zk-new5; repair zk-new2; up readdress=zk-new1:zk-new4; up replace=zk-new3:zk-new1; recover finalize",
+  "a member could not be added while another was down":
+    "default; up active=target; up finalized=true; hang zk-new1; up add=zk-new4",
+  "a failed replacement blocked the rollback":
+    "default; up active=target; power-off zk-new1; break zk-new4; up replace=zk-new1:zk-new4; recover roll-back",
+  "a replacement that a rollback had interrupted could not be finished":
+    "default; up active=target; break zk-new1 zk-new2 zk-new3; up readdress=zk-new2:zk-new4; up revert=1 active=source; recover finalize",
+  "a migration enabled a member whose id had been passed on":
+    "default; up active=target; break zk-new1 zk-new4; up replace=zk-new1:zk-new4; up revert=1 active=source; recover finalize",
+  "the advice disabled a new member on which the quorum depended":
+    "default; up active=target; break zk-new1; up replace=zk-new1:zk-new4 @ intent configure zk-new3#2 @ break zk-new3; up revert=1 active=source; recover roll-back",
+  "a refused replacement blocked the rollback":
+    "target=5; up active=target; break zk-new1; up readdress=zk-new1:zk-new8 @ begin#1 @ kill; fill-disk zk-new4; recover roll-back",
+  "a replacement that had only passed on an id could not be finished after a rollback":
+    "default; up active=target; break zk-new1; up readdress=zk-new1:zk-new4 @ begin#1 @ kill; up revert=1 active=source; recover finalize",
+  "the preview of a change missed that a member was cut off":
+    "default; up active=target; partition zk-new1; up heap=512m",
+  "a member could not be removed while two others hung":
+    "target=5; up active=target; up finalized=true; hang zk-new2 zk-new4; up remove=zk-new1",
+  "a member could not be added while two others hung":
+    "target=5; up active=target; up finalized=true; hang zk-new2 zk-new4; up add=zk-new6 @ intent start zk-new4#3 @ kill; recover finalize",
+  "an interrupted restart after an interrupted replacement blocked finalizing":
+    "consumer=true; up active=target; break zk-new2; break app1; up readdress=zk-new2:zk-new4 @ end#4 @ kill; repair zk-new2; up revert=1 heap=768m; up heap=640m @ intent stop zk-new1#2 @ kill zk-new3; recover finalize",
+  "the preview of a change after a rollback missed that the source was down":
+    "default; up active=target; up active=source; power-off zk-old1 zk-old2; up heap=768m",
+  "the preview of a rollback missed a partition of the source":
+    "default; up active=target; partition zk-old1 zk-old2; up active=source",
+  "the preview of a replaced resource missed that its target was gone":
+    "default; up active=target; up finalized=true; power-off zk-new1 zk-new2 zk-new3; up --replace=data",
+  "the preview of a finalized migration missed that its target hung":
+    "default; up active=target; up finalized=true; hang zk-new1 zk-new2; up --replace=data",
+  "the preview of an undo missed that the source hung":
+    "strategy=live; up; standby; destroy @ undoing close zk-new3#2 @ kill; hang zk-old1 zk-old2 zk-old3; up version=3.9.4; up active=target; up active=source",
+  "finalizing was refused for one reason at a time":
+    "default; up active=target; up consumer=true @ intent still healthy app app1#2 @ kill; power-off zk-old1; recover finalize",
+  "the preview of a change missed that a majority hung": "default; up; hang zk-new2 zk-new3; up heap=640m",
+  "the preview of a resumed rollback hid the migration that follows it":
+    "default; up active=target; power-off zk-old1; up active=source @ intent commit#5 @ kill; up active=target",
+  "a resumed move started servers that had lost their copy":
+    "default; up; up active=target @ intent start zk-new3#1 @ kill; wipe zk-new1 zk-new3; up",
+  "a rollback that accepted a loss opened the source beside a target that SSH did not reach":
+    "default; up active=target; cut-ssh zk-new1 zk-new2 zk-new3; up active=source acceptDataLoss=true",
+  "a rollback that accepted a loss left a majority of the target running":
+    "default; up active=target; cut-ssh zk-new1 zk-new2; up active=source acceptDataLoss=true",
+  "a majority was replaced while its hosts were up without SSH":
+    "default; up active=target; up finalized=true; break zk-new1 zk-new2; break-login zk-new1 zk-new2; up replace=zk-new1:zk-new4 replace=zk-new2:zk-new5 acceptEmptyMajority=true; repair zk-new1 zk-new2",
+  "a standby's closed servers kept a new consumer from being repointed":
+    "default; up active=target; standby; up consumer=true",
+  "members with the new list could not join after an interrupted addition":
+    "default; up active=target; up finalized=true; up add=zk-new4 @ intent confirm zk-new1#2 @ break zk-new1 zk-new2 zk-new3; recover finalize",
+  "a new member that had stopped before anybody listed it was refused for its data":
+    "default; up active=target; up finalized=true; up add=zk-new4 @ intent stop zk-new1#1 @ fill-disk zk-new3; disable zk-new4; recover finalize",
+  "the list of an unfinished new member kept a replacement from ending":
+    "default; up active=target; up finalized=true; up add=zk-new5 @ intent start zk-new5a#2 @ hang zk-new1 zk-new2 zk-new3; repair zk-new1 zk-new2; up readdress=zk-new3:zk-new6",
+  "the replacement of two members could not be finished after their return":
+    "default; up active=target; break zk-new3; up replace=zk-new3:zk-new5 @ intent unpack zk-new5a#2 @ kill; break zk-new1; up replace=zk-new1:zk-new6; recover finalize",
+  "destroy removed the scripts of a server that had restarted":
+    "default; up; break zk-new1; destroy @ intent stop zk-new3#2 @ repair zk-new1; up active=target",
+  "an undo left a replica running that it had not started":
+    "default; up active=target @ intent close zk-new3#2 @ kill; enable zk-new3; up active=source",
+  "wiped replicas blocked the undo of their move for good":
+    "default; up; standby; wipe zk-new1; wipe zk-new1 zk-new2; discard-standby; up active=target",
+  "a damaged standby blocked every command after the state was lost":
+    "default; up; standby; partition zk-new3; lose-state; up",
+  "a migration refused the data that it had left on a target whose member was replaced":
+    "default; up active=target; break zk-new1; up replace=zk-new1:zk-new4; up active=source; destroy; up active=target",
+  "the preview of an undo missed that the fenced ensemble was gone":
+    "target=1; up active=target; up active=source @ intent data guard#1 @ power-off zk-new1; up active=target",
+  "the preview of a resumed move missed that its destination hung":
+    "default; up; up active=target @ intent keep forwarding zk-old3#2 @ kill; hang zk-new1 zk-new2 zk-new3; up",
+  "the preview of a resumed move missed an unreachable host":
+    "default; up active=target @ intent close zk-new3#2 @ kill; break-login zk-new3; up",
+  "a repointing from before two later moves was resumed":
+    "consumer=true; up; up active=target @ intent resume writers of app 1#2 @ kill; up active=source @ done keep forwarding zk-new2#2 @ kill; up active=target",
+  "the preview of a resumed move missed that its origin hung":
+    "default; up active=target @ intent start zk-new3#4 @ kill; hang zk-old1 zk-old2 zk-old3; repair zk-old2; up",
+  "an installation started an outdated copy that was enabled by hand":
+    "default; up active=target; up active=source; destroy; enable zk-new1 zk-new2 zk-new3; up active=target",
+  "a change restarted an outdated copy that was enabled by hand":
+    "target=1; up active=target; up active=source; enable zk-new1; up heap=512m",
+  "the preview of an undo missed an outdated copy that was enabled by hand":
+    "default; up active=target; up active=source; up active=target @ intent try fence#2 @ kill; enable zk-new1 zk-new2; up active=source",
+  "the preview of a repointing missed that the consumer was cut off":
+    "default; up active=target; partition zk-new1 zk-new2 zk-new3; up consumer=true",
+  "the refusal of entirely new hosts had no way out":
+    "target=1; up active=target; up active=source; up --unknown replace=zk-new1:zk-new4; recover roll-back",
+  "an unfinished replacement blocked the migration":
+    "default; up; up replace=zk-new3:zk-new5 @ intent stop zk-new2#2 @ kill; recover finalize",
+  "a member that was cut off could not be replaced":
+    "default; up active=target; up finalized=true; partition zk-new2; up replace=zk-new2:zk-new6",
+  "an undo opened members beside a replica that it could not stop":
+    "default; up; standby; up active=target @ intent tail#2 @ kill; break-login zk-new1 zk-new2 zk-new3; up active=source; repair zk-new2 zk-new3; up; reboot zk-new2",
+  "the preview of finalizing missed a broken login on the target":
+    "default; up active=target; break-login zk-new3; up finalized=true",
+  "a failed verification lost the advice of its findings":
+    "consumer=true; up active=target; lose-state; up active=source @ end#1 @ kill; enable zk-new1 zk-new2 zk-new3; recover roll-back",
+  "a rollback that accepted a loss left crashed servers free to restart":
+    "default; up active=target; break-login zk-new1 zk-new2; break zk-new1 zk-new2; up active=source acceptDataLoss=true; repair zk-new1 zk-new2",
+  "the undo of a second rollback hid the unfinished undo of the first":
+    "target=1; up active=target; up active=source @ intent tail#1 @ kill; hang zk-new1; up @ intent freeze#3 @ kill; repair zk-new1; recover roll-back",
+  "the preview of a repointing missed that the consumer reached only a minority":
+    "default; up active=target; partition zk-new1 zk-new3; up consumer=true",
+  "the preview of a repair missed a silent member":
+    "default; up; up heap=512m @ intent start zk-new3#1 @ kill; hang zk-new1; up",
+  "a rebooted member joined a replica that SSH had lost during the undo":
+    "consumer=true; up; up active=target @ intent tail#1 @ cut-ssh zk-new2; reboot zk-new1",
+  "a dead member that returned halfway through its replacement blocked the rollback":
+    "default; up active=target; power-off zk-new2; up replace=zk-new2:zk-new5 @ intent configure zk-new3#2 @ kill; reboot zk-new2; recover roll-back",
+  "the preview of a rollback missed that an observer was cut off":
+    "observers=true; up active=target; partition zk-old4; up active=source",
+  "the preview of a repointing missed that the consumer's host was off":
+    "forwarding=false consumer=true; up; up active=target @ intent restart app app1#1 @ power-off app1; up",
+  "an undo left the writers of a newly declared consumer paused":
+    "target=1; up active=target; up active=source; up active=target consumer=true @ intent pause writers of app 1#2 @ break zk-new1",
+  "deferred work opened the target beside a source that was started by hand":
+    "target=1; up; up active=target @ intent verify tree#2 @ power-off zk-new1; enable zk-old1 zk-old2 zk-old3; repair zk-new1; up active=source",
+  "a leaving member was restarted with a list that lacked the leader":
+    "default; up active=target; up finalized=true; up replace=zk-new2:zk-new4 @ intent stop zk-new2#2 @ kill; power-off zk-new4; repair zk-new4; up",
+  "the preview missed that a standalone destination was cut off":
+    "target=1 forwarding=false; up; partition zk-new1; up active=target",
+  "the advice was to replace a host with a member":
+    "default; up active=target; up finalized=true; fill-disk zk-new1; up replace=zk-new1:zk-new6 @ intent stop zk-new3#2 @ kill; up --unknown add=zk-new1; recover finalize",
+  "a reboot during a rolling change left a member on its old files":
+    "default; up active=target; up finalized=true; up add=zk-new6 @ intent stop zk-new1#2 @ kill; up @ intent stop zk-new2#2 @ reboot zk-new2; recover finalize",
+  "the preview of an undo missed a destination that had started again":
+    "target=1; up; up active=target @ intent verify tree#1 @ kill; up active=source @ undoing close zk-new1#2 @ kill zk-new1; wipe zk-new1; up active=source",
+  "a resumed move failed on replicas that were wiped meanwhile":
+    "consumer=true; up active=target; up active=source @ end#3 @ kill; up active=target @ intent data guard#1 @ kill; wipe zk-new1 zk-new3; wipe zk-new1 zk-new3; wipe zk-new2; up",
+  "a member was disabled although the others could not form a quorum":
+    "default; up active=target; up finalized=true; break zk-new1 zk-new3; up readdress=zk-new1:zk-new6; up revert=1 readdress=zk-new3:zk-new4; recover finalize",
+  "a preview without acceptDataLoss renewed the spent consent":
+    "default; up active=target acceptDataLoss=true; preview acceptDataLoss=false; power-off zk-new1 zk-new2 zk-new3; up active=source",
+  "the consent of a killed migration accepted an empty target":
+    "default; up active=target acceptDataLoss=true @ intent keep forwarding zk-old3#2 @ kill; wipe zk-new1 zk-new2 zk-new3; up",
+  "the consent of a killed rollback covered the loss of its donor":
+    "default; up active=target; power-off zk-new1 zk-new2; up active=source acceptDataLoss=true @ intent seed#1 @ kill; power-off zk-new3; up; up",
+  "a replacement that a rollback had interrupted was refused for its own data":
+    "default; up active=target; break zk-new2; up replace=zk-new2:zk-new6 @ intent start zk-new6a#2 @ kill; up active=source @ intent stop zk-new6a#2 @ cut-ssh zk-new3; repair zk-new2 zk-new3; recover finalize",
+  "a resumed undo deleted the only copy":
+    "target=1; up active=target; up active=source @ intent arm zk-new1#2 @ wipe zk-new1; power-off zk-new1; recover-writes; repair zk-new1; recover-writes",
+  "a member with its own files kept an undo from finishing":
+    "default; up; up active=target @ intent close zk-new3#2 @ cut-ssh zk-new1; repair zk-new1; wipe zk-new3; up active=source",
+  "two unreachable observers made a rollback ask for consent":
+    "observers=true; up active=target; power-off zk-old4 zk-old5; up active=source; recover roll-back",
+  "a cutover failed after a wiped replica had become the standby's leader":
+    "default; up; standby; wipe zk-new3; elect zk-new3; up active=target",
+  "a member that died halfway through its replacement could not be removed":
+    "default; up active=target; up finalized=true; elect zk-new3; up replace=zk-new2:zk-new6 @ intent start zk-new6a#2 @ kill; up @ intent configure zk-new2#1 @ kill; power-off zk-new2; up; recover finalize",
+  "the undo of a failed rollback used its consent to delete the only copy":
+    "strategy=snapshot; up active=target; up active=source acceptDataLoss=true @ done start zk-old3#1 @ wipe zk-new1 zk-new2 zk-new3",
+  "a resumed move failed after an election on the source":
+    "strategy=snapshot; up; up active=target @ intent data guard#2 @ kill; elect zk-old1; up",
+  "a hung member that still listed a replaced one blocked the rollback":
+    "target=5; up active=target @ intent commit#2 @ hang zk-new1 zk-new2 zk-new5; repair zk-new2; up readdress=zk-new5:zk-new8 @ intent retire zk-new5-replaced#1 @ hang zk-new1 zk-new2 zk-new5; recover roll-back",
+  "an undo deleted the only copy of a source that was wiped just before its fence":
+    "strategy=snapshot forwarding=false consumer=true; up; standby; up active=target @ intent pause writers of app 1#2 @ wipe zk-old1 zk-old2 zk-old3",
+  "a new member made a restore that had served happen again":
+    "target=1; up active=target; up finalized=true; up restoreFrom=1 @ intent start zk-new1#2 @ kill; reload-firewall zk-new1; up add=zk-new2",
+  "a replacement without Pulumi's state was refused half way as a change of size":
+    "target=5; up active=target; lose-state; power-off zk-new4; up readdress=zk-new4:zk-new7; recover finalize",
+  "a full disk blocked an interrupted rollback after the state was lost":
+    "default; up active=target; up active=source @ intent arm zk-new3#2 @ kill; fill-disk zk-new2; lose-state; recover roll-back",
+  "the operator had to give up the writes to a source that was enabled by hand":
+    "target=1 consumer=true; up; up active=target @ intent pin#5 @ power-off zk-new1; enable zk-old1 zk-old2 zk-old3; lose-state; up consumer=false; recover roll-back",
+  "a finished replacement went unnoticed after a kill and a revert":
+    "strategy=snapshot consumer=true; up; up readdress=zk-new2:zk-new4 @ end#5 @ kill; up revert=1; recover finalize",
+  "the advice to finish a replacement was refused because of the migration":
+    "target=5 strategy=snapshot; up; up readdress=zk-new4:zk-new6 @ intent retire zk-new4-replaced#2 @ kill; up revert=1; recover finalize",
+  "a member of an empty ensemble never joined a leader with an older epoch":
+    "default; up; elect zk-new3; elect zk-new3; wipe zk-new1 zk-new2; up --refresh; up version=3.9.4; recover roll-back",
+  "the preview of an interrupted installation missed a partition":
+    "default; up @ intent configure zk-new3#1 @ kill; partition zk-new1; up",
+  "a rollback counted the disk of a member whose id had been passed on":
+    "source=1; up active=target; fill-disk zk-new2 zk-new3; repair zk-new3; up replace=zk-new2:zk-new6 @ intent stop zk-new3#2 @ power-off zk-new1; enable zk-new2; up revert=1; up active=source; recover roll-back",
+  "the preview of an undo missed that the standalone target was cut off":
+    "target=1; up active=target; partition zk-new1; up active=source @ done start zk-old1#2 @ kill; up revert=1",
+  "nothing named the dead server to which the only old address was forwarded":
+    "source=1 consumer=true; up; up active=target @ intent pause writers of app 1#1 @ power-off zk-new1; recover roll-back",
+  "a consumer that was added during a standby was not rolled back":
+    "forwarding=false; up active=target; standby; up consumer=true; destroy; recover roll-back",
+  "the preview of an undo missed that the serving ensemble had lost its data":
+    "target=1; up active=target; up active=source @ intent close zk-old3#2 @ kill; wipe zk-new1; up active=target",
+  "recover left a consumer paused that Pulumi's state did not have":
+    "source=1 target=1 forwarding=false; up active=target; up active=source consumer=true @ done start zk-old1#1 @ kill; recover-writes; recover roll-back",
+  "a forwarded answer was taken for that of a stopped member":
+    "consumer=true; up active=target; up heap=768m @ intent start zk-new2#2 @ kill; up active=source @ end#3 @ kill; recover roll-back",
+  "nothing named the dead old host through which a consumer was forwarded":
+    "source=1 consumer=true; up; standby; up active=target @ done stop forwarding zk-new1#2 @ power-off zk-old1; up; recover finalize",
+  "members were changed while their hosts forwarded to the source":
+    "consumer=true; up active=target; up active=source @ intent resume writers of app 1#2 @ kill; up readdress=zk-new1:zk-new6; recover roll-back",
+  "a former member was added again with the id of its successor":
+    "target=5; up active=target; up finalized=true; up rename=zk-new3; up readdress=zk-new3:zk-new7; enable zk-new3; up add=zk-new3",
+  "a failed change started servers that a rollback had left stopped":
+    "default; up active=target; up active=source; up version=3.8.4 @ begin#1 @ fill-disk zk-new2",
+  "the outdated copy of a server that had missed a rollback blocked the migration":
+    "default; up active=target; standby; power-off zk-old2; up active=source; repair zk-old2; up active=target",
+  "the preview of a resumed commit missed that the destination was empty":
+    "source=1 target=1; up active=target; up active=source @ intent commit#2 @ kill; wipe zk-old1; up",
+  "the preview of a corrected installation missed that no host answered":
+    "default; break zk-new1; up rename=zk-new1; repair zk-new1; power-off zk-new1 zk-new2 zk-new3; up revert=1; recover roll-back",
+  "a full disk stopped a change of members without advice":
+    "default; up active=target; up finalized=true; up restoreFrom=1 @ intent start zk-new3#2 @ kill; up version=3.8.4; up replace=zk-new3:zk-new5 @ intent stop zk-new2#2 @ fill-disk zk-new2; up readdress=zk-new2:zk-new6; recover roll-back",
+  "the advice was to add a successor beside its predecessor":
+    "default; up; partition zk-new1; up replace=zk-new1:zk-new5 @ intent start zk-new3#2 @ kill; up revert=1; recover finalize",
+  "status took an unreachable ensemble for one that awaits its data":
+    "strategy=live; up active=target; up finalized=true; power-off zk-new1 zk-new2 zk-new3; destroy",
+  "the preview of a resumed move missed a partition between the ensembles":
+    "default; up; up active=target @ intent prepare forwarding#2 @ kill; partition zk-old1 zk-old2 zk-old3; up",
+  "a replica that a full disk had kept from being disabled blocked its undo":
+    "strategy=live consumer=true; up; standby; stop-standby; fill-disk zk-new3; cut-ssh zk-new2; up active=target acceptDataLoss=true; recover roll-back",
+  "full disks on the old hosts blocked finalizing after a replacement":
+    "source=5; up active=target; power-off zk-new3; up readdress=zk-new3:zk-new5 @ intent stop zk-new2#2 @ fill-disk zk-new1; fill-disk zk-old1 zk-old2 zk-old3 zk-old4 zk-old5; recover finalize",
+  "a closed replica without SSH was replaced as if it were dead":
+    "default; up active=target; up active=source; up active=target @ intent tail#8 @ kill; cut-ssh zk-new1; up active=source; up replace=zk-new1:zk-new5; repair zk-new1; up active=target @ intent arm zk-old3#2 @ hang zk-new5; reboot zk-new2",
+  "replicas that were wiped during an interrupted commit kept it from being withdrawn":
+    "default; up; up active=target @ intent commit#1 @ kill; wipe zk-new1 zk-new3; enable zk-old1 zk-old2 zk-old3; up revert=1; recover roll-back",
+  "an undo left servers disabled that were down when they were pinned":
+    "default; up active=target; break zk-new1 zk-new2 zk-new3; up active=source @ intent pin#5 @ kill; reboot zk-new1 zk-new2; repair zk-new1 zk-new2 zk-new3; up active=target; up --refresh; recover finalize",
+  "the advice for a target that had shrunk to one host was not data":
+    "strategy=live forwarding=false; up active=target; up active=source; up remove=zk-new3; up remove=zk-new2; recover finalize",
+  "the operator rolled back without putting the source back":
+    "default; up active=target; lose-state; up source=false; recover roll-back",
+  "a resumed repointing left the address of a replaced member":
+    "target=5; up active=target; up consumer=true @ intent healthy app app1#1 @ kill; power-off zk-new5; up replace=zk-new5:zk-new7",
+  "a closed member synced an undone copy into its own files, and served it later":
+    "consumer=true; up; up active=target @ intent tail#1 @ cut-ssh zk-new2; reboot zk-new1; fill-disk zk-new1 zk-new2 zk-new3; up revert=1 @ undoing close zk-new3#2 @ kill; recover finalize",
+  "a new stack adopted an ensemble without one of its members":
+    "default; up active=target; up active=source @ intent arm zk-new3#2 @ kill; fill-disk zk-new2; lose-state; up remove=zk-new2; wipe zk-new3; recover roll-back",
+  "a rollback that accepted a loss was resumed although the lost hosts were back":
+    "default; up active=target; power-off zk-new1 zk-new2; up active=source acceptDataLoss=true @ intent seed#1 @ kill; power-off zk-new3; recover roll-back",
+  "status missed the pause of a new consumer while its move was being undone":
+    "source=1 target=1; up active=target; up active=source consumer=true @ done start zk-old1#1 @ kill; up active=target @ undoing start zk-old1#2 @ fill-disk zk-old1",
+};
