@@ -105,10 +105,9 @@ export async function observeDrift(
     server.seen ? [] : [`${server.name}: ${server.unreachable}`],
   );
   const reached = facts.filter((server) => server.seen);
-  const [observed, migrations] = await Promise.all([
-    observeServers(runtime, toPlainRoster(args), reached),
-    findMigrationsOnHosts(runtime, listHostNames(args.hosts)),
-  ]);
+  const migrations = await findMigrationsOnHosts(runtime, listHostNames(args.hosts));
+  await detectForwarding(runtime, migrations);
+  const observed = await observeServers(runtime, toPlainRoster(args), reached);
   const ensemble = runtime.ensemble("target");
   const isFinal = await isFinalized(runtime, args);
   const isRestarting = async () => {
@@ -191,11 +190,12 @@ export async function observeChange(
   requireNoProblems([...(await checkRelease(args, without)), ...checkPreflight(args, checked)]);
   // The key store checks need Java, so they run only after the preflight has passed.
   requireNoProblems(await checkSecurity(runtime, args));
-  const [{ servers }, migrations, finalizedIds] = await Promise.all([
-    observeServers(runtime, roster, facts),
+  const [migrations, finalizedIds] = await Promise.all([
     findMigrationsOnHosts(runtime, runtime.hostNames),
     readFinalizedIds(runtime),
   ]);
+  await detectForwarding(runtime, migrations);
+  const { servers } = await observeServers(runtime, roster, facts);
   requireNoProblems(checkStaticMembers(args, servers, options.previousHosts));
   if (options.keepsLogDir) requireNoProblems(checkLogDirUnchanged(args, servers));
   const ensemble = runtime.ensemble("target");
@@ -227,7 +227,8 @@ export async function observeChange(
     migrations.some(({ history }) => isLeftByRollback(args, history)) &&
     !servers.some(isServing);
   const hasOtherMembers = rolling.problems.length > 0 || rolling.rounds.some(changesMembers);
-  const isOffline = isAbandoned && hasOtherMembers && !(await isForwardingBack(ensemble));
+  // A member that left now would forward for good.
+  const isOffline = isAbandoned && hasOtherMembers && !ensemble.mayForward;
   const planned = isOffline ? planOfflineRound(roster, servers, together) : rolling;
   requireNoProblems(planned.problems);
   const rounds = planned.rounds.filter(({ restoresQuorum }) => !(restoresQuorum && leftDown));
@@ -255,10 +256,16 @@ export async function observeChange(
   return { ...change, rounds: [{ ...together, olderData: older.data }], olderData };
 }
 
-/** Until a rollback has removed its forwarding, the source answers at the members' addresses, so they never seem stopped. */
-async function isForwardingBack({ servers }: Ensemble): Promise<boolean> {
+/** Until a rollback has removed its forwarding, the source answers at the members' addresses, and must not be taken for them. */
+async function detectForwarding(
+  runtime: RuntimeContext,
+  migrations: readonly FoundMigration[],
+): Promise<void> {
+  const routes = migrations.flatMap(({ history }) => history.runs.flatMap(({ plan }) => plan.route ?? []));
+  if (!routes.some(({ to, forwards }) => forwards && to === "source")) return;
+  const { servers } = runtime.ensemble("target");
   const states = await Promise.all(servers.map(({ endpoint }) => ifReachable(readForwardingState(endpoint))));
-  return states.some((state) => state !== undefined && isForwardingActive(state));
+  if (states.some((state) => state !== undefined && isForwardingActive(state))) runtime.expectForwarding();
 }
 
 /** Reads the state of an ensemble's stack from the ensemble's own hosts. */

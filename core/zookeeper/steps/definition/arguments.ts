@@ -22,10 +22,13 @@ function throwMissingArgument(): never {
 }
 
 export function buildInstallArguments(args: EnsembleArgs): Arguments {
-  const target = toEnsemble("target", args);
+  let target = toEnsemble("target", args);
   return {
     ...NO_ARGUMENTS,
     ensemble: (side) => (side === "target" ? target : throwMissingArgument()),
+    expectForwarding() {
+      if (!target.mayForward) target = target.withTraits({ mayForward: true });
+    },
     installed: () => args,
   };
 }

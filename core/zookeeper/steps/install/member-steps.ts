@@ -111,8 +111,7 @@ export const confirm = defineInstallStep({
     const ensemble = runtime.ensemble("target");
     const server = ensemble.server(host.name);
     const answer = await server.status();
-    // After a rollback, the host of a disabled server may still forward its client port to the source.
-    if (answer.kind === "serving" && answer.version !== installed.version && !(await server.isDisabled()))
+    if (answer.kind === "serving" && answer.version !== installed.version)
       throw new MigrationError(
         "server-runs-other-version",
         `found ZooKeeper ${answer.version} running; expected ${installed.version}. Check what starts the server on this host.`,
@@ -182,6 +181,7 @@ export async function stopIfRunning(context: MemberContext, { kill = false } = {
 async function findInstalledServer({ runtime, host, installed }: MemberContext): Promise<Server> {
   const [version = installed.version] = (await inspectInstallation(host, installed)).versions;
   return toEnsemble("target", { ...installed, version })
+    .withTraits({ mayForward: runtime.ensemble("target").mayForward })
     .withHosts(runtime)
     .server(host.name);
 }
