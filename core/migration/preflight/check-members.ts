@@ -7,7 +7,7 @@
  */
 import { readProperties } from "../../editors/properties/parse-properties";
 import { defineProblem, ifReachable, type Problem } from "../../engine/errors";
-import { advise, OR, restore, setting, UP_WITH_REFRESH } from "../../engine/remedy";
+import { advise, OR, replaceHost, restore, setting, UP_WITH_REFRESH } from "../../engine/remedy";
 import { getKnownValue } from "../../engine/fact";
 import { listTcpConnections } from "../../host/sockets";
 import { parseMntr } from "../../zookeeper/protocol/four-letter-words";
@@ -156,15 +156,34 @@ function checkUndeclaredMembers(
     const unasked = hosts.filter(
       (host) => !host.seen && !view.members.some((member) => isMemberOnHost(member, host)),
     );
-    return (unknown.length > unasked.length ? unknown : []).map(({ id, line }) => ({
-      id,
-      where: view.where,
-      found: `${line}, a member that is not in ${side}.hosts`,
-    }));
+    return (unknown.length > unasked.length ? unknown : []).map((member) => ({ member, where: view.where }));
   });
+  const listed = views.flatMap(({ members }) => members);
+  const unlisted = hosts.filter((host) => !listed.some((member) => refersToHost(member, host, views)));
   return problems
-    .filter(({ id }, index) => problems.findIndex((first) => first.id === id) === index)
-    .map(({ where, found }) => undeclaredMemberProblem(where, found, side));
+    .filter(({ member }, index) => problems.findIndex((first) => first.member.id === member.id) === index)
+    .map(
+      (
+        {
+          where,
+          member: {
+            line,
+            hosts: [address],
+          },
+        },
+        index,
+      ) => {
+        const problem = undeclaredMemberProblem(
+          where,
+          `${line}, a member that is not in ${side}.hosts`,
+          side,
+        );
+        const successor = side === "target" ? unlisted[index]?.server.name : undefined;
+        if (successor === undefined || address === undefined) return problem;
+        const advice = advise`Its replacement has not begun. To take that back, ${replaceHost(successor, address)}.`;
+        return { ...problem, ...advice };
+      },
+    );
 }
 
 /** Until a migration begins, the target's own resource can remove a member that is not in its `hosts`. */

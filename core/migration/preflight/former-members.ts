@@ -53,8 +53,11 @@ export async function checkFormerMembersStopped(
       if (!answers.some(({ isRunning }) => isRunning)) return [];
       const replaced = peers.find(({ id }) => record.isIssued && id === record.id);
       if (!replaced || !answers.some(hasLeader)) return [formerMemberRunsProblem(record, args)];
-      const name = servers.find(({ address }) => address === replaced.address)?.name;
-      return [replacementUnfinishedProblem(record, name ?? replaced.address)];
+      // `hosts` may have yet another host in that member's place.
+      const inPlace =
+        servers.find(({ address }) => address === replaced.address) ??
+        servers.find(({ address }) => !peers.some((peer) => peer.address === address));
+      return [replacementUnfinishedProblem(record, inPlace?.name ?? replaced.address)];
     });
   return (await Promise.all(checks)).flat();
 }
