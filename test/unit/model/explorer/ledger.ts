@@ -35,14 +35,14 @@ export class Ledger {
   restores: ReadonlyMap<number, "requested" | "applied"> = new Map();
   /** The servers of a quorum that a rollback could not fence. The next `up` that reaches them must stop them. */
   unfenced: readonly string[] = [];
-  /** Whether writes that the operator has given up are left on a stopped ensemble. Replacing them takes a consent. */
-  hasAbandonedWrites = false;
   /** Whether the operator has caused a second, independent ensemble, which the model cannot follow. */
   hasTwoHistories = false;
   /** The first violation. What happens afterwards has no meaning. */
   violation?: Violation;
   /** Whether the operator has stopped an ensemble that was enabled by hand. The advice says that its writes stay there. */
   private hasGivenUpStrayWrites = false;
+  /** Whether such writes are left on a stopped ensemble. */
+  private hasAbandonedWrites = false;
   private latestStored = 0;
   private isInEvent = false;
   private openSides: readonly ActiveSide[] = [];
@@ -56,6 +56,16 @@ export class Ledger {
   /** Whether an ensemble accepts writes, and has all earlier ones. */
   get isWritable(): boolean {
     return SIDES.some((side) => countServedWrites(this.cluster, side) === this.cluster.acknowledged);
+  }
+
+  /** Whether the last writes have gone to an ensemble that was enabled by hand. */
+  get isServedByHand(): boolean {
+    return getMembers(this.cluster, this.side).some(({ isEnabledByHand }) => isEnabledByHand);
+  }
+
+  /** Whether an ensemble that was enabled by hand has writes of its own. Replacing them takes a consent. */
+  get hasStrayWrites(): boolean {
+    return this.hasAbandonedWrites || this.isServedByHand;
   }
 
   /** Whether the user has agreed to continue with only this many writes. */
@@ -110,8 +120,7 @@ export class Ledger {
     const others = getMembers(cluster, getOppositeSide(this.side)).filter(
       (server) => server.launch && countWrites(server) !== undefined,
     );
-    this.hasTwoHistories ||=
-      members.some(({ isEnabledByHand }) => isEnabledByHand) && others.length > 0 && losesMajority(others);
+    this.hasTwoHistories ||= this.isServedByHand && others.length > 0 && losesMajority(others);
     apply();
     this.latestStored = findLatestStoredWrite(cluster);
   }

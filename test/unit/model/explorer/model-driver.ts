@@ -2,6 +2,7 @@
 import { recoverStack } from "../../../../cli/recover";
 import { loadStackMigration } from "../../../../cli/stack-state";
 import { queryStatus } from "../../../../cli/status";
+import { getOppositeSide } from "../../../../core/engine/advice";
 import type { ActiveSide } from "../../../../core/engine/operation";
 import { FINALIZED_MARKER_FILE } from "../../../../core/journal/state-directory";
 import { discardStandby, runStandby } from "../../../../core/migration/operations/standby";
@@ -165,10 +166,9 @@ export class ModelDriver implements Driver {
     const { cluster, ledger } = this;
     if (ledger.hasLostMajority) return 0;
     const reachable = cluster.servers.filter(({ outage, isLoginBroken }) => !outage && !isLoginBroken);
-    return findLatestStoredWrite({
-      ...cluster,
-      servers: reachable.filter(({ side }) => side === ledger.side),
-    });
+    // The consent also covers the writes to an ensemble that was enabled by hand.
+    const kept = ledger.isServedByHand ? getOppositeSide(ledger.side) : ledger.side;
+    return findLatestStoredWrite({ ...cluster, servers: reachable.filter(({ side }) => side === kept) });
   }
 
   private async runProgram(engine: FakeEngine, request: UpRequest, isPreview: boolean): Promise<void> {

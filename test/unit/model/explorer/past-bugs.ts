@@ -282,4 +282,12 @@ export const PAST_BUGS = {
     "default; up active=target; power-off zk-new1 zk-new2; up active=source acceptDataLoss=true @ intent seed#1 @ kill; power-off zk-new3; recover roll-back",
   "status missed the pause of a new consumer while its move was being undone":
     "source=1 target=1; up active=target; up active=source consumer=true @ done start zk-old1#1 @ kill; up active=target @ undoing start zk-old1#2 @ fill-disk zk-old1",
+  "an undo deleted the only copy, because the emptied server's host ran no command":
+    "target=1; up active=target; up active=source @ intent close zk-old3#2 @ kill; wipe zk-new1; break-login zk-new1; up active=target",
+  "a change took the forwarded answers of the source for those of the members":
+    "consumer=true; up active=target; up heap=768m @ intent start zk-new2#2 @ kill; up active=source @ end#3 @ kill; standby --keep; up --replace=data; recover roll-back",
+  "a second replacement that had not begun blocked the rollback":
+    "default; up active=target; break zk-new1; up replace=zk-new1:zk-new4 @ intent configure zk-new3#2 @ break zk-new3; wipe zk-new3; up replace=zk-new3:zk-new5; recover roll-back",
+  "the advice named a host that was no longer in hosts":
+    "default; up active=target; break zk-new1; up replace=zk-new1:zk-new4 @ intent configure zk-new3#2 @ break zk-new3; power-off zk-new4; up replace=zk-new4:zk-new5; recover roll-back",
 };

@@ -53,7 +53,7 @@ export async function findWayOut(stack: Stack, goal: string | undefined): Promis
       ({ outcome }) => outcome?.end === "succeeded" && isServing() && driver.ledger.side === side,
     );
   // A stack without a source ignores `finalized`.
-  const { finalized, hasSource } = stack.configuration;
+  const { active, finalized, hasSource } = stack.configuration;
   const isFinal = (finalized && hasSource) || stack.state === "finalized";
   if (goal === "roll-back" && !isFinal) {
     await repair(stack, listServers(stack, "source"));
@@ -62,7 +62,8 @@ export async function findWayOut(stack: Stack, goal: string | undefined): Promis
     return reach("roll back", "source", "active=source");
   }
   await repair(stack, listServers(stack, "target"));
-  if (isFinal || stack.state === "migrated") return reach("finalize", "target", "finalized=true");
+  if (isFinal || (stack.state === "migrated" && active === "target"))
+    return reach("finalize", "target", "finalized=true");
   await repair(stack, listServers(stack, "source"));
   return (await reach("migrate", "target", "active=target")) ?? reach("finalize", "target", "finalized=true");
 }
@@ -221,7 +222,7 @@ function translateAction(
     case "set":
       // Finalizing is irreversible, so only the goal may ask for it.
       if (action.setting === "finalized" && action.value === true && stack.state !== "finalized") return [];
-      if (action.setting === "acceptDataLoss" && stack.driver.ledger.hasAbandonedWrites)
+      if (action.setting === "acceptDataLoss" && stack.driver.ledger.hasStrayWrites)
         return toEdit(action.setting, action.value);
       return CONSENTS_TO_LOSS.includes(action.setting) ? undefined : toEdit(action.setting, action.value);
   }
