@@ -3,13 +3,17 @@ import { z } from "zod";
 import { ifReachable, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { probePort } from "../../protocol/try-port";
-import { defineServerStep } from "../definition/define-step";
+import { defineServerStep, type StepContextFor } from "../definition/define-step";
 import { closeServer, discardClosedState, isFullyClosed } from "../../server/closed";
 import { hasBackup, toBackup } from "../../server/data/backup";
 import type { Server } from "../../server/ensemble";
 import { toPortObservation } from "../../server/port-rule";
 import { formatClientPorts } from "../../config/client-ports";
 import { hasSnapshotSince, seed } from "../seed/seed";
+
+const params = z.object({});
+
+type Context = StepContextFor<typeof params, { readonly server: Server }>;
 
 export function closePortStep(server: Server): Step {
   return closePort.step({ server }, { id: `close ${server.name}`, params: {}, lasting: true });
@@ -18,7 +22,7 @@ export function closePortStep(server: Server): Step {
 export const closePort = defineServerStep({
   kind: "zk.closePort",
   role: "fence",
-  params: z.object({}),
+  params,
   describe: ({ server }) => ({
     action: `refuse clients on port ${formatClientPorts(server.ensemble)} until the cutover (firewall)`,
     undo: "open the port",
@@ -46,13 +50,13 @@ export const closePort = defineServerStep({
         "port-rule-still-needed",
         `${host.name}: ZooKeeper still runs there, so its port stays closed. Stop it.`,
       );
-    const peer = await findRunningPeer(server, context.run, (name) => context.has(`start ${name}`));
+    const peer = await findRunningPeer(context);
     if (peer)
       // @cause A client port was not reopened, because its server could join one that still runs with the copied data.
       // @remedy Restore SSH access to that host or switch it off, and run the same command again.
       throw new MigrationError(
         "copy-still-runs",
-        `${host.name}: stays closed, because ${peer} still runs with the copied data. Restore SSH access to it, or switch it off.`,
+        `${host.name}: stays closed, because ${peer} may still run with the copied data. Restore SSH access to it, or switch it off.`,
       );
     await discardClosedState(server);
   },
@@ -62,22 +66,20 @@ export const closePort = defineServerStep({
  * Finds a member that the undo has failed to stop. If this server started at its next boot, the two could form a quorum
  * and serve the copy. A closed server still accepts connections on its election port.
  */
-async function findRunningPeer(
-  { name, host, ensemble }: Server,
-  run: string,
-  wasStarted: (name: string) => boolean,
-): Promise<string | undefined> {
-  const peers = ensemble.servers.filter((peer) => peer.name !== name);
-  // A member whose own files are restored already may have been started at boot, but has no copy.
-  const hasCopy = await Promise.all(
-    peers.map((peer) => ifReachable(hasBackup(peer.host, toBackup(peer, run)))),
-  );
-  const probes = peers
-    .filter((peer, index) => hasCopy[index] === undefined || (hasCopy[index] && wasStarted(peer.name)))
-    .flatMap(({ name: peer, address }) =>
-      (ensemble.electionPorts ?? []).map(async (port) =>
-        (await probePort({ host, port, address })).kind === "open" ? peer : undefined,
-      ),
+async function findRunningPeer({ server, run, has }: Context): Promise<string | undefined> {
+  const { name, host, ensemble } = server;
+  const mayRunWithCopy = async (peer: Server) => {
+    // A member whose own files are restored already may have been started at boot, but has no copy.
+    const hasCopy = await ifReachable(hasBackup(peer.host, toBackup(peer, run)));
+    if (hasCopy === false || (hasCopy && !has(`start ${peer.name}`))) return false;
+    const probes = await Promise.all(
+      (ensemble.electionPorts ?? []).map((port) => probePort({ host, port, address: peer.address })),
     );
-  return (await Promise.all(probes)).find(Boolean);
+    // Until its host reboots, a supervisor can restart a closed server that the undo could not disable.
+    const mayRestart = hasCopy === undefined && has(closePortStep(peer).id);
+    return probes.some(({ kind }) => kind === "open" || (kind === "refused" && mayRestart));
+  };
+  const peers = ensemble.servers.filter((peer) => peer.name !== name);
+  const verdicts = await Promise.all(peers.map(mayRunWithCopy));
+  return peers.find((_, index) => verdicts[index])?.name;
 }
