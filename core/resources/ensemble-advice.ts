@@ -1,6 +1,6 @@
 /** Adapts the advice of a refused change of an ensemble to the migration or rollback that the same update asks for. Pure. */
 import type { Problem } from "../engine/errors";
-import { advise, OR, restore, setting, UP } from "../engine/remedy";
+import { advise, advisesOtherHosts, OR, restore, setting, UP } from "../engine/remedy";
 import type { Properties } from "./lifecycle";
 
 /** Adds to the refusal of a change that cannot be postponed that the rollback does not need that change. */
@@ -15,13 +15,6 @@ export function offerRollback(problems: readonly Problem[], edited: string): rea
 /** Whether this update switches `active` from the source to the target. */
 export function asksToMigrate(olds: Properties, news: Properties): boolean {
   return olds["activeSide"] === "source" && news["activeSide"] === "target";
-}
-
-/** Whether the preferred way out of the problem is to edit `hosts`. */
-export function advisesOtherHosts({ remedies: [preferred = []] = [] }: Problem): boolean {
-  return preferred.some(
-    (action) => action.kind === "replace" || (action.kind === "unset" && action.setting.startsWith("hosts.")),
-  );
 }
 
 /** A migration is refused while the members differ from `hosts`, so advice to change them must hold it back too. */

@@ -4,7 +4,7 @@ import { listHostNames } from "../arguments/hosts";
 import type { Problem } from "../engine/errors";
 import { ifObservable, MigrationError, Refusal } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
-import { advise, restore } from "../engine/remedy";
+import { advise, advisesOtherHosts, restore } from "../engine/remedy";
 import { readArguments } from "../arguments/read";
 import { hasUnknownValue } from "../arguments/unknown-values";
 import { checkOperation } from "../migration/state/allowed-operations";
@@ -41,7 +41,7 @@ import {
   ensembleSchema,
   assignServerIds,
 } from "../zookeeper/config/args";
-import { adviseSeparateUpdate, advisesOtherHosts, asksToMigrate, offerRollback } from "./ensemble-advice";
+import { adviseSeparateUpdate, asksToMigrate, offerRollback } from "./ensemble-advice";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
   acceptInputs,
@@ -336,10 +336,13 @@ async function decideWork(
     if (!isChanged) log(formatFacts(formatInstallRows(args, plan, review)));
     return "due";
   }
-  if (!(await mayPostpone(olds, news)))
+  // A change that was postponed for a rollback cannot be taken back, so it must not keep that move from being undone.
+  const awaitsMove = !isChanged && problems.every(({ code }) => code === "change-during-move");
+  if (!awaitsMove && !(await mayPostpone(olds, news)))
     throw stripStackTrace(new Refusal(adviseSeparateUpdate(problems, olds, news)));
+  const reason = awaitsMove ? "a move is unfinished" : "the source is to be active";
   for (const { where, found } of problems)
-    log(`postponed: not repaired, since the source is to be active: ${where}: ${found}`);
+    log(`postponed: not repaired, since ${reason}: ${where}: ${found}`);
   return "postponed";
 }
 

@@ -5,7 +5,15 @@
  * `move.ts`: the preview would then pass where `up` fails.
  */
 import { defineProblem, Refusal, type Problem } from "../../engine/errors";
-import { advise, OR, repair, SAME_COMMAND, unset, UP_WITH_REFRESH } from "../../engine/remedy";
+import {
+  advise,
+  advisesOtherHosts,
+  OR,
+  repair,
+  SAME_COMMAND,
+  unset,
+  UP_WITH_REFRESH,
+} from "../../engine/remedy";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import { findReachable } from "../../host/reachable";
 import { checkQuorumServes } from "../../zookeeper/observation/donor";
@@ -24,6 +32,7 @@ import { requirePausedConsumersDeclared } from "../preflight/check-consumers";
 import { refuseChangedForwarding } from "../preflight/forwarding";
 import { requireHostNamesUnchanged } from "../session/check-run";
 import { refuseConflictingMigration } from "../session/other-migrations";
+import { reviewUnfinishedChange } from "./install";
 
 /** A refused preview also blocks the repair that the same `up` would have begun with. */
 export const REPAIR_FIRST = advise`Fix the cause, and run the preview again. To have stopped servers started, remove
@@ -56,6 +65,7 @@ export async function checkBeforeActions(
   const finalizes = actions.some(({ kind }) => kind === "finalize");
   const moves = actions.some(({ kind }) => kind === "move" || kind === "resume");
   if (!finalizes && (!moves || getRequestedRoute(args, args.active).strategy === "none")) return;
+  if (finalizes) await requireMembersSettled(context);
   const ensemble = getRecordedEnsemble(runtime, history.runs, active);
   // Without a leader, nothing shows which data the ensemble will serve.
   const outages = finalizes ? checkQuorumServes(await observeEnsemble(ensemble)) : [];
@@ -72,6 +82,18 @@ export async function checkBeforeActions(
   ];
   if (problems.length === 0) problems.push(...(await checkResumedRollback(context, actions)));
   if (problems.length > 0) throw new Refusal(problems);
+}
+
+/** The ensemble's own resource tolerates an abandoned replacement for a rollback's sake, and no repair would finish it. */
+async function requireMembersSettled({ args }: MigrationContext): Promise<void> {
+  const { problems = [] } = (await reviewUnfinishedChange(args.target)) ?? {};
+  const blocking = problems
+    .filter(advisesOtherHosts)
+    .map(({ fix, remedies: [preferred = []] = [], ...problem }) => ({
+      ...problem,
+      ...advise`${{ fix, remedies: [preferred] }} Remove ${unset("finalized")} for that update, and finalize afterwards.`,
+    }));
+  if (blocking.length > 0) throw new Refusal(blocking);
 }
 
 /** A resumed rollback by `tree` is not planned again, although a loss of the target's data may be what interrupted it. */

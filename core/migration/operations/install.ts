@@ -218,10 +218,12 @@ export async function hasPendingEnsembleWork(args: WrittenEnsemble, caller: Call
   );
 }
 
-/** Whether the next `up` finishes an interrupted change of the ensemble, even without a refresh. */
-export async function resumesEnsembleChange(args: EnsembleArgs): Promise<boolean> {
-  if (!isLastRunUnfinished(reconstructRuns(await peekAtJournal(args)))) return false;
-  return (await reviewEnsemble(args)).plan !== undefined;
+/**
+ * Reviews the rest of an interrupted change of the ensemble. If that has a plan, the next `up` runs it even without a refresh.
+ * @returns undefined if no change was interrupted
+ */
+export async function reviewUnfinishedChange(args: EnsembleArgs): Promise<EnsembleReview | undefined> {
+  return isLastRunUnfinished(reconstructRuns(await peekAtJournal(args))) ? reviewEnsemble(args) : undefined;
 }
 
 export async function isOwnedByAnother(args: WrittenEnsemble, caller: Caller): Promise<boolean> {

@@ -39,7 +39,7 @@ import { runSlowChecks } from "../preflight/migration-checks";
 import { tryHostPrerequisites } from "../preflight/try-hosts";
 import { checkAbandonedSideStopped } from "../preflight/abandoned-side";
 import { checkBeforeActions, checkBeforeFinalize, checkMigration, REPAIR_FIRST } from "./checks";
-import { resumesEnsembleChange, reviewEnsemble } from "./install";
+import { reviewEnsemble, reviewUnfinishedChange } from "./install";
 import {
   formatSkippedChecks,
   runPreviewChecks,
@@ -192,15 +192,10 @@ async function previewActions(
       checkResume(first.run, args);
       return previewResumption(context, first.run, then);
     case "undo":
+      if (then?.kind === "finalize" && first.run === history.standby) await runFinalizeChecks(context);
       return previewUndo(context, first.run, formatNextAction(then, args));
     case "finalize": {
-      const { problems, leftToUp } = await runCheckSteps(
-        context,
-        planFinalize(args, findMigrationRoute(history)),
-        { isInstallPending: () => resumesEnsembleChange(args.target) },
-      );
-      if (problems.length > 0)
-        return { problems: problems.map((problem) => ({ ...problem, ...REPAIR_FIRST })) };
+      const leftToUp = await runFinalizeChecks(context);
       const { summary, steps } = await reviewFinalize(context);
       return buildStepsPreview(summary, steps, formatSkippedChecks(leftToUp));
     }
@@ -215,6 +210,23 @@ async function previewActions(
       return { ...preview, summary: [...preview.summary, ...warnings] };
     }
   }
+}
+
+/**
+ * @returns the checks that only `up` can run
+ * @throws Refusal
+ */
+async function runFinalizeChecks(context: PreviewContext): Promise<CheckResults["leftToUp"]> {
+  const { args, history } = context;
+  const { problems, leftToUp } = await runCheckSteps(
+    context,
+    planFinalize(args, findMigrationRoute(history)),
+    {
+      isInstallPending: async () => (await reviewUnfinishedChange(args.target))?.plan !== undefined,
+    },
+  );
+  if (problems.length > 0) throw new Refusal(problems.map((problem) => ({ ...problem, ...REPAIR_FIRST })));
+  return leftToUp;
 }
 
 async function previewMaintenance(context: PreviewContext, plan: Plan): Promise<Preview> {

@@ -7,7 +7,7 @@
  */
 import { readProperties } from "../../editors/properties/parse-properties";
 import { defineProblem, ifReachable, type Problem } from "../../engine/errors";
-import { advise, OR, replaceHost, restore, setting, UP_WITH_REFRESH } from "../../engine/remedy";
+import { advise, OR, replaceHost, restore, setting, UP, UP_WITH_REFRESH } from "../../engine/remedy";
 import { getKnownValue } from "../../engine/fact";
 import { listTcpConnections } from "../../host/sockets";
 import { parseMntr } from "../../zookeeper/protocol/four-letter-words";
@@ -162,28 +162,18 @@ function checkUndeclaredMembers(
   const unlisted = hosts.filter((host) => !listed.some((member) => refersToHost(member, host, views)));
   return problems
     .filter(({ member }, index) => problems.findIndex((first) => first.member.id === member.id) === index)
-    .map(
-      (
-        {
-          where,
-          member: {
-            line,
-            hosts: [address],
-          },
-        },
-        index,
-      ) => {
-        const problem = undeclaredMemberProblem(
-          where,
-          `${line}, a member that is not in ${side}.hosts`,
-          side,
-        );
-        const successor = side === "target" ? unlisted[index]?.server.name : undefined;
-        if (successor === undefined || address === undefined) return problem;
-        const advice = advise`Its replacement has not begun. To take that back, ${replaceHost(successor, address)}.`;
-        return { ...problem, ...advice };
-      },
-    );
+    .map(({ where, member }, index) => {
+      const problem = undeclaredMemberProblem(
+        where,
+        `${member.line}, a member that is not in ${side}.hosts`,
+        side,
+      );
+      const inPlace = hosts.find(({ seen }) => seen?.myid === member.id) ?? unlisted[index];
+      const [address] = member.hosts;
+      if (side === "source" || !inPlace || address === undefined) return problem;
+      const advice = advise`A replacement is unfinished: ${replaceHost(inPlace.server.name, address)}, and run ${UP}.`;
+      return { ...problem, ...advice };
+    });
 }
 
 /** Until a migration begins, the target's own resource can remove a member that is not in its `hosts`. */

@@ -120,7 +120,9 @@ async function hasNeverOpened(to: Ensemble, statuses: readonly ServerStatus[], r
     const writes = await readServerWrites(server, { zxid });
     return writes.state === "unknown" && (await hasLostCopy(server, run)) ? ABSENT : writes;
   };
-  return (await collectWrites(to, readWrites)).state === "absent";
+  return (
+    (await collectWrites(to.selectServers(statuses.map(({ name }) => name)), readWrites)).state === "absent"
+  );
 }
 
 /** A server that starts without files writes an empty snapshot, which is older than the one that the move gave it. */

@@ -290,4 +290,12 @@ export const PAST_BUGS = {
     "default; up active=target; break zk-new1; up replace=zk-new1:zk-new4 @ intent configure zk-new3#2 @ break zk-new3; wipe zk-new3; up replace=zk-new3:zk-new5; recover roll-back",
   "the advice named a host that was no longer in hosts":
     "default; up active=target; break zk-new1; up replace=zk-new1:zk-new4 @ intent configure zk-new3#2 @ break zk-new3; power-off zk-new4; up replace=zk-new4:zk-new5; recover roll-back",
+  "a stopped replica without SSH restarted beside members that an undo had opened":
+    "default; up; up active=target @ intent tail#1 @ cut-ssh zk-new2; reboot zk-new1; fill-disk zk-new2; up revert=1; power-off zk-new1 zk-new3; repair zk-new2; repair zk-new1 zk-new3",
+  "a replacement that was postponed for a rollback kept that rollback from being undone":
+    "default; up active=target; break zk-new1; up readdress=zk-new1:zk-new4 @ intent stop zk-new3#1 @ hang zk-new4; up active=source @ intent tail#5 @ kill; recover finalize",
+  "the files of a server outside the move kept a commit from being withdrawn":
+    "default; up active=target; up active=source @ intent arm zk-new3#2 @ kill; fill-disk zk-new2; lose-state; power-off zk-old2; up @ intent commit#1 @ kill; enable zk-new1 zk-new2 zk-new3; recover roll-back",
+  "finalizing did not name the abandoned replacement that blocked it":
+    "source=1; up active=target; fill-disk zk-new2 zk-new3; repair zk-new3; up replace=zk-new2:zk-new6 @ intent stop zk-new3#2 @ power-off zk-new1; enable zk-new2; up revert=1; recover finalize",
 };
