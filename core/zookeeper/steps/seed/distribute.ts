@@ -86,9 +86,11 @@ export async function distributeSnapshot(
     ...(params.isForwarded && to.side === "target" ? checkNoIpAcls(where, written) : []),
   ];
   if (problems.length > 0) throw new Refusal(problems);
-  // With an accepted loss, clients may have seen later epochs than the donor has.
-  if (isReplicating || limits.acceptDataLoss)
-    await writeEpochFiles(hosts, to.dataDir, getEpoch(zxid) + EPOCHS_AHEAD);
+  // With an accepted loss, clients may have seen later epochs than the donor has. A server that is left out may keep the
+  // copy of an abandoned live move, and must not win an election with that copy's epoch.
+  const leavesOut = servers.length < to.servers.length;
+  if (isReplicating || limits.acceptDataLoss || leavesOut)
+    await writeEpochFiles(hosts, to.dataDir, getEpoch(zxid) + EPOCHS_AHEAD * (leavesOut ? 2n : 1n));
 
   const { znodes, dataBytes, digest, aclDigest, ephemerals } = written;
   const fate = isReplicating ? "live on" : "end";
