@@ -1,5 +1,5 @@
 /**
- * Plans the work that remains after a move. This work starts once every consumer is repointed, so no writer waits for
+ * Plans the work that remains after a move. Most of it starts once every consumer is repointed, so no writer waits for
  * it. Maintenance runs are never resumed: what is due is derived from the hosts each time.
  */
 import { BEST_EFFORT, buildStages, tolerateBrokenMinority, type Plan, type Step } from "../../engine/step";
@@ -20,11 +20,13 @@ import { resumeExpiry, resumeExpiryStep } from "../../zookeeper/steps/service/re
 export async function planMaintenance(context: MigrationContext): Promise<Plan | undefined> {
   const { runtime, args, history } = context;
   const { active, isSettledOn, awaitsRepointing } = history;
-  if (!isSettledOn(active) || args.consumers.some(({ name }) => awaitsRepointing(name))) return undefined;
+  // A consumer that awaits its repointing depends on the forwarding, so only the repair of that does not wait for it.
+  const isRepointed = !args.consumers.some(({ name }) => awaitsRepointing(name));
+  if (!isSettledOn(active) || (!isRepointed && !isForwarding(history))) return undefined;
   const [rebuilds, forwarding, restart] = await Promise.all([
-    planConsumerRebuilds(context, active),
+    isRepointed ? planConsumerRebuilds(context, active) : [],
     planForwardingRepair(context),
-    planExpiryRestarts(context),
+    isRepointed ? planExpiryRestarts(context) : [],
   ]);
   const quorum = isForwarding(history)
     ? tolerateBrokenMinority(runtime.ensemble("source").servers.length)
