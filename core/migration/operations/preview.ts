@@ -177,7 +177,8 @@ async function previewActions(
   caller: Caller,
 ): Promise<Preview> {
   const { args, history } = context;
-  const [first, then] = actions.filter(({ kind }) => kind !== "tidy");
+  const [first, ...later] = actions.filter(({ kind }) => kind !== "tidy");
+  const then = later.find(({ kind }) => kind === "move" || kind === "finalize");
   switch (first?.kind) {
     case undefined:
     case "tidy": {

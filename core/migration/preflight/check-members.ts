@@ -158,8 +158,7 @@ function checkUndeclaredMembers(
     );
     return (unknown.length > unasked.length ? unknown : []).map((member) => ({ member, where: view.where }));
   });
-  const listed = views.flatMap(({ members }) => members);
-  const unlisted = hosts.filter((host) => !listed.some((member) => refersToHost(member, host, views)));
+  const uninstalled = hosts.filter(({ seen }) => seen && seen.myid === undefined);
   return problems
     .filter(({ member }, index) => problems.findIndex((first) => first.member.id === member.id) === index)
     .map(({ where, member }, index) => {
@@ -168,7 +167,7 @@ function checkUndeclaredMembers(
         `${member.line}, a member that is not in ${side}.hosts`,
         side,
       );
-      const inPlace = hosts.find(({ seen }) => seen?.myid === member.id) ?? unlisted[index];
+      const inPlace = hosts.find(({ seen }) => seen?.myid === member.id) ?? uninstalled[index];
       const [address] = member.hosts;
       if (side === "source" || !inPlace || address === undefined) return problem;
       const advice = advise`A replacement is unfinished: ${replaceHost(inPlace.server.name, address)}, and run ${UP}.`;

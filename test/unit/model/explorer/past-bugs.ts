@@ -298,4 +298,10 @@ export const PAST_BUGS = {
     "default; up active=target; up active=source @ intent arm zk-new3#2 @ kill; fill-disk zk-new2; lose-state; power-off zk-old2; up @ intent commit#1 @ kill; enable zk-new1 zk-new2 zk-new3; recover roll-back",
   "finalizing did not name the abandoned replacement that blocked it":
     "source=1; up active=target; fill-disk zk-new2 zk-new3; repair zk-new3; up replace=zk-new2:zk-new6 @ intent stop zk-new3#2 @ power-off zk-new1; enable zk-new2; up revert=1; recover finalize",
+  "the outdated replica of a discarded standby won an election after the rollback":
+    "default; up active=target; standby; power-off zk-old2; up active=source; power-off zk-old3; enable zk-old2; recover roll-back",
+  "a consumer could not be repointed through forwarding that led to a replaced member":
+    "source=1 consumer=true; up; up active=target @ intent pause writers of app 1#1 @ power-off zk-new1; up readdress=zk-new1:zk-new5; recover roll-back",
+  "the preview of two undos hid the rollback that follows them":
+    "target=1; up active=target; up active=source @ intent tail#1 @ kill; hang zk-new1; up @ intent freeze#3 @ kill; repair zk-new1; partition zk-old3; up consumer=true",
 };

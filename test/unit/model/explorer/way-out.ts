@@ -184,7 +184,7 @@ function translateRepair(
   const repaired = faulty.filter(
     (machine) => !isLeavingTarget || !isServer(machine) || machine.side === "source",
   );
-  if (faulty.length - repaired.length === hosts.length && hosts.length > 0) return undefined;
+  if (faulty.length - repaired.length >= hosts.length && hosts.length > 0) return undefined;
   return repaired.map(({ name }) => REPAIR + name);
 }
 
