@@ -2,11 +2,14 @@
  * Plans the work that earlier runs skipped because hosts were unreachable or broken. This work runs before any other
  * operation, so that a returning host is in the state that the next plan expects.
  */
+import { ifReachable } from "../../engine/errors";
 import { BEST_EFFORT, listSteps, type Plan, type Step } from "../../engine/step";
 import { findReachable } from "../../host/reachable";
 import { listServerNames, type Ensemble, type Member } from "../../zookeeper/server/ensemble";
 import { openPort } from "../../zookeeper/steps/cutover/open-port";
 import { checkAbandonedSideStopped } from "../preflight/abandoned-side";
+import { findMigrationsOnHosts } from "../preflight/found-migrations";
+import { removeForwardingStep } from "../../zookeeper/steps/forwarding/steps";
 import { arm } from "../../zookeeper/steps/fence/arm";
 import { activateOlderData } from "../../zookeeper/steps/older-data/steps";
 import { cleanStaging } from "../../zookeeper/steps/seed/clean-staging";
@@ -25,7 +28,11 @@ type Sources = Pick<MigrationContext, "runtime" | "history">;
 /** @returns undefined if nothing is deferred, or if all the hosts concerned are still unreachable */
 export async function planDeferred(context: MigrationContext): Promise<Plan | undefined> {
   const { runtime, args, history } = context;
-  const stages = await omitRepairsBeforeRollback(context, listDeferredSteps(context));
+  const [own, inherited] = await Promise.all([
+    omitRepairsBeforeRollback(context, listDeferredSteps(context)),
+    listInheritedSteps(context),
+  ]);
+  const stages = [...inherited, ...own];
   const hosts = new Set(stages.flat().map(({ host }) => host));
   const reachable = await findReachable([...hosts].map((name) => runtime.host(name)));
   if (reachable.size === 0) return undefined;
@@ -48,6 +55,27 @@ export async function planDeferred(context: MigrationContext): Promise<Plan | un
       .filter((steps) => steps.length > 0)
       .map((steps) => ({ phase: "clean up", steps, quorum: getQuorum(steps) })),
   };
+}
+
+/**
+ * Returns the steps that bring back the source servers which have missed the rollback of a destroyed stack. If the target's
+ * hosts have changed since, that rollback is in the journal of another migration.
+ */
+async function listInheritedSteps({ runtime, args, history }: MigrationContext): Promise<Step[][]> {
+  if (args.active !== "target" || history.pendingMove || history.standby || history.findLastMoveTo("target"))
+    return [];
+  const source = runtime.ensemble("source");
+  const missed = (await findMigrationsOnHosts(runtime, listServerNames(source)))
+    .filter(({ history: earlier }) => earlier.isSettledOn("source"))
+    .map(({ history: earlier }) => listRejoinSteps(source, earlier).flat())
+    // A rollback that has started none of these servers was one away from them.
+    .filter((steps) => steps.length < source.servers.length)
+    .flatMap((steps) => steps.map(({ host }) => host));
+  // Nothing is written to that journal, so only the server itself shows whether it has rejoined.
+  const suspects = source.servers.filter(({ name }) => missed.includes(name));
+  const disabled = await Promise.all(suspects.map((server) => ifReachable(server.isDisabled())));
+  const leftOut = suspects.filter((_, index) => disabled[index]);
+  return [leftOut.map(removeForwardingStep), ...leftOut.map((server) => [rejoinStep(server, leftOut)])];
 }
 
 function opensServer({ kind }: Step): boolean {

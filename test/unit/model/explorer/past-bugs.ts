@@ -263,7 +263,7 @@ export const PAST_BUGS = {
   "full disks on the old hosts blocked finalizing after a replacement":
     "source=5; up active=target; power-off zk-new3; up readdress=zk-new3:zk-new5 @ intent stop zk-new2#2 @ fill-disk zk-new1; fill-disk zk-old1 zk-old2 zk-old3 zk-old4 zk-old5; recover finalize",
   "a closed replica without SSH was replaced as if it were dead":
-    "default; up active=target; up active=source; up active=target @ intent tail#8 @ kill; cut-ssh zk-new1; up active=source; up replace=zk-new1:zk-new5; repair zk-new1; up active=target @ intent arm zk-old3#2 @ hang zk-new5; reboot zk-new2",
+    "source=5; up active=target; up active=source @ intent commit#5 @ hang zk-new1; up active=target @ intent tail#8 @ kill; cut-ssh zk-new1; up active=source; up replace=zk-new1:zk-new5; repair zk-new1; up active=target @ intent arm zk-old5#2 @ hang zk-new5; reboot zk-new2",
   "replicas that were wiped during an interrupted commit kept it from being withdrawn":
     "default; up; up active=target @ intent commit#1 @ kill; wipe zk-new1 zk-new3; enable zk-old1 zk-old2 zk-old3; up revert=1; recover roll-back",
   "an undo left servers disabled that were down when they were pinned":
@@ -304,4 +304,6 @@ export const PAST_BUGS = {
     "source=1 consumer=true; up; up active=target @ intent pause writers of app 1#1 @ power-off zk-new1; up readdress=zk-new1:zk-new5; recover roll-back",
   "the preview of two undos hid the rollback that follows them":
     "target=1; up active=target; up active=source @ intent tail#1 @ kill; hang zk-new1; up @ intent freeze#3 @ kill; repair zk-new1; partition zk-old3; up consumer=true",
+  "an old host that had missed the rollback of a destroyed stack blocked a migration to other hosts":
+    "default; up active=target; power-off zk-old1; destroy; up active=source replace=zk-new1:zk-new6; recover finalize",
 };
