@@ -13,8 +13,9 @@ import {
 } from "../../zookeeper/observation/verify-serving";
 import { getZxidCounter } from "../../zookeeper/protocol/files/zxid-order";
 import { findHighestZxid, isLeaderMode } from "../../zookeeper/protocol/srvr";
-import type { Ensemble, ServerStatus } from "../../zookeeper/server/ensemble";
+import { formatServers, type Ensemble, type ServerStatus } from "../../zookeeper/server/ensemble";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { findReachable } from "../../host/reachable";
 import { checkFormerMembersStopped } from "../preflight/former-members";
 import { withEnsembleRuntime } from "../session/members";
 import { shortenConnectTimeouts } from "../session/runtime";
@@ -135,5 +136,17 @@ function toMemberStatus(status: ServerStatus, leaderZxid: bigint): MemberStatus 
 }
 
 export async function describeFormerMembers(ensemble: Ensemble, args: EnsembleArgs): Promise<Finding[]> {
-  return (await checkFormerMembersStopped(ensemble, args)).map((problem) => toFinding("critical", problem));
+  const [problems, reachable] = await Promise.all([
+    checkFormerMembersStopped(ensemble, args),
+    findReachable(ensemble.servers.map(({ host }) => host)),
+  ]);
+  // sshd forwards connections even if it can run no command, so the servers themselves may look healthy.
+  if (reachable.size === 0 && (await ensemble.status({ quick: true })).some(({ answer }) => answer))
+    return [
+      {
+        level: "unknown",
+        text: `${formatServers(ensemble)}: no login runs a command, so no file on these hosts was checked`,
+      },
+    ];
+  return problems.map((problem) => toFinding("critical", problem));
 }

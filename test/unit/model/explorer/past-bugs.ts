@@ -306,4 +306,6 @@ export const PAST_BUGS = {
     "target=1; up active=target; up active=source @ intent tail#1 @ kill; hang zk-new1; up @ intent freeze#3 @ kill; repair zk-new1; partition zk-old3; up consumer=true",
   "an old host that had missed the rollback of a destroyed stack blocked a migration to other hosts":
     "default; up active=target; power-off zk-old1; destroy; up active=source replace=zk-new1:zk-new6; recover finalize",
+  "status was OK although it could log in to no member":
+    "default; up active=target; power-off zk-new3; up readdress=zk-new3:zk-new6; repair zk-new3; break-login zk-new1 zk-new2 zk-new6",
 };
