@@ -1,5 +1,5 @@
 /** Stores which hosts have had which server ids (`install/roster.ts`), and finds former members that run. */
-import { defineProblem, gatherOrRefuse, ifReachable, type Problem } from "../../engine/errors";
+import { defineProblem, gatherOrRefuse, ifReachable, ifWorking, type Problem } from "../../engine/errors";
 import { advise, disableServerAt, replaceHost, SAME_COMMAND, UP } from "../../engine/remedy";
 import { createMigrationDirectory } from "../../journal/state-directory";
 import { getEnsembleId, getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
@@ -114,22 +114,34 @@ export async function saveIdRecords(
   );
 }
 
-/** Records the members that the ensemble's removal cannot reach, so that the next installation avoids their ids. */
-export async function recordLostMembers(
+/**
+ * Records that the members leave with the ensemble's removal. The next installation avoids the ids of those that cannot be
+ * reached, and may reuse the others.
+ */
+export async function recordRemovedMembers(
   runtime: RuntimeContext,
   args: EnsembleArgs,
   lost: readonly string[],
 ): Promise<void> {
-  const updates = Object.entries(args.installedIds ?? {})
-    .filter(([name]) => lost.includes(name))
-    .map(([name, id]) => ({ id, address: getHostAddress(args.hosts, name), wasLost: true }));
-  if (updates.length === 0) return;
   const wanted = listServerNames(runtime.ensemble("target")).filter((name) => !lost.includes(name));
   const records = await readIdRecords(
     wanted.map((name) => runtime.host(name)),
     getEnsembleId(args),
   );
-  await saveIdRecords(runtime, { args, wanted, lost, idRecords: mergeIdRecords([...records, ...updates]) });
+  const isIssued = ({ id, address }: IdRecord) =>
+    records.some((record) => record.isIssued && record.id === id && record.address === address);
+  const updates = Object.entries(args.installedIds ?? {})
+    .map(([name, id]) => ({ id, address: getHostAddress(args.hosts, name), wasLost: lost.includes(name) }))
+    .filter((record) => record.wasLost || isIssued(record));
+  if (updates.length === 0) return;
+  const saved = saveIdRecords(runtime, {
+    args,
+    wanted,
+    lost,
+    idRecords: mergeIdRecords([...records, ...updates]),
+  });
+  // An id that stays issued is only avoided, so a full disk need not fail the removal.
+  await (lost.length > 0 ? saved : ifWorking(saved));
 }
 
 const replacementUnfinishedProblem = defineProblem(

@@ -308,4 +308,6 @@ export const PAST_BUGS = {
     "default; up active=target; power-off zk-old1; destroy; up active=source replace=zk-new1:zk-new6; recover finalize",
   "status was OK although it could log in to no member":
     "default; up active=target; power-off zk-new3; up readdress=zk-new3:zk-new6; repair zk-new3; break-login zk-new1 zk-new2 zk-new6",
+  "the ids that a removed ensemble had issued blocked the next installation":
+    "default; up; break zk-new3; up readdress=zk-new3:zk-new5; destroy; repair zk-new3; up --refresh @ intent start zk-new3#2 @ break zk-new2; up revert=1; recover finalize",
 };
