@@ -142,13 +142,19 @@ export const ensembleLifecycle: Lifecycle = withStoredState({
   },
 
   async diff(_id, olds, news) {
+    const { log } = toCaller(news);
     const returned = await listReturnedMembers(olds, news);
     for (const address of returned)
-      toCaller(news).log(`${address}: a former member runs again, and will be stopped and disabled`);
+      log(`${address}: a former member runs again, and will be stopped and disabled`);
+    const work = await decideWork(olds, news, log).catch((error: unknown) => {
+      // A refused repair must not keep the former member running.
+      if (returned.length === 0 || !(error instanceof MigrationError)) throw error;
+      log(`warning: pulumi up is expected to fail after that: ${error.message}`);
+    });
     return {
       changes:
         returned.length > 0 ||
-        (await decideWork(olds, news, toCaller(news).log)) === "due" ||
+        work === "due" ||
         !areArgumentsEqual(extractArguments(olds), extractArguments(news)) ||
         (await isOwnedByAnother(parseEnsembleArguments(news), toCaller(news, olds))),
     };
