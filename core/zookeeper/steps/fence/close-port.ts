@@ -3,7 +3,7 @@ import { z } from "zod";
 import { ifReachable, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { probePort } from "../../protocol/try-port";
-import { defineServerStep, type StepContextFor } from "../definition/define-step";
+import { defineServerStep, type StepContext } from "../definition/define-step";
 import { closeServer, discardClosedState, isFullyClosed } from "../../server/closed";
 import { hasBackup, toBackup } from "../../server/data/backup";
 import type { Server } from "../../server/ensemble";
@@ -11,9 +11,7 @@ import { toPortObservation } from "../../server/port-rule";
 import { formatClientPorts } from "../../config/client-ports";
 import { hasSnapshotSince, seed } from "../seed/seed";
 
-const params = z.object({});
-
-type Context = StepContextFor<typeof params, { readonly server: Server }>;
+type Context = Pick<StepContext<unknown>, "run" | "has"> & { readonly server: Server };
 
 export function closePortStep(server: Server): Step {
   return closePort.step({ server }, { id: `close ${server.name}`, params: {}, lasting: true });
@@ -22,7 +20,7 @@ export function closePortStep(server: Server): Step {
 export const closePort = defineServerStep({
   kind: "zk.closePort",
   role: "fence",
-  params,
+  params: z.object({}),
   describe: ({ server }) => ({
     action: `refuse clients on port ${formatClientPorts(server.ensemble)} until the cutover (firewall)`,
     undo: "open the port",
@@ -50,22 +48,27 @@ export const closePort = defineServerStep({
         "port-rule-still-needed",
         `${host.name}: ZooKeeper still runs there, so its port stays closed. Stop it.`,
       );
-    const peer = await findRunningPeer(context);
-    if (peer)
-      // @cause A client port was not reopened, because its server could join one that still runs with the copied data.
-      // @remedy Restore SSH access to that host or switch it off, and run the same command again.
-      throw new MigrationError(
-        "copy-still-runs",
-        `${host.name}: stays closed, because ${peer} may still run with the copied data. Restore SSH access to it, or switch it off.`,
-      );
+    await requireNoPeerRunsCopy(context);
     await discardClosedState(server);
   },
 });
 
 /**
- * Finds a member that the undo has failed to stop. If this server started at its next boot, the two could form a quorum
- * and serve the copy. A closed server still accepts connections on its election port.
+ * Refuses to release a server beside a member that the undo has failed to stop. If this server started, it would sync the
+ * copy into its own files, and the two could form a quorum that serves it.
  */
+export async function requireNoPeerRunsCopy(context: Context): Promise<void> {
+  const peer = await findRunningPeer(context);
+  if (peer === undefined) return;
+  // @cause A server was left closed and with the copied data, because it could join one that may still run with that copy.
+  // @remedy Restore SSH access to that host or switch it off, and run the same command again.
+  throw new MigrationError(
+    "copy-still-runs",
+    `${context.server.name}: stays closed, because ${peer} may still run with the copied data. Restore SSH access to it, or switch it off.`,
+  );
+}
+
+/** A closed server still accepts connections on its election port. */
 async function findRunningPeer({ server, run, has }: Context): Promise<string | undefined> {
   const { name, host, ensemble } = server;
   const mayRunWithCopy = async (peer: Server) => {

@@ -312,4 +312,6 @@ export const PAST_BUGS = {
     "default; up; break zk-new3; up readdress=zk-new3:zk-new5; destroy; repair zk-new3; up --refresh @ intent start zk-new3#2 @ break zk-new2; up revert=1; recover finalize",
   "the preview of a returned member's retirement hid that the repair would be refused":
     "default; up active=target; power-off zk-new3; up readdress=zk-new3:zk-new5 @ intent stop zk-new2#2 @ repair zk-new3; power-off zk-new2; up --refresh",
+  "the undo of a rollback that had started over left the copy on the source":
+    "default; up active=target; standby; fill-disk zk-old1; wipe zk-old1; up active=source; recover roll-back",
 };
