@@ -261,8 +261,8 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
   {
     name: "an undo reopens the members beside a replica that still runs",
     file: "core/zookeeper/steps/fence/close-port.ts",
-    text: "if (peer)",
-    instead: 'if (peer === "")',
+    text: "if (peer === undefined) return;",
+    instead: 'if (peer !== "") return;',
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
     title: "a rebooted member joined a replica",
   },
