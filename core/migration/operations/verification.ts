@@ -149,6 +149,8 @@ export async function isOriginDown(runtime: RuntimeContext, move: Run, origin: A
   const { voters, quorum } = getRecordedEnsemble(runtime, [move], origin);
   const { fences } = readArmedFence(voters, move);
   const mayBeFenced = (name: string) => fences[name]?.isRunning ?? hasFenced(move);
+  // Frozen servers do not answer, so they are not queried if the fence alone explains the outage.
+  if (voters.servers.filter(({ name }) => mayBeFenced(name)).length >= quorum) return false;
   const mayServe = (status: ServerStatus) => !status.answer || hasLeader(status) || mayBeFenced(status.name);
   return (await voters.status({ quick: hasFenced(move) })).filter(mayServe).length < quorum;
 }

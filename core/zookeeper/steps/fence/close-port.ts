@@ -39,9 +39,10 @@ export const closePort = defineServerStep({
   async undo(context) {
     const { server, host } = context;
     // An operator or a supervisor may have started the server, even after the undo of this run's own start.
-    if (!(await server.observeStopped()).done) await server.stop({ disable: true });
+    const wasStopped = (await server.observeStopped()).done;
+    if (!wasStopped) await server.stop({ disable: true });
     // Opening the port of a server that still runs would let clients write to it.
-    if (!(await server.observeStopped()).done)
+    if (!wasStopped && !(await server.observeStopped()).done)
       // @cause A client port was not reopened, because a replicating server still runs behind it.
       // @remedy Stop that server, and run the same command again.
       throw new MigrationError(
