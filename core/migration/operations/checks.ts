@@ -84,7 +84,10 @@ export async function checkBeforeActions(
   if (problems.length > 0) throw new Refusal(problems);
 }
 
-/** The ensemble's own resource tolerates an abandoned replacement for a rollback's sake, and no repair would finish it. */
+/**
+ * Refuses to finalize while an interrupted replacement of a member can only be finished by editing `hosts`. The ensemble's
+ * resource does not refuse this itself, because that would also block a rollback.
+ */
 async function requireMembersSettled({ args }: MigrationContext): Promise<void> {
   const { problems = [] } = (await reviewUnfinishedChange(args.target)) ?? {};
   const blocking = problems

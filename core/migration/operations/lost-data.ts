@@ -58,7 +58,11 @@ export function listEnsembleConsents({
 }
 
 export interface ConsentFacts extends Pick<KnownInstallation, "hadConsent"> {
-  /** The addresses of the servers that have data now. The consent lapses if an earlier one is missing. @default none */
+  /**
+   * The addresses of the servers that have data now. `acceptEmptyMajority` lapses if a server that had data at its first
+   * use is not among them.
+   * @default none
+   */
   readonly holders?: readonly string[];
 }
 

@@ -227,7 +227,7 @@ export async function observeChange(
     migrations.some(({ history }) => isLeftByRollback(args, history)) &&
     !servers.some(isServing);
   const hasOtherMembers = rolling.problems.length > 0 || rolling.rounds.some(changesMembers);
-  // A member that left now would forward for good.
+  // Members cannot leave while their hosts forward to the source, because nothing would remove that forwarding later.
   const isOffline = isAbandoned && hasOtherMembers && !ensemble.mayForward;
   const planned = isOffline ? planOfflineRound(roster, servers, together) : rolling;
   requireNoProblems(planned.problems);

@@ -53,7 +53,7 @@ export async function checkFormerMembersStopped(
       if (!answers.some(({ isRunning }) => isRunning)) return [];
       const replaced = peers.find(({ id }) => record.isIssued && id === record.id);
       if (!replaced || !answers.some(hasLeader)) return [formerMemberRunsProblem(record, args)];
-      // `hosts` may have yet another host in that member's place.
+      // If the user has since replaced that member in `hosts` with a third host, the advice names that host instead.
       const inPlace =
         servers.find(({ address }) => address === replaced.address) ??
         servers.find(({ address }) => !peers.some((peer) => peer.address === address));
@@ -140,7 +140,7 @@ export async function recordRemovedMembers(
     lost,
     idRecords: mergeIdRecords([...records, ...updates]),
   });
-  // An id that stays issued is only avoided, so a full disk need not fail the removal.
+  // Only the ids of lost members must be recorded for safety, so otherwise a full disk does not fail the removal.
   await (lost.length > 0 ? saved : ifWorking(saved));
 }
 

@@ -57,8 +57,8 @@ export async function checkTargetUnitsDoNotFilter({
 }
 
 /**
- * Finds the `ip:` ACLs that clients have set since the migration. Unlike a migration, a rollback cannot leave the recent
- * ones to the copy, which could only refuse it.
+ * Finds the `ip:` ACLs that clients have set since the migration. The logs are read too, because finding such an ACL
+ * during the copy would fail the rollback, whereas finding it here only turns forwarding off.
  */
 export async function checkTargetHasNoIpAcls({
   runtime,

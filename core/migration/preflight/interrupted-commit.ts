@@ -115,7 +115,7 @@ async function hasNeverOpened(to: Ensemble, statuses: readonly ServerStatus[], r
   const closed = await Promise.all(statuses.map((status) => ifObservable(isClosed(status))));
   const zxid = tail.findResult(run)?.zxid;
   if (!closed.every(Boolean) || zxid === undefined) return false;
-  // A server that has lost its files has no earlier write that a withdrawal could discard.
+  // The logs of a wiped server are inconclusive, but it has no client writes left that undoing the move could destroy.
   const readWrites = async (server: Server) => {
     const writes = await readServerWrites(server, { zxid });
     return writes.state === "unknown" && (await hasLostCopy(server, run)) ? ABSENT : writes;

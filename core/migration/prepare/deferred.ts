@@ -68,7 +68,7 @@ async function listInheritedSteps({ runtime, args, history }: MigrationContext):
   const missed = (await findMigrationsOnHosts(runtime, listServerNames(source)))
     .filter(({ history: earlier }) => earlier.isSettledOn("source"))
     .map(({ history: earlier }) => listRejoinSteps(source, earlier).flat())
-    // A rollback that has started none of these servers was one away from them.
+    // If a rollback started none of these servers, they were that migration's target, and have not missed anything.
     .filter((steps) => steps.length < source.servers.length)
     .flatMap((steps) => steps.map(({ host }) => host));
   // Nothing is written to that journal, so only the server itself shows whether it has rejoined.

@@ -20,7 +20,7 @@ import { resumeExpiry, resumeExpiryStep } from "../../zookeeper/steps/service/re
 export async function planMaintenance(context: MigrationContext): Promise<Plan | undefined> {
   const { runtime, args, history } = context;
   const { active, isSettledOn, awaitsRepointing } = history;
-  // A consumer that awaits its repointing depends on the forwarding, so only the repair of that does not wait for it.
+  // Consumers use the forwarding until they are repointed, so it is repaired at once. All other work waits for them.
   const isRepointed = !args.consumers.some(({ name }) => awaitsRepointing(name));
   if (!isSettledOn(active) || (!isRepointed && !isForwarding(history))) return undefined;
   const [rebuilds, forwarding, restart] = await Promise.all([

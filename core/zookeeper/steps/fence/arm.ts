@@ -32,7 +32,10 @@ export const arm = defineServerStep({
   result: z.object({
     /** Absent if the server could not be armed. The freeze decides whether enough servers are armed. */
     fence: armedFenceSchema.optional(),
-    /** Set if the server was stopped but free to start. A pin disables it, and a release enables only running servers. */
+    /**
+     * Set if the server was stopped but not disabled. Pinning disables every server, and releasing the fence re-enables
+     * only those that were running, so the undo has to re-enable this one itself.
+     */
     isDownButEnabled: z.boolean().optional(),
   }),
   describe: () => ({ action: "start the watchdogs that limit the pause", undo: "thaw or start" }),

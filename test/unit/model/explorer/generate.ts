@@ -207,7 +207,7 @@ class Chooser {
         try {
           ledger.excuse(event, () => applyEvent(cluster, event));
         } catch {
-          // The sequence repeats the event, and reports the error.
+          // Choose this event, so that the simulation hits the same error and reports it with a replayable sequence.
           return true;
         }
         return ledger.violation !== undefined;
