@@ -70,7 +70,12 @@ export async function predictResumeFailure(
   return [...formatFaultWarning(faults.flat()), ...reasons.flat().map(formatExpectedFailure)];
 }
 
-export async function predictUndoFailure(context: MigrationContext, run: Run): Promise<string[]> {
+/** @param options.restartsOnOlderData whether the origin's servers are given the surviving data before the undo */
+export async function predictUndoFailure(
+  context: MigrationContext,
+  run: Run,
+  { restartsOnOlderData = false } = {},
+): Promise<string[]> {
   const { args, history } = context;
   const origin = history.active;
   // A rollback can follow a failed undo, and work from the target's files.
@@ -78,7 +83,7 @@ export async function predictUndoFailure(context: MigrationContext, run: Run): P
   const [faults, ...reasons] = await Promise.all([
     needsOrigin ? listSideFaults(context, origin) : [],
     needsOrigin ? findOriginOutage(context, run, origin) : [],
-    findLostData(context, run),
+    restartsOnOlderData ? [] : findLostData(context, run),
     findUnstoppedDestination(context, run),
   ]);
   return [...formatFaultWarning(faults), ...reasons.flat().map(formatExpectedFailure)];
@@ -148,11 +153,12 @@ async function listCriticalFindings(context: MigrationContext): Promise<string[]
 
 async function findLostData(context: MigrationContext, run: Run): Promise<string[]> {
   const { args, history } = context;
-  if (args.acceptDataLoss) return [];
   const origin = getEnsemble(context, history.active);
   const loss = await predictGuardedLoss(run, origin);
-  if (loss !== undefined) return [`the ${origin.side} has lost data: ${loss}`];
-  return findServedLoss(context, origin.side);
+  if (loss === undefined) return args.acceptDataLoss ? [] : findServedLoss(context, origin.side);
+  // The consent lets the undo proceed, but a member that still has the data cannot join the emptied ones.
+  const condition = args.acceptDataLoss ? ". acceptDataLoss is enough only if no server has more" : "";
+  return [`the ${origin.side} has lost data: ${loss}${condition}`];
 }
 
 async function findServedLoss(context: MigrationContext, side: ActiveSide): Promise<string[]> {

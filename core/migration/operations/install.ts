@@ -223,7 +223,11 @@ export async function hasPendingEnsembleWork(args: WrittenEnsemble, caller: Call
  * @returns undefined if no change was interrupted
  */
 export async function reviewUnfinishedChange(args: EnsembleArgs): Promise<EnsembleReview | undefined> {
-  return isLastRunUnfinished(reconstructRuns(await peekAtJournal(args))) ? reviewEnsemble(args) : undefined;
+  return (await isChangeUnfinished(args)) ? reviewEnsemble(args) : undefined;
+}
+
+export async function isChangeUnfinished(args: EnsembleArgs): Promise<boolean> {
+  return isLastRunUnfinished(reconstructRuns(await peekAtJournal(args)));
 }
 
 export async function isOwnedByAnother(args: WrittenEnsemble, caller: Caller): Promise<boolean> {

@@ -431,8 +431,9 @@ async function runCheckSteps(
 async function previewUndo(context: PreviewContext, read: Run, then: string): Promise<Preview> {
   const { run } = checkUndo(read, context.args);
   const summary = [["Undoes", `the ${formatRun(run)}`] as const, ["Then", then] as const];
-  const notes = await warnOfFailure(context, () => predictUndoFailure(context, read));
   const older = await planOlderDataForUndo(context, read);
+  const options = { restartsOnOlderData: older !== undefined };
+  const notes = await warnOfFailure(context, () => predictUndoFailure(context, read, options));
   const steps = [...(older ? describeSteps(older.plan) : []), ...describeUndo(run)];
   return buildStepsPreview(summary, steps, [...(older?.rows ?? []), ...notes]);
 }

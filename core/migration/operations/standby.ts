@@ -10,7 +10,7 @@ import { once } from "node:events";
 import { setTimeout as pause } from "node:timers/promises";
 import { formatActivateCommand, getOppositeSide } from "../../engine/advice";
 import { defineProblem, HostUnreachable, MigrationError, Refusal } from "../../engine/errors";
-import { activate, advise } from "../../engine/remedy";
+import { activate, advise, SAME_COMMAND, UP } from "../../engine/remedy";
 import type { ActiveSide, Move } from "../../engine/operation";
 import type { Progress } from "../../engine/progress";
 import { showProgress } from "../../engine/progress";
@@ -38,6 +38,7 @@ import { readSituation, requireAllowed } from "../state/allowed-operations";
 import { findStandbyRun, readHistory, type History, type OperationRun } from "../state/history";
 import { getRequestedRoute } from "../state/route";
 import { checkBeforeActions, checkMigration } from "./checks";
+import { isChangeUnfinished } from "./install";
 import { buildRecoveryOptions, runPlanIfDue } from "./move";
 import { undoToleratingDestinationFailures, withMoveRecovery } from "./move-recovery";
 import { previewMigration } from "./preview";
@@ -205,6 +206,7 @@ async function beginStandby(session: Session, args: MigrationArgs, state: Standb
   Object.assign(state, { phase: "copying", hasRun: false });
   const { history } = await readContext();
   requireAllowed(readSituation(history, toGoal(args).consumers), { operation: "start a standby" });
+  if (await isChangeUnfinished(args.target)) throw new Refusal([changeUnfinishedProblem()]);
   const leftOver = history.standby ?? history.pendingMove;
   if (leftOver) await undoToleratingDestinationFailures(session, leftOver, recovery.destinationHosts);
   await runPlanIfDue(session, args, planDeferred);
@@ -288,6 +290,13 @@ function sampleProgress(relay: Relay) {
 
 const NO_STANDBY_MESSAGE = "there is no standby to discard";
 const FINALIZED_MESSAGE = "the migration is finalized: there is nothing to prepare";
+
+const changeUnfinishedProblem = defineProblem("standby-during-change", () => ({
+  where: "standby",
+  found: "a change of the target that has failed or was interrupted",
+  expected: "no unfinished change, because a standby would keep it from being finished",
+  ...advise`Finish the change with ${UP}, and run ${SAME_COMMAND} again. A rollback needs neither the change nor a standby.`,
+}));
 
 const notLiveProblem = defineProblem("standby-not-possible", (to: ActiveSide) => ({
   where: "standby",

@@ -1,7 +1,7 @@
 /** Plans the move to the target from facts that have passed the checks. Only `prepareMigration` may call this. */
 import { movesWholeEnsemble, type Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
-import type { MoveFacts } from "../../zookeeper/steps/definition/move";
+import type { EarlierMoveFacts } from "../../zookeeper/steps/definition/move";
 import type { ClosableSides } from "../preflight/closable";
 import type { MigrationFacts } from "../preflight/facts";
 import type { MigrationArgs } from "../state/args";
@@ -12,7 +12,7 @@ import { omitSeeding } from "./standby";
 import { planPreflightChecks } from "./verify";
 import { planWholeEnsembleMigration } from "./whole-ensemble";
 
-interface PlanningFacts extends MigrationFacts, Pick<MoveFacts, "fromSeedZxid"> {
+interface PlanningFacts extends MigrationFacts, EarlierMoveFacts {
   /** Absent unless the whole ensemble is moved. */
   readonly closable?: ClosableSides;
   /** Whether the rollback was rehearsed in advance. */

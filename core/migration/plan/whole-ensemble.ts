@@ -1,6 +1,12 @@
 /** Plans a move that copies the whole ensemble. A live rollback may have fallen back to a snapshot. */
 import type { Plan } from "../../engine/step";
-import { isLiveMove, type MoveArgs, type MoveFacts, getTarget } from "../../zookeeper/steps/definition/move";
+import {
+  isLiveMove,
+  type EarlierMoveFacts,
+  type MoveArgs,
+  type MoveFacts,
+  getTarget,
+} from "../../zookeeper/steps/definition/move";
 import { planLiveMove } from "./live";
 import { planSnapshotMove } from "./snapshot";
 import type { ConsumerArgs } from "../../consumers/driver";
@@ -17,7 +23,7 @@ export function planMove(move: MoveArgs, facts: MoveFacts): Plan {
 
 export function planWholeEnsembleMigration(
   move: DataMove,
-  { ensemble, clients, fromSeedZxid }: MigrationFacts & Pick<MoveFacts, "fromSeedZxid">,
+  { ensemble, clients, fromSeedZxid, toIsOutdated }: MigrationFacts & EarlierMoveFacts,
   closable: ClosableSides | undefined,
 ): Plan {
   const { chosen } = chooseMigrationDonor(ensemble);
@@ -27,6 +33,7 @@ export function planWholeEnsembleMigration(
     {
       ...chosen,
       fromSeedZxid,
+      toIsOutdated,
       leaseSeconds: computeSnapshotLeaseSeconds(move.args, ensemble),
       toIsClosable: closable?.target,
       fromIsClosable: closable?.source,
@@ -65,7 +72,7 @@ export function toMoveArgs(move: DataMove): MoveArgs {
 /** Plans a move between two ensembles whose hosts can all be reached. */
 function planHealthyMove(
   move: DataMove,
-  facts: Donor & Pick<MoveFacts, "leaseSeconds" | "toIsClosable" | "fromIsClosable" | "fromSeedZxid">,
+  facts: Donor & Pick<MoveFacts, "leaseSeconds" | "toIsClosable" | "fromIsClosable"> & EarlierMoveFacts,
 ): Plan {
   return planMove(toMoveArgs(move), {
     ...facts,

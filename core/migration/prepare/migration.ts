@@ -79,6 +79,7 @@ export async function prepareMigration(
     consumers: purpose === "standby" ? [] : facts.consumers,
     closable: movesWholeEnsemble(route) ? await findClosableSides(facts, args.target) : undefined,
     fromSeedZxid: findDataBaseline(context.history, "source").seed?.zxid,
+    toIsOutdated: context.history.findLastMoveTo("target") !== undefined,
     isRehearsed: (purpose === "standby" || facts.standby !== undefined) && isRehearsed(context),
   };
   return { ...chosen, plan: planMigration(args, planningFacts, chosen.route) };

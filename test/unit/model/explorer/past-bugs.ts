@@ -314,4 +314,12 @@ export const PAST_BUGS = {
     "default; up active=target; power-off zk-new3; up readdress=zk-new3:zk-new5 @ intent stop zk-new2#2 @ repair zk-new3; power-off zk-new2; up --refresh",
   "the undo of a rollback that had started over left the copy on the source":
     "default; up active=target; standby; fill-disk zk-old1; wipe zk-old1; up active=source; recover roll-back",
+  "an undo enabled an outdated target that had been enabled by hand":
+    "default; up active=target; up active=source; destroy; enable zk-new1 zk-new2 zk-new3; up rename=zk-new3; up; break zk-new1 zk-new2 zk-new3; up active=target; recover roll-back",
+  "a deferred opening ignored the writes to a source that was enabled by hand and is down again":
+    "target=1 strategy=snapshot; up; up active=target @ intent verify tree#2 @ power-off zk-new1; enable zk-old1 zk-old2 zk-old3; repair zk-new1; power-off zk-new1; repair zk-new1; break zk-old1 zk-old2; up heap=512m; recover finalize",
+  "a standby kept an interrupted replacement from being finished":
+    "default; up active=target; break zk-new1 zk-new4; up replace=zk-new1:zk-new4; hang zk-old1; standby --keep; up revert=1 readdress=zk-new4:zk-new6; recover finalize",
+  "the preview of an undo with acceptDataLoss hid that a majority was emptied":
+    "target=1; up active=target; up active=source; up active=target @ intent tail#1 @ kill; wipe zk-new1; up @ intent tail#2 @ wipe zk-old1 zk-old3; up active=source; up active=target acceptDataLoss=true @ undoing data guard#2 @ kill; up active=source",
 };

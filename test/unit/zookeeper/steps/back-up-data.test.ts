@@ -37,7 +37,8 @@ function setUpStoppedServers(files: readonly Files[], { hasBackup = false } = {}
   const [from, to] = [runtime.ensemble("target"), runtime.ensemble("source")];
   const move = { from, to, route: { strategy: "live" } } as MoveArgs;
   const server = to.server("zk1");
-  return { runtime, server, context: createTestContext(backUpDataStep(move, server, "2"), runtime) };
+  const step = backUpDataStep(move, { runningTo: [server.name], toUnchangedSince: "2" }, server);
+  return { runtime, server, context: createTestContext(step, runtime) };
 }
 
 function buildRelayedLog(zxid: bigint): Buffer {
