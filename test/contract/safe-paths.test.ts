@@ -351,7 +351,7 @@ describe("a data directory", () => {
     const runtime = new FakeRuntime([]).withArguments({ ensemble: () => source });
     runtime.hosts.set("zk1", createShellHost("zk1", SCRIPTS));
     const cleaning = cleanSource.handler.apply(
-      createTestContext(cleanSourceStep(source.server("zk1")), runtime),
+      createTestContext(cleanSourceStep(source.server("zk1"), {}), runtime),
     );
     await expect(cleaning).rejects.toThrow(UNTRUSTED);
     expectRootsFilesUntouched();

@@ -48,7 +48,7 @@ import {
 } from "./move-recovery";
 import { summarizeFacts } from "../review/review";
 import { planRollback } from "../prepare/rollback";
-import { type ReviewedChoices, findMigrationRoute, requestsWholeEnsemble, mayFallBack } from "../state/route";
+import { type ReviewedChoices, requestsWholeEnsemble, mayFallBack } from "../state/route";
 import { isOriginDown, requireOutcomeVerified } from "./verification";
 import { isReplicationRefusal, isUndoneAsOutdated } from "./fallback";
 import {
@@ -62,7 +62,7 @@ import { planMaintenance } from "../prepare/maintenance";
 import { planOlderDataForUndo } from "../prepare/older-data";
 import { formatFacts } from "../../report/plan-text";
 import { checkResume } from "../session/check-run";
-import { planFinalize } from "../plan/finalize";
+import { prepareFinalize } from "../prepare/finalize";
 import { prepareMigration } from "../prepare/migration";
 
 export interface MoveResult {
@@ -266,7 +266,7 @@ async function continueOrStartOver(
 async function runFinalize(session: Session, args: MigrationArgs): Promise<Run> {
   const history = readHistory(await session.runs());
   await checkBeforeFinalize({ runtime: session.runtime, args, history });
-  const run = await session.run(planFinalize(args, findMigrationRoute(history)));
+  const run = await session.run(prepareFinalize({ args, history }));
   for (const { host, description } of listSteps(run.plan).filter(({ id }) => run.deferred.has(id)))
     session.progress.log(
       `warning: ${host} has failed, and is never contacted again. Switch it off for good, or do this by hand: ${description}`,

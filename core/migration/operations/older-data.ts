@@ -38,7 +38,7 @@ import {
 } from "../../zookeeper/steps/older-data/steps";
 import { reviewSurvivors, type ReviewedOlderData } from "../../zookeeper/steps/older-data/survivors";
 import { checkTreeLoadable, getServerLimits } from "../../zookeeper/steps/seed/server-limits";
-import { findDataBaseline } from "../preflight/data-intact";
+import { findDataBaseline } from "../preflight/data-baseline";
 import type { FoundMigration } from "../preflight/found-migrations";
 import { readJournal } from "../session/session";
 import { checkOperation, restoreDuringMigration, type Situation } from "../state/allowed-operations";

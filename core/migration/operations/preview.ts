@@ -53,7 +53,7 @@ import { checkResume, checkUndo } from "../session/check-run";
 import { isTargetUnused } from "../state/unused";
 import { toGoal } from "../session/goal";
 import type { MigrationArgs } from "../state/args";
-import { reviewFinalize } from "../prepare/finalize";
+import { prepareFinalize, reviewFinalize } from "../prepare/finalize";
 import { reviewMigration } from "../review/review";
 import { planRollback } from "../prepare/rollback";
 import { type ReviewedChoices, findMigrationRoute, isAutoStrategy } from "../state/route";
@@ -77,7 +77,6 @@ import {
   predictMoveFailure,
   predictUndoFailure,
 } from "./expected-failures";
-import { planFinalize } from "../plan/finalize";
 import { inspectMigration, prepareMigration } from "../prepare/migration";
 
 export type Preview =
@@ -218,14 +217,10 @@ async function previewActions(
  * @throws Refusal
  */
 async function runFinalizeChecks(context: PreviewContext): Promise<CheckResults["leftToUp"]> {
-  const { args, history } = context;
-  const { problems, leftToUp } = await runCheckSteps(
-    context,
-    planFinalize(args, findMigrationRoute(history)),
-    {
-      isInstallPending: async () => (await reviewUnfinishedChange(args.target))?.plan !== undefined,
-    },
-  );
+  const { args } = context;
+  const { problems, leftToUp } = await runCheckSteps(context, prepareFinalize(context), {
+    isInstallPending: async () => (await reviewUnfinishedChange(args.target))?.plan !== undefined,
+  });
   if (problems.length > 0) throw new Refusal(problems.map((problem) => ({ ...problem, ...REPAIR_FIRST })));
   return leftToUp;
 }

@@ -1,6 +1,7 @@
 /** What a rolling change does after one of its steps has failed. */
-import { getErrorText, MigrationError } from "../../engine/errors";
+import { CommandFailed, getErrorText, MigrationError } from "../../engine/errors";
 import type { StepFailed } from "../../engine/execute";
+import { advise, repair, SAME_COMMAND } from "../../engine/remedy";
 import { confirm, readServerLog } from "../../zookeeper/steps/install/member-steps";
 import { observeServers } from "../../zookeeper/steps/install/observe";
 import { isServing, planRestore } from "../../zookeeper/steps/install/plan";
@@ -55,8 +56,14 @@ export async function recoverFromFailure(
     if (!(error instanceof MigrationError)) throw error;
     lines.push(`Going back to the previous files has failed too: ${getErrorText(error)}`);
   }
-  if (lines.length === 1) return failure;
+  // The output of a failed command names the cause, but usually not what to do.
+  const advice =
+    failure.cause instanceof CommandFailed && failure.advice.length === 0
+      ? advise`${"\n"}Fix that on ${repair([host], host)}, and run ${SAME_COMMAND} again.`
+      : undefined;
+  if (lines.length === 1 && !advice) return failure;
   return new MigrationError(failure.code, lines.join("\n").replace(` [${failure.code}]`, ""), {
     cause: failure,
+    advice,
   });
 }

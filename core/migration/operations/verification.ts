@@ -26,7 +26,8 @@ import {
   checkReconnectedStep,
   describeReconnected,
 } from "../../zookeeper/steps/cutover/check-reconnected";
-import { checkDataIntact, findDataBaseline } from "../preflight/data-intact";
+import { checkDataIntact } from "../../zookeeper/observation/data-intact";
+import { findDataBaseline } from "../preflight/data-baseline";
 import { getRecordedEnsemble } from "../state/sides";
 import { findHighestZxid, hasLeader } from "../../zookeeper/protocol/srvr";
 import {

@@ -5,6 +5,7 @@
 import { type Route, movesWholeEnsemble } from "../../engine/route";
 import { tolerateBrokenMinority, type Plan, type Stage } from "../../engine/step";
 import { toEnsemble } from "../../zookeeper/server/build-ensemble";
+import type { DataBaseline } from "../../zookeeper/server/lineage";
 import { cleanSourceStep } from "../../zookeeper/steps/finalize/clean-source";
 import { disableSourceStep } from "../../zookeeper/steps/finalize/disable-source";
 import { markFinalizedStep } from "../../zookeeper/steps/finalize/mark-finalized";
@@ -12,8 +13,11 @@ import { removeForwardingStep } from "../../zookeeper/steps/forwarding/steps";
 import { awaitQuorumStep } from "../../zookeeper/steps/service/await-quorum";
 import type { MigrationArgs } from "../state/args";
 
-/** @param route the recorded route of the migration */
-export function planFinalize(args: MigrationArgs, route: Route | undefined): Plan {
+/**
+ * @param route the recorded route of the migration
+ * @param baseline the data that the target is known to have held
+ */
+export function planFinalize(args: MigrationArgs, route: Route | undefined, baseline: DataBaseline): Plan {
   const isStopped = route !== undefined && movesWholeEnsemble(route);
   const target = toEnsemble("target", args.target);
   const old = toEnsemble("source", args.source).servers.filter(
@@ -32,7 +36,7 @@ export function planFinalize(args: MigrationArgs, route: Route | undefined): Pla
     { phase: "clean up", steps: isStopped ? old.map(disableSourceStep) : [], quorum },
     {
       phase: "clean up",
-      steps: args.cleanUpSource ? old.map(cleanSourceStep) : [],
+      steps: args.cleanUpSource ? old.map((server) => cleanSourceStep(server, baseline)) : [],
     },
     {
       phase: "clean up",

@@ -32,7 +32,8 @@ import type { MigrationContext } from "../state/context";
 import { getRecordedEnsemble } from "../state/sides";
 import { checkAbandonedSide } from "./abandoned-side";
 import { formatStrayWrites, readWritesSincePinned } from "./abandoned-writes";
-import { checkDataIntact, readCopiedBaseline } from "./data-intact";
+import { checkDataIntact } from "../../zookeeper/observation/data-intact";
+import { readCopiedBaseline } from "./data-baseline";
 
 /**
  * A commit is withdrawn if its destination never opened, and if either the pin was lifted or the destination is no longer

@@ -8,7 +8,13 @@ import { findMigrationRoute, hasStoppedSource } from "../state/route";
 import { listSourceData } from "../../zookeeper/steps/finalize/clean-source";
 import type { Row } from "../../report/model";
 import { checkNoForwardedClients, listForwardedClients } from "../preflight/forwarding";
+import type { Plan } from "../../engine/step";
+import { findDataBaseline } from "../preflight/data-baseline";
 import { planFinalize } from "../plan/finalize";
+
+export function prepareFinalize({ args, history }: Pick<MigrationContext, "args" | "history">): Plan {
+  return planFinalize(args, findMigrationRoute(history), findDataBaseline(history, "target"));
+}
 
 const OCCASIONAL_CLIENTS_WARNING =
   "clients that connect only occasionally, such as HBase clients and scheduled jobs, may not have been seen. " +
@@ -28,10 +34,7 @@ export async function reviewFinalize(
       ...(earlier.length > 0 ? [["Warning", warning] as const] : []),
       ...(hasStoppedSource(context.history) ? [["Warning", OCCASIONAL_CLIENTS_WARNING] as const] : []),
     ],
-    steps: describeSteps(
-      planFinalize(context.args, findMigrationRoute(context.history)),
-      "-- from here on there is no rollback --",
-    ),
+    steps: describeSteps(prepareFinalize(context), "-- from here on there is no rollback --"),
   };
 }
 

@@ -6,7 +6,7 @@ import type { Plan } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { findClosableSides } from "../preflight/closable";
-import { findDataBaseline } from "../preflight/data-intact";
+import { findDataBaseline } from "../preflight/data-baseline";
 import { compareSettings } from "../preflight/compare-settings";
 import { observeSettings } from "../../zookeeper/observation/observe-settings";
 import { classifyClients } from "../preflight/clients";

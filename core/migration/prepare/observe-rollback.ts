@@ -19,7 +19,7 @@ import { computeSnapshotLeaseSeconds } from "../plan/pause-limit";
 import { planMove, toMoveArgs } from "../plan/whole-ensemble";
 import type { MigrationContext } from "../state/context";
 import { findLastCopiedZxid } from "../preflight/abandoned-writes";
-import { checkTreeRootsNotReplaced, findDataBaseline } from "../preflight/data-intact";
+import { checkTreeRootsNotReplaced, findDataBaseline } from "../preflight/data-baseline";
 import { listSupersededMembers } from "../preflight/former-members";
 import { classifyClients } from "../preflight/clients";
 import { applyObservedTraits, applyRecordedTraits, findNonServingServerNames } from "../state/sides";

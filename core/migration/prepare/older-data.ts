@@ -22,7 +22,7 @@ import { seed } from "../../zookeeper/steps/seed/seed";
 import { stopStep } from "../../zookeeper/steps/service/stop";
 import { predictGuardedLoss } from "../../zookeeper/steps/undo/data-guard";
 import { planHold, planRebuild } from "../plan/consumer-stages";
-import { findDataBaseline } from "../preflight/data-intact";
+import { findDataBaseline } from "../preflight/data-baseline";
 import {
   checkConsumersReadyForOlderData,
   describeOlderData,

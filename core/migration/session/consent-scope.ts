@@ -8,7 +8,7 @@ import { listServerFiles } from "../../zookeeper/server/data/data-directory";
 import { hasEmptiedFiles } from "../../zookeeper/server/lineage";
 import { toMemberData } from "../../zookeeper/server/member-data";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { findDataBaseline } from "../preflight/data-intact";
+import { findDataBaseline } from "../preflight/data-baseline";
 import { findServingSide, type History } from "../state/history";
 import { getRecordedEnsemble } from "../state/sides";
 

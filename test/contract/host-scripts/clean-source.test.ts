@@ -21,7 +21,7 @@ const CLEANING = { finalized: true, cleanUpSource: true };
 function prepareCleanUpStep(dataDir: string) {
   const source = toEnsemble("source", { ...EXISTING_ENSEMBLE, dataDir, clientPort: 1 });
   fake.runtime.withArguments({ ensemble: () => source });
-  return prepareStepInShell(cleanSourceStep(source.server("zk-old1")), SCRIPTS);
+  return prepareStepInShell(cleanSourceStep(source.server("zk-old1"), {}), SCRIPTS);
 }
 
 test("cleanUpSource follows a dataDir that is a link", async () => {

@@ -77,11 +77,15 @@ test.each([false, true])("finalize, with cleanUpSource %s", (cleanUpSource) => {
   expect(
     formatPlanOutline(
       "finalize",
-      planFinalize(buildMigrationArgs({ finalized: true, cleanUpSource }), {
-        to: "target",
-        strategy: "live",
-        forwards: false,
-      }),
+      planFinalize(
+        buildMigrationArgs({ finalized: true, cleanUpSource }),
+        {
+          to: "target",
+          strategy: "live",
+          forwards: false,
+        },
+        {},
+      ),
     ),
   ).toMatchSnapshot();
 });
@@ -90,11 +94,15 @@ test("finalize, with the defaults", () => {
   expect(
     formatPlanOutline(
       "finalize",
-      planFinalize(buildMigrationArgs({ finalized: true }), {
-        to: "target",
-        strategy: "live",
-        forwards: true,
-      }),
+      planFinalize(
+        buildMigrationArgs({ finalized: true }),
+        {
+          to: "target",
+          strategy: "live",
+          forwards: true,
+        },
+        {},
+      ),
     ),
   ).toMatchSnapshot();
 });

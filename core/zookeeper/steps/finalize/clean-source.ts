@@ -1,23 +1,35 @@
 /** Removes the old ensemble's data from one of its hosts, if the user asked for it. The server stays disabled. */
 import { z } from "zod";
-import { CommandFailed, MigrationError } from "../../../engine/errors";
+import { CommandFailed, defineProblem, MigrationError, Refusal } from "../../../engine/errors";
 import { advise, OR, repair, SAME_COMMAND, unset, UP } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
-import { defineServerStep } from "../definition/define-step";
-import type { Server } from "../../server/ensemble";
+import { defineServerStep, zxidParam, type StepContextFor } from "../definition/define-step";
+import { checkDataIntact } from "../../observation/data-intact";
+import { hasLeader } from "../../protocol/srvr";
+import { formatServers, listServerNames, type Ensemble, type Server } from "../../server/ensemble";
+import type { DataBaseline } from "../../server/lineage";
 import { BACKUP_PREFIX } from "../../protocol/files/file-name";
 import { STOP_PROBE_TIMEOUT_MS } from "../../server/stopped";
 import { defineScript } from "../../../host/script";
 import type { DataDirectories } from "../../server/data/data-directory";
 
-export function cleanSourceStep(server: Server): Step {
-  return cleanSource.step({ server }, { id: `clean ${server.name}`, params: {}, pointOfNoReturn: true });
+/** The `DataBaseline` of the target. Empty if the migration has copied nothing. */
+const params = z.object({
+  zxid: zxidParam.optional(),
+  seed: z.object({ zxid: zxidParam, znodes: z.number() }).optional(),
+});
+
+/** @param baseline what the target must still have at the moment of the deletion */
+export function cleanSourceStep(server: Server, baseline: DataBaseline): Step {
+  const { zxid, seed } = baseline;
+  const stored = { zxid: zxid?.toString(), seed: seed && { ...seed, zxid: seed.zxid.toString() } };
+  return cleanSource.step({ server }, { id: `clean ${server.name}`, params: stored, pointOfNoReturn: true });
 }
 
 export const cleanSource = defineServerStep({
   kind: "zk.cleanSource",
   role: "cleanup",
-  params: z.object({}),
+  params,
   describe: ({ server: { directories } }) => ({
     action: `remove the old ensemble's data: version-2 and our ${BACKUP_PREFIX}… in ${[...new Set([directories.data, directories.log])].join(" and ")}`,
   }),
@@ -25,7 +37,8 @@ export const cleanSource = defineServerStep({
     const paths = await listSourceData(server);
     return { done: paths.length === 0, found: paths.join(", ") || "no data" };
   },
-  async apply({ server }) {
+  async apply(context) {
+    const { server } = context;
     const { host, directories } = server;
     const { done, found } = await server.observeStopped(STOP_PROBE_TIMEOUT_MS.preview);
     if (!done) {
@@ -34,6 +47,7 @@ export const cleanSource = defineServerStep({
         `${host.name}: somebody has started the server again (${found}). Nothing was removed there. Run pulumi up again: it checks for new writes first.`,
       );
     }
+    await requireTargetHasData(context);
     await host
       .exec(removeSourceDataScript, { dataDir: directories.data, dataLogDir: directories.log })
       .catch((cause: unknown) => {
@@ -48,6 +62,28 @@ export const cleanSource = defineServerStep({
       });
   },
 });
+
+/** Repeats the check with which finalizing began, because stopping the old servers may have taken minutes since. */
+async function requireTargetHasData({
+  runtime,
+  params: { zxid, seed },
+}: StepContextFor<typeof params, object>): Promise<void> {
+  if (zxid === undefined) return;
+  const target = runtime.ensemble("target");
+  const statuses = await target.status();
+  const baseline = { zxid: BigInt(zxid), seed: seed && { ...seed, zxid: BigInt(seed.zxid) } };
+  const problems = statuses.some(hasLeader)
+    ? await checkDataIntact(target, statuses, baseline)
+    : [targetDownProblem(target)];
+  if (problems.length > 0) throw new Refusal(problems);
+}
+
+const targetDownProblem = defineProblem("target-down-before-cleanup", (target: Ensemble) => ({
+  where: formatServers(target),
+  found: "no server of the target that serves",
+  expected: "a target that serves the migrated data, before the source's data is deleted",
+  ...advise`Bring ${repair(listServerNames(target), "its servers")} back, and run ${SAME_COMMAND} again.`,
+}));
 
 /** Lists, in sorted order, the directories whose content {@link cleanSource} would delete on a server's host. */
 export async function listSourceData({ host, directories }: Server): Promise<string[]> {

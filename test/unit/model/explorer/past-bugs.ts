@@ -322,4 +322,6 @@ export const PAST_BUGS = {
     "default; up active=target; break zk-new1 zk-new4; up replace=zk-new1:zk-new4; hang zk-old1; standby --keep; up revert=1 readdress=zk-new4:zk-new6; recover finalize",
   "the preview of an undo with acceptDataLoss hid that a majority was emptied":
     "target=1; up active=target; up active=source; up active=target @ intent tail#1 @ kill; wipe zk-new1; up @ intent tail#2 @ wipe zk-old1 zk-old3; up active=source; up active=target acceptDataLoss=true @ undoing data guard#2 @ kill; up active=source",
+  "cleanUpSource deleted the only copy of a target that was wiped while finalizing":
+    "default; up active=target; up finalized=true cleanUpSource=true @ intent disable zk-old3#2 @ wipe zk-new1 zk-new2 zk-new3",
 };

@@ -1,0 +1,73 @@
+/**
+ * Checks that an ensemble still serves the data that it has acknowledged. The final verification and `status` report
+ * these problems. While they exist, that ensemble is not copied, and the other one is neither given up nor deleted.
+ */
+import { defineProblem, MigrationError, type Problem } from "../../engine/errors";
+import { advise, OR, setting, UP, UP_WITH_REFRESH } from "../../engine/remedy";
+import { formatZxid } from "../protocol/files/file-name";
+import { findHighestZxid, hasLeader } from "../protocol/srvr";
+import { listServerFiles, listVersionDirs } from "../server/data/data-directory";
+import { formatServers, type Ensemble, type ServerStatus } from "../server/ensemble";
+import { servesOtherTree, type DataBaseline } from "../server/lineage";
+import { checkNoMemberAheadOfLeader, toMemberData, type MemberData } from "../server/member-data";
+
+/** Reports nothing if no server serves. A rollback then judges the files when it chooses its donor. */
+export async function checkDataIntact(
+  ensemble: Ensemble,
+  statuses: readonly ServerStatus[],
+  baseline: DataBaseline,
+): Promise<Problem[]> {
+  const serving = statuses.filter(hasLeader);
+  const zxid = findHighestZxid(serving);
+  if (zxid === undefined) return [];
+  if (zxid < (baseline.zxid ?? 0n)) {
+    const found = `at zxid ${formatZxid(zxid)}, although it had acknowledged ${formatZxid(baseline.zxid ?? 0n)}`;
+    return [writesMissingProblem(ensemble, serving, found)];
+  }
+  if (!baseline.seed && serving.length === statuses.length) return [];
+  const voters = await Promise.all(statuses.filter(({ server }) => !server.observer).map(observeFiles));
+  if (servesOtherTree(voters, ensemble.quorum, baseline))
+    return [writesMissingProblem(ensemble, serving, "a tree that began empty after the move")];
+  const members = voters.flatMap((voter) => (voter ? toMemberData(voter.name, voter) : []));
+  return checkNoSurvivorAhead(ensemble, members);
+}
+
+/** @returns undefined if the host is unreachable or broken */
+async function observeFiles({ name, server, answer }: ServerStatus) {
+  if (!answer) return undefined;
+  try {
+    // The files of a disabled server are left from an earlier move.
+    if (!hasLeader({ answer }) && (await server.isDisabled())) return undefined;
+    const files = await listServerFiles(server.host, server.ensemble);
+    return { name, answer, ...files, nodeCount: answer.kind === "serving" ? answer.nodeCount : undefined };
+  } catch (error) {
+    if (error instanceof MigrationError) return undefined;
+    throw error;
+  }
+}
+
+/** A member that was joining may have files newer than the leader's earlier answer, so the leader is asked again. */
+async function checkNoSurvivorAhead(ensemble: Ensemble, members: readonly MemberData[]): Promise<Problem[]> {
+  if (checkNoMemberAheadOfLeader(ensemble, members).length === 0) return [];
+  const latest = findHighestZxid(await ensemble.status({ quick: true }));
+  return checkNoMemberAheadOfLeader(
+    ensemble,
+    members.map((member) =>
+      member.servingZxid === undefined ? member : { ...member, servingZxid: latest ?? member.servingZxid },
+    ),
+  );
+}
+
+const writesMissingProblem = defineProblem(
+  "acknowledged-writes-missing",
+  (ensemble: Ensemble, serving: readonly ServerStatus[], found: string) => ({
+    where: formatServers({ servers: serving }),
+    found: `the ${ensemble.side} serving ${found}`,
+    expected: "every acknowledged write",
+    ...advise`These servers have lost data. Stop ZooKeeper on them, rename ${listVersionDirs(ensemble).join(" and ")}
+      there, and restore their files if you can. Then run ${UP_WITH_REFRESH}, which says what the surviving copies hold.
+      ${OR}To give up those copies instead, set ${setting("active", ensemble.side)} and ${setting("acceptDataLoss", true)},
+      and run ${UP} without finalizing. ${OR}In a stack without source, set
+      ${setting("target.acceptEmptyMajority", true)} for one ${UP}.`,
+  }),
+);
