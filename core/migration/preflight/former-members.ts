@@ -24,14 +24,15 @@ import type { Roster } from "../../zookeeper/steps/install/roster";
  *
  * A new host that has taken over a member's id does vote before any member lists its address, so it must keep serving.
  */
-export async function checkFormerMembersStopped(
-  { servers }: Ensemble,
-  args: EnsembleArgs,
-): Promise<Problem[]> {
+export async function checkFormerMembersStopped(ensemble: Ensemble, args: EnsembleArgs): Promise<Problem[]> {
+  const { servers } = ensemble;
   const hosts = servers.map(({ host }) => host);
   const isDeclared = ({ address }: IdRecord) => servers.some((server) => server.address === address);
-  const suspects = (await readIdRecords(hosts, getEnsembleId(args))).filter(
-    (record) => record.wasLost || (record.isIssued && !isDeclared(record)),
+  const records = await readIdRecords(hosts, getEnsembleId(args));
+  // The host of a disabled member may run another ensemble by now, so it is suspected only with this evidence.
+  const suspectsDisabled = !records.every(isDeclared) && (await hasUndeclaredLeader(ensemble));
+  const suspects = records.filter(
+    (record) => record.wasLost || ((record.isIssued || suspectsDisabled) && !isDeclared(record)),
   );
   if (suspects.length === 0) return [];
   // After an interrupted change the arguments are outdated, so the other servers' lists decide who is a member.
@@ -60,6 +61,12 @@ export async function checkFormerMembersStopped(
       return [replacementUnfinishedProblem(record, inPlace?.name ?? replaced.address)];
     });
   return (await Promise.all(checks)).flat();
+}
+
+/** A former member that was enabled by hand can be elected with the id that its successor has. */
+async function hasUndeclaredLeader(ensemble: Ensemble): Promise<boolean> {
+  const statuses = await ensemble.status({ quick: true });
+  return statuses.every(({ answer }) => answer?.kind === "serving" && answer.mode === "follower");
 }
 
 /** Lists the members whose ids an interrupted replacement has passed on. The new hosts may have acknowledged writes in their place. */

@@ -5,7 +5,7 @@ import { getCheckoutDir } from "../../lab/layout";
 import { pollUntil } from "../../lab/wait";
 import { createConfiguration } from "../../unit/model/explorer/configuration";
 import { listErrorCodes, performCommand, type Interrupter } from "../../unit/model/explorer/driver";
-import { formatCommand, isEvent } from "../../unit/model/explorer/sequence";
+import { formatCommand, formatSequence, isEvent } from "../../unit/model/explorer/sequence";
 import type { Trace, TraceStep } from "../../unit/model/explorer/trace";
 import { Stage } from "../harness/stage";
 import { canInject, queryOwnMode } from "./events";
@@ -73,10 +73,11 @@ function bootHosts(stage: Stage, { topology, steps }: Trace): Promise<void> {
   return stage.boot({ scenario: "apps", systemd: true, sourceVoters, hostCounts });
 }
 
-async function expectSameSteps(stage: Stage, driver: LabDriver, { topology, steps }: Trace): Promise<void> {
+async function expectSameSteps(stage: Stage, driver: LabDriver, planned: Trace): Promise<void> {
+  const { topology } = planned;
+  let trace = planned;
   let configuration = createConfiguration(Number(topology.target), topology.consumer === "true");
-  for (const step of steps) {
-    const { command } = step;
+  for (const [index, { command }] of planned.steps.entries()) {
     const startedAt = performance.now();
     let pending = command.interruption;
     const interrupt: Interrupter = (point) => {
@@ -91,7 +92,13 @@ async function expectSameSteps(stage: Stage, driver: LabDriver, { topology, step
     const { error = "", output = {} } = outcome ?? preview ?? {};
     const disagree = (difference: string) =>
       new Error([`${formatCommand(command)}: ${difference}`, ...Object.values(output)].join("\n"));
-    if (pending) throw disagree("the crash point was not reached");
+    if (pending) {
+      // Servers restart in an order that depends on the leader, and a real election may choose another one.
+      if (!pending.point.includes("zk-")) throw disagree("the crash point was not reached");
+      process.stdout.write(`"${pending.point}" was not reached; the model runs again without it\n`);
+      trace = traceWithoutInterruption(trace, index);
+    }
+    const step = trace.steps[index]!;
     if (end !== step.end)
       throw disagree(`${end} on the lab, but ${step.end} on the model ${step.codes.join()}`);
     const difference = await findDifference(stage, driver, step).catch(String);
@@ -100,6 +107,13 @@ async function expectSameSteps(stage: Stage, driver: LabDriver, { topology, step
     const summary = [end, ...listErrorCodes(error), `status ${step.status}`, `${seconds} s`].join(", ");
     process.stdout.write(`${formatCommand(command)} → ${summary}\n`);
   }
+}
+
+function traceWithoutInterruption({ topology, steps }: Trace, position: number): Trace {
+  const commands = steps.map(({ command }, index) =>
+    index === position ? { ...command, interruption: undefined } : command,
+  );
+  return traceOnModel(["--replay", formatSequence({ topology, commands })])[0]!;
 }
 
 async function findDifference(
@@ -119,7 +133,11 @@ async function findDifference(
   await pollUntil("the hosts settle", compareHosts);
   const { level, text } = await driver.status();
   return (
-    compare(`status (${text})`, step.isStandbyRunning && level === "ok" ? "warning" : level, step.status) ??
+    compare(
+      `status (${text})`,
+      step.isStandbyRunning && step.status === "warning" && level === "ok" ? "warning" : level,
+      step.status,
+    ) ??
     (step.activeSide && compare("activeSide", await driver.readActiveSide(), step.activeSide)) ??
     // The hosts must not merely have passed through the expected state.
     compareHosts()

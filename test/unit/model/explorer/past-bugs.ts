@@ -324,4 +324,6 @@ export const PAST_BUGS = {
     "target=1; up active=target; up active=source; up active=target @ intent tail#1 @ kill; wipe zk-new1; up @ intent tail#2 @ wipe zk-old1 zk-old3; up active=source; up active=target acceptDataLoss=true @ undoing data guard#2 @ kill; up active=source",
   "cleanUpSource deleted the only copy of a target that was wiped while finalizing":
     "default; up active=target; up finalized=true cleanUpSource=true @ intent disable zk-old3#2 @ wipe zk-new1 zk-new2 zk-new3",
+  "a former member that was enabled by hand led the ensemble unnoticed":
+    "target=5 strategy=snapshot; up active=target; up finalized=true; up readdress=zk-new3:zk-new7; enable zk-new3; up heap=768m @ intent stop zk-new1#2 @ wipe zk-new1 zk-new2 zk-new4 zk-new5 zk-new7; recover finalize",
 };
