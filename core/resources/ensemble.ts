@@ -375,9 +375,12 @@ async function adoptsWithoutRepair(args: EnsembleArgs, inputs: Properties): Prom
   const isInstalled =
     origin?.version === version && listHostNames(hosts).every((name) => name in installedIds);
   if (inputs["activeSide"] !== "source" || !isInstalled || !(await isRollbackDue(args))) return false;
-  // A rollback refuses a member that is not in `hosts`, and adding it later would be a change that cannot be postponed.
+  // A rollback refuses a member that is not in `hosts`, unless a declared one has taken over its id. Adding it later would
+  // be a change that cannot be postponed.
   const roster = await ifObservable(discoverRoster(args));
-  return roster !== undefined && listHostNames(roster.args.hosts).length === roster.wanted.length;
+  if (!roster) return false;
+  const ids = Object.values(installedIds);
+  return [...assignServerIds(roster.args)].every(([name, id]) => name in hosts || ids.includes(id));
 }
 
 /**

@@ -54,6 +54,8 @@ import {
   withStoredState,
 } from "./lifecycle";
 import { checkKnownInputs, checkMigrationHosts } from "./unknown-inputs";
+import type { Hosts } from "../host/contract";
+import { haveHostsChanged } from "../migration/operations/install";
 import { discoverMigration } from "../migration/session/discover";
 import { collectMigrationSecrets } from "../migration/session/secrets";
 
@@ -85,9 +87,11 @@ export const migrationLifecycle: Lifecycle = withStoredState({
         return refuseInputs(news, [retiredWithDataProblem()]);
       const args = await discoverMigration(read.args);
       const caller = toCaller(news, olds);
+      const changesMembers = haveHostsChanged(args.target, readTargetHosts(olds));
       const shown = isPreviewCheck(news)
-        ? await previewMigration(args, caller)
+        ? await previewMigration(args, caller, { changesMembers })
         : await previewMigration(args, caller, {
+            changesMembers,
             reviewed: await readReviewedChoices(args),
             runsCheckSteps: false,
           });
@@ -258,11 +262,15 @@ async function runMove(written: WrittenMigration, inputs: Properties, by: Caller
 
 /** Returns whether Pulumi's state has this migration as finalized. If no member of its target remains, it is a new one. */
 function isFinalizedInState(olds: Properties, args: WrittenMigration): boolean {
-  const before =
-    olds["finalized"] === true ? readArguments(migrationSchema, extractArguments(olds)) : undefined;
-  if (!before || !("args" in before)) return false;
-  const { hosts } = before.args.target;
+  const hosts = olds["finalized"] === true ? readTargetHosts(olds) : undefined;
+  if (!hosts) return false;
   return listHostNames(listLeavingHosts(args.target.hosts, hosts)).length < listHostNames(hosts).length;
+}
+
+/** Returns undefined for a state that is empty or not valid. */
+function readTargetHosts(olds: Properties): Hosts | undefined {
+  const read = readArguments(migrationSchema, extractArguments(olds));
+  return "args" in read ? read.args.target.hosts : undefined;
 }
 
 /** Moves the data or finalizes, unless the hosts show that the migration is finalized already. */

@@ -48,6 +48,15 @@ export async function checkMigration({ runtime, args, history }: MigrationContex
   requirePausedConsumersDeclared(args, history);
 }
 
+export interface UpdateFacts {
+  /**
+   * Whether the same update changes the target's hosts. The ensemble's resource has then checked the members, with the
+   * logins of those that leave.
+   * @default false
+   */
+  readonly changesMembers?: boolean;
+}
+
 /**
  * Proves that the active side has its data, before actions that copy it or give up the other side. No consent overrides
  * this, because the other side may hold the only copy.
@@ -56,7 +65,7 @@ export async function checkMigration({ runtime, args, history }: MigrationContex
  * @throws Refusal
  */
 export async function checkBeforeActions(
-  context: MigrationContext,
+  context: MigrationContext & UpdateFacts,
   actions: readonly Action[],
 ): Promise<void> {
   const { runtime, args, history } = context;
@@ -66,7 +75,7 @@ export async function checkBeforeActions(
   const finalizes = actions.some(({ kind }) => kind === "finalize");
   const moves = actions.some(({ kind }) => kind === "move" || kind === "resume");
   if (!finalizes && (!moves || getRequestedRoute(args, args.active).strategy === "none")) return;
-  if (finalizes) await requireMembersSettled(context);
+  if (finalizes && !context.changesMembers) await requireMembersSettled(context);
   const ensemble = getRecordedEnsemble(runtime, history.runs, active);
   // Without a leader, nothing shows which data the ensemble will serve.
   const outages = finalizes ? checkQuorumServes(await observeEnsemble(ensemble)) : [];

@@ -103,7 +103,8 @@ export async function moveData(
  *   that case.
  */
 export async function rollBack(configured: MigrationArgs, caller: Caller): Promise<boolean> {
-  return withConsentingSession({ ...configured, active: "source" }, caller, async (session, valid) => {
+  const options = { ...caller, areArgumentsStored: true };
+  return withConsentingSession({ ...configured, active: "source" }, options, async (session, valid) => {
     const owner = await session.findOtherOwner("migration");
     if (owner !== undefined) {
       caller.log(formatPreviousOwnerMessage("migration", owner));

@@ -38,7 +38,13 @@ import type { Caller } from "../session/progress";
 import { runSlowChecks } from "../preflight/migration-checks";
 import { tryHostPrerequisites } from "../preflight/try-hosts";
 import { checkAbandonedSideStopped } from "../preflight/abandoned-side";
-import { checkBeforeActions, checkBeforeFinalize, checkMigration, REPAIR_FIRST } from "./checks";
+import {
+  checkBeforeActions,
+  checkBeforeFinalize,
+  checkMigration,
+  REPAIR_FIRST,
+  type UpdateFacts,
+} from "./checks";
 import { reviewEnsemble, reviewUnfinishedChange } from "./install";
 import {
   formatSkippedChecks,
@@ -86,7 +92,7 @@ export type Preview =
   /** There is nothing to do. If `takesOver` is set, only the owning resource changes. */
   | { readonly isSettled: true; readonly found: readonly Row[]; readonly takesOver?: string };
 
-interface PreviewOptions {
+interface PreviewOptions extends UpdateFacts {
   /** False if `up` follows at once, which runs the plan's check steps itself. @default true */
   readonly runsCheckSteps?: boolean;
   /** The choices that an earlier preview has made. @default none */
@@ -219,7 +225,10 @@ async function previewActions(
 async function runFinalizeChecks(context: PreviewContext): Promise<CheckResults["leftToUp"]> {
   const { args } = context;
   const { problems, leftToUp } = await runCheckSteps(context, prepareFinalize(context), {
-    isInstallPending: async () => (await reviewUnfinishedChange(args.target))?.plan !== undefined,
+    isInstallPending: async () => {
+      const rest = await reviewUnfinishedChange(args.target);
+      return rest !== undefined && (context.changesMembers === true || rest.plan !== undefined);
+    },
   });
   if (problems.length > 0) throw new Refusal(problems.map((problem) => ({ ...problem, ...REPAIR_FIRST })));
   return leftToUp;

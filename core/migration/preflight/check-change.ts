@@ -1,7 +1,7 @@
 /** Checks whether a managed ensemble may be changed at this time. Pure. */
 import { listHostNames } from "../../arguments/hosts";
 import { defineProblem, type Problem } from "../../engine/errors";
-import { advise, repair, restore, SAME_COMMAND } from "../../engine/remedy";
+import { advise, repair, replaceHost, restore, SAME_COMMAND } from "../../engine/remedy";
 import type { Hosts } from "../../host/contract";
 import { getHostAddress } from "../../zookeeper/config/args";
 import { getConfiguredSettings } from "../../zookeeper/config/config-files";
@@ -106,9 +106,16 @@ function classifyMemberChange({
   const alive = servers
     .filter((state) => removed.includes(state.name) && !isDead(state) && !isDropped(state.name))
     .map(({ name }) => name);
-  if (alive.length === 0 || hasBegun) return { operation: "replace a dead member" };
+  const [running] = alive;
+  if (running === undefined || hasBegun) return { operation: "replace a dead member" };
+  // Setting all of `hosts` back would also abandon a replacement that has begun, which is refused.
+  const [newcomer, ...others] = added.filter((name) => !admitted.includes(name));
+  const isPartlyBegun = newcomer !== undefined && others.length === 0 && added.length > 1;
   return {
     operation: "replace a running member",
+    withdrawal: isPartlyBegun
+      ? advise`For now, ${replaceHost(newcomer, getHostAddress(args.hosts, running))}`
+      : undefined,
     change: `the replacement of ${alive.join(", ")}, which is running`,
   };
 }

@@ -74,15 +74,19 @@ export async function checkMembers(
   ];
 }
 
-/** A replacement appears in a list of members only after the member whose id it takes over has been disabled. */
+/** A replacement gets its myid, and appears in a list of members, only after the member whose id it takes over has been disabled. */
 function hasTakenOverId(
   { id, address }: Pick<IdRecord, "id" | "address">,
   hosts: readonly DeclaredHost[],
   views: readonly MembershipView[],
 ): boolean {
-  const isDeclared = hosts.some(({ server }) => server.address === address);
+  const heir = hosts.find(({ server }) => server.address === address);
+  if (!heir) return false;
   const listed = views.flatMap(({ members }) => members);
-  return isDeclared && listed.some((member) => member.id === String(id) && member.hosts.includes(address));
+  return (
+    heir.seen?.myid === String(id) ||
+    listed.some((member) => member.id === String(id) && member.hosts.includes(address))
+  );
 }
 
 /**

@@ -61,6 +61,11 @@ export class ConsentRecord {
     this.nextSeq = (last?.seq ?? -1) + 1;
   }
 
+  /** Lists the spent consents, and the one that an unfinished operation has used. */
+  listUsed(): string[] {
+    return [...this.spent, ...(this.scope ? [this.scoped] : [])];
+  }
+
   /**
    * Call this before an operation can be refused.
    * @param scope @default the recorded scope

@@ -128,15 +128,25 @@ export function withMigrationSession<T>(
   );
 }
 
+interface ConsentOptions {
+  /**
+   * Whether the arguments come from Pulumi's state, as in `destroy`. A consent that they lack may still be in the
+   * configuration, so it does not count as removed.
+   * @default false
+   */
+  readonly areArgumentsStored?: boolean;
+}
+
 /** Like {@link withMigrationSession}, for an operation that spends the configured consents if it succeeds. */
 export function withConsentingSession<T>(
   configured: MigrationArgs,
-  caller: Caller,
+  { areArgumentsStored, ...caller }: Caller & ConsentOptions,
   act: (session: Session, args: MigrationArgs) => Promise<T>,
 ): Promise<T> {
-  const consents = listConfiguredConsents(configured);
   return withMigrationSession(configured, caller, async (session, args) => {
     const record = await session.consents();
+    const unseen = areArgumentsStored ? record.listUsed() : [];
+    const consents = [...new Set([...listConfiguredConsents(configured), ...unseen])];
     const isFirstUse = args.acceptDataLoss && !record.scope;
     const scope = isFirstUse
       ? await observeConsentScope(session.runtime, readHistory(await session.runs()))

@@ -17,6 +17,7 @@ import {
   setting,
   unset,
   UP,
+  type Advice,
 } from "../../engine/remedy";
 import { markFinalized } from "../../zookeeper/steps/finalize/mark-finalized";
 import { findStandbyRun, type History } from "./history";
@@ -76,13 +77,15 @@ export interface OperationRequest {
   readonly where?: string;
   /** @default the operation's name */
   readonly change?: string;
+  /** How to withdraw the change. @default the argument is set back */
+  readonly withdrawal?: Advice;
 }
 
 /** Returns the table's refusal, if it has one. */
 export function checkOperation(situation: Situation, { operation, ...request }: OperationRequest): Problem[] {
   const { argument, refusals }: OperationRule = STACK_OPERATIONS[operation];
   const { where = argument, change = `a request to ${operation}` } = request;
-  const problem = refusals[situation.state]?.({ ...situation, where, change });
+  const problem = refusals[situation.state]?.({ ...situation, ...request, where, change });
   return problem ? [problem] : [];
 }
 
@@ -92,7 +95,8 @@ export function requireAllowed(situation: Situation, request: OperationRequest):
   if (problems.length > 0) throw new Refusal(problems);
 }
 
-type Refused = Situation & { readonly where: string; readonly change: string };
+type Refused = Situation &
+  Pick<OperationRequest, "withdrawal"> & { readonly where: string; readonly change: string };
 
 interface OperationRule {
   /** The argument or command that requests the operation. */
@@ -147,13 +151,16 @@ const changeDuringMove = defineProblem("change-during-move", ({ where, change, d
   ...advise`Set ${restore(where, "it")} back, and run ${UP} to finish or undo the move first.`,
 }));
 
-const changeBeforeFinalize = defineProblem("change-before-finalize", ({ where, change }: Refused) => ({
-  where,
-  found: `${change}, while the migration is not finalized`,
-  expected:
-    "the same release and number of members, on which its rollback relies. Only a dead member may be replaced",
-  ...advise`Set ${restore(where, "it")} back, run ${UP} with ${setting("finalized", true)}, and then make this change.`,
-}));
+const changeBeforeFinalize = defineProblem(
+  "change-before-finalize",
+  ({ where, change, withdrawal }: Refused) => ({
+    where,
+    found: `${change}, while the migration is not finalized`,
+    expected:
+      "the same release and number of members, on which its rollback relies. Only a dead member may be replaced",
+    ...advise`${withdrawal ?? advise`Set ${restore(where, "it")} back`}, run ${UP} with ${setting("finalized", true)}, and then make this change.`,
+  }),
+);
 
 const consumerAfterFinalize = defineProblem("consumer-after-finalize", ({ where }: Refused) => ({
   where,

@@ -117,14 +117,10 @@ export function buildRoster(args: EnsembleArgs, { leaving, sightings, records }:
     );
     if (!heir || !sightings.has(name)) continue;
     // The replacement of this member was abandoned. Its heir is configured only after the member has been disabled.
-    if (!isRunning(name))
-      throw new Refusal([
-        idPassedOnProblem(
-          name,
-          heir,
-          wanted.some((other) => getHostAddress(hosts, other) === heir.address),
-        ),
-      ]);
+    const heirName = wanted.find((other) => getHostAddress(hosts, other) === heir.address);
+    const isHeirConfigured = findServerId([sightings.get(heirName ?? "")?.voters ?? []], heir.address) === id;
+    if (!isRunning(name) || isHeirConfigured)
+      throw new Refusal([idPassedOnProblem(name, heir, heirName !== undefined)]);
     updates.push({ ...heir, isIssued: undefined });
   }
 
@@ -264,7 +260,7 @@ const idPassedOnProblem = defineProblem(
   "member-id-passed-on",
   (name: string, { id, address }: Voter, isHeirWanted: boolean) => ({
     where: `hosts.${name}`,
-    found: `a stopped member whose id ${id} an interrupted replacement has given to ${address}`,
+    found: `a member whose id ${id} an interrupted replacement has given to ${address}`,
     expected: "one server for each id, because two can elect two leaders",
     ...(isHeirWanted
       ? advise`Finish the replacement first: take ${unset(`hosts.${name}`, name)} out of hosts, and run ${UP}.`

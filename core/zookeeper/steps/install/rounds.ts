@@ -20,6 +20,7 @@ import { assignServerIds, getHostAddress } from "../../config/args";
 import { listVersionDirs } from "../../server/data/data-directory";
 import { hasTransactions } from "../../server/member-data";
 import type { OlderData } from "../older-data/steps";
+import { findServerId } from "./installation";
 import { isDead, type ServerState } from "./observe";
 import { selectAuthoritative, type Roster } from "./roster";
 
@@ -299,10 +300,13 @@ function checkNewcomersEmpty(
     const otherLists = [...lists].filter(([other]) => other !== name).map(([, list]) => list);
     const isNew = wanted.includes(name) && otherLists.length > 0 && !otherLists.flat().includes(name);
     // With a leader, `checkNoMemberAheadOfLeader` keeps an outdated copy from winning an election.
-    const mayRejoin = admitted.includes(name) && includesLeader(servers);
-    // A replaced member that has come back follows the leader too, but does not list its replacement.
+    // A stand-in for a disabled member has voted in its place, so the quorum may need its data.
+    const standsIn = otherLists.flat().some((member) => ids.get(member) === ids.get(name));
+    const mayRejoin = admitted.includes(name) && (includesLeader(servers) || standsIn);
+    // A replaced member that has come back follows the leader too, but lacks its replacement's id or its own new one.
     const listsId = (member: string) => voters.some(({ id }) => id === ids.get(member));
-    const hasJoined = mode !== "down" && otherLists.some((list) => list.every(listsId));
+    const hasOwnId = findServerId([voters], getHostAddress(args.hosts, name)) === ids.get(name);
+    const hasJoined = mode !== "down" && hasOwnId && otherLists.some((list) => list.every(listsId));
     const isUsed = hasTransactions(data) || mode !== "down";
     if (!isNew || !isUsed || mayRejoin || hasJoined) return [];
     const [member] = subtract(otherLists.flat(), wanted);

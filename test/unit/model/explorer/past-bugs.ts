@@ -326,4 +326,18 @@ export const PAST_BUGS = {
     "default; up active=target; up finalized=true cleanUpSource=true @ intent disable zk-old3#2 @ wipe zk-new1 zk-new2 zk-new3",
   "a former member that was enabled by hand led the ensemble unnoticed":
     "target=5 strategy=snapshot; up active=target; up finalized=true; up readdress=zk-new3:zk-new7; enable zk-new3; up heap=768m @ intent stop zk-new1#2 @ wipe zk-new1 zk-new2 zk-new4 zk-new5 zk-new7; recover finalize",
+  "a failed destroy renewed a consent that had lapsed":
+    "strategy=snapshot; up active=target; up active=source acceptDataLoss=true @ done start zk-old3#1 @ wipe zk-new1 zk-new2 zk-new3; destroy; up active=source",
+  "a replacement whose new server had never started blocked the rollback":
+    "default; up active=target; break zk-new1 zk-new4; up replace=zk-new1:zk-new4; lose-state; recover roll-back",
+  "a former member that ran with its old id was taken for a new member that had joined":
+    "default; up active=target; up finalized=true; break zk-new3; up readdress=zk-new3:zk-new4; repair zk-new3; enable zk-new3; up add=zk-new3",
+  "a running server was given another id in a rolling change":
+    "default; up active=target; up finalized=true; fill-disk zk-new1; up replace=zk-new1:zk-new6 @ intent stop zk-new3#2 @ kill; up --unknown add=zk-new1; power-off zk-new1 zk-new2 zk-new3 zk-new6; up restoreFrom=1; enable zk-new1; repair zk-new1 zk-new2 zk-new6; recover roll-back",
+  "the advice to withdraw one replacement also withdrew another that had begun":
+    "default; up active=target; break zk-new3; up replace=zk-new3:zk-new5 @ intent unpack zk-new5a#2 @ kill; break zk-new1; up replace=zk-new1:zk-new6; reboot zk-old2; repair zk-new1; recover finalize",
+  "a stand-in with data could not finish its replacement without a leader":
+    "default; up active=target; up finalized=true; up readdress=zk-new2:zk-new5 @ intent stop zk-new1#2 @ kill; up revert=1; hang zk-new1 zk-new2 zk-new3; recover roll-back",
+  "finalizing claimed to have no login to a member that the same update removes":
+    "default; up active=target; break zk-new1; up replace=zk-new1:zk-new4 @ intent configure zk-new3#2 @ break zk-new3; power-off zk-new4; up replace=zk-new4:zk-new5; enable zk-new1; reload-firewall zk-new2 zk-new3 zk-new5; recover finalize",
 };
