@@ -112,8 +112,8 @@ const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "the preview of an undo ignores lost data",
     file: "core/migration/operations/expected-failures.ts",
-    text: "if (args.acceptDataLoss) return [];",
-    instead: "if (args.acceptDataLoss || run.begunSteps.length >= 0) return [];",
+    text: "restartsOnOlderData ? [] : findLostData(context, run)",
+    instead: "restartsOnOlderData || run.begunSteps.length >= 0 ? [] : findLostData(context, run)",
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
     title: "the preview missed that an undo would be refused",
   },
