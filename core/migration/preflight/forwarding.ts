@@ -10,6 +10,8 @@ import {
   observeForwardedClients,
   type ForwardedClient,
 } from "../../zookeeper/observation/forwarded-clients";
+import { getOppositeSide } from "../../engine/advice";
+import { probePort } from "../../zookeeper/protocol/try-port";
 import { findReachable } from "../../host/reachable";
 import { isPortFiltered } from "../../host/firewall/port-filter";
 import { hasLeader } from "../../zookeeper/protocol/srvr";
@@ -182,23 +184,27 @@ export async function findForwardingDrift({ runtime, history }: MigrationContext
   return { kept: select("kept"), missing: select("missing"), unwanted: select("unwanted") };
 }
 
-/** If no old address is known to lead to a server, names the old hosts and their destinations that are down. */
+/** If no address that the last move has forwarded leads to a server, names the hosts that are down or cut off. */
 export async function findForwardingOutage({
   runtime,
   history,
 }: Omit<MigrationContext, "args">): Promise<string[]> {
-  if (!isForwarding(history)) return [];
-  const move = { from: runtime.ensemble("source"), to: runtime.ensemble("target") };
+  const { active, finalized, isSettledOn, findLastMoveTo } = history;
+  if (finalized || !isSettledOn(active) || !findLastMoveTo(active)?.plan.route?.forwards) return [];
+  const move = { from: runtime.ensemble(getOppositeSide(active)), to: runtime.ensemble(active) };
   const [reachable, statuses] = await Promise.all([
     findReachable(move.from.servers.map(({ host }) => host)),
     move.to.status({ quick: true }),
   ]);
   const serving = listServerNames({ servers: statuses.filter(hasLeader) });
-  const downByAddress = move.from.servers.map(({ name }) =>
-    [name, getForwardingDestination(move, name).name].filter(
-      (host) => !reachable.has(host) && !serving.includes(host),
-    ),
-  );
+  const listDown = async ({ name, host }: Server) => {
+    const { name: destination, address } = getForwardingDestination(move, name);
+    const down = [name, destination].filter((other) => !reachable.has(other) && !serving.includes(other));
+    if (down.length > 0) return down;
+    const { kind } = await probePort({ host, address, port: move.to.clientPort });
+    return kind === "unanswered" ? [name] : [];
+  };
+  const downByAddress = await Promise.all(move.from.servers.map(listDown));
   return downByAddress.every((down) => down.length > 0) ? [...new Set(downByAddress.flat())] : [];
 }
 

@@ -77,7 +77,10 @@ async function expectSameSteps(stage: Stage, driver: LabDriver, planned: Trace):
   const { topology } = planned;
   let trace = planned;
   let configuration = createConfiguration(Number(topology.target), topology.consumer === "true");
-  for (const [index, { command }] of planned.steps.entries()) {
+  for (let remaining = planned.steps.length; remaining > 0; remaining--) {
+    trace = await adoptLabLeaders(stage, trace, trace.steps.length - remaining);
+    const step = trace.steps.at(-remaining)!;
+    const { command } = step;
     const startedAt = performance.now();
     let pending = command.interruption;
     const interrupt: Interrupter = (point) => {
@@ -92,13 +95,7 @@ async function expectSameSteps(stage: Stage, driver: LabDriver, planned: Trace):
     const { error = "", output = {} } = outcome ?? preview ?? {};
     const disagree = (difference: string) =>
       new Error([`${formatCommand(command)}: ${difference}`, ...Object.values(output)].join("\n"));
-    if (pending) {
-      // Servers restart in an order that depends on the leader, and a real election may choose another one.
-      if (!pending.point.includes("zk-")) throw disagree("the crash point was not reached");
-      process.stdout.write(`"${pending.point}" was not reached; the model runs again without it\n`);
-      trace = traceWithoutInterruption(trace, index);
-    }
-    const step = trace.steps[index]!;
+    if (pending) throw disagree("the crash point was not reached");
     if (end !== step.end)
       throw disagree(`${end} on the lab, but ${step.end} on the model ${step.codes.join()}`);
     const difference = await findDifference(stage, driver, step).catch(String);
@@ -107,13 +104,23 @@ async function expectSameSteps(stage: Stage, driver: LabDriver, planned: Trace):
     const summary = [end, ...listErrorCodes(error), `status ${step.status}`, `${seconds} s`].join(", ");
     process.stdout.write(`${formatCommand(command)} → ${summary}\n`);
   }
+  expect(trace.violations).toEqual([]);
 }
 
-function traceWithoutInterruption({ topology, steps }: Trace, position: number): Trace {
-  const commands = steps.map(({ command }, index) =>
-    index === position ? { ...command, interruption: undefined } : command,
-  );
-  return traceOnModel(["--replay", formatSequence({ topology, commands })])[0]!;
+/**
+ * Among servers with the same data, timing decides an election, and the leader decides the order of restarts. If the lab
+ * has elected other leaders, the model runs again with those from the step at `position` on.
+ */
+async function adoptLabLeaders({ lab }: Stage, trace: Trace, position: number): Promise<Trace> {
+  const { serving = [], leaders = [] } = trace.steps[position - 1] ?? {};
+  const followers = serving.filter((name) => !leaders.includes(name));
+  const modes = await Promise.all(followers.map((name) => queryOwnMode(lab.host(name))));
+  const elected = followers.filter((_, index) => modes[index] === "leader");
+  if (elected.length === 0) return trace;
+  const commands = trace.steps
+    .map(({ command }) => command)
+    .toSpliced(position, 0, { name: "lead", args: elected });
+  return traceOnModel(["--replay", formatSequence({ topology: trace.topology, commands })])[0]!;
 }
 
 async function findDifference(

@@ -1,6 +1,6 @@
 /** What each event of a sequence does to the fake hosts. */
 import { disableServerScript, enableServerScript } from "../../../../core/zookeeper/server/disable";
-import { getLeader, getMachines, isDisabled, isServer, isStandalone, LAYOUTS } from "../cluster";
+import { getLeader, getMachines, isDisabled, isServer, isServing, isStandalone, LAYOUTS } from "../cluster";
 import type { Cluster, Machine, ServerMachine } from "../cluster";
 import { boot, powerOff } from "../faults";
 import { settleCluster } from "../invariants";
@@ -26,6 +26,7 @@ const EFFECTS: Readonly<Record<Exclude<Event["name"], "kill">, readonly Effect[]
   "cut-ssh": [(machine) => (machine.outage ??= "cut off")],
   "break-login": [(machine) => (machine.isLoginBroken = true)],
   elect: [onServer((server, cluster) => leaveQuorum(getLeader(cluster, server.side) ?? server))],
+  lead: [onServer((server, { leaders }) => isServing(server) && (leaders[server.side] = server.name))],
   // IPsec policies keep closed ports closed, and a keeper restores the forwarding.
   "reload-firewall": [
     onServer((server) => {

@@ -138,7 +138,7 @@ class Chooser {
     private readonly random: Random,
     private readonly simulation: Simulation,
   ) {
-    const kinds = EVENTS.filter((name) => !["kill", "disable", "repair"].includes(name)).map(
+    const kinds = EVENTS.filter((name) => !["kill", "lead", "disable", "repair"].includes(name)).map(
       (name) => [FAULT_WEIGHTS[name] ?? 1, name] as const,
     );
     this.faults = Array.from({ length: 1 + random.below(3) }, () => random.pickWeighted(kinds));

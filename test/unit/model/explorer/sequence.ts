@@ -40,7 +40,7 @@ const OPERATIONS = [
 
 /**
  * An event's arguments are the hosts that it affects. `kill` only interrupts commands; with a host, the journal entry
- * that is being written reaches only that host.
+ * that is being written reaches only that host. `lead` is no fault: it gives the model the leader that the lab has elected.
  */
 export const EVENTS = [
   "kill",
@@ -54,6 +54,7 @@ export const EVENTS = [
   "cut-ssh",
   "break-login",
   "elect",
+  "lead",
   "reload-firewall",
   "enable",
   "disable",

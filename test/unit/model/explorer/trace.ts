@@ -1,7 +1,7 @@
 /** Records what the model observes after each command, for `test/e2e/lifecycle/` to compare with real servers. */
 import type { ActiveSide } from "../../../../core/engine/operation";
 import type { Level } from "../../../../core/zookeeper/observation/verify-serving";
-import { isServing, type Cluster } from "../cluster";
+import { isServing, SIDES, type Cluster } from "../cluster";
 import { listErrorCodes } from "./driver";
 import { runRandomSequence } from "./generate";
 import { formatSequence, type Command, type Sequence, type Topology } from "./sequence";
@@ -20,6 +20,7 @@ export interface TraceStep {
   readonly codes: readonly string[];
   /** The machines whose servers are part of a quorum, even behind a closed port. */
   readonly serving: readonly string[];
+  readonly leaders: readonly string[];
   readonly clients: ClientView;
   readonly status: Level;
   /** The model only pretends that a standby keeps running, so its `status` warns that the standby has stopped. */
@@ -65,6 +66,7 @@ async function recordTrace(finished: Simulation): Promise<Trace> {
       end,
       codes: listErrorCodes((outcome ?? preview)?.error ?? ""),
       serving: cluster.servers.filter(isServing).map(({ name }) => name),
+      leaders: SIDES.flatMap((side) => cluster.leaders[side] ?? []),
       clients: {
         source: viewEnsemble(cluster, "source"),
         target: viewEnsemble(cluster, "target"),
