@@ -138,7 +138,8 @@ export class RemoteJournal implements JournalStore {
     const failed = [...failures.keys()].map(({ name }) => name);
     const reasons = this.hosts.flatMap((host) => failures.get(host)?.message ?? []);
     const others = this.hosts.slice(this.sourceHosts);
-    const mayBeRetired = verb === "read" && others.length > 0 && others.every((host) => results.has(host));
+    const mayBeRetired =
+      verb === "read" && others.filter((host) => results.has(host)).length > others.length / 2;
     throw new MigrationError(
       "journal-without-majority",
       `cannot ${verb} the journal on a majority of ${this.hosts.map((host) => host.name).join(", ")}: ` +

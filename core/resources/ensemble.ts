@@ -21,6 +21,7 @@ import {
 } from "../migration/operations/install";
 import {
   areMembersReplaced,
+  isFinalized,
   isRollbackDue,
   observeSituation,
   type ChangeOptions,
@@ -293,8 +294,13 @@ function haveAddressesChanged(olds: Properties, news: Properties): boolean {
 async function checkMayStandAlone(olds: Properties, news: Properties): Promise<Problem[]> {
   if (news["standsAlone"] !== true || olds["activeSide"] === undefined) return [];
   const args = await resolveEnsembleArgs(news);
-  return checkOperation(await withEnsembleRuntime(args, observeSituation), {
-    operation: "remove the source",
+  return withEnsembleRuntime(args, async (runtime) => {
+    const situation = await observeSituation(runtime);
+    // The deletion of the migration looks for a mark, which an interrupted run may only have been about to write.
+    const lacksMark = situation.state === "finalized" && !(await isFinalized(runtime, args));
+    return checkOperation(lacksMark ? { ...situation, state: "migrated" } : situation, {
+      operation: "remove the source",
+    });
   });
 }
 

@@ -274,3 +274,14 @@ export async function mapResultProperties<T extends { readonly outs: Properties 
     throw error;
   }
 }
+
+/**
+ * Lets a refresh keep the stored outputs if too few hosts have the journal. A refresh gets the stored arguments, so it would
+ * otherwise block the `pulumi up --refresh` that declares those hosts retired.
+ * @throws any other error
+ */
+export function tolerateUnreadableJournal(error: unknown, properties: Properties): void {
+  if (!(error instanceof MigrationError) || error.code !== "journal-without-majority")
+    throw stripStackTrace(error);
+  toCaller(properties).log(`warning: not refreshed: ${error.text}`);
+}

@@ -51,6 +51,7 @@ import {
   refuseInputs,
   appendWritePauseStatus,
   toCaller,
+  tolerateUnreadableJournal,
   withStoredState,
 } from "./lifecycle";
 import { checkKnownInputs, checkMigrationHosts } from "./unknown-inputs";
@@ -159,7 +160,8 @@ export const migrationLifecycle: Lifecycle = withStoredState({
         }),
       };
     } catch (error) {
-      throw stripStackTrace(error);
+      tolerateUnreadableJournal(error, props);
+      return { id, props };
     }
   },
 

@@ -31,6 +31,7 @@ import {
   logDrift,
   appendWritePauseStatus,
   getSelfUrn,
+  tolerateUnreadableJournal,
   withStoredState,
 } from "./lifecycle";
 import { acceptKnownInputs, checkKnownInputs } from "./unknown-inputs";
@@ -96,7 +97,8 @@ export const repointLifecycle: Lifecycle = withStoredState({
       logDrift(props, drift);
       return { id, props: toResourceOutputs({ ...props, drift }) };
     } catch (error) {
-      throw stripStackTrace(error);
+      tolerateUnreadableJournal(error, props);
+      return { id, props };
     }
   },
 

@@ -19,6 +19,7 @@ import { findReachable } from "../../host/reachable";
 import { checkQuorumServes } from "../../zookeeper/observation/donor";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { hasLeader } from "../../zookeeper/protocol/srvr";
+import { hasServingQuorum } from "../../zookeeper/server/quorum";
 import { rejoin } from "../../zookeeper/steps/undo/rejoin";
 import { checkDataIntact } from "../../zookeeper/observation/data-intact";
 import { checkTreeRootsNotReplaced, findDataBaseline } from "../preflight/data-baseline";
@@ -28,7 +29,7 @@ import type { Action } from "../state/next";
 import { getRequestedRoute } from "../state/route";
 import { getRecordedEnsemble } from "../state/sides";
 import type { MigrationContext } from "../state/context";
-import { checkFinalize } from "../prepare/finalize";
+import { checkFinalize, isFinalizingUnavoidable } from "../prepare/finalize";
 import { requirePausedConsumersDeclared } from "../preflight/check-consumers";
 import { refuseChangedForwarding } from "../preflight/forwarding";
 import { requireHostNamesUnchanged } from "../session/check-run";
@@ -38,6 +39,8 @@ import { reviewUnfinishedChange } from "./install";
 /** A refused preview also blocks the repair that the same `up` would have begun with. */
 export const REPAIR_FIRST = advise`Fix the cause, and run the preview again. To have stopped servers started, remove
   ${unset("finalized")}, run ${UP_WITH_REFRESH}, and finalize afterwards.`;
+
+const REPAIR_AND_FINALIZE = advise`Fix the cause, and run ${UP_WITH_REFRESH}, which starts stopped servers before it finalizes.`;
 
 /** @throws Refusal if the arguments contradict what the journals say about these hosts */
 export async function checkMigration({ runtime, args, history }: MigrationContext): Promise<void> {
@@ -55,6 +58,8 @@ export interface UpdateFacts {
    * @default false
    */
   readonly changesMembers?: boolean;
+  /** Whether the ensemble's resource may still repair the target, so that `up` repeats these checks. @default false */
+  readonly precedesRepairs?: boolean;
 }
 
 /**
@@ -75,10 +80,12 @@ export async function checkBeforeActions(
   const finalizes = actions.some(({ kind }) => kind === "finalize");
   const moves = actions.some(({ kind }) => kind === "move" || kind === "resume");
   if (!finalizes && (!moves || getRequestedRoute(args, args.active).strategy === "none")) return;
-  if (finalizes && !context.changesMembers) await requireMembersSettled(context);
+  const isUnavoidable = finalizes && isFinalizingUnavoidable(context);
+  if (finalizes && !isUnavoidable && !context.changesMembers) await requireMembersSettled(context);
   const ensemble = getRecordedEnsemble(runtime, history.runs, active);
   // Without a leader, nothing shows which data the ensemble will serve.
-  const outages = finalizes ? checkQuorumServes(await observeEnsemble(ensemble)) : [];
+  const isQuorumEnough = isUnavoidable && (context.precedesRepairs || (await hasServingQuorum(ensemble)));
+  const outages = finalizes && !isQuorumEnough ? checkQuorumServes(await observeEnsemble(ensemble)) : [];
   // A server that has missed a rollback loses its files before it rejoins, even if they are from a later epoch.
   const outdated = listDeferredSteps(context)
     .flat()
@@ -87,7 +94,7 @@ export async function checkBeforeActions(
     (status) => hasLeader(status) || !outdated.includes(status.name),
   );
   const problems = [
-    ...outages.map((problem) => ({ ...problem, ...REPAIR_FIRST })),
+    ...outages.map((problem) => ({ ...problem, ...(isUnavoidable ? REPAIR_AND_FINALIZE : REPAIR_FIRST) })),
     ...(await checkDataIntact(ensemble, statuses, findDataBaseline(history, active))),
   ];
   if (problems.length === 0) problems.push(...(await checkResumedRollback(context, actions)));
@@ -128,7 +135,8 @@ export async function checkBeforeFinalize(context: MigrationContext): Promise<vo
   const { servers } = context.runtime.ensemble("target");
   const reachable = await findReachable(servers.map(({ host }) => host));
   const missing = servers.map(({ name }) => name).filter((name) => !reachable.has(name));
-  const problems = missing.length > 0 ? [targetUnreachableProblem(missing)] : await checkFinalize(context);
+  const isBlocked = missing.length > 0 && !isFinalizingUnavoidable(context);
+  const problems = isBlocked ? [targetUnreachableProblem(missing)] : await checkFinalize(context);
   if (problems.length > 0) throw new Refusal(problems);
 }
 

@@ -172,7 +172,7 @@ function listMembersToFollow(
 
 async function runRound(session: Session, roster: Roster, change: Change): Promise<readonly PhaseSpan[]> {
   const { runtime, progress } = session;
-  const { servers, leftDown, rounds } = change;
+  const { servers, leftDown, rounds, closed } = change;
   const [round] = rounds;
   await session.own("ensemble");
   if (!round.restoresQuorum) await saveIdRecords(runtime, roster);
@@ -180,13 +180,12 @@ async function runRound(session: Session, roster: Roster, change: Change): Promi
   const down = servers.filter(({ mode }) => mode === "down").map(({ name }) => name);
   if (leftDown && down.length > 0) progress.log(`left stopped: ${down.join(", ")}; ${leftDown}`);
   const addresses = round.members.map((name) => getHostAddress(roster.args.hosts, name));
-  if (plan.stages.length === 0 && isRecordedAsDone(await session.runs(), addresses)) return [];
+  const isIdle = plan.stages.length === 0 && closed.length === 0;
+  if (isIdle && isRecordedAsDone(await session.runs(), addresses)) return [];
   await saveEnsembleDiscovery(runtime, selectMembers(roster.args, roster.wanted));
   await copyFinalizedMarks(runtime, roster.wanted);
   const members = runtime.ensemble("target").selectServers(round.live);
-  // A member that missed the commit is still closed, and has not started since its host rebooted.
-  for (const server of change.isCommitted && !leftDown ? members.servers : [])
-    if (down.includes(server.name) && (await isRecordedAsClosed(server))) await openToClients(server);
+  for (const name of closed) await openToClients(members.server(name));
   const zxidBefore = findHighestZxid(await members.status({ quick: true }));
   const { restoreFrom } = roster.args;
   const restored = restoreFrom && !round.olderData?.restores ? getRestoreId(restoreFrom) : undefined;
@@ -335,6 +334,8 @@ async function reviewChange(
   const actions = rounds.map((round) => describeRound(roster, change, round));
   const firstStop = rounds.findIndex((round) => listMembersToFollow(roster, servers, round));
   actions.splice(firstStop === -1 ? actions.length : firstStop, 0, repointRows);
+  if (change.closed.length > 0)
+    actions.unshift([["Open", `${change.closed.join(", ")}: still closed to clients since the cutover`]]);
   if (options.consumers?.length && !olderData && isRebuildDue(reconstructRuns(await peekAtJournal(args))))
     actions.push([
       ["Rebuild", "the consumers that an interrupted restart on older data has kept from writing"],

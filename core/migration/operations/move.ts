@@ -268,7 +268,11 @@ async function runFinalize(session: Session, args: MigrationArgs): Promise<Run> 
   const history = readHistory(await session.runs());
   await checkBeforeFinalize({ runtime: session.runtime, args, history });
   const run = await session.run(prepareFinalize({ args, history }));
-  for (const { host, description } of listSteps(run.plan).filter(({ id }) => run.deferred.has(id)))
+  // A member of the target gets its mark when it is repaired or replaced.
+  const abandoned = listSteps(run.plan).filter(
+    ({ id, host }) => run.deferred.has(id) && host in args.source.hosts,
+  );
+  for (const { host, description } of abandoned)
     session.progress.log(
       `warning: ${host} has failed, and is never contacted again. Switch it off for good, or do this by hand: ${description}`,
     );

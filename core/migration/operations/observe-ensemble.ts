@@ -28,6 +28,7 @@ import {
   planRounds,
   type Round,
 } from "../../zookeeper/steps/install/rounds";
+import { isRecordedAsClosed } from "../../zookeeper/server/closed";
 import { formatEnableCommand } from "../../zookeeper/server/disable";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { isForwardingActive, readForwardingState } from "../../zookeeper/server/forwarding-rules";
@@ -90,8 +91,8 @@ export interface Change {
   readonly holders: readonly string[];
   /** Describes the older data on which the only round restarts the servers, if it does. */
   readonly olderData?: readonly Row[];
-  /** Whether a move to this ensemble is committed, and no later move has begun. */
-  readonly isCommitted: boolean;
+  /** The members that have missed the commit of a move, and that this change opens to clients. */
+  readonly closed: readonly string[];
 }
 
 /** @returns one line for each difference, and why stopped servers must stay stopped, if they must */
@@ -110,12 +111,9 @@ export async function observeDrift(
   const observed = await observeServers(runtime, toPlainRoster(args), reached);
   const ensemble = runtime.ensemble("target");
   const isFinal = await isFinalized(runtime, args);
-  const isRestarting = async () => {
-    const situation = findSituation(migrations, await readFinalizedIds(runtime));
-    return (
-      (await ifObservable(findInterruptedRestart(runtime, ensemble, { situation, known }))) !== undefined
-    );
-  };
+  const situation = findSituation(migrations, await readFinalizedIds(runtime));
+  const isRestarting = async () =>
+    (await ifObservable(findInterruptedRestart(runtime, ensemble, { situation, known }))) !== undefined;
   const leftDown = await findReasonToStayStopped(ensemble, args, {
     migrations,
     servers: observed.servers,
@@ -125,6 +123,10 @@ export async function observeDrift(
   });
   const members = observed.servers.map(({ data }) => data);
   const findings = leftDown ? [] : await describeLostData(runtime, members, known);
+  const closed = leftDown
+    ? []
+    : await listMembersToOpen(ensemble, observed.servers.filter(isServing), situation);
+  findings.push(...closed.map((name) => `${name}: is still closed to clients`));
   return {
     drift: [...unreachable, ...describeDrift(args, observed, leftDown !== undefined), ...findings],
     leftDown,
@@ -238,14 +240,15 @@ export async function observeChange(
   );
 
   const voters = { ...runtime, ensemble: () => ensemble.selectServers(first.live), installed: () => args };
-  const members = servers.filter(({ name }) => first.live.includes(name)).map(({ data }) => data);
+  const live = servers.filter(({ name }) => first.live.includes(name));
+  const members = live.map(({ data }) => data);
   const lost = leftDown || cause ? NO_LOST_DATA : await findLostData(voters, members, known);
   requireNoProblems(lost.problems);
   const lostData = lost.findings.filter(
     (finding) => !first.added.some((name) => finding.startsWith(`${name}:`)),
   );
-  const isCommitted = situation.state === "migrated" || situation.state === "finalized";
-  const change = { servers, leftDown, lostData, holders, isCommitted };
+  const closed = leftDown ? [] : await listMembersToOpen(ensemble, live, situation);
+  const change = { servers, leftDown, lostData, holders, closed };
   if (cause?.kind === "restore" && leftDown) throw new Refusal([restoreWhileStoppedProblem(leftDown)]);
   const due = lost.isMajorityEmpty ? ({ kind: "empty majority" } as const) : cause;
   const older = due && !leftDown ? await reviewOlderData(observation, due) : undefined;
@@ -254,6 +257,22 @@ export async function observeChange(
   requireNoProblems(await checkConsumersBeforeRestart({ roster, members: roster.wanted, consumers }));
   const olderData = describeOlderData(older.description, consumers);
   return { ...change, rounds: [{ ...together, olderData: older.data }], olderData };
+}
+
+/**
+ * Lists the members that are still closed because they have missed the commit. Until it is finalized, the migration opens
+ * those that run, as deferred work.
+ */
+async function listMembersToOpen(
+  ensemble: Ensemble,
+  servers: readonly ServerState[],
+  { state }: Situation,
+): Promise<string[]> {
+  const names = servers
+    .filter(({ mode }) => state === "finalized" || (state === "migrated" && mode === "down"))
+    .map(({ name }) => name);
+  const closed = await Promise.all(names.map((name) => isRecordedAsClosed(ensemble.server(name))));
+  return names.filter((_, index) => closed[index]);
 }
 
 /** Until a rollback has removed its forwarding, the source answers at the members' addresses, and must not be taken for them. */

@@ -59,7 +59,7 @@ import { checkResume, checkUndo } from "../session/check-run";
 import { isTargetUnused } from "../state/unused";
 import { toGoal } from "../session/goal";
 import type { MigrationArgs } from "../state/args";
-import { prepareFinalize, reviewFinalize } from "../prepare/finalize";
+import { isFinalizingUnavoidable, prepareFinalize, reviewFinalize } from "../prepare/finalize";
 import { reviewMigration } from "../review/review";
 import { planRollback } from "../prepare/rollback";
 import { type ReviewedChoices, findMigrationRoute, isAutoStrategy } from "../state/route";
@@ -92,7 +92,7 @@ export type Preview =
   /** There is nothing to do. If `takesOver` is set, only the owning resource changes. */
   | { readonly isSettled: true; readonly found: readonly Row[]; readonly takesOver?: string };
 
-interface PreviewOptions extends UpdateFacts {
+interface PreviewOptions extends Pick<UpdateFacts, "changesMembers"> {
   /** False if `up` follows at once, which runs the plan's check steps itself. @default true */
   readonly runsCheckSteps?: boolean;
   /** The choices that an earlier preview has made. @default none */
@@ -160,7 +160,7 @@ async function checkAndPreview(recorded: PreviewContext, caller: Caller): Promis
     args.active === "source" ? actions.length === 0 && !deferred : findServingSide(history) === "target";
   const problems = mustBeStoppedAlready ? await checkAbandonedSideStopped(context) : [];
   if (problems.length > 0) return { problems };
-  await checkBeforeActions(context, actions);
+  await checkBeforeActions({ ...context, precedesRepairs: true }, actions);
   if (actions.some(({ kind }) => kind === "finalize")) await checkBeforeFinalize(context);
   if (deferred) return previewWithDeferredSteps(context, { deferred, actions }, caller);
   return previewActions(context, actions, caller);
@@ -203,7 +203,10 @@ async function previewActions(
     case "finalize": {
       const leftToUp = await runFinalizeChecks(context);
       const { summary, steps } = await reviewFinalize(context);
-      return buildStepsPreview(summary, steps, formatSkippedChecks(leftToUp));
+      const warnings = isFinalizingUnavoidable(context)
+        ? await warnOfFailure(context, () => predictMaintenanceFailure(context))
+        : [];
+      return buildStepsPreview(summary, steps, [...warnings, ...formatSkippedChecks(leftToUp)]);
     }
     case "move": {
       const how = await chooseMoveMethod(history, first.to, () => isTargetUnused(context));

@@ -5,6 +5,7 @@
 import { type Route, movesWholeEnsemble } from "../../engine/route";
 import { tolerateBrokenMinority, type Plan, type Stage } from "../../engine/step";
 import { toEnsemble } from "../../zookeeper/server/build-ensemble";
+import { listServerNames } from "../../zookeeper/server/ensemble";
 import type { DataBaseline } from "../../zookeeper/server/lineage";
 import { cleanSourceStep } from "../../zookeeper/steps/finalize/clean-source";
 import { disableSourceStep } from "../../zookeeper/steps/finalize/disable-source";
@@ -13,11 +14,19 @@ import { removeForwardingStep } from "../../zookeeper/steps/forwarding/steps";
 import { awaitQuorumStep } from "../../zookeeper/steps/service/await-quorum";
 import type { MigrationArgs } from "../state/args";
 
-/**
- * @param route the recorded route of the migration
- * @param baseline the data that the target is known to have held
- */
-export function planFinalize(args: MigrationArgs, route: Route | undefined, baseline: DataBaseline): Plan {
+interface FinalizeFacts {
+  /** The data that the target is known to have held. */
+  readonly baseline: DataBaseline;
+  /** Whether a quorum of the target is enough. @default false: every member must serve */
+  readonly toleratesMinority?: boolean;
+}
+
+/** @param route the recorded route of the migration */
+export function planFinalize(
+  args: MigrationArgs,
+  route: Route | undefined,
+  { baseline, toleratesMinority }: FinalizeFacts,
+): Plan {
   const isStopped = route !== undefined && movesWholeEnsemble(route);
   const target = toEnsemble("target", args.target);
   const old = toEnsemble("source", args.source).servers.filter(
@@ -26,7 +35,7 @@ export function planFinalize(args: MigrationArgs, route: Route | undefined, base
   const first = target.servers[0];
   const quorum = tolerateBrokenMinority(old.length);
   const stages: Stage[] = [
-    { phase: "clean up", steps: first ? [awaitQuorumStep(target, first, 60_000)] : [] },
+    { phase: "clean up", steps: first && !toleratesMinority ? [awaitQuorumStep(target, first, 60_000)] : [] },
     // The fence has already disabled a majority of the source, so a broken old host need not block finalizing.
     {
       phase: "clean up",
@@ -41,6 +50,7 @@ export function planFinalize(args: MigrationArgs, route: Route | undefined, base
     {
       phase: "clean up",
       steps: target.servers.map(markFinalizedStep),
+      ...(toleratesMinority && { quorum: { hosts: listServerNames(target), needs: target.quorum } }),
     },
   ];
   return {

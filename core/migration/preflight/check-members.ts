@@ -174,7 +174,7 @@ function checkUndeclaredMembers(
       const inPlace = hosts.find(({ seen }) => seen?.myid === member.id) ?? uninstalled[index];
       const [address] = member.hosts;
       if (side === "source" || !inPlace || address === undefined) return problem;
-      const advice = advise`A replacement is unfinished: ${replaceHost(inPlace.server.name, address)}, and run ${UP}.`;
+      const advice = advise`That member has not been replaced yet: ${replaceHost(inPlace.server.name, address)}, and run ${UP}.`;
       return { ...problem, ...advice };
     });
 }

@@ -1,8 +1,10 @@
 /** Checks whether a migration may be finalized, and observes what finalizing would delete or cut off. */
+import { listHostNames } from "../../arguments/hosts";
 import { ifReachable, type Problem } from "../../engine/errors";
 import { advise, unset, UP } from "../../engine/remedy";
 import { describeSteps } from "../../engine/plan-text";
 import { formatStrayWrites, readWritesSinceAbandoned } from "../preflight/abandoned-writes";
+import { readSituation } from "../state/allowed-operations";
 import type { MigrationContext } from "../state/context";
 import { findMigrationRoute, hasStoppedSource } from "../state/route";
 import { listSourceData } from "../../zookeeper/steps/finalize/clean-source";
@@ -13,7 +15,25 @@ import { findDataBaseline } from "../preflight/data-baseline";
 import { planFinalize } from "../plan/finalize";
 
 export function prepareFinalize({ args, history }: Pick<MigrationContext, "args" | "history">): Plan {
-  return planFinalize(args, findMigrationRoute(history), findDataBaseline(history, "target"));
+  return planFinalize(args, findMigrationRoute(history), {
+    baseline: findDataBaseline(history, "target"),
+    toleratesMinority: isFinalizingUnavoidable({ args, history }),
+  });
+}
+
+/**
+ * Whether the rollback is lost already: half of the old hosts are retired, or an interrupted run may have written a mark.
+ * Every `up` without `finalized` is then refused, so finalizing must not wait for a repair of the target.
+ */
+export function isFinalizingUnavoidable({
+  args,
+  history,
+}: Pick<MigrationContext, "args" | "history">): boolean {
+  const { source, retiredHosts = [] } = args;
+  return (
+    retiredHosts.length >= listHostNames(source.hosts).length / 2 ||
+    readSituation(history).state === "finalized"
+  );
 }
 
 const OCCASIONAL_CLIENTS_WARNING =

@@ -25,11 +25,11 @@ test("finalizing undoes a standby, and disables the old servers unless the move 
   const history = readHistory([...buildHistoryAfterMove(args).runs, buildFakeRun({ id: "run-2", plan })]);
   expect(decideNextActions(history, toGoal(args)).map(({ kind }) => kind)).toEqual(["undo", "finalize"]);
   const listStepKinds = (after = history) =>
-    listSteps(planFinalize(args, findMigrationRoute(after), {})).map(({ kind }) => kind);
+    listSteps(planFinalize(args, findMigrationRoute(after), { baseline: {} })).map(({ kind }) => kind);
   expect(listStepKinds()).toContain("zk.disableSource");
   expect(listStepKinds(buildHistoryAfterMove(buildMigrationArgs(PARTIAL)))).not.toContain("zk.disableSource");
-  const onSource = planFinalize(args, findMigrationRoute(history), {}).stages.filter(({ steps }) =>
-    steps.some(({ host }) => OLD.includes(host)),
+  const onSource = planFinalize(args, findMigrationRoute(history), { baseline: {} }).stages.filter(
+    ({ steps }) => steps.some(({ host }) => OLD.includes(host)),
   );
   expect(onSource.map(({ quorum }) => quorum?.needs)).toEqual([0, 0]);
 });
@@ -130,7 +130,7 @@ test("every step kind of the plan is allowed in a finalize operation", () => {
       strategy: "live",
       forwards: false,
     },
-    {},
+    { baseline: {} },
   );
   expect(listSteps(plan).filter(({ kind }) => !isStepKindAllowed(plan.operation, kind))).toEqual([]);
 });

@@ -96,7 +96,10 @@ test("the target's quorum is checked unless the ensemble is still to be installe
 test("finalizing needs a target that serves", async () => {
   const args = buildMigrationArgs();
   const runChecks = () =>
-    runPreviewChecks(fake.runtime, planFinalize(args, findMigrationRoute(buildHistoryAfterMove(args)), {}));
+    runPreviewChecks(
+      fake.runtime,
+      planFinalize(args, findMigrationRoute(buildHistoryAfterMove(args)), { baseline: {} }),
+    );
   expect((await withFastClock(runChecks)).problems).toMatchObject([{ code: "check-step-failed" }]);
   setServerState(NEW, "serving");
   expect(await runChecks()).toEqual({ problems: [], leftToUp: [] });

@@ -43,6 +43,34 @@ test("the preview refuses a cutover to a stopped standby on which a session has 
   await expectSuccess(stack, "discard-standby", "up active=target");
 });
 
+test.each([
+  ["the old hosts are retired", "power-off zk-old1 zk-old2 zk-old3", "up finalized=true sourceRetired=true"],
+  ["finalizing was killed before its first mark", "up finalized=true @ intent mark zk-new3#1 @ kill", "up"],
+])("if %s, a dead member is replaced after finalizing", async (_, event, finalize) => {
+  const stack = await simulate(parseSequence(`${MIGRATED}; ${event}; power-off zk-new1`));
+  await expectSuccess(stack, finalize, "up replace=zk-new1:zk-new4");
+  expect(stack.state).toBe("finalized");
+});
+
+test("up --refresh repairs a member and finalizes without the retired hosts", async () => {
+  const stack = await simulate(
+    parseSequence("consumer=true; up active=target; power-off zk-old1 zk-old2 zk-old3; hang zk-new1"),
+  );
+  await expectSuccess(stack, "up --refresh finalized=true sourceRetired=true");
+  expect([stack.state, (await stack.driver.status()).level]).toEqual(["finalized", "ok"]);
+});
+
+test("up --refresh opens a member that has missed both the commit and finalizing", async () => {
+  const stack = await simulate(
+    parseSequence(`${MIGRATED} @ intent commit#1 @ cut-ssh zk-new1; power-off zk-old1 zk-old2 zk-old3`),
+  );
+  await expectSuccess(stack, "up finalized=true sourceRetired=true");
+  await stack.perform(parseCommand("repair zk-new1"));
+  expect((await stack.driver.status()).text).toContain("closed to clients");
+  await expectSuccess(stack, "up --refresh");
+  expect((await stack.driver.status()).level).toBe("ok");
+});
+
 test("a finalization that was killed after its first marker has closed the rollback", async () => {
   const stack = await simulate(
     parseSequence(`${MIGRATED}; up finalized=true @ intent mark zk-new3#2 @ kill`),

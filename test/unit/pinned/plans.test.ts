@@ -84,7 +84,7 @@ test.each([false, true])("finalize, with cleanUpSource %s", (cleanUpSource) => {
           strategy: "live",
           forwards: false,
         },
-        {},
+        { baseline: {} },
       ),
     ),
   ).toMatchSnapshot();
@@ -101,7 +101,7 @@ test("finalize, with the defaults", () => {
           strategy: "live",
           forwards: true,
         },
-        {},
+        { baseline: {} },
       ),
     ),
   ).toMatchSnapshot();

@@ -87,7 +87,7 @@ export async function runRandomSequence(
   // Only a backup is a way out after a loss of data, but the operator tries anyway, which must not make it worse.
   const [finalize, rollBack] = simulation.driver.ledger.hasLostMajority
     ? ["up finalized=true cleanUpSource=true", "up active=source"]
-    : ["recover finalize", "recover roll-back"];
+    : [random.pick(["recover finalize", "recover retire"]), "recover roll-back"];
   await simulation.run(parseCommand(finalizes ? finalize : rollBack));
   return simulation;
 }
@@ -236,7 +236,10 @@ class Chooser {
     const { state, configuration, driver } = this.simulation;
     const members = listDeclaredServers(driver.cluster, configuration, "target");
     const failed = members.filter((server) => hasFault(server) && !isServing(server));
-    const member = random.pick(failed.length > 0 ? failed : members).name;
+    // A server that runs although a rollback has left it draws as much attention as one that has failed.
+    const strays = members.filter(({ process }) => process && state === "rolled back");
+    const suspects = [...failed, ...strays];
+    const member = random.pick(suspects.length > 0 ? suspects : members).name;
     const spares = getMembers(driver.cluster, "target").filter((server) => !members.includes(server));
     const spare = random.pick(spares.length > 0 ? spares : members).name;
     const isFinal = state === "finalized";
@@ -249,7 +252,7 @@ class Chooser {
       [reshaping, `version=${random.pick(["3.8.4", "3.9.4"])}`],
       [reshaping, `add=${spare}`],
       [reshaping, `remove=${member}`],
-      [failed.length > 0 ? 8 : reshaping, `${random.pick(["replace", "readdress"])}=${member}:${spare}`],
+      [suspects.length > 0 ? 8 : reshaping, `${random.pick(["replace", "readdress"])}=${member}:${spare}`],
       [0.7, `rename=${member}`],
       [1, `consumer=${!configuration.hasConsumer}`],
       [

@@ -342,4 +342,10 @@ export const PAST_BUGS = {
     "default; up active=target; break zk-new1; up replace=zk-new1:zk-new4 @ intent configure zk-new3#2 @ break zk-new3; power-off zk-new4; up replace=zk-new4:zk-new5; enable zk-new1; reload-firewall zk-new2 zk-new3 zk-new5; recover finalize",
   "the preview of a repointing missed that the forwarding of a rollback was cut off":
     "observers=true consumer=true; up active=target; up active=source acceptDataLoss=true @ intent keep forwarding zk-new3#2 @ kill; up revert=1 @ done keep forwarding zk-new2#2 @ partition zk-new2; wipe zk-new3; partition zk-new1 zk-new3; up revert=1 heap=768m",
+  "a dead member made finalizing impossible once the old hosts were retired":
+    "default; up active=target; power-off zk-new1; recover retire",
+  "the source could be removed after finalizing was killed before its first mark":
+    "default; up active=target; up finalized=true @ intent mark zk-new3#1 @ kill; up source=false",
+  "a leader without a login made finalizing impossible once the old hosts were retired":
+    "default; up active=target; break-login zk-new2; recover retire",
 };

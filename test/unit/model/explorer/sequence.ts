@@ -24,7 +24,7 @@ export type Topology = { readonly [Key in keyof typeof TOPOLOGIES]: (typeof TOPO
  *   With `--unknown`, their preview does not know the target's addresses.
  * - `standby` is stopped once it is ready, unless it has `--keep`.
  * - `recover-writes` is `pulumi-zookeeper recover`.
- * - `recover` takes `roll-back` or `finalize`, and stands for the commands that `way-out.ts` chooses.
+ * - `recover` takes `roll-back`, `finalize` or `retire`, and stands for the commands that `way-out.ts` chooses.
  */
 const OPERATIONS = [
   "up",

@@ -2,13 +2,16 @@
  * The property "a way out". Once faults stop, an operator who follows the advice gets a serving ensemble, and can then
  * roll back or finalize. Each of these may take three commands.
  *
+ * The goal `retire` switches the old hosts off for good, and finalizes without repairing a minority of the target. If that
+ * fails, the operator replaces those members.
+ *
  * The network heals, and a failed majority is repaired. Other hosts are repaired only if the data is to stay on them, or
  * if the advice names them. A rollback must do without any such repair of the target. The operator knows only the
  * remedies of the errors and of `status`, and consents only to the loss of writes that they have given up before.
  */
 import type { ActiveSide } from "../../../../core/engine/operation";
 import type { OperatorAction, Remedy } from "../../../../core/engine/remedy";
-import { getMachines, isServer, isVoter, SIDES, type Machine } from "../cluster";
+import { getMachines, getMembers, isServer, isVoter, SIDES, type Machine } from "../cluster";
 import { EDITS, type Configuration } from "./configuration";
 import type { CommandResult } from "./driver";
 import { hasFault, hasNetworkFault } from "./events";
@@ -26,6 +29,8 @@ const DISCARD = "discard-standby";
 const DISABLE = "disable ";
 /** Precedes the name of a machine that is repaired before the next `up`. */
 const REPAIR = "repair ";
+/** The goal of finalizing while every host that has a fault is gone for good. */
+const RETIRE = "sourceRetired=true";
 const CONSENTS_TO_LOSS = ["acceptDataLoss", "source.acceptEmptyMajority", "target.acceptEmptyMajority"];
 
 interface Stack {
@@ -45,13 +50,12 @@ export async function findWayOut(stack: Stack, goal: string | undefined): Promis
   const stuck = isServing() ? undefined : await followAdvice(stack, "end the outage", undefined, isServing);
   if (stuck) return stuck;
 
+  const isServedBy =
+    (side: ActiveSide) =>
+    ({ outcome }: CommandResult) =>
+      outcome?.end === "succeeded" && isServing() && driver.ledger.side === side;
   const reach = (title: string, side: ActiveSide, edit: string) =>
-    followAdvice(
-      stack,
-      title,
-      edit,
-      ({ outcome }) => outcome?.end === "succeeded" && isServing() && driver.ledger.side === side,
-    );
+    followAdvice(stack, title, edit, isServedBy(side));
   // A stack without a source ignores `finalized`.
   const { active, finalized, hasSource } = stack.configuration;
   const isFinal = (finalized && hasSource) || stack.state === "finalized";
@@ -61,11 +65,20 @@ export async function findWayOut(stack: Stack, goal: string | undefined): Promis
     if (!driver.ledger.hasUsedTarget) await repair(stack, listServers(stack, "target"));
     return reach("roll back", "source", "active=source");
   }
+  if (goal === "retire" && isMigrationApplied(stack)) {
+    await stack.perform({ name: "power-off", args: listServers(stack, "source").map(({ name }) => name) });
+    return reach("finalize without the old hosts", "target", RETIRE);
+  }
   await repair(stack, listServers(stack, "target"));
   if (isFinal || (stack.state === "migrated" && active === "target"))
     return reach("finalize", "target", "finalized=true");
   await repair(stack, listServers(stack, "source"));
   return (await reach("migrate", "target", "active=target")) ?? reach("finalize", "target", "finalized=true");
+}
+
+/** An operator gives up the old hosts only after an `up` that has left everything on the target. */
+function isMigrationApplied({ state, configuration: { active, isApplied, hasSource } }: Stack): boolean {
+  return state === "migrated" && active === "target" && isApplied === true && hasSource;
 }
 
 async function stopFaults(stack: Stack): Promise<void> {
@@ -110,6 +123,7 @@ async function followAdvice(
     const args = new Set([
       ...advised.filter((arg) => arg === REVERT),
       ...advised,
+      ...(goal === RETIRE ? ["finalized=true"] : []),
       ...(goal && !isDetour ? [goal] : []),
     ]);
     const result = await stack.perform({ name: "up", args: [...args] });
@@ -130,6 +144,7 @@ async function followAdvice(
         return [...possible.filter((edits) => !edits.some(contradictsGoal)), ...possible].slice(0, 1);
       },
     );
+    if (goal === RETIRE && count === 1) chosen.push(await giveUpFaultyMembers(stack));
     if (chosen.length === 0) break;
     if (chosen.flat().includes(DISCARD))
       hasDiscardFailed = (await stack.perform({ name: DISCARD, args: [] })).outcome?.end === "failed";
@@ -158,6 +173,18 @@ async function followAdvice(
   };
 }
 
+/** Switches off the members that have a fault, and returns the edits that replace them. Without a spare host, it repairs them. */
+async function giveUpFaultyMembers(stack: Stack): Promise<string[]> {
+  const members = listServers(stack, "target");
+  const faulty = members.filter(hasFault).map(({ name }) => name);
+  const spares = getMembers(stack.driver.cluster, "target").filter(
+    (server) => !members.includes(server) && !server.launch && !hasFault(server),
+  );
+  if (spares.length < faulty.length) return faulty.map((name) => REPAIR + name);
+  if (faulty.length > 0) await stack.perform({ name: "power-off", args: faulty });
+  return faulty.map((name, index) => `replace=${name}:${spares[index]!.name}`);
+}
+
 /** Returns the arguments of the `up` that applies a remedy, or undefined if the operator cannot or will not apply it. */
 function toArguments(stack: Stack, remedy: Remedy, goal: string | undefined): string[] | undefined {
   const args = remedy.map((action) =>
@@ -172,6 +199,7 @@ function translateRepair(
   hosts: readonly string[],
   goal: string | undefined,
 ): string[] | undefined {
+  if (goal === RETIRE) return undefined;
   // A leaving member keeps the name with which it was added. One that the state does not know is named after its address.
   const isNamed = ({ name, address }: Machine) =>
     hosts.some((host) =>
