@@ -369,7 +369,9 @@ const ALREADY_RESTORED =
 
 /** Covers every server that some round needs, even one that leaves later. Ports are probed only if a member does not serve. */
 async function listMemberFaults(runtime: RuntimeContext, { servers, rounds }: Change): Promise<string[]> {
-  const needed = servers.filter(({ name }) => rounds.some(({ live }) => live.includes(name)));
+  const needed = servers.filter(({ name }) =>
+    rounds.some(({ live, stopsLate }) => [...live, stopsLate].includes(name)),
+  );
   if (!needed.some((state) => (state.unpacked || state.voters?.length) && !isServing(state))) return [];
   return listHostFaults(runtime.ensemble("target").selectServers(needed.map(({ name }) => name)), {
     restarted: needed.filter(({ mode }) => mode === "hung").map(({ name }) => name),

@@ -348,4 +348,8 @@ export const PAST_BUGS = {
     "default; up active=target; up finalized=true @ intent mark zk-new3#1 @ kill; up source=false",
   "a leader without a login made finalizing impossible once the old hosts were retired":
     "default; up active=target; break-login zk-new2; recover retire",
+  "deferred work started a member whose id had been passed on":
+    "source=5; up; standby; up active=target @ intent tail#7 @ break zk-new3; break zk-old4; up replace=zk-new3:zk-new5 @ intent stop zk-new1#2 @ break zk-new1; up revert=1; recover retire",
+  "the preview of a removal missed that the leaving member, whose vote it needs, was cut off":
+    "source=1; up active=target; up finalized=true; up add=zk-new6; enable zk-new6; partition zk-new6; up revert=1",
 };
