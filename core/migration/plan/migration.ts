@@ -12,7 +12,8 @@ import { omitSeeding } from "./standby";
 import { planPreflightChecks } from "./verify";
 import { planWholeEnsembleMigration } from "./whole-ensemble";
 
-interface PlanningFacts extends MigrationFacts, EarlierMoveFacts {
+interface PlanningFacts extends MigrationFacts {
+  readonly earlierMoves?: EarlierMoveFacts;
   /** Absent unless the whole ensemble is moved. */
   readonly closable?: ClosableSides;
   /** Whether the rollback was rehearsed in advance. */

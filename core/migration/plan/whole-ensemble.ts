@@ -23,7 +23,7 @@ export function planMove(move: MoveArgs, facts: MoveFacts): Plan {
 
 export function planWholeEnsembleMigration(
   move: DataMove,
-  { ensemble, clients, fromSeedZxid, toIsOutdated }: MigrationFacts & EarlierMoveFacts,
+  { ensemble, clients, earlierMoves }: MigrationFacts & { readonly earlierMoves?: EarlierMoveFacts },
   closable: ClosableSides | undefined,
 ): Plan {
   const { chosen } = chooseMigrationDonor(ensemble);
@@ -32,8 +32,7 @@ export function planWholeEnsembleMigration(
     { ...move, clients },
     {
       ...chosen,
-      fromSeedZxid,
-      toIsOutdated,
+      ...earlierMoves,
       leaseSeconds: computeSnapshotLeaseSeconds(move.args, ensemble),
       toIsClosable: closable?.target,
       fromIsClosable: closable?.source,

@@ -6,6 +6,9 @@ import type { Plan } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { findClosableSides } from "../preflight/closable";
+import type { EarlierMoveFacts } from "../../zookeeper/steps/definition/move";
+import { seed } from "../../zookeeper/steps/seed/seed";
+import { findRecordedName } from "../state/recorded-members";
 import { findDataBaseline } from "../preflight/data-baseline";
 import { compareSettings } from "../preflight/compare-settings";
 import { observeSettings } from "../../zookeeper/observation/observe-settings";
@@ -78,11 +81,24 @@ export async function prepareMigration(
     // The consumers' steps are left to `pulumi up`, so that changing a consumer does not invalidate the standby.
     consumers: purpose === "standby" ? [] : facts.consumers,
     closable: movesWholeEnsemble(route) ? await findClosableSides(facts, args.target) : undefined,
-    fromSeedZxid: findDataBaseline(context.history, "source").seed?.zxid,
-    toIsOutdated: context.history.findLastMoveTo("target") !== undefined,
+    earlierMoves: readEarlierMoves(context),
     isRehearsed: (purpose === "standby" || facts.standby !== undefined) && isRehearsed(context),
   };
   return { ...chosen, plan: planMigration(args, planningFacts, chosen.route) };
+}
+
+function readEarlierMoves({ runtime, history }: MigrationContext): EarlierMoveFacts {
+  const { servers } = runtime.ensemble("target");
+  const stranded = history.runs.filter(({ plan, outcome }) => {
+    if (outcome === "done" || plan.route?.to !== "target") return false;
+    const remaining = servers.map((server) => findRecordedName(plan, server));
+    return seed.findParams(plan)?.servers.some((name) => !remaining.includes(name));
+  });
+  return {
+    fromSeedZxid: findDataBaseline(history, "source").seed?.zxid,
+    toIsOutdated: history.findLastMoveTo("target") !== undefined,
+    strandedCopies: stranded.length,
+  };
 }
 
 /** Names the reason why `auto` has not chosen a live move, which would have forwarded the other clients. */

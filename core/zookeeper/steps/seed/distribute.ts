@@ -35,6 +35,8 @@ export const distributionParams = z.object({
   isReplicating: z.boolean(),
   /** Whether clients will reach the destination through the hosts of `from`. */
   isForwarded: z.literal(true).optional(),
+  /** See `MoveFacts.strandedCopies`. */
+  strandedCopies: z.int().min(1).max(10_000).optional(),
 });
 
 export const distributedSchema = treeSumsSchema.extend({
@@ -86,11 +88,11 @@ export async function distributeSnapshot(
     ...(params.isForwarded && to.side === "target" ? checkNoIpAcls(where, written) : []),
   ];
   if (problems.length > 0) throw new Refusal(problems);
-  // With an accepted loss, clients may have seen later epochs than the donor has. A server that is left out may keep the
-  // copy of an abandoned live move, and must not win an election with that copy's epoch.
-  const leavesOut = servers.length < to.servers.length;
-  if (isReplicating || limits.acceptDataLoss || leavesOut)
-    await writeEpochFiles(hosts, to.dataDir, getEpoch(zxid) + EPOCHS_AHEAD * (leavesOut ? 2n : 1n));
+  // With an accepted loss, clients may have seen later epochs than the donor has. A server that is left out or replaced
+  // may keep the copy of an abandoned live move. In the same epoch, its zxids would pass for those of this copy.
+  const otherCopies = (params.strandedCopies ?? 0) + Number(servers.length < to.servers.length);
+  if (isReplicating || limits.acceptDataLoss || otherCopies > 0)
+    await writeEpochFiles(hosts, to.dataDir, getEpoch(zxid) + EPOCHS_AHEAD * BigInt(1 + otherCopies));
 
   const { znodes, dataBytes, digest, aclDigest, ephemerals } = written;
   const fate = isReplicating ? "live on" : "end";

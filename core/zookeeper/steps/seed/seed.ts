@@ -60,7 +60,7 @@ type Compacted = Pick<Seeded, "name" | "lastZxid" | "last">;
 const MIN_OFFLINE_JUTE_MAX_BUFFER_BYTES = 64 << 20;
 
 export function seedStep(move: MoveArgs, facts: MoveFacts): Step {
-  const { donor, compactionHost, reachableTo: servers, membership, fromSeedZxid } = facts;
+  const { donor, compactionHost, reachableTo: servers, membership, fromSeedZxid, strandedCopies = 0 } = facts;
   return seed.step(move, {
     host: compactionHost,
     params: {
@@ -70,6 +70,7 @@ export function seedStep(move: MoveArgs, facts: MoveFacts): Step {
       membership,
       isReplicating: isLiveMove(move),
       isForwarded: move.route.forwards || undefined,
+      ...(strandedCopies > 0 && { strandedCopies }),
       ...(fromSeedZxid !== undefined && { minZxid: String(fromSeedZxid) }),
     },
   });

@@ -352,4 +352,6 @@ export const PAST_BUGS = {
     "source=5; up; standby; up active=target @ intent tail#7 @ break zk-new3; break zk-old4; up replace=zk-new3:zk-new5 @ intent stop zk-new1#2 @ break zk-new1; up revert=1; recover retire",
   "the preview of a removal missed that the leaving member, whose vote it needs, was cut off":
     "source=1; up active=target; up finalized=true; up add=zk-new6; enable zk-new6; partition zk-new6; up revert=1",
+  "a replaced replica shared its epoch with the next migration, and was synced onto the abandoned copy":
+    "default; up; standby; power-off zk-new2; up active=target acceptDataLoss=true; up readdress=zk-new2:zk-new6; up replace=zk-new2:zk-new6; enable zk-new2",
 };
