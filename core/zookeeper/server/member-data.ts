@@ -68,7 +68,8 @@ export function toMemberData(
  * snapshot.
  */
 export function computeStartOrder(members: readonly MemberData[]): StartOrder {
-  const getFileZxid = ({ fileZxid = 0n }: MemberData) => fileZxid;
+  // A member with only an empty snapshot may still have a later epoch, and would refuse a leader elected without it.
+  const getFileZxid = ({ fileZxid = -1n }: MemberData) => fileZxid;
   const sorted = members.toSorted((a, b) => compareDescending(getFileZxid(a), getFileZxid(b)));
   const withData = members.filter((member) => hasData(member));
   const first =

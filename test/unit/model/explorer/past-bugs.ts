@@ -354,4 +354,6 @@ export const PAST_BUGS = {
     "source=1; up active=target; up finalized=true; up add=zk-new6; enable zk-new6; partition zk-new6; up revert=1",
   "a replaced replica shared its epoch with the next migration, and was synced onto the abandoned copy":
     "default; up; standby; power-off zk-new2; up active=target acceptDataLoss=true; up readdress=zk-new2:zk-new6; up replace=zk-new2:zk-new6; enable zk-new2",
+  "emptied members of a reinstalled ensemble elected a leader that the third refused":
+    "default; up; up --refresh; up heap=768m @ intent joined after zk-new1#2 @ kill; wipe zk-new1; up --replace=ensemble @ intent start zk-new3#2 @ wipe zk-new2; destroy; wipe zk-new1 zk-new2; up --refresh",
 };
