@@ -26,6 +26,7 @@ import {
   changesMembers,
   planOfflineRound,
   planRounds,
+  type PlannedRounds,
   type Round,
 } from "../../zookeeper/steps/install/rounds";
 import { isRecordedAsClosed } from "../../zookeeper/server/closed";
@@ -210,7 +211,9 @@ export async function observeChange(
   const observation = { runtime, roster, servers, migrations, situation, known };
   const cause = await findRestartCause(observation);
   const together = buildRestartRound(roster, servers);
-  const rolling = cause ? { rounds: [together], problems: [] } : planRounds(roster, servers);
+  const rolling: PlannedRounds = cause
+    ? { rounds: [{ ...together, restartsTogether: true }], problems: [] }
+    : planRounds(roster, servers);
   const staying = ensemble.selectServers(
     roster.wanted.filter((name) => ![together, ...rolling.rounds].some(({ added }) => added.includes(name))),
   );

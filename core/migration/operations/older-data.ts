@@ -173,7 +173,7 @@ async function readRuns(runtime: RuntimeContext): Promise<Run[]> {
 }
 
 /**
- * @returns undefined if an empty majority has no survivor, so that there is no data to restart on
+ * @returns undefined if there is no data to restart on: an empty majority has no survivor, or a target has no data yet
  * @throws Refusal without the user's consent, or if the data is not usable
  */
 export async function reviewOlderData(
@@ -199,6 +199,7 @@ export async function reviewOlderData(
   const survivors = await findSurvivors(observation, restarts, earlier);
   if (cause.kind === "empty majority")
     return survivors.servers.length > 0 ? reviewSurvivors(survivors, knownZxids) : undefined;
+  if (!earlier && (await isAwaitingData(observation))) return undefined;
   if (survivors.servers.length === 0) throw new Refusal([noSurvivorProblem(roster.lost)]);
   const reviewed = await reviewSurvivors(survivors, knownZxids);
   const args = selectMembers(roster.args, roster.wanted);
@@ -208,6 +209,17 @@ export async function reviewOlderData(
   const problems = await applyConsent({ ...runtime, installed: () => args }, [problem], known);
   if (problems.length > 0) throw new Refusal(problems);
   return reviewed;
+}
+
+/** Whether the ensemble is a target that is known to have no data yet, so that nothing is lost with its majority. */
+async function isAwaitingData({ runtime, servers, situation, known }: EnsembleObservation): Promise<boolean> {
+  if (!known.isTarget || situation.state !== "installed" || servers.some(({ data }) => hasTransactions(data)))
+    return false;
+  if (known.awaitsMigration) return true;
+  // A removal leaves the new host of an unfinished replacement configured, because Pulumi's state lacks that host.
+  return (
+    (await readRuns(runtime)).findLast(({ outcome }) => outcome === "done")?.plan.operation.kind === "remove"
+  );
 }
 
 /** Hosts that are up behind a failed SSH connection may restart their servers at any time, and would be a second writer. */

@@ -356,4 +356,8 @@ export const PAST_BUGS = {
     "default; up; standby; power-off zk-new2; up active=target acceptDataLoss=true; up readdress=zk-new2:zk-new6; up replace=zk-new2:zk-new6; enable zk-new2",
   "emptied members of a reinstalled ensemble elected a leader that the third refused":
     "default; up; up --refresh; up heap=768m @ intent joined after zk-new1#2 @ kill; wipe zk-new1; up --replace=ensemble @ intent start zk-new3#2 @ wipe zk-new2; destroy; wipe zk-new1 zk-new2; up --refresh",
+  "a host that an unfinished replacement had configured blocked the next installation":
+    "source=1 strategy=snapshot; up; up replace=zk-new3:zk-new4 @ intent stop zk-new1#2 @ break zk-new1; up readdress=zk-new1:zk-new6; break zk-new1; up revert=1 active=target; destroy; repair zk-new1; up readdress=zk-new2:zk-new3; up heap=768m; up active=target; recover roll-back",
+  "the dead majority of a target without data could not be replaced":
+    "default; up; power-off zk-new1 zk-new2; up replace=zk-new1:zk-new4 replace=zk-new2:zk-new5; repair zk-new1 zk-new2; recover finalize",
 };
