@@ -687,9 +687,10 @@ export const MUTANTS: readonly Mutant[] = [
     name: "the forwarding marks packets that the proxy does not receive",
     file: "core/host/firewall/forwarding/nft.sh",
     text: "meta mark 0 socket transparent 1",
-    instead: "meta mark 0",
+    instead: "meta mark 0 socket transparent { 0, 1 }",
     caughtBy: "test/contract/forwarding.test.ts",
-    title: "with nftables no client reaches the closed server",
+    // These tests build on each other, so none can run alone.
+    title: "with nftables",
   },
   {
     name: "standby restarts a rebooted replica as an open server",
