@@ -40,8 +40,8 @@ const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "a new member's id is not recorded",
     file: "core/migration/preflight/former-members.ts",
-    text: "JSON.stringify(idRecords)",
-    instead: "JSON.stringify(idRecords.filter(({ isIssued }) => !isIssued))",
+    text: "renderIdRecords(idRecords,",
+    instead: "renderIdRecords(idRecords.filter(({ isIssued }) => !isIssued),",
     caughtBy: "test/unit/model/ensemble-changes.test.ts",
     title: "abandoned addition",
   },

@@ -13,6 +13,7 @@ import {
   getIdRecordsPath,
   mergeIdRecords,
   readIdRecords,
+  renderIdRecords,
   type IdRecord,
 } from "../../zookeeper/server/id-records";
 import type { Roster } from "../../zookeeper/steps/install/roster";
@@ -109,10 +110,11 @@ function askFromEachHost(servers: readonly Server[], address: string) {
 /** Records the ids of the new and the leaving members on every wanted host. */
 export async function saveIdRecords(
   runtime: RuntimeContext,
-  { args, wanted, idRecords }: Roster,
+  { args, wanted, lost, idRecords }: Roster,
 ): Promise<void> {
   if (!idRecords) return;
-  const text = `${JSON.stringify(idRecords)}\n`;
+  const hosts = runtime.hostNames.filter((name) => !lost.includes(name)).map((name) => runtime.host(name));
+  const text = await renderIdRecords(idRecords, hosts, getEnsembleId(args));
   await gatherOrRefuse(
     wanted.map(async (name) => {
       await createMigrationDirectory(runtime.host(name), runtime.migration);

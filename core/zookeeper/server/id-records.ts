@@ -30,23 +30,41 @@ const idRecordsSchema = z.array(
     address: z.string().regex(/^[\w.:%-]+$/),
     wasLost: z.boolean(),
     isIssued: z.literal(true).optional(),
+    /** Grows with each write. A host that has left keeps an outdated copy, which must not override the others. */
+    revision: z.int().min(0).default(0),
   }),
 );
 
 /** Merges the records of the reachable hosts. */
 export async function readIdRecords(hosts: readonly Host[], ensembleId: string): Promise<IdRecord[]> {
+  const oldestFirst = (await readStoredRecords(hosts, ensembleId)).sort(
+    (a, b) => a.revision - b.revision || Number(!a.isIssued) - Number(!b.isIssued),
+  );
+  return mergeIdRecords(oldestFirst.map(({ revision: _revision, ...record }) => record));
+}
+
+/** Returns the content of a file whose records supersede those on the hosts. */
+export async function renderIdRecords(
+  records: readonly IdRecord[],
+  hosts: readonly Host[],
+  ensembleId: string,
+): Promise<string> {
+  const stored = await readStoredRecords(hosts, ensembleId);
+  const revision = Math.max(0, ...stored.map((record) => record.revision)) + 1;
+  return `${JSON.stringify(records.map((record) => ({ ...record, revision })))}\n`;
+}
+
+async function readStoredRecords(hosts: readonly Host[], ensembleId: string) {
   const files = await Promise.all(
     hosts.map((host) => ifReachable(host.readFile(getIdRecordsPath(ensembleId)))),
   );
-  const records = files.flatMap((file) => {
+  return files.flatMap((file) => {
     try {
       return idRecordsSchema.safeParse(JSON.parse(String(file ?? "[]"))).data ?? [];
     } catch {
       return [];
     }
   });
-  // A leaving host's own copy still says that its id is issued.
-  return mergeIdRecords([...records, ...records.filter(({ isIssued }) => !isIssued)]);
 }
 
 export function getIdRecordsPath(ensembleId: string): string {

@@ -360,4 +360,6 @@ export const PAST_BUGS = {
     "source=1 strategy=snapshot; up; up replace=zk-new3:zk-new4 @ intent stop zk-new1#2 @ break zk-new1; up readdress=zk-new1:zk-new6; break zk-new1; up revert=1 active=target; destroy; repair zk-new1; up readdress=zk-new2:zk-new3; up heap=768m; up active=target; recover roll-back",
   "the dead majority of a target without data could not be replaced":
     "default; up; power-off zk-new1 zk-new2; up replace=zk-new1:zk-new4 replace=zk-new2:zk-new5; repair zk-new1 zk-new2; recover finalize",
+  "a leaving host's outdated records hid that its id had gone back to its predecessor":
+    "default; up; hang zk-new3; up readdress=zk-new3:zk-new4; hang zk-new3; break zk-new3; up revert=1; repair zk-new3; up revert=1 add=zk-new5; up heap=640m; up active=target; recover finalize",
 };
