@@ -351,13 +351,13 @@ const newcomerHasDataProblem = defineProblem(
     where: name,
     found: "a ZooKeeper server or its data, on a host that is not a member",
     expected: "an empty host, because its data could replace the ensemble's in an election",
-    ...advise`Check hosts.${name} for a typo. If nobody needs that data, stop the server and rename
-      ${directories.join(" and ")} there. ${OR}${adviseWithdrawal(name, memberAddress)}, and run ${UP}.`,
+    ...advise`Check hosts.${name} for a typo. ${adviseWithdrawal(name, memberAddress)}, and run ${UP}.
+      ${OR}Or, if nobody needs that data, stop the server and rename ${directories.join(" and ")} there.`,
   }),
 );
 
 /** @param address the member that the host was to replace, if any */
 function adviseWithdrawal(name: string, address: string | undefined) {
-  if (address === undefined) return advise`Or take ${unset(`hosts.${name}`, name)} out of hosts`;
-  return advise`Or keep the member that the servers list: ${replaceHost(name, address)}`;
+  if (address === undefined) return advise`Take ${unset(`hosts.${name}`, name)} out of hosts`;
+  return advise`Keep the member that the servers list: ${replaceHost(name, address)}`;
 }

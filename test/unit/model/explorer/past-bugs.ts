@@ -362,4 +362,6 @@ export const PAST_BUGS = {
     "default; up; power-off zk-new1 zk-new2; up replace=zk-new1:zk-new4 replace=zk-new2:zk-new5; repair zk-new1 zk-new2; recover finalize",
   "a leaving host's outdated records hid that its id had gone back to its predecessor":
     "default; up; hang zk-new3; up readdress=zk-new3:zk-new4; hang zk-new3; break zk-new3; up revert=1; repair zk-new3; up revert=1 add=zk-new5; up heap=640m; up active=target; recover finalize",
+  "a migration did not name the reverted replacement that blocked it":
+    "strategy=snapshot; up; standby; up --refresh; power-off zk-new3; up active=target; up readdress=zk-new3:zk-new5 @ intent start zk-new2#2 @ kill; power-off zk-new3; power-off zk-new3; up revert=5; recover retire",
 };
