@@ -97,6 +97,12 @@ async function stopFaults(stack: Stack): Promise<void> {
     // A new member that has never run lacks the writes that its predecessor has acknowledged, so it cannot vote for them.
     const failed = voters.filter((voter) => hasFault(voter) || (side === ledger.side && !voter.launch));
     if (failed.length >= voters.length / 2) await repair(stack, voters);
+    // A refused change may have left only hosts in the configuration on which no server has ever run.
+    if (voters.every(({ launch }) => !launch))
+      await repair(
+        stack,
+        getMembers(cluster, side).filter(({ launch }) => launch),
+      );
     // After an interrupted change, the servers list other members than the configuration does.
     for (const listed of listVoterSets(cluster, side))
       if (listed.filter(hasFault).length >= listed.length / 2) await repair(stack, listed);
