@@ -21,15 +21,20 @@ export function isReplicationRefusal(error: unknown): boolean {
   );
 }
 
-/** Whether the move failed only because its copy no longer fits: the replicas have diverged, or the donor no longer leads. */
+/**
+ * Whether the move failed only because its copy no longer fits: the replicas have diverged, the donor no longer leads, or
+ * its logs no longer reach back to the copy.
+ */
 export function isUndoneAsOutdated(error: unknown): error is RunFailedError {
   return (
     error instanceof RunFailedError &&
     (error.code === "move-undone" || error instanceof RollbackRefused) &&
     error.cause instanceof StepFailed &&
-    (isDivergence(error.cause) || error.cause.problems.some(({ code }) => code === "leader-changed"))
+    (isDivergence(error.cause) || error.cause.problems.some(({ code }) => OUTDATED_COPY_CODES.test(code)))
   );
 }
+
+const OUTDATED_COPY_CODES = /^(leader-changed|live-log-gap)$/;
 
 /**
  * The kinds of steps that set up live replication. `start` is included because it is refused if the server would delete

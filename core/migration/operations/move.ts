@@ -318,7 +318,10 @@ async function runMove(
   try {
     return await runPlan(plan);
   } catch (error) {
-    if (!isReplicationRefusal(error) || !(standby || mayFallBack(args, route, reviewed))) throw error;
+    const mayStartOver = standby
+      ? isReplicationRefusal(error) || isUndoneAsOutdated(error)
+      : isReplicationRefusal(error) && mayFallBack(args, route, reviewed);
+    if (!mayStartOver) throw error;
     progress.log(getErrorText((error as Error).cause));
     if (standby) {
       progress.log("the standby is out of date: copying the data again");

@@ -206,7 +206,6 @@ export class ModelDriver implements Driver {
     work: (engine: FakeEngine, operator: OperatorProcess) => Promise<void>,
     interrupt?: Interrupter,
   ): Promise<Outcome> {
-    const operator = this.createProcess(interrupt);
     const changed: string[] = [];
     const output: Record<string, string> = {};
     setProgressSink(({ urn = "", text }) => {
@@ -220,6 +219,12 @@ export class ModelDriver implements Driver {
         this.restarters.push(changed.at(-1) ?? "a check");
       processes = snapshotProcesses(this.cluster);
     };
+    // The servers that an event stops or starts are not the product's doing.
+    const operator = this.createProcess(interrupt, (apply) => {
+      endOperation();
+      apply();
+      processes = snapshotProcesses(this.cluster);
+    });
     const engine = new FakeEngine(this.stack, {
       save: (state) => {
         if (!operator.state.isKilled) this.stack = state;
@@ -244,7 +249,10 @@ export class ModelDriver implements Driver {
     }
   }
 
-  private createProcess(interrupt?: Interrupter): OperatorProcess {
+  private createProcess(
+    interrupt?: Interrupter,
+    aroundEvent = (apply: () => void) => apply(),
+  ): OperatorProcess {
     const visits = new Map<string, number>();
     const operator: OperatorProcess = new OperatorProcess(this.cluster, {
       startsAt: (this.now += COMMAND_TIMEOUT_MS),
@@ -255,7 +263,8 @@ export class ModelDriver implements Driver {
         const entry = describeLastEntry(operator.state.lastAppended);
         visits.set(entry, (visits.get(entry) ?? 0) + 1);
         const event = interrupt(`${entry}#${visits.get(entry)}`);
-        if (event) this.ledger.excuse(event, () => applyEvent(this.cluster, event, operator));
+        if (event)
+          aroundEvent(() => this.ledger.excuse(event, () => applyEvent(this.cluster, event, operator)));
       },
     });
     return operator;

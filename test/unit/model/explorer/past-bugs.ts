@@ -364,4 +364,6 @@ export const PAST_BUGS = {
     "default; up; hang zk-new3; up readdress=zk-new3:zk-new4; hang zk-new3; break zk-new3; up revert=1; repair zk-new3; up revert=1 add=zk-new5; up heap=640m; up active=target; recover finalize",
   "a migration did not name the reverted replacement that blocked it":
     "strategy=snapshot; up; standby; up --refresh; power-off zk-new3; up active=target; up readdress=zk-new3:zk-new5 @ intent start zk-new2#2 @ kill; power-off zk-new3; power-off zk-new3; up revert=5; recover retire",
+  "a rollback did not start over if its standby's gap showed only at the cutover":
+    "default; up active=target; up --refresh; standby; wipe zk-new1; wipe zk-new3; wipe zk-new2; up restoreFrom=1; up remove=zk-new2; wipe zk-new2; wipe zk-new2; up heap=640m; recover roll-back",
 };
