@@ -30,7 +30,7 @@ export async function checkFormerMembersStopped(ensemble: Ensemble, args: Ensemb
   const hosts = servers.map(({ host }) => host);
   const isDeclared = ({ address }: IdRecord) => servers.some((server) => server.address === address);
   const records = await readIdRecords(hosts, getEnsembleId(args));
-  // The host of a disabled member may run another ensemble by now, so it is suspected only with this evidence.
+  // The host of a disabled member may run another ensemble by now, so it is probed only if no declared member leads.
   const suspectsDisabled = !records.every(isDeclared) && (await hasUndeclaredLeader(ensemble));
   const suspects = records.filter(
     (record) => record.wasLost || ((record.isIssued || suspectsDisabled) && !isDeclared(record)),

@@ -303,7 +303,7 @@ function checkNewcomersEmpty(
     // A stand-in for a disabled member has voted in its place, so the quorum may need its data.
     const standsIn = otherLists.flat().some((member) => ids.get(member) === ids.get(name));
     const mayRejoin = admitted.includes(name) && (includesLeader(servers) || standsIn);
-    // A replaced member that has come back follows the leader too, but lacks its replacement's id or its own new one.
+    // A returning former member follows the leader too, but its zoo.cfg has outdated server ids.
     const listsId = (member: string) => voters.some(({ id }) => id === ids.get(member));
     const hasOwnId = findServerId([voters], getHostAddress(args.hosts, name)) === ids.get(name);
     const hasJoined = mode !== "down" && hasOwnId && otherLists.some((list) => list.every(listsId));

@@ -35,7 +35,7 @@ export const distributionParams = z.object({
   isReplicating: z.boolean(),
   /** Whether clients will reach the destination through the hosts of `from`. */
   isForwarded: z.literal(true).optional(),
-  /** See `MoveFacts.strandedCopies`. */
+  /** How many abandoned moves may have left a copy on a replaced host. Each raises the epoch of this copy. */
   strandedCopies: z.int().min(1).max(10_000).optional(),
 });
 
