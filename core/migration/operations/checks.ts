@@ -19,6 +19,7 @@ import { findReachable } from "../../host/reachable";
 import { checkQuorumServes } from "../../zookeeper/observation/donor";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { hasLeader } from "../../zookeeper/protocol/srvr";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { hasServingQuorum } from "../../zookeeper/server/quorum";
 import { rejoin } from "../../zookeeper/steps/undo/rejoin";
 import { checkDataIntact } from "../../zookeeper/observation/data-intact";
@@ -80,12 +81,8 @@ export async function checkBeforeActions(
   const finalizes = actions.some(({ kind }) => kind === "finalize");
   const moves = actions.some(({ kind }) => kind === "move" || kind === "resume");
   if (!finalizes && (!moves || getRequestedRoute(args, args.active).strategy === "none")) return;
-  const isUnavoidable = finalizes && isFinalizingUnavoidable(context);
-  if (finalizes && !isUnavoidable && !context.changesMembers) await requireMembersSettled(context);
   const ensemble = getRecordedEnsemble(runtime, history.runs, active);
-  // Without a leader, nothing shows which data the ensemble will serve.
-  const isQuorumEnough = isUnavoidable && (context.precedesRepairs || (await hasServingQuorum(ensemble)));
-  const outages = finalizes && !isQuorumEnough ? checkQuorumServes(await observeEnsemble(ensemble)) : [];
+  const outages = finalizes ? await checkReadyToFinalize(context, ensemble) : [];
   // A server that has missed a rollback loses its files before it rejoins, even if they are from a later epoch.
   const outdated = listDeferredSteps(context)
     .flat()
@@ -94,11 +91,26 @@ export async function checkBeforeActions(
     (status) => hasLeader(status) || !outdated.includes(status.name),
   );
   const problems = [
-    ...outages.map((problem) => ({ ...problem, ...(isUnavoidable ? REPAIR_AND_FINALIZE : REPAIR_FIRST) })),
+    ...outages,
     ...(await checkDataIntact(ensemble, statuses, findDataBaseline(history, active))),
   ];
   if (problems.length === 0) problems.push(...(await checkResumedRollback(context, actions)));
   if (problems.length > 0) throw new Refusal(problems);
+}
+
+/**
+ * Checks that the ensemble serves, because without a leader nothing shows which data it will keep.
+ * @throws Refusal if a replacement of a member has to be finished first
+ */
+async function checkReadyToFinalize(
+  context: MigrationContext & UpdateFacts,
+  ensemble: Ensemble,
+): Promise<Problem[]> {
+  const isUnavoidable = isFinalizingUnavoidable(context);
+  if (isUnavoidable && (context.precedesRepairs || (await hasServingQuorum(ensemble)))) return [];
+  if (!isUnavoidable && !context.changesMembers) await requireMembersSettled(context);
+  const advice = isUnavoidable ? REPAIR_AND_FINALIZE : REPAIR_FIRST;
+  return checkQuorumServes(await observeEnsemble(ensemble)).map((problem) => ({ ...problem, ...advice }));
 }
 
 /**

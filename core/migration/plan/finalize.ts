@@ -13,6 +13,7 @@ import { markFinalizedStep } from "../../zookeeper/steps/finalize/mark-finalized
 import { removeForwardingStep } from "../../zookeeper/steps/forwarding/steps";
 import { awaitQuorumStep } from "../../zookeeper/steps/service/await-quorum";
 import type { MigrationArgs } from "../state/args";
+import { buildStageQuorum } from "./shared-stages";
 
 interface FinalizeFacts {
   /** The data that the target is known to have held. */
@@ -50,7 +51,9 @@ export function planFinalize(
     {
       phase: "clean up",
       steps: target.servers.map(markFinalizedStep),
-      ...(toleratesMinority && { quorum: { hosts: listServerNames(target), needs: target.quorum } }),
+      ...(toleratesMinority && {
+        quorum: buildStageQuorum(target, { reachableTo: listServerNames(target) }),
+      }),
     },
   ];
   return {

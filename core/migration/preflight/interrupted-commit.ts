@@ -30,7 +30,7 @@ import { tail } from "../../zookeeper/steps/tail/tail";
 import { findFenceZxid, listServersLackingData } from "../../zookeeper/steps/undo/data-guard";
 import type { MigrationContext } from "../state/context";
 import { getRecordedEnsemble } from "../state/sides";
-import { checkAbandonedSide } from "./abandoned-side";
+import { checkAbandonedSide, pinUnconfirmedProblem } from "./abandoned-side";
 import { formatStrayWrites, readWritesSincePinned } from "./abandoned-writes";
 import { checkDataIntact } from "../../zookeeper/observation/data-intact";
 import { readCopiedBaseline } from "./data-baseline";
@@ -139,18 +139,6 @@ async function hasKeptData(from: Ensemble, run: Run): Promise<boolean> {
   const required = findFenceZxid(run);
   return required === undefined || (await listServersLackingData(from, required)).length < from.quorum;
 }
-
-const pinUnconfirmedProblem = defineProblem(
-  "pin-unconfirmed",
-  (from: Ensemble, to: Ensemble, unreachable: readonly string[]) => ({
-    where: unreachable.join(", "),
-    found: `unreachable hosts, on which the ${from.side} may have been started again since the interrupted commit`,
-    expected: `proof that no client has written there, before the ${to.side} opens`,
-    ...advise`Bring ${repair(unreachable, "them")} back, and run ${SAME_COMMAND} again. ${OR}Or set
-      ${setting("acceptDataLoss", true)} and run ${UP}. That loses nothing, unless somebody has enabled and started those
-      servers by hand.`,
-  }),
-);
 
 const writesAfterPinProblem = defineProblem(
   "writes-after-pin",

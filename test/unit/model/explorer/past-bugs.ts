@@ -366,4 +366,6 @@ export const PAST_BUGS = {
     "strategy=snapshot; up; standby; up --refresh; power-off zk-new3; up active=target; up readdress=zk-new3:zk-new5 @ intent start zk-new2#2 @ kill; power-off zk-new3; power-off zk-new3; up revert=5; recover retire",
   "a rollback did not start over if its standby's gap showed only at the cutover":
     "default; up active=target; up --refresh; standby; wipe zk-new1; wipe zk-new3; wipe zk-new2; up restoreFrom=1; up remove=zk-new2; wipe zk-new2; wipe zk-new2; up heap=640m; recover roll-back",
+  "a deferred opening did not wait for old hosts that had been enabled by hand and switched off":
+    "strategy=snapshot; up; up active=target @ intent verify tree#2 @ power-off zk-new1 zk-new2 zk-new3; enable zk-old1 zk-old2; repair zk-new1 zk-new2 zk-new3; power-off zk-old1 zk-old2; up --refresh; recover finalize",
 };

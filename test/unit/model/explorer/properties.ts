@@ -2,6 +2,7 @@
  * The properties that are checked after a command. `ledger.ts` has those that hold at every moment, and `way-out.ts` the
  * last one. docs/internals/fault-testing.md lists every exemption.
  */
+import { getOppositeSide } from "../../../../core/engine/advice";
 import { getLeader, getMachines, getMembers, isServer, isServing, SIDES, type Machine } from "../cluster";
 import type { Configuration } from "./configuration";
 import { listErrorCodes, type CommandResult } from "./driver";
@@ -138,7 +139,12 @@ async function checkStatus({ driver, configuration }: Step): Promise<Finding> {
   const { level, text } = await driver.copy().status();
   const isBlind =
     level === "unknown" && !text.includes("internal error") && isOutOfSight(driver, configuration);
-  if (outage ? level === "critical" || isBlind : level !== "ok") return undefined;
+  // Only its own hosts show that clients have written to an ensemble that was enabled by hand.
+  const areWritesHidden =
+    ledger.isServedByHand &&
+    findOpenServer(cluster, getOppositeSide(ledger.side)) !== undefined &&
+    getMembers(cluster, ledger.side).every((server) => !server.isEnabledByHand || server.outage);
+  if (outage && !areWritesHidden ? level === "critical" || isBlind : level !== "ok") return undefined;
   const summary = `status is ${outage ? "not critical" : "OK"} although ${wrong}${hasMigration ? "" : ", with no migration in the state"}`;
   return { summary, details: `${level}: ${text}` };
 }
