@@ -253,7 +253,8 @@ class Chooser {
       [reshaping, `add=${spare}`],
       [reshaping, `remove=${member}`],
       [suspects.length > 0 ? 8 : reshaping, `${random.pick(["replace", "readdress"])}=${member}:${spare}`],
-      [0.7, `rename=${member}`],
+      [0.35, `rename=${member}`],
+      [0.35, members.map(({ name }) => `rename=${name}`).join(" ")],
       [1, `consumer=${!configuration.hasConsumer}`],
       [
         state === "migrated" ? 2 : 0.4,
