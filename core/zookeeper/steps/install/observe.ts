@@ -4,6 +4,7 @@ import type { SrvrAnswer } from "../../protocol/srvr";
 import { renderConfigFiles, getFileEncoding, SECRET_MODE, type ConfigFile } from "../../config/config-files";
 import { getHostAddress, getReleaseDirectory, type EnsembleArgs } from "../../config/args";
 import { RENAMED_MYID } from "../../server/disable";
+import { readFence } from "../../server/fence/fence";
 import type { Voter } from "./installation";
 import type { Roster } from "./roster";
 import { readPreviousFiles } from "./previous-files";
@@ -45,6 +46,8 @@ export interface ServerState {
   readonly isUnconfirmed?: boolean;
   /** Known only for a server that is down. */
   readonly isDisabled?: boolean;
+  /** Whether a move has left the server pinned. It refuses connections, and so appears to be down. */
+  readonly isFenced?: boolean;
   readonly hasUnit?: boolean;
 }
 
@@ -115,6 +118,7 @@ async function observeServer(
   const myid = `${args.dataDir}/myid`;
   const renamed = files.has(myid) ? undefined : await host.readFile(`${args.dataDir}/${RENAMED_MYID}`);
   if (renamed && mode === "down") files.set(myid, renamed.toString("utf8"));
+  const isDisabled = mode === "down" && versions.length > 0 && (await server.isDisabled());
   return {
     name,
     javaMajor,
@@ -126,7 +130,8 @@ async function observeServer(
     replaced,
     runningVersion: answer.kind === "serving" ? answer.version : undefined,
     isUnconfirmed: previous.length > 0 || replaced !== undefined,
-    isDisabled: mode === "down" && versions.length > 0 && (await server.isDisabled()),
+    isDisabled,
+    isFenced: isDisabled && (await readFence(server.endpoint)) !== undefined,
     hasUnit: args.service === "systemd" && hasUnit,
   };
 }

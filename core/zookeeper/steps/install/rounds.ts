@@ -224,8 +224,8 @@ function isJoined({ mode }: ServerState): boolean {
 }
 
 /** Whether a removed member needs no more work. */
-export function isRetired({ mode, isDisabled, hasUnit }: ServerState): boolean {
-  return mode === "down" && isDisabled === true && !hasUnit;
+export function isRetired({ mode, isDisabled, isFenced, hasUnit }: ServerState): boolean {
+  return mode === "down" && isDisabled === true && !isFenced && !hasUnit;
 }
 
 /**

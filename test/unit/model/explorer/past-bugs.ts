@@ -368,4 +368,6 @@ export const PAST_BUGS = {
     "default; up active=target; up --refresh; standby; wipe zk-new1; wipe zk-new3; wipe zk-new2; up restoreFrom=1; up remove=zk-new2; wipe zk-new2; wipe zk-new2; up heap=640m; recover roll-back",
   "a deferred opening did not wait for old hosts that had been enabled by hand and switched off":
     "strategy=snapshot; up; up active=target @ intent verify tree#2 @ power-off zk-new1 zk-new2 zk-new3; enable zk-old1 zk-old2; repair zk-new1 zk-new2 zk-new3; power-off zk-old1 zk-old2; up --refresh; recover finalize",
+  "a replaced member that a rollback had left frozen was never stopped":
+    "strategy=live; up active=target; up active=source @ intent commit#4 @ cut-ssh zk-new3; repair zk-new3; up replace=zk-new3:zk-new5; up active=target",
 };
