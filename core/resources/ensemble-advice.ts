@@ -1,7 +1,6 @@
 /** Adapts the advice of a refused change of an ensemble to the migration or rollback that the same update asks for. Pure. */
 import type { Problem } from "../engine/errors";
 import { advise, advisesOtherHosts, OR, restore, setting, UP } from "../engine/remedy";
-import type { Properties } from "./lifecycle";
 
 /** Adds to the refusal of a change that cannot be postponed that the rollback does not need that change. */
 export function offerRollback(problems: readonly Problem[], edited: string): readonly Problem[] {
@@ -12,19 +11,10 @@ export function offerRollback(problems: readonly Problem[], edited: string): rea
   return [...problems.slice(0, -1), { ...last, ...advice }];
 }
 
-/** Whether this update switches `active` from the source to the target. */
-export function asksToMigrate(olds: Properties, news: Properties): boolean {
-  return olds["activeSide"] === "source" && news["activeSide"] === "target";
-}
-
 /** A migration is refused while the members differ from `hosts`, so advice to change them must hold it back too. */
-export function adviseSeparateUpdate(
-  problems: readonly Problem[],
-  olds: Properties,
-  news: Properties,
-): Problem[] {
+export function adviseSeparateUpdate(problems: readonly Problem[], migrates: boolean): Problem[] {
   return problems.map((problem) => {
-    if (!asksToMigrate(olds, news) || !advisesOtherHosts(problem)) return problem;
+    if (!migrates || !advisesOtherHosts(problem)) return problem;
     const [preferred = [], ...others] = problem.remedies ?? [];
     const own = { fix: problem.fix, remedies: [preferred] };
     const { fix, remedies } =

@@ -42,7 +42,7 @@ import {
   ensembleSchema,
   assignServerIds,
 } from "../zookeeper/config/args";
-import { adviseSeparateUpdate, asksToMigrate, offerRollback } from "./ensemble-advice";
+import { adviseSeparateUpdate, offerRollback } from "./ensemble-advice";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
   acceptInputs,
@@ -112,11 +112,9 @@ export const ensembleLifecycle: Lifecycle = withStoredState({
       // With unchanged arguments, accept despite the problems, so that a broken ensemble does not block a rollback. After
       // an interrupted restart on older data, that would report success while every server is stopped.
       const isStopped = review.problems.some(({ code }) => code === "older-data-unfinished");
+      const migrates = await asksToMigrate(args, olds, news);
       const blocksMigration =
-        same &&
-        asksToMigrate(olds, news) &&
-        review.problems.some(advisesOtherHosts) &&
-        !(await isRollbackDue(args));
+        same && migrates && review.problems.some(advisesOtherHosts) && !(await isRollbackDue(args));
       if (same && !blocksMigration && (!isStopped || wantsSource(olds, news))) {
         for (const { where, found } of review.problems)
           toCaller(news).log(`postponed: an unfinished change cannot continue yet: ${where}: ${found}`);
@@ -127,7 +125,7 @@ export const ensembleLifecycle: Lifecycle = withStoredState({
         return acceptInputs(news, { plan: {}, [INSTALL_PROBLEMS_PROPERTY]: review.problems });
       const blocksRollback = wantsSource(olds, news) && (await isRollbackDue(args));
       const edited = haveAddressesChanged(olds, news) ? "hosts" : "version";
-      const problems = adviseSeparateUpdate(review.problems, olds, news);
+      const problems = adviseSeparateUpdate(review.problems, migrates);
       return refuseInputs(news, blocksRollback ? offerRollback(problems, edited) : problems);
     }
     if (!review.plan) return acceptInputs(news, { unsettled: same || undefined });
@@ -351,7 +349,7 @@ async function decideWork(
   // A change that was postponed for a rollback cannot be taken back, so it must not keep that move from being undone.
   const awaitsMove = !isChanged && problems.every(({ code }) => code === "change-during-move");
   if (!awaitsMove && !(await mayPostpone(olds, news)))
-    throw stripStackTrace(new Refusal(adviseSeparateUpdate(problems, olds, news)));
+    throw stripStackTrace(new Refusal(adviseSeparateUpdate(problems, await asksToMigrate(args, olds, news))));
   const reason = awaitsMove ? "a move is unfinished" : "the source is to be active";
   for (const { where, found } of problems)
     log(`postponed: not repaired, since ${reason}: ${where}: ${found}`);
@@ -369,6 +367,12 @@ async function mayPostpone(olds: Properties, news: Properties): Promise<boolean>
     (!haveAddressesChanged(olds, news) ||
       (await areMembersReplaced(await resolveEnsembleArgs(news), parseEnsembleArguments(olds).hosts)))
   );
+}
+
+/** Whether this update switches `active` to the target. After finalizing, that only takes back a refused rollback. */
+async function asksToMigrate(args: EnsembleArgs, olds: Properties, news: Properties): Promise<boolean> {
+  if (olds["activeSide"] !== "source" || news["activeSide"] !== "target") return false;
+  return !(await ifObservable(withEnsembleRuntime(args, (runtime) => isFinalized(runtime, args))));
 }
 
 function wantsSource(olds: Properties, news: Properties): boolean {

@@ -370,4 +370,6 @@ export const PAST_BUGS = {
     "strategy=snapshot; up; up active=target @ intent verify tree#2 @ power-off zk-new1 zk-new2 zk-new3; enable zk-old1 zk-old2; repair zk-new1 zk-new2 zk-new3; power-off zk-old1 zk-old2; up --refresh; recover finalize",
   "a replaced member that a rollback had left frozen was never stopped":
     "strategy=live; up active=target; up active=source @ intent commit#4 @ cut-ssh zk-new3; repair zk-new3; up replace=zk-new3:zk-new5; up active=target",
+  "a finalized stack was advised to set active to source":
+    "default; up active=target; up finalized=true; up replace=zk-new1:zk-new6 @ intent stop zk-new2#2 @ kill; up revert=1; break zk-new3; up --unknown active=source; recover roll-back",
 };
