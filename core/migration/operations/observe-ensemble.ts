@@ -9,8 +9,8 @@ import type { Row } from "../../report/model";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { getEnsembleId, getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
-import { observeServers } from "../../zookeeper/steps/install/observe";
-import { describeDrift, isServing } from "../../zookeeper/steps/install/plan";
+import { isDead, observeServers } from "../../zookeeper/steps/install/observe";
+import { describeDrift, isServing, needsChange } from "../../zookeeper/steps/install/plan";
 import { checkLogDirUnchanged } from "../../zookeeper/steps/install/check-directories";
 import { checkPreflight } from "../../zookeeper/steps/install/check-preflight";
 import { inspectHosts } from "../../zookeeper/steps/install/preflight";
@@ -229,11 +229,8 @@ export async function observeChange(
   const isAbandoned =
     leftDown !== undefined &&
     situation.state === "rolled back" &&
-    migrations.some(({ history }) => isLeftByRollback(args, history)) &&
-    !servers.some(isServing);
-  const hasOtherMembers = rolling.problems.length > 0 || rolling.rounds.some(changesMembers);
-  // Members cannot leave while their hosts forward to the source, because nothing would remove that forwarding later.
-  const isOffline = isAbandoned && hasOtherMembers && !ensemble.mayForward;
+    migrations.some(({ history }) => isLeftByRollback(args, history));
+  const isOffline = isAbandoned && needsOfflineRound(observation, rolling);
   const planned = isOffline ? planOfflineRound(roster, servers, together) : rolling;
   requireNoProblems(planned.problems);
   const rounds = planned.rounds.filter(({ restoresQuorum }) => !(restoresQuorum && leftDown));
@@ -260,6 +257,21 @@ export async function observeChange(
   requireNoProblems(await checkConsumersBeforeRestart({ roster, members: roster.wanted, consumers }));
   const olderData = describeOlderData(older.description, consumers);
   return { ...change, rounds: [{ ...together, olderData: older.data }], olderData };
+}
+
+/** Whether the change of an ensemble that a rollback has abandoned is made with all of its servers disabled. */
+function needsOfflineRound(
+  { runtime, roster, servers }: { runtime: RuntimeContext; roster: Roster; servers: readonly ServerState[] },
+  rolling: PlannedRounds,
+): boolean {
+  const hasOtherMembers = rolling.problems.length > 0 || rolling.rounds.some(changesMembers);
+  // Members cannot leave while their hosts forward to the source, because nothing would remove that forwarding later.
+  if (hasOtherMembers) return !servers.some(isServing) && !runtime.ensemble("target").mayForward;
+  // A server that somebody has started by hand must not be restarted on its outdated data.
+  const args = selectMembers(roster.args, roster.wanted);
+  return servers.some(
+    (state) => roster.wanted.includes(state.name) && !isDead(state) && needsChange(args, state),
+  );
 }
 
 /**

@@ -100,7 +100,7 @@ export function describeRound(
     return ["Remove", `${formatMember(name)}: ${how}`];
   });
   const additions = round.added.map((name): Row => ["Add", formatMember(name)]);
-  if (round.isOffline) return [...removals, ...additions];
+  if (round.isOffline) return [...describeStops(members), ...removals, ...additions];
   if (round.olderData)
     return [...removals, ...additions, ["Restart", `${round.live.join(", ")}: ${ON_OLDER_DATA}`]];
   const hasLeaderLeft = servers.some(({ name, mode }) => mode === "leader" && round.removed.includes(name));
@@ -140,4 +140,11 @@ function groupFileChanges(diffs: Diffs, skippedHosts: readonly string[]): Row[] 
     changes.set(text, { hosts: [...(changes.get(text)?.hosts ?? []), host], text });
   }
   return [...changes.values()].map(({ hosts, text }) => ["Edit", `${hosts.join(", ")} ${text}`]);
+}
+
+function describeStops(members: readonly ServerState[]): Row[] {
+  const running = members.filter(({ mode }) => mode !== "down").map(({ name }) => name);
+  return running.length > 0
+    ? [["Stop", `${running.join(", ")}: their data is out of date since the rollback`]]
+    : [];
 }

@@ -198,7 +198,8 @@ function planWhileDisabled(context: Planning, retirements: readonly Step[], data
     { phase: "install", steps: retirements },
     planConfiguration(args, members),
   ];
-  if (!data) return [directories, ...change];
+  const unconfirmed = members.filter(({ isUnconfirmed }) => isUnconfirmed);
+  if (!data) return [directories, ...change, ...planConfirmations(context, unconfirmed)];
   const copy: Stage = { phase: "install", steps: [stageOlderDataStep(ensemble, data)] };
   return [
     directories,
@@ -337,7 +338,8 @@ export function isServing(state: ServerState): boolean {
   return !isDead(state) && state.mode !== "no quorum";
 }
 
-function needsChange(args: EnsembleArgs, state: ServerState): boolean {
+/** Whether the server lacks the wanted release or files. */
+export function needsChange(args: EnsembleArgs, state: ServerState): boolean {
   // A server without a quorum does not report its version, so it may still run the release that is being replaced.
   const mayRunReplaced = state.replaced !== undefined && state.runningVersion === undefined;
   return (

@@ -372,4 +372,6 @@ export const PAST_BUGS = {
     "strategy=live; up active=target; up active=source @ intent commit#4 @ cut-ssh zk-new3; repair zk-new3; up replace=zk-new3:zk-new5; up active=target",
   "a finalized stack was advised to set active to source":
     "default; up active=target; up finalized=true; up replace=zk-new1:zk-new6 @ intent stop zk-new2#2 @ kill; up revert=1; break zk-new3; up --unknown active=source; recover roll-back",
+  "a change restarted an abandoned target that had been enabled by hand":
+    "target=5; up active=target; up heap=768m @ intent joined after zk-new1#1 @ kill; up active=source; enable zk-new2 zk-new3 zk-new4; up active=target",
 };
