@@ -285,7 +285,7 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
   {
     name: "a consent outlasts the donor that it was given for",
     file: "core/migration/session/consent-scope.ts",
-    text: "!holders.includes(address)",
+    text: "!found.includes(address)",
     instead: 'address === ""',
     caughtBy: "test/unit/model/emptied-ensemble.test.ts",
     title: "the loss of that disk",

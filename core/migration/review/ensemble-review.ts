@@ -145,6 +145,6 @@ function groupFileChanges(diffs: Diffs, skippedHosts: readonly string[]): Row[] 
 function describeStops(members: readonly ServerState[]): Row[] {
   const running = members.filter(({ mode }) => mode !== "down").map(({ name }) => name);
   return running.length > 0
-    ? [["Stop", `${running.join(", ")}: their data is out of date since the rollback`]]
+    ? [["Stop", `${running.join(", ")}: running on the outdated data that a rollback has left`]]
     : [];
 }

@@ -7,14 +7,18 @@ import type { ConsentScope } from "../../engine/journal";
 import { listServerFiles } from "../../zookeeper/server/data/data-directory";
 import { hasEmptiedFiles } from "../../zookeeper/server/lineage";
 import { toMemberData } from "../../zookeeper/server/member-data";
+import { isCommitUnconfirmed } from "../../zookeeper/steps/cutover/commit";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { findDataBaseline } from "../preflight/data-baseline";
 import { findServingSide, type History } from "../state/history";
 import { getRecordedEnsemble } from "../state/sides";
 
-/** Finds the voters of the serving side whose hosts can be reached, and whose files have its data. */
-export async function observeConsentScope(runtime: RuntimeContext, history: History): Promise<ConsentScope> {
-  const side = findServingSide(history);
+/** Finds the voters of a side whose hosts can be reached, and whose files have its data. */
+export async function observeConsentScope(
+  runtime: RuntimeContext,
+  history: History,
+  side = findServingSide(history),
+): Promise<ConsentScope> {
   const baseline = findDataBaseline(history, side);
   const { voters } = getRecordedEnsemble(runtime, history.runs, side);
   const holders = await Promise.all(
@@ -28,8 +32,8 @@ export async function observeConsentScope(runtime: RuntimeContext, history: Hist
 }
 
 /**
- * Whether a copy that the user has counted on is gone. Once the move is committed, only the copies on its destination
- * matter.
+ * Whether a copy that the user has counted on is gone. Once the move's destination has accepted a write, only its copies
+ * matter. Until then, somebody may have ended the outage on the other side.
  */
 export async function hasLossGrown(
   runtime: RuntimeContext,
@@ -37,6 +41,10 @@ export async function hasLossGrown(
   accepted: ConsentScope,
 ): Promise<boolean> {
   const { side, holders } = await observeConsentScope(runtime, history);
-  if (side === accepted.side) return accepted.holders.some((address) => !holders.includes(address));
-  return holders.length < getRecordedEnsemble(runtime, history.runs, side).quorum;
+  const lacksHolder = (found: readonly string[]) =>
+    accepted.holders.some((address) => !found.includes(address));
+  if (side === accepted.side) return lacksHolder(holders);
+  if (holders.length < getRecordedEnsemble(runtime, history.runs, side).quorum) return true;
+  if (!isCommitUnconfirmed(history.pendingMove ?? history.findLastMoveTo(side))) return false;
+  return lacksHolder((await observeConsentScope(runtime, history, accepted.side)).holders);
 }

@@ -8,6 +8,7 @@
 import { z } from "zod";
 import { runUntilEnough } from "../../../engine/enough";
 import { ifReachable, MigrationError } from "../../../engine/errors";
+import type { Run } from "../../../engine/journal";
 import type { Step } from "../../../engine/step";
 import { clientPauseSchema } from "../../../engine/timeline";
 import { formatMs } from "../../../host/deadline";
@@ -124,6 +125,13 @@ export const commit = defineMoveStep({
     return { zxid, clientPause, pinnedMs };
   },
 });
+
+/** Whether the move has a commit that has not seen the destination accept a write. */
+export function isCommitUnconfirmed(move: Run | undefined): boolean {
+  if (!move || !commit.isIn(move.plan)) return false;
+  const result = commit.findResult(move);
+  return !result || result.clientPause.isUnconfirmed === true;
+}
 
 /** Opens the destination, sends the clients of `from` there, and waits for a confirmed write. */
 async function redirectClients(context: Context, fences: ArmedFences) {

@@ -374,4 +374,8 @@ export const PAST_BUGS = {
     "default; up active=target; up finalized=true; up replace=zk-new1:zk-new6 @ intent stop zk-new2#2 @ kill; up revert=1; break zk-new3; up --unknown active=source; recover roll-back",
   "a change restarted an abandoned target that had been enabled by hand":
     "target=5; up active=target; up heap=768m @ intent joined after zk-new1#1 @ kill; up active=source; enable zk-new2 zk-new3 zk-new4; up active=target",
+  "a server that a rollback had left out counted as opened":
+    "strategy=snapshot; up active=target; power-off zk-old3; up active=source @ intent verify tree#2 @ power-off zk-old2; enable zk-new1 zk-new2; power-off zk-new1 zk-new2; repair zk-old2; up --refresh",
+  "voters that had opened at different times counted as a quorum that has served":
+    "source=5 strategy=snapshot; up; up active=target @ intent verify tree#2 @ power-off zk-new1 zk-new2; break zk-new3; repair zk-new1; up; enable zk-old1 zk-old2 zk-old3; power-off zk-old1 zk-old2 zk-old3; repair zk-new2; up",
 };
