@@ -9,6 +9,7 @@ import { hasEmptiedFiles } from "../../zookeeper/server/lineage";
 import { toMemberData } from "../../zookeeper/server/member-data";
 import { isCommitUnconfirmed } from "../../zookeeper/steps/cutover/commit";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { readWritesSincePinned } from "../preflight/abandoned-writes";
 import { findDataBaseline } from "../preflight/data-baseline";
 import { findServingSide, type History } from "../state/history";
 import { getRecordedEnsemble } from "../state/sides";
@@ -45,6 +46,11 @@ export async function hasLossGrown(
     accepted.holders.some((address) => !found.includes(address));
   if (side === accepted.side) return lacksHolder(holders);
   if (holders.length < getRecordedEnsemble(runtime, history.runs, side).quorum) return true;
-  if (!isCommitUnconfirmed(history.pendingMove ?? history.findLastMoveTo(side))) return false;
-  return lacksHolder((await observeConsentScope(runtime, history, accepted.side)).holders);
+  const move = history.pendingMove ?? history.findLastMoveTo(side);
+  if (!move || !isCommitUnconfirmed(move)) return false;
+  const [origin, writes] = await Promise.all([
+    observeConsentScope(runtime, history, accepted.side),
+    readWritesSincePinned(getRecordedEnsemble(runtime, history.runs, accepted.side), move),
+  ]);
+  return lacksHolder(origin.holders) || writes.state === "known";
 }
