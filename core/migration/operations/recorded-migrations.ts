@@ -9,6 +9,8 @@ import { createFinding, toFinding, type Finding } from "../../zookeeper/observat
 import type { ServerStatus } from "../../zookeeper/server/ensemble";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { checkDataIntact } from "../../zookeeper/observation/data-intact";
+import { isCommitUnconfirmed } from "../../zookeeper/steps/cutover/commit";
+import { isOpeningDeferred } from "../preflight/abandoned-side";
 import { findDataBaseline } from "../preflight/data-baseline";
 import { findMigrationsOnHosts, type FoundMigration } from "../preflight/found-migrations";
 import { readFinalizedIds } from "../session/finalized";
@@ -46,7 +48,11 @@ export async function verifyRecordedMigrations(
     );
     const losses = await describeLosses(runtime, statuses, arrived ?? finalized);
     return {
-      findings: [...open.flatMap(describePause), ...losses],
+      findings: [
+        ...open.flatMap(describePause),
+        ...(isTarget ? open.flatMap(describeUnopenedSource) : []),
+        ...losses,
+      ],
       mustServe: arrived !== undefined,
       isUnused: isTarget && open.length > 0 && open.every(({ history }) => history.isSettledOn("source")),
     };
@@ -63,6 +69,19 @@ function describePause({ history }: FoundMigration): Finding[] {
   if (!pause) return [];
   const headline = pause.isUncertain ? "WRITES MAY BE PAUSED by an unfinished cutover" : pause.headline;
   return [createFinding("critical", `${headline}.`, advise`Run ${UP}.`)];
+}
+
+/** The source cannot be asked without the migration's arguments, so this relies on the journal. */
+function describeUnopenedSource({ history }: FoundMigration): Finding[] {
+  if (history.active !== "source" || !isOpeningDeferred(history)) return [];
+  if (!isCommitUnconfirmed(history.findLastMoveTo("source"))) return [];
+  return [
+    createFinding(
+      "critical",
+      "WRITES MAY BE PAUSED: the source accepted no write after the rollback.",
+      advise`Run ${UP}.`,
+    ),
+  ];
 }
 
 async function describeLosses(

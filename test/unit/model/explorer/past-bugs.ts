@@ -378,4 +378,6 @@ export const PAST_BUGS = {
     "strategy=snapshot; up active=target; power-off zk-old3; up active=source @ intent verify tree#2 @ power-off zk-old2; enable zk-new1 zk-new2; power-off zk-new1 zk-new2; repair zk-old2; up --refresh",
   "voters that had opened at different times counted as a quorum that has served":
     "source=5 strategy=snapshot; up; up active=target @ intent verify tree#2 @ power-off zk-new1 zk-new2; break zk-new3; repair zk-new1; up; enable zk-old1 zk-old2 zk-old3; power-off zk-old1 zk-old2 zk-old3; repair zk-new2; up",
+  "status missed a source that had not opened, if the state lacked the migration":
+    "source=1; up active=target @ intent keep forwarding zk-old1#2 @ kill; up active=source @ intent verify tree#2 @ power-off zk-old1",
 };
