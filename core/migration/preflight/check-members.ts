@@ -66,7 +66,9 @@ export async function checkMembers(
     ...view,
     members: view.members.filter(({ id }) => !passedOn.includes(id)),
   }));
-  const undeclared = checkUndeclaredMembers(current, [...hosts, ...lost], ensemble);
+  const listed = views.flatMap(({ members }) => members.flatMap((member) => member.hosts));
+  const joining = heirs.map(({ address }) => address).filter((address) => listed.includes(address));
+  const undeclared = checkUndeclaredMembers(current, [...hosts, ...lost], { side: ensemble.side, joining });
   if (undeclared.length > 0) return undeclared;
   return [
     ...((leader && (await ifReachable(checkLeaderHasNoUndeclaredPeers(leader, [...hosts, ...lost])))) ?? []),
@@ -148,24 +150,28 @@ function refersToHost(member: Member, host: DeclaredMember, views: readonly Memb
   );
 }
 
+/** @param joining the addresses of the new members that some server already lists */
 function checkUndeclaredMembers(
   views: readonly MembershipView[],
   hosts: readonly DeclaredMember[],
-  { side }: Declaration,
+  { side, joining }: Declaration & { readonly joining: readonly string[] },
 ): Problem[] {
   const problems = views.flatMap((view) => {
     const isMemberOnHost = (member: Member, host: DeclaredMember) => refersToHost(member, host, views);
     const unknown = view.members.filter((member) => !hosts.some((host) => isMemberOnHost(member, host)));
+    const unlisted = hosts.filter((host) => !view.members.some((member) => isMemberOnHost(member, host)));
     // Allow one unknown member for each unreachable host, which may be that member under another address.
-    const unasked = hosts.filter(
-      (host) => !host.seen && !view.members.some((member) => isMemberOnHost(member, host)),
-    );
-    return (unknown.length > unasked.length ? unknown : []).map((member) => ({ member, where: view.where }));
+    const unasked = unlisted.filter(({ seen }) => !seen);
+    return (unknown.length > unasked.length ? unknown : []).map((member) => ({
+      member,
+      where: view.where,
+      unlisted,
+    }));
   });
   const uninstalled = hosts.filter(({ seen }) => seen && seen.myid === undefined);
   return problems
     .filter(({ member }, index) => problems.findIndex((first) => first.member.id === member.id) === index)
-    .map(({ where, member }, index) => {
+    .map(({ where, member, unlisted: [dropped] }, index) => {
       const problem = undeclaredMemberProblem(
         where,
         `${member.line}, a member that is not in ${side}.hosts`,
@@ -173,11 +179,21 @@ function checkUndeclaredMembers(
       );
       const inPlace = hosts.find(({ seen }) => seen?.myid === member.id) ?? uninstalled[index];
       const [address] = member.hosts;
-      if (side === "source" || !inPlace || address === undefined) return problem;
+      if (side === "source" || address === undefined) return problem;
+      if (!inPlace && dropped && joining.includes(address))
+        return {
+          ...problem,
+          ...advise`It was to replace a member, so ${replaceHost(dropped.server.name, address)}. ${FINISH_REPLACEMENT}`,
+        };
+      if (!inPlace) return problem;
+      if (joining.includes(inPlace.server.address)) return { ...problem, ...FINISH_REPLACEMENT };
       const advice = advise`That member has not been replaced yet: ${replaceHost(inPlace.server.name, address)}, and run ${UP}.`;
       return { ...problem, ...advice };
     });
 }
+
+/** While the servers disagree about their members, no choice of `hosts` lets a rollback fence every possible quorum. */
+const FINISH_REPLACEMENT = advise`Finish the interrupted replacement first: run ${UP} with ${setting("active", "target")}, and roll back afterwards.`;
 
 /** Until a migration begins, the target's own resource can remove a member that is not in its `hosts`. */
 export function adviseFinishingMemberChange(problem: Problem): Problem {

@@ -380,4 +380,8 @@ export const PAST_BUGS = {
     "source=5 strategy=snapshot; up; up active=target @ intent verify tree#2 @ power-off zk-new1 zk-new2; break zk-new3; repair zk-new1; up; enable zk-old1 zk-old2 zk-old3; power-off zk-old1 zk-old2 zk-old3; repair zk-new2; up",
   "status missed a source that had not opened, if the state lacked the migration":
     "source=1; up active=target @ intent keep forwarding zk-old1#2 @ kill; up active=source @ intent verify tree#2 @ power-off zk-old1",
+  "a rollback had no way out while only one survivor listed the new member":
+    "default; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent start zk-new3#2 @ power-off zk-new3; up revert=1; recover roll-back",
+  "the advice for such a rollback alternated between the old and the new member":
+    "default; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent start zk-new3#2 @ power-off zk-new3; repair zk-new2; recover roll-back",
 };
