@@ -1,6 +1,6 @@
 /** Adapts the advice of a refused change of an ensemble to the migration or rollback that the same update asks for. Pure. */
-import type { Problem } from "../engine/errors";
-import { advise, advisesOtherHosts, OR, restore, setting, UP } from "../engine/remedy";
+import { MigrationError, type Problem } from "../engine/errors";
+import { advise, advisesOtherHosts, OR, restore, SAME_COMMAND, setting, UP } from "../engine/remedy";
 
 /** Adds to the refusal of a change that cannot be postponed that the rollback does not need that change. */
 export function offerRollback(problems: readonly Problem[], edited: string): readonly Problem[] {
@@ -9,6 +9,12 @@ export function offerRollback(problems: readonly Problem[], edited: string): rea
   const own = { fix: last.fix, remedies: last.remedies ?? [[]] };
   const advice = advise`${own} ${OR}To roll back without this change, set ${restore(edited)} back, and run ${UP}.`;
   return [...problems.slice(0, -1), { ...last, ...advice }];
+}
+
+/** Adds to the failure of a replacement that its rest can wait until after the rollback. */
+export function offerRollbackAfterFailure(failure: MigrationError): MigrationError {
+  const advice = advise`${"\n"}The rollback does not need that repair: running ${SAME_COMMAND} again postpones the rest of this change.`;
+  return new MigrationError(failure.code, failure.text, { cause: failure, advice });
 }
 
 /** A migration is refused while the members differ from `hosts`, so advice to change them must hold it back too. */

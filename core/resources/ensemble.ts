@@ -42,7 +42,7 @@ import {
   ensembleSchema,
   assignServerIds,
 } from "../zookeeper/config/args";
-import { adviseSeparateUpdate, offerRollback } from "./ensemble-advice";
+import { adviseSeparateUpdate, offerRollback, offerRollbackAfterFailure } from "./ensemble-advice";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
   acceptInputs,
@@ -210,11 +210,14 @@ export const ensembleLifecycle: Lifecycle = withStoredState({
         outs: await applyEnsemble(await resolveEnsembleArgs(news), news, olds),
       };
     } catch (error) {
+      if (error instanceof Refusal) throw stripStackTrace(error);
+      if (neverRan === true || !haveAddressesChanged(olds, news))
+        throw toPartialFailure(error, id, { ...news, neverRan });
       // A failed change of members keeps the old state, which has the logins of the members that still have to leave. The
       // journal shows the next `check` that work is pending.
-      throw error instanceof Refusal || (neverRan !== true && haveAddressesChanged(olds, news))
-        ? stripStackTrace(error)
-        : toPartialFailure(error, id, { ...news, neverRan });
+      const mayRollBack =
+        error instanceof MigrationError && (await ifObservable(yieldsToRollback(olds, news)));
+      throw stripStackTrace(mayRollBack ? offerRollbackAfterFailure(error) : error);
     }
   },
 
@@ -327,10 +330,7 @@ async function decideWork(
   const [isIncomplete, isUnsettled] = [olds["incomplete"] === true, news["unsettled"] === true];
   if (!isChanged && !isIncomplete && !isUnsettled && !hasDrifted(olds)) return "none";
   if (hasUnknownValue(news)) return "due";
-  if (
-    (await mayPostpone(olds, news)) &&
-    (await isRollbackDue(await resolveEnsembleArgs(news)).catch(rethrowWithoutStack))
-  ) {
+  if (await yieldsToRollback(olds, news)) {
     log(POSTPONED_MESSAGE);
     return "postponed";
   }
@@ -354,6 +354,13 @@ async function decideWork(
   for (const { where, found } of problems)
     log(`postponed: not repaired, since ${reason}: ${where}: ${found}`);
   return "postponed";
+}
+
+async function yieldsToRollback(olds: Properties, news: Properties): Promise<boolean> {
+  return (
+    (await mayPostpone(olds, news)) &&
+    isRollbackDue(await resolveEnsembleArgs(news)).catch(rethrowWithoutStack)
+  );
 }
 
 /**

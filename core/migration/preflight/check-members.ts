@@ -37,7 +37,7 @@ interface MembershipView {
   readonly members: readonly Member[];
 }
 
-interface MemberCheckOptions {
+export interface MemberCheckOptions extends Partial<Pick<UnfinishedReplacements, "returned">> {
   /** Accepts declared hosts that are not members, because they may be about to join. @default false */
   readonly onlyUndeclared?: boolean;
   /** The ids that new members were given. Their predecessors are disabled, but may still be listed. @default none */
@@ -48,7 +48,7 @@ interface MemberCheckOptions {
 export async function checkMembers(
   ensemble: Ensemble,
   facts: EnsembleFacts,
-  { onlyUndeclared = false, heirs = [] }: MemberCheckOptions = {},
+  { onlyUndeclared = false, heirs = [], returned = [] }: MemberCheckOptions = {},
 ): Promise<Problem[]> {
   if (!facts.servers.some(isMember)) return [];
   const found = ensemble.withTraits({
@@ -68,7 +68,11 @@ export async function checkMembers(
   }));
   const listed = views.flatMap(({ members }) => members.flatMap((member) => member.hosts));
   const joining = heirs.map(({ address }) => address).filter((address) => listed.includes(address));
-  const undeclared = checkUndeclaredMembers(current, [...hosts, ...lost], { side: ensemble.side, joining });
+  const undeclared = checkUndeclaredMembers(current, [...hosts, ...lost], {
+    side: ensemble.side,
+    joining,
+    returned,
+  });
   if (undeclared.length > 0) return undeclared;
   return [
     ...((leader && (await ifReachable(checkLeaderHasNoUndeclaredPeers(leader, [...hosts, ...lost])))) ?? []),
@@ -150,11 +154,17 @@ function refersToHost(member: Member, host: DeclaredMember, views: readonly Memb
   );
 }
 
-/** @param joining the addresses of the new members that some server already lists */
+interface UnfinishedReplacements {
+  /** The addresses of the new members that some server already lists. */
+  readonly joining: readonly string[];
+  /** The addresses of the members that were lost when their replacement began, and that run again. */
+  readonly returned: readonly string[];
+}
+
 function checkUndeclaredMembers(
   views: readonly MembershipView[],
   hosts: readonly DeclaredMember[],
-  { side, joining }: Declaration & { readonly joining: readonly string[] },
+  { side, joining, returned }: Declaration & UnfinishedReplacements,
 ): Problem[] {
   const problems = views.flatMap((view) => {
     const isMemberOnHost = (member: Member, host: DeclaredMember) => refersToHost(member, host, views);
@@ -186,7 +196,8 @@ function checkUndeclaredMembers(
           ...advise`It was to replace a member, so ${replaceHost(dropped.server.name, address)}. ${FINISH_REPLACEMENT}`,
         };
       if (!inPlace) return problem;
-      if (joining.includes(inPlace.server.address)) return { ...problem, ...FINISH_REPLACEMENT };
+      if (joining.includes(inPlace.server.address) && returned.includes(address))
+        return { ...problem, ...FINISH_REPLACEMENT };
       const advice = advise`That member has not been replaced yet: ${replaceHost(inPlace.server.name, address)}, and run ${UP}.`;
       return { ...problem, ...advice };
     });

@@ -8,7 +8,7 @@ import type { ConsumerState } from "../../consumers/driver";
 import type { Problem } from "../../engine/errors";
 import { movesWholeEnsemble, type Route } from "../../engine/route";
 import { getEnsembleId, type EnsembleArgs } from "../../zookeeper/config/args";
-import { readIdRecords, type IdRecord } from "../../zookeeper/server/id-records";
+import { readIdRecords } from "../../zookeeper/server/id-records";
 import { getConfiguredSettings } from "../../zookeeper/config/config-files";
 import { readInteger } from "../../zookeeper/config/setting-values";
 import {
@@ -37,7 +37,7 @@ import {
   checkTargetNotStandalone,
   findReplicationBlocker,
 } from "./check-live";
-import { adviseFinishingMemberChange, checkMembers } from "./check-members";
+import { adviseFinishingMemberChange, checkMembers, type MemberCheckOptions } from "./check-members";
 import { checkQuorumReachable, checkSessionIdsFitExtendedTypes, checkTargetVersion } from "./check-move";
 import { checkReservedAddress } from "./check-reserved-address";
 import {
@@ -71,7 +71,7 @@ import { checkReplicationCanKeepUp } from "./load";
 import { checkLostMembers } from "./lost-members";
 import { checkAnnouncedAddresses } from "./quorum-network";
 import { checkAclsReadable, checkTargetHeap, scanLeaderSnapshot } from "./source-data";
-import { checkFormerMembersStopped } from "./former-members";
+import { checkFormerMembersStopped, listServersThatReach } from "./former-members";
 import { checkStrayServers } from "./stray-servers";
 import { checkTargetReplaceable } from "./target-data";
 import { checkTargetReachable } from "./target-hosts";
@@ -298,11 +298,11 @@ function replacesTargetData({ standby, route, stoppedTarget, target }: ObservedM
 async function checkAllMembersStoppable(
   ensemble: Ensemble,
   facts: EnsembleFacts,
-  heirs?: readonly IdRecord[],
+  replacements?: MemberCheckOptions,
 ): Promise<Problem[]> {
   return [
     ...(await checkServerProcessesVisible(ensemble, facts)),
-    ...(await checkMembers(ensemble, facts, { onlyUndeclared: true, heirs })),
+    ...(await checkMembers(ensemble, facts, { ...replacements, onlyUndeclared: true })),
   ];
 }
 
@@ -331,11 +331,14 @@ async function checkTargetMembersForRollback({
     seen.servers.map(({ host }) => host),
     getEnsembleId(args.target),
   );
-  return checkAllMembersStoppable(
-    target,
-    facts,
-    records.filter(({ isIssued }) => isIssued),
-  );
+  const heirs = records.filter(({ isIssued }) => isIssued);
+  const problems = await checkAllMembersStoppable(target, facts, { heirs });
+  if (problems.length === 0) return [];
+  // Probing a dead host takes a timeout, and only the advice depends on it.
+  const lost = records.filter(({ wasLost }) => wasLost).map(({ address }) => address);
+  const witnesses = await Promise.all(lost.map((address) => listServersThatReach(seen.servers, address)));
+  const returned = lost.filter((_, index) => witnesses[index]?.length);
+  return returned.length > 0 ? checkAllMembersStoppable(target, facts, { heirs, returned }) : problems;
 }
 
 function selectSeen(ensemble: Ensemble, facts: EnsembleFacts): Ensemble {

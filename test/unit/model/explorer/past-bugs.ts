@@ -382,6 +382,10 @@ export const PAST_BUGS = {
     "source=1; up active=target @ intent keep forwarding zk-old1#2 @ kill; up active=source @ intent verify tree#2 @ power-off zk-old1",
   "a rollback had no way out while only one survivor listed the new member":
     "default; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent start zk-new3#2 @ power-off zk-new3; up revert=1; recover roll-back",
-  "the advice for such a rollback alternated between the old and the new member":
+  "the advice of a refused rollback alternated between the old and the new member":
     "default; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent start zk-new3#2 @ power-off zk-new3; repair zk-new2; recover roll-back",
+  "a replacement that failed before a rollback did not say that the rollback can proceed":
+    "target=5; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent stop zk-new3#2 @ kill; break zk-new6; recover roll-back",
+  "a rollback was advised to wait for a new member that could not start":
+    "default; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent start zk-new3#2 @ power-off zk-new3; repair zk-new3; break zk-new6; recover roll-back",
 };
