@@ -71,14 +71,18 @@ export async function readWritesSinceAbandoned(
 ): Promise<Writes> {
   const ensemble = getRecordedEnsemble(runtime, history.runs, side);
   const { dataDir, dataLogDir } = ensemble;
-  const unfinished = history.pendingMove ?? history.standby;
   const move = history.findLastMoveTo(getOppositeSide(side));
+  // Several undos can be unfinished at once, each on the hosts that it could not reach.
+  const unfinished = history.runs
+    .slice(move ? history.runs.indexOf(move) + 1 : 0)
+    .filter(({ plan, outcome }) => plan.operation.kind === "move" && outcome === undefined);
   const own = findLastCopiedZxid(history, side);
   return collectWrites(ensemble, async (server) => {
-    if (unfinished && (await hasBackup(server.host, { dataDir, dataLogDir, run: unfinished.id }))) {
+    for (const run of unfinished.toReversed()) {
+      if (!(await hasBackup(server.host, { dataDir, dataLogDir, run: run.id }))) continue;
       // The unfinished move has replaced this server's data, so check the copy. The original files were checked before
       // their backup.
-      return readClientWritesInCopiedData(server, unfinished);
+      return readClientWritesInCopiedData(server, run);
     }
     // Report no writes for a target that no rollback has copied: it was either never abandoned, or its loss was
     // accepted.

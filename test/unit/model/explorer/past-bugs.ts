@@ -388,4 +388,6 @@ export const PAST_BUGS = {
     "target=5; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent stop zk-new3#2 @ kill; break zk-new6; recover roll-back",
   "a rollback was advised to wait for a new member that could not start":
     "default; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent start zk-new3#2 @ power-off zk-new3; repair zk-new3; break zk-new6; recover roll-back",
+  "the copy that an earlier undo had left behind was taken for clients' writes":
+    "default; up active=target; standby --keep; power-off zk-old3; up active=source @ intent expected tree#1 @ power-off zk-old2; recover roll-back",
 };
