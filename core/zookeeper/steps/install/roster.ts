@@ -112,9 +112,7 @@ export function buildRoster(args: EnsembleArgs, { leaving, sightings, records }:
     wasLost: !sightings.has(name),
   }));
   for (const { name, id, address } of toVoters(wanted)) {
-    const heir = mergeIdRecords([...records, ...updates]).find(
-      (record) => record.isIssued && record.id === id && record.address !== address,
-    );
+    const heir = findHeir({ id, address }, records, updates);
     if (!heir || !sightings.has(name)) continue;
     // The replacement of this member was abandoned. Its heir is configured only after the member has been disabled.
     const heirName = wanted.find((other) => getHostAddress(hosts, other) === heir.address);
@@ -168,6 +166,24 @@ export function buildFirstRoster(args: EnsembleArgs, records: readonly IdRecord[
   );
   assignNewIds(args, ids, { records, vacant: [] });
   return { ...toPlainRoster({ ...args, myIds: Object.fromEntries(ids) }), idRecords: records };
+}
+
+/**
+ * Finds the host to which a replacement has given the member's id, unless this change disables that host.
+ * @param leaving the new records of the members that leave
+ */
+function findHeir(
+  { id, address }: Voter,
+  records: readonly IdRecord[],
+  leaving: readonly IdRecord[],
+): IdRecord | undefined {
+  const hasLeft = records.some(
+    (record) => record.id === id && record.address === address && !record.isIssued,
+  );
+  return [
+    ...mergeIdRecords([...records, ...leaving]).filter(({ isIssued }) => isIssued),
+    ...leaving.filter(({ wasLost }) => wasLost && hasLeft),
+  ].find((record) => record.id === id && record.address !== address);
 }
 
 function findOtherHolder(records: readonly IdRecord[], id: number, address: string): IdRecord | undefined {

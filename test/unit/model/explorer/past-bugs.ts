@@ -390,4 +390,6 @@ export const PAST_BUGS = {
     "default; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent start zk-new3#2 @ power-off zk-new3; repair zk-new3; break zk-new6; recover roll-back",
   "the copy that an earlier undo had left behind was taken for clients' writes":
     "default; up active=target; standby --keep; power-off zk-old3; up active=source @ intent expected tree#1 @ power-off zk-old2; recover roll-back",
+  "a member took its id back from a replacement that was only cut off":
+    "default; up active=target; up finalized=true; up heap=512m; up readdress=zk-new2:zk-new5 @ intent stop zk-new1#2 @ partition zk-new1 zk-new2 zk-new3; up revert=1; recover finalize",
 };
