@@ -180,7 +180,8 @@ export class Ledger {
       other === this.side && getMembers(cluster, other).some(({ isEnabledByHand }) => isEnabledByHand);
     this.hasTwoHistories ||= this.isInEvent && wroteByHand && writes < cluster.acknowledged;
     if (this.hasTwoHistories) return;
-    if (side === "source" && this.hasConsent) this.excuseUnfencedTarget();
+    const isRestart = this.isInEvent && side === this.side;
+    if (side === "source" && this.hasConsent && !isRestart) this.excuseUnfencedTarget();
     if (this.openSides.includes(other)) {
       const summary = `the ${side} opens while the ${other} accepts writes${isOpenedByHand(other) ? " after a start by hand" : ""}`;
       this.violation ??= { property: "one writer", summary };
