@@ -6,12 +6,13 @@
  * (`journal/quorum.ts`). The remaining hosts may then have missed a rollback, so nothing may answer at a retired address.
  */
 import { defineProblem, ifObservable, ifReachable, Refusal, type Problem } from "../../engine/errors";
-import { advise, moveOption, OR, repair, SAME_COMMAND, UP } from "../../engine/remedy";
+import { advise, moveOption, OR, repair, SAME_COMMAND, unset, UP } from "../../engine/remedy";
 import { pingScript } from "../../host/reachable";
 import { acceptsConnectionFromAny } from "../../zookeeper/server/stopped";
 import { listServerNames } from "../../zookeeper/server/ensemble";
 import { checkOperation, readSituation } from "../state/allowed-operations";
 import type { MigrationArgs } from "../state/args";
+import type { History } from "../state/history";
 import { readMigrationHistory, withMigrationRuntime } from "./open";
 import { shortenConnectTimeouts } from "./runtime";
 
@@ -37,18 +38,44 @@ export async function excludeRetiredHosts(args: MigrationArgs): Promise<Migratio
     if (running.length > 0) throw await createRefusal(stillAnswersProblem(running));
     if (missing.length > 0 && !args.sourceRetired)
       throw await createRefusal(unreachableProblem(retiredHosts));
+    if (missing.length >= servers.length / 2) await requireRepointingsRecorded({ ...args, retiredHosts });
     return { ...args, retiredHosts };
   });
 }
 
 /** Completes a refusal, so that nobody gives up an old host only to learn that it is too early to finalize. */
 async function checkStateAllowsFinalizing(args: MigrationArgs): Promise<Problem[]> {
-  const history = await ifObservable(
-    withMigrationRuntime(args, (runtime) => readMigrationHistory(runtime, args)),
-  );
+  const history = await readRemainingHistory(args);
   const consumers = args.consumers.map(({ name }) => name);
   return history ? checkOperation(readSituation(history, consumers), { operation: "finalize" }) : [];
 }
+
+/**
+ * The usual advice for a consumer that is not repointed is an update without `finalized`, which needs the old hosts.
+ * They may also be the only ones to have journaled its repointing.
+ */
+async function requireRepointingsRecorded(args: MigrationArgs): Promise<void> {
+  const history = await readRemainingHistory(args);
+  if (!history || readSituation(history).state !== "migrated") return;
+  const behind = args.consumers.filter(({ name }) => history.awaitsRepointing(name));
+  if (behind.length > 0)
+    throw new Refusal(behind.map(({ name }) => repointingUnrecordedProblem(name, args.retiredHosts ?? [])));
+}
+
+function readRemainingHistory(args: MigrationArgs): Promise<History | undefined> {
+  return ifObservable(withMigrationRuntime(args, (runtime) => readMigrationHistory(runtime, args)));
+}
+
+const repointingUnrecordedProblem = defineProblem(
+  "repointing-not-recorded",
+  (consumer: string, retired: readonly string[]) => ({
+    where: `consumers.${consumer}`,
+    found: "a consumer that the journal on the remaining hosts does not show as repointed",
+    expected: "every declared consumer on the target before finalizing",
+    ...advise`Bring ${repair(retired, "the old hosts")} back, remove ${unset("finalized")}, and run ${UP}.
+    ${OR}Or make sure that it uses the new addresses, remove ${unset(`consumers.${consumer}`, "the consumer")}, and run ${SAME_COMMAND} again.`,
+  }),
+);
 
 const unreachableProblem = defineProblem("finalize-source-unreachable", (names: readonly string[]) => ({
   where: names.join(", "),

@@ -392,4 +392,6 @@ export const PAST_BUGS = {
     "default; up active=target; standby --keep; power-off zk-old3; up active=source @ intent expected tree#1 @ power-off zk-old2; recover roll-back",
   "a member took its id back from a replacement that was only cut off":
     "default; up active=target; up finalized=true; up heap=512m; up readdress=zk-new2:zk-new5 @ intent stop zk-new1#2 @ partition zk-new1 zk-new2 zk-new3; up revert=1; recover finalize",
+  "a repointing that only the retired hosts had journaled blocked finalizing":
+    "target=1 forwarding=false; up active=target; break-login zk-new1; up consumer=true; recover retire",
 };
