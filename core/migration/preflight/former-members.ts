@@ -31,9 +31,9 @@ export async function checkFormerMembersStopped(ensemble: Ensemble, args: Ensemb
   const isDeclared = ({ address }: IdRecord) => servers.some((server) => server.address === address);
   const records = await readIdRecords(hosts, getEnsembleId(args));
   // The host of a disabled member may run another ensemble by now, so it is probed only if no declared member leads.
-  const suspectsDisabled = !records.every(isDeclared) && (await hasUndeclaredLeader(ensemble));
+  const isLedFromOutside = !records.every(isDeclared) && (await hasUndeclaredLeader(ensemble));
   const suspects = records.filter(
-    (record) => record.wasLost || ((record.isIssued || suspectsDisabled) && !isDeclared(record)),
+    (record) => record.wasLost || ((record.isIssued || isLedFromOutside) && !isDeclared(record)),
   );
   if (suspects.length === 0) return [];
   // After an interrupted change the arguments are outdated, so the other servers' lists decide who is a member.
@@ -48,26 +48,41 @@ export async function checkFormerMembersStopped(ensemble: Ensemble, args: Ensemb
   const peers = servers.flatMap(({ address }, index) =>
     (installations[index]?.voters ?? []).filter((voter) => voter.address !== address),
   );
-  const checks = suspects
-    .filter((record) => !isMember(record))
-    .map(async (record) => {
-      const answers = await askFromEachHost(servers, record.address);
-      if (!answers.some(({ isRunning }) => isRunning)) return [];
-      const replaced = peers.find(({ id }) => record.isIssued && id === record.id);
-      if (!replaced || !answers.some(hasLeader)) return [formerMemberRunsProblem(record, args)];
-      // If the user has since replaced that member in `hosts` with a third host, the advice names that host instead.
-      const inPlace =
-        servers.find(({ address }) => address === replaced.address) ??
-        servers.find(({ address }) => !peers.some((peer) => peer.address === address));
-      return [replacementUnfinishedProblem(record, inPlace?.name ?? replaced.address)];
-    });
+  const checks = suspects.map(async (record) => {
+    if (isMember(record)) return isLedFromOutside ? checkPredecessorUndeclared(record, records, servers) : [];
+    const answers = await askFromEachHost(servers, record.address);
+    if (!answers.some(({ isRunning }) => isRunning)) return [];
+    const replaced = peers.find(({ id }) => record.isIssued && id === record.id);
+    if (!replaced || !answers.some(hasLeader)) return [formerMemberRunsProblem(record, args)];
+    // If the user has since replaced that member in `hosts` with a third host, the advice names that host instead.
+    const inPlace =
+      servers.find(({ address }) => address === replaced.address) ??
+      servers.find(({ address }) => !peers.some((peer) => peer.address === address));
+    return [replacementUnfinishedProblem(record, inPlace?.name ?? replaced.address)];
+  });
   return (await Promise.all(checks)).flat();
 }
 
-/** A former member that was enabled by hand can be elected with the id that its successor has. */
+/** Explains a missing leader if a new member is listed already, while `hosts` still has the member that it replaces. */
+function checkPredecessorUndeclared(
+  heir: IdRecord,
+  records: readonly IdRecord[],
+  servers: readonly Server[],
+): Problem[] {
+  const predecessor = servers.find(({ address }) =>
+    records.some((record) => record.id === heir.id && record.address === address),
+  );
+  return heir.isIssued && predecessor ? [replacementUnfinishedProblem(heir, predecessor.name)] : [];
+}
+
+/** Any server with a listed id can be elected: a member's replacement, or a former member that was enabled by hand. */
 async function hasUndeclaredLeader(ensemble: Ensemble): Promise<boolean> {
   const statuses = await ensemble.status({ quick: true });
-  return statuses.every(({ answer }) => answer?.kind === "serving" && answer.mode === "follower");
+  const running = statuses.filter(({ answer }) => answer?.kind !== "refused");
+  return (
+    running.length > 0 &&
+    running.every(({ answer }) => answer?.kind === "serving" && answer.mode === "follower")
+  );
 }
 
 /** Lists the members whose ids an interrupted replacement has passed on. The new hosts may have acknowledged writes in their place. */

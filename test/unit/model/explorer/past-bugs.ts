@@ -394,4 +394,6 @@ export const PAST_BUGS = {
     "default; up active=target; up finalized=true; up heap=512m; up readdress=zk-new2:zk-new5 @ intent stop zk-new1#2 @ partition zk-new1 zk-new2 zk-new3; up revert=1; recover finalize",
   "a repointing that only the retired hosts had journaled blocked finalizing":
     "target=1 forwarding=false; up active=target; break-login zk-new1; up consumer=true; recover retire",
+  "nothing explained the missing leader while a reverted replacement led":
+    "source=1 target=5; up active=target; hang zk-new5; up readdress=zk-new5:zk-new6 @ intent confirm zk-new1#2 @ kill zk-old1; up revert=1; elect zk-new5; recover retire",
 };
