@@ -11,7 +11,7 @@ export function offerRollback(problems: readonly Problem[], edited: string): rea
   return [...problems.slice(0, -1), { ...last, ...advice }];
 }
 
-/** Adds to the failure of a replacement that its rest can wait until after the rollback. */
+/** Extends the error of a failed member replacement with the advice that a retry rolls back without finishing it. */
 export function offerRollbackAfterFailure(failure: MigrationError): MigrationError {
   const advice = advise`${"\n"}The rollback does not need that repair: running ${SAME_COMMAND} again postpones the rest of this change.`;
   return new MigrationError(failure.code, failure.text, { cause: failure, advice });

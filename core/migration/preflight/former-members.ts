@@ -75,7 +75,7 @@ function checkPredecessorUndeclared(
   return heir.isIssued && predecessor ? [replacementUnfinishedProblem(heir, predecessor.name)] : [];
 }
 
-/** Any server with a listed id can be elected: a member's replacement, or a former member that was enabled by hand. */
+/** Whether the leader is outside `hosts`. Votes are counted by id, so a member's replacement or predecessor can be elected. */
 async function hasUndeclaredLeader(ensemble: Ensemble): Promise<boolean> {
   const statuses = await ensemble.status({ quick: true });
   const running = statuses.filter(({ answer }) => answer?.kind !== "refused");

@@ -334,7 +334,7 @@ async function checkTargetMembersForRollback({
   const heirs = records.filter(({ isIssued }) => isIssued);
   const problems = await checkAllMembersStoppable(target, facts, { heirs });
   if (problems.length === 0) return [];
-  // Probing a dead host takes a timeout, and only the advice depends on it.
+  // Lost hosts are probed only to choose the advice of a refusal, because a dead host costs a timeout.
   const lost = records.filter(({ wasLost }) => wasLost).map(({ address }) => address);
   const witnesses = await Promise.all(lost.map((address) => listServersThatReach(seen.servers, address)));
   const returned = lost.filter((_, index) => witnesses[index]?.length);

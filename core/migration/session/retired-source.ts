@@ -55,6 +55,7 @@ async function checkStateAllowsFinalizing(args: MigrationArgs): Promise<Problem[
  * They may also be the only ones to have journaled its repointing.
  */
 async function requireRepointingsRecorded(args: MigrationArgs): Promise<void> {
+  if (args.consumers.length === 0) return;
   const history = await readRemainingHistory(args);
   if (!history || readSituation(history).state !== "migrated") return;
   const behind = args.consumers.filter(({ name }) => history.awaitsRepointing(name));

@@ -126,7 +126,7 @@ export const commit = defineMoveStep({
   },
 });
 
-/** Whether the move has a commit that has not seen the destination accept a write. */
+/** Whether the move's commit is unfinished, or its test write to the destination failed. False for a plan without a commit. */
 export function isCommitUnconfirmed(move: Run | undefined): boolean {
   if (!move || !commit.isIn(move.plan)) return false;
   const result = commit.findResult(move);

@@ -1,4 +1,4 @@
-/** The properties excuse any loss under a consent, so they do not show whether that consent should have lapsed. */
+/** Tests when `acceptDataLoss` expires. The explorer's durability check permits these losses while that option is set. */
 import "../operator";
 import { parseCommand, parseSequence } from "./sequence";
 import { createSimulator } from "./simulation";
