@@ -27,4 +27,9 @@ export function isQuorum(present: readonly boolean[], sourceHosts = DEFAULT_SOUR
   return lead > 0 || (lead === 0 && present[0] === true);
 }
 
+/** Like {@link isQuorum}, for the hosts of a single ensemble. */
+export function includesQuorum(hosts: readonly string[], isPresent: (host: string) => boolean): boolean {
+  return isQuorum(hosts.map(isPresent), hosts.length);
+}
+
 const DEFAULT_SOURCE_HOST_COUNT = 3;

@@ -2,11 +2,14 @@
  * Warns that `up` will or may fail, for work that a preview must not refuse. A refusal would keep `up` from ending a write
  * pause or from repairing the ensemble. Each exported function returns the texts of its warnings, and changes nothing.
  */
+import { listHostNames } from "../../arguments/hosts";
 import { getOppositeSide } from "../../engine/advice";
 import { formatProblem } from "../../engine/errors";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide, Move } from "../../engine/operation";
+import { findReachable } from "../../host/reachable";
+import { includesQuorum } from "../../journal/quorum";
 import { probePort } from "../../zookeeper/protocol/try-port";
 import { start } from "../../zookeeper/steps/service/start";
 import { backUpData } from "../../zookeeper/steps/undo/back-up-data";
@@ -45,6 +48,18 @@ export async function predictMaintenanceFailure(context: MigrationContext): Prom
   return [
     ...formatFaultWarning(faults),
     ...critical.map((text) => `pulumi up is expected to fail, unless it resolves this: ${text}`),
+  ];
+}
+
+/** Predicts the error of `requireJournalOnTarget`. */
+export async function predictJournalFailure({ runtime, args }: MigrationContext): Promise<string[]> {
+  if (args.active === "source" || args.finalized) return [];
+  const names = listHostNames(args.target.hosts);
+  const reachable = await findReachable(names.map((name) => runtime.host(name)));
+  if (includesQuorum(names, (name) => reachable.has(name))) return [];
+  const missing = names.filter((name) => !reachable.has(name)).join(", ");
+  return [
+    `without SSH access to ${missing}, the target cannot journal a change of the migration, so pulumi up fails after making one`,
   ];
 }
 

@@ -49,7 +49,7 @@ import {
 import { summarizeFacts } from "../review/review";
 import { planRollback } from "../prepare/rollback";
 import { type ReviewedChoices, requestsWholeEnsemble, mayFallBack } from "../state/route";
-import { isOriginDown, requireOutcomeVerified } from "./verification";
+import { isOriginDown, requireJournalOnTarget, requireOutcomeVerified } from "./verification";
 import { isReplicationRefusal, isUndoneAsOutdated } from "./fallback";
 import {
   dropCachedDiscovery,
@@ -93,6 +93,7 @@ export async function moveData(
     // Maintenance is postponed while fenced consumers are waiting to be repointed.
     if (moved.timeline.length === 0 || args.consumers.length === 0) await runMaintenance(session, args);
     await requireOutcomeVerified(session, args);
+    await requireJournalOnTarget(session, args);
     return moved;
   });
 }
@@ -145,6 +146,7 @@ export async function repointOrRollBack(args: RepointArgs, caller: Caller): Prom
     if (migration.consumers.some(({ name }) => awaitsRepointing(name))) return repointed;
     await runMaintenance(session, migration);
     await requireOutcomeVerified(session, migration);
+    await requireJournalOnTarget(session, migration);
     return repointed;
   });
 }

@@ -77,6 +77,7 @@ import { concealSecrets } from "../../report/conceal";
 import { collectMigrationSecrets } from "../session/secrets";
 import { formatStandbyRow, observeStandby, standbyDivergedProblem } from "./standby-status";
 import {
+  predictJournalFailure,
   predictMaintenanceFailure,
   predictRepointFailure,
   predictResumeFailure,
@@ -162,8 +163,10 @@ async function checkAndPreview(recorded: PreviewContext, caller: Caller): Promis
   if (problems.length > 0) return { problems };
   await checkBeforeActions({ ...context, precedesRepairs: true }, actions);
   if (actions.some(({ kind }) => kind === "finalize")) await checkBeforeFinalize(context);
-  if (deferred) return previewWithDeferredSteps(context, { deferred, actions }, caller);
-  return previewActions(context, actions, caller);
+  const preview = deferred
+    ? await previewWithDeferredSteps(context, { deferred, actions }, caller)
+    : await previewActions(context, actions, caller);
+  return appendWarnings(context, preview, () => predictJournalFailure(context));
 }
 
 /** Returns the history as it will be once `up` has withdrawn an interrupted commit, if it has to. */
@@ -214,9 +217,7 @@ async function previewActions(
         return previewUndo(context, how.run, "nothing: nobody has used the target yet");
       const previewMove = first.to === "target" ? previewMoveToTarget : previewRollback;
       const preview = await appendStandbyRows(context, await previewMove(context, caller));
-      if (!("summary" in preview)) return preview;
-      const warnings = await warnOfFailure(context, () => predictMoveFailure(context, first.to));
-      return { ...preview, summary: [...preview.summary, ...warnings] };
+      return appendWarnings(context, preview, () => predictMoveFailure(context, first.to));
     }
   }
 }
@@ -416,6 +417,18 @@ async function previewResumption(
 async function warnOfFailure(context: PreviewContext, predict: () => Promise<string[]>): Promise<Row[]> {
   const warnings = context.runsCheckSteps === false ? [] : await predict();
   return warnings.map((text) => ["Warning", text]);
+}
+
+async function appendWarnings(
+  context: PreviewContext,
+  preview: Preview,
+  predict: () => Promise<string[]>,
+): Promise<Preview> {
+  if ("problems" in preview) return preview;
+  const warnings = await warnOfFailure(context, predict);
+  return "isSettled" in preview
+    ? { ...preview, found: [...preview.found, ...warnings] }
+    : { ...preview, summary: [...preview.summary, ...warnings] };
 }
 
 function formatProblemWarnings(

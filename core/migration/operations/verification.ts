@@ -143,6 +143,26 @@ export async function requireOutcomeVerified(
 }
 
 /**
+ * The old hosts alone are a quorum of the journal, but a successful `up` allows the operator to retire them. So a
+ * migration succeeds only once the target's hosts can tell by themselves that it has ended.
+ *
+ * @throws MigrationError `journal-not-on-target`, but not before the last repointing, which the error would prevent
+ */
+export async function requireJournalOnTarget(session: Session, args: MigrationArgs): Promise<void> {
+  const { active, finalized, awaitsRepointing } = readHistory(await session.runs());
+  if (active === "source" || finalized || args.consumers.some(({ name }) => awaitsRepointing(name))) return;
+  const stale = await session.replicateJournal(listHostNames(args.target.hosts));
+  if (stale.length > 0)
+    throw new MigrationError(
+      "journal-not-on-target",
+      `${stale.join(", ")}: cannot write the journal. The target serves, but a majority of its hosts must record that before the old hosts can be retired.`,
+      {
+        advice: advise`Restore ${repair(stale, "SSH access and free disk space")}, and run ${SAME_COMMAND} again.`,
+      },
+    );
+}
+
+/**
  * Whether the side that a move copies from is down for another reason than the move's fence, so that no undo brings it
  * back. A server on an unreachable host may be serving.
  */

@@ -50,10 +50,7 @@ async function checkStateAllowsFinalizing(args: MigrationArgs): Promise<Problem[
   return history ? checkOperation(readSituation(history, consumers), { operation: "finalize" }) : [];
 }
 
-/**
- * The usual advice for a consumer that is not repointed is an update without `finalized`, which needs the old hosts.
- * They may also be the only ones to have journaled its repointing.
- */
+/** The usual advice for a consumer that is not repointed is an update without `finalized`, which needs the old hosts. */
 async function requireRepointingsRecorded(args: MigrationArgs): Promise<void> {
   if (args.consumers.length === 0) return;
   const history = await readRemainingHistory(args);

@@ -392,6 +392,10 @@ export const PAST_BUGS = {
     "default; up active=target; standby --keep; power-off zk-old3; up active=source @ intent expected tree#1 @ power-off zk-old2; recover roll-back",
   "a member took its id back from a replacement that was only cut off":
     "default; up active=target; up finalized=true; up heap=512m; up readdress=zk-new2:zk-new5 @ intent stop zk-new1#2 @ partition zk-new1 zk-new2 zk-new3; up revert=1; recover finalize",
+  "a migration succeeded although only the old hosts had journaled its end":
+    "target=1; up; up active=target @ intent stop zk-old3#2 @ cut-ssh zk-new1; recover retire",
+  "an update did not copy the journal to a target that had missed the end of the migration":
+    "target=1; up; up active=target @ intent stop zk-old3#2 @ cut-ssh zk-new1; repair zk-new1; up; recover retire",
   "a repointing that only the retired hosts had journaled blocked finalizing":
     "target=1 forwarding=false; up active=target; break-login zk-new1; up consumer=true; recover retire",
   "nothing explained the missing leader while a reverted replacement led":

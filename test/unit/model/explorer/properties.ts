@@ -102,7 +102,8 @@ function checkPreview({ driver, command, configuration, preview, outcome, hadFau
     /is expected to fail|while these faults last|the move will be refused|is planned once that is done/.test(
       shown,
     ) ||
-    (shown.includes("fails its final verification") && outcome.error.includes("[outcome-not-verified]"));
+    (shown.includes("fails its final verification") && outcome.error.includes("[outcome-not-verified]")) ||
+    (shown.includes("the target cannot journal") && outcome.error.includes("[journal-not-on-target]"));
   if (outcome.end !== "failed" || hasHiddenFault || wasWarned) return undefined;
   return {
     summary: `up fails after a green preview ${summarizeError(outcome.error)}`,
