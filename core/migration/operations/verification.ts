@@ -43,7 +43,6 @@ import type { MigrationContext } from "../state/context";
 import { findServingSide, hasFenced, readHistory, type History } from "../state/history";
 import { listDeferredSteps } from "../prepare/deferred";
 import { checkAbandonedSide, findAbandonedSide } from "../preflight/abandoned-side";
-import { listStaleTargetHosts } from "../session/open";
 import type { Session } from "../session/session";
 import { recordOutage } from "../session/status";
 import { verifyForwarding } from "./verify-forwarding";
@@ -152,9 +151,7 @@ export async function requireOutcomeVerified(
 export async function requireJournalOnTarget(session: Session, args: MigrationArgs): Promise<void> {
   const { active, finalized, awaitsRepointing } = readHistory(await session.runs());
   if (active === "source" || finalized || args.consumers.some(({ name }) => awaitsRepointing(name))) return;
-  if ((await listStaleTargetHosts(session.runtime, args)).length === 0) return;
-  await session.replicateJournal();
-  const stale = await listStaleTargetHosts(session.runtime, args);
+  const stale = await session.replicateJournal(listHostNames(args.target.hosts));
   if (stale.length > 0)
     throw new MigrationError(
       "journal-not-on-target",
