@@ -27,9 +27,12 @@ export function isQuorum(present: readonly boolean[], sourceHosts = DEFAULT_SOUR
   return lead > 0 || (lead === 0 && present[0] === true);
 }
 
-/** Like {@link isQuorum}, for the hosts of a single ensemble. */
-export function includesQuorum(hosts: readonly string[], isPresent: (host: string) => boolean): boolean {
-  return isQuorum(hosts.map(isPresent), hosts.length);
+/** Returns the absent hosts of a single ensemble, or none if the present ones are a quorum. */
+export function listMissingFromQuorum(
+  hosts: readonly string[],
+  isPresent: (host: string) => boolean,
+): string[] {
+  return isQuorum(hosts.map(isPresent), hosts.length) ? [] : hosts.filter((host) => !isPresent(host));
 }
 
 const DEFAULT_SOURCE_HOST_COUNT = 3;

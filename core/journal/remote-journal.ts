@@ -35,7 +35,6 @@ function adviseRetiredSource(): Advice {
 export class RemoteJournal implements JournalStore {
   private readonly directory: string;
   private readonly file: string;
-  private readonly staleHosts = new Set<string>();
 
   /** @param sourceHosts how many of the hosts belong to the source, see `quorum.ts` */
   constructor(
@@ -66,18 +65,12 @@ export class RemoteJournal implements JournalStore {
     return entries;
   }
 
-  /** Whether a read or write has failed on this host since its missing lines were last looked for. */
-  mayBeStale(name: string): boolean {
-    return this.staleHosts.has(name);
-  }
-
   /**
    * Reads the entries, and the lines that each host lacks. Every host that answers is listed, even if it has all lines.
    */
   async readWithMissingLines(
     isTrusted: IsTrusted = TRUSTS_NO_PLAN,
   ): Promise<{ readonly entries: readonly Entry[]; readonly missed: MissingLines }> {
-    this.staleHosts.clear();
     const copies = await this.readCopies();
     const held = copies.map((text) => (text === undefined ? undefined : new Set(text.split("\n"))));
     const lines = listUniqueLines(copies).flatMap((text): JournalLine[] => {
@@ -137,13 +130,7 @@ export class RemoteJournal implements JournalStore {
         this.hosts.map((host) => succeeded.includes(host)),
         this.sourceHosts,
       );
-    // An urgent append may fail on a host after this method has returned.
-    const runOnHost = (host: Host) =>
-      operation(host).catch((error: unknown) => {
-        this.staleHosts.add(host.name);
-        throw error;
-      });
-    const { results, failures } = await runUntilEnough(this.hosts, runOnHost, {
+    const { results, failures } = await runUntilEnough(this.hosts, operation, {
       isEnough: (succeeded) => graceMs !== undefined && hasQuorum(succeeded),
       graceMs: graceMs ?? 0,
     });

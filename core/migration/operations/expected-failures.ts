@@ -9,7 +9,7 @@ import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide, Move } from "../../engine/operation";
 import { findReachable } from "../../host/reachable";
-import { includesQuorum } from "../../journal/quorum";
+import { listMissingFromQuorum } from "../../journal/quorum";
 import { probePort } from "../../zookeeper/protocol/try-port";
 import { start } from "../../zookeeper/steps/service/start";
 import { backUpData } from "../../zookeeper/steps/undo/back-up-data";
@@ -56,11 +56,12 @@ export async function predictJournalFailure({ runtime, args }: MigrationContext)
   if (args.active === "source" || args.finalized) return [];
   const names = listHostNames(args.target.hosts);
   const reachable = await findReachable(names.map((name) => runtime.host(name)));
-  if (includesQuorum(names, (name) => reachable.has(name))) return [];
-  const missing = names.filter((name) => !reachable.has(name)).join(", ");
-  return [
-    `without SSH access to ${missing}, the target cannot journal a change of the migration, so pulumi up fails after making one`,
-  ];
+  const missing = listMissingFromQuorum(names, (name) => reachable.has(name));
+  return missing.length > 0
+    ? [
+        `without SSH access to ${missing.join(", ")}, the target cannot journal the migration, so pulumi up ends with an error`,
+      ]
+    : [];
 }
 
 export async function predictResumeFailure(

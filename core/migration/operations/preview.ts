@@ -22,6 +22,7 @@ import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { ShownPlan } from "../review/plan-page";
 import { writePlanPage } from "../review/plan-page";
 import {
+  listStaleTargetHosts,
   toHistory,
   readMigrationEntries,
   readMigrationHistory,
@@ -490,6 +491,7 @@ export async function isMigrationUpToDate(args: MigrationArgs, caller: Caller): 
       findUnfinishedUndoOnReachableHosts(context, actions),
       planDeferred(context),
       planMaintenance(context),
+      history.active === "target" && listStaleTargetHosts(runtime, args).then((stale) => stale.length > 0),
     ]);
     return !due.some(Boolean);
   });

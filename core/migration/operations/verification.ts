@@ -43,6 +43,7 @@ import type { MigrationContext } from "../state/context";
 import { findServingSide, hasFenced, readHistory, type History } from "../state/history";
 import { listDeferredSteps } from "../prepare/deferred";
 import { checkAbandonedSide, findAbandonedSide } from "../preflight/abandoned-side";
+import { listStaleTargetHosts } from "../session/open";
 import type { Session } from "../session/session";
 import { recordOutage } from "../session/status";
 import { verifyForwarding } from "./verify-forwarding";
@@ -151,7 +152,9 @@ export async function requireOutcomeVerified(
 export async function requireJournalOnTarget(session: Session, args: MigrationArgs): Promise<void> {
   const { active, finalized, awaitsRepointing } = readHistory(await session.runs());
   if (active === "source" || finalized || args.consumers.some(({ name }) => awaitsRepointing(name))) return;
-  const stale = await session.replicateJournal(listHostNames(args.target.hosts));
+  if ((await listStaleTargetHosts(session.runtime, args)).length === 0) return;
+  await session.replicateJournal();
+  const stale = await listStaleTargetHosts(session.runtime, args);
   if (stale.length > 0)
     throw new MigrationError(
       "journal-not-on-target",

@@ -2,6 +2,8 @@
 import { listHostNames } from "../../arguments/hosts";
 import type { Entry, JournalStore } from "../../engine/journal";
 import { reconstructRuns } from "../../engine/journal";
+import { listMissingFromQuorum } from "../../journal/quorum";
+import { RemoteJournal } from "../../journal/remote-journal";
 import { getHostAddress, listMemberNames } from "../../zookeeper/config/args";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { MigrationArgs, WrittenMigration } from "../state/args";
@@ -80,6 +82,19 @@ export function readMigrationEntries(
 
 export function openMigrationJournal(runtime: RuntimeContext, args: WrittenMigration): JournalStore {
   return openJournal(runtime, listJournalHosts(args), listSourceJournalHosts(args).length);
+}
+
+/**
+ * Lists the target's hosts that are unreachable or lack entries of the journal. Returns none if the others are a quorum,
+ * which can tell the migration's state without the old hosts.
+ */
+export async function listStaleTargetHosts(runtime: RuntimeContext, args: MigrationArgs): Promise<string[]> {
+  const hosts = listJournalHosts(args).map((name) => runtime.host(name));
+  const journal = new RemoteJournal(runtime.migration, hosts, listSourceJournalHosts(args).length);
+  const { missed } = await journal.readWithMissingLines((entry, begins) =>
+    isTrustedEntry(entry, begins, args),
+  );
+  return listMissingFromQuorum(listHostNames(args.target.hosts), (name) => missed.get(name)?.length === 0);
 }
 
 /** Reads the migration's history without taking the lock, for read-only operations such as previews. */

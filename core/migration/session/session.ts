@@ -27,7 +27,6 @@ import { TRUSTS_NO_PLAN } from "../../journal/copy-policy";
 import type { Lock } from "../../journal/lock";
 import { lockHosts } from "../../journal/lock";
 import { cacheJournal } from "../../journal/journal-cache";
-import { includesQuorum } from "../../journal/quorum";
 import { RemoteJournal } from "../../journal/remote-journal";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { findRecordedTraits } from "../state/sides";
@@ -63,11 +62,8 @@ export interface Session {
   undoRun(run: Run): Promise<void>;
   /** Takes back the intent of a step that is known to have had no effect. The run must then be undone. */
   withdrawStep(run: Run, step: Step): Promise<void>;
-  /**
-   * Makes sure that a quorum of these hosts has the whole journal. Contacts them only if they have missed something.
-   * @returns the hosts that may still lack entries, or none if the others are a quorum
-   */
-  replicateJournal(hosts: readonly string[]): Promise<string[]>;
+  /** Copies to each reachable host the entries that it has missed during this session. */
+  replicateJournal(): Promise<unknown>;
   consents(): Promise<ConsentRecord>;
   /** Whether `acceptDataLoss` is set, and no further copy of the data has been lost, even during this session. */
   acceptsDataLoss(): Promise<boolean>;
@@ -134,7 +130,7 @@ export async function withSession<T>(
       const store = watch(cacheJournal(concealJournal(locked, concealed)));
       return await act({
         ...openSession({ runtime, caller, store, owner, trust, acceptDataLoss, lost: lock.lost }),
-        replicateJournal: (names) => replicateJournal(remote, locked, names),
+        replicateJournal: () => locked.read(),
       });
     } finally {
       await lock.release();
@@ -202,17 +198,6 @@ function requireLockForWrites(journal: RemoteJournal, lock: Lock, { isTrusted }:
       return entries;
     },
   };
-}
-
-/** @param locked the result of {@link requireLockForWrites}, whose reads copy the missing entries */
-async function replicateJournal(
-  remote: RemoteJournal,
-  locked: JournalStore,
-  hosts: readonly string[],
-): Promise<string[]> {
-  const isCurrent = (name: string) => !remote.mayBeStale(name);
-  if (!includesQuorum(hosts, isCurrent)) await locked.read();
-  return includesQuorum(hosts, isCurrent) ? [] : hosts.filter((name) => !isCurrent(name));
 }
 
 function openSession({

@@ -394,8 +394,10 @@ export const PAST_BUGS = {
     "default; up active=target; up finalized=true; up heap=512m; up readdress=zk-new2:zk-new5 @ intent stop zk-new1#2 @ partition zk-new1 zk-new2 zk-new3; up revert=1; recover finalize",
   "a migration succeeded although only the old hosts had journaled its end":
     "target=1; up; up active=target @ intent stop zk-old3#2 @ cut-ssh zk-new1; recover retire",
-  "an update did not copy the journal to a target that had missed the end of the migration":
-    "target=1; up; up active=target @ intent stop zk-old3#2 @ cut-ssh zk-new1; repair zk-new1; up; recover retire",
+  "an up with unchanged arguments did not copy the journal to a target that had missed the end of the migration":
+    "target=1; up active=target; up active=source @ intent stop zk-new1#2 @ kill; up active=target @ intent stop zk-old3#2 @ cut-ssh zk-new1; repair zk-new1; up; recover retire",
+  "the explorer expected a new migration to know the data of a destroyed one":
+    "default; up active=target; up active=source; destroy; up readdress=zk-new1:zk-new4; wipe zk-old1 zk-old2 zk-old3",
   "a repointing that only the retired hosts had journaled blocked finalizing":
     "target=1 forwarding=false; up active=target; break-login zk-new1; up consumer=true; recover retire",
   "nothing explained the missing leader while a reverted replacement led":

@@ -1,4 +1,5 @@
 /** Runs a sequence on the model, one command at a time, and collects the violations. */
+import { isDeepStrictEqual } from "node:util";
 import { FINALIZED_MARKER_FILE } from "../../../../core/journal/state-directory";
 import type { StackOperation } from "../../../../core/migration/state/allowed-operations";
 import { getMachines, getMembers } from "../cluster";
@@ -59,6 +60,8 @@ export class Simulation {
   failures: readonly Failure[] = [];
   private pending?: "standby" | "moving";
   private found: Violation[] = [];
+  /** The members with which the stack was created, which identify its migration. */
+  private creation?: { readonly members: Configuration["members"]; readonly isDestroyed: boolean };
 
   constructor(
     readonly topology: Topology,
@@ -137,6 +140,7 @@ export class Simulation {
     const command = { ...planned, interruption: getInterruption?.() };
     const { preview, outcome } = result;
     this.configuration = result.configuration;
+    this.trackCreation(command, result);
     if (command.interruption?.event.name === "wipe") driver.ledger.excuseEmptyDestination();
     const wantedSide = command.name === "destroy" ? "source" : this.configuration.active;
     if (command.name === "standby") {
@@ -161,6 +165,19 @@ export class Simulation {
       this.report(finding && { property, ...finding });
     }
     return result;
+  }
+
+  /** A stack that is destroyed and created with other members is a new migration, which knows nothing of the source's data. */
+  private trackCreation({ name }: Command, { outcome, configuration: { members } }: CommandResult): void {
+    const {
+      creation,
+      driver: { ledger },
+    } = this;
+    if (creation && name === "destroy" && outcome?.end === "succeeded")
+      this.creation = { ...creation, isDestroyed: true };
+    if (name !== "up" || !outcome || creation?.isDestroyed === false) return;
+    if (!isDeepStrictEqual(members, creation?.members)) ledger.hasUsedTarget = ledger.side === "target";
+    this.creation = { members, isDestroyed: false };
   }
 
   /** A stack without state that names none of the running target's hosts is another migration. */
