@@ -11,7 +11,6 @@ import { findUnhealthyTables, classifyRecovery } from "../../core/consumers/pega
 import { readGetMetaLevel, readSetMetaLevel } from "../../core/consumers/pegasus/read/meta-level";
 import { parseRecoverOutput } from "../../core/consumers/pegasus/read/recover";
 import { parseShellOutput } from "../../core/consumers/pegasus/read/shell";
-import type { MetaSession } from "../lab/pegasus/meta/zookeeper";
 import { PegasusCluster, type StandIn, httpGet, waitForValue } from "./pegasus-cluster";
 import {
   type PegasusFixture,
@@ -27,7 +26,6 @@ jest.setTimeout(60_000);
 
 let scene: PegasusFixture;
 let cluster: PegasusCluster;
-let session: MetaSession;
 let hosts: string;
 let primary: StandIn;
 let backup: StandIn;
@@ -35,7 +33,7 @@ let replicas: readonly StandIn[];
 
 beforeAll(async () => {
   scene = await openPegasusFixture();
-  ({ cluster, session, hosts, primary, backup, replicas } = scene);
+  ({ cluster, hosts, primary, backup, replicas } = scene);
 });
 afterAll(() => scene?.close());
 
@@ -82,8 +80,8 @@ describe("how the real servers failed", () => {
     );
     expect(await cluster.stop(primary)).toBe(0);
     const lock = "/pegasus/onebox/lock/dsn.meta.server.leader";
-    const first = [...(await session.listChildren(lock))].sort()[0];
-    expect(await session.get(`${lock}/${first}`)).toBe(primary.address);
+    const [first] = await scene.listChildren(lock);
+    expect(await scene.readZnode(`${lock}/${first}`)).toBe(primary.address);
     await waitForValue("the backup to lead", () =>
       /start meta_service succeed/.test(cluster.readLog(backup)),
     );
@@ -163,7 +161,7 @@ describe("how the real servers failed", () => {
       kind: "not-waiting",
     });
     await waitUntilHealthy(primary);
-    expect(await session.listChildren("/pegasus/recovered/apps/1")).toHaveLength(4);
+    expect(await scene.listChildren("/pegasus/recovered/apps/1")).toHaveLength(4);
   });
 
   test("a recovery reports a lost replica and a lost partition, and completes with -l", async () => {

@@ -147,13 +147,13 @@ describe("the shape of every answer", () => {
   test("zk_dump_full.txt: the same nodes with the same keys", async () => {
     const real = [...readRecordedText("zk_dump_full.txt").matchAll(/^(\/\S+)\n {2}data\[\d+\]=b'(.*)'$/gm)];
     for (const [, path = "", data = ""] of real.filter(([, path]) => !path?.includes("LOCKNODE"))) {
-      const ours = (await scene.session.get(path)) ?? `no ${path}`;
+      const ours = await scene.readZnode(path);
       expect([path, listJsonKeys(ours)]).toEqual([path, listJsonKeys(data)]);
     }
     const lock = "/pegasus/onebox/lock/dsn.meta.server.leader";
-    const queue = await scene.session.listChildren(lock);
-    expect([...queue].sort().map((name) => name.replace(/\d{10}$/, "N"))).toEqual(["LOCKNODEN", "LOCKNODEN"]);
-    const owners = await Promise.all([...queue].sort().map((name) => scene.session.get(`${lock}/${name}`)));
+    const queue = await scene.listChildren(lock);
+    expect(queue.map((name) => name.replace(/\d{10}$/, "N"))).toEqual(["LOCKNODEN", "LOCKNODEN"]);
+    const owners = await Promise.all(queue.map((name) => scene.readZnode(`${lock}/${name}`)));
     expect(owners).toEqual(scene.cluster.metas);
   });
 
@@ -173,9 +173,7 @@ describe("the shape of every answer", () => {
         ok: true,
         value: { primaryMetaServer: meta.address.replace("localhost", "127.0.0.1") },
       });
-      expect(listJsonKeys((await scene.session.get("/pegasus/older/apps/1/0")) ?? "")).not.toContain(
-        "hp_primary",
-      );
+      expect(listJsonKeys(await scene.readZnode("/pegasus/older/apps/1/0"))).not.toContain("hp_primary");
     } finally {
       await other.remove();
     }

@@ -7,32 +7,34 @@ import { parseMetaHttpReply } from "../../core/consumers/pegasus/read/http";
 import { findUnhealthyTables } from "../../core/consumers/pegasus/read/findings";
 import { type ReplicaServer, readNodes } from "../../core/consumers/pegasus/read/nodes";
 import { parseShellOutput, type Reader } from "../../core/consumers/pegasus/read/shell";
-import { MetaSession } from "../lab/pegasus/meta/zookeeper";
+import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import { PegasusCluster, type StandIn, httpGet, waitForValue } from "./pegasus-cluster";
-import { startZooKeeper } from "./zookeeper";
+import { createLoopbackDialler, startZooKeeper } from "./zookeeper";
 
 export interface PegasusFixture {
   readonly cluster: PegasusCluster;
-  readonly session: MetaSession;
   /** Connect string of the ZooKeeper. */
   readonly hosts: string;
   readonly primary: StandIn;
   readonly backup: StandIn;
   readonly replicas: readonly StandIn[];
+  readZnode(path: string): Promise<string>;
+  /** Returns the names in sorted order. */
+  listChildren(path: string): Promise<string[]>;
   close(): Promise<void>;
 }
 
 export async function openPegasusFixture(): Promise<PegasusFixture> {
   const zookeeper = await startZooKeeper("3.7.1", { settings: ["minSessionTimeout=400"] });
   const hosts = `127.0.0.1:${zookeeper.port}`;
-  // The npm binding never reconnects if its first attempt fails at once (`yield` in node-zk.cpp), so that takes a new client.
-  const session = await waitForValue(`a session with ${hosts}`, () =>
-    MetaSession.open(hosts, 5000, () => undefined),
-  );
+  // The C client is unsafe here, because esbuild's service process would inherit its socket: see `openNativeSession`.
+  const client = await connectZooKeeper({ host: createLoopbackDialler(), port: zookeeper.port });
+  const readZnode = async (path: string) => (await client.getData(path)).data?.toString() ?? "";
+  const listChildren = async (path: string) => (await client.getChildren(path)).children.sort();
   const cluster = await PegasusCluster.create();
   const close = async () => {
     await cluster.remove();
-    session.close();
+    await client.close();
     await zookeeper.stop();
   };
   try {
@@ -47,7 +49,7 @@ export async function openPegasusFixture(): Promise<PegasusFixture> {
     cluster.readOrWriteFile("good.txt", `${first}\n${second}\n${third}\n`);
     cluster.readOrWriteFile("badport.txt", `${first}\n${second}\nlocalhost:1\n`);
     cluster.readOrWriteFile("badhost.txt", `${first}\n${second}\npg-rep9:34809\n`);
-    return { cluster, session, hosts, primary, backup, replicas, close };
+    return { cluster, hosts, primary, backup, replicas, readZnode, listChildren, close };
   } catch (error) {
     await close();
     throw error;

@@ -74,6 +74,10 @@ function padToOddServerCount(connectString: string): string {
 
 /**
  * Opens a session.
+ *
+ * A child process that is started during the session must not outlive it. The child inherits the socket, so epoll keeps
+ * reporting it after `close`, which starves the next session that gets the same file descriptor.
+ *
  * @throws Error if no server accepts it in time
  */
 export async function openNativeSession(

@@ -3,7 +3,7 @@
  * timeouts and ephemeral nodes behave as with the real server.
  *
  * A meta server never closes its session but lets it time out. It repeats requests that were lost with a connection, as
- * long as the session lives. The real server does both. Tools close their sessions.
+ * long as the session lives. The real server does both.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import ZooKeeper from "zookeeper";
@@ -116,10 +116,6 @@ export class MetaSession {
     if (code === NO_NODE) return [];
     throwIfFailed(code, `children of ${path}`);
     return value;
-  }
-
-  close(): void {
-    this.client.close();
   }
 
   private create(path: string, data: string, flags: number, onReply: ReplyCallback<string>): void {
