@@ -50,7 +50,10 @@ async function checkStateAllowsFinalizing(args: MigrationArgs): Promise<Problem[
   return history ? checkOperation(readSituation(history, consumers), { operation: "finalize" }) : [];
 }
 
-/** The usual advice for a consumer that is not repointed is an update without `finalized`, which needs the old hosts. */
+/**
+ * Refuses to finalize unless the remaining hosts have journaled every repointing. The general check would refuse too, but
+ * its only advice is an update without `finalized`, which needs the old hosts.
+ */
 async function requireRepointingsRecorded(args: MigrationArgs): Promise<void> {
   if (args.consumers.length === 0) return;
   const history = await readRemainingHistory(args);

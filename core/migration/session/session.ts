@@ -128,10 +128,19 @@ export async function withSession<T>(
       // The session keeps its own entries unmasked in memory. Only the copy on the hosts is masked.
       const locked = watchForForwarding(requireLockForWrites(remote, lock, trust), runtime);
       const store = watch(cacheJournal(concealJournal(locked, concealed)));
-      return await act({
-        ...openSession({ runtime, caller, store, owner, trust, acceptDataLoss, lost: lock.lost }),
-        replicateJournal: () => locked.read(),
-      });
+      const replicateJournal = () => locked.read();
+      return await act(
+        openSession({
+          runtime,
+          caller,
+          store,
+          replicateJournal,
+          owner,
+          trust,
+          acceptDataLoss,
+          lost: lock.lost,
+        }),
+      );
     } finally {
       await lock.release();
     }
@@ -204,6 +213,7 @@ function openSession({
   runtime,
   caller,
   store,
+  replicateJournal,
   owner,
   trust,
   acceptDataLoss,
@@ -212,11 +222,12 @@ function openSession({
   readonly runtime: RuntimeContext;
   readonly caller: Caller;
   readonly store: JournalStore;
+  readonly replicateJournal: Session["replicateJournal"];
   readonly owner: string;
   readonly trust: RunValidator;
   readonly acceptDataLoss: boolean | undefined;
   readonly lost: AbortSignal;
-}): Omit<Session, "replicateJournal"> {
+}): Session {
   const progress = caller;
   const getCurrentTime = () => new Date();
   const readRuns = async () => reconstructRuns(await store.read(), trust.describe);
@@ -252,6 +263,7 @@ function openSession({
     runtime,
     progress,
     runs: readRuns,
+    replicateJournal,
     lost,
     async run(newPlan) {
       const run = `${getCurrentTime().toISOString().replace(/[-:.]/g, "")}-${randomBytes(3).toString("hex")}`;
