@@ -84,29 +84,30 @@ function classifyMemberChange({
 }: ChangeFacts): OperationRequest {
   const [added, removed] = [rounds.flatMap((round) => round.added), rounds.flatMap((round) => round.removed)];
   // After an interruption the servers' own lists show only the rest of the change, so Pulumi's state is asked first.
-  // Without that state, an addition that has been accepted before is the second half of a replacement.
-  const hasBegun = added.every((name) => admitted.includes(name));
-  const isSecondHalf = removed.length === 0 && (hasBegun || lost.length > 0);
+  // Without that state, adding an admitted host finishes a replacement, and adding one that is still listed takes it back.
+  const survivors = servers.filter(({ name }) => wanted.includes(name) && !added.includes(name));
+  const lists = survivors.flatMap(({ voters }) => (voters?.length ? [voters] : []));
+  const countListings = (name: string) =>
+    lists.filter((voters) => voters.some(({ address }) => address === getHostAddress(args.hosts, name)))
+      .length;
+  const isKnown = (name: string) => admitted.includes(name) || countListings(name) > 0;
+  const refillsVacancy = removed.length === 0 && (added.every(isKnown) || lost.length > 0);
   const sizeBefore = previousHosts
     ? listHostNames(previousHosts).length
-    : wanted.length - (isSecondHalf ? 0 : added.length) + removed.length;
+    : wanted.length - (refillsVacancy ? 0 : added.length) + removed.length;
   if (sizeBefore !== wanted.length)
     return {
       operation: "add or remove a member",
       change: `${wanted.length} members in place of ${sizeBefore}`,
     };
   // A dead member that returns during its replacement must not keep that change from being finished.
-  const survivors = servers.filter(({ name }) => wanted.includes(name) && !added.includes(name));
   const isDropped = (name: string) =>
-    admitted.some((heir) => args.myIds?.[heir] === args.myIds?.[name]) ||
-    survivors.some(
-      ({ voters }) =>
-        voters?.length && voters.every(({ address }) => address !== getHostAddress(args.hosts, name)),
-    );
+    admitted.some((heir) => args.myIds?.[heir] === args.myIds?.[name]) || countListings(name) < lists.length;
   const alive = servers
     .filter((state) => removed.includes(state.name) && !isDead(state) && !isDropped(state.name))
     .map(({ name }) => name);
   const [running] = alive;
+  const hasBegun = added.every((name) => admitted.includes(name));
   if (running === undefined || hasBegun) return { operation: "replace a dead member" };
   // Setting all of `hosts` back would also abandon a replacement that has begun, which is refused.
   const [newcomer, ...others] = added.filter((name) => !admitted.includes(name));

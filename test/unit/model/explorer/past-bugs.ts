@@ -402,4 +402,6 @@ export const PAST_BUGS = {
     "target=1 forwarding=false; up active=target; break-login zk-new1; up consumer=true; recover retire",
   "nothing explained the missing leader while a reverted replacement led":
     "source=1 target=5; up active=target; hang zk-new5; up readdress=zk-new5:zk-new6 @ intent confirm zk-new1#2 @ kill zk-old1; up revert=1; elect zk-new5; recover retire",
+  "putting a returned member back counted as a resize after the state was lost":
+    "target=5 strategy=live; up active=target; power-off zk-new2; up heap=512m; repair zk-new2; power-off zk-new3; up readdress=zk-new3:zk-new7 @ intent start zk-new1#2 @ kill; up active=source; power-off zk-new3; up finalized=true @ intent start zk-new2#2 @ power-off zk-new2; lose-state; repair zk-new2 zk-new3; recover roll-back",
 };
