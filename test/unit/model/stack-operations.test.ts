@@ -118,6 +118,16 @@ describe("finalizing without old hosts", () => {
     await expectSuccess(stack, FINALIZE, "up source=false");
   });
 
+  test("is refused if only they have journaled a repointing, until that consumer is removed", async () => {
+    const repoint = "break-login zk-new1; up consumer=true; repair zk-new1";
+    const stack = await simulate(
+      parseSequence(`target=1 forwarding=false; up active=target; ${repoint}; power-off ${OLD}`),
+    );
+    await expectRefusal(stack, FINALIZE, "repointing-not-recorded");
+    await expectSuccess(stack, `${FINALIZE} consumer=false`);
+    expect(stack.state).toBe("finalized");
+  });
+
   test("is refused while they answer clients", async () => {
     const stack = await simulate(parseSequence(`${MIGRATED}; cut-ssh ${OLD}`));
     await expectRefusal(stack, FINALIZE, "retired-host-answers");
