@@ -23,6 +23,7 @@ import {
   areMembersReplaced,
   isFinalized,
   isRollbackDue,
+  isVersionConfigured,
   observeSituation,
   type ChangeOptions,
 } from "../migration/operations/observe-ensemble";
@@ -388,10 +389,10 @@ function wantsSource(olds: Properties, news: Properties): boolean {
 
 /** Whether a new resource, as after the loss of the state, finds its ensemble installed while a rollback is due. */
 async function adoptsWithoutRepair(args: EnsembleArgs, inputs: Properties): Promise<boolean> {
-  const { hosts, installedIds = {}, origin, version } = args;
-  const isInstalled =
-    origin?.version === version && listHostNames(hosts).every((name) => name in installedIds);
+  const { hosts, installedIds = {} } = args;
+  const isInstalled = listHostNames(hosts).every((name) => name in installedIds);
   if (inputs["activeSide"] !== "source" || !isInstalled || !(await isRollbackDue(args))) return false;
+  if (!(await isVersionConfigured(args))) return false;
   // A rollback refuses a member that is not in `hosts`, unless a declared one has taken over its id. Adding it later would
   // be a change that cannot be postponed.
   const roster = await ifObservable(discoverRoster(args));

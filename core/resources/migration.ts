@@ -202,8 +202,8 @@ const retiredWithDataProblem = defineProblem("retired-source-has-data", () => ({
   where: "sourceRetired",
   found: "true, although the last successful pulumi up has left the data on the source",
   expected: "a migration that has finished, before its old hosts are retired",
-  ...advise`Remove ${unset("finalized")}, bring the old hosts back, and run ${UP}. If they are gone for good, so are their
-    latest writes: to keep what the target has, run pulumi up with this configuration in a new stack.`,
+  ...advise`Remove ${unset("finalized")}, bring the old hosts back, and run ${UP}. If they are gone for good, so are any
+    writes that only they had. Then run pulumi up with this configuration in a new stack, which goes by the target's journal.`,
 }));
 
 const FINALIZED_DELETE_MESSAGE = "the migration is finalized: no host is touched";

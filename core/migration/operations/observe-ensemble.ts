@@ -8,6 +8,7 @@ import { FINALIZED_MARKER_FILE, getMigrationDirectory } from "../../journal/stat
 import type { Row } from "../../report/model";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { getEnsembleId, getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
+import { inspectInstallation } from "../../zookeeper/steps/install/installation";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
 import { isDead, observeServers } from "../../zookeeper/steps/install/observe";
 import { describeDrift, isServing, needsChange } from "../../zookeeper/steps/install/plan";
@@ -155,6 +156,16 @@ export function isRollbackDue(args: EnsembleArgs): Promise<boolean> {
     )?.history;
     if (!due) return false;
     return due.active === "source" || hasStoppedSource(due) || hasServingQuorum(runtime.ensemble("target"));
+  });
+}
+
+/** Whether a reachable member is configured to run the wanted release. `origin` knows only the first one. */
+export function isVersionConfigured(args: EnsembleArgs): Promise<boolean> {
+  return withEnsembleRuntime({ ...args, hosts: shortenConnectTimeouts(args.hosts) }, async (runtime) => {
+    const installations = await Promise.all(
+      runtime.hostNames.map((name) => ifReachable(inspectInstallation(runtime.host(name), args))),
+    );
+    return installations.some((installation) => installation?.versions[0] === args.version);
   });
 }
 

@@ -83,15 +83,15 @@ function classifyMemberChange({
   previousHosts,
 }: ChangeFacts): OperationRequest {
   const [added, removed] = [rounds.flatMap((round) => round.added), rounds.flatMap((round) => round.removed)];
+  const lists = servers
+    .filter(({ name }) => wanted.includes(name) && !added.includes(name))
+    .flatMap(({ voters }) => (voters?.length ? [voters.map(({ address }) => address)] : []));
+  const isListed = (list: readonly string[], name: string) => list.includes(getHostAddress(args.hosts, name));
   // After an interruption the servers' own lists show only the rest of the change, so Pulumi's state is asked first.
-  // Without that state, adding an admitted host finishes a replacement, and adding one that is still listed takes it back.
-  const survivors = servers.filter(({ name }) => wanted.includes(name) && !added.includes(name));
-  const lists = survivors.flatMap(({ voters }) => (voters?.length ? [voters] : []));
-  const countListings = (name: string) =>
-    lists.filter((voters) => voters.some(({ address }) => address === getHostAddress(args.hosts, name)))
-      .length;
-  const isKnown = (name: string) => admitted.includes(name) || countListings(name) > 0;
-  const refillsVacancy = removed.length === 0 && (added.every(isKnown) || lost.length > 0);
+  // Without that state, an addition may be the second half of a replacement, or take its first half back.
+  const hasBegun = added.every((name) => admitted.includes(name));
+  const isTakenBack = lists.some((list) => wanted.every((name) => isListed(list, name)));
+  const refillsVacancy = removed.length === 0 && (hasBegun || isTakenBack || lost.length > 0);
   const sizeBefore = previousHosts
     ? listHostNames(previousHosts).length
     : wanted.length - (refillsVacancy ? 0 : added.length) + removed.length;
@@ -102,12 +102,12 @@ function classifyMemberChange({
     };
   // A dead member that returns during its replacement must not keep that change from being finished.
   const isDropped = (name: string) =>
-    admitted.some((heir) => args.myIds?.[heir] === args.myIds?.[name]) || countListings(name) < lists.length;
+    admitted.some((heir) => args.myIds?.[heir] === args.myIds?.[name]) ||
+    lists.some((list) => !isListed(list, name));
   const alive = servers
     .filter((state) => removed.includes(state.name) && !isDead(state) && !isDropped(state.name))
     .map(({ name }) => name);
   const [running] = alive;
-  const hasBegun = added.every((name) => admitted.includes(name));
   if (running === undefined || hasBegun) return { operation: "replace a dead member" };
   // Setting all of `hosts` back would also abandon a replacement that has begun, which is refused.
   const [newcomer, ...others] = added.filter((name) => !admitted.includes(name));

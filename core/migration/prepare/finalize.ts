@@ -1,10 +1,10 @@
 /** Checks whether a migration may be finalized, and observes what finalizing would delete or cut off. */
-import { listHostNames } from "../../arguments/hosts";
 import { ifReachable, type Problem } from "../../engine/errors";
 import { advise, unset, UP } from "../../engine/remedy";
 import { describeSteps } from "../../engine/plan-text";
 import { formatStrayWrites, readWritesSinceAbandoned } from "../preflight/abandoned-writes";
 import { readSituation } from "../state/allowed-operations";
+import { isSourceRetired } from "../state/args";
 import type { MigrationContext } from "../state/context";
 import { findMigrationRoute, hasStoppedSource } from "../state/route";
 import { listSourceData } from "../../zookeeper/steps/finalize/clean-source";
@@ -29,11 +29,7 @@ export function isFinalizingUnavoidable({
   args,
   history,
 }: Pick<MigrationContext, "args" | "history">): boolean {
-  const { source, retiredHosts = [] } = args;
-  return (
-    retiredHosts.length >= listHostNames(source.hosts).length / 2 ||
-    readSituation(history).state === "finalized"
-  );
+  return isSourceRetired(args) || readSituation(history).state === "finalized";
 }
 
 const OCCASIONAL_CLIENTS_WARNING =

@@ -1,5 +1,5 @@
 /** Converts the user's arguments to the goal that `state/next.ts` decides from. */
-import type { MigrationArgs } from "../state/args";
+import { isSourceRetired, type MigrationArgs } from "../state/args";
 import { matchesArgumentFingerprint } from "../plan/choices";
 import type { Goal } from "../state/next";
 
@@ -8,6 +8,7 @@ export function toGoal(args: MigrationArgs): Goal {
     active: args.active,
     finalized: args.finalized,
     acceptDataLoss: args.acceptDataLoss,
+    isSourceRetired: isSourceRetired(args),
     consumers: args.consumers.map(({ name }) => name),
     isStillWanted: ({ plan }) => matchesArgumentFingerprint(plan, args),
   };

@@ -1,7 +1,16 @@
 /** Finds the hosts that take part in a change of a managed ensemble, and opens them. */
 import { listHostNames } from "../../arguments/hosts";
 import { defineProblem, gatherOrRefuse, ifReachable, Refusal } from "../../engine/errors";
-import { advise, OR, replaceHost, restore, UP, type Advice } from "../../engine/remedy";
+import {
+  advise,
+  disableServerAt,
+  OR,
+  replaceHost,
+  restore,
+  SAME_COMMAND,
+  UP,
+  type Advice,
+} from "../../engine/remedy";
 import type { Hosts } from "../../host/contract";
 import { getEnsembleId, getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
 import { hasLeader, type SrvrAnswer } from "../../zookeeper/protocol/srvr";
@@ -88,8 +97,9 @@ export async function discoverRoster(args: EnsembleArgs, previous: Hosts = {}): 
         const address = getHostAddress(roster.args.hosts, name);
         const seenBy = await listServersThatReach(reached, address);
         if (seenBy.length === 0) return [];
-        const leaver = { name: name in leaving ? name : undefined, address };
-        return [leaverUnreachableProblem(leaver, seenBy, findHostInPlaceOf(name, roster, sightings))];
+        const isInState = name in leaving;
+        const place = isInState ? restore("hosts") : findPlaceInHosts(name, roster, sightings);
+        return [leaverUnreachableProblem({ name: isInState ? name : address, address }, seenBy, place)];
       }),
     );
     if (problems.flat().length > 0) throw new Refusal(problems.flat());
@@ -97,15 +107,23 @@ export async function discoverRoster(args: EnsembleArgs, previous: Hosts = {}): 
   });
 }
 
-/** Finds the wanted host that has the id of a leaving member or, failing that, one that no running server lists. */
-function findHostInPlaceOf(
+/**
+ * Finds where a leaving member can be put back into `hosts`: in place of the host that has its id or that no running
+ * server lists, or else beside the others. Returns undefined if that would enlarge the ensemble.
+ */
+function findPlaceInHosts(
   leaver: string,
   { args: { hosts, myIds = {} }, wanted }: Roster,
   sightings: ReadonlyMap<string, Sighting>,
-): string | undefined {
-  const listed = [...sightings.values()].flatMap(({ isRunning, voters }) => (isRunning ? voters : []));
-  const isUnlisted = (name: string) => !listed.some(({ address }) => address === getHostAddress(hosts, name));
-  return wanted.find((name) => myIds[name] === myIds[leaver]) ?? wanted.find(isUnlisted);
+): Advice | undefined {
+  const lists = [...sightings.values()].flatMap(({ isRunning, voters }) => (isRunning ? [voters] : []));
+  const isUnlisted = (name: string) =>
+    !lists.flat().some((voter) => voter.address === getHostAddress(hosts, name));
+  const successor = wanted.find((name) => myIds[name] === myIds[leaver]) ?? wanted.find(isUnlisted);
+  const address = getHostAddress(hosts, leaver);
+  if (successor) return { ...replaceHost(successor, address), fix: `hosts in place of ${successor},` };
+  const hasRoom = lists.some((voters) => voters.length > wanted.length);
+  return hasRoom ? { ...replaceHost(address, address), fix: "hosts" } : undefined;
 }
 
 interface InspectedServer extends Pick<Sighting, "voters"> {
@@ -132,27 +150,18 @@ function toSighting({ voters, answer: { kind }, isLeaving }: InspectedServer, is
   return { voters, isRunning: kind !== "refused" && !(isLeaving && isStuck) };
 }
 
-interface Leaver {
-  /** Absent if Pulumi's state does not know the member. */
-  readonly name?: string;
-  readonly address: string;
-}
-
 const leaverUnreachableProblem = defineProblem(
   "leaving-member-unreachable",
-  (leaver: Leaver, seenBy: readonly string[], replaced: string | undefined) => ({
-    where: leaver.name ?? leaver.address,
+  (
+    { name, address }: Pick<Server, "name" | "address">,
+    seenBy: readonly string[],
+    place: Advice | undefined,
+  ) => ({
+    where: name,
     found: `a member that is not in hosts and that we cannot log in to, though its server runs, as ${seenBy.join(" and ")} can see`,
     expected: "a login with which it can be stopped and disabled, or a host that is gone for good",
-    ...advise`Put it back into ${describeReturnToHosts(leaver, replaced)} with a login that works, run ${UP}, and then remove it. ${OR}Or switch that host off.`,
+    ...(place
+      ? advise`Put it back into ${place} with a login that works, run ${UP}, and then remove it. ${OR}Or switch that host off.`
+      : advise`Its replacement has begun, so ${disableServerAt(address, "switch that host off")}, and run ${SAME_COMMAND} again.`),
   }),
 );
-
-/** @param replaced the host that has the leaver's place in `hosts` */
-function describeReturnToHosts({ name, address }: Leaver, replaced: string | undefined): Advice {
-  if (name) return restore("hosts");
-  return {
-    ...replaceHost(replaced ?? address, address),
-    fix: replaced ? `hosts in place of ${replaced},` : "hosts",
-  };
-}

@@ -11,8 +11,10 @@ import { pingScript } from "../../host/reachable";
 import { acceptsConnectionFromAny } from "../../zookeeper/server/stopped";
 import { listServerNames } from "../../zookeeper/server/ensemble";
 import { checkOperation, readSituation } from "../state/allowed-operations";
-import type { MigrationArgs } from "../state/args";
-import type { History } from "../state/history";
+import { isSourceRetired, type MigrationArgs } from "../state/args";
+import { findServingSide, type History } from "../state/history";
+import { settleIfSourceRetired } from "../state/next";
+import { toGoal } from "./goal";
 import { readMigrationHistory, withMigrationRuntime } from "./open";
 import { shortenConnectTimeouts } from "./runtime";
 
@@ -33,17 +35,18 @@ export async function excludeRetiredHosts(args: MigrationArgs): Promise<Migratio
     );
     const running = listServerNames({ servers: missing.filter((_, index) => answers[index]) });
     const retiredHosts = listServerNames({ servers: missing });
-    const createRefusal = async (problem: Problem) =>
-      new Refusal([problem, ...(await checkStateAllowsFinalizing({ ...args, retiredHosts }))]);
-    if (running.length > 0) throw await createRefusal(stillAnswersProblem(running));
-    if (missing.length > 0 && !args.sourceRetired)
-      throw await createRefusal(unreachableProblem(retiredHosts));
-    if (missing.length >= servers.length / 2) await requireRepointingsRecorded({ ...args, retiredHosts });
-    return { ...args, retiredHosts };
+    const remaining = { ...args, retiredHosts };
+    const problems: Problem[] = [];
+    if (running.length > 0) problems.push(stillAnswersProblem(running));
+    else if (missing.length > 0 && !args.sourceRetired) problems.push(unreachableProblem(retiredHosts));
+    // Nobody should give up an old host only to learn that it is too early to finalize.
+    if (problems.length > 0) problems.push(...(await checkStateAllowsFinalizing(remaining)));
+    else if (isSourceRetired(remaining)) problems.push(...(await checkMigrationRecorded(remaining)));
+    if (problems.length > 0) throw new Refusal(problems);
+    return remaining;
   });
 }
 
-/** Completes a refusal, so that nobody gives up an old host only to learn that it is too early to finalize. */
 async function checkStateAllowsFinalizing(args: MigrationArgs): Promise<Problem[]> {
   const history = await readRemainingHistory(args);
   const consumers = args.consumers.map(({ name }) => name);
@@ -51,21 +54,32 @@ async function checkStateAllowsFinalizing(args: MigrationArgs): Promise<Problem[
 }
 
 /**
- * Refuses to finalize unless the remaining hosts have journaled every repointing. The general check would refuse too, but
- * its only advice is an update without `finalized`, which needs the old hosts.
+ * Checks that the remaining hosts have journaled the cutover and every repointing. The table of allowed operations would
+ * refuse too, but its only advice is an update without `finalized`, which needs the old hosts.
  */
-async function requireRepointingsRecorded(args: MigrationArgs): Promise<void> {
-  if (args.consumers.length === 0) return;
-  const history = await readRemainingHistory(args);
-  if (!history || readSituation(history).state !== "migrated") return;
-  const behind = args.consumers.filter(({ name }) => history.awaitsRepointing(name));
-  if (behind.length > 0)
-    throw new Refusal(behind.map(({ name }) => repointingUnrecordedProblem(name, args.retiredHosts ?? [])));
+async function checkMigrationRecorded(args: MigrationArgs): Promise<Problem[]> {
+  const { consumers, retiredHosts = [] } = args;
+  const read = await readRemainingHistory(args);
+  if (!read || readSituation(read).state === "finalized") return [];
+  const history = settleIfSourceRetired(read, toGoal(args));
+  if (findServingSide(history) === "source") return [cutoverUnrecordedProblem(retiredHosts)];
+  return consumers
+    .filter(({ name }) => history.awaitsRepointing(name))
+    .map(({ name }) => repointingUnrecordedProblem(name, retiredHosts));
 }
 
 function readRemainingHistory(args: MigrationArgs): Promise<History | undefined> {
   return ifObservable(withMigrationRuntime(args, (runtime) => readMigrationHistory(runtime, args)));
 }
+
+const cutoverUnrecordedProblem = defineProblem("cutover-not-recorded", (retired: readonly string[]) => ({
+  where: "sourceRetired",
+  found: "true, although the journal on the remaining hosts shows the data on the source",
+  expected: "a cutover to the target that was not rolled back",
+  ...advise`Bring ${repair(retired, "the old hosts")} back, remove ${unset("finalized")}, and run ${UP}.
+    ${OR}If they are gone for good, restore a backup on other hosts, in a stack that has only a target.
+    pulumi-zookeeper backup --side target saves the target's copy, which may lack the latest writes.`,
+}));
 
 const repointingUnrecordedProblem = defineProblem(
   "repointing-not-recorded",

@@ -12,7 +12,7 @@ import type { ActiveSide, Move, Repointing } from "../../engine/operation";
 import { pin } from "../../zookeeper/steps/cutover/pin";
 import { readSituation, requireAllowed, type Situation } from "./allowed-operations";
 import type { History, OperationRun } from "./history";
-import { hasArmed, isUndoneExceptOnDestination, readHistory } from "./history";
+import { findServingSide, hasArmed, isUndoneExceptOnDestination, readHistory } from "./history";
 
 export interface Goal {
   readonly active: ActiveSide;
@@ -21,6 +21,8 @@ export interface Goal {
   readonly acceptDataLoss?: boolean;
   /** Whether the migration is being deleted, so that no standby may be left behind. @default false */
   readonly destroys?: boolean;
+  /** Whether too many old hosts are gone for good for anything but finalizing. @default false */
+  readonly isSourceRetired?: boolean;
   /** Names of the consumers. */
   readonly consumers: readonly string[];
   /** Whether an unfinished run still matches the arguments. If not, the run is undone and planned again. */
@@ -42,7 +44,7 @@ export type Action =
  * @throws Refusal if the goal is impossible, or not possible yet
  */
 export function decideNextActions(history: History, goal: Goal): readonly Action[] {
-  requireGoalAllowed(readSituation(history, goal.consumers), goal);
+  requireGoalAllowed(readSituation(settleIfSourceRetired(history, goal), goal.consumers), goal);
   const { pendingMove, standby } = history;
   const unfinished = pendingMove ?? (standby && !isStandbyKept(standby, goal) ? standby : undefined);
   if (unfinished) {
@@ -51,6 +53,16 @@ export function decideNextActions(history: History, goal: Goal): readonly Action
   }
   if (history.active !== goal.active) return [{ kind: "move", to: goal.active }];
   return goal.finalized && !history.finalized ? [{ kind: "finalize" }] : [];
+}
+
+/**
+ * Returns the history whose state must allow the goal. An interrupted move normally has to be settled by an `up` of its
+ * own, but that needs the old hosts. Without them, finalizing first settles a move that leaves the data on the target.
+ */
+export function settleIfSourceRetired(history: History, goal: Goal): History {
+  const { pendingMove } = history;
+  if (!pendingMove || !goal.isSourceRetired || findServingSide(history) === "source") return history;
+  return settleIfSourceRetired(predictHistory(history, resolveUnfinishedMove(pendingMove, goal)), goal);
 }
 
 /** A standby keeps waiting while the active side should serve, and is continued by a move with the same arguments. */

@@ -404,4 +404,12 @@ export const PAST_BUGS = {
     "source=1 target=5; up active=target; hang zk-new5; up readdress=zk-new5:zk-new6 @ intent confirm zk-new1#2 @ kill zk-old1; up revert=1; elect zk-new5; recover retire",
   "putting a returned member back counted as a resize after the state was lost":
     "target=5 strategy=live; up active=target; power-off zk-new2; up heap=512m; repair zk-new2; power-off zk-new3; up readdress=zk-new3:zk-new7 @ intent start zk-new1#2 @ kill; up active=source; power-off zk-new3; up finalized=true @ intent start zk-new2#2 @ power-off zk-new2; lose-state; repair zk-new2 zk-new3; recover roll-back",
+  "a returned member was to be put back beside its listed successor after the state was lost":
+    "strategy=snapshot; up active=target; power-off zk-new3; up readdress=zk-new3:zk-new6 @ intent start zk-new2#2 @ power-off zk-new2; up revert=1; power-off zk-new1; lose-state; recover roll-back",
+  "a rollback without state waited for the repair of a target whose version had been changed":
+    "default; up version=3.9.4; up revert=5; up active=target; fill-disk zk-new1; lose-state; recover roll-back",
+  "a migration that was killed after its commit could not be finalized without the old hosts":
+    "default; up; up active=target @ intent commit#2 @ kill; recover retire",
+  "a rollback that was killed before its pause kept the target from being finalized without the old hosts":
+    "default; up active=target; up active=source @ intent tail#1 @ kill; recover retire",
 };

@@ -65,8 +65,10 @@ export async function findWayOut(stack: Stack, goal: string | undefined): Promis
     if (!driver.ledger.hasUsedTarget) await repair(stack, listServers(stack, "target"));
     return reach("roll back", "source", "active=source");
   }
-  if (goal === "retire" && isMigrationApplied(stack)) {
+  if (goal === "retire" && mayLoseSource(stack)) {
     await stack.perform({ name: "power-off", args: listServers(stack, "source").map(({ name }) => name) });
+    // `retired-source-has-data` advises a new stack.
+    if ((await driver.readActiveSide()) === "source") await stack.perform({ name: "lose-state", args: [] });
     return reach("finalize without the old hosts", "target", RETIRE);
   }
   await repair(stack, listServers(stack, "target"));
@@ -76,9 +78,15 @@ export async function findWayOut(stack: Stack, goal: string | undefined): Promis
   return (await reach("migrate", "target", "active=target")) ?? reach("finalize", "target", "finalized=true");
 }
 
-/** An operator gives up the old hosts only after an `up` that has left everything on the target. */
-function isMigrationApplied({ state, configuration: { active, isApplied, hasSource } }: Stack): boolean {
-  return state === "migrated" && active === "target" && isApplied === true && hasSource;
+/**
+ * An operator gives up the old hosts after an `up` that has left everything on the target. They may also be lost while
+ * the target serves during an interrupted move. A consumer would then have to be repointed by hand.
+ */
+function mayLoseSource({ state, configuration, driver }: Stack): boolean {
+  const { active, isApplied, hasSource, hasConsumer } = configuration;
+  if (!hasSource) return false;
+  if (state === "moving") return driver.ledger.side === "target" && !hasConsumer;
+  return state === "migrated" && active === "target" && isApplied === true;
 }
 
 async function stopFaults(stack: Stack): Promise<void> {
@@ -129,7 +137,7 @@ async function followAdvice(
     const args = new Set([
       ...advised.filter((arg) => arg === REVERT),
       ...advised,
-      ...(goal === RETIRE ? ["finalized=true"] : []),
+      ...(goal === RETIRE ? ["active=target", "finalized=true"] : []),
       ...(goal && !isDetour ? [goal] : []),
     ]);
     const result = await stack.perform({ name: "up", args: [...args] });
@@ -154,6 +162,9 @@ async function followAdvice(
     if (chosen.length === 0) break;
     if (chosen.flat().includes(DISCARD))
       hasDiscardFailed = (await stack.perform({ name: DISCARD, args: [] })).outcome?.end === "failed";
+    const stopsServer = stack.driver.cluster.servers.some(
+      ({ name, process }) => process && chosen.flat().includes(DISABLE + name),
+    );
     for (const arg of new Set(chosen.flat()))
       if (arg.startsWith(DISABLE))
         await stack.perform({ name: "disable", args: [arg.slice(DISABLE.length)] });
@@ -161,8 +172,8 @@ async function followAdvice(
       chosen.flat().includes(REPAIR + name),
     );
     await repair(stack, faulty);
-    // The commands count from the last repair, because only then have the faults stopped.
-    if (faulty.length > 0) count = 0;
+    // The commands count from the last work on a host, because only then have the faults stopped.
+    if (faulty.length > 0 || stopsServer) count = 0;
     // A host that the advice puts back is repaired like the other members of the ensemble that is to serve.
     const returning = stack.driver.cluster.servers.filter(({ name }) =>
       chosen.flat().some((arg) => arg.endsWith(`:${name}`)),
