@@ -78,6 +78,9 @@ export async function checkBeforeActions(
   const { pendingMove, active } = history;
   // Clients are waiting for an interrupted cutover, which `interrupted-commit.ts` and the undo's guards check instead.
   if (pendingMove && (hasArmed(pendingMove) || isPastPointOfNoReturn(pendingMove))) return;
+  // The preview reviews the target's members only if the move is its first action.
+  if (actions[0]?.kind === "move" && active === "source" && !context.precedesRepairs)
+    await refuseRevertedReplacement(context);
   const finalizes = actions.some(({ kind }) => kind === "finalize");
   const moves = actions.some(({ kind }) => kind === "move" || kind === "resume");
   if (!finalizes && (!moves || getRequestedRoute(args, args.active).strategy === "none")) return;
@@ -96,6 +99,16 @@ export async function checkBeforeActions(
   ];
   if (problems.length === 0) problems.push(...(await checkResumedRollback(context, actions)));
   if (problems.length > 0) throw new Refusal(problems);
+}
+
+/** The ensemble's resource tolerates such a problem for a rollback's sake, but a migration would start the replaced member again. */
+export function isRevertedReplacement({ code }: Problem): boolean {
+  return code === "member-id-passed-on" || code === "new-member-has-data";
+}
+
+async function refuseRevertedReplacement({ args }: MigrationContext): Promise<void> {
+  const { problems = [] } = (await reviewUnfinishedChange(args.target)) ?? {};
+  if (problems.some(isRevertedReplacement)) throw new Refusal(problems.filter(isRevertedReplacement));
 }
 
 /**

@@ -58,6 +58,7 @@ import { recordRemovedMembers, saveIdRecords } from "../preflight/former-members
 import { findMigrationsOnHosts } from "../preflight/found-migrations";
 import { formatFaultWarning, listHostFaults } from "../preflight/host-faults";
 import { copyFinalizedMarks } from "../session/finalized";
+import { handOverMigrations } from "../session/hand-over";
 import { discoverRoster, selectReachable, withEnsembleRuntime, withRosterRuntime } from "../session/members";
 import { readSituation, requireAllowed } from "../state/allowed-operations";
 import { findOtherOwner, formatPreviousOwnerMessage } from "../session/owner";
@@ -184,13 +185,17 @@ async function runRound(session: Session, roster: Roster, change: Change): Promi
   if (isIdle && isRecordedAsDone(await session.runs(), addresses)) return [];
   await saveEnsembleDiscovery(runtime, selectMembers(roster.args, roster.wanted));
   await copyFinalizedMarks(runtime, roster.wanted);
+  if (round.added.length > 0) await handOverMigrations(runtime);
   const members = runtime.ensemble("target").selectServers(round.live);
   for (const name of closed) await openToClients(members.server(name));
   const zxidBefore = findHighestZxid(await members.status({ quick: true }));
   const { restoreFrom } = roster.args;
   const restored = restoreFrom && !round.olderData?.restores ? getRestoreId(restoreFrom) : undefined;
   const run = await session
-    .run({ ...plan, operation: { kind: "install", restored, members: addresses } })
+    .run({
+      ...plan,
+      operation: { kind: "install", restored, members: addresses, size: roster.wanted.length },
+    })
     .catch(async (error: unknown) => {
       // The recovery starts servers, and those that must stay stopped would accept writes to an outdated copy.
       if (!(error instanceof StepFailed) || leftDown) throw error;

@@ -3,6 +3,7 @@ import { listHostNames } from "../../arguments/hosts";
 import type { Consumer } from "../../consumers/drivers";
 import type { Problem } from "../../engine/errors";
 import { ifObservable, ifReachable, Refusal } from "../../engine/errors";
+import { reconstructRuns } from "../../engine/journal";
 import type { Hosts } from "../../host/contract";
 import { FINALIZED_MARKER_FILE, getMigrationDirectory } from "../../journal/state-directory";
 import type { Row } from "../../report/model";
@@ -57,6 +58,7 @@ import { describeOlderData } from "../preflight/older-data";
 import { readFinalizedIds } from "../session/finalized";
 import { selectReachable, withEnsembleRuntime } from "../session/members";
 import { shortenConnectTimeouts } from "../session/runtime";
+import { readJournal } from "../session/session";
 import { hasStoppedSource } from "../state/route";
 import { findReachable } from "../../host/reachable";
 import { hasServingQuorum } from "../../zookeeper/server/quorum";
@@ -246,9 +248,8 @@ export async function observeChange(
   requireNoProblems(planned.problems);
   const rounds = planned.rounds.filter(({ restoresQuorum }) => !(restoresQuorum && leftDown));
   const [first, ...later] = rounds as [Round, ...Round[]];
-  requireNoProblems(
-    checkChange({ roster, servers, rounds, situation, leftDown, previousHosts: options.previousHosts }),
-  );
+  const previousSize = rounds.some(changesMembers) ? await readPreviousSize(runtime, options) : undefined;
+  requireNoProblems(checkChange({ roster, servers, rounds, situation, leftDown, previousSize }));
 
   const voters = { ...runtime, ensemble: () => ensemble.selectServers(first.live), installed: () => args };
   const live = servers.filter(({ name }) => first.live.includes(name));
@@ -268,6 +269,19 @@ export async function observeChange(
   requireNoProblems(await checkConsumersBeforeRestart({ roster, members: roster.wanted, consumers }));
   const olderData = describeOlderData(older.description, consumers);
   return { ...change, rounds: [{ ...together, olderData: older.data }], olderData };
+}
+
+/** Reads the number of members from Pulumi's state or, if that is lost, from the last change in the ensemble's journal. */
+async function readPreviousSize(
+  runtime: RuntimeContext,
+  { previousHosts }: ChangeOptions,
+): Promise<number | undefined> {
+  if (previousHosts) return listHostNames(previousHosts).length;
+  return reconstructRuns(await readJournal(runtime, runtime.hostNames))
+    .map(({ plan: { operation } }) =>
+      operation.kind === "install" ? (operation.size ?? operation.members?.length) : undefined,
+    )
+    .findLast((size) => size !== undefined);
 }
 
 /** Whether the change of an ensemble that a rollback has abandoned is made with all of its servers disabled. */
@@ -354,7 +368,11 @@ async function findReasonToStayStopped(
   if (namedBy.length > 0) return `${namedBy.join(", ")} may still use them until repointed to the source`;
   if (migrations.some((migration) => isStoppedByMove(args, migration)))
     return "a move that is not finished starts and stops them";
-  if ((await isQuorumDisabled(ensemble)) && !(await isRestarting())) {
+  // A new installation may include a host that an earlier ensemble has disabled when it replaced that member.
+  const isNew =
+    migrations.every(({ history }) => history.runs.length === 0) &&
+    servers.filter(({ voters }) => voters?.length).length < servers.length / 2;
+  if (!isNew && (await isQuorumDisabled(ensemble)) && !(await isRestarting())) {
     const byHand = formatEnableCommand({ ...args, alone: listHostNames(args.hosts).length === 1 });
     return `a move has left them, and their data is out of date. The next move here starts them. To use them for something else, run on each host: ${byHand}`;
   }

@@ -43,6 +43,7 @@ import {
   checkBeforeActions,
   checkBeforeFinalize,
   checkMigration,
+  isRevertedReplacement,
   REPAIR_FIRST,
   type UpdateFacts,
 } from "./checks";
@@ -104,9 +105,6 @@ interface PreviewOptions extends Pick<UpdateFacts, "changesMembers"> {
 }
 
 type PreviewContext = MigrationContext & PreviewOptions;
-
-/** The ensemble's resource tolerates these for a rollback's sake, but a migration would start the replaced member again. */
-const REVERTED_REPLACEMENT = /^(member-id-passed-on|new-member-has-data)$/;
 
 /** @throws Refusal if the migration is refused before anything is planned */
 export async function previewMigration(
@@ -337,7 +335,7 @@ async function previewMoveToTarget(context: PreviewContext, progress: Caller): P
       runsCheckSteps && history.runs.length === 0 ? await ifObservable(runSlowChecks(prepared)) : [];
     return writePlanPageWithProblems([...prepared.problems, ...(slow ?? [])]);
   }
-  const idConflicts = install.problems.filter(({ code }) => REVERTED_REPLACEMENT.test(code));
+  const idConflicts = install.problems.filter(isRevertedReplacement);
   if (idConflicts.length > 0) return writePlanPageWithProblems(idConflicts);
   const isInstallPending = async () => install.plan?.stages.length !== 0;
   const { problems, leftToUp } = await runCheckSteps(context, plan, { isInstallPending });

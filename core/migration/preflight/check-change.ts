@@ -1,8 +1,6 @@
 /** Checks whether a managed ensemble may be changed at this time. Pure. */
-import { listHostNames } from "../../arguments/hosts";
 import { defineProblem, type Problem } from "../../engine/errors";
 import { advise, repair, replaceHost, restore, SAME_COMMAND } from "../../engine/remedy";
-import type { Hosts } from "../../host/contract";
 import { getHostAddress } from "../../zookeeper/config/args";
 import { getConfiguredSettings } from "../../zookeeper/config/config-files";
 import { hasReleaseTrait } from "../../zookeeper/config/releases";
@@ -17,8 +15,8 @@ export interface ChangeFacts {
   readonly roster: Roster;
   readonly servers: readonly ServerState[];
   readonly rounds: readonly Round[];
-  /** The hosts of the last successful update, if they are known. */
-  readonly previousHosts?: Hosts;
+  /** The size that was last asked for, if known. During an interrupted replacement, the servers may list one member more or less. */
+  readonly previousSize?: number;
   readonly situation: Situation;
   /** Why stopped servers must stay stopped. */
   readonly leftDown?: string;
@@ -77,37 +75,31 @@ function listRequests(facts: ChangeFacts): OperationRequest[] {
 }
 
 function classifyMemberChange({
-  roster: { args, wanted, lost, admitted = [] },
+  roster: { args, wanted, admitted = [] },
   servers,
   rounds,
-  previousHosts,
+  previousSize,
 }: ChangeFacts): OperationRequest {
   const [added, removed] = [rounds.flatMap((round) => round.added), rounds.flatMap((round) => round.removed)];
-  const lists = servers
-    .filter(({ name }) => wanted.includes(name) && !added.includes(name))
-    .flatMap(({ voters }) => (voters?.length ? [voters.map(({ address }) => address)] : []));
-  const isListed = (list: readonly string[], name: string) => list.includes(getHostAddress(args.hosts, name));
-  // After an interruption the servers' own lists show only the rest of the change, so Pulumi's state is asked first.
-  // Without that state, an addition may be the second half of a replacement, or take its first half back.
-  const hasBegun = added.every((name) => admitted.includes(name));
-  const isTakenBack = lists.some((list) => wanted.every((name) => isListed(list, name)));
-  const refillsVacancy = removed.length === 0 && (hasBegun || isTakenBack || lost.length > 0);
-  const sizeBefore = previousHosts
-    ? listHostNames(previousHosts).length
-    : wanted.length - (refillsVacancy ? 0 : added.length) + removed.length;
+  const sizeBefore = previousSize ?? wanted.length - added.length + removed.length;
   if (sizeBefore !== wanted.length)
     return {
       operation: "add or remove a member",
       change: `${wanted.length} members in place of ${sizeBefore}`,
     };
   // A dead member that returns during its replacement must not keep that change from being finished.
+  const survivors = servers.filter(({ name }) => wanted.includes(name) && !added.includes(name));
   const isDropped = (name: string) =>
     admitted.some((heir) => args.myIds?.[heir] === args.myIds?.[name]) ||
-    lists.some((list) => !isListed(list, name));
+    survivors.some(
+      ({ voters }) =>
+        voters?.length && voters.every(({ address }) => address !== getHostAddress(args.hosts, name)),
+    );
   const alive = servers
     .filter((state) => removed.includes(state.name) && !isDead(state) && !isDropped(state.name))
     .map(({ name }) => name);
   const [running] = alive;
+  const hasBegun = added.every((name) => admitted.includes(name));
   if (running === undefined || hasBegun) return { operation: "replace a dead member" };
   // Setting all of `hosts` back would also abandon a replacement that has begun, which is refused.
   const [newcomer, ...others] = added.filter((name) => !admitted.includes(name));

@@ -91,7 +91,12 @@ export async function discoverRoster(args: EnsembleArgs, previous: Hosts = {}): 
       reached.map(({ host }) => host),
       getEnsembleId(args),
     );
-    const roster = buildRoster(args, { leaving, sightings, records });
+    const outside = records.filter(
+      ({ isIssued, address }) => isIssued && !servers.some((server) => server.address === address),
+    );
+    const witnesses = await Promise.all(outside.map(({ address }) => listServersThatReach(reached, address)));
+    const runningOutside = outside.flatMap(({ address }, index) => (witnesses[index]?.length ? address : []));
+    const roster = buildRoster(args, { leaving, sightings, records, runningOutside });
     const problems = await Promise.all(
       roster.lost.map(async (name) => {
         const address = getHostAddress(roster.args.hosts, name);

@@ -60,7 +60,7 @@ test.each<[string, ChangeFacts, string[]]>([
   ["replacing a dead member during a migration", { ...REPLACEMENT, situation }, []],
   [
     "the second half of such a replacement",
-    { ...buildFacts(["zk-new3"], []), situation, previousHosts: buildEnsembleArgs().hosts },
+    { ...buildFacts(["zk-new3"], []), situation, previousSize: 3 },
     [],
   ],
   [

@@ -91,6 +91,27 @@ test("acceptDataLoss does not let an undo retire a copy whose original is lost d
   expect(lines.join("\n")).toContain("zk-old1:/var/lib/zookeeper/version-2 keeps the copied data");
 });
 
+describe("an interrupted replacement in a stack that has lost its state", () => {
+  const interruptAt = (point: string) =>
+    simulate(
+      parseSequence(
+        `target=5; up active=target; power-off zk-new3; up replace=zk-new3:zk-new6 @ ${point} @ kill; lose-state`,
+      ),
+    );
+
+  test("does not admit both the member and its successor", async () => {
+    const stack = await interruptAt("intent start zk-new1#2");
+    await stack.perform(parseCommand("repair zk-new3"));
+    await expectRefusal(stack, "up add=zk-new3", "change-before-finalize");
+  });
+
+  test("can be finished with another host if the successor dies", async () => {
+    const stack = await interruptAt("intent start zk-new6a#1");
+    await stack.perform(parseCommand("power-off zk-new6"));
+    await expectSuccess(stack, "up replace=zk-new6:zk-new7", "up active=source");
+  });
+});
+
 describe("finalizing without old hosts", () => {
   const OLD = "zk-old1 zk-old2 zk-old3";
   const NEW = "zk-new1 zk-new2 zk-new3";
@@ -127,6 +148,14 @@ describe("finalizing without old hosts", () => {
     await expectSuccess(stack, `${FINALIZE} consumer=false`);
     expect(stack.state).toBe("finalized");
   });
+
+  test.each(["up active=source", "up active=source @ intent commit#1 @ kill"])(
+    "is refused after %s, even in a new stack",
+    async (rollBack) => {
+      const stack = await simulate(parseSequence(`${MIGRATED}; ${rollBack}; power-off ${OLD}; lose-state`));
+      await expectRefusal(stack, FINALIZE, "cutover-not-recorded");
+    },
+  );
 
   test("is refused while they answer clients", async () => {
     const stack = await simulate(parseSequence(`${MIGRATED}; cut-ssh ${OLD}`));

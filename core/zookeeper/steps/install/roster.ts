@@ -42,6 +42,8 @@ export interface RosterFacts {
   /** By host name. Unreachable hosts are missing. */
   readonly sightings: ReadonlyMap<string, Sighting>;
   readonly records: readonly IdRecord[];
+  /** The addresses outside the hosts that were given an id, and at which a server runs. */
+  readonly runningOutside: readonly string[];
 }
 
 const REPLACED_SUFFIX = "-replaced";
@@ -73,7 +75,10 @@ export function selectAuthoritative<Server extends Sighting>(servers: readonly S
 }
 
 /** @throws Refusal if `myIds` contradicts the installed ids, or if two servers could get the same id */
-export function buildRoster(args: EnsembleArgs, { leaving, sightings, records }: RosterFacts): Roster {
+export function buildRoster(
+  args: EnsembleArgs,
+  { leaving, sightings, records, runningOutside }: RosterFacts,
+): Roster {
   const wanted = listHostNames(args.hosts);
   const lists = selectAuthoritative([...sightings.values()]).map(({ voters }) => voters);
   if (lists.length === 0) return buildFirstRoster(args, records);
@@ -114,10 +119,11 @@ export function buildRoster(args: EnsembleArgs, { leaving, sightings, records }:
   for (const { name, id, address } of toVoters(wanted)) {
     const heir = findHeir({ id, address }, records, updates);
     if (!heir || !sightings.has(name)) continue;
-    // The replacement of this member was abandoned. Its heir is configured only after the member has been disabled.
+    // The replacement of this member was abandoned. Its heir is configured only after the member has been disabled,
+    // but somebody may have enabled the member again.
     const heirName = wanted.find((other) => getHostAddress(hosts, other) === heir.address);
     const isHeirConfigured = findServerId([sightings.get(heirName ?? "")?.voters ?? []], heir.address) === id;
-    if (!isRunning(name) || isHeirConfigured)
+    if (!isRunning(name) || isHeirConfigured || runningOutside.includes(heir.address))
       throw new Refusal([idPassedOnProblem(name, heir, heirName !== undefined)]);
     updates.push({ ...heir, isIssued: undefined });
   }

@@ -80,12 +80,16 @@ export async function findWayOut(stack: Stack, goal: string | undefined): Promis
 
 /**
  * An operator gives up the old hosts after an `up` that has left everything on the target. They may also be lost while
- * the target serves during an interrupted move. A consumer would then have to be repointed by hand.
+ * the target serves during an interrupted move. That is not tried with a consumer, which would have to be repointed by
+ * hand, or with a target that was enabled by hand, from which only a backup leads on.
  */
 function mayLoseSource({ state, configuration, driver }: Stack): boolean {
   const { active, isApplied, hasSource, hasConsumer } = configuration;
   if (!hasSource) return false;
-  if (state === "moving") return driver.ledger.side === "target" && !hasConsumer;
+  const wasEnabledByHand = getMembers(driver.cluster, "target").some(
+    ({ isEnabledByHand }) => isEnabledByHand,
+  );
+  if (state === "moving") return driver.ledger.side === "target" && !hasConsumer && !wasEnabledByHand;
   return state === "migrated" && active === "target" && isApplied === true;
 }
 
