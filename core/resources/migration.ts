@@ -1,7 +1,7 @@
 /** The Pulumi lifecycle of `ZkDataMigration`, which delegates to `operations/move.ts`. */
 import { defineProblem, mergeProblems, Refusal, MigrationError, type Problem } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
-import { advise, unset, UP } from "../engine/remedy";
+import { advise, OR, repair, setting, unset, UP } from "../engine/remedy";
 import { checkConsumerNames } from "../migration/preflight/check-consumers";
 import type { Review } from "../migration/review/review";
 import { listOfflineConsumers } from "../migration/state/consumers";
@@ -84,8 +84,9 @@ export const migrationLifecycle: Lifecycle = withStoredState({
         return acceptInputs(news, { plan: olds["plan"] ?? {}, planPage: olds["planPage"] });
       }
       // A rollback can complete on the old hosts alone. Once they are retired, only Pulumi's state remembers it.
-      if (read.args.finalized && read.args.sourceRetired && olds["active"] === "source")
-        return refuseInputs(news, [retiredWithDataProblem()]);
+      const hasNewConsent = read.args.acceptDataLoss && olds["acceptDataLoss"] !== true;
+      if (read.args.finalized && read.args.sourceRetired && olds["active"] === "source" && !hasNewConsent)
+        return refuseInputs(news, [retiredWithDataProblem(listHostNames(read.args.source.hosts))]);
       const args = await discoverMigration(read.args);
       const caller = toCaller(news, olds);
       const changesMembers = haveHostsChanged(args.target, readTargetHosts(olds));
@@ -198,12 +199,12 @@ async function listOwnProblems(
   }
 }
 
-const retiredWithDataProblem = defineProblem("retired-source-has-data", () => ({
+const retiredWithDataProblem = defineProblem("retired-source-has-data", (hosts: readonly string[]) => ({
   where: "sourceRetired",
   found: "true, although the last successful pulumi up has left the data on the source",
   expected: "a migration that has finished, before its old hosts are retired",
-  ...advise`Remove ${unset("finalized")}, bring the old hosts back, and run ${UP}. If they are gone for good, so are any
-    writes that only they had. Then run pulumi up with this configuration in a new stack, which goes by the target's journal.`,
+  ...advise`Remove ${unset("finalized")}, bring ${repair(hosts, "the old hosts")} back, and run ${UP}. ${OR}If they are gone for good, so are any
+    writes that only they had: set ${setting("acceptDataLoss", true)}, and run ${UP}. If it was set already, run that in a new stack.`,
 }));
 
 const FINALIZED_DELETE_MESSAGE = "the migration is finalized: no host is touched";

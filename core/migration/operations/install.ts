@@ -185,7 +185,7 @@ async function runRound(session: Session, roster: Roster, change: Change): Promi
   if (isIdle && isRecordedAsDone(await session.runs(), addresses)) return [];
   await saveEnsembleDiscovery(runtime, selectMembers(roster.args, roster.wanted));
   await copyFinalizedMarks(runtime, roster.wanted);
-  if (round.added.length > 0) await handOverMigrations(runtime);
+  if (round.added.length > 0) await handOverMigrations(runtime, round.added);
   const members = runtime.ensemble("target").selectServers(round.live);
   for (const name of closed) await openToClients(members.server(name));
   const zxidBefore = findHighestZxid(await members.status({ quick: true }));

@@ -56,7 +56,7 @@ import {
 } from "../session/preview-checks";
 import type { MigrationContext } from "../state/context";
 import type { Action } from "../state/next";
-import { chooseMoveMethod, isSettled, decideNextActions } from "../state/next";
+import { chooseMoveMethod, isSettled, decideNextActions, settleIfSourceRetired } from "../state/next";
 import { checkResume, checkUndo } from "../session/check-run";
 import { isTargetUnused } from "../state/unused";
 import { toGoal } from "../session/goal";
@@ -198,10 +198,10 @@ async function previewActions(
     }
     case "resume":
       checkResume(first.run, args);
-      return previewResumption(context, first.run, then);
+      return appendFinalizeRows(context, await previewResumption(context, first.run, then));
     case "undo":
       if (then?.kind === "finalize" && first.run === history.standby) await runFinalizeChecks(context);
-      return previewUndo(context, first.run, formatNextAction(then, args));
+      return appendFinalizeRows(context, await previewUndo(context, first.run, formatNextAction(then, args)));
     case "finalize": {
       const leftToUp = await runFinalizeChecks(context);
       const { summary, steps } = await reviewFinalize(context);
@@ -235,6 +235,14 @@ async function runFinalizeChecks(context: PreviewContext): Promise<CheckResults[
   });
   if (problems.length > 0) throw new Refusal(problems.map((problem) => ({ ...problem, ...REPAIR_FIRST })));
   return leftToUp;
+}
+
+/** Shows what finalizing gives up and deletes, if it follows the previewed action in the same `up`. */
+async function appendFinalizeRows(context: PreviewContext, preview: Preview): Promise<Preview> {
+  if (!context.args.finalized || !("summary" in preview)) return preview;
+  const history = settleIfSourceRetired(context.history, toGoal(context.args));
+  const { summary } = await reviewFinalize({ ...context, history });
+  return { ...preview, summary: [...preview.summary, ...summary] };
 }
 
 async function previewMaintenance(context: PreviewContext, plan: Plan): Promise<Preview> {

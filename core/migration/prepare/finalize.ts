@@ -54,12 +54,13 @@ export async function reviewFinalize(
   };
 }
 
-function describeRetiredHosts({ runtime, args: { retiredHosts = [] } }: MigrationContext): Row[] {
+function describeRetiredHosts({ args }: MigrationContext): Row[] {
+  const { retiredHosts = [] } = args;
   if (retiredHosts.length === 0) return [];
   const retired = `${retiredHosts.join(", ")}: not cleaned up, now or later. Their data and any forwarding stay there`;
   const rows: Row[] = [["Retired", retired]];
   // A rollback can be journaled on a majority of the old hosts alone, so the remaining hosts may have missed it.
-  if (retiredHosts.length > runtime.ensemble("source").servers.length)
+  if (isSourceRetired(args))
     rows.push([
       "Warning",
       "if somebody has rolled back while the target's hosts were off, only the retired hosts have the writes since",

@@ -13,18 +13,19 @@ import { isMigrationOver } from "./other-migrations";
  * own resource does that too, but an `up` may end before its turn. After a few such replacements, a quorum of the journal
  * would show no migration at all.
  *
- * Call this with the hosts' lock, and before a new member joins.
+ * Call this with the hosts' lock, and before the added members join.
  */
-export async function handOverMigrations(runtime: RuntimeContext): Promise<void> {
+export async function handOverMigrations(runtime: RuntimeContext, added: readonly string[]): Promise<void> {
   const hosts = runtime.hostNames.map((name) => runtime.host(name));
+  const members = hosts.filter(({ name }) => !added.includes(name));
+  const newcomers = hosts.filter(({ name }) => added.includes(name));
   const finalizedIds = await readFinalizedIds(runtime);
   for (const migration of await findMigrationsOnHosts(runtime, runtime.hostNames)) {
     const id = posix.basename(migration.folder);
     if (isMigrationOver(migration) || finalizedIds.includes(id)) continue;
-    const holders = hosts.filter(({ name }) => migration.hosts.includes(name));
-    // The values are validated when the migration reads them.
-    const discovered = await readDiscovered([holders], id, z.looseObject({}));
-    if (discovered) await writeDiscovered(hosts, id, discovered);
+    // Members without the file vote too, so that root on one host cannot spread its own. The migration validates the values.
+    const discovered = await readDiscovered([members], id, z.looseObject({}));
+    if (discovered) await writeDiscovered(newcomers, id, discovered);
     const journal = new RemoteJournal(id, hosts);
     await journal.writeMissingLines((await journal.readWithMissingLines()).missed);
   }

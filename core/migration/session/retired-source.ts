@@ -6,7 +6,7 @@
  * (`journal/quorum.ts`). The remaining hosts may then have missed a rollback, so nothing may answer at a retired address.
  */
 import { defineProblem, ifObservable, ifReachable, Refusal, type Problem } from "../../engine/errors";
-import { advise, moveOption, OR, repair, SAME_COMMAND, unset, UP } from "../../engine/remedy";
+import { advise, moveOption, OR, repair, SAME_COMMAND, setting, unset, UP } from "../../engine/remedy";
 import { pingScript } from "../../host/reachable";
 import { acceptsConnectionFromAny } from "../../zookeeper/server/stopped";
 import { listServerNames } from "../../zookeeper/server/ensemble";
@@ -68,9 +68,27 @@ async function checkMigrationRecorded(args: MigrationArgs): Promise<Problem[]> {
     .map(({ name }) => repointingUnrecordedProblem(name, retiredHosts));
 }
 
+/**
+ * A rollback that looks interrupted may have committed, because the old hosts alone can journal that.
+ * @throws Refusal unless the user gives up what the retired source may have acknowledged since
+ */
+export function requireConsentToUndoRollback(args: MigrationArgs, { pendingMove }: History): void {
+  if (!pendingMove || pendingMove.isUndoing || !isSourceRetired(args) || args.acceptDataLoss) return;
+  const { to, standby } = pendingMove.plan.operation;
+  if (to === "source" && !standby) throw new Refusal([rollbackUnknownProblem(args.retiredHosts ?? [])]);
+}
+
 function readRemainingHistory(args: MigrationArgs): Promise<History | undefined> {
   return ifObservable(withMigrationRuntime(args, (runtime) => readMigrationHistory(runtime, args)));
 }
+
+const rollbackUnknownProblem = defineProblem("rollback-outcome-unknown", (retired: readonly string[]) => ({
+  where: "sourceRetired",
+  found: "true, after a rollback whose outcome only the retired hosts can tell",
+  expected: "proof that the source has acknowledged no writes since",
+  ...advise`Bring ${repair(retired, "the old hosts")} back, remove ${unset("finalized")}, and run ${UP}.
+    ${OR}Or give up any such writes: keep those hosts off for good, set ${setting("acceptDataLoss", true)}, and run ${UP}.`,
+}));
 
 const cutoverUnrecordedProblem = defineProblem("cutover-not-recorded", (retired: readonly string[]) => ({
   where: "sourceRetired",

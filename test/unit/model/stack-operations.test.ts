@@ -1,7 +1,9 @@
 /** Tests operations that depend on the state of the stack, and the ways out of their refusals, through all resources. */
 import "./operator";
+import { dirname } from "node:path";
 import { CommandFailed, MigrationError } from "../../../core/engine/errors";
 import { Journal } from "../../../core/engine/journal";
+import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { removeSourceDataScript } from "../../../core/zookeeper/steps/finalize/clean-source";
 import { disableServerScript } from "../../../core/zookeeper/server/disable";
 import { closeSession } from "./clients";
@@ -91,6 +93,25 @@ test("acceptDataLoss does not let an undo retire a copy whose original is lost d
   expect(lines.join("\n")).toContain("zk-old1:/var/lib/zookeeper/version-2 keeps the copied data");
 });
 
+test("a new member gets the discovered values that most members have, but not those of a single host", async () => {
+  const stack = await simulate(parseSequence(`${MIGRATED}; power-off zk-new1`));
+  const getDisk = (host: string) => stack.driver.cluster.servers.find(({ name }) => name === host)!.disk;
+  const disk = getDisk("zk-new3");
+  const genuine = dirname(disk.listByAge(/migration-\w+\/journal/)[0]!);
+  const forged = getMigrationDirectory("migration-forged");
+  disk.makeDirectory(forged);
+  disk.append(`${forged}/journal.jsonl`, String(disk.read(`${genuine}/journal.jsonl`)));
+  disk.write(`${forged}/discovered.json`, '{"source":{"dataDir":"/srv"}}\n');
+
+  await stack.run(parseCommand("up replace=zk-new1:zk-new4 @ intent start zk-new4a#1 @ kill"));
+
+  expect(stack.visits.at(-1)?.end).toBe("killed");
+  expect(getDisk("zk-new4").read(`${genuine}/discovered.json`)).toEqual(
+    disk.read(`${genuine}/discovered.json`),
+  );
+  expect(getDisk("zk-new4").exists(`${forged}/discovered.json`)).toBe(false);
+});
+
 describe("an interrupted replacement in a stack that has lost its state", () => {
   const interruptAt = (point: string) =>
     simulate(
@@ -156,6 +177,16 @@ describe("finalizing without old hosts", () => {
       await expectRefusal(stack, FINALIZE, "cutover-not-recorded");
     },
   );
+
+  test("needs consent after an interrupted rollback, and previews what is given up", async () => {
+    const stack = await simulate(
+      parseSequence(`${MIGRATED}; up active=source @ intent tail#1 @ kill; power-off ${OLD}`),
+    );
+    await expectRefusal(stack, FINALIZE, "rollback-outcome-unknown");
+    const { preview } = await stack.perform(parseCommand(`${FINALIZE} acceptDataLoss=true`));
+    expect(preview!.output["data"]).toContain("only the retired hosts have the writes since");
+    expect(stack.state).toBe("finalized");
+  });
 
   test("is refused while they answer clients", async () => {
     const stack = await simulate(parseSequence(`${MIGRATED}; cut-ssh ${OLD}`));

@@ -417,11 +417,15 @@ export const PAST_BUGS = {
   "a rollback to a source that was off succeeded once the target had forgotten the migration":
     "source=1; up active=target; power-off zk-old1; power-off zk-new1; up replace=zk-new1:zk-new4; power-off zk-new2; up replace=zk-new2:zk-new5; power-off zk-new3; up replace=zk-new3:zk-new6 active=source; destroy",
   "the target forgot the migration when every replacement was killed before the migration's update":
-    "source=1; up active=target; power-off zk-old1; power-off zk-new1; up readdress=zk-new1:zk-new4 @ end#4 @ kill; power-off zk-new2; up readdress=zk-new2:zk-new5 @ end#4 @ kill; power-off zk-new3; up readdress=zk-new3:zk-new6 active=source",
+    "source=1; up active=target; power-off zk-old1; power-off zk-new1; up readdress=zk-new1:zk-new4 @ end#3 @ kill; power-off zk-new2; up readdress=zk-new2:zk-new5 @ end#3 @ kill; power-off zk-new3; lose-state; up readdress=zk-new3:zk-new6 active=source",
   "a new installation took a former member's host for an ensemble that a move had left":
     "default; up; break zk-new3; up readdress=zk-new3:zk-new5; destroy; repair zk-new3; up --refresh @ intent start zk-new3#2 @ break zk-new2; up revert=1 replace=zk-new2:zk-new6; recover finalize",
   "a migration that followed a resumed rollback started a member whose id had been passed on":
     "source=1; up active=target; fill-disk zk-new2 zk-new3; repair zk-new3; up replace=zk-new2:zk-new6 @ intent stop zk-new3#2 @ power-off zk-new1; enable zk-new2; up revert=1; up active=source; standby --keep; repair zk-new1 zk-new2; standby; up active=source @ intent commit#5 @ kill; recover finalize",
   "a replaced member that was enabled by hand took its id back from a running successor":
     "default; up active=target; up finalized=true; up readdress=zk-new2:zk-new5 @ intent stop zk-new1#2 @ kill; up revert=1; hang zk-new1 zk-new2 zk-new3; up restoreFrom=1; up add=zk-new6; enable zk-new2; recover roll-back",
+  "finalizing undid a rollback whose commit only the retired hosts had journaled":
+    "default; up active=target; destroy @ intent tail#7 @ cut-ssh zk-new1 zk-new2 zk-new3; power-off zk-old1 zk-old2 zk-old3; repair zk-new1 zk-new2 zk-new3; up active=target finalized=true sourceRetired=true",
+  "a dead member kept a killed migration from being finalized without the old hosts":
+    "default; up; up active=target @ intent commit#2 @ kill; power-off zk-new1; recover retire",
 };

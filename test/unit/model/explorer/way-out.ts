@@ -67,8 +67,9 @@ export async function findWayOut(stack: Stack, goal: string | undefined): Promis
   }
   if (goal === "retire" && mayLoseSource(stack)) {
     await stack.perform({ name: "power-off", args: listServers(stack, "source").map(({ name }) => name) });
-    // `retired-source-has-data` advises a new stack.
-    if ((await driver.readActiveSide()) === "source") await stack.perform({ name: "lose-state", args: [] });
+    // `retired-source-has-data` advises a new stack if the consent was set already.
+    if (stack.configuration.acceptDataLoss && (await driver.readActiveSide()) === "source")
+      await stack.perform({ name: "lose-state", args: [] });
     return reach("finalize without the old hosts", "target", RETIRE);
   }
   await repair(stack, listServers(stack, "target"));
@@ -162,7 +163,9 @@ async function followAdvice(
         return [...possible.filter((edits) => !edits.some(contradictsGoal)), ...possible].slice(0, 1);
       },
     );
-    if (goal === RETIRE && count === 1) chosen.push(await giveUpFaultyMembers(stack));
+    // During a move, the first refusal only asks for consent.
+    if (goal === RETIRE && count === (stack.state === "moving" ? 2 : 1))
+      chosen.push(await giveUpFaultyMembers(stack));
     if (chosen.length === 0) break;
     if (chosen.flat().includes(DISCARD))
       hasDiscardFailed = (await stack.perform({ name: DISCARD, args: [] })).outcome?.end === "failed";
@@ -209,7 +212,9 @@ async function giveUpFaultyMembers(stack: Stack): Promise<string[]> {
 /** Returns the arguments of the `up` that applies a remedy, or undefined if the operator cannot or will not apply it. */
 function toArguments(stack: Stack, remedy: Remedy, goal: string | undefined): string[] | undefined {
   const args = remedy.map((action) =>
-    action.kind === "repair" ? translateRepair(stack, action.hosts, goal) : translateAction(stack, action),
+    action.kind === "repair"
+      ? translateRepair(stack, action.hosts, goal)
+      : translateAction(stack, action, goal),
   );
   return args.length > 0 && args.every((arg) => arg !== undefined) ? args.flat() : undefined;
 }
@@ -237,9 +242,15 @@ function translateRepair(
   return repaired.map(({ name }) => REPAIR + name);
 }
 
+/** After an interrupted move, the target cannot know whether the retired source has later writes. */
+function hasGivenUpWrites({ driver, state }: Stack, goal: string | undefined): boolean {
+  return driver.ledger.hasStrayWrites || (goal === RETIRE && state === "moving");
+}
+
 function translateAction(
   stack: Stack,
   action: Exclude<OperatorAction, { kind: "repair" }>,
+  goal: string | undefined,
 ): string[] | undefined {
   switch (action.kind) {
     case "disable":
@@ -271,7 +282,7 @@ function translateAction(
     case "set":
       // Finalizing is irreversible, so only the goal may ask for it.
       if (action.setting === "finalized" && action.value === true && stack.state !== "finalized") return [];
-      if (action.setting === "acceptDataLoss" && stack.driver.ledger.hasStrayWrites)
+      if (action.setting === "acceptDataLoss" && hasGivenUpWrites(stack, goal))
         return toEdit(action.setting, action.value);
       return CONSENTS_TO_LOSS.includes(action.setting) ? undefined : toEdit(action.setting, action.value);
   }
