@@ -65,8 +65,13 @@ export async function findReturnedMembers(args: EnsembleArgs, lostHosts: Hosts):
 }
 
 /** Stops and disables the server on a lost host. Takes no lock, because the host is no member. */
-export function retireReturnedMember(args: EnsembleArgs, lost: Hosts[string] | undefined): Promise<void> {
-  return withLostHost(args, lost, retireMember);
+export async function retireReturnedMember(
+  args: EnsembleArgs,
+  lost: Hosts[string] | undefined,
+): Promise<void> {
+  // The ensemble's `service` is only a default if no member could be inspected.
+  const { hasUnit } = await withLostHost(args, lost, ({ host }) => inspectInstallation(host, args));
+  await withLostHost({ ...args, service: hasUnit ? "systemd" : "zkServer" }, lost, retireMember);
 }
 
 function withLostHost<T>(

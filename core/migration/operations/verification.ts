@@ -171,7 +171,9 @@ export async function requireJournalOnTarget(session: Session, args: MigrationAr
  */
 export async function isOriginDown(runtime: RuntimeContext, move: Run, origin: ActiveSide): Promise<boolean> {
   const { voters, quorum } = getRecordedEnsemble(runtime, [move], origin);
-  const { fences } = readArmedFence(voters, move);
+  // An undo clears `results` when it begins, although the steps that it has not undone are still in effect.
+  const results = new Map([...move.found].filter(([id]) => move.begunSteps.some((step) => step.id === id)));
+  const { fences } = readArmedFence(voters, { results });
   const mayBeFenced = (name: string) => fences[name]?.isRunning ?? hasFenced(move);
   // Frozen servers do not answer, so they are not queried if the fence alone explains the outage.
   if (voters.servers.filter(({ name }) => mayBeFenced(name)).length >= quorum) return false;

@@ -114,7 +114,7 @@ export async function discoverRoster(args: EnsembleArgs, previous: Hosts = {}): 
 
 /**
  * Finds where a leaving member can be put back into `hosts`: in place of the host that has its id or that no running
- * server lists, or else beside the others. Returns undefined if that would enlarge the ensemble.
+ * server lists, or else beside the others. Returns undefined if that would enlarge the ensemble, or if another server runs with its id.
  */
 function findPlaceInHosts(
   leaver: string,
@@ -124,7 +124,9 @@ function findPlaceInHosts(
   const lists = [...sightings.values()].flatMap(({ isRunning, voters }) => (isRunning ? [voters] : []));
   const isUnlisted = (name: string) =>
     !lists.flat().some((voter) => voter.address === getHostAddress(hosts, name));
-  const successor = wanted.find((name) => myIds[name] === myIds[leaver]) ?? wanted.find(isUnlisted);
+  const heir = wanted.find((name) => myIds[name] === myIds[leaver]);
+  if (heir && sightings.get(heir)?.isRunning) return undefined;
+  const successor = heir ?? wanted.find(isUnlisted);
   const address = getHostAddress(hosts, leaver);
   if (successor) return { ...replaceHost(successor, address), fix: `hosts in place of ${successor},` };
   const hasRoom = lists.some((voters) => voters.length > wanted.length);

@@ -428,4 +428,12 @@ export const PAST_BUGS = {
     "default; up active=target; destroy @ intent tail#7 @ cut-ssh zk-new1 zk-new2 zk-new3; power-off zk-old1 zk-old2 zk-old3; repair zk-new1 zk-new2 zk-new3; up active=target finalized=true sourceRetired=true",
   "a dead member kept a killed migration from being finalized without the old hosts":
     "default; up; up active=target @ intent commit#2 @ kill; power-off zk-new1; recover retire",
+  "the advice alternated between a member that was enabled by hand and its running successor":
+    "default; up active=target; up finalized=true; up readdress=zk-new2:zk-new5 @ intent stop zk-new1#2 @ kill; up revert=1; hang zk-new1 zk-new2 zk-new3; up restoreFrom=1; destroy; enable zk-new2; repair zk-new3; up heap=512m; recover roll-back",
+  "a returned member was stopped through systemd because no member could be inspected":
+    "default; up active=target; power-off zk-new3; up readdress=zk-new3:zk-new6; repair zk-new3; break-login zk-new1 zk-new2 zk-new6; up finalized=true; up heap=640m; up consumer=true",
+  "the preview of a repeated undo took servers that had been down for fenced ones":
+    "default; up active=target; break zk-new1 zk-new2 zk-new3; up active=source @ intent pin#5 @ kill; reboot zk-new1 zk-new2; repair zk-new1 zk-new2 zk-new3; up active=target; up active=source @ intent expected tree#2 @ kill; break-login zk-new1 zk-new2 zk-new3; up active=target; recover-writes; recover roll-back",
+  "an undo deleted the copy of a hung server that was wiped afterwards":
+    "target=1 consumer=true; up active=target; up active=source @ intent tail#1 @ kill; hang zk-new1; up @ intent freeze#3 @ kill; power-off zk-new1; wipe zk-new1; repair zk-new1; up active=source",
 };
