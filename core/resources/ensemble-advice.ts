@@ -1,6 +1,6 @@
 /** Adapts the advice of a refused change of an ensemble to the migration or rollback that the same update asks for. Pure. */
 import { MigrationError, type Problem } from "../engine/errors";
-import { advise, advisesOtherHosts, OR, restore, SAME_COMMAND, setting, UP } from "../engine/remedy";
+import { advise, advisesOtherHosts, OR, restore, setting, UP } from "../engine/remedy";
 
 /** Adds to the refusal of a change that cannot be postponed that the rollback does not need that change. */
 export function offerRollback(problems: readonly Problem[], edited: string): readonly Problem[] {
@@ -11,9 +11,9 @@ export function offerRollback(problems: readonly Problem[], edited: string): rea
   return [...problems.slice(0, -1), { ...last, ...advice }];
 }
 
-/** Extends the error of a failed member replacement with the advice that a retry rolls back without finishing it. */
+/** Extends the error of a failed member replacement with the advice that a rollback works without finishing it. */
 export function offerRollbackAfterFailure(failure: MigrationError): MigrationError {
-  const advice = advise`${"\n"}The rollback does not need that repair: running ${SAME_COMMAND} again postpones the rest of this change.`;
+  const advice = advise`${"\n"}A rollback does not need that repair: ${UP} with ${setting("active", "source")} postpones the rest of this change.`;
   return new MigrationError(failure.code, failure.text, { cause: failure, advice });
 }
 

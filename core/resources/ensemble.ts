@@ -170,9 +170,13 @@ export const ensembleLifecycle: Lifecycle = withStoredState({
     } catch (error) {
       // After a refusal nothing was changed, so the resource does not exist. Nor does one that has failed to adopt an
       // installed ensemble: Pulumi would delete the resource that it replaces, and `neverRan` would permit a removal.
-      throw error instanceof Refusal || args.installedIds
-        ? stripStackTrace(error)
-        : toPartialFailure(error, id, { ...inputs, neverRan: true });
+      if (error instanceof Refusal) throw stripStackTrace(error);
+      if (!args.installedIds) throw toPartialFailure(error, id, { ...inputs, neverRan: true });
+      const mayRollBack =
+        error instanceof MigrationError &&
+        inputs["activeSide"] !== undefined &&
+        (await ifObservable(adoptsWithoutRepair(args, { activeSide: "source" })));
+      throw stripStackTrace(mayRollBack ? offerRollbackAfterFailure(error) : error);
     }
   },
 

@@ -436,4 +436,6 @@ export const PAST_BUGS = {
     "default; up active=target; break zk-new1 zk-new2 zk-new3; up active=source @ intent pin#5 @ kill; reboot zk-new1 zk-new2; repair zk-new1 zk-new2 zk-new3; up active=target; up active=source @ intent expected tree#2 @ kill; break-login zk-new1 zk-new2 zk-new3; up active=target; recover-writes; recover roll-back",
   "an undo deleted the copy of a hung server that was wiped afterwards":
     "target=1 consumer=true; up active=target; up active=source @ intent tail#1 @ kill; hang zk-new1; up @ intent freeze#3 @ kill; power-off zk-new1; wipe zk-new1; repair zk-new1; up active=source",
+  "a replacement that failed in a stack without state did not say that a rollback can proceed":
+    "default; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent start zk-new3#2 @ power-off zk-new3; repair zk-new3; break zk-new6; up revert=1 readdress=zk-new6:zk-new5; repair zk-new2; lose-state; recover roll-back",
 };
