@@ -203,8 +203,9 @@ const retiredWithDataProblem = defineProblem("retired-source-has-data", (hosts: 
   where: "sourceRetired",
   found: "true, although the last successful pulumi up has left the data on the source",
   expected: "a migration that has finished, before its old hosts are retired",
-  ...advise`Remove ${unset("finalized")}, bring ${repair(hosts, "the old hosts")} back, and run ${UP}. ${OR}If they are gone for good, so are any
-    writes that only they had: set ${setting("acceptDataLoss", true)}, and run ${UP}. If it was set already, run that in a new stack.`,
+  ...advise`Remove ${unset("finalized")}, bring ${repair(hosts, "the old hosts")} back, and run ${UP}. ${OR}Or, if the target
+    serves, give up any writes that only they have: keep them off for good, set ${setting("acceptDataLoss", true)}, and run ${UP},
+    in a new stack if that was set already. Otherwise restore a backup on other hosts.`,
 }));
 
 const FINALIZED_DELETE_MESSAGE = "the migration is finalized: no host is touched";

@@ -35,7 +35,7 @@ import { requirePausedConsumersDeclared } from "../preflight/check-consumers";
 import { refuseChangedForwarding } from "../preflight/forwarding";
 import { requireHostNamesUnchanged } from "../session/check-run";
 import { refuseConflictingMigration } from "../session/other-migrations";
-import { requireConsentToUndoRollback } from "../session/retired-source";
+import { requireRollbackUndoable } from "../session/retired-source";
 import { reviewUnfinishedChange } from "./install";
 
 /** A refused preview also blocks the repair that the same `up` would have begun with. */
@@ -49,7 +49,7 @@ export async function checkMigration({ runtime, args, history }: MigrationContex
   await refuseConflictingMigration(runtime, args, history);
   const unfinished = history.pendingMove ?? history.standby;
   if (unfinished) requireHostNamesUnchanged(unfinished, args);
-  requireConsentToUndoRollback(args, history);
+  await requireRollbackUndoable({ runtime, args, history });
   refuseChangedForwarding(args, history);
   requirePausedConsumersDeclared(args, history);
 }

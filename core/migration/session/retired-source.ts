@@ -6,12 +6,24 @@
  * (`journal/quorum.ts`). The remaining hosts may then have missed a rollback, so nothing may answer at a retired address.
  */
 import { defineProblem, ifObservable, ifReachable, Refusal, type Problem } from "../../engine/errors";
-import { advise, moveOption, OR, repair, SAME_COMMAND, setting, unset, UP } from "../../engine/remedy";
+import {
+  advise,
+  moveOption,
+  OR,
+  repair,
+  SAME_COMMAND,
+  setting,
+  unset,
+  UP,
+  type Advice,
+} from "../../engine/remedy";
 import { pingScript } from "../../host/reachable";
 import { acceptsConnectionFromAny } from "../../zookeeper/server/stopped";
 import { listServerNames } from "../../zookeeper/server/ensemble";
+import { hasServingQuorum } from "../../zookeeper/server/quorum";
 import { checkOperation, readSituation } from "../state/allowed-operations";
 import { isSourceRetired, type MigrationArgs } from "../state/args";
+import type { MigrationContext } from "../state/context";
 import { findServingSide, type History } from "../state/history";
 import { settleIfSourceRetired } from "../state/next";
 import { toGoal } from "./goal";
@@ -69,13 +81,20 @@ async function checkMigrationRecorded(args: MigrationArgs): Promise<Problem[]> {
 }
 
 /**
- * A rollback that looks interrupted may have committed, because the old hosts alone can journal that.
- * @throws Refusal unless the user gives up what the retired source may have acknowledged since
+ * A rollback that looks interrupted may have committed, because the old hosts alone can journal that. So no consent lets
+ * finalizing reopen a fenced target. A target that serves was never pinned, but may have been off during another attempt.
+ *
+ * @throws Refusal unless the target serves, and the user gives up what the retired source may have acknowledged since
  */
-export function requireConsentToUndoRollback(args: MigrationArgs, { pendingMove }: History): void {
-  if (!pendingMove || pendingMove.isUndoing || !isSourceRetired(args) || args.acceptDataLoss) return;
+export async function requireRollbackUndoable({ runtime, args, history }: MigrationContext): Promise<void> {
+  const { pendingMove } = history;
+  if (!pendingMove || !isSourceRetired(args) || history.isSettledOn("target")) return;
   const { to, standby } = pendingMove.plan.operation;
-  if (to === "source" && !standby) throw new Refusal([rollbackUnknownProblem(args.retiredHosts ?? [])]);
+  if (to === "target" || standby) return;
+  const { retiredHosts = [] } = args;
+  if (!(await hasServingQuorum(runtime.ensemble("target"))))
+    throw new Refusal([targetMayBeFencedProblem(retiredHosts)]);
+  if (!args.acceptDataLoss) throw new Refusal([rollbackUnknownProblem(retiredHosts)]);
 }
 
 function readRemainingHistory(args: MigrationArgs): Promise<History | undefined> {
@@ -90,13 +109,27 @@ const rollbackUnknownProblem = defineProblem("rollback-outcome-unknown", (retire
     ${OR}Or give up any such writes: keep those hosts off for good, set ${setting("acceptDataLoss", true)}, and run ${UP}.`,
 }));
 
+function adviseOldHostsOrBackup(retired: readonly string[]): Advice {
+  return advise`Bring ${repair(retired, "the old hosts")} back, remove ${unset("finalized")}, and run ${UP}.
+    ${OR}If they are gone for good, restore a backup on other hosts, in a stack that has only a target.
+    pulumi-zookeeper backup --side target saves the target's copy, which may lack the latest writes.`;
+}
+
+const targetMayBeFencedProblem = defineProblem(
+  "rollback-may-have-committed",
+  (retired: readonly string[]) => ({
+    where: "sourceRetired",
+    found: "true, after an interrupted rollback, and a target that does not serve",
+    expected: "a target that serves, as it does again by itself unless the rollback has pinned it",
+    ...adviseOldHostsOrBackup(retired),
+  }),
+);
+
 const cutoverUnrecordedProblem = defineProblem("cutover-not-recorded", (retired: readonly string[]) => ({
   where: "sourceRetired",
   found: "true, although the journal on the remaining hosts shows the data on the source",
   expected: "a cutover to the target that was not rolled back",
-  ...advise`Bring ${repair(retired, "the old hosts")} back, remove ${unset("finalized")}, and run ${UP}.
-    ${OR}If they are gone for good, restore a backup on other hosts, in a stack that has only a target.
-    pulumi-zookeeper backup --side target saves the target's copy, which may lack the latest writes.`,
+  ...adviseOldHostsOrBackup(retired),
 }));
 
 const repointingUnrecordedProblem = defineProblem(

@@ -438,4 +438,6 @@ export const PAST_BUGS = {
     "target=1 consumer=true; up active=target; up active=source @ intent tail#1 @ kill; hang zk-new1; up @ intent freeze#3 @ kill; power-off zk-new1; wipe zk-new1; repair zk-new1; up active=source",
   "a replacement that failed in a stack without state did not say that a rollback can proceed":
     "default; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent start zk-new3#2 @ power-off zk-new3; repair zk-new3; break zk-new6; up revert=1 readdress=zk-new6:zk-new5; repair zk-new2; lose-state; recover roll-back",
+  "a consent let finalizing reopen a pinned target, beside a source that had only been switched off":
+    "default; up active=target; up active=source @ intent tail#7 @ cut-ssh zk-new1 zk-new2 zk-new3; power-off zk-old1 zk-old2 zk-old3; repair zk-new1 zk-new2 zk-new3; up active=target finalized=true sourceRetired=true acceptDataLoss=true; repair zk-old1 zk-old2 zk-old3",
 };
