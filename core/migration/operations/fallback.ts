@@ -22,8 +22,8 @@ export function isReplicationRefusal(error: unknown): boolean {
 }
 
 /**
- * Whether the move failed only because its copy no longer fits: the replicas have diverged, the donor no longer leads, or
- * its logs no longer reach back to the copy.
+ * Whether the move failed only because its copy no longer fits: the replicas have diverged, a server has lost the copy,
+ * the donor no longer leads, or its logs no longer reach back to the copy.
  */
 export function isUndoneAsOutdated(error: unknown): error is RunFailedError {
   return (
@@ -34,7 +34,7 @@ export function isUndoneAsOutdated(error: unknown): error is RunFailedError {
   );
 }
 
-const OUTDATED_COPY_CODES = /^(leader-changed|live-log-gap)$/;
+const OUTDATED_COPY_CODES = /^(leader-changed|live-log-gap|loaded-tree-differs)$/;
 
 /**
  * The kinds of steps that set up live replication. `start` is included because it is refused if the server would delete

@@ -440,4 +440,6 @@ export const PAST_BUGS = {
     "default; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent start zk-new3#2 @ power-off zk-new3; repair zk-new3; break zk-new6; up revert=1 readdress=zk-new6:zk-new5; repair zk-new2; lose-state; recover roll-back",
   "a consent let finalizing reopen a pinned target, beside a source that had only been switched off":
     "default; up active=target; up active=source @ intent tail#7 @ cut-ssh zk-new1 zk-new2 zk-new3; power-off zk-old1 zk-old2 zk-old3; repair zk-new1 zk-new2 zk-new3; up active=target finalized=true sourceRetired=true acceptDataLoss=true; repair zk-old1 zk-old2 zk-old3",
+  "a resumed migration did not start over after a server had lost its copy":
+    "default; up active=target; up active=source; up --unknown consumer=true; up active=target @ intent joined zk-new1 zk-new2 zk-new3#2 @ kill app1; wipe zk-new2; up",
 };
