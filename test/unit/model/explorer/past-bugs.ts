@@ -442,4 +442,6 @@ export const PAST_BUGS = {
     "default; up active=target; up active=source @ intent tail#7 @ cut-ssh zk-new1 zk-new2 zk-new3; power-off zk-old1 zk-old2 zk-old3; repair zk-new1 zk-new2 zk-new3; up active=target finalized=true sourceRetired=true acceptDataLoss=true; repair zk-old1 zk-old2 zk-old3",
   "a resumed migration did not start over after a server had lost its copy":
     "default; up active=target; up active=source; up --unknown consumer=true; up active=target @ intent joined zk-new1 zk-new2 zk-new3#2 @ kill app1; wipe zk-new2; up",
+  "the explorer did not renew a consent as advised":
+    "source=1 forwarding=false; up active=target; wipe zk-old1; wipe zk-new1; up active=source acceptDataLoss=true @ intent tail#2 @ kill; recover retire",
 };

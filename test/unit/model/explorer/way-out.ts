@@ -186,6 +186,9 @@ async function followAdvice(
       chosen.flat().some((arg) => arg.endsWith(`:${name}`)),
     );
     if (goal !== "active=source") await repair(stack, returning);
+    // A consent that had to be removed is set again, so the latest advice on it counts.
+    if (chosen.flat().includes("acceptDataLoss=true"))
+      advised = advised.filter((arg) => arg !== "acceptDataLoss=false");
     advised.push(
       ...chosen.flat().filter((arg) => ![DISABLE, REPAIR, DISCARD].some((prefix) => arg.startsWith(prefix))),
     );
