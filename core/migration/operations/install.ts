@@ -54,7 +54,7 @@ import {
 import { recoverFromFailure } from "./restore-server";
 import { listEnsembleConsents, type KnownInstallation } from "./lost-data";
 import { checkRemovalLosesNoWrites } from "./removed-data";
-import { recordRemovedMembers, saveIdRecords } from "../preflight/former-members";
+import { saveIdRecords, withIdsReserved } from "../preflight/former-members";
 import { findMigrationsOnHosts } from "../preflight/found-migrations";
 import { formatFaultWarning, listHostFaults } from "../preflight/host-faults";
 import { copyFinalizedMarks } from "../session/finalized";
@@ -430,8 +430,9 @@ export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promis
         const histories = migrations.map(({ history }) => history);
         const lost = args.removeData ? await checkRemovalLosesNoWrites(ensemble, histories) : [];
         if (lost.length > 0) throw new Refusal(lost);
-        await recordRemovedMembers(runtime, args, gone);
-        await session.run(planRemoval(args, ensemble, facts));
+        await withIdsReserved(runtime, { args, lost: gone }, () =>
+          session.run(planRemoval(args, ensemble, facts)),
+        );
         for (const server of ensemble.servers)
           if (await isRecordedAsClosed(server)) await discardClosedState(server);
         await deleteEnsembleDiscovery(runtime, args, listServerNames(ensemble));

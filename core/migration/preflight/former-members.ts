@@ -139,33 +139,37 @@ export async function saveIdRecords(
 }
 
 /**
- * Records that the members leave with the ensemble's removal. The next installation avoids the ids of those that cannot be
- * reached, and may reuse the others.
+ * Runs the ensemble's removal. Any host may fail during it, so every member counts as lost until it has ended. The next
+ * installation avoids the ids of lost members, and may reuse the others.
+ *
+ * @param remove removes every member except the `lost` ones
  */
-export async function recordRemovedMembers(
+export async function withIdsReserved(
   runtime: RuntimeContext,
-  args: EnsembleArgs,
-  lost: readonly string[],
+  { args, lost }: Pick<Roster, "args" | "lost">,
+  remove: () => Promise<unknown>,
 ): Promise<void> {
   const wanted = listServerNames(runtime.ensemble("target")).filter((name) => !lost.includes(name));
+  const save = (idRecords: readonly IdRecord[]) => saveIdRecords(runtime, { args, wanted, lost, idRecords });
+  const isRemoved = ({ address }: IdRecord) =>
+    wanted.some((name) => getHostAddress(args.hosts, name) === address);
   const records = await readIdRecords(
     wanted.map((name) => runtime.host(name)),
     getEnsembleId(args),
   );
-  const isIssued = ({ id, address }: IdRecord) =>
-    records.some((record) => record.isIssued && record.id === id && record.address === address);
-  const updates = Object.entries(args.installedIds ?? {})
-    .map(([name, id]) => ({ id, address: getHostAddress(args.hosts, name), wasLost: lost.includes(name) }))
-    .filter((record) => record.wasLost || isIssued(record));
-  if (updates.length === 0) return;
-  const saved = saveIdRecords(runtime, {
-    args,
-    wanted,
-    lost,
-    idRecords: mergeIdRecords([...records, ...updates]),
-  });
-  // Only the ids of lost members must be recorded for safety, so otherwise a full disk does not fail the removal.
-  await (lost.length > 0 ? saved : ifWorking(saved));
+  const members = Object.entries(args.installedIds ?? {}).map(([name, id]) => ({
+    id,
+    address: getHostAddress(args.hosts, name),
+    wasLost: true,
+  }));
+  const reserving = save(mergeIdRecords([...records, ...members]));
+  // A full disk does not fail the removal, unless a member is known to be lost.
+  await (lost.length > 0 ? reserving : ifWorking(reserving));
+  await remove();
+  const released = records.filter(isRemoved).map(({ id, address }) => ({ id, address, wasLost: false }));
+  await ifWorking(
+    save(mergeIdRecords([...records, ...released, ...members.filter((member) => !isRemoved(member))])),
+  );
 }
 
 const replacementUnfinishedProblem = defineProblem(

@@ -444,4 +444,6 @@ export const PAST_BUGS = {
     "default; up active=target; up active=source; up --unknown consumer=true; up active=target @ intent joined zk-new1 zk-new2 zk-new3#2 @ kill app1; wipe zk-new2; up",
   "the explorer did not renew a consent as advised":
     "source=1 forwarding=false; up active=target; wipe zk-old1; wipe zk-new1; up active=source acceptDataLoss=true @ intent tail#2 @ kill; recover retire",
+  "a new installation reused the id of a member whose host had failed during the removal":
+    "observers=true; up remove=zk-new1; destroy @ intent stop zk-new3#2 @ cut-ssh zk-new3; up readdress=zk-new3:zk-new4; up active=target @ intent commit#7 @ wipe zk-new4; wipe zk-new3",
 };
