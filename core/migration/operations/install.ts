@@ -55,12 +55,13 @@ import { recoverFromFailure } from "./restore-server";
 import { listEnsembleConsents, type KnownInstallation } from "./lost-data";
 import { checkRemovalLosesNoWrites } from "./removed-data";
 import { saveIdRecords, withIdsReserved } from "../preflight/former-members";
-import { findMigrationsOnHosts } from "../preflight/found-migrations";
+import { findMigrationsOnHosts, type FoundMigration } from "../preflight/found-migrations";
+import { tryHostPrerequisites } from "../preflight/try-hosts";
 import { formatFaultWarning, listHostFaults } from "../preflight/host-faults";
 import { copyFinalizedMarks } from "../session/finalized";
 import { handOverMigrations } from "../session/hand-over";
 import { discoverRoster, selectReachable, withEnsembleRuntime, withRosterRuntime } from "../session/members";
-import { readSituation, requireAllowed } from "../state/allowed-operations";
+import { checkOperation, readSituation } from "../state/allowed-operations";
 import { findOtherOwner, formatPreviousOwnerMessage } from "../session/owner";
 import type { Caller } from "../session/progress";
 import { readJournal, withSession, type Session } from "../session/session";
@@ -414,8 +415,7 @@ export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promis
           return false;
         }
         const migrations = await findMigrationsOnHosts(runtime, listHostNames(args.hosts));
-        for (const { folder, history } of migrations)
-          requireAllowed(readSituation(history), { operation: "delete the ensemble", where: folder });
+        await requireRemovalAllowed(runtime, migrations);
         const whole = runtime.ensemble("target");
         const gone = listServerNames({ servers: await findLostServers(whole) });
         for (const name of gone)
@@ -440,6 +440,22 @@ export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promis
       },
     );
   });
+}
+
+/** A host with a full disk misses the end of a migration and a change of the owner, so a refusal also names such faults. */
+async function requireRemovalAllowed(
+  runtime: RuntimeContext,
+  migrations: readonly FoundMigration[],
+): Promise<void> {
+  const problems = migrations.flatMap(({ folder, history }) =>
+    checkOperation(readSituation(history), { operation: "delete the ensemble", where: folder }),
+  );
+  if (problems.length === 0) return;
+  await tryHostPrerequisites(runtime).catch((error: unknown) => {
+    if (!(error instanceof MigrationError)) throw error;
+    problems.push(...error.problems);
+  });
+  throw new Refusal(problems);
 }
 
 const ensembleHasClientsProblem = defineProblem(

@@ -446,4 +446,6 @@ export const PAST_BUGS = {
     "source=1 forwarding=false; up active=target; wipe zk-old1; wipe zk-new1; up active=source acceptDataLoss=true @ intent tail#2 @ kill; recover retire",
   "a new installation reused the id of a member whose host had failed during the removal":
     "observers=true; up remove=zk-new1; destroy @ intent stop zk-new3#2 @ cut-ssh zk-new3; up readdress=zk-new3:zk-new4; up active=target @ intent commit#7 @ wipe zk-new4; wipe zk-new3",
+  "a refused removal did not name the full disks that had kept the journal out of date":
+    "default; up; standby; up active=target @ intent sessions before replication#2 @ kill; hang zk-new1 zk-new2 zk-new3; repair zk-new3; up rename=zk-new2; up active=source @ undone back up zk-new3#2 @ fill-disk zk-new1 zk-new2 zk-new3; up revert=1; fill-disk zk-old2; discard-standby; up --replace=ensemble",
 };
