@@ -103,7 +103,10 @@ export async function checkBeforeActions(
   if (problems.length > 0) throw new Refusal(problems);
 }
 
-/** The ensemble's resource tolerates such a problem for a rollback's sake, but a migration would start the replaced member again. */
+/**
+ * Whether the problem shows that `hosts` was set back during a replacement. The ensemble's resource tolerates that so that
+ * a rollback can run, but a migration would start the replaced member again.
+ */
 export function isRevertedReplacement({ code }: Problem): boolean {
   return code === "member-id-passed-on" || code === "new-member-has-data";
 }

@@ -442,7 +442,10 @@ export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promis
   });
 }
 
-/** A host with a full disk misses the end of a migration and a change of the owner, so a refusal also names such faults. */
+/**
+ * Refuses to remove an ensemble that a migration still uses. The refusal also names the hosts' faults, because the journal
+ * on a full disk may be out of date.
+ */
 async function requireRemovalAllowed(
   runtime: RuntimeContext,
   migrations: readonly FoundMigration[],

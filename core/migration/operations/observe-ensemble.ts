@@ -368,7 +368,7 @@ async function findReasonToStayStopped(
   if (namedBy.length > 0) return `${namedBy.join(", ")} may still use them until repointed to the source`;
   if (migrations.some((migration) => isStoppedByMove(args, migration)))
     return "a move that is not finished starts and stops them";
-  // A new installation may include a host that an earlier ensemble has disabled when it replaced that member.
+  // In a new installation, a disabled server is a former member of an earlier ensemble, and no sign of a move.
   const isNew =
     migrations.every(({ history }) => history.runs.length === 0) &&
     servers.filter(({ voters }) => voters?.length).length < servers.length / 2;

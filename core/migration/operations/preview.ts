@@ -56,7 +56,7 @@ import {
 } from "../session/preview-checks";
 import type { MigrationContext } from "../state/context";
 import type { Action } from "../state/next";
-import { chooseMoveMethod, isSettled, decideNextActions, settleIfSourceRetired } from "../state/next";
+import { chooseMoveMethod, isSettled, decideNextActions, predictHistoryIfSourceRetired } from "../state/next";
 import { checkResume, checkUndo } from "../session/check-run";
 import { isTargetUnused } from "../state/unused";
 import { toGoal } from "../session/goal";
@@ -240,7 +240,7 @@ async function runFinalizeChecks(context: PreviewContext): Promise<CheckResults[
 /** Shows what finalizing gives up and deletes, if it follows the previewed action in the same `up`. */
 async function appendFinalizeRows(context: PreviewContext, preview: Preview): Promise<Preview> {
   if (!context.args.finalized || !("summary" in preview)) return preview;
-  const history = settleIfSourceRetired(context.history, toGoal(context.args));
+  const history = predictHistoryIfSourceRetired(context.history, toGoal(context.args));
   const { summary } = await reviewFinalize({ ...context, history });
   return { ...preview, summary: [...preview.summary, ...summary] };
 }

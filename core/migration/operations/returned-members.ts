@@ -69,7 +69,7 @@ export async function retireReturnedMember(
   args: EnsembleArgs,
   lost: Hosts[string] | undefined,
 ): Promise<void> {
-  // The ensemble's `service` is only a default if no member could be inspected.
+  // Ask the host for its supervisor, because `args.service` is a guess when no member can be inspected.
   const { hasUnit } = await withLostHost(args, lost, ({ host }) => inspectInstallation(host, args));
   await withLostHost({ ...args, service: hasUnit ? "systemd" : "zkServer" }, lost, retireMember);
 }

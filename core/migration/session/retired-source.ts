@@ -25,7 +25,7 @@ import { checkOperation, readSituation } from "../state/allowed-operations";
 import { isSourceRetired, type MigrationArgs } from "../state/args";
 import type { MigrationContext } from "../state/context";
 import { findServingSide, type History } from "../state/history";
-import { settleIfSourceRetired } from "../state/next";
+import { predictHistoryIfSourceRetired } from "../state/next";
 import { toGoal } from "./goal";
 import { readMigrationHistory, withMigrationRuntime } from "./open";
 import { shortenConnectTimeouts } from "./runtime";
@@ -73,7 +73,7 @@ async function checkMigrationRecorded(args: MigrationArgs): Promise<Problem[]> {
   const { consumers, retiredHosts = [] } = args;
   const read = await readRemainingHistory(args);
   if (!read || readSituation(read).state === "finalized") return [];
-  const history = settleIfSourceRetired(read, toGoal(args));
+  const history = predictHistoryIfSourceRetired(read, toGoal(args));
   if (findServingSide(history) === "source") return [cutoverUnrecordedProblem(retiredHosts)];
   return consumers
     .filter(({ name }) => history.awaitsRepointing(name))
@@ -81,6 +81,8 @@ async function checkMigrationRecorded(args: MigrationArgs): Promise<Problem[]> {
 }
 
 /**
+ * Checks that finalizing may undo an interrupted rollback without the old hosts.
+ *
  * A rollback that looks interrupted may have committed, because the old hosts alone can journal that. So no consent lets
  * finalizing reopen a fenced target. A target that serves was never pinned, but may have been off during another attempt.
  *

@@ -21,7 +21,7 @@ export interface Goal {
   readonly acceptDataLoss?: boolean;
   /** Whether the migration is being deleted, so that no standby may be left behind. @default false */
   readonly destroys?: boolean;
-  /** Whether too many old hosts are gone for good for anything but finalizing. @default false */
+  /** Whether at least half of the old hosts are retired, so that only finalizing is possible. @default false */
   readonly isSourceRetired?: boolean;
   /** Names of the consumers. */
   readonly consumers: readonly string[];
@@ -44,7 +44,7 @@ export type Action =
  * @throws Refusal if the goal is impossible, or not possible yet
  */
 export function decideNextActions(history: History, goal: Goal): readonly Action[] {
-  requireGoalAllowed(readSituation(settleIfSourceRetired(history, goal), goal.consumers), goal);
+  requireGoalAllowed(readSituation(predictHistoryIfSourceRetired(history, goal), goal.consumers), goal);
   const { pendingMove, standby } = history;
   const unfinished = pendingMove ?? (standby && !isStandbyKept(standby, goal) ? standby : undefined);
   if (unfinished) {
@@ -59,10 +59,13 @@ export function decideNextActions(history: History, goal: Goal): readonly Action
  * Returns the history whose state must allow the goal. An interrupted move normally has to be settled by an `up` of its
  * own, but that needs the old hosts. Without them, finalizing first settles a move that leaves the data on the target.
  */
-export function settleIfSourceRetired(history: History, goal: Goal): History {
+export function predictHistoryIfSourceRetired(history: History, goal: Goal): History {
   const { pendingMove } = history;
   if (!pendingMove || !goal.isSourceRetired || findServingSide(history) === "source") return history;
-  return settleIfSourceRetired(predictHistory(history, resolveUnfinishedMove(pendingMove, goal)), goal);
+  return predictHistoryIfSourceRetired(
+    predictHistory(history, resolveUnfinishedMove(pendingMove, goal)),
+    goal,
+  );
 }
 
 /** A standby keeps waiting while the active side should serve, and is continued by a move with the same arguments. */

@@ -186,7 +186,7 @@ async function followAdvice(
       chosen.flat().some((arg) => arg.endsWith(`:${name}`)),
     );
     if (goal !== "active=source") await repair(stack, returning);
-    // A consent that had to be removed is set again, so the latest advice on it counts.
+    // Renewing a spent consent means removing it and then setting it, so drop the earlier removal.
     if (chosen.flat().includes("acceptDataLoss=true"))
       advised = advised.filter((arg) => arg !== "acceptDataLoss=false");
     advised.push(
@@ -245,7 +245,7 @@ function translateRepair(
   return repaired.map(({ name }) => REPAIR + name);
 }
 
-/** After an interrupted move, the target cannot know whether the retired source has later writes. */
+/** Whether the operator sets `acceptDataLoss` when advised: for stray writes, or for a source retired during a move. */
 function hasGivenUpWrites({ driver, state }: Stack, goal: string | undefined): boolean {
   return driver.ledger.hasStrayWrites || (goal === RETIRE && state === "moving");
 }
