@@ -816,6 +816,11 @@ export interface Migration {
    */
   readonly acceptDataLoss?: boolean;
   /**
+   * Whether container and TTL znodes that a move cannot keep as such may become persistent, and are then never deleted automatically.
+   * @default false
+   */
+  readonly makeZnodesPersistent?: boolean;
+  /**
    * Whether clients that are not declared as consumers may be disconnected.
    * @default false
    */

@@ -61,6 +61,12 @@ export const moveOptionsSchema = z.strictObject({
     .boolean()
     .default(false)
     .describe("whether a rollback may proceed even if it loses data; applies until one pulumi up succeeds"),
+  makeZnodesPersistent: z
+    .boolean()
+    .default(false)
+    .describe(
+      "whether container and TTL znodes that a move cannot keep as such may become persistent, and are then never deleted automatically",
+    ),
   acceptForeignClients: z
     .boolean()
     .default(false)

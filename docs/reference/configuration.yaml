@@ -207,6 +207,7 @@ config:
     abandonedConsumers: [] # consumers that are gone for good, and may be removed although a move has left them paused
     rehearseRollback: true # `false`: no source follower is restarted before the move, so `source.start` stays untested
     acceptForeignClients: false # `true`: undeclared clients may be disconnected
+    makeZnodesPersistent: false # `true`: container and TTL znodes that cannot be kept as such become persistent
     acceptDataLoss: false # `true`: roll back even if something is lost; the message says what
     cleanUpSource: false # `true`: `finalized` also removes the old ensemble's data
     sourceRetired: false # `true`: `finalized` leaves out the old hosts that cannot be reached

@@ -21,7 +21,7 @@ const limits = {
   juteMaxBuffer: DEFAULT_JUTE_MAX_BUFFER,
   extendedTypes: false,
   containers: true,
-  acceptDataLoss: false,
+  makesPersistent: false,
 };
 /** Enough znodes that many transactions commit while a snapshot is written. */
 const ZNODES = 20_000;

@@ -11,7 +11,7 @@ const limits = {
   juteMaxBuffer: DEFAULT_JUTE_MAX_BUFFER,
   extendedTypes: false,
   containers: true,
-  acceptDataLoss: false,
+  makesPersistent: false,
 };
 /** A server begins a new log and a snapshot after at most this many transactions. */
 const SNAP_COUNT = 20;

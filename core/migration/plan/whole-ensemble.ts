@@ -62,6 +62,7 @@ export function toMoveArgs(move: DataMove): MoveArgs {
     resumeChecks: move.resumeChecks,
     hasForwardedClients: hasForwardedClients || undefined,
     acceptDataLoss: args.acceptDataLoss,
+    makeZnodesPersistent: args.makeZnodesPersistent,
     consumerAddresses:
       args.acceptForeignClients || hasForwardedClients ? (clients?.addresses ?? []) : undefined,
     writerAddresses: args.consumers.flatMap(({ writers }: ConsumerArgs) => writers?.addresses ?? []),

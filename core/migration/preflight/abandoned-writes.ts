@@ -37,7 +37,8 @@ export function findLastCopiedZxid(history: History, side: ActiveSide): WriteBas
   const zxid = tail.findResult(move)?.lastZxid;
   if (!move || zxid === undefined) return undefined;
   // If the rollback accepted data loss, return the end of that epoch, so that the lost writes are not reported again.
-  const isRestLost = side === "target" && seed.findParams(move.plan)?.limits.acceptDataLoss === true;
+  const seeded = seed.findParams(move.plan);
+  const isRestLost = side === "target" && (seeded?.acceptsLoss ?? seeded?.limits.acceptDataLoss);
   return isRestLost ? toEndOfEpoch({ zxid }) : { zxid };
 }
 

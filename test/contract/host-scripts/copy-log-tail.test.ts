@@ -14,7 +14,7 @@ const limits = {
   juteMaxBuffer: 1 << 20,
   extendedTypes: false,
   containers: true,
-  acceptDataLoss: false,
+  makesPersistent: false,
 } as const;
 
 test("keeps a server disabled and removes an earlier attempt's tail if the new tail cannot be read", async () => {

@@ -310,7 +310,7 @@ export const CHOICES: readonly string[] = [
     "forwardClientPort",
   ],
   ...["acceptDataLoss", "acceptForeignClients", "onFailure", "onCall.name", "onCall.contact", "reports"],
-  ...["abandonedConsumers", "rehearseRollback", "maxPauseSeconds"],
+  ...["makeZnodesPersistent", "abandonedConsumers", "rehearseRollback", "maxPauseSeconds"],
   // Needs no wrong value here: a wrong digest acts like a missing digest; see `unit/migration/tree-acls.test.ts`.
   "strategy.tree.digests",
   ...prefixArgumentPaths(

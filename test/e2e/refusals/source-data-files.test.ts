@@ -250,7 +250,7 @@ describe("a znode above the default jute.maxbuffer", () => {
   });
 });
 
-test("a rollback to 3.4 needs acceptDataLoss to make TTL and container znodes persistent", async () => {
+test("a rollback to 3.4 needs makeZnodesPersistent to make TTL and container znodes persistent", async () => {
   const args = scene.buildArgs((args) => {
     // Moves by snapshot, because a live rollback cannot replicate TTL and container znodes to 3.4.
     args["strategy"] = "snapshot";
@@ -271,11 +271,11 @@ test("a rollback to 3.4 needs acceptDataLoss to make TTL and container znodes pe
   const refused = await scene.moveBack(args);
   expect(refused.failed).toContain("found 1 container znode to load, for example /box");
   expect(refused.failed).toContain("found 1 TTL znode to load, for example /lease");
-  expect(refused.failed).toContain("acceptDataLoss: true");
+  expect(refused.failed).toContain("makeZnodesPersistent: true");
   expect(refused.failed).toContain("the target still serves, with all its data");
   expect(Object.keys(await readTree(getTargetConnectString()))).toContain("/kept");
 
-  expect(await scene.moveBack({ ...args, acceptDataLoss: true })).toMatchObject({ failed: "" });
+  expect(await scene.moveBack({ ...args, makeZnodesPersistent: true })).toMatchObject({ failed: "" });
   const tree = await readTree(getSourceConnectString());
   expect(tree).toMatchObject({ "/kept": expect.anything(), "/lease": expect.anything() });
   // /box must have become persistent. Otherwise 3.4 would delete it as an ephemeral of a dead session, orphaning its

@@ -210,7 +210,7 @@ const MISTAKES: readonly [string, unknown, string][] = [
   [
     "an argument that does not exist",
     { ...migration, dryRun: true },
-    "dryRun: found an argument that does not exist; expected one of source, target, active, strategy, cleanUpSource, sourceRetired, acceptDataLoss, acceptForeignClients, abandonedConsumers, forwardClientPort, rehearseRollback, maxPauseSeconds, onFailure, consumers, finalized, verify, onCall, reports. Remove it. [argument-unknown]",
+    "dryRun: found an argument that does not exist; expected one of source, target, active, strategy, cleanUpSource, sourceRetired, acceptDataLoss, makeZnodesPersistent, acceptForeignClients, abandonedConsumers, forwardClientPort, rehearseRollback, maxPauseSeconds, onFailure, consumers, finalized, verify, onCall, reports. Remove it. [argument-unknown]",
   ],
 ];
 

@@ -46,7 +46,7 @@ const failWithTreeMismatch = () => Promise.reject(expiredSessionError(7n));
 
 function failWithMissingLog() {
   const directories = { dataDir: "/data", dataLogDir: "/logs" };
-  const limits = { juteMaxBuffer: 1 << 20, extendedTypes: false, containers: true, acceptDataLoss: false };
+  const limits = { juteMaxBuffer: 1 << 20, extendedTypes: false, containers: true, makesPersistent: false };
   return copyLogTail(
     {
       from: new FakeDiskHost("origin"),

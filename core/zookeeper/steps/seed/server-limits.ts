@@ -18,13 +18,13 @@ export interface ServerLimits {
   readonly extendedTypes: boolean;
   /** Whether the servers support container znodes and the related transaction types. */
   readonly containers: boolean;
-  /** Whether the user accepts losing the kinds of znodes that these servers do not support. */
-  readonly acceptDataLoss: boolean;
+  /** Whether znodes of a kind that these servers do not support become persistent (`makeZnodesPersistent`). */
+  readonly makesPersistent?: boolean;
 }
 
-export function getServerLimits(traits: EnsembleTraits, acceptDataLoss: boolean): ServerLimits {
+export function getServerLimits(traits: EnsembleTraits, makesPersistent: boolean): ServerLimits {
   const { juteMaxBuffer, extendedTypes } = traits;
-  return { juteMaxBuffer, extendedTypes, containers: hasContainerSupport(traits), acceptDataLoss };
+  return { juteMaxBuffer, extendedTypes, containers: hasContainerSupport(traits), makesPersistent };
 }
 
 /**
@@ -107,7 +107,7 @@ function checkUnsupportedKinds(
   limits: ServerLimits,
   found: readonly (readonly [kind: ZnodeKind, name: string, sample: Sample])[],
 ): Problem[] {
-  if (limits.acceptDataLoss) return [];
+  if (limits.makesPersistent) return [];
   const deleted = listUnsupportedZnodeKinds(limits);
   return found
     .filter(([kind, , { count }]) => deleted.has(kind) && count > 0)
@@ -118,7 +118,7 @@ function checkUnsupportedKinds(
       expected: "only kinds that these servers keep: they would delete them as they start",
       fix:
         (limits.containers ? "Set extendedTypesEnabled=true there, or " : "") +
-        "stop the applications that own these znodes and let them clean up, or accept that they become persistent and are never deleted automatically: acceptDataLoss: true, then pulumi up.",
+        "stop the applications that own these znodes and let them clean up, or accept that they become persistent and are never deleted automatically: makeZnodesPersistent: true, then pulumi up.",
     }));
 }
 

@@ -16,7 +16,7 @@ import { FakeDiskHost } from "./fake-disk-host";
 import { stopOfflineScript } from "../../../../core/zookeeper/steps/seed/offline-start";
 
 const directories = { dataDir: "/logs", dataLogDir: "/logs" };
-const limits = { juteMaxBuffer: 1 << 20, extendedTypes: true, containers: true, acceptDataLoss: false };
+const limits = { juteMaxBuffer: 1 << 20, extendedTypes: true, containers: true, makesPersistent: false };
 
 async function stageFiles(version: Version, names: readonly string[]) {
   const files = Object.fromEntries(names.map((name) => [name, readRecordedFile(version, name)]));

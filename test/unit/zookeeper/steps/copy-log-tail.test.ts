@@ -9,7 +9,7 @@ const limits = {
   juteMaxBuffer: 1 << 20,
   extendedTypes: false,
   containers: true,
-  acceptDataLoss: false,
+  makesPersistent: false,
 } as const;
 
 const older = readRecordedFile("3.7.1", "log.1");

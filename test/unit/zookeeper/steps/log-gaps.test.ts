@@ -16,7 +16,7 @@ type Files = Readonly<Record<string, Buffer>>;
 const AFTER = 2n;
 const EPOCH = 1n << 32n;
 const FOLDERS = { dataDir: "/logs", dataLogDir: "/logs" };
-const LIMITS = { juteMaxBuffer: 1 << 20, extendedTypes: false, containers: true, acceptDataLoss: false };
+const LIMITS = { juteMaxBuffer: 1 << 20, extendedTypes: false, containers: true, makesPersistent: false };
 
 const SNAPSHOT = Buffer.alloc(0);
 const FIRST = { "log.1": encodeLog(1n, 2n, 3n) };

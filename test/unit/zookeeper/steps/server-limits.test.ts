@@ -6,13 +6,13 @@ import { streamRecordedSnapshot } from "../protocol/recorded";
 import { EXISTING_ENSEMBLE } from "../samples";
 import { parseExistingEnsemble } from "../../inputs";
 
-const getLimitsForVersion = (version: string | undefined) =>
+const getLimitsForVersion = (version: string | undefined, makesPersistent = false) =>
   getServerLimits(
     toEnsemble("source", parseExistingEnsemble(EXISTING_ENSEMBLE)).withTraits({
       version,
       extendedTypes: true,
     }),
-    false,
+    makesPersistent,
   );
 
 test.each([
@@ -26,5 +26,6 @@ test.each([
     const { summary } = await summarizeSnapshot("s", streamRecordedSnapshot("3.9.3-gz", "snapshot.2e.gz"));
     const problems = checkTreeLoadable("zk-old1", getLimitsForVersion(version), summary);
     expect(problems.map((problem) => problem.found)).toEqual(found);
+    expect(checkTreeLoadable("zk-old1", getLimitsForVersion(version, true), summary)).toEqual([]);
   },
 );

@@ -152,7 +152,7 @@ test("a reconfiguration of the old ensemble changes nothing on the destination",
   const body = Buffer.concat([...texts, encodeInt(1)]);
   const payload = Buffer.concat([Buffer.alloc(32), body]);
   payload.writeInt32BE(OpCode.reconfig, 28);
-  const limits = { juteMaxBuffer: 1, extendedTypes: true, containers: true, acceptDataLoss: false };
+  const limits = { juteMaxBuffer: 1, extendedTypes: true, containers: true, makesPersistent: false };
   const downgraded = downgradeTxn("log", payload, listUnsupportedTxnTypes(limits));
   expect(listTxnChanges("log", parseTxn(payload))).toHaveLength(1);
   expect(listTxnChanges("log", parseTxn(downgraded))).toEqual([]);
