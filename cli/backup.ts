@@ -45,7 +45,6 @@ export function parseUntil(text: string, nowMs = Date.now()): Until {
   if (/^0x[0-9a-f]{1,16}$/i.test(text)) return { zxid: BigInt(text) };
   const isTime = z.iso.datetime({ offset: true }).safeParse(text).success;
   if (isTime && Date.parse(text) <= nowMs) return { timeMs: Date.parse(text) };
-  // @remedy Pass a zxid in hexadecimal, or a past time with seconds and a time zone.
   throw new MigrationError(
     "backup-until-invalid",
     `--until: found ${text}${isTime ? ", which is in the future" : ""}; expected a zxid such as 0x1a00000042, or a past ` +

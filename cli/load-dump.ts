@@ -13,13 +13,11 @@ import { createNamespace, loadTree } from "../core/zookeeper/tree";
 export async function loadDump(dump: string, server: string): Promise<string> {
   const [, address, port] = /^\[?(.+?)\]?:(\d+)$/.exec(server) ?? [];
   if (address === undefined || Number(port) > 65535)
-    // @remedy Pass --server as ADDRESS:PORT.
     throw new MigrationError(
       "server-option-invalid",
       `--server: found ${server}, expected an address and a port, as in zk1:2181.`,
     );
   if (!existsSync(dump))
-    // @cause The dump file does not exist on this machine.
     throw new MigrationError(
       "dump-file-missing",
       `${dump}: found no such file. Copy the dump to this machine first.`,

@@ -11,15 +11,11 @@ export function queryPulumi(command: readonly string[], stack: string | undefine
   const args = [...command, ...(stack === undefined ? [] : ["--stack", stack])];
   const { error, status, stdout, stderr } = runPulumi(args, { maxBuffer: 2 ** 30 });
   if (error)
-    // @cause The Pulumi CLI could not be started.
     throw new MigrationError(
       "pulumi-cli-missing",
       `pulumi: ${error.message}. Install the Pulumi CLI, and run this in the project's directory.`,
     );
   if (status !== 0)
-    // @cause The Pulumi CLI could not export the stack's state or configuration.
-    // @remedy Run the command in the project's directory, after pulumi login and pulumi stack select, and with the
-    // stack's passphrase set.
     throw new MigrationError("stack-export-failed", `pulumi ${args.join(" ")}: ${stderr.trim()}`);
   return stdout;
 }

@@ -243,7 +243,6 @@ export function toHostsArgument(machines: readonly Pick<Machine, "name" | "host"
   return Object.fromEntries(machines.map(({ name, host }) => [name, host]));
 }
 
-// @remedy Set AllowTcpForwarding local in its sshd_config, and check the other settings that the message names.
 const forwardingForbiddenProblem = defineProblem(
   "init-ssh-forwarding-forbidden",
   (where: string, fix: string) => ({

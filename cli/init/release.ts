@@ -109,7 +109,6 @@ const checksumUnavailableProblem = defineProblem("init-release-unknown", (where:
   fix: "Check --release, and set HTTPS_PROXY if you need a proxy. Without internet, fetch apache-zookeeper-VERSION-bin.tar.gz yourself, check it, and name it by --distribution.",
 }));
 
-// @cause The release archive does not match the .sha512 file beside it.
 const checksumDiffersProblem = defineProblem(
   "init-archive-checksum-differs",
   (where: string, published: string | undefined, actual: string) => ({

@@ -154,7 +154,6 @@ function checkAddress(written: string): CustomProblem | undefined {
   ].filter(Boolean);
   if (parts.length > 1)
     return {
-      // @remedy Put the user and the port into their own arguments, as the message shows.
       code: "address-with-other-parts",
       found,
       expected,

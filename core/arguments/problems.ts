@@ -3,7 +3,7 @@
  * example) and a fix. Zod's own messages are written for programmers and are never shown.
  */
 import { z } from "zod";
-import { defineProblem, type Problem } from "../engine/errors";
+import { defineProblem, formatDiagnosis, type Problem, type UnlocatedProblem } from "../engine/errors";
 import { formatExpectedValue, formatFoundValue, formatAlternatives } from "./describe";
 import {
   getFieldMetadata,
@@ -25,11 +25,16 @@ interface ArgumentLocation {
 }
 
 /** A problem reported by a custom refinement. See {@link createCustomIssue}. */
-export type CustomProblem = Omit<Problem, "where">;
+export type CustomProblem = UnlocatedProblem;
 
 /** Builds the argument of zod's `addIssue` for a refinement that words its own problem. */
 export function createCustomIssue(path: readonly PropertyKey[], problem: CustomProblem) {
-  return { code: "custom" as const, path: [...path], message: problem.expected, params: { ...problem } };
+  return {
+    code: "custom" as const,
+    path: [...path],
+    message: formatDiagnosis(problem),
+    params: { ...problem },
+  };
 }
 
 export function toArgumentProblems(schema: z.ZodType, value: unknown, issue: Issue): Problem[] {
@@ -75,13 +80,7 @@ function describeInvalidValue(location: ArgumentLocation, rule?: string): Proble
   const about = getFieldMetadata(location.schema);
   const resolved = resolveSchema(location.schema, location.value);
   return {
-    code: isMissing(location.value)
-      ? // @cause A required argument is not set.
-        // @remedy Add the argument that the message names.
-        "argument-missing"
-      : // @cause An argument has the wrong type, or a value that is not allowed.
-        // @remedy Correct it as the message describes.
-        "argument-invalid",
+    code: isMissing(location.value) ? "argument-missing" : "argument-invalid",
     where: location.where || "arguments",
     found: formatFoundValue(location.value, about),
     expected: formatExpectedValue(
@@ -127,8 +126,6 @@ function checkRemoved(location: ArgumentLocation, key: string): Problem | undefi
     .find((superseded) => superseded?.key === key);
   if (!removed) return undefined;
   return {
-    // @cause The argument existed in an earlier release.
-    // @remedy Remove it. The message says what replaces it.
     code: "argument-removed",
     where: getChildLocation(location, key).where,
     found: "an argument that was removed",
@@ -143,8 +140,6 @@ function checkRenamed(location: ArgumentLocation, key: string): Problem | undefi
   if (name === undefined) return undefined;
   const conversion = getFieldMetadata(field).renamedFrom?.conversion ?? "and keep its value";
   return {
-    // @cause The argument has another name than in an earlier release.
-    // @remedy Rename it as the message says.
     code: "argument-renamed",
     where: getChildLocation(location, key).where,
     found: "an argument that was renamed",
@@ -222,5 +217,5 @@ const invalidNameProblem = defineProblem(
 );
 
 function isCustomProblem(params: unknown): params is CustomProblem {
-  return isMap(params) && typeof params["found"] === "string";
+  return isMap(params) && typeof params["fix"] === "string";
 }

@@ -4,7 +4,7 @@
  */
 import { connectionSchema } from "../arguments/hosts";
 import { isMap } from "../arguments/schema-lookup";
-import type { Problem } from "../engine/errors";
+import { formatFinding, type Problem } from "../engine/errors";
 import { checkConnection } from "../host/ssh/login";
 import type { PlainObject } from "./connections";
 
@@ -65,7 +65,7 @@ function listHostsWithoutKey(connection: unknown): string[] {
 }
 
 function mergeDuplicateProblems(problems: readonly Problem[]): Problem[] {
-  const toMergeKey = (problem: Problem) => `${problem.found} ${problem.fix}`;
+  const toMergeKey = (problem: Problem) => `${formatFinding(problem)} ${problem.fix}`;
   return [...new Set(problems.map(toMergeKey))].flatMap((text) => {
     const same = problems.filter((problem) => toMergeKey(problem) === text);
     const where = [...new Set(same.map((problem) => problem.where))].join(", ");

@@ -50,7 +50,6 @@ export function notEncodableError(codePoint: number): EditError {
 
 /** The file format cannot represent this value, so the program would read a different value. */
 export function notExpressibleError(what: string, expected: string): EditError {
-  // @cause The file format cannot represent the requested value.
   return new EditError("value-not-expressible", { found: what, expected, fix: "Correct the argument." });
 }
 

@@ -4,8 +4,6 @@ import type { Plan, Stage } from "./step";
 
 export class Cancelled extends MigrationError {
   constructor() {
-    // @cause The command was interrupted, for example with Ctrl-C, before the move had frozen a server.
-    // @remedy Run the same command again to begin a new move.
     super("move-cancelled", "cancelled before the cutover.");
   }
 }

@@ -1,45 +1,60 @@
 /**
- * User-facing errors. Each message gives the location, what was found, what was expected and what to do next, and ends
- * with an error code. These errors are printed without a stack trace; any other error is a bug and keeps its trace.
+ * User-facing errors. Each message gives the location, what is wrong and what to do next, and ends with an
+ * error code. These errors are printed without a stack trace; any other error is a bug and keeps its trace.
  */
 import { groupBy } from "./group-by";
 import { repair, type Advice, type Remedy } from "./remedy";
 
 /**
  * A stable identifier for a kind of error, such as `source-member-undeclared`. Write each code as a literal, in one
- * place only: `npm run reference` collects the literals into docs/reference/errors.md with the
- * cause and the remedy from each message. If a message lacks either, add a comment (scripts/reference/explain-code.ts).
+ * place only: `npm run reference` collects the literals into docs/reference/errors.md.
  */
 export type ErrorCode = `${string}-${string}`;
 
 /** A failed check of the arguments or the hosts, reported to the user in a {@link Refusal}. */
-export interface Problem {
-  readonly code: ErrorCode;
+export type Problem = UnlocatedProblem & {
   /** Host, file or argument: `zk-new3`, `ck1:/etc/clickhouse-server/metrika.xml`, `hosts.zk3.connection.host`. */
   readonly where: string;
-  readonly found: string;
-  readonly expected: string;
-  /** `where` and `found` as a clause, such as `the target has only one host`, for {@link formatAsReason}. */
+};
+
+/** A problem to which the caller adds `where`. */
+export type UnlocatedProblem = ProblemText & { readonly code: ErrorCode };
+
+type ProblemText = Diagnosis & {
+  /** The location and the finding as a clause, such as `the target has only one host`, for {@link formatAsReason}. */
   readonly because?: string;
   /** The next thing to do, as a sentence or a command. */
   readonly fix: string;
   /** The actions in `fix`. Set by `advise`, for a problem that depends on the state of the stack or its hosts. */
   readonly remedies?: readonly Remedy[];
-  /** Set if `found` or `fix` names the host, so that {@link formatProblems} can merge the problems of several hosts. */
+  /** Set if the diagnosis or `fix` names the host, so that {@link formatProblems} can merge the problems of several hosts. */
   readonly host?: { readonly name: string; readonly address?: string };
-}
+};
+
+/** What is wrong. Use `found` and `expected` only to compare two values, as in `found Java 7; expected Java 8 or newer`. */
+export type Diagnosis =
+  | {
+      /**
+       * Sentences that follow `where:`, so the first starts in lower case. The first states the finding, with the values
+       * that differ between hosts. Any others say why it matters.
+       */
+      readonly message: string;
+      readonly found?: never;
+      readonly expected?: never;
+    }
+  | { readonly found: string; readonly expected: string; readonly message?: never };
 
 /**
  * Creates a factory for one kind of problem. Define the factory next to the check that uses it. A check that builds its
  * problem in a single expression may use an object literal with a `code` instead.
  * @example
  * const javaMissingProblem = defineProblem("java-missing", (host: string) => ({
- *   where: host, found: "no java", expected: "Java 8 or newer", fix: "Install it.",
+ *   where: host, message: "Java is not installed.", fix: "Install Java 8 or newer.",
  * }));
  */
 export function defineProblem<Args extends unknown[]>(
   code: ErrorCode,
-  describe: (...args: Args) => Omit<Problem, "code">,
+  describe: (...args: Args) => ProblemText & { readonly where: string },
 ): (...args: Args) => Problem {
   return (...args) => ({ ...describe(...args), code });
 }
@@ -116,8 +131,6 @@ function appendCode(text: string, code: ErrorCode): string {
  */
 export class Refusal extends MigrationError {
   constructor(problems: readonly Problem[]) {
-    // @cause A check failed without giving a reason, which is a bug in this package.
-    // @remedy Report it, with the command and its output.
     super(problems.at(-1)?.code ?? "refused-without-problem", formatProblems(problems).join("\n"), {
       problems,
     });
@@ -153,7 +166,7 @@ export class LoginFailed extends HostUnreachable {
   override readonly problems: readonly Problem[];
 
   constructor(host: string, problem: Problem) {
-    super(host, { ...problem, reason: `found ${problem.found}; expected ${problem.expected}` });
+    super(host, { ...problem, reason: formatDiagnosis(problem).replace(/\.$/, "") });
     this.problems = [problem];
     this.message = formatProblem(problem);
   }
@@ -193,7 +206,6 @@ export class CommandFailed extends MigrationError {
     { code, output }: { readonly code: number; readonly output: CommandOutput },
   ) {
     const lastLines = formatOutputTail(output);
-    // @remedy Fix the error in the command's output on that host, and run the same pulumi command again.
     super("command-failed", `${host}: ${command} ended with exit code ${code}: ${lastLines}`, {
       advice: DISK_FULL.test(lastLines) ? repair([host], `\nFree some disk space on ${host}.`) : undefined,
     });
@@ -202,13 +214,24 @@ export class CommandFailed extends MigrationError {
   }
 }
 
-export function formatProblem({ code, where, found, expected, fix }: Problem): string {
-  return appendCode(`${where}: found ${found}; expected ${expected}. ${fix}`, code);
+export function formatProblem(problem: Problem): string {
+  return appendCode(`${problem.where}: ${formatDiagnosis(problem)} ${problem.fix}`, problem.code);
+}
+
+/** Formats what is wrong as sentences that end with a full stop. */
+export function formatDiagnosis({ message, found, expected }: Diagnosis): string {
+  return message ?? `found ${found}; expected ${expected}.`;
+}
+
+/** Formats the finding alone, as a clause without a full stop: `found Java 7`, or the first sentence of the message. */
+export function formatFinding({ message, found }: Diagnosis): string {
+  return message?.replace(/\.( [A-Z][^]*)?$/, "") ?? `found ${found}`;
 }
 
 /** Formats a problem as a clause that follows "because", for one that changes a choice instead of causing a refusal. */
-export function formatAsReason({ where, found, because }: Problem): string {
-  return because ?? `a check of ${where} found ${found}`;
+export function formatAsReason(problem: Problem): string {
+  if (problem.because) return problem.because;
+  return `a check of ${problem.where} ${problem.message ? "found that " : ""}${formatFinding(problem)}`;
 }
 
 /** Joins lists in which several checks may have found the same problem. Each keeps its first position. */
@@ -218,24 +241,23 @@ export function mergeProblems(...lists: readonly (readonly Problem[])[]): Proble
 
 /**
  * Formats one line for each problem, but states a problem that several hosts or arguments have in common only once:
- * `zk1, zk2: found no java; expected …`. Where the texts differ by host, they have `<host>` and `<address>`. Long lists of
+ * `zk1, zk2: Java is not installed. …`. Where the texts differ by host, they have `<host>` and `<address>`. Long lists of
  * places and findings are cut short with a count, unless `listsAll` is set.
  */
 export function formatProblems(problems: readonly Problem[], { listsAll = false } = {}): string[] {
   const limit = listsAll ? Infinity : MAX_LISTED_ITEMS;
   const groups = groupBy(problems, (problem) => {
-    const { code, expected, fix } = replaceHost(problem);
-    return JSON.stringify([code, expected, fix]);
+    const general = replaceHost(problem);
+    const explanation = formatDiagnosis(general).slice(formatFinding(general).length);
+    return JSON.stringify([general.code, explanation, general.fix]);
   });
   return groups.map((group) => {
     const isOneHost = new Set(group.map(({ host }) => host?.name)).size === 1;
-    const findings = groupBy(isOneHost ? group : group.map(replaceHost), ({ found }) => found).map(
-      (same) => ({
-        ...same[0],
-        where: formatTruncatedList([...new Set(same.map(({ where }) => where))], limit),
-      }),
-    );
-    const earlier = findings.slice(0, -1).map(({ where, found }) => `${where}: found ${found}`);
+    const findings = groupBy(isOneHost ? group : group.map(replaceHost), formatFinding).map((same) => ({
+      ...same[0],
+      where: formatTruncatedList([...new Set(same.map(({ where }) => where))], limit),
+    }));
+    const earlier = findings.slice(0, -1).map((problem) => `${problem.where}: ${formatFinding(problem)}`);
     const omitted = earlier.splice(limit - 1).length;
     const more = omitted > 0 ? [`${omitted} more like these`] : [];
     return [...earlier, ...more, ...findings.slice(-1).map(formatProblem)].join("; ");
@@ -251,7 +273,9 @@ function replaceHost(problem: Problem): Problem {
       : text;
   const replace = (text: string) =>
     replaceWord(replaceWord(text, problem.host?.address, "<address>"), problem.host?.name, "<host>");
-  return { ...problem, found: replace(problem.found), fix: replace(problem.fix) };
+  const fix = replace(problem.fix);
+  if (problem.message !== undefined) return { ...problem, message: replace(problem.message), fix };
+  return { ...problem, found: replace(problem.found), fix };
 }
 
 /** Lists at most `limit` items and counts the rest: `a, b and 3 more`. */

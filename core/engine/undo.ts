@@ -151,8 +151,6 @@ export class UndoFailed extends MigrationError {
     const unreachable = failures.flatMap(({ error }) => (error instanceof HostUnreachable ? error.host : []));
     const advice = advise`${"\n"}Bring ${repair(unreachable, "the host")} back and run ${SAME_COMMAND} again. ${OR}If it is a
       consumer's host that is gone for good, remove it from the consumer's arguments first.`;
-    // @cause Some steps could not be undone.
-    // @remedy Fix the failures that the message lists, and run the same command again.
     super("undo-failed", lines.join("\n"), unreachable.length > 0 ? { advice } : {});
   }
 }

@@ -280,17 +280,9 @@ export interface Host {
 export type DialFailure = "refused" | "unanswered" | "forbidden" | "failed";
 
 const DIAL_CODES: Readonly<Record<DialFailure, ErrorCode>> = {
-  // @cause Nothing listens on the port, or a firewall rejects the connection.
-  // @remedy Start the server, or correct its address and port.
   refused: "port-refused",
-  // @cause A connection attempt timed out.
-  // @remedy Check that the host is up, and that no firewall drops the packets.
   unanswered: "port-unanswered",
-  // @cause The host's SSH server does not allow TCP forwarding.
-  // @remedy Set AllowTcpForwarding yes in its sshd_config, and check PermitOpen.
   forbidden: "ssh-forwarding-forbidden",
-  // @cause A host could not connect to the address, for example because it has no route to it.
-  // @remedy Check the address, its DNS name and the network between the hosts.
   failed: "port-unreachable",
 };
 

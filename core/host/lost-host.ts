@@ -7,7 +7,6 @@ export function createLostHost(name: string, address: string): Host {
   const reject = () =>
     Promise.reject(
       new HostUnreachable(name, {
-        // @cause A step needs a host that is declared in source.lost.
         code: "host-declared-lost",
         reason: "it is in source.lost",
         fix: "If it is back, move it to source.hosts.",

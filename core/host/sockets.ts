@@ -143,8 +143,6 @@ export async function isAcceptingConnections(server: Endpoint, timeoutMs: number
   try {
     const createTimeoutError = () =>
       new HostUnreachable(server.host.name, {
-        // @cause A port did not accept a test connection in time.
-        // @remedy None is needed: the probe treats the port as closed.
         code: "port-accepts-too-late",
         reason: "no answer",
         fix: "",

@@ -96,8 +96,6 @@ export class RemoteJournal implements JournalStore {
     await this.runOnAllRequiringQuorum("write", async (host) => {
       const lines = missed.get(host.name);
       if (!lines)
-        // @cause A host did not answer when the journal was read, so it does not count towards the journal's quorum.
-        // @remedy Restore SSH access to the host, and run the same command again.
         throw new MigrationError(
           "journal-host-silent",
           `${host.name}: did not answer when the journal was read`,

@@ -2,7 +2,7 @@
  * Checks whether a file can be replaced, without changing it. Otherwise we would notice a problem only after the file's
  * consumer is fenced. A mount point passes, because it is written in place.
  */
-import type { Problem } from "../engine/errors";
+import type { ErrorCode, Problem } from "../engine/errors";
 import type { Host } from "../host/contract";
 import { defineScript } from "../host/script";
 import { checkForUnsafeSymlinks } from "../host/safe-paths";
@@ -23,7 +23,13 @@ export async function checkReplaceable(host: Host, path: string): Promise<Proble
   return obstacles.map((obstacle) => ({ where: `${host.name}:${path}`, expected: EXPECTED, ...obstacle }));
 }
 
-const OBSTACLES: Readonly<Record<string, (detail: string) => Pick<Problem, "code" | "found" | "fix">>> = {
+interface Obstacle {
+  readonly code: ErrorCode;
+  readonly found: string;
+  readonly fix: string;
+}
+
+const OBSTACLES: Readonly<Record<string, (detail: string) => Obstacle>> = {
   file: (reason) => ({
     code: "file-not-writable",
     found: `a file that cannot be opened for writing: ${reason}`,

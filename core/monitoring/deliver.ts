@@ -131,8 +131,6 @@ function refuseIfConfigInvalid(where: string, { code, stdout, stderr }: RunResul
   const found = `promtool refuses it: ${`${stdout}\n${stderr}`.trim()}`;
   throw new Refusal([
     {
-      // @cause promtool rejects the Prometheus configuration.
-      // @remedy Fix the error that promtool reports, and run pulumi up again.
       code: "prometheus-config-invalid",
       where,
       found,

@@ -13,7 +13,7 @@ import {
   UNKNOWN_VALUE,
   validateKnownValues,
 } from "../arguments/unknown-values";
-import { defineProblem, formatTruncatedList, type Problem } from "../engine/errors";
+import { defineProblem, formatFinding, formatTruncatedList, type Problem } from "../engine/errors";
 import type { Hosts } from "../host/contract";
 import { checkConnection } from "../host/ssh/login";
 import { getMigrationDirectory } from "../journal/state-directory";
@@ -75,9 +75,9 @@ export async function checkKnownInputs(
     ["PREVIEW", "incomplete; pulumi up checks the rest before it changes this resource"],
     ["Checked", ["the known arguments", ...checked].join(", ")],
     ["Not checked", `whatever depends on ${unknown}`],
-    ...[...deferred, ...(isNew ? [] : problems)].map(({ where, found }): Row => [
+    ...[...deferred, ...(isNew ? [] : problems)].map((problem): Row => [
       "Warning",
-      `${where}: found ${found}`,
+      `${problem.where}: ${formatFinding(problem)}`,
     ]),
   ];
   createCaller(getSelfUrn(news)).log(formatFacts(rows));

@@ -34,7 +34,7 @@ ${formatTable(["operation", ...Object.keys(STACK_STATES)], operations)}
 
 ## After a refusal
 
-${formatTable(["code", "what to do"], [...new Map(problems.map((problem) => [formatVerdict(problem), problem.fix]))])}
+${formatTable(["code", "what to do"], [...new Map(problems.map((problem) => [`\`${problem.code}\``, problem.fix]))])}
 `;
 }
 
@@ -44,7 +44,7 @@ function formatCell({ refusals }: TableCell): string {
 }
 
 function formatVerdict(problem: Problem | undefined): string {
-  return problem ? `[${problem.code}](errors.md#${problem.code})` : "yes";
+  return problem ? `[${problem.code}](#after-a-refusal)` : "yes";
 }
 
 function formatTable(header: readonly string[], rows: readonly (readonly string[])[]): string {

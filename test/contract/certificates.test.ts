@@ -45,7 +45,7 @@ async function issueCertificateAndListProblems(
     { host: () => host, hostNames: [] },
     completeEnsembleArgs(ensembleSchema.parse(given)),
   );
-  return problems.map(({ found }) => found);
+  return problems.map(({ found, message }) => found ?? message);
 }
 
 test("accepts a certificate for the host that the trusted authority has signed", async () =>

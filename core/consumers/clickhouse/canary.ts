@@ -178,8 +178,6 @@ async function findShards(servers: readonly ClickHouseServer[], { database, name
     { timeoutMs: STATEMENT_TIMEOUT_MS, everyMs: 50 },
   );
   if (done) return shards;
-  // @cause No replica became the leader of the canary table in time.
-  // @remedy Look for ZooKeeper errors in ClickHouse's log.
   throw new MigrationError(
     "clickhouse-canary-without-leader",
     `${formatHostNames(servers)}: none of them leads the canary table after ${STATEMENT_TIMEOUT_MS / 1000} s: look for errors of ZooKeeper ` +

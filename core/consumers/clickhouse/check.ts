@@ -145,11 +145,11 @@ function checkQueryClusterExists(
 
 function checkHealth({ name: where, replicas, queryProblem }: ReplicaServerFacts): Problem[] {
   const expected = "every replicated table writable before the move begins";
-  const problems: Omit<Problem, "where" | "expected">[] = replicas
+  const problems = replicas
     ? findReplicaProblems(replicas)
     : [
         queryProblem ?? {
-          code: "clickhouse-not-answering",
+          code: "clickhouse-not-answering" as const,
           found: "no answer of ClickHouse",
           fix: "Start it.",
         },

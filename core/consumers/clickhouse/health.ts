@@ -68,7 +68,7 @@ export async function checkSeesAllTables(server: ClickHouseServer): Promise<void
   }
 }
 
-type HealthProblem = Pick<Problem, "code" | "found" | "fix">;
+type HealthProblem = Pick<Problem, "code" | "fix"> & { readonly found: string };
 
 /**
  * Lists the problems of the replicated tables, with a fix for each. Tables with the same problem are reported together.
@@ -101,14 +101,12 @@ function findReplicaProblem({
     "znodes are lost. To move without the table, DETACH it until after the move.";
   if (isReadonly)
     return {
-      // @cause A replicated table is read-only.
       code: "clickhouse-table-read-only",
       found: "is read-only",
       fix: repair,
     };
   if (isExpired)
     return {
-      // @cause A replicated table has lost its ZooKeeper session.
       code: "clickhouse-session-lost",
       found: "has lost its ZooKeeper session",
       fix: repair,
@@ -116,7 +114,6 @@ function findReplicaProblem({
   // 0 of 0 is not healthy: a freshly started server reports that until it has queried ZooKeeper.
   if (active === total && total > 0) return undefined;
   return {
-    // @cause A replicated table has inactive replicas.
     code: "clickhouse-replica-inactive",
     found: `has ${active} of ${total} replicas active`,
     fix:
@@ -140,8 +137,6 @@ export function explainQueryFailure(
       ? `Correct query.user, and set its password: ${chooseWording("`pulumi config set --secret clickhousePassword`, or query.password", "query.password")}.`
       : `Run GRANT SELECT ON system.* TO ${user}; GRANT SHOW ON *.* TO ${user}; or name another query.user.`;
     return {
-      // @cause ClickHouse rejected the login of query.user, or its queries on system tables.
-      // @remedy Correct query.user and the secret clickhousePassword, or grant SELECT ON system.* and SHOW ON *.*.
       code: "clickhouse-user-refused",
       found: `ClickHouse refused the user ${user}: ${error.reason}`,
       fix,
@@ -174,7 +169,6 @@ export function explainQueryFailure(
     return { code: error.code, found: error.reason, fix: `${error.fix}${https}`, mayPass: false };
   }
   return {
-    // @cause The HTTP port returned a response that is not ClickHouse's answer to the health query.
     code: "clickhouse-answer-unexpected",
     found: error.text,
     fix: "Correct query.port and query.user.",

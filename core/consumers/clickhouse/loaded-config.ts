@@ -83,8 +83,6 @@ async function readMergedConfig(
   const toRefusal = (found: string) =>
     new Refusal([
       {
-        // @cause ClickHouse's preprocessed configuration is missing or cannot be read.
-        // @remedy Set sudo: true for this host. In a container, ClickHouse needs the same paths as on the host.
         code: "clickhouse-config-unreadable",
         where: `${host.name}:${path}`,
         found,

@@ -20,7 +20,6 @@ export class QueryFailed extends MigrationError {
     readonly query: string,
     readonly reason: string,
   ) {
-    // @remedy Fix the error that ClickHouse reports, which is often a missing grant, and run the same command again.
     super("clickhouse-query-failed", `${host}: ClickHouse refused "${query}": ${reason}`);
   }
 

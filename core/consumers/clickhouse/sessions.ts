@@ -51,8 +51,6 @@ async function listIsActivePaths(server: ClickHouseServer, chroots: readonly str
 async function readEphemeralOwners(ensemble: Ensemble, paths: readonly string[]): Promise<bigint[]> {
   const serving = (await ensemble.status({ quick: true })).find(hasLeader);
   if (!serving)
-    // @cause ClickHouse's sessions cannot be listed, because no ZooKeeper server is serving.
-    // @remedy Restore the ensemble's quorum, and run the same command again.
     throw new MigrationError("clickhouse-sessions-unknown", `no server of the ${ensemble.side} serves`);
   const client = await serving.server.connect();
   try {

@@ -39,7 +39,6 @@ export async function readBrokerIdAndChroot(host: Host, configPath: string): Pro
       ? (await readPropertiesFile(`${directory.trim()}/meta.properties`)).get("broker.id")
       : written;
   if (id === undefined)
-    // @remedy Check that configPath is the broker's own server.properties, and that the broker has been started once.
     throw new MigrationError(
       "kafka-broker-id-missing",
       `${host.name}: found no broker.id in ${configPath}, nor in ${directory}`,
@@ -51,8 +50,6 @@ export async function readBrokerIdAndChroot(host: Host, configPath: string): Pro
 export async function readCluster(ensemble: Ensemble, chroot: string): Promise<Cluster> {
   const serving = (await ensemble.status({ quick: true })).find(hasLeader);
   if (!serving)
-    // @cause Kafka's health cannot be read, because no ZooKeeper server is serving.
-    // @remedy Restore the ensemble's quorum, and run the same command again.
     throw new MigrationError("kafka-without-zookeeper", `no server of the ${ensemble.side} serves`);
   const client = await serving.server.connect({ chroot });
   try {
@@ -107,8 +104,6 @@ async function readJsonZnodes<Value>(
     try {
       return data ? schema.parse(JSON.parse(String(data))) : undefined;
     } catch (cause) {
-      // @cause One of Kafka's znodes holds data in an unexpected format.
-      // @remedy Check the chroot in zookeeper.connect, and inspect the znode with zkCli.sh.
       throw new MigrationError(
         "kafka-znode-unreadable",
         `${paths[index]}: found data that Kafka does not write`,

@@ -85,7 +85,6 @@ class CanaryClient {
       { timeoutMs: HEALTH_TIMEOUT_MS, everyMs: 500 },
     );
     if (!observation.done)
-      // @cause The canary table still exists after it was dropped.
       throw new MigrationError(
         "pegasus-canary-not-dropped",
         `after drop: ${observation.found}. Check the primary meta's log.`,
@@ -95,8 +94,6 @@ class CanaryClient {
   async countAliveNodes(): Promise<number> {
     const answer = await queryShell(this.runtime, this.shell, { command: "nodes -d", read: readNodes });
     if (!answer.ok)
-      // @cause The shell command nodes -d failed.
-      // @remedy Check the primary meta server's log, and run the same command again.
       throw new MigrationError("pegasus-nodes-unreadable", `nodes -d: ${formatShellFailure(answer.failure)}`);
     return answer.value.filter(({ alive }) => alive).length;
   }
@@ -114,7 +111,6 @@ class CanaryClient {
     )
       return;
     const commandLine = command.replaceAll("\n", "; ");
-    // @cause Pegasus refused to create, change or drop the canary table.
     throw new MigrationError(
       "pegasus-canary-refused",
       `${commandLine}: ${formatShellFailure(answer.failure)}. Check the primary meta's log.`,
@@ -144,8 +140,6 @@ class CanaryClient {
   private async listTables(): Promise<readonly App[]> {
     const answer = await queryShell(this.runtime, this.shell, { command: "ls -a -d", read: readApps });
     if (answer.ok) return answer.value;
-    // @cause The shell command ls -a -d failed.
-    // @remedy Check the primary meta server's log, and run the same command again.
     throw new MigrationError("pegasus-tables-unreadable", `ls -a -d: ${formatShellFailure(answer.failure)}`);
   }
 }

@@ -111,7 +111,6 @@ function checkSafeToRestart({ consumer, facts }: PegasusMove, { name, config }: 
   ];
 }
 
-// @cause A setting in config.ini would keep the restarted meta server from taking over the running cluster.
 const unsafeToRestartProblem = defineProblem(
   "pegasus-unsafe-to-restart",
   (where: string, found: string, value: string) => ({

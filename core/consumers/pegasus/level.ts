@@ -55,8 +55,6 @@ export async function setMetaLevel(
     read: readSetMetaLevel,
   });
   if (!answer.ok)
-    // @cause The shell command set_meta_level failed.
-    // @remedy Check the primary meta server's log, and run the same command again.
     throw new MigrationError(
       "pegasus-level-not-set",
       `set_meta_level ${level}: ${formatShellFailure(answer.failure)}`,
@@ -76,8 +74,6 @@ export async function readConfiguredLevel(
   if (inForce !== "freezed") return inForce;
   const answer = await queryShell(runtime, shell, GET_META_LEVEL);
   if (!answer.ok)
-    // @cause The shell command get_meta_level failed.
-    // @remedy Check the primary meta server's log, and run the same command again.
     throw new MigrationError(
       "pegasus-level-unknown",
       `get_meta_level: ${formatShellFailure(answer.failure)}`,

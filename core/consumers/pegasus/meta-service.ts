@@ -164,8 +164,6 @@ function throwIfFailed({ host, args }: Meta, output: string): void {
   };
   if (what === "waits" || what === "done") return;
   const lost = `the command that stops and starts the meta server has ended without a result (${output}). Something may have killed it. Run the same command again.`;
-  // @cause A meta server did not stop or start, or its detached restart command was killed.
-  // @remedy Correct the consumer's stop or start command, and run the same pulumi command again.
   throw new MigrationError("pegasus-meta-service-failed", `${host.name}: ${failures[what] ?? lost}`);
 }
 

@@ -29,7 +29,6 @@ export async function withEnsembleClient<T>(
   { servers }: Ensemble,
   use: (client: ZooKeeperClient) => Promise<T>,
 ): Promise<T> {
-  // @remedy Check that the ensemble has hosts in the configuration.
   let failure = new MigrationError(
     "pegasus-without-ensemble",
     "found no ZooKeeper server to ask; expected at least one",

@@ -54,8 +54,6 @@ export const recordSchema = z.custom<ClusterRecord>(
  */
 export function requireRecord({ record }: { readonly record?: ClusterRecord }): ClusterRecord {
   if (record) return record;
-  // @cause The journal has no record of the cluster from before its meta servers stopped.
-  // @remedy Run pulumi up, so that the migration runs before the consumer is repointed.
   throw new MigrationError(
     "pegasus-record-missing",
     "the journal holds no record of the cluster from before its metas stopped: run the move first",

@@ -92,7 +92,6 @@ export async function verifyCluster(
   if ("done" in cluster) return cluster;
   const before = expected.record;
   if (!before)
-    // @remedy Compare the tables by hand. Check that the journal on the ZooKeeper hosts is intact.
     throw new MigrationError(
       "pegasus-nothing-to-compare",
       "nothing was recorded before the metas stopped, so nothing can be compared",

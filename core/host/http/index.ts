@@ -41,8 +41,6 @@ export class TlsFailed extends MigrationError {
     endpoint: Endpoint,
     readonly reason: string,
   ) {
-    // @cause The TLS handshake with an HTTPS server failed.
-    // @remedy Check the CA file and the server name, and that the port uses TLS.
     super("tls-failed", `${endpoint.host.name}: https://${formatEndpoint(endpoint)}: ${reason}`);
   }
 }
@@ -146,7 +144,6 @@ async function readBody(incoming: IncomingMessage, maxBytes: number): Promise<st
 function createHttpError(endpoint: Endpoint, path: string, reason: string): HostUnreachable {
   const url = `http://${formatEndpoint(endpoint)}${path.split("?")[0]}`;
   return new HostUnreachable(endpoint.host.name, {
-    // @cause An HTTP request from a host failed.
     code: "http-failed",
     reason: `${url}: ${reason}`,
     fix: `Try \`curl -v ${url}\` on the host.`,

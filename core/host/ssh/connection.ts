@@ -44,8 +44,6 @@ export class HostConnection {
     if (this.closing.signal.aborted) {
       return Promise.reject(
         new HostUnreachable(this.name, {
-          // @cause An SSH connection was used after the run had closed it.
-          // @remedy Run the same command again.
           code: "ssh-closed",
           reason: "the access was closed",
           fix: "Open it again.",

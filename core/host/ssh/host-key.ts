@@ -36,7 +36,6 @@ export function checkHostKey(connection: Connection, where: string): Problem[] {
   if (connection.hostKey !== undefined && parseHostKey(connection.hostKey)) return [];
   return [
     {
-      // @remedy Set it to the line in /etc/ssh/ssh_host_ed25519_key.pub on the host. Or run `ssh-keyscan -t ed25519 HOST`, compare the key with that file, and leave out the host name before ssh-ed25519.
       code: "host-key-invalid",
       where: `${where}.hostKey`,
       found: connection.hostKey === undefined ? "nothing" : "text that is not a public key",

@@ -181,8 +181,6 @@ export class SshLink {
     const fix = "The running commands may or may not have ended: check before you run them again.";
     this.losing.abort(
       new HostUnreachable(this.name, {
-        // @cause An established SSH connection was lost.
-        // @remedy Restore the connection, and run the same pulumi command again.
         code: "ssh-connection-lost",
         reason: failure ? `the SSH connection was lost: ${failure}` : "the SSH connection was closed",
         fix,
@@ -194,7 +192,6 @@ export class SshLink {
 
   private createTimeoutError(what: string, deadline: Deadline): HostUnreachable {
     return new HostUnreachable(this.name, {
-      // @cause An operation over SSH did not finish in time.
       code: "ssh-timeout",
       reason: `${what} within ${formatMs(deadline.ms)}`,
       fix: "Check the load on the host, and the programs that run there.",

@@ -152,7 +152,6 @@ function readFirstLine(program: RemoteProgram): Promise<string> {
 
 function createOutputLimitError(name: string, program: RemoteProgram, limit: number): HostUnreachable {
   return new HostUnreachable(name, {
-    // @remedy Run the command on the host to see what it prints, and reduce its output.
     code: "command-output-too-large",
     reason: `\`${program.description}\` printed more than ${limit / 1024 / 1024} MiB`,
     fix: "That is more than such a command should print, so it was stopped.",

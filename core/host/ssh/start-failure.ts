@@ -1,5 +1,5 @@
 /** Explains why a host did not start a program, from what sudo or the login shell has printed. */
-import { LoginFailed, type ErrorCode, type Problem } from "../../engine/errors";
+import { LoginFailed, type ErrorCode, type UnlocatedProblem } from "../../engine/errors";
 
 export interface Login {
   /** The host's short name. */
@@ -7,20 +7,18 @@ export interface Login {
   readonly user: string;
 }
 
-type Reason = Omit<Problem, "where">;
-
 export function explainStartFailure(login: Login, code: number, output: string): LoginFailed {
   const sudo = SUDO_FAILURES.find(({ pattern }) => pattern.test(output));
   const reason = sudo ? explainSudoFailure(login.user, sudo) : explainShellFailure(login.user, code, output);
   return new LoginFailed(login.name, { where: login.name, ...reason });
 }
 
-function explainSudoFailure(user: string, { code, found, fix }: SudoFailure): Reason {
+function explainSudoFailure(user: string, { code, found, fix }: SudoFailure): UnlocatedProblem {
   const expected = `that ${user} may run \`sudo -n sh\` over SSH`;
   return { code, found: found(user), expected, fix: fix(user) };
 }
 
-function explainShellFailure(user: string, code: number, output: string): Reason {
+function explainShellFailure(user: string, code: number, output: string): UnlocatedProblem {
   const last = output.trim().split("\n").slice(-3).join("; ");
   return {
     code: "login-shell-broken",
@@ -56,7 +54,6 @@ const SUDO_FAILURES: readonly SudoFailure[] = [
     fix: (user) => `Check it with \`chage -l ${user}\` as root.`,
   },
   {
-    // @remedy Set the secret sudoPassword, or allow the user to run sh as root without a password.
     code: "sudo-needs-password",
     pattern: /^sudo: .*(password is required|authentication is required)/m,
     found: (user) => `that sudo asks ${user} for a password`,
@@ -64,7 +61,6 @@ const SUDO_FAILURES: readonly SudoFailure[] = [
       `Set sudoPassword, in a stack's configuration with \`pulumi config set --secret sudoPassword\`. Or do without a password: ${formatSudoersFix(user)}`,
   },
   {
-    // @remedy Add the line in the message to sudoers, or log in as root.
     code: "sudo-not-allowed",
     pattern: /not allowed to (execute|run)|is not in the sudoers file|may not run sudo/m,
     found: (user) => `that sudo does not allow ${user} to run it`,

@@ -112,8 +112,6 @@ async function sendContent(
 function createChecksumRefusal(where: string, { bytes, sha256 }: WrittenFile, found: string): Refusal {
   return new Refusal([
     {
-      // @cause A file's checksum did not match after it was written. The old file is unchanged.
-      // @remedy Check the host's disk and memory with dmesg, and run the same command again.
       code: "file-damaged-in-writing",
       where,
       found: `SHA-256 ${found || "nothing"} after writing ${bytes} bytes`,

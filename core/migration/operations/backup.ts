@@ -25,8 +25,6 @@ export async function withEnsembleToBackUp<T>(
       const history = await ifObservable(readMigrationHistory(runtime, args));
       const chosen = side ?? (history?.pendingMove ? undefined : history?.active);
       if (chosen) return act(getRecordedEnsemble(runtime, history?.runs ?? [], chosen));
-      // @cause The journal cannot be read, or shows an unfinished move, so either side may have the data.
-      // @remedy Pass --side source or --side target.
       throw new MigrationError(
         "backup-side-unknown",
         `the migration: found ${history ? "an unfinished move" : "too few hosts to read its journal"}; expected one side that is ` +
@@ -35,8 +33,6 @@ export async function withEnsembleToBackUp<T>(
     });
   }
   if (side === "source")
-    // @cause The stack has no migration, or has finalized it, so it has no source to read.
-    // @remedy Leave --side out.
     throw new MigrationError(
       "backup-source-missing",
       "--side: found source; expected target, because the stack has no migration, or has finalized it. Leave the option out.",

@@ -114,9 +114,6 @@ async function collectProblems(check: () => Promise<readonly Problem[]>): Promis
   }
 }
 
-// @cause A host whose address is known cannot be reached, in a preview in which other inputs are not known yet.
-// @remedy Correct its connection. If the same update creates a host of the target, put that resource into the
-// ensemble's dependsOn.
 const knownHostUnreachableProblem = defineProblem(
   "known-host-unreachable",
   ({ host, reason, fix }: HostUnreachable) => ({

@@ -119,9 +119,6 @@ export function isRefusal(error: MigrationError): boolean {
  */
 function createPastPointOfNoReturnError(cause: Error, to: ActiveSide, mayGiveUp: boolean): RunFailedError {
   const giveUp = mayGiveUp ? advise` ${OR}If the ${to} cannot be repaired, ${adviseDataLoss(to)}` : "";
-  // @cause A step failed after the commit. The destination has all the data and may have clients, so nothing was
-  // undone.
-  // @remedy Fix the cause, start the destination's servers that are down, and run the same command again.
   return new RunFailedError("past-point-of-no-return", {
     facts: `${cause.message}\nThe ${to} has all the data, and clients may write there already. So nothing is undone.`,
     advice: advise`Fix the cause, start each of its servers that is down, and run ${SAME_COMMAND} again.${giveUp}`,
@@ -147,8 +144,6 @@ export function createMoveUndoneError({ cause, leftOvers, fenced }: UndoOutcome)
           `are as they were before: ${fenced.join(", ")} fenced by a rollback that did not end`,
           advise`Retry: fix the cause and run ${UP} again. ${OR}Roll back: ${activate("source")} resumes them there.`,
         ];
-  // @cause The migration failed and was undone. The source serves again with its own data.
-  // @remedy Fix the error printed above it, and run pulumi up again.
   return new RunFailedError("move-undone", {
     facts: `${cause.message}\nNo consumer was repointed: the source serves again, untouched, and its consumers ${consumers}.`,
     advice: advise`${advice}${formatPendingCleanUp(leftOvers)}`,
@@ -157,8 +152,6 @@ export function createMoveUndoneError({ cause, leftOvers, fenced }: UndoOutcome)
 }
 
 function createCancelledError({ cause, leftOvers }: UndoOutcome, to: ActiveSide): RunFailedError {
-  // @cause The command was interrupted before the cutover, and the move was undone.
-  // @remedy Run the same command again to begin a new move.
   return new RunFailedError("cancelled-move-undone", {
     facts: `The move was cancelled before its cutover, and undone. The ${getOppositeSide(to)} still serves.`,
     advice: advise`To move after all, run ${SAME_COMMAND} again.${formatPendingCleanUp(leftOvers)}`,
@@ -175,8 +168,6 @@ export class RollbackRefused extends RunFailedError {
       fenced.length === 0
         ? ""
         : advise`Still fenced since the move forward: ${fenced.join(", ")}; ${UP} with ${setting("active", "target")} resumes them there. ${OR}`;
-    // @cause The rollback would lose data, or cannot be planned. The target still serves.
-    // @remedy Resolve the problems printed above it, and run the same command again.
     super("rollback-refused", {
       facts: `${cause.message}\nNothing was moved: the target still serves, with all its data, and the writers that this run paused were resumed.`,
       advice: advise`${stay}Decide as described above, then run ${SAME_COMMAND} again.${formatPendingCleanUp(leftOvers)}`,
@@ -188,8 +179,6 @@ export class RollbackRefused extends RunFailedError {
 
 /** The error for a failed repointing that `onFailure: rollBack` has rolled back. */
 export function createRolledBackError(cause: Error): RunFailedError {
-  // @cause A consumer or a check failed after the cutover, and onFailure: rollBack has rolled the migration back.
-  // @remedy Fix the error printed above it, and run pulumi up again.
   return new RunFailedError("rolled-back", {
     facts:
       `${getCauseMessage(cause)}\nRolled back, as onFailure: rollBack asks for: the source serves again with everything that was written ` +
@@ -203,9 +192,6 @@ export function createRolledBackError(cause: Error): RunFailedError {
 export function createRollbackFailedError(cause: Error, second: Error): RunFailedError {
   // The arguments still say `active: target`, so repeating the command would not resume the rollback.
   const why = second instanceof RunFailedError ? second.facts : second.message;
-  // @cause The automatic rollback of onFailure: rollBack failed too. Writers may still be paused.
-  // @remedy Fix the cause. Then run pulumi up with active: source to resume the rollback, or with active: target to
-  // retry.
   return new RunFailedError("not-rolled-back", {
     facts: `${getCauseMessage(cause)}\nRolling back, as onFailure: rollBack asks for, failed too: ${why}\nConsumers may still be fenced.`,
     advice: advise`Fix the cause. Then resume the rollback: ${activate("source")}. ${OR}Or try the target again: ${UP}.`,
@@ -222,9 +208,6 @@ function getCauseMessage(error: Error): string {
 function createUndoFailedError(cause: Error, second: Error, to: ActiveSide): RunFailedError {
   const other = getOppositeSide(to);
   const advice = advise`Fix that first. Then ${SAME_COMMAND} continues to the ${to}, and ${OR}${activate(other)} stays on the ${other}.`;
-  // @cause The move failed, and so did undoing it. Writers may still be paused.
-  // @remedy Fix the cause, usually an unreachable host. Then run the same command again, or change active and run
-  // pulumi up.
   return new RunFailedError("not-undone", {
     facts: `${cause.message}\nUndoing it failed too: ${second.message}\nConsumers may still be fenced.`,
     advice: requiresDecision(second) ? undefined : advice,
@@ -237,8 +220,6 @@ function createRollbackStoppedFencedError(cause: Error): RunFailedError {
   const advice = advise`Repeating ${{ ...SAME_COMMAND, fix: "the command" }} resumes the rollback;
     ${OR}${UP} with ${setting("active", "target")} makes the target serve again, even if a host is gone for good; then
     rolling back is planned without it.`;
-  // @cause The rollback failed during the write pause. No data is lost, but writers are still paused.
-  // @remedy Fix the cause and run the same command again, or run pulumi up with active: target to stay on the target.
   return new RunFailedError("rollback-stopped-fenced", {
     facts: `${cause.message}\nThe consumers stay fenced, nothing is lost.`,
     advice: requiresDecision(cause) ? undefined : advice,

@@ -114,8 +114,6 @@ export async function requireWritesResumed(
   const pause = findWritePauseInJournal(history, consumers, args.abandonedConsumers);
   if (pause && !pause.isUncertain) problems.push(`${pause.headline}.`);
   if (problems.length === 0) return;
-  // @cause ZooKeeper is down for another reason than a cutover, or a consumer still has to be repointed.
-  // @remedy Fix what the message lists, and run pulumi up.
   throw new MigrationError("writes-not-recovered", problems.join("\n"), {
     advice: advise`${"\n"}recover only ends a cutover. For the rest, run ${UP}.`,
   });

@@ -209,8 +209,6 @@ class StaysFenced extends RepointFailed {
   constructor({ consumer, to, cause, first }: RepointFailure) {
     const isOpen = !requiresDecision(cause);
     const lost = isOpen && to === "target" ? "; nothing is lost" : "";
-    // @cause The data has moved, but a consumer could not be repointed or verified. Its writers are still paused.
-    // @remedy Fix the error printed above it and run the same command again, or change active and run pulumi up.
     super("consumer-stays-fenced", {
       facts: `${cause.message}\n${consumer} stays fenced${lost}.`,
       advice: isOpen ? advise`${first}${RECOVERY_ADVICE[to]}` : undefined,
@@ -224,8 +222,6 @@ class StaysFenced extends RepointFailed {
  */
 class NotRestarted extends RepointFailed {
   constructor({ consumer, to, cause, first }: RepointFailure) {
-    // @cause Repointing failed, but the consumer already uses the active ensemble and its writers are running.
-    // @remedy Fix the error printed above it, and run the same command again.
     super("consumer-not-restarted", {
       facts: `${cause.message}\n${consumer} already uses the ${to}, and its writers are running.`,
       advice: advise`${first}Fix the cause and run ${SAME_COMMAND} again.`,

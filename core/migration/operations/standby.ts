@@ -247,10 +247,7 @@ async function planLiveRollback(context: MigrationContext): Promise<Plan> {
 async function keepReplicating(session: Session, replica: Ensemble): Promise<never> {
   const { runtime, progress } = session;
   const relay = getRunningRelay(runtime);
-  if (!relay)
-    // @cause The inactive ensemble is no longer replicating.
-    // @remedy Run standby again.
-    throw new MigrationError("standby-stopped", `the ${replica.side} no longer replicates.`);
+  if (!relay) throw new MigrationError("standby-stopped", `the ${replica.side} no longer replicates.`);
   const ended = relay.waitUntilEnded();
   ended.catch(() => undefined);
   for (;;) {

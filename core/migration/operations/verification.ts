@@ -260,8 +260,6 @@ function reportFindings(
       "The outcome could not be verified:",
       findings.map(({ text }) => text),
     ].flat();
-    // @cause The final check did not find exactly one ensemble that accepts writes and has every acknowledged one.
-    // @remedy Fix the findings that the message lists, and run the same command again.
     throw new MigrationError("outcome-not-verified", `${lines.join("\n")}\nFix that,`, {
       advice: { ...retry, remedies: [[...repairs, { kind: "retry" }], ...retry.remedies] },
     });

@@ -142,7 +142,6 @@ function isSamePrincipal(a: LoginModule, b: LoginModule): boolean {
   return getPrincipal(a) === getPrincipal(b);
 }
 
-// @cause A new host's JAAS file lacks a user or password of the source, or names the wrong principal.
 const loginsDifferProblem = defineProblem(
   "logins-differ",
   (where: string, found: string, expected: string) => ({

@@ -134,7 +134,6 @@ function formatAddAdvice(key: string, value = "…"): string {
   return `add to target: ${isJvmFlag(key) ? `jvm: { flags: ["${key}=${value}"] }` : `zooCfg: { ${key}: "${value}" }`}`;
 }
 
-// @remedy Configure the same setting on the target, or list it in target.notInherited.
 const missingSettingProblem = defineProblem(
   "setting-not-on-target",
   (where: string, { key, value, kind }: Setting) => {

@@ -15,7 +15,6 @@ export async function checkTargetReachable({
     .map(({ server, unreachable }) => targetUnreachableProblem(server.name, unreachable ?? "no answer"));
 }
 
-// @cause A host of the target cannot be reached before a migration.
 const targetUnreachableProblem = defineProblem("target-host-unreachable", (where: string, found: string) => ({
   where,
   found,

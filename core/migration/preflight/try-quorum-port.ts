@@ -26,7 +26,6 @@ export async function tryQuorumPort(
     if (!(error instanceof HostUnreachable)) throw error;
     return [
       {
-        // @remedy Let the host connect to its own quorum port through sshd, or use strategy snapshot.
         code: "live-quorum-port-closed",
         where: leader.name,
         found: `no connection to the leader's port ${quorum.port}: ${error.reason}`,

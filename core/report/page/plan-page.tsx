@@ -1,5 +1,5 @@
 /** Renders a plan as an HTML page for reviewers: first any problems that block it, then its steps. */
-import type { Problem } from "../../engine/errors";
+import { formatDiagnosis, type Problem } from "../../engine/errors";
 import { numberRows, type PlanRow } from "../../engine/plan-text";
 import type { Diff, Row } from "../model";
 import { renderDocument } from "./document";
@@ -55,10 +55,8 @@ export function renderPlanPage(review: PlanReview): string {
           <dl>
             <dt>where</dt>
             <dd>{problem.where}</dd>
-            <dt>found</dt>
-            <dd>{problem.found}</dd>
-            <dt>expected</dt>
-            <dd>{problem.expected}</dd>
+            <dt>problem</dt>
+            <dd>{formatDiagnosis(problem)}</dd>
             <dt>fix</dt>
             <dd>{problem.fix}</dd>
             <dt>code</dt>

@@ -1,5 +1,12 @@
 /** Chooses the server whose files a backup is made from, and turns to the next one if they are not enough. */
-import { defineProblem, ifObservable, MigrationError, Refusal, type Problem } from "../../engine/errors";
+import {
+  defineProblem,
+  formatFinding,
+  ifObservable,
+  MigrationError,
+  Refusal,
+  type Problem,
+} from "../../engine/errors";
 import { hasProcess, observeEnsemble, type ServerFacts } from "../observation/observe";
 import { formatZxid } from "../protocol/files/file-name";
 import { hasLeader } from "../protocol/srvr";
@@ -32,7 +39,7 @@ export async function exportTree(ensemble: Ensemble, request: ExportRequest): Pr
     const tree = await exportServerTree(ensemble.server(name), { ...request, isServing }).catch(
       (error: unknown) => {
         problems.push(...toProblems(name, error));
-        request.log(`${name}: cannot be used: found ${problems.at(-1)?.found}`);
+        request.log(`${name}: cannot be used: ${problems.slice(-1).map(formatFinding).join()}`);
       },
     );
     if (!tree) continue;

@@ -52,7 +52,6 @@ export function isDivergence({ problems }: MigrationError): boolean {
 function divergedError(found: string, expected: string): Refusal {
   return new Refusal([
     {
-      // @cause The replicating ensemble no longer has the same data as the active one.
       code: "live-diverged",
       where: "new ensemble",
       found,

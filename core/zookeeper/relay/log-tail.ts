@@ -95,8 +95,6 @@ export class LogTail {
   }
 
   private createMissingLogError(log: string): MigrationError {
-    // @cause A transaction log was deleted while the cutover was reading it.
-    // @remedy Suspend any job that deletes files in dataLogDir, and run the same command again.
     return new MigrationError(
       "drain-log-missing",
       `${this.server.name}: ${log} was deleted while it was read.`,
@@ -119,7 +117,6 @@ export function mergeLogTails(tails: Iterable<readonly Buffer[]>, epoch: bigint,
   return zxids.map((_, index) => {
     const payload = byZxid.get(first + BigInt(index));
     if (payload) return payload;
-    // @remedy Check the servers' dataLogDir for deleted or damaged logs, and run the same command again.
     throw new MigrationError(
       "drain-log-gap",
       `the frozen servers' logs lack ${formatZxid(first + BigInt(index))}, but hold later transactions.`,

@@ -35,7 +35,6 @@ export async function readLeaderTree(ensemble: Ensemble): Promise<ServedTree> {
   const found = await observeEnsemble(ensemble);
   const facts = found.servers.find(({ server }) => server.name === found.leader?.name);
   if (!facts)
-    // @remedy Wait for the election to end or restore the quorum, and run the same command again.
     throw new MigrationError(
       "served-tree-without-leader",
       "found no single leader, expected one to read the tree from",
@@ -71,8 +70,6 @@ export function findQuorumAddress(
   );
   if (!ownMember?.hosts[0] || !ownMember.quorumPort) {
     const found = getUnknownReason(seen?.config) ?? ownMember?.line ?? `no line server.${id}`;
-    // @cause A server's own server.N line is missing or cannot be parsed.
-    // @remedy Write it as address:port:port in that server's configuration.
     throw new MigrationError(
       "quorum-address-invalid",
       `${server.name}:${getKnownValue(seen?.config)?.path}: found ${found}, expected address:port:port`,
@@ -92,8 +89,6 @@ export async function readServedTree(leader: Peer, visitor: SnapshotVisitor): Pr
   const { socket, reader, how } = await connectAsObserver(leader, 0n);
   try {
     if (how.type !== PacketType.snap) {
-      // @cause The leader did not send a snapshot when its tree was requested for comparison.
-      // @remedy Check the leader's log, and run the same command again.
       throw new MigrationError(
         "served-tree-not-sent",
         `${reader.file}: found a packet of type ${how.type} for an observer, expected ${PacketType.snap}`,

@@ -88,8 +88,6 @@ function checkSettings(settings: Settings, version: string): Problem[] {
 
 const NETTY = "org.apache.zookeeper.server.NettyServerCnxnFactory";
 
-// @cause The TLS or SASL settings would keep the servers from starting or from accepting clients.
-// @remedy Change zooCfg as the message describes.
 const unusableSettingsProblem = defineProblem("security-settings-unusable", (found: string, fix: string) => ({
   where: "zooCfg",
   found,

@@ -94,10 +94,7 @@ async function retryOnConnectionLoss<Result>(probe: () => Promise<Result>): Prom
       }, ConnectionLost),
     { timeoutMs: SETTLE_TIMEOUT_MS, everyMs: 500 },
   );
-  if (!done)
-    // @cause The ensemble did not accept a test write in time.
-    // @remedy Check the quorum with srvr, read the servers' logs, and run the same command again.
-    throw new MigrationError("probe-write-failed", found);
+  if (!done) throw new MigrationError("probe-write-failed", found);
   return result as Result;
 }
 
@@ -142,7 +139,6 @@ async function awaitZxidApplied(server: Server, zxid: bigint): Promise<void> {
   const checkZxidApplied = async () => ({ done: (await readLastZxid(server)) >= zxid, found: "behind" });
   const { done } = await waitFor(checkZxidApplied, { timeoutMs: APPLY_TIMEOUT_MS });
   if (done) return;
-  // @remedy Check that server's log, its disk and its connection to the leader, and run the same command again.
   throw new MigrationError(
     "probe-write-not-seen",
     `${server.name}: a write acknowledged by the ensemble was not there ${APPLY_TIMEOUT_MS / 1000} s later`,
@@ -153,7 +149,6 @@ async function readLastZxid(server: Server): Promise<bigint> {
   const answer = await server.status();
   if (answer.kind === "serving") return answer.zxid;
   throw new ConnectionLost(server.name, {
-    // @cause A server was not serving when a test write was to be sent or read back.
     code: "probe-server-not-serving",
     reason: formatAnswer(answer),
     fix: "Check its log.",

@@ -32,7 +32,6 @@ export async function waitForLeader(ensemble: Ensemble): Promise<void> {
     timeoutMs: LEADER_TIMEOUT_MS,
   });
   if (!observation.done) {
-    // @cause The servers did not elect a leader in time after their start.
     throw new MigrationError(
       "leader-not-elected",
       `${observation.found} ${LEADER_TIMEOUT_MS / 1000} s after the start, expected a leader. Check the servers' logs for the reason.`,
@@ -64,7 +63,6 @@ function isPossiblyRunning(status: NamedSrvrAnswer): boolean {
 export async function awaitAllServersJoined(ensemble: Ensemble, timeoutMs: number): Promise<void> {
   const { done, found } = await waitFor(() => observeAllServersJoined(ensemble), { timeoutMs });
   if (!done)
-    // @cause Not every server joined the leader in time.
     throw new MigrationError("server-not-joined", `${found}.`, {
       advice: repair(listServerNames(ensemble), "Check the servers' logs for the reason."),
     });

@@ -61,8 +61,6 @@ export function toManualStartError(
   const { dataDir, dataLogDir, servers } = ensemble;
   const enable = formatEnableCommand({ dataDir, dataLogDir, alone: servers.length === 1 });
   return new HostUnreachable(host, {
-    // @cause An undo could not restart a server, because its host is unreachable.
-    // @remedy Bring the host back and run the same command again, or start the server with the command in the message.
     code: "undo-start-host-unreachable",
     reason,
     fix: `${fix} Then run the same command again, or, if the host has rebooted, start its server there:\n  ${enable} && ${ensemble.getCommands(name).start}`,

@@ -68,7 +68,6 @@ export async function startServer(
   if (loadMs > 0) observation = await waitFor(observeStartup, { timeoutMs: loadMs });
   const output = await command;
   if (!observation.done) {
-    // @cause A ZooKeeper server did not come up in time after its start command.
     throw new MigrationError(
       "server-start-timeout",
       `${host.name}: ${observation.found} ${Math.round((startMs + loadMs) / 1000)} s after "${commands.start}". Check the server's log, and with systemd its journalctl. The command printed: ${formatOutputTail(output ?? "")}`,

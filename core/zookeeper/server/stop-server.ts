@@ -71,9 +71,6 @@ export async function stopServer(
     { timeoutMs: (seconds + 30) * 1000, isBrief: kill },
   );
   if (survivors === undefined) return;
-  // @cause A ZooKeeper server was still running after its stop command.
-  // @remedy Correct the stop command, or stop the supervisor that restarts the server. Then run the same command
-  // again.
   throw new ServerStillRuns(
     "server-still-runs",
     `${host.name}: still runs ${seconds} s after "${command}": ${survivors.replaceAll("\n", "; ")}`,

@@ -33,7 +33,7 @@ export function explainKeeperError(namespace: Namespace, error: unknown): unknow
   return new ErrorClass({ where, found: `${error.codeName} to ${error.operation}`, ...advice }, error);
 }
 
-type Advice = Pick<Problem, "code" | "expected" | "fix">;
+type Advice = Pick<Problem, "code" | "fix"> & { readonly expected: string };
 
 const ADVICE: Readonly<Record<number, Advice>> = {
   [Code.noAuth]: {
@@ -62,8 +62,6 @@ const ADVICE: Readonly<Record<number, Advice>> = {
     fix: "Configure the authentication provider (sasl, x509) on the target's servers as on the source's.",
   },
   [Code.noChildrenForEphemerals]: {
-    // @cause A parent of the copied root is an ephemeral znode on the destination.
-    // @remedy Stop the client that owns it, and run the same command again.
     code: "tree-parent-ephemeral",
     expected: "a persistent znode",
     fix: "It belongs to a live client of the target: end that client, and run it again.",

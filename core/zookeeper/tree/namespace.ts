@@ -40,7 +40,6 @@ export function createNamespace(options: NamespaceOptions): Namespace {
   const { name, servers, digest = () => [] } = options;
   const chroot = options.chroot?.replace(/\/+$/, "") ?? "";
   if (chroot !== "" && !isValidZnodePath(chroot))
-    // @remedy Correct the chroot in the consumer's connect string.
     throw new MigrationError(
       "tree-chroot-invalid",
       `${name}: found the chroot ${chroot}; expected a path such as /clickhouse.`,
@@ -51,7 +50,6 @@ export function createNamespace(options: NamespaceOptions): Namespace {
     const reachable = servers.filter((server) => !unreachable.has(server));
     const server = reachable[turn++ % reachable.length];
     if (!server)
-      // @remedy Check that the ensemble has hosts in the configuration.
       throw new MigrationError(
         "tree-without-servers",
         `${name}: found no server to ask; expected at least one.`,

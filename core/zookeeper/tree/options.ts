@@ -25,8 +25,6 @@ export const WALK_OPTIONS: WalkOptions = { batch: 500, workers: 10 };
 
 /** @throws MigrationError for a root that is not a path, or that lies within another */
 export function validateRootPaths(namespace: Namespace, roots: readonly string[]): void {
-  // @cause strategy.roots is empty, or a root is not a valid path, is reserved, or lies inside another root.
-  // @remedy List separate absolute paths without a trailing slash, such as /pegasus/onebox.
   const invalidRootError = (root: string, found: string, expected: string) =>
     new MigrationError(
       "tree-root-invalid",

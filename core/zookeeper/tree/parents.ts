@@ -45,7 +45,6 @@ function listAncestors(path: string): string[] {
 
 function maskedParentError(name: string, path: string): TreeAclError {
   return new TreeAclError({
-    // @remedy Add the owner's user:password to strategy.digests, or create the parents on the target.
     code: "tree-parent-acl-hidden",
     where: `${name}: ${path}`,
     found: "an ACL with a digest that the server hides from us",

@@ -4,7 +4,6 @@ import { ADD_DIGEST_FIX, TreeAclError, TreeStoppedError } from "./errors";
 
 export function maskedAclError(namespace: Namespace, path: string): TreeStoppedError {
   return new TreeAclError({
-    // @remedy Add the user:password of the znode's owner, or of super, to strategy.digests.
     code: "tree-acl-hidden",
     where: `${namespace.name}: ${toServerPath(namespace, path)}`,
     found: "an ACL with a digest that the server hides from us",

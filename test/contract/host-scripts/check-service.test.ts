@@ -23,7 +23,9 @@ async function listStartCommandProblems(start: string): Promise<string[]> {
     process: knownFact({ pid: process.pid, args: ["java"] }),
     config: buildRunningConfig({}, join(folder, "zoo.cfg")),
   });
-  return (await checkServiceCommands(ensemble, { servers: [server] })).map(({ found }) => found);
+  return (await checkServiceCommands(ensemble, { servers: [server] })).map(
+    ({ found, message }) => found ?? message,
+  );
 }
 
 test("zkServer.sh with the server's own configuration file is accepted", async () => {

@@ -63,7 +63,7 @@ async function findDirectoryProblems(change?: Record<string, string>): Promise<s
     createShellHost("zk1", SCRIPTS),
     buildArgsWithTempDirectories(change),
   );
-  return problems.map((problem) => problem.found.replaceAll(`${top}/`, ""));
+  return problems.map((problem) => (problem.found ?? problem.message).replaceAll(`${top}/`, ""));
 }
 
 const ENSEMBLE_FILES = [

@@ -1,5 +1,6 @@
 import {
   defineProblem,
+  formatAsReason,
   formatProblems,
   formatTruncatedList,
   MigrationError,
@@ -8,9 +9,9 @@ import {
 import { StepFailed } from "../../../core/engine/execute";
 import type { Step } from "../../../core/engine/step";
 
-const javaMissingProblem = defineProblem("java-missing", (where: string) => ({
+const javaMissingProblem = defineProblem("java-missing", (where: string, found: string = "no java") => ({
   where,
-  found: "no java",
+  found,
   expected: "Java 8",
   fix: "Install it.",
 }));
@@ -55,7 +56,7 @@ test("a long list is truncated", () => {
 
 describe("problems that several hosts have in common", () => {
   test("are stated once, with what was found on each host", () => {
-    const old = { ...javaMissingProblem("zk3"), found: "Java 7" };
+    const old = javaMissingProblem("zk3", "Java 7");
     const other = { ...javaMissingProblem("zk4"), fix: "Repair it." };
     expect(formatProblems([javaMissingProblem("zk1"), other, old, javaMissingProblem("zk2"), old])).toEqual([
       "zk1, zk2: found no java; zk3: found Java 7; expected Java 8. Install it. [java-missing]",
@@ -63,10 +64,29 @@ describe("problems that several hosts have in common", () => {
     ]);
   });
 
+  test("share the sentences of a message that follow the finding", () => {
+    const diskFullProblem = defineProblem("disk-full", (where: string, free: string) => ({
+      where,
+      message: `only ${free} are free. The copy needs 2.5 GB.`,
+      fix: "Free some space.",
+    }));
+    const problems = [
+      diskFullProblem("zk1", "1.5 GB"),
+      diskFullProblem("zk2", "1.5 GB"),
+      diskFullProblem("zk3", "9 MB"),
+    ];
+    expect(formatProblems(problems)).toEqual([
+      "zk1, zk2: only 1.5 GB are free; zk3: only 9 MB are free. The copy needs 2.5 GB. Free some space. [disk-full]",
+    ]);
+    expect(formatAsReason(diskFullProblem("zk1", "1.5 GB"))).toBe(
+      "a check of zk1 found that only 1.5 GB are free",
+    );
+  });
+
   test("are cut short with a count, unless all are asked for", () => {
     const same = Array.from({ length: 30 }, (_, index) => javaMissingProblem(`zk${index + 1}`));
     expect(formatProblems(same).join()).toMatch(/^zk1, .*, zk10 and 20 more: found no java; expected/);
-    const different = same.map((problem) => ({ ...problem, found: `no java on ${problem.where}` }));
+    const different = same.map(({ where }) => javaMissingProblem(where, `no java on ${where}`));
     expect(formatProblems(different).join()).toMatch(/on zk9; 20 more like these; zk30: .* Install it/);
     for (const problems of [same, different])
       expect(formatProblems(problems, { listsAll: true }).join()).toContain("zk20");

@@ -49,7 +49,6 @@ export const tryReload = defineClickHouseStep({
     const found = `that SYSTEM RELOAD CONFIG fails: ${failure.reason}`;
     throw new Refusal([
       {
-        // @remedy Grant SYSTEM RELOAD CONFIG to query.user, or repair the configuration file that ClickHouse rejects.
         code: "clickhouse-cannot-reload",
         where: context.host.name,
         found,

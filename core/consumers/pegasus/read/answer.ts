@@ -45,8 +45,6 @@ export class UnreadableAnswer extends MigrationError {
     readonly expected: string,
     readonly found: string,
   ) {
-    // @cause The output of Pegasus's shell could not be parsed.
-    // @remedy Run the consumer's shell command by hand, and check that it starts the shell of this cluster's version.
     super("pegasus-answer-unreadable", `expected ${expected}, found ${shortenToLine(found)}`);
   }
 }

@@ -101,8 +101,6 @@ async function resolveRootsToClear(context: Recorded): Promise<{ namespace: Name
   const { consumer, host, runtime, to } = context;
   const config = await host.readFile(consumer.configPath);
   if (!config)
-    // @cause A meta server's config.ini has disappeared during the move.
-    // @remedy Restore the file at configPath, and run the same command again.
     throw new MigrationError("pegasus-config-gone", `${host.name}:${consumer.configPath}: no such file`);
   const root = getMetadataRoot(context);
   const lock = readLockPath(config, root);

@@ -100,8 +100,6 @@ export const recordCluster = definePegasusStep({
     if (typeof cluster === "string" || (!strict && cluster.primary === undefined)) {
       const last = own ?? earlier;
       if (!strict && last) return reuseRecord(last);
-      // @cause The cluster's state could not be recorded, because no meta server leads or answers.
-      // @remedy Start the meta servers, check their logs, and run the same command again.
       throw new MigrationError(
         "pegasus-no-meta-leads",
         typeof cluster === "string" ? cluster : "no meta server leads",
@@ -139,8 +137,6 @@ async function recordTableSettings(context: Recording, cluster: ClusterState | u
   const tables = cluster && (await observeSettings(runtime, getShellLocation(context), cluster.apps));
   if (typeof tables === "object") return saveSettings(runtime, place, { isCurrent: true, tables });
   if (tables !== undefined && strict)
-    // @cause The tables' envs could not be read before the meta servers were stopped.
-    // @remedy Check that get_app_envs works in Pegasus's shell, and run the same command again.
     throw new MigrationError(
       "pegasus-envs-unknown",
       `${tables}. The envs must be known before the metas stop.`,
@@ -204,8 +200,6 @@ async function buildClusterRecord(context: Recording, cluster: ClusterState): Pr
   const names = metas.map(({ name }) => name);
   const problems = strict ? findHealthProblems(cluster, names) : [];
   if (problems.length > 0) {
-    // @cause A node was not ALIVE, or a partition was unhealthy, when the meta servers were about to stop.
-    // @remedy Repair the cluster, and run the same command again.
     throw new MigrationError(
       "pegasus-unhealthy-at-fence",
       `${problems.join("; ")}. Every node must be ALIVE and every partition healthy before the metas stop.`,

@@ -71,12 +71,7 @@ export const recoverMetadata = definePegasusStep({
     // An earlier run has already recovered, and its report of losses is gone. Continue only if the user accepts losses.
     if (verdict.kind === "not-waiting" && consumer.acceptLost) return { already: true };
     const text = `recover: ${formatFailure(verdict)}`;
-    if (verdict.kind === "not-waiting")
-      // @cause An earlier attempt recovered the tables, but the losses that it reported were not accepted or not seen.
-      // @remedy Set acceptLost: true to recover again, or run pulumi up with the other side active.
-      throw new DecisionRequiredError("pegasus-recovered-already", text);
-    // @cause The shell command recover failed, usually because a replica server is down or a partition has no replica.
-    // @remedy Repair it and run pulumi up. skipBadNodes or skipLostPartitions continues without that data.
+    if (verdict.kind === "not-waiting") throw new DecisionRequiredError("pegasus-recovered-already", text);
     throw new MigrationError("pegasus-recovery-failed", text);
   },
 });
@@ -141,8 +136,6 @@ async function runRecoverCommand(context: Recovering): Promise<RecoveryVerdict> 
     timeoutSeconds: RECOVER_WAIT_SECONDS + 30,
   });
   if (answer.ok) return classifyRecovery(answer.value);
-  // @cause The shell command recover returned no usable answer.
-  // @remedy Check the meta server's log, and run the same command again.
   throw new MigrationError("pegasus-recovery-unanswered", `recover: ${formatShellFailure(answer.failure)}`);
 }
 

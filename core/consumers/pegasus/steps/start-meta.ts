@@ -146,7 +146,6 @@ export async function startAndWaitUntilReady(context: Starting, processState: Pr
     { timeoutMs: LEAD_TIMEOUT_MS, everyMs: 500 },
   );
   if (observation.done) return;
-  // @cause A meta server was not ready in time after its start.
   throw new MigrationError(
     "pegasus-meta-not-ready",
     `${host.name}: ${observation.found} ${LEAD_TIMEOUT_MS / 1000} s after its start. Check its log.`,
@@ -219,9 +218,6 @@ async function findConfigMismatch(
 }
 
 function metaExitedError(host: string, found: string, ensemble: string): MigrationError {
-  // @cause A meta server exited after it was started.
-  // @remedy Read its log. After ERR_TIMEOUT, let it reach ZooKeeper and run pulumi up. After "find apps from remote
-  // storage", roll back and migrate again.
   return new MigrationError(
     "pegasus-meta-ended",
     `${host}: the meta server ended by itself after it was started (last seen: ${found}). The last lines of its log say why: ` +

@@ -115,7 +115,6 @@ async function waitForLeader(runtime: RuntimeContext, host: Host, shell: ShellLo
     { timeoutMs: LEAD_TIMEOUT_MS, everyMs: 500 },
   );
   if (observation.done) return;
-  // @cause No meta server became the leader in time after an undo.
   throw new MigrationError(
     "pegasus-no-leader-after-undo",
     `${host.name}: ${observation.found} ${LEAD_TIMEOUT_MS / 1000} s after its start, expected a meta that leads. Check its log.`,

@@ -131,9 +131,6 @@ async function waitUntilVerified(
   const summary = isPermanent
     ? "the cluster differs from what was expected, and waiting would not change that"
     : `not healthy ${consumer.healthTimeoutSeconds} s after the metas started`;
-  // @cause After the move, the cluster is unhealthy, or its tables or envs differ from the recorded ones.
-  // @remedy Check the meta servers' logs, ls -d, nodes -d and ddd_diagnose, then run pulumi up or roll back.
-  // acceptLost: true accepts changed tables.
   throw new MigrationError(
     "pegasus-not-verified",
     `${summary}: ${found}. Check the metas' logs, and \`ls -d\`, \`nodes -d\`, \`ddd_diagnose\`.${advice}`,

@@ -18,8 +18,6 @@ export class KeeperError extends MigrationError {
     { operation, path }: FailedOperation,
     readonly keeperCode: number,
   ) {
-    // @cause ZooKeeper answered a request with an error, such as NoAuth or NoNode.
-    // @remedy Check the znode and its ACL, and whether another client is changing it. Then run the same command again.
     super("request-refused", `${host}: ${operation} ${path}: ${getCodeName(keeperCode)} (${keeperCode})`);
     this.operation = operation;
     this.path = path;

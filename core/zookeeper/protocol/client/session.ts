@@ -296,7 +296,6 @@ export class ZooKeeperSession {
       const reason = `no answer to ${waiting.description} within ${formatMs(this.terms.requestTimeoutMs)}`;
       waiting.reject(
         new RequestTimedOut(this.host, {
-          // @remedy Check the server's load, disk and log, and run the same command again.
           code: "request-timeout",
           reason,
           fix: SLOW_SERVER_FIX,
@@ -308,7 +307,6 @@ export class ZooKeeperSession {
   private failConnection(reason: string): void {
     if (this.lost) return;
     this.lost = new ConnectionLost(this.host, {
-      // @cause The connection to a ZooKeeper server was lost during a session.
       code: "session-connection-lost",
       reason,
       fix: CONNECTION_LOST_FIX,

@@ -26,9 +26,6 @@ export class BrokenFileError extends MigrationError {
   readonly offset: number;
 
   constructor({ file, kind, offset, found, expected }: DamageDetails) {
-    // @cause A snapshot or transaction log is truncated or corrupt.
-    // @remedy Check that host's disk. If the ensemble serves, restart its leader so that another server's files are
-    // used.
     super("data-file-broken", `${file}: ${kind} at byte ${offset}: found ${found}; expected ${expected}`);
     this.kind = kind;
     this.offset = offset;

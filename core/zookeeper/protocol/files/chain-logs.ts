@@ -158,7 +158,6 @@ class LogChainBuilder {
 
   private recordChainBreak(name: string, found: string, expected: string): void {
     this.problems.push({
-      // @cause A server's transaction logs do not form an unbroken sequence.
       code: "log-chain-broken",
       where: `${this.where}/${name}`,
       found,

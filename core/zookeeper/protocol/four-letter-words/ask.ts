@@ -96,8 +96,6 @@ async function sendAndReadAnswer(socket: Duplex, word: FourLetterWord, place: st
   socket.on("data", (chunk: Buffer) => {
     size += chunk.length;
     if (size > MAX_ANSWER_BYTES)
-      // @cause The answer to a four-letter word exceeded the size limit.
-      // @remedy Check that clientPort is ZooKeeper's client port, and whether a client is leaking connections.
       socket.destroy(
         new MigrationError(
           "four-letter-word-answer-too-large",

@@ -227,8 +227,6 @@ export function needsEveryMember({ entries, properties }: RunningConfig): boolea
 }
 
 function createRefusedError({ name }: Host, reason: string): MigrationError {
-  // @cause A host refused to freeze or pin its server, for example because the lease had expired.
-  // @remedy Fix the reason given in the message, and run the same command again.
   return new MigrationError("fence-refused", `${name}: cannot fence ZooKeeper, because ${reason}.`);
 }
 

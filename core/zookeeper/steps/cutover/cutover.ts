@@ -151,8 +151,6 @@ async function requireLimitWithinReach({ fence, limitMs, abortedMs }: AttemptOpt
     { timeoutMs: SLOW_HOSTS_TIMEOUT_MS, everyMs: SLOW_HOSTS_POLL_MS },
   );
   if (done) return;
-  // @cause For 20 s, the hosts' round trips and fsync times were too long for a cutover within maxPauseSeconds.
-  // @remedy Raise maxPauseSeconds, wait until the disks are less busy, or run Pulumi nearer to the hosts.
   throw new MigrationError(
     "cutover-too-slow",
     `the cutover did not begin, because it would pause writes for more than ${formatMs(limitMs)}. ${found}.` +
@@ -175,8 +173,6 @@ async function abortAttempt({ fence, checkpoint }: PreparedAttempt): Promise<Dat
 /** The write pause begins here. @throws MigrationError if the attempt has to be aborted */
 async function freezeDrainAndPin(attempt: PreparedAttempt, deadline: Deadline) {
   const { fence, relay, checkpoint, tails } = attempt;
-  // @cause One attempt at the cutover exceeded maxPauseSeconds.
-  // @remedy The cutover is retried automatically. If every attempt fails, see cutover-aborted.
   const withinLimit = <Result>(what: string, work: Promise<Result>) =>
     deadline.race(
       work,
@@ -216,17 +212,12 @@ async function drainServer({ checkpoint, tails }: PreparedAttempt, server: Serve
   const expected = getEpoch(checkpoint.zxid);
   // A standalone server has no epochs.
   if (server.ensemble.quorum > 1 && files.epoch !== expected)
-    // @cause A frozen server is in another epoch than the one being replicated, usually after an election.
-    // @remedy The cutover is retried automatically. If it keeps failing, find out why the ensemble holds elections.
     throw new MigrationError(
       "drain-epoch-differs",
       `${server.name}: found epoch ${files.epoch ?? "none"}; expected ${expected}, which is being replicated.`,
     );
   const logTail = tails.get(server.name);
-  if (!logTail)
-    // @cause A server's transaction log could not be opened before the freeze.
-    // @remedy Check that the host is reachable and its dataLogDir is readable, and run the same command again.
-    throw new MigrationError("drain-not-prepared", `${server.name}: its log could not be read.`);
+  if (!logTail) throw new MigrationError("drain-not-prepared", `${server.name}: its log could not be read.`);
   return logTail.drain(files);
 }
 
@@ -250,8 +241,6 @@ function formatEarlierPauses(abortedMs: readonly number[]): string {
 }
 
 function createNotResumedError(cause: MigrationError, from: Ensemble, waitedMs: number): MigrationError {
-  // @cause An attempt at the cutover was aborted, and the thawed ensemble did not confirm a test write afterwards.
-  // @remedy Check that a majority of its hosts is up and reachable, read the servers' logs, and run the same command again.
   return new MigrationError(
     "cutover-not-resumed",
     `the cutover was aborted, and the ${from.side} had confirmed no write ${formatMs(waitedMs)} after the freeze. The attempt: ${cause.text}`,
@@ -267,8 +256,6 @@ function createNotReadyError(found: string, abortedMs: readonly number[]): Migra
 }
 
 function createAbortedError(cause: MigrationError, abortedMs: readonly number[]): MigrationError {
-  // @cause Three attempts at the cutover failed or exceeded maxPauseSeconds. The active ensemble still serves.
-  // @remedy Look for a slow disk or an unreachable host. If the hosts are healthy but far away, raise maxPauseSeconds.
   return new MigrationError(
     "cutover-aborted",
     `the cutover was aborted ${MAX_CUTOVER_ATTEMPTS} times, and paused writes for ${abortedMs.map(formatMs).join(", ")}. ` +

@@ -43,8 +43,6 @@ export const checkFenced = defineEnsembleStep({
   async apply({ ensemble }) {
     const to = ensemble.side === "source" ? "target" : "source";
     const supervisors = await formatSupervisorStopHints(ensemble);
-    // @cause An ensemble that the move had stopped was enabled and started again.
-    // @remedy Stop it with the command in the message, and run pulumi up. Writes made there stay in its files.
     throw new DecisionRequiredError(
       "fenced-ensemble-serves",
       `${formatServers(ensemble)}: found the ensemble serving, expected it stopped since the fence: somebody has enabled its ` +

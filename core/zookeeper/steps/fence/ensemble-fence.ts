@@ -150,8 +150,6 @@ export class EnsembleFence {
       : "a majority of the voters";
     const shortfall = `${formatServers(this.ensemble)}: found ${[...results.keys()].join(", ") || "none"} ${state}; expected ${expected}.`;
     const reasons = [...failures.values()].map(({ text }) => text);
-    // @cause Too few servers could be armed, frozen or pinned to rule out a quorum.
-    // @remedy Fix the failures that the message lists for each host, and run the same command again.
     throw new MigrationError("fence-incomplete", [shortfall, ...reasons].join("\n"));
   }
 }

@@ -72,8 +72,6 @@ function formatLatency({ roundTripMs, dataMs, journalMs }: HostLatency): string 
 
 class MeasurementTimeout extends MigrationError {
   constructor({ name }: Server, timeoutMs: number) {
-    // @cause A host did not flush its directories within maxPauseSeconds, when that was tried before the pause.
-    // @remedy See cutover-too-slow.
     super("fsync-timeout", `${name}: a round trip with fsync takes over ${formatMs(timeoutMs)}`);
   }
 }

@@ -52,8 +52,6 @@ export const cleanSource = defineServerStep({
       .exec(removeSourceDataScript, { dataDir: directories.data, dataLogDir: directories.log })
       .catch((cause: unknown) => {
         if (!(cause instanceof CommandFailed)) throw cause;
-        // @cause The data on an old host could not be deleted, so the migration is not finalized yet.
-        // @remedy Repair the host and run the same command again, or remove cleanUpSource and delete that data by hand.
         throw new MigrationError("source-not-cleaned", `${cause.text}.`, {
           cause,
           advice: advise`Repair ${repair([host.name], "the host")}, and run ${SAME_COMMAND} again. ${OR}Or remove

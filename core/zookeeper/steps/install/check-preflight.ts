@@ -1,5 +1,5 @@
 /** Checks the observed facts of each host against the requirements for installing ZooKeeper. Contacts no host. */
-import { defineProblem, type Problem } from "../../../engine/errors";
+import { defineProblem, type Problem, type UnlocatedProblem } from "../../../engine/errors";
 import { advise, repair } from "../../../engine/remedy";
 import type { Listener } from "../../../host/sockets";
 import type { EnsembleArgs } from "../../config/args";
@@ -99,7 +99,7 @@ const unreachableHostProblem = defineProblem(
 
 function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Problem[] {
   const problems: Problem[] = [];
-  const addProblem = (problem: Omit<Problem, "where"> & { readonly where?: string }) =>
+  const addProblem = (problem: UnlocatedProblem & { readonly where?: string }) =>
     problems.push({ where: name, ...problem });
   if (!seen.isRoot) {
     // The remaining checks are skipped, because other users see less: the programs in sbin are not on their PATH.

@@ -26,8 +26,6 @@ export function toObstacleProblems(where: string, obstacles: readonly string[]):
   return [...new Set(obstacles)].map(splitFirstWord).map(([kind, path]) => {
     const [what = kind, fix = ""] = OBSTACLE_MESSAGES[kind]?.(path) ?? [];
     return {
-      // @cause Something on the host would keep ZooKeeper from running or from writing its files.
-      // @remedy Remove the obstacle that the message names, and run the preview again.
       code: "host-unfit",
       where,
       found: what,

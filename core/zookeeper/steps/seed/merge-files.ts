@@ -5,6 +5,7 @@
  * This covers only healthy files. Whatever is unusual raises a `CannotMergeError`, and the caller then leaves the files
  * to ZooKeeper itself (`offline-start.ts`), after checks that can explain what is wrong with them.
  */
+import { formatFinding } from "../../../engine/errors";
 import { BrokenFileError } from "../../protocol/files/broken-file";
 import { chooseFileSet } from "../../protocol/files/choose-file-set";
 import { drainGenerator } from "../../protocol/files/drain";
@@ -92,7 +93,7 @@ async function readLogChanges(donor: Server, snapshot: NamedFile | undefined, is
     : [];
   const where = `${host.name}:${ensemble.dataDir}`;
   const choice = chooseFileSet({ where, snapshots, logs, isEmptyTree }, reportedZxid);
-  if (!choice.ok) throw new CannotMergeError(choice.problems.map(({ found }) => `found ${found}`).join("; "));
+  if (!choice.ok) throw new CannotMergeError(choice.problems.map(formatFinding).join("; "));
   await requireEpochsComplete(donor, choice.set.epochEnds);
   return { changes, last: findLastTxnPosition(choice.set, logs), notes: choice.set.notes };
 }

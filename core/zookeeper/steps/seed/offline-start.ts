@@ -60,8 +60,6 @@ export async function compactOffline(host: Host, options: OfflineStart): Promise
   const name = await findCompactedSnapshot(host, folder, lastZxid);
   if (isCompacted && name) return name;
   const errors = await host.query(showOfflineErrorsScript, { user, folder });
-  // @remedy Fix the error from ZooKeeper's log in the message, such as a full disk or heap, and run the same command
-  // again.
   throw new MigrationError(
     "compaction-failed",
     `${host.name}: the offline start did not compact the files up to zxid ${formatZxid(lastZxid)}: ${errors}`,

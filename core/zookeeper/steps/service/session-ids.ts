@@ -112,7 +112,6 @@ async function restartFollowers(context: Context): Promise<void> {
     };
     const { done, found } = await waitFor(observeRejoined, { timeoutMs: JOIN_TIMEOUT_MS });
     if (!done)
-      // @cause A restarted follower did not rejoin its ensemble in time.
       throw new MigrationError(
         "follower-not-rejoined",
         `${name}: ${found} ${JOIN_TIMEOUT_MS / 1000} s after its restart. Check its log.`,

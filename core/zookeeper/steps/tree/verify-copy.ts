@@ -55,10 +55,7 @@ export async function copyAndVerify(
   const reportProgress = (now: Parameters<typeof formatTreeProgress>[0]) => log(formatTreeProgress(now));
   await copyTree({ ...copied, options: { excluded, removeExtras: true, progress: reportProgress } });
   const compared = await compareTrees({ ...copied, options: { excluded } });
-  if (!compared.equal)
-    // @cause The two trees differ after the copy, because a client is still writing.
-    // @remedy Find that client and stop it, and run the same command again.
-    throw new MigrationError("tree-differs", formatDifferences(compared));
+  if (!compared.equal) throw new MigrationError("tree-differs", formatDifferences(compared));
   return { znodes: compared.znodes, bytes: compared.bytes };
 }
 

@@ -64,8 +64,6 @@ export const dataGuard = defineMoveStep({
     const loss = `The ${from.side} has lost data since it was stopped: ${missing}. Its servers were not started.`;
     // Only a run whose destination is open already can continue without a serving `from`.
     if (has(String(undoGuard.id)))
-      // @cause The stopped ensemble has lost data, so the move cannot be undone. Its destination has all the data.
-      // @remedy Run the same command again to finish the move, and check the disks of the stopped ensemble.
       throw new CannotUndo("fenced-data-lost", `${loss} The ${to.side} has all the data, so the move stays.`);
     throw new DecisionRequiredError(
       "fenced-data-lost-before-cutover",

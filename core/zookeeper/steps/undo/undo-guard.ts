@@ -66,8 +66,6 @@ export const undoGuard = defineEnsembleStep({
       );
     }
     const kept = `${where}: clients have written there (${formatWriteList(writes.value)}), so the move stays`;
-    // @cause The move was not undone, because clients have already written to its destination.
-    // @remedy Run the same command again to finish the move. A rollback afterwards keeps those writes.
     throw new CannotUndo("clients-have-written", [kept, ...(await restartDestination(context))].join("\n"));
   },
 });

@@ -121,8 +121,6 @@ function compareTreeDigests(where: string, tree: TreeSums, sums: TreeSums): Prob
   return found === expected ? [] : [treeDiffersProblem(where, found, expected)];
 }
 
-// @cause A server has loaded a different tree from the one that was copied to it.
-// @remedy Check that server's log and disk, and run the same command again. Do not give clients its address.
 const treeDiffersProblem = defineProblem(
   "loaded-tree-differs",
   (where: string, found: string, expected: string) => ({
