@@ -93,6 +93,12 @@ export interface ConsumerDriver<Args extends ConsumerArgs, Facts extends object>
    * @default false
    */
   hasPossibleWrites?(context: ConsumerContext<Args>): Promise<boolean>;
+  /**
+   * Names what the driver's own tests have left in the consumer, and how to remove it, for `status`. Leftovers are
+   * harmless, so a server that does not answer is skipped.
+   * @default none
+   */
+  describeLeftovers?(runtime: RuntimeContext, consumer: Args): Promise<string[]>;
   /** What the consumer needs if ZooKeeper restarts on older data. @default a general warning */
   readonly olderData?: {
     /** What happens to the consumer, and what the operator has to do afterwards. */

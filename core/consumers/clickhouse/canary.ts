@@ -14,6 +14,21 @@ import { MAIN_ENSEMBLE } from "./loaded-config";
 import { quoteSqlString, query, type ClickHouseServer } from "./query";
 
 const STATEMENT_TIMEOUT_MS = 60_000;
+const TABLE_PREFIX = "pulumi_zookeeper_canary_";
+
+/** Returns the SQL condition that a column holds the name of any migration's canary table. */
+export function matchCanaryTable(column: string): string {
+  return `match(${column}, '^${TABLE_PREFIX}[0-9a-z_]+$')`;
+}
+
+/**
+ * Lists the canary tables on a server. ClickHouse does not flush a DROP, so a power failure can bring one back without
+ * its znodes.
+ */
+export async function listCanaryTables(server: ClickHouseServer): Promise<string[]> {
+  const sql = `SELECT database, name FROM system.tables WHERE ${matchCanaryTable("name")}`;
+  return (await query(server, sql)).map((row) => row.join("."));
+}
 
 export interface CanaryOptions {
   readonly database: string;
@@ -44,7 +59,7 @@ export async function runClickHouseCanary(
   options: CanaryOptions,
 ): Promise<JsonObject> {
   const { database, migration } = options;
-  const prefix = `pulumi_zookeeper_canary_${migration.replace(/^migration-|\W/g, "")}_`;
+  const prefix = `${TABLE_PREFIX}${migration.replace(/^migration-|\W/g, "")}_`;
   const replicas = await Promise.all(
     servers.map(async (server) => ({ server, engine: (await readDatabaseEngine(server, database)) ?? "" })),
   );

@@ -4,6 +4,7 @@ import type { Problem, MigrationError } from "../../engine/errors";
 import { HostUnreachable } from "../../engine/errors";
 import { DialFailed } from "../../host/contract";
 import { TlsFailed } from "../../host/http";
+import { matchCanaryTable } from "./canary";
 import { ignoreUnknownIdentifier, quoteSqlString, query, QueryFailed, type ClickHouseServer } from "./query";
 
 export interface ReplicaFacts {
@@ -42,14 +43,17 @@ export async function readReplicas(
   }));
 }
 
-/** Selects these columns of `system.replicas`. @param staying see {@link readReplicas} */
+/**
+ * Selects these columns of `system.replicas`, without our own canary tables.
+ * @param staying see {@link readReplicas}
+ */
 export async function selectMovingReplicas(
   server: ClickHouseServer,
   columns: string,
   staying: readonly string[] = [],
 ): Promise<string[][]> {
-  const all = `SELECT ${columns} FROM system.replicas`;
-  const moving = `${all} WHERE zookeeper_name NOT IN (${staying.map(quoteSqlString).join(", ")})`;
+  const all = `SELECT ${columns} FROM system.replicas WHERE NOT ${matchCanaryTable("table")}`;
+  const moving = `${all} AND zookeeper_name NOT IN (${staying.map(quoteSqlString).join(", ")})`;
   const movingRows =
     staying.length > 0 ? await query(server, moving).catch(ignoreUnknownIdentifier) : undefined;
   return movingRows ?? query(server, all);

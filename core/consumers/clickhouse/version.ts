@@ -35,6 +35,11 @@ export function canRebuildTables(version: string | undefined): boolean {
   return isAtLeast(version, 23, 8);
 }
 
+/** Before, a part that is skipped as a duplicate keeps the prefix `attaching_`, and cannot be attached (PR 65636). */
+export function canReattachDuplicates(version: string | undefined): boolean {
+  return isAtLeast(version, 24, 8);
+}
+
 function isAtLeast(version: string | undefined, year: number, month: number): boolean {
   const [major = 0, minor = 0] = (version ?? "").split(".").map(Number);
   return major > year || (major === year && minor >= month);

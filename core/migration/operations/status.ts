@@ -1,4 +1,5 @@
 /** `pulumi-zookeeper status`: the verification of the ensembles, plus the state of the forwarding and the consumers. */
+import { getConsumerDriver } from "../../consumers/drivers";
 import { ifReachable } from "../../engine/errors";
 import { advise, OR, RECOVER, restore, UP } from "../../engine/remedy";
 import { formatOperation, type ActiveSide } from "../../engine/operation";
@@ -144,10 +145,23 @@ async function observeConsumers(context: MigrationContext): Promise<Finding[]> {
   const drifts = await Promise.all(
     args.consumers.map((consumer) => readConsumerDrift(runtime, { consumer, migration: args, to }, history)),
   );
-  return drifts.flatMap(({ changed, unseen }) => [
-    ...changed.map((text) => createFinding("warning", `${text}.`, UP_REPAIRS_IT)),
-    ...unseen.map((text): Finding => ({ level: "unknown", text })),
-  ]);
+  return [
+    ...drifts.flatMap(({ changed, unseen }) => [
+      ...changed.map((text) => createFinding("warning", `${text}.`, UP_REPAIRS_IT)),
+      ...unseen.map((text): Finding => ({ level: "unknown", text })),
+    ]),
+    ...(await describeLeftovers(context)),
+  ];
+}
+
+/** Skips a consumer that awaits its repointing, whose test may be running. */
+async function describeLeftovers({ runtime, args, history }: MigrationContext): Promise<Finding[]> {
+  const lines = await Promise.all(
+    args.consumers
+      .filter(({ name }) => !history.awaitsRepointing(name))
+      .map(async (consumer) => getConsumerDriver(consumer).describeLeftovers?.(runtime, consumer) ?? []),
+  );
+  return lines.flat().map((text) => ({ level: "warning", text }));
 }
 
 /**

@@ -26,6 +26,7 @@ function createReplicas() {
     if (attached.has(dropped)) return new Error(`Code: 305. Can't drop replica: ${dropped}, it's active`);
     znodes.delete(dropped);
     if (sql.includes("/events/replicas")) return [...znodes].map((znode) => `${znode}\n`).join("");
+    if (sql.includes("lost_part_count")) return "0\n";
     if (sql.includes("system.replicas")) return attached.has(name) ? `db\tevents\t/events\t${name}\n` : "";
     return sql.startsWith("SELECT sum(rows)") ? "0\n" : undefined;
   };

@@ -1,4 +1,4 @@
-import { checkPartNamesUnused } from "../../../core/consumers/clickhouse/older-data/parts";
+import { checkPartNamesUnused, selectUnattached } from "../../../core/consumers/clickhouse/older-data/parts";
 import { olderDataProcedure } from "../../../core/consumers/clickhouse/older-data/steps";
 import { HostUnreachable } from "../../../core/engine/errors";
 import type { Host } from "../../../core/host/contract";
@@ -13,9 +13,21 @@ test.each([
   const host = { name: "ck1", address: "10.0.0.31", dial: async () => createSqlHttpStream(answer) };
   const server = { host: host as unknown as Host, port: 8123, user: "default" };
   const replica = { server, database: "db", table: "events", root: "", path: "/events", replica: "ck1" };
-  const share = { isFirst: true, parts: ["all_0_0_0"], rows: 1, keepsRows: true, outdated: [] };
+  const share = { isFirst: true, parts: ["all_0_0_0"], rows: 1, outdated: [], unrelated: [] };
 
   expect((await checkPartNamesUnused(replica, share)).map(({ code }) => code)).toEqual(codes);
+});
+
+test.each([
+  ["under its own name", "all_3_5_2 all_3_3_0", ["all_3_5_2"]],
+  ["with its level reset", "all_3_5_0", ["all_3_5_0"]],
+  ["with a prefix", "broken-on-start_all_3_5_2", ["broken-on-start_all_3_5_2"]],
+  ["nowhere, beside outdated and earlier parts with the same blocks", "all_3_5_1 ignored_all_3_5_2", []],
+])("a part that is in detached/ %s", (_title, detached, expected) => {
+  const others = { outdated: ["all_3_5_1"], unrelated: ["ignored_all_3_5_2"] };
+  const share = { isFirst: true, parts: ["all_3_5_2"], rows: 3, ...others };
+
+  expect(selectUnattached(share, new Set(detached.split(" ")))).toEqual(expected);
 });
 
 test.each([

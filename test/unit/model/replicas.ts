@@ -211,7 +211,7 @@ function answerSql(
     const counts = [cluster.replicas.filter(isReady).length, cluster.replicas.length];
     return [["db", "events", isReadonly, isReadonly, ...counts, "/clickhouse/events", name]];
   }
-  if (/^(SYSTEM RELOAD CONFIG|EXISTS TABLE|SELECT engine)|system\.settings/.test(sql)) return [];
+  if (/^(SYSTEM RELOAD CONFIG|EXISTS TABLE|SELECT engine)|system\.(settings|tables)/.test(sql)) return [];
   throw new NotModelled(`the statement ${sql}`, "answerSql in replicas.ts");
 }
 

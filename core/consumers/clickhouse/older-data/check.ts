@@ -72,6 +72,8 @@ const ZERO_COPY = "allow_remote_fs_zero_copy_replication";
 const UNRECOVERABLE = {
   "an unfinished mutation would stay half applied":
     "SELECT database, table FROM system.mutations WHERE NOT is_done",
+  "the patches of lightweight updates would no longer match their parts":
+    "SELECT database, table FROM system.parts WHERE active AND startsWith(partition_id, 'patch-')",
   "the locks of zero-copy replication would be lost":
     "SELECT database, name FROM system.tables WHERE storage_policy != 'default' AND " +
     `(match(engine_full, '${ZERO_COPY} = (1|true)') OR ` +
@@ -112,6 +114,7 @@ async function checkGrants(replicas: readonly Replica[]): Promise<Problem[]> {
       `ALTER TABLE ${table} ATTACH PART 'none'`,
       `ALTER TABLE ${table} DROP DETACHED PART 'none'`,
       `SYSTEM SYNC REPLICA ${table}`,
+      `SYSTEM START REPLICATION QUEUES ${table}`,
     ]) {
       const failure = await query(server, sql).catch((error: unknown) => {
         if (error instanceof QueryFailed) return error;
@@ -125,8 +128,8 @@ async function checkGrants(replicas: readonly Replica[]): Promise<Problem[]> {
 }
 
 async function checkParts(replicas: readonly [Replica, ...Replica[]]): Promise<Problem[]> {
-  const shares = await planShares(replicas);
-  if (!shares) return [manualRebuildProblem(replicas, "each replica has rows that the others lack")];
+  const { shares = [], obstacle } = await planShares(replicas);
+  if (obstacle !== undefined) return [manualRebuildProblem(replicas, obstacle)];
   const checks = replicas.map(async (replica, index) =>
     shares[index] ? checkPartNamesUnused(replica, shares[index]) : [],
   );
@@ -171,7 +174,7 @@ const grantsMissingProblem = defineProblem(
     where: host.name,
     found: `that ${user} may not rebuild the tables: ${reason}`,
     expected: EXPECTED,
-    fix: `Run GRANT SELECT, INSERT, CREATE TABLE, DROP TABLE, ALTER DELETE, SYSTEM DROP REPLICA, SYSTEM RESTORE REPLICA, SYSTEM SYNC REPLICA ON *.* TO ${user}, or name another query.user.`,
+    fix: `Run GRANT SELECT, INSERT, CREATE TABLE, DROP TABLE, ALTER DELETE, SYSTEM DROP REPLICA, SYSTEM RESTORE REPLICA, SYSTEM SYNC REPLICA, SYSTEM REPLICATION QUEUES ON *.* TO ${user}, or name another query.user.`,
   }),
 );
 

@@ -3,11 +3,14 @@
  *
  * SYSTEM RESTORE REPLICA keeps the parts of the first replica, and detaches those of the others. But each replica may have
  * acknowledged inserts that the others had not fetched when ZooKeeper stopped, so those parts are attached afterwards.
+ * So are the first replica's parts that equal an earlier one, which the restore leaves detached as duplicates.
  * A part's name has the range of block numbers that it holds, which all replicas of a table share.
  */
 import { defineProblem, formatTruncatedList, type Problem } from "../../../engine/errors";
 import { groupBy } from "../../../engine/group-by";
 import { query, quoteSqlString } from "../query";
+import { canReattachDuplicates, readVersion } from "../version";
+import { findSupersedingPart } from "./part-order";
 import { formatTable, matchTable, type Replica, type Share } from "./tables";
 
 export interface Part {
@@ -18,37 +21,103 @@ export interface Part {
   readonly rows: number;
 }
 
+interface HashedPart extends Part {
+  /** Equal for parts with identical files. */
+  readonly hash: string;
+}
+
 export function groupReplicasByTable(replicas: readonly Replica[]): [Replica, ...Replica[]][] {
   return groupBy(replicas, ({ root, path }) => `${root}${path}`);
 }
 
 /**
  * Divides the rebuild of one table among its replicas.
- * @returns a share for each, or undefined if {@link chooseParts} finds none
+ * @returns a share for each, or the reason why the table must be rebuilt by hand
  */
-export async function planShares(replicas: readonly [Replica, ...Replica[]]): Promise<Share[] | undefined> {
+export async function planShares(
+  replicas: readonly [Replica, ...Replica[]],
+): Promise<{ readonly shares?: readonly Share[]; readonly obstacle?: string }> {
   const active = await Promise.all(replicas.map((replica) => readParts(replica, "active")));
   const keepsRows = (await Promise.all(replicas.map(mergesKeepRows))).every(Boolean);
   const chosen = chooseParts(active, keepsRows);
-  if (!chosen) return undefined;
-  const toShare = async (replica: Replica, index: number): Promise<Share> => {
-    const parts = chosen.parts[index] ?? [];
+  if (!chosen) return { obstacle: "each replica has rows that the others lack" };
+  const contributions = replicas.map((replica, index) => ({
+    replica,
+    isFirst: index === chosen.first,
+    parts: (chosen.parts[index] ?? []).toSorted((a, b) => a.minBlock - b.minBlock),
+  }));
+  const obstacle = await findAttachObstacle(contributions);
+  if (obstacle !== undefined) return { obstacle };
+  const toShare = async ({ replica, isFirst, parts }: Contribution): Promise<Share> => {
     const detached = await listDetachedParts(replica);
     const outdated = (await readParts(replica, "NOT active")).filter(({ name }) => !detached.has(name));
     return {
-      isFirst: index === chosen.first,
+      isFirst,
       parts: parts.map(({ name }) => name),
       rows: countRows(parts),
-      keepsRows,
       outdated: outdated.map(({ name }) => name),
+      unrelated: [...detached],
     };
   };
-  return Promise.all(replicas.map(toShare));
+  return { shares: await Promise.all(contributions.map(toShare)) };
+}
+
+interface Contribution {
+  readonly replica: Replica;
+  readonly isFirst: boolean;
+  readonly parts: readonly HashedPart[];
+}
+
+async function findAttachObstacle(contributions: readonly Contribution[]): Promise<string | undefined> {
+  const listParts = (ofFirst: boolean) =>
+    contributions.flatMap(({ replica, isFirst, parts }) =>
+      isFirst === ofFirst ? parts.map((part) => ({ ...part, replica })) : [],
+    );
+  const first = listParts(true);
+  const restored = new Set(
+    groupBy(first, ({ partition, hash }) => `${partition} ${hash}`).map(([part]) => part),
+  );
+  const duplicates = first.filter((part) => !restored.has(part));
+  if (duplicates[0] && !canReattachDuplicates(await readVersion(duplicates[0].replica.server)))
+    return "some parts are identical, which needs ClickHouse 24.8";
+  const part = await findSupersedingPart([...restored, ...duplicates, ...listParts(false)]);
+  return part && `the part ${part} would be attached after newer ones, and might supersede their rows`;
 }
 
 export async function listDetachedParts(replica: Replica): Promise<Set<string>> {
   const sql = `SELECT name FROM system.detached_parts WHERE ${matchTable(replica)}`;
   return new Set((await query(replica.server, sql)).flat());
+}
+
+/**
+ * Lists the directories in `detached/` that hold a part of the share, oldest first. Pure.
+ *
+ * ClickHouse resets the level and the mutation in the name of a part that it has skipped as a duplicate, and puts a
+ * prefix such as `broken_` or `attaching_` before the name of a part that it could not attach.
+ */
+export function selectUnattached(
+  { parts, outdated, unrelated }: Share,
+  detached: ReadonlySet<string>,
+): string[] {
+  const foreign = new Set([...outdated, ...unrelated]);
+  const byBlocks = new Map<string, string>();
+  for (const name of [...detached].filter((entry) => !foreign.has(entry))) {
+    byBlocks.set(stripLevel(name.replace(/^[a-z-]+_/, "")), name);
+    byBlocks.set(stripLevel(name), name);
+  }
+  return parts.flatMap((name) => (detached.has(name) ? name : (byBlocks.get(stripLevel(name)) ?? [])));
+}
+
+/** Reduces `PARTITION_MIN_MAX_LEVEL[_MUTATION]` to `PARTITION_MIN_MAX`. */
+function stripLevel(name: string): string {
+  return name.split("_").slice(0, 3).join("_");
+}
+
+/** Lists the parts of the share that the replica has neither as active nor as detached parts. */
+export async function listMissingParts(replica: Replica, { parts }: Share): Promise<string[]> {
+  const active = new Set((await readParts(replica, "active")).map(({ name }) => name));
+  const detached = await listDetachedParts(replica);
+  return parts.filter((name) => !active.has(name) && !detached.has(name));
 }
 
 /**
@@ -62,16 +131,19 @@ export async function checkPartNamesUnused(replica: Replica, { parts }: Share): 
   return taken.length > 0 ? [partNameTakenProblem(replica, taken)] : [];
 }
 
-async function readParts(replica: Replica, state: "active" | "NOT active"): Promise<Part[]> {
-  const columns = "name, partition_id, min_block_number, max_block_number, rows";
+async function readParts(replica: Replica, state: "active" | "NOT active"): Promise<HashedPart[]> {
+  const columns = "name, partition_id, min_block_number, max_block_number, rows, hash_of_all_files";
   const sql = `SELECT ${columns} FROM system.parts WHERE ${state} AND ${matchTable(replica)}`;
-  return (await query(replica.server, sql)).map(([name = "", partition = "", minBlock, maxBlock, rows]) => ({
-    name,
-    partition,
-    minBlock: Number(minBlock),
-    maxBlock: Number(maxBlock),
-    rows: Number(rows),
-  }));
+  return (await query(replica.server, sql)).map(
+    ([name = "", partition = "", minBlock, maxBlock, rows, hash = ""]) => ({
+      name,
+      partition,
+      minBlock: Number(minBlock),
+      maxBlock: Number(maxBlock),
+      rows: Number(rows),
+      hash,
+    }),
+  );
 }
 
 /** False with a TTL, after a lightweight DELETE, and for an engine such as ReplacingMergeTree. */
@@ -93,10 +165,10 @@ async function mergesKeepRows(replica: Replica): Promise<boolean> {
  * @returns the index of the replica to restore first, and the parts that each replica contributes. Undefined if every
  *   replica lacks rows that another one has merged with rows that both have
  */
-export function chooseParts(
-  replicas: readonly (readonly Part[])[],
+export function chooseParts<Chosen extends Part>(
+  replicas: readonly (readonly Chosen[])[],
   keepsRows: boolean,
-): { readonly first: number; readonly parts: readonly (readonly Part[])[] } | undefined {
+): { readonly first: number; readonly parts: readonly (readonly Chosen[])[] } | undefined {
   const widestFirst = replicas
     .flatMap((parts, replica) => parts.map((part) => ({ ...part, replica })))
     .sort((a, b) => countBlocks(b) - countBlocks(a));

@@ -110,7 +110,7 @@ export const rebuildTables = defineClickHouseStep({
   result: z.object({ notice: z.string() }),
   describe: () => ({
     action:
-      "rebuild the tables' metadata on every replica (SYSTEM RESTORE REPLICA), and compare their row counts",
+      "rebuild the tables' metadata on every replica (SYSTEM RESTORE REPLICA), and verify that every part is attached",
   }),
   observe: createAlwaysApplyObserver("rebuilt", "not rebuilt yet"),
   async apply(context) {

@@ -21,13 +21,13 @@ export const STATEMENT_TIMEOUT_MS = 3_600_000;
 
 const shareSchema = z.object({
   isFirst: z.boolean(),
-  /** The parts that this replica contributes, and their rows. */
+  /** The parts that this replica contributes, oldest first, and their rows. */
   parts: z.array(z.string()),
   rows: z.number(),
-  /** Whether the table can only gain rows by itself, so that fewer rows afterwards are a loss. */
-  keepsRows: z.boolean(),
   /** Parts that merges have replaced, and that the server has not deleted yet. */
   outdated: z.array(z.string()),
+  /** What was in `detached/` before the rebuild. */
+  unrelated: z.array(z.string()).default([]),
 });
 
 const tableSchema = z.object({
