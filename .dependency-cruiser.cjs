@@ -170,11 +170,7 @@ module.exports = {
     {
       name: "product-code-imports-what-it-ships-with",
       severity: "error",
-      from: {
-        path: "^(core|cli|components|providers|stacks|index)",
-        // Runs only in a clone. As a dependency, @pulumi/command would make Pulumi fetch its plugin for every user.
-        pathNot: "^stacks/install-java\\.ts$",
-      },
+      from: { path: "^(core|cli|components|providers|stacks|index)" },
       to: {
         dependencyTypes: ["npm-dev", "npm-no-pkg", "unknown", "undetermined"],
         // Peer dependencies are deliberately also devDependencies, because the tests need what the user would install.
