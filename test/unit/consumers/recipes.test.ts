@@ -1,4 +1,4 @@
-/** Tests the consumers that `init` writes for ZKFC, HBase and Solr. The hosts, `curl` and `hdfs` are fakes. */
+/** Tests the consumers that `init` writes for ZKFC and HBase. The hosts, `curl` and `hdfs` are fakes. */
 import { spawnSync } from "node:child_process";
 import { groupConsumers, nameConsumerGroups } from "../../../cli/init/group-consumers";
 import type { RecognizedConsumer } from "../../../core/consumers/driver";
@@ -32,19 +32,10 @@ const FILES = {
   }),
   "/usr/bin/hdfs": "#!/bin/sh",
   "/etc/hbase/conf/hbase-site.xml": formatSite({ "hbase.zookeeper.quorum": "zk1,zk2" }),
-  "/opt/solr/bin/solr.in.sh": '#ZK_HOST=""\n',
-  "/etc/default/solr.in.sh": `ZK_HOST="${QUORUM}/solr"\n`,
 };
 const ZKFC = ["-Dhadoop.home.dir=/usr/lib/hadoop", "org.apache.hadoop.hdfs.tools.DFSZKFailoverController"];
 const MASTER = ["-cp", "/etc/hbase/conf:/opt/lib/*", "org.apache.hadoop.hbase.master.HMaster"];
 const REGION_SERVER = MASTER.with(-1, "org.apache.hadoop.hbase.regionserver.HRegionServer");
-const SOLR = [
-  `-DzkHost=${QUORUM}/solr`,
-  "-Dsolr.solr.home=/var/solr/data",
-  "-Dsolr.install.dir=/opt/solr",
-  "-jar",
-  "start.jar",
-];
 
 function recognize(args: readonly string[], changedFiles: Record<string, string> = {}) {
   const host = new FakeHost("app2")
@@ -121,13 +112,6 @@ test("HBase without a launcher runs the canary with the server's own class path"
   });
 });
 
-test("Solr's file is the one with its connect string, and it is healthy once every replica is active", async () => {
-  const { files, health } = await buildConsumer(SOLR);
-  expect(files).toMatchObject([{ path: "/etc/default/solr.in.sh", key: "ZK_HOST" }]);
-  const pages = ['{"state":"active"}', '{"state":"active"},{"state":"recovering"}', '{"state": "down"}', ""];
-  expect(pages.map((page) => runCommand(health, { page }).status)).toEqual([0, 1, 1, 1]);
-});
-
 test.each([
   [
     "Cloudera Manager writes its files",
@@ -140,8 +124,8 @@ test.each([
     MASTER,
     { "/etc/hbase/conf/hbase-site.xml": formatSite({ "hbase.zookeeper.quorum": "${zk}" }) },
   ],
+  ["its file has no servers", MASTER, { "/etc/hbase/conf/hbase-site.xml": formatSite({}) }],
   ["its file is malformed", ZKFC, { "/etc/hadoop/conf/hdfs-site.xml": "<configuration>" }],
-  ["no file has its servers", SOLR, { "/etc/default/solr.in.sh": "ZK_HOST=other:2181" }],
 ])("a process stays a foreign client if %s", async (_, args, files) => {
   expect(await recognize(args, files)).toBeUndefined();
 });
@@ -151,7 +135,7 @@ test.each([
     [MASTER, REGION_SERVER, ZKFC],
     { zkfc: [], "hbase-regionservers": ["zkfc"], "hbase-masters": ["zkfc", "hbase-regionservers"] },
   ],
-  [[MASTER, SOLR], { solr: [], "hbase-masters": [] }],
+  [[MASTER], { "hbase-masters": [] }],
 ])("consumers come after those of their dependencies that were found", async (processes, expected) => {
   const found = await Promise.all(
     processes.map(async (args) => ({ recognized: (await recognize(args)) as RecognizedConsumer })),

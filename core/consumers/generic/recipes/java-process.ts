@@ -39,13 +39,13 @@ interface Tool {
 }
 
 export class JavaProcess {
-  readonly properties: ReadonlyMap<string, string>;
+  private readonly properties: ReadonlyMap<string, string>;
 
   /** @param program its `user` must be the one who controls the process's arguments and environment: tools run as that user */
   constructor(
     readonly host: Host,
     readonly program: Program,
-    readonly environment: ReadonlyMap<string, string>,
+    private readonly environment: ReadonlyMap<string, string>,
   ) {
     this.properties = parseJvmProperties(program.args).properties;
   }

@@ -7,10 +7,9 @@ import type { RecognizedConsumer } from "../../driver";
 import { discoverServiceCommands } from "../service-commands";
 import { hbase } from "./hbase";
 import { JavaProcess } from "./java-process";
-import { solr } from "./solr";
 import { zkfc } from "./zkfc";
 
-const RECIPES = [zkfc, hbase, solr];
+const RECIPES = [zkfc, hbase];
 
 /**
  * Signs of Cloudera Manager and Ambari. They rewrite a role's files whenever they start it, so the addresses have to be
