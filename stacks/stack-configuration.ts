@@ -6,11 +6,9 @@ import { readConfiguration } from "../core/configuration/configuration";
 import { throwIfProblems } from "../providers/wiring";
 import { checkStackFile } from "./stack-file";
 
-/**
- * @param namespace what the keys begin with, before the colon
- * @throws RunError with all mistakes in the configuration
- */
-export function loadValidConfiguration(namespace: string): StackConfiguration {
+/** @throws RunError with all mistakes in the configuration */
+export function loadValidConfiguration(): StackConfiguration {
+  const namespace = pulumi.getProject();
   const configuration = readStackConfiguration(namespace);
   throwIfProblems([
     ...checkStackFile(pulumi.getRootDirectory(), pulumi.getStack(), namespace),
