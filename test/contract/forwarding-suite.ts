@@ -396,36 +396,4 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
       await readForwardingState(forwarding),
     ]).toEqual([`old sees ${CLIENT}`, untouched, "none"]);
   });
-
-  /** Imitates the NAT of 0.4.0: its names, its routing and its files, without its keeper. */
-  function addPreviousNat(): void {
-    const rules = usesNft()
-      ? `nft 'table ip pulumi_zookeeper_forward_2181 { chain prerouting { type nat hook prerouting priority -110; tcp dport 2181 dnat to ${NEW}:9; }; }'`
-      : `iptables -t mangle -N pulumi_zk_2181_router; iptables -t mangle -I FORWARD -j pulumi_zk_2181_router
-         iptables -t nat -N pulumi_zk_2181_dnat; iptables -t nat -I PREROUTING -j pulumi_zk_2181_dnat
-         iptables -t nat -A pulumi_zk_2181_dnat -p tcp --dport 2181 -j DNAT --to-destination ${NEW}:9`;
-    run(
-      old,
-      `set -e; ${rules}
-       mkdir -p ${RUN_DIRECTORY} /var/lib/pulumi-zookeeper/forward-2181; cd /var/lib/pulumi-zookeeper/forward-2181
-       echo ${NEW} 2181:9 >destination; touch on; echo eth0 | tee ${RUN_DIRECTORY}/routes >${RUN_DIRECTORY}/localnet
-       ip rule add iif eth0 pref 32761 prohibit; cd /proc/sys/net/ipv4/conf/eth0; echo 1 | tee forwarding >route_localnet`,
-    );
-  }
-
-  test("the NAT of 0.4.0 is recognized, and goes with a removal or a new preparation", async () => {
-    addPreviousNat();
-    expect([readGreeting(client, OLD), await readForwardingState(forwarding)]).toEqual(["", "unkept"]);
-    await removeForwarding(forwarding);
-    expect(old.run(DESCRIBE_HOST).stdout).toBe(untouched);
-
-    addPreviousNat();
-    await prepareForwarding(forwarding);
-    expect([readGreeting(client, OLD), await readForwardingState(forwarding)]).toEqual([
-      `old sees ${CLIENT}`,
-      "left",
-    ]);
-    await removeForwarding(forwarding);
-    expect(old.run(DESCRIBE_HOST).stdout).toBe(untouched);
-  });
 }

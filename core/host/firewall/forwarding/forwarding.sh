@@ -15,7 +15,6 @@
 . ./proxy.sh
 . ./nft.sh
 . ./iptables.sh
-. ./previous-nat.sh
 : "${port?}" "${state_folder?}"
 
 PATH=$PATH:/usr/sbin:/sbin
@@ -103,7 +102,7 @@ stop_forwarding() {
   stop_status=$?
   stop_proxy && { [ "$stop_status" = 0 ] || { [ ! -e "$state/on" ] && grep -qs nft "$run/tool"; }; }
 }
-remove_forwarding() { stop_forwarding && remove_nat && for_each_tool delete_rules && rm -rf "$state" "$run"; }
+remove_forwarding() { stop_forwarding && for_each_tool delete_rules && rm -rf "$state" "$run"; }
 # Takes the lock itself, because the keeper needs it in order to exit.
 remove_with_keeper() {
   with_lock stop_forwarding && rm -f "$state/destination" || return 1

@@ -39,7 +39,7 @@ export type DestinationParams = ForwardingParams & {
 
 /**
  * - `kept`: the rules lead to a proxy that answers, and a keeper runs.
- * - `unkept`: the files or the rules say that the port is forwarded, but some other part is missing, or rules of 0.4.0 remain.
+ * - `unkept`: the files or the rules say that the port is forwarded, but some other part is missing.
  * - `left`: new connections are not forwarded, but something is set up, or the firewall cannot be listed.
  */
 export type ForwardingState = "kept" | "unkept" | "left" | "none";

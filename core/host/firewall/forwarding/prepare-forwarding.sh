@@ -9,4 +9,4 @@ prepare() {
   rm -f "$state/stopped" && write_destination "$to_address" "$port_pairs" "$own_address" &&
     { ! has_proxy || [ -e "$state/on" ] || load_rules; }
 }
-{ ! has_nat_keeper || remove_with_keeper; } && with_lock prepare
+with_lock prepare

@@ -5,7 +5,6 @@
 statuses=$(for_each_tool print_status 2>/dev/null) || statuses="$statuses unknown"
 is_kept() { has_keeper && read_destination && is_proxy_answering && firewall is_intact && [ -e "$state/on" ]; }
 
-! has_nat_rules || { echo state=unkept; exit; }
 case $statuses in
   *diverting*) if is_kept; then echo state=kept; else echo state=unkept; fi; exit ;;
   *idle* | *unknown*) has_leftovers=yes ;;

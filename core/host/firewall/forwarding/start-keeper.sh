@@ -8,7 +8,6 @@ set -e
 stop_hung_proxy() { is_proxy_answering || stop_proxy; }
 cat >"$state/.keeper" && mv "$state/.keeper" "$state/keeper"
 with_lock stop_hung_proxy
-with_lock remove_nat
 if [ -d /run/systemd/system ]; then
   cat >"$unit_file" <<EOF
 [Unit]
