@@ -11,8 +11,8 @@ import { buildAvailabilityAlerts } from "./alerts/availability";
 import { buildHostAlerts } from "./alerts/host";
 import { buildJvmAlerts, buildLoadAlerts } from "./alerts/load";
 import { buildMigrationAlerts } from "./alerts/migration";
-import { renderDashboardJson, buildDashboardProvider } from "./dashboard/dashboard";
 import { applyMonitoringDefaults, listMonitoredSides, type Monitoring, type MonitoringArgs } from "./args";
+import dashboard from "./dashboard.json";
 import { RECORDING_RULES } from "./recording";
 import {
   HOST_TARGETS,
@@ -45,7 +45,7 @@ export function buildMonitoringFiles(args: MonitoringArgs): MonitoringFile[] {
     toYamlFile(SERVER_TARGETS, buildServerTargets(monitoring)),
     toYamlFile(HOST_TARGETS, buildHostTargets(monitoring)),
     toYamlFile(RULES_PATH, { groups: buildRuleGroups(monitoring) }),
-    { path: "grafana/zookeeper.json", content: renderDashboardJson() },
+    { path: "grafana/zookeeper.json", content: `${JSON.stringify(dashboard, undefined, 2)}\n` },
     toYamlFile("grafana/provider.yml", buildDashboardProvider(`${monitoring.directory}/grafana`)),
     ...buildTextfileCollectorFiles(monitoring),
   ];
@@ -86,6 +86,16 @@ function buildTextfileCollectorFiles(monitoring: Monitoring): MonitoringFile[] {
     })),
   );
   return [{ path: "textfile/zookeeper-srvr.sh", content: renderTextfileScript() }, ...crons];
+}
+
+/** Grafana's provisioning file, which points at the directory of the dashboard. */
+function buildDashboardProvider(directory: string): unknown {
+  return {
+    apiVersion: 1,
+    providers: [
+      { name: "pulumi-zookeeper", type: "file", allowUiUpdates: false, options: { path: directory } },
+    ],
+  };
 }
 
 function toYamlFile(path: string, value: unknown): MonitoringFile {

@@ -1,5 +1,6 @@
-/** Generates all files that are made from the schemas of the arguments, and the list of codes. Returns their texts by path. */
+/** Generates the files that are made from the schemas of the arguments, the list of codes and the dashboard. Returns their texts by path. */
 import { renderCodesPage } from "./codes";
+import { buildDashboard } from "./dashboard/dashboard";
 import { Model } from "./model";
 import { buildPackageSchema } from "./package-schema";
 import { renderReferencePage } from "./page";
@@ -13,6 +14,7 @@ export function generateReferenceFiles(): Readonly<Record<string, string>> {
   return {
     "providers/arguments.ts": renderArgumentTypes(model),
     "cli/plugin/schema.json": formatJson(buildPackageSchema(model)),
+    "core/monitoring/dashboard.json": formatJson(buildDashboard()),
     "docs/reference/resources.md": renderReferencePage(model),
     "docs/reference/errors.md": renderCodesPage(),
     "docs/reference/states.md": renderStatesPage(),

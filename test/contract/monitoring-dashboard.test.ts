@@ -13,7 +13,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
-import { DASHBOARD_ROWS } from "../../core/monitoring/dashboard/panels";
+import { DASHBOARD_ROWS } from "../../scripts/reference/dashboard/panels";
 import type { MonitoredSide } from "../../core/monitoring/args";
 import { buildMonitoringFiles } from "../../core/monitoring/files";
 import { RECORDING_RULES } from "../../core/monitoring/recording";

@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { DASHBOARD_ROWS } from "../../../core/monitoring/dashboard/panels";
+import { DASHBOARD_ROWS } from "../../../scripts/reference/dashboard/panels";
 import { RECORDING_RULES } from "../../../core/monitoring/recording";
 import { CLICKHOUSE_SERVICE } from "../../lab/clickhouse";
 import { pollUntil } from "../../lab/wait";

@@ -1,9 +1,10 @@
 /** The dashboard's structure as Grafana reads it. Whether its queries have data is tested in test/contract. */
 import type { Dashboard } from "@grafana/grafana-foundation-sdk/dashboard";
-import { renderDashboardJson, DASHBOARD_UID } from "../../../core/monitoring/dashboard/dashboard";
-import { DASHBOARD_ROWS } from "../../../core/monitoring/dashboard/panels";
+import shipped from "../../../core/monitoring/dashboard.json";
+import { DASHBOARD_UID } from "../../../scripts/reference/dashboard/dashboard";
+import { DASHBOARD_ROWS } from "../../../scripts/reference/dashboard/panels";
 
-const json = JSON.parse(renderDashboardJson()) as Dashboard;
+const json = shipped as unknown as Dashboard;
 const panels = json.panels ?? [];
 const charts = DASHBOARD_ROWS.flatMap((row) => row.charts);
 

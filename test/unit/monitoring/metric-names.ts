@@ -6,8 +6,8 @@
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { buildDashboard } from "../../../core/monitoring/dashboard/dashboard";
-import { DASHBOARD_ROWS } from "../../../core/monitoring/dashboard/panels";
+import { buildDashboard } from "../../../scripts/reference/dashboard/dashboard";
+import { DASHBOARD_ROWS } from "../../../scripts/reference/dashboard/panels";
 import type { MonitoringArgs } from "../../../core/monitoring/args";
 import { applyMonitoringDefaults } from "../../../core/monitoring/args";
 import { buildAlertGroups } from "../../../core/monitoring/files";

@@ -1,5 +1,6 @@
 /**
- * Builds the dashboard in Grafana's format, with Grafana's own SDK.
+ * Builds the dashboard in Grafana's format, with Grafana's own SDK. `npm run reference` writes it to
+ * core/monitoring/dashboard.json, so that users need not install the SDK.
  *
  * The data source is a variable and the id is empty. So the same file can be imported by hand or provisioned from a
  * directory. The uid is fixed, so that a new export replaces the old dashboard and keeps its address.
@@ -55,21 +56,6 @@ export function buildDashboard(): Dashboard {
     for (const chart of row.charts) builder.withPanel(buildPanel(chart));
   }
   return builder.build();
-}
-
-/** JSON for import by hand and for provisioning. */
-export function renderDashboardJson(): string {
-  return `${JSON.stringify(buildDashboard(), undefined, 2)}\n`;
-}
-
-/** Grafana's provisioning file that points at the directory of {@link renderDashboardJson}. */
-export function buildDashboardProvider(directory: string): unknown {
-  return {
-    apiVersion: 1,
-    providers: [
-      { name: "pulumi-zookeeper", type: "file", allowUiUpdates: false, options: { path: directory } },
-    ],
-  };
 }
 
 function buildPanel(chart: Chart): Builder<Panel> {
