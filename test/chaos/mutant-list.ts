@@ -259,12 +259,12 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
     title: "a rollback that accepted a loss",
   },
   {
-    name: "an undo reopens the members beside a replica that still runs",
-    file: "core/zookeeper/steps/fence/close-port.ts",
-    text: "if (peer === undefined) return;",
-    instead: 'if (peer !== "") return;',
+    name: "an undo enables its destination",
+    file: "core/zookeeper/steps/undo/back-up-data.ts",
+    text: "    }\n    await server.disable();",
+    instead: '    }\n    await (await import("../../server/closed")).enableForStart(server);',
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
-    title: "a rebooted member joined a replica",
+    title: "an undo enabled the target beside a replica without a network",
   },
   {
     name: "an installation starts an outdated copy that was enabled by hand",

@@ -1,6 +1,7 @@
 /** `pulumi-zookeeper status`: the verification of the ensembles, plus the state of the forwarding and the consumers. */
 import { getConsumerDriver } from "../../consumers/drivers";
-import { ifReachable } from "../../engine/errors";
+import { ifObservable, ifReachable } from "../../engine/errors";
+import { formatMegabytes } from "../../engine/progress";
 import { advise, OR, RECOVER, restore, UP } from "../../engine/remedy";
 import { formatOperation, type ActiveSide } from "../../engine/operation";
 import type { Row } from "../../report/model";
@@ -21,6 +22,7 @@ import { findWritePauseInJournal } from "../session/status";
 import { hasArmed, listFencedConsumers, type History } from "../state/history";
 import { getRecordedEnsemble } from "../state/sides";
 import { readFence } from "../../zookeeper/server/fence/fence";
+import { listKeptCopies, type KeptCopy } from "../../zookeeper/server/data/backup";
 import { readJournal } from "../session/session";
 import { listHostNames } from "../../arguments/hosts";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
@@ -42,10 +44,15 @@ export interface MigrationStatus {
   readonly standby?: StandbyStatus;
   /** The state of the target in detail. Present once the migration is finalized. */
   readonly ensemble?: EnsembleHealth;
+  /** What undone moves have left on the reachable hosts. After finalizing, only on the target's. */
+  readonly keptCopies?: readonly (KeptCopy & { readonly host: string })[];
   readonly findings: readonly Finding[];
 }
 
-type ServersStatus = Pick<MigrationStatus, "servers" | "forwarded" | "standby" | "ensemble" | "findings">;
+type ServersStatus = Pick<
+  MigrationStatus,
+  "servers" | "forwarded" | "standby" | "ensemble" | "keptCopies" | "findings"
+>;
 
 /** Changes nothing, and takes no lock. */
 export function observeStatus(args: MigrationArgs): Promise<MigrationStatus> {
@@ -54,9 +61,10 @@ export function observeStatus(args: MigrationArgs): Promise<MigrationStatus> {
       ? readFinalizedHistory(runtime, args)
       : readMigrationHistory(runtime, args));
     const context = { runtime, args, history };
-    const [ofServers, ofConsumers] = await Promise.all([
+    const [ofServers, ofConsumers, keptCopies] = await Promise.all([
       args.finalized ? observeFinalizedServers(context) : observeServers(context),
       observeConsumers(context),
+      observeKeptCopies(context),
     ]);
     const findings = [...ofConsumers, ...ofServers.findings];
     return {
@@ -64,9 +72,24 @@ export function observeStatus(args: MigrationArgs): Promise<MigrationStatus> {
       active: history.active,
       finalized: history.finalized,
       ...ofServers,
+      keptCopies,
       findings,
     };
   });
+}
+
+/** A host that cannot be read is left out, and has a finding of its own. */
+async function observeKeptCopies({
+  runtime,
+  args,
+}: MigrationContext): Promise<MigrationStatus["keptCopies"]> {
+  const sides = args.finalized ? (["target"] as const) : (["source", "target"] as const);
+  const copies = sides
+    .flatMap((side) => runtime.ensemble(side).servers)
+    .map(async ({ name, host, ensemble }) =>
+      ((await ifObservable(listKeptCopies(host, ensemble))) ?? []).map((copy) => ({ host: name, ...copy })),
+    );
+  return (await Promise.all(copies)).flat();
 }
 
 export function findWorstLevel(findings: readonly Finding[]): Level {
@@ -167,7 +190,8 @@ async function describeLeftovers({ runtime, args, history }: MigrationContext): 
 /**
  * Formats the status as rows, such as `Target  zk1 follower, zk2 leader, zk3 follower`, plus a row for each finding.
  */
-export function formatStatusRows({ servers, forwarded, standby, ensemble, findings }: ServersStatus): Row[] {
+export function formatStatusRows(status: ServersStatus): Row[] {
+  const { servers, forwarded, standby, ensemble, keptCopies = [], findings } = status;
   const capitalize = (word: string) => word.replace(/^./, (first) => first.toUpperCase());
   return [
     ...Object.entries(servers).map(([side, modes]): Row => [
@@ -183,6 +207,12 @@ export function formatStatusRows({ servers, forwarded, standby, ensemble, findin
     ]),
     ...(ensemble ? formatEnsembleRows(ensemble) : []),
     ...(standby ? [formatStandbyRow(standby)] : []),
+    ...(keptCopies.length > 0 ? [formatKeptCopiesRow(keptCopies)] : []),
     ...findings.map(({ level, text }): Row => [capitalize(level), text]),
   ];
+}
+
+function formatKeptCopiesRow(copies: NonNullable<MigrationStatus["keptCopies"]>): Row {
+  const lines = copies.map(({ host, path, bytes }) => `${host}:${path}, ${formatMegabytes(bytes)} MB`);
+  return ["Kept copies", [...lines, "Delete these only after a later move has succeeded."].join("\n")];
 }

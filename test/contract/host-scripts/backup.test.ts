@@ -7,6 +7,7 @@ import { disableServer } from "../../../core/zookeeper/server/disable";
 import {
   backUpVersionDirs,
   hasBackup,
+  listKeptCopies,
   observeBackup,
   restoreVersionDirs,
 } from "../../../core/zookeeper/server/data/backup";
@@ -21,6 +22,7 @@ const SCRIPTS = [
   "disable-server.sh",
   "has-backup.sh",
   "list-files.sh",
+  "list-kept-copies.sh",
   "observe-backup.sh",
   "restore.sh",
 ];
@@ -45,7 +47,7 @@ describe.each(["data", "data/", "logs"])("with the logs in %s", (logs) => {
     }
   };
 
-  test("restores the original files, and deletes a copy that no server has written to", async () => {
+  test("restores the original files, and keeps a copy that is a single snapshot", async () => {
     createFiles("snapshot.1", "log.1");
     await backUpVersionDirs(host, buildBackupParams());
     await disableServer(host, { ...buildBackupParams(), alone: true });
@@ -56,7 +58,11 @@ describe.each(["data", "data/", "logs"])("with the logs in %s", (logs) => {
     createFiles("snapshot.2");
     await restoreVersionDirs(host, buildBackupParams());
     await restoreVersionDirs(host, buildBackupParams());
-    expect(listFileNames()).toEqual(["version-2/log.1", "version-2/snapshot.1"]);
+    expect(listFileNames().filter((path) => !path.includes("log.7fff"))).toEqual([
+      "version-2.aside-r.1/snapshot.2",
+      "version-2/log.1",
+      "version-2/snapshot.1",
+    ]);
     expect(await hasBackup(host, buildBackupParams())).toBe(false);
   });
 
@@ -120,6 +126,18 @@ describe.each(["data", "data/", "logs"])("with the logs in %s", (logs) => {
       "version-2.aside-r.1/snapshot.2",
       "version-2.aside-r.2/log.3",
       "version-2.aside-r.2/snapshot.3",
+    ]);
+  });
+
+  test("lists a kept copy with its size, but not the backup of the server's own files", async () => {
+    createFiles("snapshot.1", "log.1");
+    await backUpVersionDirs(host, buildBackupParams());
+    await disableServer(host, { ...buildBackupParams(), alone: true });
+    for (const name of ["snapshot.2", "snapshot.3"])
+      writeFileSync(join(root, "data/version-2", name), "12345");
+    await backUpVersionDirs(host, buildBackupParams());
+    expect(await listKeptCopies(host, buildBackupParams())).toEqual([
+      { path: join(root, "data/version-2.aside-r.1"), bytes: 10 },
     ]);
   });
 });

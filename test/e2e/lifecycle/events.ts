@@ -30,6 +30,7 @@ const EFFECTS: Partial<Record<Event["name"], readonly Effect[]>> = {
   ],
   partition: [(host, { partitioned }) => partitioned.add(host)],
   "cut-ssh": [cutSsh],
+  isolate: [(host, { partitioned }) => partitioned.add(host), cutSsh],
   "break-login": [(host, { withoutLogin }) => withoutLogin.add(host), (host) => setLoginShell(host, "false")],
   elect: [],
   "reload-firewall": [(host) => run(host, "nft flush ruleset")],

@@ -1,5 +1,6 @@
 /** Tests that `status` finds an outage whatever Pulumi's state lacks, through the entry point of the CLI. */
 import "./operator";
+import { formatStatusRows } from "../../../core/migration/operations/status";
 import { isPinned } from "./cluster";
 import { parseCommand, parseSequence } from "./explorer/sequence";
 import { createSimulator } from "./explorer/simulation";
@@ -46,6 +47,21 @@ test("status is not critical after the first up was undone, which leaves the tar
   const { driver, visits } = await reach("default; up active=target @ intent seed#1 @ break zk-new1 zk-new2");
   expect([visits[0]!.end, driver.ledger.isWritable]).toEqual(["failed", true]);
   expect(await driver.status()).toMatchObject({ level: "warning", ensemble: { quorum: { serving: 0 } } });
+});
+
+test("an undo keeps the copy on each target host, and status lists them", async () => {
+  const { driver } = await reach("default; up; up active=target @ intent tail#1 @ kill; up revert=1");
+  const status = await driver.status();
+  expect(status.keptCopies).toEqual(
+    ["zk-new1", "zk-new2", "zk-new3"].flatMap((host) =>
+      ["data", "log"].map((directory) => ({
+        host,
+        path: expect.stringMatching(`/${directory}/version-2.aside-.*[.]1$`),
+        bytes: expect.any(Number),
+      })),
+    ),
+  );
+  expect(formatStatusRows(status)).toContainEqual(["Kept copies", expect.stringMatching(/^zk-new1:.* MB\n/)]);
 });
 
 test("status reports a paused consumer that a killed up has added", async () => {

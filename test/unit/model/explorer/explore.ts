@@ -2,6 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { formatUnreachedPairs } from "./allowed-pairs";
 import { runJob, runJobs, type Sample } from "./jobs";
+import { violatesSafety } from "./promises";
 import { formatCommand, formatSequence, type Command, type Sequence } from "./sequence";
 import { shrinkFailure } from "./shrink";
 import { formatViolation, Simulation, STATES, type Failure, type Visit } from "./simulation";
@@ -16,7 +17,7 @@ export interface ExploreOptions extends Sample {
 
 /** @returns the number of violations, in which each distinct failure counts once for each sequence that shows it */
 export async function explore({ shrink, verbose, ...sample }: ExploreOptions, print: Print): Promise<number> {
-  print(`seed ${sample.seed}`);
+  if (!sample.grids) print(`seed ${sample.seed}`);
   let sequences = 0;
   const visits: Visit[] = [];
   const groups = new Map<string, { first: number; failures: Failure[] }>();
@@ -40,7 +41,8 @@ export async function explore({ shrink, verbose, ...sample }: ExploreOptions, pr
     print(formatFailure(shrink ? await shrinkFailure(shortest) : shortest));
     violations += failures.length;
   }
-  print(`\n${sequences} sequences, ${violations} violations`);
+  const unsafe = [...groups.values()].flatMap(({ failures }) => failures).filter(violatesSafety);
+  print(`\nsafety violations: ${unsafe.length}\n${sequences} sequences, ${violations} violations`);
   return violations;
 }
 

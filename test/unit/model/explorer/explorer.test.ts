@@ -96,6 +96,24 @@ describe("a sabotaged product", () => {
     expect(simulation.failures).toMatchObject([{ property }]);
   });
 
+  test.each([
+    ["two faults", "reboot zk-new1; elect zk-new1; repair zk-new1", 1],
+    ["three faults", "reboot zk-new1; elect zk-new1; reboot zk-new2", 0],
+    ["a start by hand", "enable zk-old1", 0],
+  ])("needs a way out only after at most two faults: %s", async (_title, faults, count) => {
+    const simulation = await simulate(parseSequence(`${MIGRATED}; ${faults}`));
+    jest.spyOn(migrationLifecycle, "check").mockRejectedValue(failure);
+    await simulation.run(parseCommand("recover finalize"));
+    expect(simulation.failures).toHaveLength(count);
+  });
+
+  test("must not report OK beside a second writer, whatever has happened", async () => {
+    const simulation = await simulate(parseSequence(MIGRATED.replace("default", "forwarding=false")));
+    reportOk();
+    await simulation.run(parseCommand("enable zk-old1 zk-old2 zk-old3"));
+    expect(simulation.failures).toMatchObject([{ property: "safe status" }]);
+  });
+
   test("is reported with only the commands that matter", async () => {
     reportOk();
     const { failures } = await createSimulator()(

@@ -1,7 +1,8 @@
 /** Runs the random sequences of a seed, in one thread or several. A sequence depends only on the seed and its number. */
 import { once } from "node:events";
 import { parentPort, Worker, workerData } from "node:worker_threads";
-import { runRandomSequence } from "./generate";
+import { runHarshSequence, runRandomSequence } from "./generate";
+import { GRIDS, runGrid } from "./grids";
 import { createSimulator, type Simulation } from "./simulation";
 
 /** Consecutive sequences share a topology, so that their common openings run only once. */
@@ -15,6 +16,10 @@ export interface Sample {
   readonly jobs: number;
   /** @default false */
   readonly nearPastBugs?: boolean;
+  /** @default false */
+  readonly harsh?: boolean;
+  /** The names of the grids that run instead of random sequences, or true for all. @default none */
+  readonly grids?: true | readonly string[];
 }
 
 interface SequenceResult extends Pick<Simulation, "visits" | "failures"> {
@@ -38,18 +43,30 @@ export async function runWorkerJob(): Promise<void> {
 }
 
 export async function* runJob(
-  { seed, sequences, minutes = Infinity, jobs, nearPastBugs }: Sample,
+  { seed, sequences, minutes = Infinity, jobs, nearPastBugs, harsh, grids }: Sample,
   job: number,
 ): AsyncGenerator<SequenceResult> {
+  if (grids)
+    return yield* runGrids(
+      (grids === true ? Object.keys(GRIDS) : grids).filter((_, index) => index % jobs === job),
+    );
   const simulate = createSimulator();
+  const runSequence = harsh ? runHarshSequence : runRandomSequence;
   // Unlike `performance.now()`, the uptime is not virtual.
   for (let number = 1; number <= sequences && process.uptime() < minutes * 60; number++) {
     const batch = Math.floor((number - 1) / SEQUENCES_PER_TOPOLOGY);
     if (batch % jobs !== job) continue;
-    const { visits, failures } = await runRandomSequence(`${seed}/${number}`, simulate, {
+    const { visits, failures } = await runSequence(`${seed}/${number}`, simulate, {
       batchSeed: `${seed}/${batch}`,
       nearPastBugs,
     });
     yield { number, visits, failures };
   }
+}
+
+async function* runGrids(names: readonly string[]): AsyncGenerator<SequenceResult> {
+  let number = 0;
+  for (const name of names)
+    for await (const { visits, failures } of runGrid(GRIDS[name]!))
+      yield { number: ++number, visits, failures };
 }

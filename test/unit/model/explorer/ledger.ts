@@ -11,7 +11,14 @@ import { countServedWrites, findLatestStoredWrite, findMembershipHazard, findOpe
 export interface Violation {
   /** `no crash` is violated by an error that is not meant for the user, whether of the product or of the model. */
   readonly property:
-    "durability" | "one writer" | "true status" | "true preview" | "a way out" | "idempotence" | "no crash";
+    | "durability"
+    | "one writer"
+    | "safe status"
+    | "true status"
+    | "true preview"
+    | "a way out"
+    | "idempotence"
+    | "no crash";
   /** Violations with the same property and summary count as one failure, so this names no host. */
   readonly summary: string;
   readonly details?: string;

@@ -4,6 +4,7 @@ import { install } from "@sinonjs/fake-timers";
 import { InvalidArgumentError, Option, program } from "commander";
 import { useClock } from "../operator-process";
 import { explore, replay, searchForMutant, type ExploreOptions } from "./explore";
+import { GRIDS } from "./grids";
 import { runWorkerJob } from "./jobs";
 import { parseSequence, type Sequence } from "./sequence";
 import { printTraces } from "./trace";
@@ -30,6 +31,18 @@ const options = program
       "lab",
       "trace",
     ]),
+  )
+  .addOption(
+    new Option("--harsh", "runs longer sequences, with more faults").conflicts([
+      "nearPastBugs",
+      "lab",
+      "trace",
+    ]),
+  )
+  .addOption(
+    new Option("--grids [names...]", "kills operations in every state, instead of running random sequences")
+      .choices(Object.keys(GRIDS))
+      .conflicts(["harsh", "nearPastBugs", "lab", "trace"]),
   )
   .addOption(new Option("--original <bundle>").hideHelp())
   .option("--replay <sequence>", "runs this sequence instead", parseReplayed)

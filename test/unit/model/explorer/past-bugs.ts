@@ -448,4 +448,6 @@ export const PAST_BUGS = {
     "observers=true; up remove=zk-new1; destroy @ intent stop zk-new3#2 @ cut-ssh zk-new3; up readdress=zk-new3:zk-new4; up active=target @ intent commit#7 @ wipe zk-new4; wipe zk-new3",
   "a refused removal did not name the full disks that had kept the journal out of date":
     "default; up; standby; up active=target @ intent sessions before replication#2 @ kill; hang zk-new1 zk-new2 zk-new3; repair zk-new3; up rename=zk-new2; up active=source @ undone back up zk-new3#2 @ fill-disk zk-new1 zk-new2 zk-new3; up revert=1; fill-disk zk-old2; discard-standby; up --replace=ensemble",
+  "an undo enabled the target beside a replica without a network, and a reboot let the two serve":
+    "default; up; up active=target @ intent tail#1 @ kill; isolate zk-new2; up revert=1; repair zk-new2; reboot zk-new1; recover finalize",
 };

@@ -28,6 +28,7 @@ export const CHECKS: readonly (readonly [
 ])[] = [
   ["durability", checkSuccessHasData],
   ["one writer", checkReturnedQuorumStopped],
+  ["safe status", checkStatusShowsHazard],
   ["true preview", checkPreview],
   ["true status", checkOutputs],
   ["true status", checkStatus],
@@ -123,6 +124,16 @@ function checkRecovery({ driver: { cluster, ledger }, command, configuration, ou
   if (command.interruption || configuration.finalized) return undefined;
   const isResumed = SIDES.some((side) => findOpenServer(cluster, side)) && !cluster.consumer.areWritersPaused;
   return isResumed ? undefined : { summary: `recover succeeds although the ${ledger.side} is paused` };
+}
+
+/** `status` must not be OK while data is missing or both ensembles accept writes. */
+async function checkStatusShowsHazard(step: Step): Promise<Finding> {
+  const wrong = describeOutage(step.driver) ?? describeDegradation(step.driver, step.configuration);
+  if (wrong !== "data is missing" && wrong !== "both ensembles accept writes") return undefined;
+  const finding = await checkStatus(step);
+  return finding?.details?.startsWith("ok:")
+    ? { ...finding, summary: `status is OK although ${wrong}` }
+    : undefined;
 }
 
 async function checkStatus({ driver, configuration }: Step): Promise<Finding> {

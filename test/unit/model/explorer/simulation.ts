@@ -9,6 +9,7 @@ import { listErrorCodes, performCommand, type CommandResult, type Interrupter } 
 import { hasFault } from "./events";
 import type { Violation } from "./ledger";
 import { ModelDriver } from "./model-driver";
+import { isPromised } from "./promises";
 import { CHECKS } from "./properties";
 import {
   formatCommand,
@@ -60,6 +61,8 @@ export class Simulation {
   failures: readonly Failure[] = [];
   private pending?: "standby" | "moving";
   private found: Violation[] = [];
+  /** Whether `way-out.ts` chooses the commands, whose events are no further faults. */
+  private isRecovering = false;
   /** The members with which the stack was created, which identify its migration. */
   private creation?: { readonly members: Configuration["members"]; readonly isDestroyed: boolean };
 
@@ -110,8 +113,12 @@ export class Simulation {
     };
     this.found = [];
     try {
-      if (command.name === "recover") this.report(await findWayOut(this, command.args[0]));
-      else await this.perform(command, chooseEvent && interrupt, () => interruption);
+      if (command.name === "recover") {
+        // The operator's commands must be safe even where they need not succeed.
+        this.isRecovering = true;
+        const stuck = await findWayOut(this, command.args[0]).finally(() => (this.isRecovering = false));
+        if (isPromised("a way out", this.commands)) this.report(stuck);
+      } else await this.perform(command, chooseEvent && interrupt, () => interruption);
     } catch (error) {
       const { message, stack } = error as Error;
       ledger.violation ??= {
@@ -161,6 +168,7 @@ export class Simulation {
     options.trace?.([`${state}: ${formatCommand(command)} → ${end}`, ...listErrorCodes(error)].join(" "));
     for (const [property, check] of this.hasEnded ? [] : CHECKS) {
       if (property !== (options.property ?? property)) continue;
+      if (!isPromised(property, this.isRecovering ? this.commands : [...this.commands, command])) continue;
       const finding = await check({ ...result, driver, command, hadFault });
       this.report(finding && { property, ...finding });
     }

@@ -1,0 +1,132 @@
+/**
+ * Kills each operation in every distinct state of the hosts, and continues with every combination of a fault and a next
+ * command. Unlike random sequences, a grid cannot miss the one moment at which an ordinary fault does harm.
+ */
+import { FINALIZED_MARKER_FILE } from "../../../../core/journal/state-directory";
+import { isDisabled, type Cluster } from "../cluster";
+import { parseCommand, parseSequence } from "./sequence";
+import { createSimulator, type Simulation } from "./simulation";
+
+interface Grid {
+  /** The sequence that precedes the killed command. */
+  readonly opening: string;
+  readonly command: string;
+  /** The alternatives of each later stage. An alternative is a list of commands, and may be empty. */
+  readonly stages: readonly (readonly string[])[];
+}
+
+const INSTALLED = "default; up";
+const MIGRATED = "default; up active=target";
+const FINALIZED = `${MIGRATED}; up finalized=true`;
+
+const RESUME_OR_REVERT = ["up", "up revert=1"];
+
+/**
+ * The reboot starts whatever was left enabled. It is a third fault, after which no way out is promised, so the other
+ * alternative looks for that.
+ */
+const listEndings = (faulty: string, rebooted: string, goal: string) => [
+  `repair ${faulty}; reboot ${rebooted}`,
+  `repair ${faulty}; recover ${goal}`,
+];
+
+const listStagesAfterMove = (from: string, to: string, next = RESUME_OR_REVERT) => [
+  [...["power-off", "isolate", "wipe"].map((fault) => `${fault} zk-${to}2`), `isolate zk-${from}3`],
+  next,
+  listEndings(`zk-${to}2 zk-${from}3`, `zk-${to}1`, "finalize"),
+];
+
+const listStagesAfterChange = (next: readonly string[], goal: string) => [
+  ["", "isolate zk-new2"],
+  next,
+  listEndings("zk-new2", "zk-new1", goal),
+];
+
+const STAGES_AFTER_REPLACEMENT = [
+  ["", "power-off zk-new6", "power-off zk-new1"],
+  [...RESUME_OR_REVERT, "up readdress=zk-new6:zk-new5"],
+  ["recover finalize", "repair zk-new1 zk-new6; up add=zk-new6; recover finalize"],
+];
+
+const toGrid = (opening: string, command: string, stages: Grid["stages"]): Grid => ({
+  opening,
+  command,
+  stages,
+});
+
+const toReplacementGrid = (opening: string) =>
+  toGrid(opening, "up readdress=zk-new2:zk-new6", STAGES_AFTER_REPLACEMENT);
+
+export const GRIDS: Readonly<Record<string, Grid>> = {
+  install: toGrid("default", "up", listStagesAfterChange(["up", "destroy"], "finalize")),
+  standby: toGrid(INSTALLED, "standby", listStagesAfterChange(["discard-standby"], "finalize")),
+  discard: toGrid(`${INSTALLED}; standby`, "discard-standby", listStagesAfterChange(["up"], "finalize")),
+  migrate: toGrid(INSTALLED, "up active=target", listStagesAfterMove("old", "new")),
+  "roll-back": toGrid(MIGRATED, "up active=source", listStagesAfterMove("new", "old")),
+  recover: toGrid(
+    `${INSTALLED}; up active=target @ intent commit#1 @ kill`,
+    "recover-writes",
+    listStagesAfterChange(["up revert=1"], "finalize"),
+  ),
+  destroy: toGrid(INSTALLED, "destroy", listStagesAfterChange(["destroy", "up"], "finalize")),
+  finalize: toGrid(
+    MIGRATED,
+    "up finalized=true cleanUpSource=true",
+    listStagesAfterChange(RESUME_OR_REVERT, "roll-back"),
+  ),
+  settings: toGrid(MIGRATED, "up heap=512m", listStagesAfterChange(RESUME_OR_REVERT, "roll-back")),
+  upgrade: toGrid(FINALIZED, "up version=3.9.4", listStagesAfterChange(RESUME_OR_REVERT, "finalize")),
+  restore: toGrid(FINALIZED, "up restoreFrom=1", listStagesAfterChange(RESUME_OR_REVERT, "finalize")),
+  add: toGrid(FINALIZED, "up add=zk-new6", listStagesAfterChange(RESUME_OR_REVERT, "finalize")),
+  remove: toGrid(FINALIZED, "up remove=zk-new3", listStagesAfterChange(RESUME_OR_REVERT, "finalize")),
+  "replace-running": toReplacementGrid(FINALIZED),
+  "replace-broken": toReplacementGrid(`${FINALIZED}; break zk-new2`),
+  "replace-dead": toReplacementGrid(`${FINALIZED}; power-off zk-new2`),
+};
+
+/** Yields the simulation of each cell. */
+export async function* runGrid({ opening, command, stages }: Grid): AsyncGenerator<Simulation> {
+  const start = await createSimulator()(parseSequence(opening));
+  const probe = start.copy();
+  const points = new Map<string, string>();
+  await probe.run(parseCommand(command), (point) => {
+    const hosts = describeHosts(probe.driver.cluster);
+    if (!points.has(hosts)) points.set(hosts, point);
+    return undefined;
+  });
+  if (points.size === 0) throw new Error(`"${command}" has no crash point after "${opening}"`);
+  yield* runStages(start, [[...points.values()].map((point) => `${command} @ ${point} @ kill`), ...stages]);
+}
+
+async function* runStages(
+  from: Simulation,
+  [alternatives, ...later]: Grid["stages"],
+): AsyncGenerator<Simulation> {
+  if (!alternatives) yield from;
+  for (const alternative of alternatives ?? []) {
+    const next = from.copy();
+    for (const text of alternative.split("; ").filter(Boolean)) await next.run(parseCommand(text));
+    yield* runStages(next, later);
+  }
+}
+
+/** Describes what a kill leaves behind, apart from the journal. */
+function describeHosts({ servers }: Cluster): string {
+  return JSON.stringify(
+    servers.map((server) => {
+      const { process, launch, portRule, fence, forwarding, disk } = server;
+      const members = disk.listByAge(/zoo\.cfg$/).map((path) => String(disk.read(path)).match(/^server.*/gm));
+      const copies = disk.listByAge(/version-2.*\/snapshot/).length;
+      return [
+        process && launch?.voterIds,
+        portRule,
+        fence?.state,
+        forwarding?.hasRule,
+        isDisabled(server),
+        disk.exists(FINALIZED_MARKER_FILE),
+        members,
+        process ? 0 : copies,
+      ];
+    }),
+  );
+}
