@@ -12,6 +12,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Connection } from "../../core/host/contract";
 import { findAssets } from "../lab/assets";
+import { HAS_SINGLE_ID } from "../lab/user-namespace";
 import { allocatePort } from "./free-port";
 
 export interface Sshd {
@@ -168,7 +169,7 @@ const MOUNT_AND_START_SSHD = `
 set -e
 # In a container, /etc/hosts is a mount, which the overlay would hide.
 cp /etc/passwd /etc/shadow /etc/hosts "$2/etc"
-grep -q "^sshd:" /etc/passwd || echo "sshd:x:901:65534::/run/sshd:/usr/sbin/nologin" >> "$2/etc/passwd"
+grep -q "^sshd:" /etc/passwd || echo "sshd:x:${HAS_SINGLE_ID ? "0:0" : "901:65534"}::/run/sshd:/usr/sbin/nologin" >> "$2/etc/passwd"
 echo "${PLAIN_USER}:x:1900:65534::/tmp:/bin/dash" >> "$2/etc/passwd"
 echo '${PLAIN_USER}:${PLAIN_USER_HASH}:19000:0:99999:7:::' >> "$2/etc/shadow"
 mount -t overlay -o "lowerdir=$1/usr:/usr" overlay /usr

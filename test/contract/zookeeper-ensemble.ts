@@ -28,6 +28,12 @@ export interface EnsembleOptions {
   /** The host through which the servers are reached. It must be this machine, over any transport. */
   readonly host: Host;
   readonly jvm?: readonly string[];
+  /** A single server runs standalone. @default 3 */
+  readonly voters?: number;
+  /** Further lines of zoo.cfg. */
+  readonly settings?: readonly string[];
+  /** @default "INFO" */
+  readonly logLevel?: "INFO" | "WARN";
   /** Added to the environment of each server. */
   readonly env?: Readonly<Record<string, string>>;
 }
@@ -41,7 +47,7 @@ interface Member extends Peer, PeerAddress {
 
 export class Ensemble {
   private constructor(
-    private readonly options: EnsembleOptions,
+    private options: EnsembleOptions,
     readonly folder: string,
     readonly home: string,
     readonly servers: readonly Member[],
@@ -55,7 +61,7 @@ export class Ensemble {
     cpSync(locateRelease(options.version, folder), home, { recursive: true });
     const servers: Member[] = [];
     const peers: string[] = [];
-    for (const id of [1, 2, 3]) {
+    for (let id = 1; id <= (options.voters ?? 3); id++) {
       const [clientPort, port, electionPort] = [
         await allocatePort(),
         await allocatePort(),
@@ -67,12 +73,13 @@ export class Ensemble {
       servers.push({ id, folder: own, host: options.host, ...place, ...createPeer(options.host, place) });
       peers.push(`server.${id}=127.0.0.1:${port}:${electionPort}`);
     }
+    const { settings = [], logLevel = "INFO" } = options;
     for (const { id, folder: own, clientPort } of servers) {
       mkdirSync(join(own, "data/version-2"), { recursive: true });
       writeFileSync(join(own, "data/myid"), `${id}\n`);
-      writeFileSync(join(own, "log4j.properties"), LOG4J);
-      writeFileSync(join(own, "logback.xml"), LOGBACK);
-      writeFileSync(join(own, "zoo.cfg"), [...listZooCfgLines(own, clientPort), ...peers, ""].join("\n"));
+      writeFileSync(join(own, "log4j.properties"), LOG4J.replace("INFO", logLevel));
+      writeFileSync(join(own, "logback.xml"), LOGBACK.replace("INFO", logLevel));
+      writeFileSync(join(own, "zoo.cfg"), [...listZooCfgLines(own, clientPort), ...settings, ...(peers.length > 1 ? peers : []), ""].join("\n"));
     }
     return new Ensemble(options, folder, home, servers);
   }
@@ -82,6 +89,7 @@ export class Ensemble {
     for (const server of servers) if (!server.process) this.spawnServer(server);
     await pollUntil(`${this.options.version} has a leader`, async () => {
       const modes = await Promise.all(servers.map(queryServerMode));
+      if (modes.join() === "standalone") return undefined;
       const isLed =
         modes.includes("leader") && modes.every((mode) => mode === "leader" || mode === "follower");
       return isLed ? undefined : `modes are ${modes.join(", ")}`;
@@ -89,7 +97,15 @@ export class Ensemble {
     return this;
   }
 
+  /** Restarts all servers with other JVM options. */
+  async restartWith(jvm: readonly string[]): Promise<void> {
+    await this.stopFollowersThenLeader();
+    this.options = { ...this.options, jvm };
+    await this.start();
+  }
+
   async leader(): Promise<Member> {
+    if (this.servers.length === 1) return this.servers[0]!;
     const leader = await findLeaderPeer(this.servers);
     return this.servers.find((server) => server === leader?.peer) ?? Promise.reject(new Error("no leader"));
   }

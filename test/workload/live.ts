@@ -1,0 +1,132 @@
+/** A live move under the workload, during which the relay is killed and servers are restarted at random. */
+import { spawn, type ChildProcess } from "node:child_process";
+import { once } from "node:events";
+import { cpSync } from "node:fs";
+import { Deadline } from "../../core/host/deadline";
+import { Relay } from "../../core/zookeeper/relay/relay";
+import { getVersionDir } from "../../core/zookeeper/server/data/data-directory";
+import type { RelayInput } from "../contract/live-relay-process";
+import { stopAndDrain, type Ensemble } from "../contract/zookeeper-ensemble";
+import { seedFirstServer } from "./files";
+import { REPLAYED_FIELDS, type Tree } from "./judge";
+import { Random } from "./random";
+import { convertKinds, type Move } from "./scene";
+
+export interface FaultCounts {
+  relayKills: number;
+  leaderRestarts: number;
+}
+
+const CATCH_UP_TIMEOUT_MS = 600_000;
+const MIN_FAULTS = 3;
+const MEAN_TXNS_PER_FAULT = 10_000;
+
+export class LiveMove {
+  private child: ChildProcess | undefined;
+  private failure: Error | undefined;
+
+  private constructor(
+    private readonly move: Move,
+    readonly destination: Ensemble,
+    private readonly seed: bigint,
+  ) {}
+
+  /** Seeds and starts the destination, and starts a relay in another process. */
+  static async start(move: Move): Promise<LiveMove> {
+    const destination = await move.scene.createEnsemble(move.to, { expires: false });
+    const { lastZxid } = await move.workload.runDuring(() =>
+      seedFirstServer(move, destination, { isReplicating: true }),
+    );
+    const [first = "", ...others] = destination.servers.map(({ dataLogDir }) => getVersionDir(dataLogDir));
+    for (const directory of others) cpSync(first, directory, { recursive: true });
+    await destination.start();
+    const live = new LiveMove(move, destination, lastZxid);
+    await live.startRelayProcess();
+    return live;
+  }
+
+  /** Runs the workload. The seed decides which faults happen, and after how many transactions. */
+  async runWithFaults(transactions: number, counts: FaultCounts): Promise<void> {
+    const { workload, from, seed, log } = this.move;
+    const random = new Random(`${seed}/faults`);
+    const restartLeader = async (ensemble: Ensemble) => {
+      const signal = random.pick(["SIGKILL", "SIGTERM"] as const);
+      log(`restarting the leader of ${ensemble === from ? "the origin" : "the destination"} with ${signal}`);
+      await ensemble.stopServer(await ensemble.leader(), signal);
+      await ensemble.start();
+      counts.leaderRestarts++;
+    };
+    const restartRelay = async () => {
+      log("killing the relay");
+      await this.killRelayProcess();
+      await this.startRelayProcess();
+      counts.relayKills++;
+    };
+    const faults = [restartRelay, () => restartLeader(from), () => restartLeader(this.destination)];
+    const total = Math.max(MIN_FAULTS, Math.round(transactions / MEAN_TXNS_PER_FAULT));
+    const offset = random.below(faults.length);
+    for (let index = 0; index < total; index++) {
+      // Every run has each kind of fault at least once.
+      const fault = index < faults.length ? faults[(index + offset) % faults.length]! : random.pick(faults);
+      const share = Math.ceil(transactions / total);
+      const before = random.below(share);
+      await workload.run(before);
+      await Promise.all([workload.run(share - before), fault()]);
+      if (this.failure) throw this.failure;
+    }
+  }
+
+  /** Cuts over with a new relay, which stops the origin, and judges the destination. */
+  async finish(expected: Tree, keptSessions: readonly bigint[]): Promise<void> {
+    const { from, to, scene } = this.move;
+    await this.killRelayProcess();
+    if (this.failure) throw this.failure;
+    const relay = await Relay.start({
+      from: from.servers.map(({ server }) => server),
+      to: this.destination.servers,
+      seed: this.seed,
+      supportsContainers: to.containers,
+    });
+    try {
+      await relay.catchUp(new Deadline(CATCH_UP_TIMEOUT_MS));
+      await stopAndDrain(from, relay);
+      await relay.endSessions((id) => keptSessions.includes(id));
+      await relay.releaseSessions();
+    } finally {
+      await relay.stop();
+    }
+    await scene.requireTree(this.destination, convertKinds(expected, to), REPLAYED_FIELDS);
+  }
+
+  async killRelayProcess(): Promise<void> {
+    const { child } = this;
+    this.child = undefined;
+    if (child?.exitCode !== null) return;
+    child.kill("SIGKILL");
+    await once(child, "close");
+  }
+
+  /** Resolves when the relay has found its position, or has failed. */
+  private async startRelayProcess(): Promise<void> {
+    const { from, to, scene } = this.move;
+    const program = `${__dirname}/../contract/live-relay-process.ts`;
+    const child = spawn(process.execPath, ["--import", "tsx", program]);
+    this.child = child;
+    let errors = "";
+    child.stderr.on("data", (chunk) => (errors += String(chunk)));
+    child.on("close", () => {
+      if (errors !== "" || this.child === child) this.failure ??= new Error(`the relay has failed: ${errors}`);
+    });
+    const listAddresses = ({ servers }: Ensemble) =>
+      servers.map(({ clientPort, quorum, dataLogDir }) => ({ clientPort, quorum, dataLogDir }));
+    const input: RelayInput = {
+      connection: scene.machine.connection,
+      from: listAddresses(from),
+      to: listAddresses(this.destination),
+      seed: String(this.seed),
+      supportsContainers: to.containers,
+    };
+    child.stdin.end(JSON.stringify(input));
+    await Promise.race([once(child.stdout.resume(), "data"), once(child, "close")]);
+  }
+}
