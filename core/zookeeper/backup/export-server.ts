@@ -5,6 +5,7 @@
  * The newest snapshot before that transaction is tried first. If it is damaged, or was still being written when the
  * transaction committed, the next older one is used.
  */
+import { isAscii } from "node:buffer";
 import { getHeapStatistics } from "node:v8";
 import { defineProblem, Refusal } from "../../engine/errors";
 import { BrokenFileError } from "../protocol/files/broken-file";
@@ -16,6 +17,7 @@ import { MergeAgainError, walkMergedSnapshot, type MergeVisitor } from "../proto
 import { rewriteTree } from "../protocol/files/rewrite-snapshot";
 import type { SnapshotVisitor } from "../protocol/files/snapshot";
 import type { RewriteResult } from "../protocol/files/snapshot-rewriter";
+import type { ZnodeView } from "../protocol/files/znode";
 import { getZxidCounter } from "../protocol/files/zxid-order";
 import { listServerFiles, type DataFiles, type NamedFile } from "../server/data/data-directory";
 import { awaitLogsReachReportedZxid, isSnapshotUnfinished, streamSnapshot } from "../server/donor-files";
@@ -53,7 +55,7 @@ export interface ExportedTree extends Pick<RewriteResult, "written" | "ended"> {
   readonly zxid: bigint;
   /** Its time. Absent if no transaction follows the server's own snapshot. */
   readonly timeMs?: number;
-  /** Whether the tree was compared with the digest that the leader logged for it. */
+  /** Whether the tree has the digest that the leader logged for it. False if there is none that can be compared. */
   readonly matchesDigest: boolean;
 }
 
@@ -151,7 +153,7 @@ function listBases({ snapshots, finishedSnapshots, logs, committedZxid }: Server
   return [{ zxid: firstZxid - 1n, horizon: 0n }, ...bases];
 }
 
-/** Reads the logs from the base to the requested point and, unless they have digests, on to the base's horizon. */
+/** Reads the logs from the base to the requested point, and on to the base's horizon. */
 async function readReplay(history: ServerHistory, base: Base, until: Until | undefined): Promise<Replay> {
   const { server, committedZxid } = history;
   const lastWanted = until?.zxid ?? committedZxid;
@@ -168,8 +170,7 @@ async function readReplay(history: ServerHistory, base: Base, until: Until | und
     }
     if (!isPast && txn.zxid !== lastWanted) return "continue";
     const isBaseTooNew = until?.timeMs !== undefined && timeMs === undefined;
-    const isProvable = changes.treeDigest !== undefined || txn.zxid >= (base.horizon ?? Infinity);
-    return isBaseTooNew || isProvable ? "stop" : "continue";
+    return isBaseTooNew || txn.zxid >= (base.horizon ?? Infinity) ? "stop" : "continue";
   }).catch((error: unknown) => {
     throw error instanceof CannotMergeError ? new Refusal([unusableProblem(server, error.message)]) : error;
   });
@@ -192,33 +193,50 @@ async function writeMergedTree(
   { snapshot, changes, later, timeMs }: Base & Replay,
   { write, log, membership, allowsBareSnapshot }: ExportRequest,
 ): Promise<ExportedTree> {
-  const matchesDigest = changes.treeDigest !== undefined;
-  if (!later && !matchesDigest)
+  if (!later && changes.treeDigest === undefined)
     throw new CannotMergeError("the logs break off, so they cannot show when it was complete");
+  let hasNonAsciiPath = false;
+  const requireExactTree = (tree: RewriteResult) => {
+    requireNoLaterZxid(tree, changes.lastZxid);
+    // A server digests paths in its JVM's charset, which its files do not reveal. A difference then proves nothing, and
+    // the later transactions have to show that the tree is exact, as they do for servers without digests.
+    if (changes.treeDigest === undefined || (hasNonAsciiPath && later)) return;
+    const digest = computeServerDigest(tree);
+    if (digest !== changes.treeDigest)
+      throw new CannotMergeError(
+        `the merged tree has the digest ${digest}, and the log has ${changes.treeDigest}`,
+      );
+  };
   const walk = async function* (writer: Required<SnapshotVisitor>) {
     const check = later?.startCheck();
     const input = snapshot && { file: snapshot.name, bytes: streamSnapshot(server, snapshot, log) };
-    yield* walkMergedSnapshot(input, changes, withObserver(writer, check));
+    const onNode = (node: ZnodeView) => {
+      hasNonAsciiPath ||= !isAscii(node.pathBytes);
+      check?.onNode(node);
+    };
+    yield* walkMergedSnapshot(input, changes, withObserver(writer, onNode));
     check?.finish();
   };
   const writeOnce = async () => {
     const isBare = allowsBareSnapshot && logs.length === 0;
-    const check = isBare ? undefined : (tree: RewriteResult) => requireExactTree(tree, changes);
+    const check = isBare ? undefined : requireExactTree;
     const rewrite = rewriteTree(server.name, walk, { endsSessions: true, membership, check });
     await write(rewrite.bytes);
     return rewrite.result();
   };
-  const { written, ended } = await writeOnce().catch((error: unknown) => {
+  const result = await writeOnce().catch((error: unknown) => {
     if (!(error instanceof MergeAgainError)) throw error;
     log(`${server.name}: reading once more, because ${error.message}`);
     return writeOnce();
   });
+  const { written, ended } = result;
+  const matchesDigest = computeServerDigest(result) === changes.treeDigest;
   return { server: server.name, zxid: changes.lastZxid, timeMs, matchesDigest, written, ended };
 }
 
 function withObserver(
   writer: Required<SnapshotVisitor>,
-  observer: Pick<SnapshotVisitor, "onNode"> | undefined,
+  observe: (node: ZnodeView) => void,
 ): MergeVisitor {
   return {
     dropsEphemerals: true,
@@ -227,23 +245,24 @@ function withObserver(
     onAclCount: (lists) => writer.onAclCount(lists),
     onAcl: (key, list, record) => writer.onAcl(key, list, record),
     onNode(node) {
-      observer?.onNode?.(node);
+      observe(node);
       writer.onNode(node);
     },
   };
 }
 
-function requireExactTree({ written, ended }: RewriteResult, { lastZxid, treeDigest }: LogChanges): void {
+function requireNoLaterZxid({ written, ended }: RewriteResult, lastZxid: bigint): void {
   // A new leader stamps /zookeeper/config with the beginning of its epoch, which is no transaction.
   const laterZxid = [written.maxZxid, ended.maxZxid].find(
     (zxid) => zxid > lastZxid && getZxidCounter(zxid) > 0n,
   );
   if (laterZxid !== undefined)
     throw new CannotMergeError(`it already reflects the later transaction ${formatZxid(laterZxid)}`);
-  // The server's digest includes the ephemerals.
-  const digest = String(BigInt.asIntN(64, BigInt(written.digest) + BigInt(ended.digest)));
-  if (treeDigest !== undefined && digest !== treeDigest)
-    throw new CannotMergeError(`the merged tree has the digest ${digest}, and the log has ${treeDigest}`);
+}
+
+/** The server's digest includes the ephemerals. */
+function computeServerDigest({ written, ended }: RewriteResult): string {
+  return String(BigInt.asIntN(64, BigInt(written.digest) + BigInt(ended.digest)));
 }
 
 const notCoveredProblem = defineProblem(

@@ -1,5 +1,6 @@
 /**
- * Proves that a snapshot reflects nothing after the point of a backup, for servers that log no digest (before 3.6).
+ * Proves that a snapshot reflects nothing after the point of a backup. Unlike a digest, this works before 3.6,
+ * and whatever the server's charset is.
  *
  * A snapshot is written while transactions commit. A later create or setData leaves its zxid in the tree, but two kinds
  * of change leave none: a setACL, and the deletion of a znode whose parent was already written. So we read on in the logs
