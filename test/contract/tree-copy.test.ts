@@ -230,8 +230,12 @@ describe("ACLs", () => {
     await owner.close();
   });
 
-  test("that would block the copy are set at the end", async () => {
-    expect(await copySubtrees(["/open"])).toMatchObject({ created: 2, sequencePairs: 1 });
+  test("that would block the copy are refused by a first copy, and set at the end by the last", async () => {
+    await expect(copySubtrees(["/open"])).rejects.toThrow("[tree-acl-restricted]");
+    expect(await copySubtrees(["/open"], { allowsRestricted: true })).toMatchObject({
+      created: 2,
+      sequencePairs: 1,
+    });
     expect(await compareSubtrees(["/open"])).toMatchObject({ equal: true });
     expect((await target.getACL("/open")).acl).toEqual(READ_ONLY);
   });

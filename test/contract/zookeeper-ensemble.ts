@@ -79,7 +79,10 @@ export class Ensemble {
       writeFileSync(join(own, "data/myid"), `${id}\n`);
       writeFileSync(join(own, "log4j.properties"), LOG4J.replace("INFO", logLevel));
       writeFileSync(join(own, "logback.xml"), LOGBACK.replace("INFO", logLevel));
-      writeFileSync(join(own, "zoo.cfg"), [...listZooCfgLines(own, clientPort), ...settings, ...(peers.length > 1 ? peers : []), ""].join("\n"));
+      writeFileSync(
+        join(own, "zoo.cfg"),
+        [...listZooCfgLines(own, clientPort), ...settings, ...(peers.length > 1 ? peers : []), ""].join("\n"),
+      );
     }
     return new Ensemble(options, folder, home, servers);
   }

@@ -9,8 +9,9 @@ import { Random } from "./random";
 
 /** What the servers accept. */
 export interface Features {
-  /** Containers, create2 and x509 ACLs, which need 3.5. */
+  /** Containers and create2, which need 3.5. */
   readonly containers: boolean;
+  readonly x509Acls: boolean;
   readonly ttls: boolean;
   /** Whether a multi may fail after it has created a znode. 3.4.5 then miscounts children (ZOOKEEPER-1624). */
   readonly lateMultiFailures: boolean;
@@ -139,7 +140,10 @@ class RequestGenerator {
     return this.random.callWeighted<Request[]>([
       [6, () => [this.createOperation()]],
       [containers ? 0.5 : 0, () => [{ kind: "create2", ...this.pickZnode() }]],
-      [1, () => [{ kind: "setACL", path: this.pickPath(), acl: this.pickAcl(), version: this.pickVersion() }]],
+      [
+        1,
+        () => [{ kind: "setACL", path: this.pickPath(), acl: this.pickAcl(), version: this.pickVersion() }],
+      ],
       [lateMultiFailures ? 1 : 0, () => [this.createArbitraryMulti()]],
       [1, () => [this.createGuardedMulti()]],
       [2, () => this.createLifecycle(this.pickPath(1))],
@@ -259,7 +263,7 @@ class RequestGenerator {
       [2, () => ["digest", `user${random.below(500)}:unknown`]],
       [2, () => ["ip", random.pick(["127.0.0.1", "192.0.2.0/24"])]],
       [2, () => ["sasl", "app@EXAMPLE.COM"]],
-      [this.features.containers ? 2 : 0, () => ["x509", "CN=app,O=example"]],
+      [this.features.x509Acls ? 2 : 0, () => ["x509", "CN=app,O=example"]],
     ]);
     return { perms: random.pick([ALL, ALL, 1, random.below(ALL + 1)]), scheme, id };
   }

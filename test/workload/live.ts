@@ -115,7 +115,8 @@ export class LiveMove {
     let errors = "";
     child.stderr.on("data", (chunk) => (errors += String(chunk)));
     child.on("close", () => {
-      if (errors !== "" || this.child === child) this.failure ??= new Error(`the relay has failed: ${errors}`);
+      if (errors !== "" || this.child === child)
+        this.failure ??= new Error(`the relay has failed: ${errors}`);
     });
     const listAddresses = ({ servers }: Ensemble) =>
       servers.map(({ clientPort, quorum, dataLogDir }) => ({ clientPort, quorum, dataLogDir }));

@@ -31,14 +31,18 @@ void main().then((hasPassed) => (process.exitCode = hasPassed ? 0 : 1));
 async function main(): Promise<boolean> {
   for (const version of [...options.source, options.target])
     if (version !== "3.7.1")
-      await ensureAssets(version === "3.9.4" ? { targetVersion: version } : { sourceVersion: version }, console.log);
+      await ensureAssets(
+        version === "3.9.4" ? { targetVersion: version } : { sourceVersion: version },
+        console.log,
+      );
   const sshd = await startSshd();
   const { connection, directory } = sshd;
   const machine = { host: await openHost("here", { connection }), connection, directory, judge: new Judge() };
   const results: RunResult[] = [];
   try {
     for (let seed = options.seed; seed < options.seed + options.runs; seed++)
-      for (const source of options.source) results.push(await runAndReport(machine, { ...options, seed, source }));
+      for (const source of options.source)
+        results.push(await runAndReport(machine, { ...options, seed, source }));
   } finally {
     machine.judge.stop();
     await machine.host.close();

@@ -74,7 +74,9 @@ async function runMove(move: Move, options: RunOptions, faults: FaultCounts): Pr
     const bulk = transactions * (1 - WARM_UP_SHARE - LAST_SHARE);
     await (live ? live.runWithFaults(bulk, faults) : workload.run(bulk));
     // These copies begin after the faults, because an election may rightly make a move start over.
-    const finishSnapshot = has("snapshot") ? await workload.runDuring(() => startSnapshotMove(move)) : undefined;
+    const finishSnapshot = has("snapshot")
+      ? await workload.runDuring(() => startSnapshotMove(move))
+      : undefined;
     const finishTree = has("tree") ? await startTreeMove(move) : undefined;
     const earlier = has("backup") ? await scene.settle(from, workload) : undefined;
     await workload.run(transactions * LAST_SHARE);
@@ -105,6 +107,8 @@ function chooseSides({ seed, source, target }: RunOptions): [Side, Side] {
     version,
     charset,
     containers: gte(version, "3.5.0"),
+    // The preview refuses a scheme that the other side lacks.
+    x509Acls: gte(source, "3.5.0"),
     ttls: gte(version, "3.5.4") && hasUsualSessionIds,
     lateMultiFailures: gte(version, "3.4.6"),
   });

@@ -1,6 +1,13 @@
 /** A `tree` move: the bulk copy under the workload, and the final copy once the tree has settled. */
-import { copyTree, createNamespace } from "../../core/zookeeper/tree";
+import {
+  copyTree,
+  createNamespace,
+  listAclObstacles,
+  surveyTree,
+  toAclSubject,
+} from "../../core/zookeeper/tree";
 import { TreeAclError, TreeStoppedError } from "../../core/zookeeper/tree/errors";
+import { checkNoExpiringZnodes } from "../../core/zookeeper/steps/tree/expiring-znodes";
 import { copyAndVerify } from "../../core/zookeeper/steps/tree/verify-copy";
 import type { Ensemble } from "../contract/zookeeper-ensemble";
 import { ROOT, SUPERUSER } from "./generator";
@@ -19,6 +26,8 @@ export async function startTreeMove(move: Move): Promise<(expected: Tree) => Pro
     }),
   );
   return async (tree) => {
+    await requireRefusals(from, tree);
+    // From here on, the operator has set makeZnodesPersistent, and given the superuser's login.
     await copyAndVerify({ from: source, to: target, roots: [ROOT], excluded: () => false }, () => undefined);
     const expected = convertKinds(selectCopied(tree), { containers: false, ttls: false });
     const found = selectCopied(await scene.readTree(destination));
@@ -30,8 +39,26 @@ export async function startTreeMove(move: Move): Promise<(expected: Tree) => Pro
   };
 }
 
-function toNamespace(name: string, { servers }: Ensemble) {
-  return createNamespace({ name, servers: servers.map(({ server }) => server), digest: () => [SUPERUSER] });
+/** Expects the preview's checks to refuse what the judge has seen, unless the operator has prepared for it. */
+async function requireRefusals(from: Ensemble, tree: Tree): Promise<void> {
+  const znodes = [...selectCopied(tree).values()];
+  const { ensemble } = (await from.leader()).server;
+  const { problems } = await checkNoExpiringZnodes(ensemble, { roots: [ROOT], excluded: [] });
+  const codes = problems.map(({ code }) => code).join();
+  if (znodes.some(({ kind }) => kind !== "persistent") && codes !== "tree-expiring-znodes")
+    throw new Error(`the preview does not refuse containers and TTL znodes: ${codes}`);
+
+  const anonymous = toNamespace("origin", from, []);
+  const isRefused = await surveyTree(anonymous, [ROOT]).then(
+    async (survey) => (await listAclObstacles(anonymous, survey, [toAclSubject(anonymous)])).length > 0,
+    (error: unknown) => error instanceof TreeAclError || Promise.reject(error),
+  );
+  if (!isRefused && znodes.some(({ acl }) => !acl.includes("world:anyone:")))
+    throw new Error("the preview does not refuse ACLs that lock the copy out");
+}
+
+function toNamespace(name: string, { servers }: Ensemble, logins = [SUPERUSER]) {
+  return createNamespace({ name, servers: servers.map(({ server }) => server), digest: () => logins });
 }
 
 function selectCopied(tree: Tree): Tree {

@@ -19,6 +19,8 @@ export interface WorkloadCounts {
 /** The servers must allow both timeouts. */
 export const LONG_SESSION_TIMEOUT_MS = 300_000;
 const BRIEF_SESSION_TIMEOUT_MS = 2_000;
+/** Leaves the cores to the action of {@link Workload.runDuring}. */
+const BACKGROUND_ROUND_MS = 100;
 const RECONNECT_TIMEOUT_MS = 120_000;
 const RECONNECT_INTERVAL_MS = 50;
 
@@ -50,7 +52,7 @@ export class Workload {
     let hasEnded = false;
     const running = action().finally(() => (hasEnded = true));
     const load = async () => {
-      do await this.runRound();
+      do await Promise.all([this.runRound(), pause(BACKGROUND_ROUND_MS)]);
       while (!hasEnded);
     };
     await Promise.all([load(), running.catch(() => undefined)]);

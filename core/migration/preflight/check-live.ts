@@ -130,9 +130,8 @@ export function checkAclSchemesSupported(
   { aclSchemes }: TreeSummary,
   target: Target,
 ): Problem[] {
-  const providers = listAuthProviders(target).join(" ").toLowerCase();
   return [...aclSchemes]
-    .filter(([scheme]) => scheme !== "ip" && !providers.includes(scheme.toLowerCase()))
+    .filter(([scheme]) => scheme !== "ip" && !hasAuthProvider(target, scheme))
     .map(([scheme, { count, paths }]) => ({
       code: "live-acl-scheme-unknown",
       where,
@@ -140,6 +139,10 @@ export function checkAclSchemesSupported(
       expected: `for strategy live, a target with a provider for ${scheme}: without one it refuses new ACLs of that kind`,
       fix: `${USE_SNAPSHOT_ADVICE} Or name the provider in target.zooCfg: authProvider.1, as the source has it.`,
     }));
+}
+
+export function hasAuthProvider(target: Target, scheme: string): boolean {
+  return listAuthProviders(target).join(" ").toLowerCase().includes(scheme.toLowerCase());
 }
 
 /** Lists the target's authentication providers, as class names or other strings that contain the scheme. */

@@ -234,10 +234,7 @@ async function writeMergedTree(
   return { server: server.name, zxid: changes.lastZxid, timeMs, matchesDigest, written, ended };
 }
 
-function withObserver(
-  writer: Required<SnapshotVisitor>,
-  observe: (node: ZnodeView) => void,
-): MergeVisitor {
+function withObserver(writer: Required<SnapshotVisitor>, observe: (node: ZnodeView) => void): MergeVisitor {
   return {
     dropsEphemerals: true,
     onSessionCount: (sessions) => writer.onSessionCount(sessions),

@@ -18,13 +18,15 @@ export function hasMaskedDigest(acl: readonly Acl[]): boolean {
 
 /** Whether the ACL lets one of these identities, or `world`, create and delete children. */
 export function canManageChildren(acl: readonly Acl[], identities: readonly Identity[]): boolean {
-  const granted = acl
-    .filter(
-      ({ scheme, id }) =>
-        scheme === "world" || identities.some((identity) => identity.scheme === scheme && identity.id === id),
-    )
-    .reduce((sum, { perms }) => sum | perms, 0);
-  return (granted & (CREATE | DELETE)) === (CREATE | DELETE);
+  return (sumPermissions(acl, identities) & (CREATE | DELETE)) === (CREATE | DELETE);
+}
+
+/**
+ * Whether the ACL denies any permission to these identities and `world`. An `ip:` entry never counts, because the
+ * copy's address differs from server to server.
+ */
+export function isRestricted(acl: readonly Acl[], identities: readonly Identity[]): boolean {
+  return (sumPermissions(acl, identities) & ALL) !== ALL;
 }
 
 /**
@@ -36,12 +38,14 @@ export function buildTemporaryAcl(acl: readonly Acl[], identities: readonly Iden
   return [...acl, ...identities.map((identity) => ({ perms: ALL, ...identity }))];
 }
 
-/** Whether two ACLs have the same entries. The server ignores their order. */
+/**
+ * Whether two ACLs have the same entries. The server ignores their order. It stores an entry twice if `auth` expands to
+ * it, but drops the repetition from a copy.
+ */
 export function isSameAcl(left: readonly Acl[], right: readonly Acl[]): boolean {
   if (left === right) return true;
-  if (left.length !== right.length) return false;
-  if (left.length === 1) return toAclKey(left[0] as Acl) === toAclKey(right[0] as Acl);
-  const toSortedKeys = (acl: readonly Acl[]) => acl.map(toAclKey).sort().join("\n");
+  if (left.length === 1 && right.length === 1) return toAclKey(left[0] as Acl) === toAclKey(right[0] as Acl);
+  const toSortedKeys = (acl: readonly Acl[]) => [...new Set(acl.map(toAclKey))].sort().join("\n");
   return toSortedKeys(left) === toSortedKeys(right);
 }
 
@@ -50,6 +54,15 @@ export function formatAcl(acl: readonly Acl[]): string {
   return acl
     .map(({ perms, scheme, id }) => `${scheme}:${redactId(scheme, id)}:${formatPermissions(perms)}`)
     .join(", ");
+}
+
+function sumPermissions(acl: readonly Acl[], identities: readonly Identity[]): number {
+  return acl
+    .filter(
+      ({ scheme, id }) =>
+        scheme === "world" || identities.some((identity) => identity.scheme === scheme && identity.id === id),
+    )
+    .reduce((sum, { perms }) => sum | perms, 0);
 }
 
 function redactId(scheme: string, id: string): string {

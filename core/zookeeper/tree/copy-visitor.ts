@@ -5,11 +5,16 @@
  * A directory that this run created is empty on the target, so a first copy reads nothing there.
  */
 import type { Acl, MultiOp } from "../protocol/client";
-import { hasMaskedDigest, canManageChildren, buildTemporaryAcl, isSameAcl } from "./acl";
+import { hasMaskedDigest, canManageChildren, buildTemporaryAcl, isRestricted, isSameAcl } from "./acl";
 import { CounterAdvancer, checkTemporaryNameIsFree } from "./sequence-counters";
 import { NO_COUNTS, type CopyCounts } from "./copy-counts";
 import { joinChildPath, isReservedPath, type Identity } from "./namespace";
-import { ephemeralConflictError, maskedAclError, reservedPathError } from "./znode-errors";
+import {
+  ephemeralConflictError,
+  maskedAclError,
+  reservedPathError,
+  restrictedAclError,
+} from "./znode-errors";
 import { Frontier, type Directory, type ChildGroup, type TreeVisitor } from "./frontier";
 import { filterVisitedChildren, WALK_OPTIONS, type CopyOptions } from "./options";
 import { ProgressMeter } from "./progress";
@@ -44,6 +49,8 @@ interface CopyAccess {
   readonly writer: TreeWriter;
   /** The identities of our sessions on the target, as ACLs name them. */
   readonly identities: readonly Identity[];
+  /** Returns the names of the sides that apply ACLs to our sessions. */
+  readonly listEnforcing: () => Promise<readonly string[]>;
 }
 
 const MAX_EXAMPLES = 100;
@@ -58,15 +65,17 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
   private readonly to: TreeReader;
   private readonly writer: TreeWriter;
   private readonly identities: readonly Identity[];
+  private readonly listEnforcing: CopyAccess["listEnforcing"];
 
   constructor(
-    { from, to, writer, identities }: CopyAccess,
+    { from, to, writer, identities, listEnforcing }: CopyAccess,
     private readonly options: CopyOptions,
   ) {
     this.from = from;
     this.to = to;
     this.writer = writer;
     this.identities = identities;
+    this.listEnforcing = listEnforcing;
     this.meter = new ProgressMeter(options.progress);
     this.carrier = new CounterAdvancer(writer);
   }
@@ -86,11 +95,19 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
       this.to.readMetadata(known),
     ]);
     const there = new Map(known.map((path, index) => [path, found[index]]));
+    if (this.options.removeExtras) {
+      // A persistent znode that an earlier copy wrote may since have been replaced by an ephemeral.
+      const replaced = items.flatMap(({ path }, index) =>
+        there.get(path) && here[index] && here[index].stat.ephemeralOwner !== 0n ? path : [],
+      );
+      if (replaced.length > 0) await this.removeExtras(replaced);
+    }
     const jobs = items.flatMap(({ directory, path }, index) => {
       const job = this.planZnodeCopy({ path, directory, here: here[index], there: there.get(path) });
       if (!job) this.markChildDone(directory);
       return job ?? [];
     });
+    if (!this.options.allowsRestricted) await this.requireAllRights(jobs);
     for (const batch of splitIntoBatches(jobs, this.writer.limits, estimateJobBytes))
       await this.copyBatch(batch);
   }
@@ -142,6 +159,13 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
     if (isReservedPath(this.to.namespace, path)) throw reservedPathError(this.to.namespace, path);
     if (there && there.stat.ephemeralOwner !== 0n) throw ephemeralConflictError(this.to.namespace, path);
     return { path, directory, here, there };
+  }
+
+  private async requireAllRights(jobs: readonly CopyJob[]): Promise<void> {
+    const restricted = jobs.find(({ here }) => isRestricted(here.acl, this.identities));
+    if (!restricted) return;
+    const enforcing = await this.listEnforcing();
+    if (enforcing.length > 0) throw restrictedAclError(this.from.namespace, restricted.path, enforcing);
   }
 
   private async copyBatch(jobs: readonly CopyJob[]): Promise<void> {
@@ -228,6 +252,11 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
     return countChildrenEverCreated(here.stat) > 0 || (there?.stat.numChildren ?? 0) > 0;
   }
 
+  private async removeExtras(paths: readonly string[]): Promise<void> {
+    const removed = await removeSubtrees(this.to, this.writer, paths);
+    this.counts.removed += removed;
+  }
+
   private async handleExtraZnodes(
     parent: string,
     here: readonly string[],
@@ -237,10 +266,7 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
     const names = filterVisitedChildren(this.to.namespace, { parent, names: there }, this.options.excluded);
     const extras = names.filter((name) => !wanted.has(name)).map((name) => joinChildPath(parent, name));
     if (extras.length === 0) return;
-    if (this.options.removeExtras) {
-      this.counts.removed += await removeSubtrees(this.to, this.writer, extras);
-      return;
-    }
+    if (this.options.removeExtras) return this.removeExtras(extras);
     const described = await this.to.readMetadata(extras);
     this.counts.extras += described.filter((metadata) => metadata?.stat.ephemeralOwner === 0n).length;
   }

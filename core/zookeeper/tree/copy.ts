@@ -25,6 +25,7 @@ import {
 } from "./options";
 import { createParents } from "./parents";
 import { TreeReader } from "./read";
+import { listEnforcingSides, toAclSubject } from "./rights";
 import { TreeWriter } from "./write";
 
 export interface CopyRequest {
@@ -62,7 +63,9 @@ export async function copyTree({
       try {
         for (const root of roots) await createParents(from, writer, root);
         const identities = (await target.identities?.()) ?? [];
-        const copy = new TreeCopy({ from, to, writer, identities }, options);
+        let enforcing: Promise<string[]> | undefined;
+        const listEnforcing = () => (enforcing ??= listEnforcingSides([source, target].map(toAclSubject)));
+        const copy = new TreeCopy({ from, to, writer, identities, listEnforcing }, options);
         addRootsToFrontier(copy.frontier, roots, (path) => copy.createRootParent(path));
         await copy.frontier.walk(copy);
         copy.meter.finish();

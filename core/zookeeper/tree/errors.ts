@@ -35,6 +35,12 @@ export function explainKeeperError(namespace: Namespace, error: unknown): unknow
 
 type Advice = Pick<Problem, "code" | "fix"> & { readonly expected: string };
 
+export const UNKNOWN_SCHEME = {
+  code: "tree-acl-scheme-unknown",
+  expected: "a server that knows the schemes of the copied ACLs",
+  fix: "Configure the authentication provider (sasl, x509) on both ensembles, or remove these entries from the ACLs.",
+} as const;
+
 const ADVICE: Readonly<Record<number, Advice>> = {
   [Code.noAuth]: {
     code: "tree-access-denied",
@@ -56,11 +62,7 @@ const ADVICE: Readonly<Record<number, Advice>> = {
     expected: "no new children below what is being removed",
     fix: "Stop what writes there (a live client's ephemerals count too), and run it again.",
   },
-  [Code.invalidAcl]: {
-    code: "tree-acl-scheme-unknown",
-    expected: "a server that knows the schemes of the copied ACLs",
-    fix: "Configure the authentication provider (sasl, x509) on the target's servers as on the source's.",
-  },
+  [Code.invalidAcl]: UNKNOWN_SCHEME,
   [Code.noChildrenForEphemerals]: {
     code: "tree-parent-ephemeral",
     expected: "a persistent znode",

@@ -5,6 +5,6 @@ export { dumpTree } from "./dump";
 export { createNamespace, type Namespace } from "./namespace";
 export { loadTree } from "./load";
 export { formatTreeProgress } from "./progress";
-export { maskedAclError } from "./znode-errors";
+export { listAclObstacles, toAclSubject, type AclSubject } from "./rights";
 export { removeTree } from "./remove";
 export { surveyTree } from "./survey";

@@ -17,6 +17,8 @@ export interface TreeOptions {
 export interface CopyOptions extends TreeOptions {
   /** Delete what only the target has, except ephemerals and excluded znodes. @default false */
   readonly removeExtras?: boolean;
+  /** Also copy znodes whose ACLs would lock a later copy out (`rights.ts`). @default false */
+  readonly allowsRestricted?: boolean;
 }
 
 export const READER_SESSIONS = 40;

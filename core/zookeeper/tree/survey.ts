@@ -2,8 +2,9 @@
  * Finds what a tree holds and what prevents copying it, without reading any data. Used for a preview, and to refuse a
  * copy before anything is written.
  */
-import { hasMaskedDigest } from "./acl";
-import { joinChildPath, type Namespace } from "./namespace";
+import type { Acl } from "../protocol/client";
+import { hasMaskedDigest, isRestricted } from "./acl";
+import { joinChildPath, type Identity, type Namespace } from "./namespace";
 import { Frontier, type Directory, type ChildGroup, type TreeVisitor } from "./frontier";
 import {
   addRootsToFrontier,
@@ -25,12 +26,17 @@ export interface TreeSurvey {
   readonly ephemerals: number;
   /** The first 20 znodes whose ACL is masked for these identities. A copy would stop at such a znode. */
   readonly masked: readonly string[];
+  /** The first 20 znodes whose ACL denies any permission to these identities. */
+  readonly restricted: readonly string[];
+  /** The first ACL entry of each scheme that a server may lack, such as `sasl`. */
+  readonly optionalSchemes: readonly { readonly path: string; readonly entry: Acl }[];
 }
 
 const MAX_EXAMPLES = 20;
+const BUILT_IN_SCHEMES: ReadonlySet<string> = new Set(["world", "digest", "ip"]);
 
 /**
- * Counts the znodes below the roots, and finds masked ACLs. Roots that do not exist count as empty. Also throws the
+ * Counts the znodes below the roots, and finds masked and restricted ACLs. Roots that do not exist count as empty. Also throws the
  * errors of the wire client.
  */
 export async function surveyTree(
@@ -41,7 +47,7 @@ export async function surveyTree(
   validateRootPaths(namespace, roots);
   const reader = await TreeReader.open(namespace, options.readers ?? READER_SESSIONS);
   try {
-    const survey = new Survey(reader, options);
+    const survey = new Survey(reader, (await namespace.identities?.()) ?? [], options);
     addRootsToFrontier(survey.frontier, roots, (path) => ({ path, size: 1 }));
     await survey.frontier.walk(survey);
     survey.meter.finish();
@@ -57,9 +63,12 @@ class Survey implements TreeVisitor<Directory> {
   private largest: TreeSurvey["largest"];
   private ephemerals = 0;
   private readonly masked: string[] = [];
+  private readonly restricted: string[] = [];
+  private readonly schemes = new Map<string, TreeSurvey["optionalSchemes"][number]>();
 
   constructor(
     private readonly reader: TreeReader,
+    private readonly identities: readonly Identity[],
     private readonly options: TreeOptions,
   ) {
     this.meter = new ProgressMeter(options.progress);
@@ -93,8 +102,17 @@ class Survey implements TreeVisitor<Directory> {
   }
 
   result(): TreeSurvey {
-    const { largest, ephemerals, masked, meter } = this;
-    return { znodes: meter.znodes, bytes: meter.bytes, largest, ephemerals, masked };
+    const { largest, ephemerals, masked, restricted, meter } = this;
+    const optionalSchemes = [...this.schemes.values()];
+    return {
+      znodes: meter.znodes,
+      bytes: meter.bytes,
+      largest,
+      ephemerals,
+      masked,
+      restricted,
+      optionalSchemes,
+    };
   }
 
   private countZnode(path: string, { acl, stat }: ZnodeMetadata): void {
@@ -106,5 +124,10 @@ class Survey implements TreeVisitor<Directory> {
     this.meter.bytes += stat.dataLength;
     if (stat.dataLength > (this.largest?.bytes ?? 0)) this.largest = { path, bytes: stat.dataLength };
     if (hasMaskedDigest(acl) && this.masked.length < MAX_EXAMPLES) this.masked.push(path);
+    if (isRestricted(acl, this.identities) && this.restricted.length < MAX_EXAMPLES)
+      this.restricted.push(path);
+    for (const entry of acl)
+      if (!BUILT_IN_SCHEMES.has(entry.scheme) && !this.schemes.has(entry.scheme))
+        this.schemes.set(entry.scheme, { path, entry });
   }
 }

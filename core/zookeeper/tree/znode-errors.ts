@@ -1,14 +1,44 @@
 /** Errors for znodes at which a copy stops, because continuing would lose data or write something irreparable. */
 import { toServerPath, type Namespace } from "./namespace";
-import { ADD_DIGEST_FIX, TreeAclError, TreeStoppedError } from "./errors";
+import { ADD_DIGEST_FIX, TreeAclError, TreeStoppedError, UNKNOWN_SCHEME } from "./errors";
 
-export function maskedAclError(namespace: Namespace, path: string): TreeStoppedError {
+export function maskedAclError(namespace: Namespace, path: string): TreeAclError {
   return new TreeAclError({
     code: "tree-acl-hidden",
     where: `${namespace.name}: ${toServerPath(namespace, path)}`,
     found: "an ACL with a digest that the server hides from us",
     expected: "to read it: the hidden one, written elsewhere, would lock its owner out",
     fix: ADD_DIGEST_FIX,
+  });
+}
+
+/** @param enforcing the names of the ensembles that apply ACLs to the copy */
+export function restrictedAclError(
+  namespace: Namespace,
+  path: string,
+  enforcing: readonly string[],
+): TreeAclError {
+  return new TreeAclError({
+    code: "tree-acl-restricted",
+    where: `${namespace.name}: ${toServerPath(namespace, path)}`,
+    message:
+      `the ACL does not grant all permissions to world or to a login in strategy.digests, and none of those is a superuser on ${enforcing.join(" or ")}. ` +
+      "If the znode changed, the final copy or a rollback would fail while the consumers are stopped.",
+    fix:
+      "Add the user:password of an owner with all permissions to strategy.digests. If there is none, as with SASL or ip ACLs, " +
+      "add that of a superuser, and set its DigestAuthenticationProvider.superDigest on the source and in target.secretSettings. Then run pulumi up.",
+  });
+}
+
+export function unknownSchemeError(
+  namespace: Namespace,
+  path: string,
+  { scheme, side }: { readonly scheme: string; readonly side: string },
+): TreeAclError {
+  return new TreeAclError({
+    ...UNKNOWN_SCHEME,
+    where: `${namespace.name}: ${toServerPath(namespace, path)}`,
+    found: `an ACL of the scheme ${scheme}, for which ${side} has no provider`,
   });
 }
 

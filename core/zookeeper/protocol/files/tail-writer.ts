@@ -11,7 +11,7 @@ import { downgradeTxn } from "./downgrade-txn";
 import { listTxnChanges, encodeCloseSession, parseTxn, type Txn } from "./txn";
 import { OpCode } from "./txn-types";
 import type { Sample } from "./tree-summary";
-import { classifyZnode, type ZnodeKind } from "./znode";
+import { classifyEphemeralOwner } from "./znode";
 
 export interface TailOptions {
   /** The last transaction in the snapshot. */
@@ -118,10 +118,6 @@ export class TailWriter {
       if (kind === "container" || kind === "ttl") this.created[kind].add(change.path);
     }
   }
-}
-
-function classifyEphemeralOwner(owner: bigint): ZnodeKind {
-  return classifyZnode(Number(owner >> 32n), Number(BigInt.asIntN(32, owner)));
 }
 
 function toSample(paths: ReadonlySet<string>): Sample {

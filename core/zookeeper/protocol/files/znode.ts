@@ -129,3 +129,7 @@ export function classifyZnode(high: number, low: number): ZnodeKind {
   }
   return "ephemeral";
 }
+
+export function classifyEphemeralOwner(owner: bigint): ZnodeKind {
+  return classifyZnode(Number(owner >> 32n), Number(BigInt.asIntN(32, owner)));
+}

@@ -5,9 +5,17 @@ import { createAlwaysApplyObserver } from "../definition/define-step";
 import { copyTree } from "../../tree/copy";
 import { TreeAclError, TreeStoppedError } from "../../tree/errors";
 import { formatTreeProgress } from "../../tree/progress";
-import { maskedAclError } from "../../tree/znode-errors";
+import { listAclObstacles, toAclSubject } from "../../tree/rights";
 import { surveyTree } from "../../tree/survey";
-import { defineTreeStep, resolveStepTreeCopySpec, treeParams, type TreePart } from "./tree-args";
+import type { Namespace } from "../../tree/namespace";
+import { requireNoExpiringZnodes } from "./expiring-znodes";
+import {
+  defineTreeStep,
+  resolveStepTreeCopySpec,
+  treeParams,
+  type TreeCopySpec,
+  type TreePart,
+} from "./tree-args";
 
 export function copyBulkStep({ excluded, ...part }: TreePart): Step {
   return copyBulk.step(part, { params: { excluded: [...excluded] } });
@@ -18,7 +26,7 @@ export const copyBulk = defineTreeStep({
   id: "copy bulk",
   role: "copy",
   params: treeParams,
-  /** The counts of `copy-counts.ts`, or the reason why the copy stopped. The result is informational only. */
+  /** The counts of `copy-counts.ts`, or the reason why the copy stopped. Only `checkedZxid`, up to which there were no containers or TTL znodes, is read again. */
   result: z.record(z.string(), z.union([z.number(), z.string(), z.array(z.string())]).optional()),
   describe: ({ roots }) => ({
     action: `copy ${roots.join(", ")} while its clients work; ephemerals stay behind`,
@@ -26,7 +34,14 @@ export const copyBulk = defineTreeStep({
   observe: createAlwaysApplyObserver("copied", "not copied by this process"),
   async apply(context) {
     const { log } = context;
-    const { from, to, roots, excluded } = resolveStepTreeCopySpec(context);
+    const spec = resolveStepTreeCopySpec(context);
+    const { from, to, roots, excluded } = spec;
+    // The final copy deletes the znodes that only the destination has.
+    await requireAclsAllowCopy(to, spec);
+    const zxid = context.runtime.options.makeZnodesPersistent
+      ? undefined
+      : await requireNoExpiringZnodes(context.from, { ...context.params, roots });
+    const checkedZxid = zxid?.toString();
     try {
       const { seconds, ...counts } = await copyTree({
         source: from,
@@ -34,16 +49,24 @@ export const copyBulk = defineTreeStep({
         roots,
         options: { excluded, progress: (now) => log(formatTreeProgress(now)) },
       });
-      return { ...counts, seconds };
+      return { ...counts, seconds, checkedZxid };
     } catch (error) {
       if (!(error instanceof TreeStoppedError) || error instanceof TreeAclError) throw error;
-      // Check the remaining znodes for masked ACLs now, because such an ACL would stop the second copy after the fence.
-      const [masked] = (await surveyTree(from, roots, { excluded })).masked;
-      if (masked !== undefined) throw maskedAclError(from, masked);
+      // Check the ACLs of the remaining znodes now, because they could stop the second copy after the fence.
+      await requireAclsAllowCopy(from, spec);
       // Do not fail when a concurrent write interferes. The second copy, after the clients are stopped, copies the rest
       // or reports why it cannot.
       log(`the bulk copy stopped early: ${error.message}`);
-      return { stopped: error.message };
+      return { stopped: error.message, checkedZxid };
     }
   },
 });
+
+async function requireAclsAllowCopy(
+  side: Namespace,
+  { from, to, roots, excluded }: TreeCopySpec,
+): Promise<void> {
+  const survey = await surveyTree(side, roots, { excluded });
+  const [obstacle] = await listAclObstacles(side, survey, [from, to].map(toAclSubject));
+  if (obstacle) throw obstacle;
+}

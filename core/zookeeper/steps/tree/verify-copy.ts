@@ -5,11 +5,13 @@
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { createAlwaysApplyObserver } from "../definition/define-step";
+import { createAlwaysApplyObserver, zxidParam } from "../definition/define-step";
 import { compareTrees, type TreeComparison } from "../../tree/compare";
 import { copyTree } from "../../tree/copy";
 import { formatTreeProgress } from "../../tree/progress";
 import { readRootStamps, rootStampSchema } from "../../tree/root-stamps";
+import { copyBulk } from "./copy-bulk";
+import { requireNoExpiringZnodes } from "./expiring-znodes";
 import {
   defineTreeStep,
   resolveStepTreeCopySpec,
@@ -38,6 +40,11 @@ export const verifyCopy = defineTreeStep({
   observe: createAlwaysApplyObserver("equal", "not compared by this process"),
   async apply(context) {
     const spec = resolveStepTreeCopySpec(context);
+    if (!context.runtime.options.makeZnodesPersistent) {
+      const checked = zxidParam.safeParse(context.result(copyBulk)["checkedZxid"]).data;
+      const paths = { ...context.params, roots: spec.roots };
+      await requireNoExpiringZnodes(context.from, paths, checked === undefined ? undefined : BigInt(checked));
+    }
     const copied = await copyAndVerify(spec, context.log);
     return { ...copied, stamps: await readRootStamps(spec.to, spec.roots) };
   },
@@ -53,7 +60,10 @@ export async function copyAndVerify(
 ): Promise<{ readonly znodes: number; readonly bytes: number }> {
   const copied = { source: from, target: to, roots };
   const reportProgress = (now: Parameters<typeof formatTreeProgress>[0]) => log(formatTreeProgress(now));
-  await copyTree({ ...copied, options: { excluded, removeExtras: true, progress: reportProgress } });
+  await copyTree({
+    ...copied,
+    options: { excluded, removeExtras: true, allowsRestricted: true, progress: reportProgress },
+  });
   const compared = await compareTrees({ ...copied, options: { excluded } });
   if (!compared.equal) throw new MigrationError("tree-differs", formatDifferences(compared));
   return { znodes: compared.znodes, bytes: compared.bytes };

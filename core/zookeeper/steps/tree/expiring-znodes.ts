@@ -1,0 +1,138 @@
+/**
+ * Finds containers and TTL znodes, which a copy over the client protocol would make persistent. No request reveals them,
+ * so this reads a server's newest snapshot and the logs after it.
+ */
+import { defineProblem, Refusal, type Problem } from "../../../engine/errors";
+import { advise, moveOption, OR, SAME_COMMAND, UP } from "../../../engine/remedy";
+import { hasReleaseTrait } from "../../config/releases";
+import { BrokenFileError } from "../../protocol/files/broken-file";
+import { parseFileZxid } from "../../protocol/files/file-name";
+import { CannotMergeError } from "../../protocol/files/log-changes";
+import { readSnapshot } from "../../protocol/files/snapshot";
+import { listTxnChanges } from "../../protocol/files/txn";
+import { classifyEphemeralOwner, type ZnodeKind } from "../../protocol/files/znode";
+import { hasLeader, isLeaderMode } from "../../protocol/srvr";
+import { listServerFiles } from "../../server/data/data-directory";
+import { seekLog } from "../../server/data/seek-log";
+import { walkLogs } from "../../server/data/walk-logs";
+import {
+  awaitLogsReachReportedZxid,
+  findNewestCompleteSnapshot,
+  streamSnapshot,
+} from "../../server/donor-files";
+import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
+
+export interface CopiedPaths {
+  readonly roots: readonly string[];
+  /** Subtrees that the copy leaves out. */
+  readonly excluded: readonly string[];
+}
+
+export interface ExpiringZnodesCheck {
+  readonly problems: readonly Problem[];
+  /** The transaction up to which the files were read. Absent if the release has no such znodes. */
+  readonly zxid?: bigint;
+}
+
+const MAX_EXAMPLES = 5;
+
+/**
+ * A first check also counts znodes that have been deleted since the newest snapshot, because their application will
+ * create more.
+ *
+ * @param after the zxid of an earlier check that found none. Only znodes that still exist count then
+ */
+export async function checkNoExpiringZnodes(
+  ensemble: Ensemble,
+  copied: CopiedPaths,
+  after?: bigint,
+): Promise<ExpiringZnodesCheck> {
+  const serving = (await ensemble.status())
+    .filter(hasLeader)
+    .flatMap(({ server, answer }) => (answer?.kind === "serving" ? { server, ...answer } : []));
+  const donor = serving.find(({ mode }) => isLeaderMode(mode)) ?? serving[0];
+  if (!donor) return { problems: [unknownProblem(formatServers(ensemble), "no server is serving")] };
+  if (!hasReleaseTrait(donor.version, "containers")) return { problems: [] };
+  const { server } = donor;
+  try {
+    const zxid = await awaitLogsReachReportedZxid(server);
+    const paths = await findExpiringZnodes(server, copied, after);
+    return { zxid, problems: paths.length > 0 ? [expiringProblem(server.name, paths)] : [] };
+  } catch (error) {
+    if (error instanceof BrokenFileError) return { problems: [unknownProblem(server.name, error.text)] };
+    if (error instanceof CannotMergeError) return { problems: [unknownProblem(server.name, error.message)] };
+    throw error;
+  }
+}
+
+/** Like {@link checkNoExpiringZnodes}. @throws Refusal */
+export async function requireNoExpiringZnodes(
+  ...args: Parameters<typeof checkNoExpiringZnodes>
+): Promise<bigint | undefined> {
+  const { problems, zxid } = await checkNoExpiringZnodes(...args);
+  if (problems.length > 0) throw new Refusal(problems);
+  return zxid;
+}
+
+async function findExpiringZnodes(
+  server: Server,
+  { roots, excluded }: CopiedPaths,
+  checked: bigint | undefined,
+): Promise<string[]> {
+  const found = new Set<string>();
+  const add = (path: string) => {
+    if (isWithin(roots, path) && !isWithin(excluded, path)) found.add(path);
+  };
+  const snapshot = await findNewestCompleteSnapshot(server, () => undefined);
+  // From 3.5 on, a server writes a snapshot when it starts.
+  if (!snapshot) throw new CannotMergeError(`${server.ensemble.dataDir} has no complete snapshot`);
+  const snapshotZxid = parseFileZxid(snapshot.name);
+  const after = checked !== undefined && checked >= snapshotZxid ? checked : snapshotZxid;
+  if (after !== checked)
+    await readSnapshot(
+      snapshot.name,
+      streamSnapshot(server, snapshot, () => undefined),
+      {
+        onNode: (node) => isExpiring(node.kind) && add(node.path),
+      },
+    );
+
+  const { host, ensemble } = server;
+  const { dataLogDir } = ensemble;
+  const { logs } = await listServerFiles(host, ensemble);
+  const first = logs.findLast(({ name }) => parseFileZxid(name) <= after);
+  const end = first && (await seekLog(host, { ...first, dataLogDir }, after));
+  const isIntact = await walkLogs(host, { dataLogDir, logs, after, end }, (txn, file) => {
+    for (const change of listTxnChanges(file, txn)) {
+      if (change.kind === "create" && isExpiring(classifyEphemeralOwner(change.ephemeralOwner)))
+        add(change.path);
+      if (change.kind === "delete" && checked !== undefined) found.delete(change.path);
+    }
+  });
+  if (!isIntact) throw new CannotMergeError(`a log in ${dataLogDir} is damaged`);
+  return [...found];
+}
+
+function isExpiring(kind: ZnodeKind): boolean {
+  return kind !== "persistent" && kind !== "ephemeral";
+}
+
+function isWithin(roots: readonly string[], path: string): boolean {
+  return roots.some((root) => root === "/" || path === root || path.startsWith(`${root}/`));
+}
+
+const ACCEPT = advise`set ${moveOption("makeZnodesPersistent", true)}, and run ${UP}.`;
+
+const expiringProblem = defineProblem("tree-expiring-znodes", (where: string, paths: readonly string[]) => ({
+  where,
+  message:
+    `clients use containers or TTL znodes below strategy.roots, for example ${paths.slice(0, MAX_EXAMPLES).join(", ")}. ` +
+    "The strategy tree copies them as persistent znodes, which are never deleted automatically.",
+  ...advise`To accept that, ${ACCEPT} A migration of the whole ensemble keeps both kinds.`,
+}));
+
+const unknownProblem = defineProblem("tree-znode-kinds-unknown", (where: string, reason: string) => ({
+  where,
+  message: `cannot tell whether there are containers or TTL znodes below strategy.roots, because ${reason}.`,
+  ...advise`Repair the server, and run ${SAME_COMMAND} again. ${OR}To accept that such znodes become persistent, ${ACCEPT}`,
+}));
