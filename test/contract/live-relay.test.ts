@@ -173,7 +173,7 @@ test("the relay catches up from far behind, detects a foreign write, and the tre
   const stray = await connectZooKeeper({ host: scene.zk1, port: next.servers[0]?.clientPort ?? 0 });
   await stray.create("/stray", null);
   stray.session.disconnectKeepingSession();
-  const found = /create \/stray of 0x\w+, by session 0x\w+; expected no writer except the relay/;
+  const found = /create \/stray of 0x\w+, by session 0x\w+, which was not replicated/;
   await expect(relay.waitUntilEnded()).rejects.toThrow(found);
   await relay.stop();
   await expect(Relay.start(options)).rejects.toThrow(found);

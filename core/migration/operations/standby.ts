@@ -15,6 +15,7 @@ import type { ActiveSide, Move } from "../../engine/operation";
 import type { Progress } from "../../engine/progress";
 import { showProgress } from "../../engine/progress";
 import type { Plan } from "../../engine/step";
+import { isDivergence } from "../../zookeeper/relay/diverged";
 import type { Relay } from "../../zookeeper/relay/relay";
 import { closeServer } from "../../zookeeper/server/closed";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
@@ -178,7 +179,13 @@ async function prepareAndReplicate(
   session.progress.log(
     `ready: the ${to} replicates the ${getOppositeSide(to)}. To cut over: ${formatActivateCommand(to)}`,
   );
-  return keepReplicating(session, session.runtime.ensemble(to));
+  try {
+    return await keepReplicating(session, session.runtime.ensemble(to));
+  } catch (error) {
+    // The repeated replicate step fails with this error, which journals it and undoes the standby.
+    if (isDivergence(error)) await resumeStandby(session, args, state);
+    throw error;
+  }
 }
 
 async function resumeStandby(session: Session, args: MigrationArgs, state: StandbyState): Promise<void> {

@@ -7,6 +7,8 @@
  * such session exists, so it changes nothing, but is logged like every failed request.
  */
 import { randomInt } from "node:crypto";
+import { Code } from "./client/errors";
+import { findTxnErrorCode, parseTxn, type Txn } from "./files/txn";
 import { OpCode } from "./files/txn-types";
 import { getZxidCounter, getEpoch } from "./files/zxid-order";
 
@@ -101,12 +103,22 @@ function isMilestone({ cxid, type }: TxnHeader): boolean {
   return cxid === MILESTONE_CXID && type === OpCode.error;
 }
 
+/**
+ * Whether a request from a lost connection may fail with this code. It has been sent again by then, and its session has
+ * been taken over or closed.
+ */
+export function isLateRequestCode(code: number): boolean {
+  return code === Code.sessionMoved || code === Code.sessionExpired;
+}
+
 /** Derives the relay's position from the destination's log. Add transactions in order, starting anywhere in the log. */
 export class CheckpointReader {
   /** The last transaction of `from` that the destination holds. Undefined until a milestone has been read. */
   position: bigint | undefined;
   /** Transactions that did not come from the relay. */
   readonly foreign: Buffer[] = [];
+  /** The first relayed request that has failed. The requests behind it were applied, so the position has passed it. */
+  failed: Txn | undefined;
   /** Sessions whose own timeouts an interrupted cutover has restored, so that their expiry is not a foreign write. */
   private readonly mayExpire = new Set<bigint>();
 
@@ -119,8 +131,15 @@ export class CheckpointReader {
     } else if (isForeignWrite(header)) {
       if (header.type !== OpCode.closeSession || !this.mayExpire.has(header.clientId))
         this.foreign.push(payload);
-    } else if (this.position !== undefined && isRelayed(header) && header.type !== OpCode.error) {
-      this.position = decodeZxidFromCxid(header.cxid, this.position);
+    } else if (isRelayed(header)) {
+      this.addRelayed(parseTxn(payload), header.cxid);
     }
+  }
+
+  private addRelayed(txn: Txn, mark: number): void {
+    const code = findTxnErrorCode("the destination's log", txn);
+    if (code !== undefined && !isLateRequestCode(code)) this.failed ??= txn;
+    if (code === undefined && this.position !== undefined)
+      this.position = decodeZxidFromCxid(mark, this.position);
   }
 }

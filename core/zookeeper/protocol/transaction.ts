@@ -1,12 +1,6 @@
-/**
- * Normalizes a transaction for the relay's comparison, by removing everything that depends on the server that wrote it.
- *
- * Two ensembles that do the same work write the same bodies, byte for byte: paths, data, ACLs, versions, and the
- * parent's count of children, from which sequence numbers are made. Their zxids and times differ. So does the digest
- * that 3.6 and later append.
- */
+/** Converts a transaction into the form in which the relay replays it on the destination. */
 import { downgradeTxn } from "./files/downgrade-txn";
-import { decodeTxn, parseTxn, type Txn, type TxnPart } from "./files/txn";
+import { decodeTxn, parseTxn, type Txn } from "./files/txn";
 import { collectTxnTypes, OpCode, UNKNOWN_TO_34 } from "./files/txn-types";
 import { TXN_HEADER_BYTES } from "./files/log-end";
 import { RELAY_SESSION_ID } from "./mark";
@@ -29,7 +23,7 @@ export function normalizeTxn(supportsContainers: boolean, payload: Buffer): Txn 
   const body = txn.body.subarray(0, decodeTxn(RELAYED_TXN_LOCATION, txn).byteLength);
   return {
     ...txn,
-    clientId: txn.clientId === 0n ? RELAY_SESSION_ID : txn.clientId,
+    clientId: toRelayedSession(txn.clientId),
     body: txn.type === OpCode.createSession ? extendCreateSessionTimeout(body) : body,
   };
 }
@@ -41,13 +35,9 @@ export function createsExpiringZnode(payload: Buffer): boolean {
   return types.has(OpCode.createContainer) || types.has(OpCode.createTTL);
 }
 
-/** Whether the transaction records a failed request, or a multi with a failed part, and therefore changes nothing. */
-export function isFailedTxn(txn: TxnPart): boolean {
-  if (txn.type === OpCode.error) return true;
-  return (
-    txn.type === OpCode.multi &&
-    decodeTxn(RELAYED_TXN_LOCATION, txn).parts.some(({ type }) => type === OpCode.error)
-  );
+/** Session 0, in which a leader deletes containers, accepts no requests, so the relay uses its own instead. */
+export function toRelayedSession(session: bigint): bigint {
+  return session === 0n ? RELAY_SESSION_ID : session;
 }
 
 function extendCreateSessionTimeout(createSession: Buffer): Buffer {

@@ -1,68 +1,62 @@
-/** The errors that the relay throws when the destination has diverged from the ensemble that it replicates. */
-import { Refusal, type MigrationError } from "../../engine/errors";
+/** The errors that report that the destination has diverged from the ensemble that it replicates. */
+import { MigrationError, Refusal } from "../../engine/errors";
+import { advise, SAME_COMMAND } from "../../engine/remedy";
 import { formatZxid } from "../protocol/files/file-name";
-import { listTxnChanges, type Txn } from "../protocol/files/txn";
-import { OpCode, getTxnTypeName } from "../protocol/files/txn-types";
+import { findTxnErrorCode, listTxnChanges, type Txn } from "../protocol/files/txn";
+import { getTxnTypeName } from "../protocol/files/txn-types";
 import { RELAYED_TXN_LOCATION } from "../protocol/transaction";
 
-const FIX =
-  "The new ensemble no longer has the same data as the old one, and must not serve clients. Make sure that nobody else writes " +
-  "there, and run the same command again: it begins with a new snapshot. If a client has written there, it names those writes first.";
-
 /** A request that had succeeded on the old ensemble failed on the destination. */
-export function failedRequestError(txn: Txn, error: Txn): Refusal {
-  const code = error.body.readInt32BE();
-  return divergedError(`${describeTxn(txn)} failed with code ${code}`, "what it did on the old ensemble");
+export function failedRequestError(txn: Txn, code: number): Refusal {
+  return divergedError(`${describeTxn(txn)} failed there with code ${code}.`);
 }
 
-/** A request produced a different transaction on the destination. */
+/** The destination's log shows that a relayed request has failed. */
+export function loggedFailureError(failed: Txn): Refusal {
+  const code = findTxnErrorCode(RELAYED_TXN_LOCATION, failed);
+  return divergedError(`A replicated request failed there with code ${code}, at ${formatZxid(failed.zxid)}.`);
+}
+
 export function mismatchError(txn: Txn, replayed: Txn): Refusal {
   return divergedError(
-    `${describeTxn(replayed)} with other data, versions, ACLs or session (${replayed.body.length} bytes)`,
-    `the same as on the old ensemble: ${describeTxn(txn)} (${txn.body.length} bytes)`,
+    `In place of ${describeTxn(txn)}, it has ${describeTxn(replayed)} with other data, versions, ACLs or session.`,
   );
 }
 
 export function foreignWriteError(txn: Txn): Refusal {
   return divergedError(
-    `${describeTxn(txn)}, by session ${formatZxid(txn.clientId)}`,
-    "no writer except the relay",
+    `It has ${describeTxn(txn)}, by session ${formatZxid(txn.clientId)}, which was not replicated. Make sure that no client writes there.`,
   );
 }
 
 export function expiredSessionError(session: bigint): Refusal {
-  return divergedError(
-    `session ${formatZxid(session)} ended there`,
-    "a session that lives as long as on the old one",
-  );
+  return divergedError(`Session ${formatZxid(session)} ended there, but not on the active ensemble.`);
 }
 
 /** An aborted cutover replayed transactions that the old ensemble has dropped in a later election. */
 export function droppedTailError(committed: bigint, replayed: bigint): Refusal {
   return divergedError(
-    `transactions up to ${formatZxid(replayed)} from an aborted cutover`,
-    `none after ${formatZxid(committed)}, because the old ensemble has since elected a leader without them`,
+    `It has transactions up to ${formatZxid(replayed)} from an aborted cutover, and the active ensemble has since elected a leader without those after ${formatZxid(committed)}.`,
   );
 }
 
-export function isDivergence({ problems }: MigrationError): boolean {
-  return problems.some(({ code }) => code === "live-diverged");
+export function isDivergence(error: unknown): boolean {
+  return error instanceof MigrationError && error.problems.some(({ code }) => code === "live-diverged");
 }
 
-function divergedError(found: string, expected: string): Refusal {
+function divergedError(evidence: string): Refusal {
   return new Refusal([
     {
       code: "live-diverged",
-      where: "new ensemble",
-      found,
-      expected,
-      fix: FIX,
+      where: "the replicating ensemble",
+      message: `Its data differs from that of the active ensemble, so it must not serve clients. ${evidence}`,
+      ...advise`Run ${SAME_COMMAND} again, which copies the data again. If this keeps happening, use strategy snapshot.`,
     },
   ]);
 }
 
 /** Describes a transaction for a message, such as `setData /a of 0x100000005`. */
 function describeTxn(txn: Txn): string {
-  const [change] = txn.type === OpCode.error ? [] : listTxnChanges(RELAYED_TXN_LOCATION, txn);
+  const [change] = listTxnChanges(RELAYED_TXN_LOCATION, txn);
   return `${getTxnTypeName(txn.type)} ${change ? `${change.path || "/"} ` : ""}of ${formatZxid(txn.zxid)}`;
 }

@@ -15,7 +15,7 @@ export interface ObserveCommitsOptions extends ObserverOptions {
   readonly onLost?: () => void;
 }
 
-const RECONNECT_DELAY_MS = 50;
+export const RECONNECT_DELAY_MS = 50;
 
 /**
  * Yields the committed transactions in batches, and reconnects whenever the leader is lost. Consume the transactions

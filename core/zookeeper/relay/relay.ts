@@ -53,6 +53,8 @@ export class Relay {
   private hasExpiring = false;
   /** Whether replication is paused while the destination restarts with container and TTL expiry turned off. */
   isSuspendingExpiry = false;
+  /** The error that has ended replication. */
+  failure: Error | undefined;
 
   private constructor(
     private readonly options: RelayOptions,
@@ -62,7 +64,7 @@ export class Relay {
     this.tailer = new LogTailer(options.from, applier.position, options.bookmark);
     this.applying = applier.run(this.end.signal);
     this.tailing = this.relayTransactions();
-    for (const running of [this.applying, this.tailing]) running.catch(() => {});
+    this.waitUntilEnded().catch((error: Error) => (this.failure = error));
   }
 
   /**

@@ -10,14 +10,18 @@
  * 2. Take over every session, so that late requests from the lost connection fail.
  * 3. Send a milestone, which is a second barrier and also records the relay's position (`mark.ts`).
  */
+import { setTimeout as pause } from "node:timers/promises";
 import { Refusal } from "../../engine/errors";
 import { Deadline } from "../../host/deadline";
+import { Code } from "../protocol/client/errors";
 import { JuteWriter } from "../protocol/client/jute";
+import { compareTxns } from "../protocol/compare-txns";
 import type { Txn } from "../protocol/files/txn";
-import { encodeCloseSession, parseTxn, readTxnZxid } from "../protocol/files/txn";
+import { encodeCloseSession, findTxnErrorCode, parseTxn, readTxnZxid } from "../protocol/files/txn";
 import { OpCode } from "../protocol/files/txn-types";
 import { expiredSessionError, failedRequestError, foreignWriteError, mismatchError } from "./diverged";
-import { observeCommits, type ObserveCommitsOptions } from "./observe-commits";
+import { MiscountedParents } from "./miscounted-parents";
+import { observeCommits, RECONNECT_DELAY_MS, type ObserveCommitsOptions } from "./observe-commits";
 import {
   createBarrierRequest,
   parseTxnHeader,
@@ -32,11 +36,11 @@ import {
   type TxnHeader,
 } from "../protocol/mark";
 import type { Observer } from "./observer";
-import { LEADER_SILENCE_TIMEOUT_MS, leaderSilentProblem, type Peer } from "./peers";
+import { findLeaderPeer, LEADER_SILENCE_TIMEOUT_MS, leaderSilentProblem, type Peer } from "./peers";
 import { encodePacket, PacketType, toUnframedBytes, type QuorumPacket } from "../protocol/quorum-packet";
 import { encodeRequestBody } from "./request";
 import { RELAYED_SESSION_EXTENSION_MS } from "../protocol/timeouts";
-import { normalizeTxn, isFailedTxn } from "../protocol/transaction";
+import { normalizeTxn, RELAYED_TXN_LOCATION } from "../protocol/transaction";
 import { END_AT_CUTOVER_TIMEOUT_MS, isBrokerRegistration, type SessionTable } from "./sessions";
 
 /** The state of the destination when the relay starts or resumes. */
@@ -68,7 +72,7 @@ const MAX_INTERRUPTION_MS = 3_600_000;
 /** The limit on requests in flight. It suffices for 10 000 requests a second over a link with 100 ms of latency. */
 export const MAX_PENDING_REQUESTS = 2_000;
 const MAX_PENDING_BYTES = 16 * 1024 * 1024;
-const SESSION_MOVED = -118;
+const APPLIED_POLL_MS = 2;
 /** Well below the default of 100 000 transactions per log file, so that a full log contains a milestone. */
 const REQUESTS_PER_MILESTONE = 20_000;
 /**
@@ -95,6 +99,9 @@ export class TxnApplier {
     { readonly observer: Observer; readonly barrier: FailingRequest; milestone?: FailingRequest } | undefined;
   /** The barriers of {@link confirmCommitted} that are not committed yet. */
   private readonly barriers = new Set<FailingRequest>();
+  private readonly miscountedParents = new MiscountedParents();
+  /** The last known leader. Asking it alone avoids waiting for a follower that is down. */
+  private leader: Peer | undefined;
   private sinceMilestone = 0;
   private isWaitingLimited = false;
   /** How long each touch keeps a session alive. On 3.4, a later touch cannot shorten the deadline. */
@@ -179,18 +186,21 @@ export class TxnApplier {
     };
     for (const payload of transactions) {
       const txn = normalizeTxn(this.supportsContainers, payload);
-      while (!isFailedTxn(txn) && !this.canSendMoreRequests()) {
+      const hasFailed = findTxnErrorCode(RELAYED_TXN_LOCATION, txn) !== undefined;
+      const mustWait = () => !this.canSendMoreRequests() || this.miscountedParents.isAnyDeletedBy(txn);
+      while (!hasFailed && isDue(txn.zxid) && mustWait()) {
         flushPackets();
-        await this.waitForEvent();
+        await (this.canSendMoreRequests() ? this.waitUntilApplied() : this.waitForEvent());
       }
       if (!isDue(txn.zxid)) continue;
-      if (!isFailedTxn(txn)) {
+      if (!hasFailed) {
         const packet = encodeTxnPacket(txn);
         this.pending.set(toRequestKey({ clientId: txn.clientId, cxid: encodeZxidAsCxid(txn.zxid) }), {
           txn,
           packet,
         });
         this.pendingBytes += packet.length;
+        this.miscountedParents.add(txn);
         packets.push(packet);
         if (++this.sinceMilestone >= REQUESTS_PER_MILESTONE) {
           packets.push(encodeAlwaysFailingRequest(createMilestoneRequest(txn.zxid)));
@@ -267,6 +277,22 @@ export class TxnApplier {
    */
   private async waitUntilCommitted(): Promise<void> {
     while (this.pending.size > 0) await this.waitForEvent();
+  }
+
+  /** A leader announces a commit before it applies the transaction. Only the zxid in `srvr` shows that it has. */
+  private async waitUntilApplied(): Promise<void> {
+    const { lastSubmitted } = this;
+    await this.waitUntilCommitted();
+    const { zxid } = this;
+    for (;;) {
+      const leader = await findLeaderPeer(this.leader ? [this.leader] : this.peers);
+      this.leader = leader?.peer;
+      if (leader && leader.zxid >= zxid) break;
+      if (this.failure) throw this.failure.error;
+      await pause(leader ? APPLIED_POLL_MS : RECONNECT_DELAY_MS);
+    }
+    // The tailer and a cutover's drain may both be waiting here, and the other may have sent more by now.
+    if (this.lastSubmitted === lastSubmitted) this.miscountedParents.clear();
   }
 
   /**
@@ -376,14 +402,13 @@ export class TxnApplier {
 
   private handleCommit(payload: Buffer): void {
     const header = parseTxnHeader(payload);
-    if (header.type === OpCode.error) return this.handleFailedRequest(payload, header);
+    const replayed = parseTxn(payload);
+    const code = findTxnErrorCode(RELAYED_TXN_LOCATION, replayed);
+    if (code !== undefined) return this.handleFailedRequest(header, code);
     const pending = isRelayed(header) ? this.pending.get(toRequestKey(header)) : undefined;
     if (!pending) return this.handleUnexpectedTxn(header, payload);
     const { txn, packet } = pending;
-    const replayed = normalizeTxn(this.supportsContainers, payload);
-    if (replayed.type !== txn.type || replayed.clientId !== txn.clientId || !replayed.body.equals(txn.body)) {
-      throw mismatchError(txn, replayed);
-    }
+    if (compareTxns(txn, replayed) === "different") throw mismatchError(txn, replayed);
     this.sessions.update(txn);
     this.pending.delete(toRequestKey(header));
     this.pendingBytes -= packet.length;
@@ -395,7 +420,7 @@ export class TxnApplier {
    * Handles a failed request: a barrier, a milestone, or a relayed transaction that is either a late duplicate or a
    * divergence.
    */
-  private handleFailedRequest(payload: Buffer, header: TxnHeader): void {
+  private handleFailedRequest(header: TxnHeader, code: number): void {
     const { joining } = this;
     for (const barrier of this.barriers)
       if (isResultOfRequest(header, barrier)) this.barriers.delete(barrier);
@@ -413,9 +438,8 @@ export class TxnApplier {
       this.joining = undefined;
     } else if (this.connection && isRelayed(header)) {
       const pending = this.pending.get(toRequestKey(header));
-      const error = parseTxn(payload);
       // "Session moved" means that the request arrived late from the lost connection, and has already been resent.
-      if (pending && error.body.readInt32BE() !== SESSION_MOVED) throw failedRequestError(pending.txn, error);
+      if (pending && code !== Code.sessionMoved) throw failedRequestError(pending.txn, code);
     }
   }
 

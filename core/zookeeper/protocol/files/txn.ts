@@ -105,6 +105,19 @@ export function listTxnChanges(file: string, txn: Txn): readonly TreeChange[] {
 }
 
 /**
+ * Returns the error code of a failed request, or of the first failed part of a multi.
+ * @returns undefined if the transaction has succeeded
+ */
+export function findTxnErrorCode(file: string, txn: TxnPart): number | undefined {
+  if (txn.type === OpCode.error) return txn.body.readInt32BE();
+  if (txn.type !== OpCode.multi) return undefined;
+  // Applying a failed multi changes the type of its earlier parts to `error`, but not their bodies, and a leader sends
+  // that form to a follower that catches up (`DataTree.processTxn`).
+  const isFailedPart = ({ type, body }: TxnPart) => type === OpCode.error && body.length === 4;
+  return decodeTxn(file, txn).parts.find(isFailedPart)?.body.readInt32BE();
+}
+
+/**
  * Decodes a body by the layout of its type. An unknown type has no fields.
  * @throws BrokenFileError if the body ends before its last field
  */

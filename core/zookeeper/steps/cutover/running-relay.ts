@@ -4,11 +4,12 @@
  * resumes the replication.
  */
 import { z } from "zod";
-import { Refusal } from "../../../engine/errors";
+import { getErrorText, Refusal } from "../../../engine/errors";
 import type { RuntimeContext } from "../definition/runtime";
 import { nameParam, type StepContextFor } from "../definition/define-step";
 import { readMyid } from "../../server/disable";
 import { observeEnsemble } from "../../observation/observe";
+import { isDivergence } from "../../relay/diverged";
 import { findQuorumAddress } from "../../relay/served-tree";
 import { seed } from "../seed/seed";
 import type { Peer } from "../../relay/peers";
@@ -31,7 +32,8 @@ const retiredRelays = new WeakMap<AbortSignal, Relay>();
 
 /** Returns the running relay, or undefined if none was started or it has failed. */
 export function getRunningRelay({ ending }: Pick<RuntimeContext, "ending">): Relay | undefined {
-  return relays.get(ending);
+  const relay = relays.get(ending);
+  return relay?.failure ? undefined : relay;
 }
 
 /**
@@ -42,6 +44,10 @@ export async function ensureRelay(context: StepContextFor<typeof relayParams, En
   const { runtime, params, result, from, to, log } = context;
   const running = getRunningRelay(runtime);
   if (running) return running;
+  // A relay that has failed in the background is reported by the next step that needs one, which journals the error.
+  const failure = relays.get(runtime.ending)?.failure;
+  if (failure && isDivergence(failure)) throw failure;
+  if (failure) log(`replication had stopped, and is started again: ${getErrorText(failure)}`);
   await endRelay(runtime);
   const { lastZxid, last } = result(seed);
   const supportsContainers = hasContainerSupport(to);
@@ -54,7 +60,6 @@ export async function ensureRelay(context: StepContextFor<typeof relayParams, En
     suspendExpiry: supportsContainers ? () => restartWithExpiryMode(to, "suspended", log) : undefined,
   });
   relays.set(runtime.ending, relay);
-  relay.waitUntilEnded().catch(() => relays.get(runtime.ending) === relay && relays.delete(runtime.ending));
   runtime.ending.addEventListener("abort", () => void relay.stop(), { once: true });
   return relay;
 }

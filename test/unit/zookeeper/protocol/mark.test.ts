@@ -29,7 +29,7 @@ test("a mark decodes to the next zxid that has this mark", () => {
 });
 
 function encodeTxnHeader(clientId: bigint, cxid: number, type: number): Buffer {
-  const bytes = Buffer.alloc(32);
+  const bytes = Buffer.alloc(type === OpCode.error ? 36 : 32);
   bytes.writeBigInt64BE(clientId);
   bytes.writeInt32BE(cxid, 8);
   bytes.writeInt32BE(type, 28);

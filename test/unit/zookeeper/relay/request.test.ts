@@ -1,9 +1,9 @@
 import { JuteWriter } from "../../../../core/zookeeper/protocol/client/jute";
-import { listTxnChanges, type Txn } from "../../../../core/zookeeper/protocol/files/txn";
+import { findTxnErrorCode, listTxnChanges, type Txn } from "../../../../core/zookeeper/protocol/files/txn";
 import { OpCode, getTxnTypeName } from "../../../../core/zookeeper/protocol/files/txn-types";
 import { createEmptyVerdict, walkLog } from "../../../../core/zookeeper/protocol/files/log";
 import { encodeRequestBody } from "../../../../core/zookeeper/relay/request";
-import { normalizeTxn, isFailedTxn } from "../../../../core/zookeeper/protocol/transaction";
+import { normalizeTxn } from "../../../../core/zookeeper/protocol/transaction";
 import { streamInChunks, readRecordedFile } from "../protocol/recorded";
 
 const encodeWithJuteWriter = (fill: (to: JuteWriter) => void) => {
@@ -11,6 +11,7 @@ const encodeWithJuteWriter = (fill: (to: JuteWriter) => void) => {
   fill(writer);
   return writer.toFramedBytes().subarray(4);
 };
+const hasFailed = (txn: Txn) => findTxnErrorCode("a log", txn) !== undefined;
 const writeOpenAcl = (to: JuteWriter) => to.int(1).int(31).string("world").string("anyone");
 const writeDigest = (to: JuteWriter) => to.int(2).long(0x1234567890n);
 
@@ -188,7 +189,7 @@ describe("the request that leads to a transaction", () => {
     ],
   ])("no request is sent for %s", (_, type, body) => {
     for (const supportsContainers of [false, true]) {
-      expect(isFailedTxn(normalizeTxn(supportsContainers, encodeTxnPayload(type, body, true)))).toBe(true);
+      expect(hasFailed(normalizeTxn(supportsContainers, encodeTxnPayload(type, body, true)))).toBe(true);
     }
   });
 });
@@ -208,7 +209,7 @@ test.each([
     );
     while (!(await walk.next()).done);
     const txns = payloads.map((item): [Buffer, Txn] => [item, normalizeTxn(true, item)]);
-    for (const [bytes, txn] of txns.filter(([, item]) => !isFailedTxn(item))) {
+    for (const [bytes, txn] of txns.filter(([, item]) => !hasFailed(item))) {
       expect(encodeRequestBody(txn)).toBeInstanceOf(Buffer);
       expect(listTxnChanges(name, txn)).toBeDefined();
       const isWhole = txn.type === OpCode.closeSession || txn.type === OpCode.multi;

@@ -1,0 +1,79 @@
+/**
+ * Decides whether a transaction on the destination has the effect of its original on the other ensemble.
+ *
+ * Two ensembles that do the same work normally write the same fields, byte for byte: paths, data, ACLs, versions, and
+ * the parent's child version, from which sequence numbers are made. Their zxids and times differ, and so does the digest
+ * that 3.6 and later append.
+ */
+import { JuteReader } from "./client/jute";
+import { decodeTxn, listTxnChanges, type TreeChange, type Txn } from "./files/txn";
+import { OpCode } from "./files/txn-types";
+import { extendSessionTimeout, RELAYED_SESSION_EXTENSION_MS } from "./timeouts";
+import { RELAYED_TXN_LOCATION, toRelayedSession } from "./transaction";
+
+/**
+ * `higher child version` means the same effect, except that later sequential znodes get higher numbers. A leader of
+ * 3.4.5 forgets a create when it rolls back a failed multi, and logs that child version a second time (ZOOKEEPER-1624).
+ * No request reproduces this, and sequence numbers may have gaps anyway.
+ */
+export type TxnComparison = "same" | "higher child version" | "different";
+
+/** Compares two transactions that have not failed. */
+export function compareTxns(original: Txn, replayed: Txn): TxnComparison {
+  if (toRelayedSession(original.clientId) !== replayed.clientId) return "different";
+  if (isSessionTxn(original) || isSessionTxn(replayed))
+    return isSameSessionTxn(original, replayed) ? "same" : "different";
+  if (haveSameFields(original, replayed)) return "same";
+
+  const expected = listTxnChanges(RELAYED_TXN_LOCATION, original);
+  const found = listTxnChanges(RELAYED_TXN_LOCATION, replayed);
+  if (expected.length !== found.length) return "different";
+  const results = expected.map((change, index) => compareChanges(change, found[index] as TreeChange));
+  if (results.includes("different")) return "different";
+  return results.includes("higher child version") ? "higher child version" : "same";
+}
+
+function isSessionTxn({ type }: Txn): boolean {
+  return type === OpCode.createSession || type === OpCode.closeSession;
+}
+
+function isSameSessionTxn(original: Txn, replayed: Txn): boolean {
+  if (original.type !== replayed.type) return false;
+  if (original.type === OpCode.closeSession) return true;
+  const timeoutMs = extendSessionTimeout(original.body.readInt32BE(), RELAYED_SESSION_EXTENSION_MS);
+  return replayed.body.readInt32BE() === timeoutMs;
+}
+
+function haveSameFields(original: Txn, replayed: Txn): boolean {
+  if (original.type !== replayed.type) return false;
+  const { byteLength } = decodeTxn(RELAYED_TXN_LOCATION, original);
+  return original.body.subarray(0, byteLength).equals(replayed.body.subarray(0, byteLength));
+}
+
+function compareChanges(original: TreeChange, replayed: TreeChange): TxnComparison {
+  if (formatChange(original) !== formatChange(replayed)) return "different";
+  if (original.kind !== "create" || replayed.kind !== "create") return "same";
+  if (replayed.parentCversion === original.parentCversion) return "same";
+  return replayed.parentCversion > original.parentCversion ? "higher child version" : "different";
+}
+
+/** Returns a canonical text of every field but the parent's child version. */
+function formatChange(change: TreeChange): string {
+  return JSON.stringify([
+    change.kind,
+    change.path,
+    "data" in change && change.data?.toString("base64"),
+    "acl" in change && listDistinctAclEntries(change.acl),
+    "version" in change && change.version,
+    "ephemeralOwner" in change && String(change.ephemeralOwner),
+  ]);
+}
+
+/**
+ * A leader drops repeated entries before it expands `auth` (`PrepRequestProcessor.fixupACL`), so the original may list
+ * an entry twice where the replayed transaction lists it once.
+ */
+function listDistinctAclEntries(acl: Buffer): string[] {
+  const reader = new JuteReader(acl);
+  return [...new Set(reader.vector(() => JSON.stringify([reader.int(), reader.string(), reader.string()])))];
+}
