@@ -425,7 +425,54 @@ const CUTOVER_MUTANTS: readonly Mutant[] = [
   },
 ];
 
+const EQUAL_DATA_TESTS = "test/unit/model/equal-data.test.ts";
+
+/** Each removes a part of the proof that the data is equal, which the tests notice by sabotaging the relay. */
+const EQUAL_DATA_MUTANTS: readonly Mutant[] = [
+  {
+    name: "equal data: the drained transactions are not compared",
+    file: "core/zookeeper/steps/cutover/cutover.ts",
+    text: "relay.verifyTail(transactions)",
+    instead: "Promise.resolve({ transactions: 0, hasHigherChildVersions: false })",
+    caughtBy: EQUAL_DATA_TESTS,
+    title: "skip one",
+  },
+  {
+    name: "equal data: a skipped last transaction goes unnoticed",
+    file: "core/zookeeper/relay/log-comparison.ts",
+    text: "if (missing) throw",
+    instead: "if (missing && extra) throw",
+    caughtBy: EQUAL_DATA_TESTS,
+    title: "skip one",
+  },
+  {
+    name: "equal data: a repeated request that fails goes unnoticed",
+    file: "core/zookeeper/relay/log-comparison.ts",
+    text: "isRelayed(header) && !isLateRequestCode(code)",
+    instead: "isRelayed(header) && isLateRequestCode(code)",
+    caughtBy: EQUAL_DATA_TESTS,
+    title: "repeat one",
+  },
+  {
+    name: "equal data: an altered transaction goes unnoticed",
+    file: "core/zookeeper/relay/log-comparison.ts",
+    text: 'if (comparison === "different") throw',
+    instead: 'if (comparison === "different" && index < 0) throw',
+    caughtBy: EQUAL_DATA_TESTS,
+    title: "alter one",
+  },
+  {
+    name: "equal data: the comparison trusts the position of an earlier relay",
+    file: "core/zookeeper/relay/relay.ts",
+    text: "new LogComparison(options, start,",
+    instead: "new LogComparison(options, { ...start, from: this.applier.position, to: this.applier.zxid },",
+    caughtBy: EQUAL_DATA_TESTS,
+    title: "unnoticed divergence",
+  },
+];
+
 export const MUTANTS: readonly Mutant[] = [
+  ...EQUAL_DATA_MUTANTS,
   ...TRUST_MUTANTS,
   ...DATA_LOSS_MUTANTS,
   ...CUTOVER_MUTANTS,

@@ -97,6 +97,7 @@ async function waitUntilCaughtUp(relay: Relay, from: Ensemble): Promise<void> {
     const { position, behind } = relay.progress();
     return position >= last ? undefined : `it lacks ${behind} transactions`;
   });
+  await relay.verify({ atLeast: last });
 }
 
 test("the trees are equal after the relay and both leaders are killed during replication", async () => {

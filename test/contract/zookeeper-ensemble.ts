@@ -223,13 +223,15 @@ const LOGBACK = `<configuration>
 `;
 
 /**
- * Stops an ensemble, and replays the ends of its servers' logs as a cutover does.
+ * Stops an ensemble, replays the ends of its servers' logs and proves that nothing differs, as a cutover does.
  * @returns its last zxid
  */
 export async function stopAndDrain(ensemble: Ensemble, relay: Relay): Promise<bigint> {
   const tails = await Promise.all(ensemble.servers.map(({ server }) => LogTail.locate(server)));
   const checkpoint = await relay.catchUp(new Deadline(60_000));
   if (!checkpoint) throw new Error("the relay has not caught up");
+  await relay.confirmCommitted();
+  const verified = await relay.verify({ atLeast: checkpoint.zxid });
   await ensemble.stopFollowersThenLeader();
   const drained = await Promise.all(
     tails.map(async (tail) => {
@@ -237,6 +239,8 @@ export async function stopAndDrain(ensemble: Ensemble, relay: Relay): Promise<bi
       return tail.drain({ logs: logs.map(({ name }) => name) });
     }),
   );
-  await relay.replayTail(mergeLogTails(drained, getEpoch(checkpoint.zxid), relay.lastSubmitted));
+  const tail = mergeLogTails(drained, getEpoch(checkpoint.zxid), verified.from);
+  await relay.replayTail(tail);
+  await relay.verifyTail(tail);
   return relay.lastSubmitted;
 }

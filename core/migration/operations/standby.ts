@@ -47,6 +47,8 @@ import { requireOutcomeVerified } from "./verification";
 import { prepareMigration } from "../prepare/migration";
 
 const LOG_INTERVAL_MS = 60_000;
+/** How often the logs are compared. A busy ensemble may purge a log within a minute of writing it. */
+const VERIFY_INTERVAL_MS = 10_000;
 /** The time between two attempts. It is well below the two minutes for which a 3.4 replica keeps its sessions. */
 const RETRY_DELAY_MS = 5_000;
 
@@ -259,9 +261,15 @@ async function keepReplicating(session: Session, replica: Ensemble): Promise<nev
   ended.catch(() => undefined);
   for (;;) {
     const before = sampleProgress(relay);
-    const minute = pause(LOG_INTERVAL_MS, undefined, { signal: runtime.ending }).catch(() => undefined);
-    await Promise.race([ended, minute]);
-    session.lost.throwIfAborted();
+    for (let waitedMs = 0; waitedMs < LOG_INTERVAL_MS; waitedMs += VERIFY_INTERVAL_MS) {
+      const { position } = relay.progress();
+      const interval = pause(VERIFY_INTERVAL_MS, undefined, { signal: runtime.ending }).catch(
+        () => undefined,
+      );
+      await Promise.race([ended, interval]);
+      session.lost.throwIfAborted();
+      if (relay.progress().position !== position) await relay.verify();
+    }
     for (const { message } of await restoreReplicas(session, replica)) progress.log(message);
     showProgress(progress, formatProgress(before, sampleProgress(relay)));
   }

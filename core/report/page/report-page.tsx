@@ -80,12 +80,14 @@ export function renderReportPage(report: Report): string {
 
 function listFigures(report: Report): Row[] {
   const { writePause, clientPause, whole, verifications } = report;
-  const znodes = verifications.findLast(({ compared }) => "znodes" in compared)?.compared["znodes"];
+  const findCompared = (key: string) =>
+    verifications.findLast(({ compared }) => key in compared)?.compared[key] ?? "";
   const atLeast = clientPause?.isUnconfirmed ? "at least " : "";
   const figures: Row[] = [
     ["writes paused", writePause ? atLeast + formatDuration(writePause.seconds) : ""],
     ["ZooKeeper unavailable", clientPause ? atLeast + formatDuration(clientPause.seconds) : ""],
-    ["znodes verified", znodes ?? ""],
+    ["znodes verified", findCompared("znodes")],
+    ["later transactions verified", findCompared("transactions")],
     ["from the first step to the last", formatDuration(whole.seconds)],
     ["steps done", formatStepCount(report)],
   ];

@@ -4,7 +4,8 @@
  * The sender chooses a request's cxid, and the server logs it. The relay sets the cxid to a *mark*: the low bits of the
  * epoch and counter of the original zxid. A mark identifies the zxid only relative to a known earlier zxid, so the
  * relay periodically sends a *milestone*, a request whose session id is a full zxid. The milestone fails because no
- * such session exists, so it changes nothing, but is logged like every failed request.
+ * such session exists, so it changes nothing, but is logged like every failed request. The comparison of the logs
+ * (`relay/log-comparison.ts`) records its own position in the same way.
  */
 import { randomInt } from "node:crypto";
 import { Code } from "./client/errors";
@@ -78,6 +79,48 @@ export function createMilestoneRequest(zxid: bigint): FailingRequest {
  */
 export function createBarrierRequest(): FailingRequest {
   return { session: BigInt(randomInt(2 ** 47)), cxid: MILESTONE_CXID - 1 };
+}
+
+/** A point up to which the logs of both ensembles are known to be equal. */
+export interface VerifiedPosition {
+  /** The zxid on the ensemble that is replicated. */
+  readonly from: bigint;
+  /** The zxid on the destination. */
+  readonly to: bigint;
+  /** The number of transactions between the seed and this point. */
+  readonly transactions: number;
+}
+
+/** The cxids of the three requests that record a {@link VerifiedPosition}, in the order in which they are sent. */
+const VERIFIED_CXIDS = { from: MILESTONE_CXID - 3, to: MILESTONE_CXID - 4, transactions: MILESTONE_CXID - 5 };
+
+export function createVerifiedPositionRequests({
+  from,
+  to,
+  transactions,
+}: VerifiedPosition): FailingRequest[] {
+  return [
+    { session: from, cxid: VERIFIED_CXIDS.from },
+    { session: to, cxid: VERIFIED_CXIDS.to },
+    { session: BigInt(transactions), cxid: VERIFIED_CXIDS.transactions },
+  ];
+}
+
+/** Finds the last complete {@link VerifiedPosition} in the destination's log. Add transactions in order. */
+export class VerifiedPositionReader {
+  position: VerifiedPosition | undefined;
+  private from: bigint | undefined;
+  private to: bigint | undefined;
+
+  add(payload: Buffer): void {
+    const { clientId: value, cxid, type } = parseTxnHeader(payload);
+    if (type !== OpCode.error) return;
+    const { from, to } = this;
+    if (cxid === VERIFIED_CXIDS.from) [this.from, this.to] = [value, undefined];
+    else if (cxid === VERIFIED_CXIDS.to) this.to = value;
+    else if (cxid === VERIFIED_CXIDS.transactions && from !== undefined && to !== undefined)
+      this.position = { from, to, transactions: Number(value) };
+  }
 }
 
 export function isResultOfRequest(header: TxnHeader, { session, cxid }: FailingRequest): boolean {

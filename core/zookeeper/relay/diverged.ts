@@ -23,6 +23,14 @@ export function mismatchError(txn: Txn, replayed: Txn): Refusal {
   );
 }
 
+export function missingTxnError(txn: Txn): Refusal {
+  return divergedError(`Its log lacks ${describeTxn(txn)}.`);
+}
+
+export function extraTxnError(txn: Txn): Refusal {
+  return divergedError(`Its log has ${describeTxn(txn)}, which the active ensemble lacks.`);
+}
+
 export function foreignWriteError(txn: Txn): Refusal {
   return divergedError(
     `It has ${describeTxn(txn)}, by session ${formatZxid(txn.clientId)}, which was not replicated. Make sure that no client writes there.`,
@@ -49,7 +57,7 @@ function divergedError(evidence: string): Refusal {
     {
       code: "live-diverged",
       where: "the replicating ensemble",
-      message: `Its data differs from that of the active ensemble, so it must not serve clients. ${evidence}`,
+      message: `its data differs from that of the active ensemble, so it must not serve clients. ${evidence}`,
       ...advise`Run ${SAME_COMMAND} again, which copies the data again. If this keeps happening, use strategy snapshot.`,
     },
   ]);

@@ -30,10 +30,14 @@ export class LogTail {
   /** The highest zxid that has been read from this server, or 0. */
   lastZxid = 0n;
 
-  /** @param position the beginning of a record. Undefined if the server has no log yet. */
+  /**
+   * @param position the beginning of a record. Undefined if the server has no log yet.
+   * @param prefetched transactions before `position` that belong to the tail
+   */
   private constructor(
     readonly server: Server,
-    public position: LogPosition | undefined,
+    readonly position: LogPosition | undefined,
+    private readonly prefetched: readonly Buffer[] = [],
   ) {}
 
   /** Finds a record near the end of a running server's logs. */
@@ -46,23 +50,33 @@ export class LogTail {
     return new LogTail(server, undefined);
   }
 
-  /** Moves past the transactions up to `zxid`, which the relay has replayed. The server may be running. */
-  async skipTo(zxid: bigint): Promise<void> {
+  /**
+   * Reads ahead while the server is running, so that little is left for the pause.
+   * @param range.after transactions up to this zxid are not needed
+   * @param range.upTo a zxid that the relay has replayed
+   * @returns a tail that continues after `range.upTo`
+   */
+  async prefetch({ after, upTo }: { readonly after: bigint; readonly upTo: bigint }): Promise<LogTail> {
     const { logs } = await listServerFiles(this.server.host, this.server.ensemble);
     const files = { logs: logs.map(({ name }) => name) };
-    for await (const { payload, position } of this.readRecords(files, { isFrozen: false })) {
-      if (readTxnZxid(payload) > zxid) return;
-      this.position = position;
+    const prefetched: Buffer[] = [];
+    let { position } = this;
+    for await (const record of this.readRecords(files, { isFrozen: false })) {
+      const zxid = readTxnZxid(record.payload);
+      if (zxid > upTo) break;
+      if (zxid > after) prefetched.push(record.payload);
+      ({ position } = record);
     }
+    return Object.assign(new LogTail(this.server, position, prefetched), { lastZxid: this.lastZxid });
   }
 
   /**
-   * Reads all remaining transactions.
+   * Returns the prefetched transactions, and reads all remaining ones.
    * @param files what the freeze has returned for {@link position}
    * @throws MigrationError if a log is missing or corrupt
    */
   async drain(files: FrozenFiles): Promise<Buffer[]> {
-    const transactions: Buffer[] = [];
+    const transactions = [...this.prefetched];
     for await (const { payload } of this.readRecords(files, { isFrozen: true })) transactions.push(payload);
     return transactions;
   }

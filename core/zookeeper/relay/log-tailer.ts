@@ -8,12 +8,15 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { HostUnreachable, ifReachable, Refusal } from "../../engine/errors";
+import { Deadline } from "../../host/deadline";
 import type { Server } from "../server/ensemble";
 import { BrokenFileError } from "../protocol/files/broken-file";
+import { getEpoch } from "../protocol/files/zxid-order";
 import type { LogPosition } from "../server/data/walk-logs";
 import { isLeaderMode } from "../protocol/srvr";
 import { LogReader } from "./log-reader";
 import { LeaderBehindError } from "./observer";
+import { LEADER_SILENCE_TIMEOUT_MS, leaderSilentProblem } from "./peers";
 
 /** 3.4 servers log every `srvr` command, so polling is fast only just before the cutover. */
 const POLL_INTERVAL_MS = { usually: 250, hurried: 25 };
@@ -76,8 +79,42 @@ export class LogTailer {
     }
   }
 
-  private get last(): bigint {
+  /**
+   * Returns the next transactions, or none once `upTo` has been reached. Use either this or {@link streamTransactions}.
+   * @param upTo a zxid that the ensemble has committed
+   * @throws Refusal if no server has the next transaction, or if the ensemble has no leader for a minute
+   */
+  async readNext(upTo: bigint, signal: AbortSignal): Promise<Buffer[]> {
+    const deadline = new Deadline(LEADER_SILENCE_TIMEOUT_MS);
+    // Within an epoch, every log is a prefix of the leader's. Not asking for the leader saves round trips in the pause.
+    const { reader } = this;
+    let from =
+      reader && getEpoch(reader.last) === getEpoch(upTo) ? { server: reader.server, zxid: upTo } : undefined;
+    for (; !this.hasReached(upTo); from = undefined) {
+      signal.throwIfAborted();
+      if (deadline.remaining() === 0) throw new Refusal([leaderSilentProblem(this.servers)]);
+      from ??= await this.chooseLogSourceServer();
+      if (from) {
+        const batches = this.readCommitted({ ...from, zxid: from.zxid < upTo ? from.zxid : upTo }, signal);
+        const { value: batch } = await batches.next();
+        await batches.return();
+        if (batch) {
+          this.gaps.clear();
+          return batch;
+        }
+      }
+      if (!this.hasReached(upTo)) await pause(POLL_INTERVAL_MS.hurried);
+    }
+    return [];
+  }
+
+  /** The last transaction that was read. */
+  get last(): bigint {
     return this.reader?.last ?? this.after;
+  }
+
+  hasReached(zxid: bigint): boolean {
+    return this.reader?.hasReached(zxid) ?? this.after >= zxid;
   }
 
   /**
@@ -85,7 +122,7 @@ export class LogTailer {
    * current even while the reader is far behind.
    */
   private async *readCommitted(
-    { server, zxid }: ServingServer,
+    { server, zxid }: Pick<ServingServer, "server" | "zxid">,
     signal: AbortSignal,
   ): AsyncGenerator<Buffer[], void, void> {
     const until = performance.now() + POLL_INTERVAL_MS.usually;

@@ -25,7 +25,8 @@ export class MiscountedParents {
       if (!parents) this.parentsBySession.set(txn.clientId, new Set());
     } else if (txn.type === OpCode.closeSession) {
       this.parentsBySession.delete(txn.clientId);
-      if (!parents || this.miscounted === "any" || this.miscounted.size > MAX_PARENTS) this.miscounted = "any";
+      if (!parents || this.miscounted === "any" || this.miscounted.size > MAX_PARENTS)
+        this.miscounted = "any";
       else for (const path of parents) this.miscounted.add(path);
     } else if (parents) {
       for (const change of listTxnChanges(RELAYED_TXN_LOCATION, txn))

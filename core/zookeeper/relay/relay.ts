@@ -3,17 +3,20 @@
  * destination moments later, in the same session. See docs/internals/replication.md.
  *
  * The relay keeps no state of its own. If it is killed at any point, the next relay resumes from the position recorded
- * in the destination's log.
+ * in the destination's log. Nothing relies on that position being right: a cutover commits only after
+ * {@link Relay.verify} and {@link Relay.verifyTail} have compared the logs of both ensembles.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Deadline } from "../../host/deadline";
 import type { Server } from "../server/ensemble";
-import { getEpoch } from "../protocol/files/zxid-order";
+import { getEpoch, maxZxid } from "../protocol/files/zxid-order";
 import { readTxnZxid } from "../protocol/files/txn";
-import { droppedTailError } from "./diverged";
+import type { VerifiedPosition } from "../protocol/mark";
+import { droppedTailError, isDivergence } from "./diverged";
+import { LogComparison, type ComparisonResult } from "./log-comparison";
 import { LogTailer, type Bookmark, type Checkpoint } from "./log-tailer";
 import type { Peer } from "./peers";
-import { countTxnsBetween, readReplicationStatus } from "./status";
+import { countTxnsBetween, findVerifiedPosition, readReplicationStatus } from "./status";
 import { TxnApplier, type EndedSessions } from "./txn-applier";
 import { createsExpiringZnode } from "../protocol/transaction";
 
@@ -39,6 +42,11 @@ export interface RelayProgress {
   readonly verified: number;
 }
 
+interface VerifyOptions {
+  readonly atLeast?: bigint;
+  readonly onProgress?: (transactions: number) => void;
+}
+
 const RELEASE_TIMEOUT_MS = 2_000;
 const CATCH_UP_POLL_MS = 10;
 
@@ -50,6 +58,10 @@ export class Relay {
   private readonly tailer: LogTailer;
   /** The last transaction that the old ensemble is known to have committed. A drained tail goes beyond it. */
   private lastCommitted: bigint;
+  /** The destination's zxid when this relay started. */
+  private readonly startZxid: bigint;
+  /** Created on first use, because a relay that resumes a commit only ends the sessions. */
+  private comparison: LogComparison | undefined;
   private hasExpiring = false;
   /** Whether replication is paused while the destination restarts with container and TTL expiry turned off. */
   isSuspendingExpiry = false;
@@ -61,10 +73,11 @@ export class Relay {
     private readonly applier: TxnApplier,
   ) {
     this.lastCommitted = applier.position;
+    this.startZxid = applier.zxid;
     this.tailer = new LogTailer(options.from, applier.position, options.bookmark);
     this.applying = applier.run(this.end.signal);
     this.tailing = this.relayTransactions();
-    this.waitUntilEnded().catch((error: Error) => (this.failure = error));
+    this.waitUntilEnded().catch((error: Error) => (this.failure ??= error));
   }
 
   /**
@@ -124,6 +137,31 @@ export class Relay {
   }
 
   /**
+   * Compares the logs of both ensembles as far as the destination has confirmed the transactions, while replication
+   * continues. Each call continues where the last one has ended, also that of an earlier process.
+   * @param options.atLeast a committed zxid of the old ensemble that the destination must have by now
+   * @param options.onProgress receives the number of transactions that were compared since the seed
+   * @throws Refusal if the ensembles have diverged, or if their logs cannot be read
+   */
+  async verify({ atLeast, onProgress }: VerifyOptions = {}): Promise<VerifiedPosition> {
+    const { position, zxid: to } = this.applier;
+    const from = maxZxid([atLeast, position < this.lastCommitted ? position : this.lastCommitted]);
+    const verified = await this.compareLogs((comparison) => comparison.compareUpTo({ from, to }, onProgress));
+    this.applier.recordVerifiedPosition(verified);
+    return verified;
+  }
+
+  /**
+   * Proves that the destination has exactly the transactions of a frozen ensemble. Call it after {@link replayTail}.
+   * @param tail every transaction after the position that {@link verify} has returned last
+   * @throws Refusal if the ensembles have diverged
+   */
+  verifyTail(tail: readonly Buffer[]): Promise<ComparisonResult> {
+    const { zxid } = this.applier;
+    return this.compareLogs((comparison) => comparison.compareTail(tail, zxid));
+  }
+
+  /**
    * Replays the transactions that a cutover has drained from frozen servers, and waits until the destination has
    * committed them. If the cutover is aborted, replication continues after them.
    */
@@ -175,6 +213,25 @@ export class Relay {
     this.sourceEnd.abort();
     this.end.abort();
     await Promise.allSettled([this.tailing, this.applying]);
+  }
+
+  /** A comparison has read past the difference that it reports, so every later call must fail too. */
+  private async compareLogs<Result>(
+    compare: (comparison: LogComparison) => Promise<Result>,
+  ): Promise<Result> {
+    if (this.failure) throw this.failure;
+    if (!this.comparison) {
+      const { to, seed } = this.options;
+      const start = await findVerifiedPosition(to, this.startZxid, seed);
+      const options = { ...this.options, to: to.map(({ server }) => server) };
+      this.comparison ??= new LogComparison(options, start, this.end.signal);
+    }
+    try {
+      return await compare(this.comparison);
+    } catch (error) {
+      if (isDivergence(error)) this.failure = error as Error;
+      throw error;
+    }
   }
 
   private async relayTransactions(): Promise<void> {

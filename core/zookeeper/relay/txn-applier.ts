@@ -24,6 +24,7 @@ import { MiscountedParents } from "./miscounted-parents";
 import { observeCommits, RECONNECT_DELAY_MS, type ObserveCommitsOptions } from "./observe-commits";
 import {
   createBarrierRequest,
+  createVerifiedPositionRequests,
   parseTxnHeader,
   isForeignWrite,
   isRelayed,
@@ -34,6 +35,7 @@ import {
   RESTORED_AT_CUTOVER_CXID,
   type FailingRequest,
   type TxnHeader,
+  type VerifiedPosition,
 } from "../protocol/mark";
 import type { Observer } from "./observer";
 import { findLeaderPeer, LEADER_SILENCE_TIMEOUT_MS, leaderSilentProblem, type Peer } from "./peers";
@@ -310,6 +312,13 @@ export class TxnApplier {
     }
   }
 
+  /** Writes the position into the destination's log. If that is lost, a later comparison only begins earlier. */
+  recordVerifiedPosition(position: VerifiedPosition): void {
+    const requests = createVerifiedPositionRequests(position);
+    this.connection?.send(Buffer.concat(requests.map(encodeAlwaysFailingRequest)));
+    this.sinceMilestone += requests.length;
+  }
+
   /**
    * Shortens how long each touch keeps a session alive. Call this at the commit. If the run is interrupted
    * from then on, sessions survive only for minutes.
@@ -367,7 +376,7 @@ export class TxnApplier {
   private async waitForEvent(): Promise<void> {
     if (!this.failure) {
       const woken = new Promise<void>((resolve) => this.waiting.push(resolve));
-      const stalledError = () => new Refusal([leaderSilentProblem(this.peers)]);
+      const stalledError = () => new Refusal([leaderSilentProblem(this.peers.map(({ server }) => server))]);
       await (this.isWaitingLimited
         ? new Deadline(LEADER_SILENCE_TIMEOUT_MS).race(woken, stalledError)
         : woken);

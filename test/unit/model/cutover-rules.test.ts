@@ -153,7 +153,9 @@ test("logs that end before a committed transaction abort the cutover", async () 
   const { cluster, up, listViolations } = await setUp();
   writeOnSource(cluster);
   // The frozen servers' logs yield no records, as if the servers wrote to another directory.
-  jest.spyOn(LogTail.prototype, "skipTo").mockResolvedValue();
+  jest.spyOn(LogTail.prototype, "prefetch").mockImplementation(async function (this: LogTail) {
+    return this;
+  });
   jest.spyOn(LogTail.prototype, "drain").mockResolvedValue([]);
   expect(String(await up())).toMatch(/logs that end before.*\[cutover-aborted\]/s);
   expect(listViolations("source")).toEqual([]);

@@ -71,14 +71,19 @@ export async function runPulumiUp(cluster: Cluster, command: Command): Promise<s
 
 /**
  * Runs `standby` towards the command's active side, and kills it once it is ready.
+ * @param options.times how often it must become ready
  * @returns the message of the error that the user sees, if it has failed
  */
-export async function runStandbyUntilReady(cluster: Cluster, command: Command): Promise<string | undefined> {
+export async function runStandbyUntilReady(
+  cluster: Cluster,
+  command: Command,
+  { times = 1 } = {},
+): Promise<string | undefined> {
   const { configure = (args) => args } = command;
   const killed = new Error("the process is killed here");
   const log = (line: string) => {
     command.log?.(line);
-    if (line.startsWith("ready: ")) throw killed;
+    if (line.startsWith("ready: ") && --times === 0) throw killed;
   };
   const loadArgs = async () => configure(getMigrationArgs(command));
   try {

@@ -1,6 +1,6 @@
 /**
- * The part of a live cutover that can be aborted: freeze `from`, drain its logs into the destination, and pin it.
- * `commit.ts` then opens the destination. docs/internals/cutover.md lists the safety rules.
+ * The part of a live cutover that can be aborted: freeze `from`, drain its logs into the destination, prove that
+ * the logs of both are equal, and pin it. `commit.ts` then opens the destination. docs/internals/cutover.md lists the safety rules.
  *
  * An attempt has `maxPauseSeconds`. The hosts enforce that limit themselves, so it holds if this process dies. An aborted
  * attempt is a normal outcome: the same processes serve on, with their sessions, and the cutover is tried again.
@@ -56,10 +56,15 @@ export const cutover = defineMoveStep({
     ...pinResultSchema.shape,
     /** How long each aborted attempt paused writes, from its freeze to a confirmed write, in milliseconds. */
     abortedMs: z.array(z.number()),
+    /** How many transactions since the seed were compared in the logs of both ensembles. Absent before 0.6.0. */
+    transactions: z.int().optional(),
+    /** See `higher child version` in `compare-txns.ts`. */
+    hasHigherChildVersions: z.literal(true).optional(),
   }),
   describe: ({ from }) => ({
     action: `freeze the ${from.side}, replay its last transactions and pin it; abort if that takes too long`,
-    verifies: "each replicated transaction had the same result on both ensembles",
+    verifies:
+      "the logs of both ensembles have the same transactions since the seed, in order and with the same effect",
   }),
   observe: createAlwaysApplyObserver("nothing is missing", "no cutover yet"),
   async apply(context) {
@@ -97,6 +102,8 @@ interface PreparedAttempt {
   readonly relay: Relay;
   /** The relay has replayed everything up to this point, so only the same epoch is left to drain. */
   readonly checkpoint: Checkpoint;
+  /** The logs of both ensembles are equal up to this zxid of `from`, which is not before the checkpoint's last transaction. */
+  readonly verifiedZxid: bigint;
   /** By server name. A server that is missing is frozen, but neither drained nor pinned. */
   readonly tails: ReadonlyMap<string, LogTail>;
 }
@@ -120,24 +127,30 @@ async function prepareAttempt(options: AttemptOptions): Promise<PreparedAttempt>
     fence.run(fence.names, warmUpAndLocate, patience),
     runUntilEnough(to.servers, ({ host }) => host.warmUp(), { ...patience, isEnough: () => true }),
   ]);
-  const tails = fence.requireEnough("readable", located);
+  const tails = new Map(fence.requireEnough("readable", located));
   await requireLimitWithinReach(options);
 
-  const deadline = new Deadline(READY_TIMEOUT_MS);
-  const giveUp = (found: string) => () => createNotReadyError(found, abortedMs);
-  await deadline.race(
-    relay.confirmCommitted(),
-    giveUp(`the ${to.side} (${formatServers(to)}) commits no transactions`),
-  );
-  const checkpoint = await relay.catchUp(deadline);
+  const requireCommits = () =>
+    new Deadline(READY_TIMEOUT_MS).race(relay.confirmCommitted(), () =>
+      createNotReadyError(`the ${to.side} (${formatServers(to)}) commits no transactions`, abortedMs),
+    );
+  await requireCommits();
+  // The logs are compared twice, so that the pause is left with only what clients write during the second, short pass.
+  await relay.verify();
+  const checkpoint = await relay.catchUp(new Deadline(READY_TIMEOUT_MS));
   if (!checkpoint)
     throw createNotReadyError(
       `the ${fence.ensemble.side} has no leader whose log can be followed`,
       abortedMs,
     );
-  const skipReplayed = async ({ name }: Server) => tails.get(name)?.skipTo(relay.lastSubmitted);
-  await fence.run([...tails.keys()], skipReplayed, patience);
-  return { fence, relay, checkpoint, tails };
+  await requireCommits();
+  const { from: verifiedZxid } = await relay.verify({ atLeast: checkpoint.zxid });
+
+  const prefetch = async ({ name }: Server) =>
+    tails.get(name)?.prefetch({ after: verifiedZxid, upTo: relay.lastSubmitted });
+  for (const [name, prefetched] of (await fence.run([...tails.keys()], prefetch, patience)).results)
+    if (prefetched) tails.set(name, prefetched);
+  return { fence, relay, checkpoint, verifiedZxid, tails };
 }
 
 /** One sample within the limit is enough, so that a busy machine delays the cutover but does not prevent it. */
@@ -172,7 +185,7 @@ async function abortAttempt({ fence, checkpoint }: PreparedAttempt): Promise<Dat
 
 /** The write pause begins here. @throws MigrationError if the attempt has to be aborted */
 async function freezeDrainAndPin(attempt: PreparedAttempt, deadline: Deadline) {
-  const { fence, relay, checkpoint, tails } = attempt;
+  const { fence, relay, checkpoint, verifiedZxid, tails } = attempt;
   const withinLimit = <Result>(what: string, work: Promise<Result>) =>
     deadline.race(
       work,
@@ -190,17 +203,26 @@ async function freezeDrainAndPin(attempt: PreparedAttempt, deadline: Deadline) {
   );
   requireCheckpointLogged(attempt, [...drained.keys()]);
 
-  const transactions = mergeLogTails(drained.values(), getEpoch(checkpoint.zxid), relay.lastSubmitted);
+  const transactions = mergeLogTails(drained.values(), getEpoch(checkpoint.zxid), verifiedZxid);
   await withinLimit("the last transactions were being replayed", relay.replayTail(transactions));
 
-  // The destination is asked once more, at no cost in time, because after the commit its loss would be an outage.
+  // Two checks run beside the pin, at no cost in time, because an abort takes the pin back. One completes the proof that
+  // the data is equal. The other asks the destination once more, because after the commit its loss would be an outage.
   const pinnedAt = new Date().toISOString();
-  const [pinned] = await withinLimit(
+  const [pinned, compared] = await withinLimit(
     "the servers were being pinned",
-    Promise.all([fence.pin([...drained.keys()]), relay.confirmCommitted()]),
+    Promise.all([fence.pin([...drained.keys()]), relay.verifyTail(transactions), relay.confirmCommitted()]),
   );
   const [lastZxid, zxid] = [relay.lastSubmitted.toString(), relay.destinationZxid.toString()];
-  return { fences: fence.fences, pinned, pinnedAt, lastZxid, zxid };
+  return {
+    fences: fence.fences,
+    pinned,
+    pinnedAt,
+    lastZxid,
+    zxid,
+    transactions: compared.transactions,
+    hasHigherChildVersions: compared.hasHigherChildVersions || undefined,
+  };
 }
 
 /**

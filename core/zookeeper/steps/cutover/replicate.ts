@@ -1,6 +1,6 @@
 /**
- * Replicates `from` to `to`. The step is done when the lag is small, and the relay keeps running in the background
- * until the cutover.
+ * Replicates `from` to `to`. The step is done when the lag is small and the logs of both are equal so far. The relay
+ * keeps running in the background until the cutover.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { z } from "zod";
@@ -10,7 +10,7 @@ import type { Step } from "../../../engine/step";
 import { defineMoveStep } from "../definition/define-step";
 import { formatServers, type Ensemble } from "../../server/ensemble";
 import type { MoveArgs, MoveFacts } from "../definition/move";
-import type { RelayProgress } from "../../relay/relay";
+import type { Relay, RelayProgress } from "../../relay/relay";
 import { endRelay, ensureRelay, relayParams, getRunningRelay } from "./running-relay";
 
 export function replicateStep(move: MoveArgs, facts: MoveFacts): Step {
@@ -53,7 +53,10 @@ export const replicate = defineMoveStep({
   describe: ({ params }) =>
     params.again
       ? { action: "check that replication is live" }
-      : { action: `replicate from ${params.donor} until caught up`, undo: "stop replicating" },
+      : {
+          action: `replicate from ${params.donor} until caught up, and compare the logs`,
+          undo: "stop replicating",
+        },
   async observe({ runtime, params }) {
     const relay = getRunningRelay(runtime);
     if (!relay) return { done: false, found: "not replicating" };
@@ -63,28 +66,45 @@ export const replicate = defineMoveStep({
     return { done, found: `${behind} transactions behind` };
   },
   async apply(context) {
-    const { log } = context;
     const relay = await ensureRelay(context);
-    const failed = relay.waitUntilEnded();
-    failed.catch(() => {});
-    let smallestLag = { behind: Infinity, at: performance.now() };
-    let lastLogged = { ...relay.progress(), at: performance.now() };
-    for (;;) {
-      await Promise.race([failed, pause(POLL_INTERVAL_MS)]);
-      const now = performance.now();
-      const progress = relay.progress();
-      if (relay.isReady && !relay.isSuspendingExpiry && progress.behind <= CAUGHT_UP_LAG_TXNS) return;
-      if (progress.behind < smallestLag.behind || relay.isSuspendingExpiry)
-        smallestLag = { behind: progress.behind, at: now };
-      if (now > smallestLag.at + STALL_TIMEOUT_MS)
-        throw relay.isReady ? buildTooSlowRefusal(progress) : buildNoLeaderRefusal(context.from);
-      if (now < lastLogged.at + LOG_INTERVAL_MS) continue;
-      log(formatProgress(lastLogged, { ...progress, at: now }));
-      lastLogged = { ...progress, at: now };
-    }
+    await awaitCaughtUp(relay, context);
+    await relay.verify({ onProgress: createComparisonLogger(context.log) });
+    await awaitCaughtUp(relay, context);
   },
   undo: ({ runtime }) => endRelay(runtime),
 });
+
+async function awaitCaughtUp(
+  relay: Relay,
+  { from, log }: { readonly from: Ensemble; log(line: string): void },
+): Promise<void> {
+  const failed = relay.waitUntilEnded();
+  failed.catch(() => {});
+  let smallestLag = { behind: Infinity, at: performance.now() };
+  let lastLogged = { ...relay.progress(), at: performance.now() };
+  for (;;) {
+    await Promise.race([failed, pause(POLL_INTERVAL_MS)]);
+    const now = performance.now();
+    const progress = relay.progress();
+    if (relay.isReady && !relay.isSuspendingExpiry && progress.behind <= CAUGHT_UP_LAG_TXNS) return;
+    if (progress.behind < smallestLag.behind || relay.isSuspendingExpiry)
+      smallestLag = { behind: progress.behind, at: now };
+    if (now > smallestLag.at + STALL_TIMEOUT_MS)
+      throw relay.isReady ? buildTooSlowRefusal(progress) : buildNoLeaderRefusal(from);
+    if (now < lastLogged.at + LOG_INTERVAL_MS) continue;
+    log(formatProgress(lastLogged, { ...progress, at: now }));
+    lastLogged = { ...progress, at: now };
+  }
+}
+
+function createComparisonLogger(log: (line: string) => void): (transactions: number) => void {
+  let loggedAt = performance.now();
+  return (transactions) => {
+    if (performance.now() < loggedAt + LOG_INTERVAL_MS) return;
+    loggedAt = performance.now();
+    log(`comparing the logs of both ensembles: ${transactions} transactions are equal`);
+  };
+}
 
 type ProgressSample = Pick<RelayProgress, "behind" | "verified"> & {
   /** The time of the sample, in milliseconds. */ readonly at: number;

@@ -26,8 +26,8 @@ async function locate(log: Buffer, replayed: bigint) {
   host.on(measureLogScript, () => log.length);
   const runtime = new FakeRuntime([]);
   runtime.hosts.set("zk1", host);
-  const tail = await LogTail.locate(fakeEnsemble("source", ["zk1"]).withHosts(runtime).server("zk1"));
-  await tail.skipTo(replayed);
+  const located = await LogTail.locate(fakeEnsemble("source", ["zk1"]).withHosts(runtime).server("zk1"));
+  const tail = await located.prefetch({ after: replayed, upTo: replayed });
   return async (files: Record<string, Buffer>) => {
     for (const [name, bytes] of Object.entries(files)) host.files.set(`${LOG_DIRECTORY}/${name}`, bytes);
     return (await tail.drain({ logs: Object.keys(files) })).map(readTxnZxid);

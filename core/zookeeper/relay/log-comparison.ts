@@ -1,0 +1,188 @@
+/**
+ * Proves that the destination has the data of the ensemble that it replicates, from the two transaction logs alone.
+ *
+ * Both began with the same tree, which the verify step has checked. So their trees are equal if both logs have the same
+ * transactions since then, in the same order and with the same effect. The comparison reads both logs itself, and pairs
+ * the transactions by their order. The relay only says how far to read, and a wrong bound makes the comparison fail.
+ *
+ * Logs are purged during a long standby, so progress is recorded in the destination's log (`mark.ts`). The next process
+ * continues from the last record, which never lies beyond a difference.
+ */
+import { createSerialQueue } from "../../engine/serial-queue";
+import { compareTxns } from "../protocol/compare-txns";
+import { downgradeTxn } from "../protocol/files/downgrade-txn";
+import { findTxnErrorCode, parseTxn, type Txn } from "../protocol/files/txn";
+import { OpCode, UNKNOWN_TO_34 } from "../protocol/files/txn-types";
+import {
+  isForeignWrite,
+  isLateRequestCode,
+  isRelayed,
+  parseTxnHeader,
+  type VerifiedPosition,
+} from "../protocol/mark";
+import { RELAYED_TXN_LOCATION } from "../protocol/transaction";
+import type { Server } from "../server/ensemble";
+import {
+  extraTxnError,
+  foreignWriteError,
+  loggedFailureError,
+  mismatchError,
+  missingTxnError,
+} from "./diverged";
+import { LogTailer, type Bookmark } from "./log-tailer";
+
+export interface ComparisonOptions {
+  readonly from: readonly Server[];
+  readonly to: readonly Server[];
+  /** Whether the destination runs 3.5 or later. Otherwise it stores containers and TTL znodes as persistent znodes. */
+  readonly supportsContainers: boolean;
+  /** A position at or before the start in a log of `from`. */
+  readonly bookmark?: Bookmark;
+}
+
+/** A committed zxid of each ensemble. By `to`, the destination must have every transaction up to `from`. */
+export type ComparisonBounds = Pick<VerifiedPosition, "from" | "to">;
+
+export interface ComparisonResult {
+  /** The number of transactions that were compared since the seed. Failed requests do not count. */
+  readonly transactions: number;
+  /** Whether this process has met a `higher child version` (`compare-txns.ts`). */
+  readonly hasHigherChildVersions: boolean;
+}
+
+/** A log is read on while fewer of its transactions wait for their counterparts. This bounds the memory. */
+const READ_AHEAD_TXNS = 5_000;
+
+export class LogComparison {
+  private readonly originalLog: LogTailer;
+  private readonly replayedLog: LogTailer;
+  /** The transactions that have been read, but not paired yet. */
+  private originals: Txn[] = [];
+  private replayed: Txn[] = [];
+  private result: ComparisonResult;
+  /** The destination's zxid of the last transaction that was paired. */
+  private lastPaired: bigint;
+  /** A call that its caller has given up on keeps running, and must not read at the same time as the next one. */
+  private readonly queue = createSerialQueue();
+
+  /** @param signal ends all reading */
+  constructor(
+    private readonly options: ComparisonOptions,
+    start: VerifiedPosition,
+    private readonly signal: AbortSignal,
+  ) {
+    this.originalLog = new LogTailer(options.from, start.from, options.bookmark);
+    this.replayedLog = new LogTailer(options.to, start.to);
+    this.lastPaired = start.to;
+    this.result = { transactions: start.transactions, hasHigherChildVersions: false };
+  }
+
+  /**
+   * Compares the committed transactions up to the bounds, while both ensembles keep running. The destination may be ahead.
+   * @param onProgress receives the number of transactions that were compared since the seed
+   * @throws Refusal if the logs differ, or if no server still has one of them
+   */
+  compareUpTo(
+    bounds: ComparisonBounds,
+    onProgress?: (transactions: number) => void,
+  ): Promise<VerifiedPosition> {
+    return this.queue(async () => {
+      for (;;) {
+        await Promise.all([
+          this.originals.length < READ_AHEAD_TXNS && this.readOriginals(bounds.from),
+          this.replayed.length < READ_AHEAD_TXNS && this.readReplayed(bounds.to),
+        ]);
+        this.pairTransactions();
+        const [unpaired] = this.originals;
+        if (unpaired && this.replayedLog.hasReached(bounds.to)) throw missingTxnError(unpaired);
+        const { transactions } = this.result;
+        if (!unpaired && this.originalLog.hasReached(bounds.from))
+          return { from: this.originalLog.last, to: this.lastPaired, transactions };
+        onProgress?.(transactions);
+      }
+    });
+  }
+
+  /**
+   * Proves that the destination has the rest of a frozen ensemble's transactions, and nothing else. The tail does not
+   * count as progress, because the cutover may still be aborted, and an election may then drop it.
+   * @param tail every transaction after the position that {@link compareUpTo} has returned last
+   * @param to the destination's last zxid
+   * @throws Refusal if the logs differ
+   */
+  compareTail(tail: readonly Buffer[], to: bigint): Promise<ComparisonResult> {
+    return this.queue(async () => {
+      while (!this.replayedLog.hasReached(to)) await this.readReplayed(to);
+      const originals = [...this.originals, ...this.selectOriginals(tail)];
+      const result = comparePairs(originals, this.replayed, this.result);
+      const [missing, extra] = [originals[this.replayed.length], this.replayed[originals.length]];
+      if (missing) throw missingTxnError(missing);
+      if (extra) throw extraTxnError(extra);
+      return result;
+    });
+  }
+
+  private pairTransactions(): void {
+    this.result = comparePairs(this.originals, this.replayed, this.result);
+    const count = Math.min(this.originals.length, this.replayed.length);
+    this.lastPaired = this.replayed[count - 1]?.zxid ?? this.lastPaired;
+    this.originals = this.originals.slice(count);
+    this.replayed = this.replayed.slice(count);
+  }
+
+  private async readOriginals(upTo: bigint): Promise<void> {
+    const payloads = await this.originalLog.readNext(upTo, this.signal);
+    this.originals = this.originals.concat(this.selectOriginals(payloads));
+  }
+
+  private async readReplayed(upTo: bigint): Promise<void> {
+    const payloads = await this.replayedLog.readNext(upTo, this.signal);
+    this.replayed = this.replayed.concat(payloads.flatMap(selectReplayed));
+  }
+
+  /** Leaves out failed requests, which change nothing, and reconfigs, which concern only their own ensemble. */
+  private selectOriginals(payloads: readonly Buffer[]): Txn[] {
+    const { supportsContainers } = this.options;
+    return payloads
+      .map((payload) =>
+        supportsContainers ? payload : downgradeTxn(RELAYED_TXN_LOCATION, payload, UNKNOWN_TO_34),
+      )
+      .map(parseTxn)
+      .filter(
+        (txn) => txn.type !== OpCode.reconfig && findTxnErrorCode(RELAYED_TXN_LOCATION, txn) === undefined,
+      );
+  }
+}
+
+/**
+ * Leaves out the relay's own requests, which only record its position and change the timeouts of sessions.
+ * @throws Refusal for a foreign write, or a relayed request that has failed
+ */
+function selectReplayed(payload: Buffer): Txn[] {
+  const [header, txn] = [parseTxnHeader(payload), parseTxn(payload)];
+  const code = findTxnErrorCode(RELAYED_TXN_LOCATION, txn);
+  if (code !== undefined) {
+    if (isRelayed(header) && !isLateRequestCode(code)) throw loggedFailureError(txn);
+    return [];
+  }
+  if (isForeignWrite(header)) throw foreignWriteError(txn);
+  return isRelayed(header) ? [txn] : [];
+}
+
+/** Compares as many transactions as both lists have, and adds them to `before`. */
+function comparePairs(
+  originals: readonly Txn[],
+  replayed: readonly Txn[],
+  before: ComparisonResult,
+): ComparisonResult {
+  let { transactions, hasHigherChildVersions } = before;
+  for (const [index, original] of originals.entries()) {
+    const counterpart = replayed[index];
+    if (!counterpart) break;
+    const comparison = compareTxns(original, counterpart);
+    if (comparison === "different") throw mismatchError(original, counterpart);
+    hasHigherChildVersions ||= comparison === "higher child version";
+    transactions++;
+  }
+  return { transactions, hasHigherChildVersions };
+}
