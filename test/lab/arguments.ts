@@ -1,5 +1,6 @@
 /** Converts the lab's inventory to resource arguments, for programs that drive the resources without Pulumi. */
 import { readFileSync } from "node:fs";
+import { CLOSE_SESSION_TXN, hasReleaseTrait } from "../../core/zookeeper/config/releases";
 import type { Inventory } from "./inventory";
 import { buildStackConfig, type StackOptions } from "./stack-config";
 
@@ -43,5 +44,12 @@ export function buildLabArguments(inventory: Inventory, options: StackOptions = 
       host.connection = { ...login, ...host.connection };
     }
   }
+  keepLargeSessionsSafe(args, inventory);
   return args;
+}
+
+/** Sets what the target of an old source would inherit, and must have, for the programs that skip discovery. */
+export function keepLargeSessionsSafe({ target }: Arguments, { source }: Inventory): void {
+  if (hasReleaseTrait(source.version, "closeSessionTxn")) return;
+  target["zooCfg"] = { [CLOSE_SESSION_TXN]: "false", ...(target["zooCfg"] as object | undefined) };
 }

@@ -3,7 +3,11 @@ import { defineProblem, type Problem } from "../../engine/errors";
 import { chooseWording } from "../../engine/remedy";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import { getConfiguredSettings } from "../../zookeeper/config/config-files";
-import { pinDefaultTlsProtocol } from "../../zookeeper/config/releases";
+import {
+  CLOSE_SESSION_TXN,
+  pinCloseSessionTxn,
+  pinDefaultTlsProtocol,
+} from "../../zookeeper/config/releases";
 import type { EnsembleSettings, SettingKind, Settings } from "../../zookeeper/config/settings";
 import {
   selectInheritedSettings,
@@ -22,7 +26,7 @@ import {
 import { isSameValue } from "../../zookeeper/config/setting-values";
 
 export interface SettingsComparison {
-  /** Missing settings that would lock clients out or weaken access control, and that `notInherited` does not list. */
+  /** Missing settings that would lock clients out, weaken access control or risk an outage, and that `notInherited` does not list. */
   readonly problems: readonly Problem[];
   /** Differences that the user has configured and that clients may notice. */
   readonly warnings: readonly string[];
@@ -36,7 +40,10 @@ export interface SettingsComparison {
 }
 
 export function compareSettings(source: EnsembleSettings, target: EnsembleArgs): SettingsComparison {
-  const targetSettings = pinDefaultTlsProtocol(getConfiguredSettings(target), target.version);
+  const targetSettings = pinCloseSessionTxn(
+    pinDefaultTlsProtocol(getConfiguredSettings(target), target.version),
+    target.version,
+  );
   const servers = [...source.servers.values()];
   const all = servers.flatMap((settings) =>
     [...settings].map(([key, value]) => ({ key, value, kind: classifySetting(key, value, source.version) })),
@@ -48,7 +55,8 @@ export function compareSettings(source: EnsembleSettings, target: EnsembleArgs):
     target.notInherited.includes(key) ||
     (targetSettings.has(key) && !isAuthProviderKey(key) && key !== "clientPort");
   const isRequiredOnTarget = (setting: Setting) =>
-    (setting.kind === "access" || setting.kind === "site") && !isOverriddenByUser(setting);
+    (setting.kind === "access" || setting.kind === "site" || protectsFromLargeSessions(setting)) &&
+    !isOverriddenByUser(setting);
   const deservesWarning = ({ key, kind }: Setting) =>
     kind !== "unknown" && !(key in CLIENT_LIMITS) && !TICK_SETTINGS.includes(key);
   const vital = lacking
@@ -98,6 +106,10 @@ interface Setting {
   readonly key: string;
   readonly value: string;
   readonly kind: SettingKind;
+}
+
+function protectsFromLargeSessions({ key, value }: Setting): boolean {
+  return key === CLOSE_SESSION_TXN && isSameValue(key, value, "false");
 }
 
 function isSatisfiedByTarget({ key, value, kind }: Setting, target: Settings): boolean {
@@ -150,7 +162,9 @@ const missingSettingProblem = defineProblem(
       where,
       found: `${isInherited(kind) ? `${name}=${value}` : name}, which the new servers would not have`,
       expected:
-        "the same on the target: clients would lose rights, or the target would be more open than the source",
+        key === CLOSE_SESSION_TXN
+          ? "the same on the target: the end of a session with many ephemerals would stop the target for good (ZOOKEEPER-4306)"
+          : "the same on the target: clients would lose rights, or the target would be more open than the source",
       fix: `${add}. To go without it, set target.notInherited: [${name}].`,
     };
   },

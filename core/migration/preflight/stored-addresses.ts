@@ -15,6 +15,9 @@ import type { Host } from "../../host/contract";
 import type { MigrationFacts } from "./facts";
 
 const MAX_LISTED_PATHS = 20;
+/** The search yields only a hint, so it must not read much from a production leader. */
+const MAX_SEARCHED_LOGS = 8;
+const MAX_SEARCHED_BYTES = 256 * 2 ** 20;
 
 type SourceFacts = Pick<MigrationFacts, "source" | "ensemble">;
 
@@ -37,7 +40,7 @@ export async function createAddressSearch(
 }
 
 /**
- * Continues the search through the leader's logs, because its newest snapshot may be days old.
+ * Continues the search through the leader's newest logs, because its newest snapshot may be days old.
  * @param snapshotZxid the snapshot that `search` has seen, or 0 if there was none
  * @returns the warnings, which change with the data and must not become part of the reviewed plan
  */
@@ -48,13 +51,24 @@ export async function warnOfStoredAddresses(
 ): Promise<string[]> {
   const { logs } = await listServerFiles(leader, source);
   const warnings: string[] = [];
-  for (const name of selectLogsToReplay(logs, snapshotZxid)) {
+  let remainingBytes = MAX_SEARCHED_BYTES;
+  async function* limitBytes(chunks: AsyncIterable<Buffer>) {
+    for await (const chunk of chunks) {
+      yield chunk;
+      remainingBytes -= chunk.length;
+      if (remainingBytes <= 0) return;
+    }
+  }
+  for (const name of selectLogsToReplay(logs, snapshotZxid).slice(-MAX_SEARCHED_LOGS)) {
+    if (remainingBytes <= 0) break;
     const stream = await leader.readStream(getDataFilePath(source.dataLogDir, name), {
       withoutPadding: true,
     });
     try {
       const visit = (payload: Buffer) => search.onTransaction(name, payload);
-      await drainGenerator(walkLog(createEmptyVerdict(name), stream as AsyncIterable<Buffer>, visit));
+      await drainGenerator(
+        walkLog(createEmptyVerdict(name), limitBytes(stream as AsyncIterable<Buffer>), visit),
+      );
     } catch (error) {
       if (!(error instanceof BrokenFileError)) throw error;
       warnings.push(`${leader.name}:${name} could not be searched for the old servers' addresses`);

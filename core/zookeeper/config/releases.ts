@@ -15,6 +15,14 @@ const TRAITS = {
   /** In an election, a server announces the address of its own name, and not the name (`NetUtils.formatInetAddr`). */
   announcesResolvedAddress: ">=3.5.7 <3.8.2",
   digests: ">=3.6.0",
+  /** The transaction that closes a session lists its ephemerals by default (ZOOKEEPER-3145). */
+  closeSessionTxn: ">=3.6.0",
+  /** The 400 most recently read znodes are kept a second time, serialized (ZOOKEEPER-3180). */
+  responseCache: ">=3.6.0",
+  /** `getACL` needs the permission READ or ADMIN (ZOOKEEPER-1392). */
+  getAclChecksAcl: "~3.4.14 || >=3.5.5",
+  /** `exists` and watch events need the permission READ (ZOOKEEPER-2590, ZOOKEEPER-4799). */
+  existsChecksAcl: "~3.8.4 || >=3.9.2",
   /** A change of members by rolling restarts leaves a leader that can commit (ZOOKEEPER-3829). */
   rollingChanges: ">=3.7.1",
   /** These releases read each other's snapshots and logs, and form a quorum together. */
@@ -89,6 +97,26 @@ export function pinDefaultTlsProtocol(settings: Settings, version: string | unde
   return isOld && listPrefixesWithDefaultProtocol(settings).includes("ssl")
     ? new Map([...settings, ["ssl.enabledProtocols", "TLSv1.2"]])
     : settings;
+}
+
+export const CLOSE_SESSION_TXN = "closeSessionTxn.enabled";
+
+/**
+ * Makes it explicit that a server before 3.6 does not list a closed session's ephemerals, so that a new ensemble inherits
+ * that. A list above twice `jute.maxbuffer` stops every server that reads it, also after a restart (ZOOKEEPER-4306).
+ */
+export function pinCloseSessionTxn(settings: Settings, version: string | undefined): Settings {
+  const isOld = version !== undefined && !hasReleaseTrait(version, "closeSessionTxn");
+  return isOld ? new Map([...settings, [CLOSE_SESSION_TXN, "false"]]) : settings;
+}
+
+/** Lists the operations for which `to` checks a znode's ACL, and `from` does not. No setting turns these checks off. */
+export function listNewAclChecks(from: string, to: string): string[] {
+  const gains = (trait: keyof typeof TRAITS) => hasReleaseTrait(to, trait) && !hasReleaseTrait(from, trait);
+  return [
+    ...(gains("getAclChecksAcl") ? ["getACL"] : []),
+    ...(gains("existsChecksAcl") ? ["exists", "watches"] : []),
+  ];
 }
 
 /**

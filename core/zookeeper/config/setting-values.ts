@@ -73,6 +73,7 @@ const SWITCHES = {
   enforceQuota: parseBooleanDefaultFalse,
   allowSaslFailedClients: parseBooleanDefaultFalse,
   "digest.enabled": parseBooleanDefaultTrue,
+  "closeSessionTxn.enabled": parseBooleanDefaultTrue,
   skipACL: createExactWordMatcher("yes"),
   // Read by ZooKeeper's Leader class.
   leaderServes: (text: string | undefined) => text !== "no",
@@ -94,8 +95,9 @@ const INTEGERS = {
   minSessionTimeout: { parse: parseDecimal, fallback: -1 },
   maxSessionTimeout: { parse: parseDecimal, fallback: -1 },
   maxClientCnxns: { parse: parseDecimal, fallback: 60 },
-  // Read by ZooKeeper's ServerCnxnFactory and BinaryInputArchive.
+  // Read by ZooKeeper's ServerCnxnFactory, ZooKeeperServer and BinaryInputArchive.
   maxCnxns: { parse: decodeInteger, fallback: 0 },
+  maxResponseCacheSize: { parse: decodeInteger, fallback: 400 },
   "-Djute.maxbuffer": { parse: decodeInteger, fallback: DEFAULT_JUTE_MAX_BUFFER },
 };
 

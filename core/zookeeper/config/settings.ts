@@ -35,6 +35,7 @@ const KINDS: readonly { readonly kind: SettingKind; readonly keys: RegExp; reado
   { kind: "behaviour", keys: /^-D(jute\.maxbuffer|readonlymode\.enabled)$/ },
   { kind: "behaviour", keys: /^(extendedTypesEnabled|emulate353TTLNodes)$/, since: "3.5.0" },
   { kind: "behaviour", keys: /^(maxCnxns|-Dznode\.container\.\w+)$/, since: "3.5.0" },
+  { kind: "behaviour", keys: /^(closeSessionTxn\.enabled|jute\.maxbuffer\.extrasize)$/ },
   { kind: "behaviour", keys: /^enforceQuota$/, since: "3.7.0" },
   { kind: "access", keys: /^(skipACL|superUser|allowSaslFailedClients|requireClientAuthScheme)$/ },
   {

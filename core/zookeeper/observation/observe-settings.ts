@@ -1,5 +1,5 @@
 /** Reads the effective settings of an ensemble's running servers. */
-import { hasReleaseTrait, pinDefaultTlsProtocol } from "../config/releases";
+import { hasReleaseTrait, pinCloseSessionTxn, pinDefaultTlsProtocol } from "../config/releases";
 import { getKnownValue } from "../../engine/fact";
 import type { Ensemble, Server } from "../server/ensemble";
 import type { EnsembleFacts, ObservedServer } from "./observe";
@@ -24,7 +24,10 @@ export async function observeSettings(ensemble: Ensemble, facts: EnsembleFacts):
   const entries = await Promise.all(
     facts.servers.map(async ({ server: { name }, seen }) => {
       const settings = seen && (await readSettings(ensemble.server(name), seen));
-      return settings ? [[name, pinDefaultTlsProtocol(settings, facts.version)] as const] : [];
+      if (!settings) return [];
+      return [
+        [name, pinCloseSessionTxn(pinDefaultTlsProtocol(settings, facts.version), facts.version)] as const,
+      ];
     }),
   );
   return { version: facts.version, servers: new Map(entries.flat()) };

@@ -56,6 +56,7 @@ function buildManagedSettings(args: EnsembleArgs): KindSpecificSettings {
       home: getReleaseDirectory(args),
       runAs: args.runAs,
       maxHeap: args.jvm.maxHeap,
+      listsClosedEphemerals: isEnabled(getConfiguredSettings(args), "closeSessionTxn.enabled"),
       digestLog: hasDigestsEnabled(args) ? `${args.logDir}/zookeeper.log` : undefined,
     },
     juteMaxBuffer: readInteger(getConfiguredSettings(args), "-Djute.maxbuffer"),

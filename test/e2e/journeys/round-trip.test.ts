@@ -38,8 +38,25 @@ afterAll(async () => {
 });
 
 test("up installs the target and migrates, and clients keep their sessions and writes", async () => {
-  await stack.up({ ...buildLabArguments(lab.inventory, { rehearses: true }), reports: directory });
+  const args = buildLabArguments(lab.inventory, { rehearses: true });
+  // The target has to inherit this.
+  delete (args.target["zooCfg"] as Record<string, string>)["closeSessionTxn.enabled"];
+  await stack.up({ ...args, reports: directory });
   await expectLedgerServedBy("new-zookeeper");
+});
+
+test("the target survives the end of a session whose ephemerals' paths exceed 2 MB (ZOOKEEPER-4306)", async () => {
+  const addresses = filterByRole(lab.specs, "new-zookeeper").map(({ address }) => address);
+  const client = await connectToServer(addresses[0]!);
+  const paths = Array.from({ length: 250 }, (_, index) => `/${index}-${"x".repeat(9_000)}`);
+  await Promise.all(paths.map((path) => client.create(path, null, { mode: "ephemeral" })));
+
+  await client.close();
+
+  await expectLedgerServedBy("new-zookeeper");
+  const reader = await connectToServer(addresses[1]!);
+  await reader.sync();
+  expect(await reader.exists(paths[0]!).finally(() => reader.close())).toBeUndefined();
 });
 
 test("destroy rolls back with everything that was written since, and removes the forwarding", async () => {

@@ -3,7 +3,9 @@
  * message that names the file while the source keeps serving.
  */
 import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connect";
+import { connectToServer } from "../cutover/ledger";
 import { createLabHostDialler } from "../direct/dial";
+import { runPreview } from "../direct/discovered";
 import { SOURCE_SERVER_SCRIPT, Scene } from "../direct/scene";
 import { readTree, withZooKeeperSession, createZnodes } from "../direct/tree";
 import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
@@ -115,6 +117,21 @@ test("a truncated snapshot is reported and replaced by an older snapshot and its
   expect(failed).toBe("");
   expect(output).toMatch(new RegExp(`skipped ${newest.split("/").pop()}`));
   expect(await readTree(getTargetConnectString())).toEqual(before);
+});
+
+test("the preview reads no log from before the newest complete snapshot, and checks that snapshot", async () => {
+  const client = await connectToServer(scene.lab.oldEnsemble[0]!.address);
+  await client.create("/address", Buffer.from(getSourceConnectString())).finally(() => client.close());
+  const { leader, logs, snapshots } = await writeUntilSeveralSnapshots();
+  await scene.runOnHost(
+    leader,
+    `echo damaged | dd of=${logs[0]} conv=notrunc; truncate -s 0 ${snapshots.at(-1)}`,
+  );
+
+  const { summary } = await runPreview(scene.buildRawArgs());
+
+  expect(summary).toMatch(/names an old server:\s+\/address/);
+  expect(summary).not.toContain("could not be searched");
 });
 
 test("a truncated log in the middle is refused before the fence, with the file and the gap", async () => {

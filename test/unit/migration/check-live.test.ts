@@ -32,6 +32,7 @@ const plain: TreeSummary = {
     largest: { path: "/", bytes: 0 },
     ephemerals: buildPathSample("/held"),
     missingAcls: buildPathSample(),
+    restricted: buildPathSample(),
   },
   ...{
     containers: buildPathSample(),

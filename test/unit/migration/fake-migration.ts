@@ -122,13 +122,18 @@ function fakePreflightScripts(host: FakeHost): void {
 }
 
 export function buildMigrationArgs(change: object = {}): MigrationArgs {
-  return parseMigration({
+  const written = {
     source: EXISTING_ENSEMBLE,
     target: buildEnsembleInput(),
     reports: fake.folder,
     ...change,
-  });
+  };
+  const args = parseMigration(written);
+  return { ...args, target: { ...args.target, zooCfg: { ...INHERITED_FROM_3_4, ...args.target.zooCfg } } };
 }
+
+/** What discovery would give the target of the fake source. */
+export const INHERITED_FROM_3_4 = { "closeSessionTxn.enabled": "false" };
 
 /**
  * Makes the fake servers serve or stop. The first server is the leader, and the optional client is at 10.0.0.99.

@@ -1,4 +1,11 @@
-import { buildMigrationArgs, fake, OLD, runPreview, setServerState } from "./fake-migration";
+import {
+  buildMigrationArgs,
+  fake,
+  INHERITED_FROM_3_4,
+  OLD,
+  runPreview,
+  setServerState,
+} from "./fake-migration";
 import { migrationLifecycle } from "../../../core/resources/migration";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
@@ -26,7 +33,7 @@ test.each([
     {
       ...change,
       source: EXISTING_ENSEMBLE,
-      target: buildEnsembleInput(),
+      target: buildEnsembleInput({ zooCfg: INHERITED_FROM_3_4 }),
       reports: fake.folder,
       installProblems: [
         { code: "java-missing", where: "zk-new1", found: "none", expected: "Java", fix: "Install it." },

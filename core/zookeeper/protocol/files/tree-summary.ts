@@ -42,6 +42,8 @@ export interface TreeSummary {
   readonly ttls353: Sample;
   /** Nodes whose ACL is not in the file: possible in a fuzzy snapshot, never in a compacted one. */
   readonly missingAcls: Sample;
+  /** Nodes that not everyone may read. */
+  readonly restricted: Sample;
   /** Nodes whose ACLs name an unusual scheme, such as `ip`, `sasl` or `x509`; by scheme. */
   readonly aclSchemes: ReadonlyMap<string, Sample>;
 }
@@ -74,6 +76,8 @@ export class TreeSummarizer implements SnapshotVisitor {
    * before 3.4.7 keep unused ACL lists.
    */
   private readonly unusualSchemes = new Map<number, readonly string[]>();
+  private readonly restrictedAcls = new Set<number>();
+  private readonly restricted = new MutableSample();
   private readonly schemes = new Map<string, MutableSample>();
 
   /** @param observer also receives every znode */
@@ -87,6 +91,7 @@ export class TreeSummarizer implements SnapshotVisitor {
     this.acls.set(key, crc32(list));
     const unusual = parseAclSchemes(list).filter((scheme) => !USUAL_SCHEMES.has(scheme));
     if (unusual.length > 0) this.unusualSchemes.set(key, unusual);
+    if (!isReadableByAnyone(list)) this.restrictedAcls.add(key);
   }
 
   onNode(node: ZnodeView): void {
@@ -99,6 +104,7 @@ export class TreeSummarizer implements SnapshotVisitor {
     const { aclKey } = node;
     const acl = this.acls.get(aclKey);
     if (acl === undefined) this.missing.add(node);
+    if (this.restrictedAcls.has(aclKey)) this.restricted.add(node);
     if (this.unusualSchemes.size > 0) this.countSchemes(node, aclKey);
     const { buffer, start, pathEnd } = node;
     if (isInternalZnode(buffer, start + 4, pathEnd)) return;
@@ -120,6 +126,7 @@ export class TreeSummarizer implements SnapshotVisitor {
       ttls: this.kinds.ttl.toSample(),
       ttls353: this.kinds.ttl353.toSample(),
       missingAcls: this.missing.toSample(),
+      restricted: this.restricted.toSample(),
       aclSchemes: new Map([...this.schemes].map(([scheme, nodes]) => [scheme, nodes.toSample()])),
     };
   }
@@ -158,6 +165,20 @@ export function parseAclSchemes(list: Buffer): string[] {
     fields.buffer();
   }
   return [...schemes];
+}
+
+const READ_PERMISSION = 1;
+
+/** ZooKeeper permits everything for an empty list. */
+function isReadableByAnyone(list: Buffer): boolean {
+  const fields = new JuteReader(list);
+  const count = fields.int();
+  for (let left = count; left > 0; left--) {
+    const [permissions, scheme] = [fields.int(), String(fields.buffer())];
+    fields.buffer();
+    if (scheme === "world" && permissions & READ_PERMISSION) return true;
+  }
+  return count <= 0;
 }
 
 class MutableSample {

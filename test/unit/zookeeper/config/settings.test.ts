@@ -2,7 +2,11 @@
 import { ensembleSchema } from "../../../../core/zookeeper/config/args";
 import { compareSettings } from "../../../../core/migration/preflight/compare-settings";
 import { completeEnsembleArgs } from "../../../../core/zookeeper/discovery/complete";
-import { pinDefaultTlsProtocol } from "../../../../core/zookeeper/config/releases";
+import {
+  listNewAclChecks,
+  pinCloseSessionTxn,
+  pinDefaultTlsProtocol,
+} from "../../../../core/zookeeper/config/releases";
 import { selectInheritedSettings } from "../../../../core/zookeeper/config/settings";
 import type { EnsembleInput } from "../../inputs";
 import { buildEnsembleArgs, buildEnsembleInput } from "../samples";
@@ -195,4 +199,41 @@ test("spellings that ZooKeeper reads as the same value do not count as differenc
       .warnings,
   ).toEqual([]);
   expect(inheritSettings([{ sslQuorum: "False" }]).inherited).toEqual([]);
+});
+
+describe("closeSessionTxn.enabled", () => {
+  const inherit = (version: string, settings: Settings, written: Partial<EnsembleInput> = {}) => {
+    const observed = pinCloseSessionTxn(new Map(Object.entries(settings)), version);
+    return inheritSettings([Object.fromEntries(observed)], written, version);
+  };
+  const OFF = { "closeSessionTxn.enabled": "false" };
+
+  test.each([
+    ["3.4.14", {}, OFF],
+    ["3.5.9", { "closeSessionTxn.enabled": "true" }, OFF],
+    ["3.6.4", {}, {}],
+    ["3.7.1", OFF, OFF],
+  ])("from %s with %j, the target gets %j", (version, settings, zooCfg) => {
+    const { target, problems } = inherit(version, settings);
+    expect([target.zooCfg, problems]).toEqual([zooCfg, []]);
+  });
+
+  test("a target that has not inherited it is refused, unless the user has chosen a value", () => {
+    expect(inherit("3.4.14", {}, { inheritFrom: false }).problems).toMatchObject([
+      { code: "setting-not-on-target" },
+    ]);
+    for (const value of ["true", "false"])
+      expect(
+        inherit("3.4.14", {}, { inheritFrom: false, zooCfg: { "closeSessionTxn.enabled": value } }).problems,
+      ).toEqual([]);
+  });
+});
+
+test.each([
+  ["3.4.5", "3.7.1", ["getACL"]],
+  ["3.4.14", "3.7.1", []],
+  ["3.4.14", "3.8.6", ["exists", "watches"]],
+  ["3.8.4", "3.9.5", []],
+])("from %s to %s, ACLs newly apply to %j", (from, to, operations) => {
+  expect(listNewAclChecks(from, to)).toEqual(operations);
 });
