@@ -70,8 +70,9 @@ const noSuchConsumerProblem = defineProblem(
   "repoint-names-no-consumer",
   (where: string, name: string, consumers: readonly DeclaredConsumer[]) => ({
     where,
-    found: `the consumer ${name}, which its migration does not have`,
-    expected: `one of its consumers: ${consumers.flatMap((consumer) => consumer.name ?? []).join(", ") || "there is none"}`,
+    message:
+      `its migration has no consumer ${name}. Its consumers are: ` +
+      `${consumers.flatMap((consumer) => consumer.name ?? []).join(", ") || "none"}.`,
     fix: "Correct the name, or add it to the consumers of the ZkDataMigration.",
   }),
 );
@@ -92,8 +93,7 @@ export function checkAllRepointed(
 
 const repointMissingProblem = defineProblem("repoint-missing", (where: string, name: string = "NAME") => ({
   where,
-  found: `no ConsumerRepoint for the consumer ${name}`,
-  expected: "one for each consumer, which would otherwise stay paused or keep the old addresses",
+  message: `there is no ConsumerRepoint for the consumer ${name}. It would stay paused, or keep the old addresses.`,
   fix: `Add new ConsumerRepoint("${name}", { migration, consumer: "${name}" }), without an await after the migration.`,
 }));
 
@@ -121,9 +121,9 @@ export async function checkMovedTogether(
 
 const repointLeftOutProblem = defineProblem("repoint-left-out", (where: string, side: string) => ({
   where,
-  found: `an update that leaves the data on the ${side}, and this consumer on the other side`,
-  expected:
-    "the migration and its repointings in the same update, because the consumer may stay paused in between",
+  message:
+    `this update leaves the data on the ${side}, and this consumer on the other side. ` +
+    "It may stay paused unless the migration and its repointings are updated together.",
   fix: "Run pulumi up without --target and --exclude, or add --target-dependents to the migration's --target.",
 }));
 

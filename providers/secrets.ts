@@ -119,14 +119,16 @@ function hasText(value: unknown): boolean {
 
 const secretExposedProblem = defineProblem("secret-would-be-shown", (where: string) => ({
   where,
-  found: "a secret in an argument that appears in plans, reports and the hosts' journals",
-  expected: "secrets only in the arguments for them, such as password, privateKey, secretSettings and files",
+  message:
+    "this is a secret, but the argument appears in plans, reports and the hosts' journals. " +
+    "Only arguments such as password, privateKey, secretSettings and files keep secrets.",
   fix: "Use one of those, or let a command read its secret from a file on the host. If the value may be shown, pass it as a plain value, for example through pulumi.unsecret.",
 }));
 
 const partOfSecretProblem = defineProblem("secret-may-be-shown", (where: string, whole: string) => ({
   where,
-  found: `a command or URL within ${whole}, which is secret as a whole`,
-  expected: "a plain value, because it appears in plans, reports and the hosts' journals",
+  message:
+    `this command or URL is within ${whole}, which is secret as a whole. ` +
+    "It would appear in plans, reports and the hosts' journals.",
   fix: "Pass only the passwords and keys as secrets, each by itself. Or, if this text has no secret, pass the whole value through pulumi.unsecret: its passwords and keys stay encrypted.",
 }));

@@ -29,9 +29,9 @@ export class Dependents<Dependent> {
 
 const constructedLateProblem = defineProblem("resource-constructed-late", (where: string, owner: string) => ({
   where,
-  found: `a resource that is constructed after ${owner} has been sent to Pulumi`,
-  expected:
-    "the ensemble, its migration and their repointings constructed together, because each affects the others",
+  message:
+    `this resource is constructed after ${owner} has been sent to Pulumi. ` +
+    "The ensemble, its migration and their repointings affect each other, and must be constructed together.",
   fix: "Move any await before the ensemble, and pass outputs as arguments instead of constructing a resource in apply.",
 }));
 
@@ -47,8 +47,9 @@ const ignoredChangesProblem = defineProblem(
   "ignore-changes-unsupported",
   (where: string, ignored: readonly string[]) => ({
     where,
-    found: `ignoreChanges for ${ignored.join(", ")}`,
-    expected: "no ignoreChanges until the migration is finalized, because its resources would then disagree",
+    message:
+      `ignoreChanges for ${ignored.join(", ")} is not supported until the migration is finalized. ` +
+      "Its resources would disagree.",
     fix: "Remove that option, and keep the old values in the arguments instead.",
   }),
 );
@@ -63,8 +64,8 @@ export function checkReplaceWith(name: string, { replaceWith = [] }: pulumi.Reso
 
 const replaceWithProblem = defineProblem("replace-with-unsupported", (where: string) => ({
   where,
-  found: "the option replaceWith",
-  expected: "no replaceWith, because Pulumi may delete this resource first, which rolls back or uninstalls",
+  message:
+    "the option replaceWith is not supported. Pulumi may delete this resource first, which rolls back or uninstalls.",
   fix: "Use dependsOn instead. To repair a host that was rebuilt, run pulumi up --refresh.",
 }));
 

@@ -40,14 +40,14 @@ function listExposedSecrets(schema: unknown, value: unknown, path: readonly stri
 /** Pulumi ignores such a setting without a warning, so a check or a pause of writers would be missing. */
 const misplacedProblem = defineProblem("setting-misplaced", (where: string) => ({
   where,
-  found: "this setting beside `config:`, where Pulumi ignores it",
-  expected: "all settings below `config:`",
-  fix: "Indent it by two spaces, and move it there.",
+  message: "this setting is beside `config:`, where Pulumi ignores it.",
+  fix: "Move it below `config:`, and indent it by two spaces.",
 }));
 
 const encryptedSettingProblem = defineProblem("setting-is-secret", (where: string) => ({
   where,
-  found: "a setting that was set with --secret, but that appears in plans, reports and the hosts' journals",
-  expected: "secrets only in the settings for them, such as password, privateKey, secretSettings and files",
+  message:
+    "this was set with --secret, but appears in plans, reports and the hosts' journals. " +
+    "Only settings such as password, privateKey, secretSettings and files keep secrets.",
   fix: "Set it again without --secret, and only its passwords with --secret --path. A command can read its secret from a file on the host, and distribution.path needs no login.",
 }));

@@ -35,7 +35,6 @@ export async function offerLostMembers(
 
 const memberUnreachableProblem = defineProblem("init-member-unreachable", (addresses: string) => ({
   where: addresses,
-  found: "a member of the source at whose address no SSH server answers",
-  expected: "a host that you can log in to, or your confirmation that it is dead",
+  message: "this is a member of the source, but no SSH server answers at its address.",
   fix: `If it needs another port or a jump host, add it to ~/.ssh/config. To migrate without it, run init again with --set source.lost=${addresses}.`,
 }));

@@ -247,24 +247,23 @@ const forwardingForbiddenProblem = defineProblem(
   "init-ssh-forwarding-forbidden",
   (where: string, fix: string) => ({
     where,
-    found: "an SSH server that forbids TCP forwarding",
-    expected: "one that allows it, because ZooKeeper is reached through SSH",
+    message:
+      "the SSH server forbids TCP forwarding. ZooKeeper is reached through SSH, so it must be allowed.",
     fix,
   }),
 );
 
 const memberUnverifiedProblem = defineProblem("init-member-unverified", (where: string) => ({
   where,
-  found:
-    "a member that would get the sudo password, although only zoo.cfg names it and its host key is unknown",
-  expected: "a host that you have confirmed, because ZooKeeper's user may be able to add members",
+  message:
+    "this member would get the sudo password, although only zoo.cfg names it and its host key is unknown. " +
+    "ZooKeeper's user may be able to add members, so you must confirm the host.",
   fix: "Add the keys of all old servers to known_hosts; `pulumi-zookeeper host-keys HOST…` prints them. Or run init in a terminal, without --accept-host-keys.",
 }));
 
 const noSshServerProblem = defineProblem("init-host-unreachable", (where: string, reason: string) => ({
   where,
-  found: `no SSH server: ${reason}`,
-  expected: "a host that you can log in to",
+  message: `no SSH server answers: ${reason}.`,
   fix: "Check the address. For a port or a jump host, add the host to ~/.ssh/config.",
 }));
 
@@ -272,8 +271,7 @@ const hostKeyNotAcceptedProblem = defineProblem(
   "init-host-key-not-accepted",
   (where: string, keyFingerprint: string) => ({
     where,
-    found: `the host key ${keyFingerprint}, which is not in known_hosts`,
-    expected: "a key that you have accepted",
+    message: `the host key ${keyFingerprint} is not in known_hosts.`,
     fix: "Compare it with ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub there. Then accept it in a terminal, or add --accept-host-keys.",
   }),
 );

@@ -81,21 +81,20 @@ async function promptUser(question: string, { isSecret = false } = {}): Promise<
 
 const sudoPasswordMissingProblem = defineProblem("init-sudo-password-missing", (where: string) => ({
   where,
-  found: "that sudo asks for a password",
-  expected: "that password",
+  message: "sudo asks for a password.",
   fix: "Run init again in a terminal, or with the password in the environment variable PULUMI_ZOOKEEPER_SUDO_PASSWORD.",
 }));
 
 const answerMissingProblem = defineProblem("init-answer-missing", (where: string, question: string) => ({
   where,
-  found: "no way to detect it on the hosts",
-  expected: question,
+  message: `this cannot be detected on the hosts. It is ${question}.`,
   fix: `Run init again in a terminal, or with --set '${where}=…'.`,
 }));
 
 const answerUnusedProblem = defineProblem("init-answer-unused", (key: string, asked: readonly string[]) => ({
   where: `--set ${key}`,
-  found: "an answer to a question that init did not ask",
-  expected: asked.length > 0 ? `one of ${asked.join(", ")}` : "none: it has found everything",
+  message:
+    "this answers a question that init did not ask. " +
+    `It has ${asked.length > 0 ? `asked for ${asked.join(", ")}` : "found everything by itself"}.`,
   fix: "Leave it out. You can add any setting to the file afterwards.",
 }));

@@ -64,21 +64,20 @@ export function readYamlMap(path: string): PlainObject {
 
 const packageMissingProblem = defineProblem("init-package-missing", (where: string) => ({
   where,
-  found: "no Pulumi.yaml and no node_modules/pulumi-zookeeper",
-  expected: "a folder in which the package is installed",
-  fix: "Run init in that folder, or install the tarball here with `npm install --prefix . FILE`.",
+  message: "this directory has no Pulumi.yaml and no node_modules/pulumi-zookeeper.",
+  fix: "Run init where the package is installed, or install the tarball here with `npm install --prefix . FILE`.",
 }));
 
 const otherProjectProblem = defineProblem("init-other-project", (where: string) => ({
   where,
-  found: "a project that does not run an installed pulumi-zookeeper",
-  expected: "a name, and main: node_modules/pulumi-zookeeper/dist/index.js",
+  message:
+    "this project does not run an installed pulumi-zookeeper. " +
+    "It needs a name, and main: node_modules/pulumi-zookeeper/dist/index.js.",
   fix: "If init created this project, run npm ci. Otherwise, install the package in an empty folder and run init there.",
 }));
 
 const fileUnreadableProblem = defineProblem("init-file-unreadable", (where: string, reason: string) => ({
   where,
-  found: `a file that cannot be read: ${reason}`,
-  expected: "valid YAML or JSON",
+  message: `the file cannot be read as YAML or JSON: ${reason}.`,
   fix: "Correct the file, and run init again.",
 }));

@@ -72,7 +72,7 @@ function findChecksum(text: string): string | undefined {
 }
 
 async function fetchChecksum(url: string, get: typeof download): Promise<string> {
-  const createRefusal = (found: string) => new Refusal([checksumUnavailableProblem(url, found)]);
+  const createRefusal = (reason: string) => new Refusal([checksumUnavailableProblem(url, reason)]);
   try {
     const answer = await get(url);
     const sha512 = findChecksum(await answer.text());
@@ -102,10 +102,9 @@ async function download(url: string): Promise<Response> {
   return new Response(stdout.slice(0, -3), { status: Number(stdout.slice(-3)) });
 }
 
-const checksumUnavailableProblem = defineProblem("init-release-unknown", (where: string, found: string) => ({
+const checksumUnavailableProblem = defineProblem("init-release-unknown", (where: string, reason: string) => ({
   where,
-  found,
-  expected: "the SHA-512 of a release",
+  message: `the release's SHA-512 cannot be determined: ${reason}.`,
   fix: "Check --release, and set HTTPS_PROXY if you need a proxy. Without internet, fetch apache-zookeeper-VERSION-bin.tar.gz yourself, check it, and name it by --distribution.",
 }));
 

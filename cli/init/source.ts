@@ -184,7 +184,9 @@ async function logInToClients(
 
 const serverNotFoundProblem = defineProblem("init-server-not-found", (where: string) => ({
   where: `--source ${where}`,
-  found: "no ZooKeeper server that can be seen, or several",
-  expected: "a host on which a server of the old ensemble runs, and a login as root or with sudo",
-  fix: "Name another host of it. If the host runs several, add the client port: --source HOST:2181. A server that HBase manages (HQuorumPeer) must first be restarted from a zoo.cfg of its own.",
+  message:
+    "no ZooKeeper server can be seen on this host, or several. Seeing one needs a login as root or with sudo.",
+  fix:
+    "Name another host of the old ensemble. If the host runs several, add the client port: --source " +
+    "HOST:2181. A server that HBase manages (HQuorumPeer) must first be restarted from a zoo.cfg of its own.",
 }));

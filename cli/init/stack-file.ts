@@ -62,7 +62,6 @@ function escapeCharacter(character: string): string {
 
 const stackConfiguredProblem = defineProblem("init-stack-configured", (where: string) => ({
   where,
-  found: "a stack that has settings already",
-  expected: "a new stack: init overwrites nothing",
+  message: "this stack has settings already, and init overwrites nothing.",
   fix: "Choose another name with --stack, or remove that file if no stack uses it.",
 }));

@@ -128,8 +128,7 @@ function checkRemoved(location: ArgumentLocation, key: string): Problem | undefi
   return {
     code: "argument-removed",
     where: getChildLocation(location, key).where,
-    found: "an argument that was removed",
-    expected: "no such argument",
+    message: "this argument was removed.",
     fix: removed.fix,
   };
 }
@@ -142,8 +141,7 @@ function checkRenamed(location: ArgumentLocation, key: string): Problem | undefi
   return {
     code: "argument-renamed",
     where: getChildLocation(location, key).where,
-    found: "an argument that was renamed",
-    expected: name,
+    message: "this argument was renamed.",
     fix: `Rename it to ${name}, ${conversion}.`,
   };
 }
@@ -162,8 +160,7 @@ const unknownArgumentProblem = defineProblem(
     const suggestion = findClosestName(key, known) ?? (deeper === undefined ? undefined : `${deeper}.${key}`);
     return {
       where: location.where === "" ? key : `${location.where}.${key}`,
-      found: "an argument that does not exist",
-      expected: known.length > 0 ? `one of ${known.join(", ")}` : "no such argument",
+      message: `this argument does not exist.${known.length > 0 ? ` The arguments here are ${known.join(", ")}.` : ""}`,
       fix: suggestion === undefined ? "Remove it." : `Did you mean ${suggestion}?`,
     };
   },

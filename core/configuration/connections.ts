@@ -163,14 +163,14 @@ function toProxyChain(jumps: readonly string[], host: unknown): PlainObject | un
 
 const hostKeyRevokedProblem = defineProblem("host-key-revoked", (where: string) => ({
   where,
-  found: "a host key that known_hosts marks as @revoked",
-  expected: "a key that is still trusted",
+  message: "known_hosts marks the host key as @revoked.",
   fix: "Give the host a new key, and replace the old one in known_hosts and in the connection's hostKey.",
 }));
 
 const proxyCommandProblem = defineProblem("proxy-command-unsupported", (where: string) => ({
   where,
-  found: "a ProxyCommand in the configuration of SSH, together with a login that cannot be passed to ssh",
-  expected: "a key file, a certificate or an SSH agent, and a user name without special characters",
+  message:
+    "the configuration of SSH has a ProxyCommand, but this login cannot be passed to ssh. " +
+    "That needs a key file, a certificate or an SSH agent, and a user name without special characters.",
   fix: "Remove password, privateKey, privateKeyPassword and proxy from the settings. Add the key to an agent with `ssh-add FILE`, and any jump host to ~/.ssh/config.",
 }));

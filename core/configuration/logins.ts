@@ -47,8 +47,8 @@ function checkHostKeys(connections: readonly unknown[]): Problem[] {
     {
       code: "host-key-unknown",
       where: places.join(", "),
-      found: "no host key",
-      expected: "the public key of every host in ~/.ssh/known_hosts, or as its hostKey",
+      message:
+        "no host key is known. Each host needs its public key in ~/.ssh/known_hosts, or as its hostKey.",
       fix: "Run `pulumi-zookeeper host-keys`. It prints the keys, and says how to compare them.",
     },
   ];

@@ -43,8 +43,7 @@ const stackFileUnreadableProblem = defineProblem(
   "stack-file-unreadable",
   (where: string, reason: string) => ({
     where,
-    found: `a file that cannot be read: ${reason}`,
-    expected: "valid YAML",
+    message: `the file cannot be read as YAML: ${reason}.`,
     fix: "Correct the file, and run the same command again.",
   }),
 );

@@ -132,8 +132,7 @@ export function ignoreEditError<Value>(edit: () => Value): Value | undefined {
 
 export const missingConfigFileProblem = defineProblem("config-file-missing", (file: LoadedConfigFile) => ({
   where: formatFileLocation(file),
-  found: "no such file",
-  expected: "the file that names ZooKeeper's servers",
+  message: "this file, which should name ZooKeeper's servers, does not exist.",
   fix: "Correct the path, or put the file back.",
 }));
 

@@ -32,8 +32,9 @@ export function checkConsumerPortAvailable(move: ConsumerEndpoints<ConsumerArgs>
     {
       code: "consumer-port-missing",
       where: `consumers.${move.consumer.name}`,
-      found: `a ${lacking.side} with client port ${formatClientPorts(lacking)}`,
-      expected: `${needsTls ? "a TLS port" : "a plain port that other hosts can dial"} on both sides: only its addresses are changed`,
+      message:
+        `this consumer needs ${needsTls ? "a TLS port" : "a plain port that other hosts can dial"} on both sides, ` +
+        `but the ${lacking.side} has client port ${formatClientPorts(lacking)}. Repointing changes only its addresses.`,
       fix: "Give the target the same kinds of ports as the source, or correct the consumer's argument secure.",
     },
   ];

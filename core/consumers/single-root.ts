@@ -21,8 +21,7 @@ const mixedClustersProblem = defineProblem(
   "consumer-mixes-clusters",
   (consumer: string, setting: string, clusters: readonly string[]) => ({
     where: `consumers.${consumer}.hosts`,
-    found: `${clusters.length} clusters, each with its own ${setting} (${clusters.join(" and ")})`,
-    expected: "the servers of one cluster",
+    message: `these hosts belong to ${clusters.length} clusters, each with its own ${setting} (${clusters.join(" and ")}).`,
     fix: "Declare one consumer for each cluster.",
   }),
 );

@@ -182,8 +182,7 @@ export class UnknownHost extends Refusal {
       {
         code: "host-not-declared",
         where: host,
-        found: "no host of that name",
-        expected: `one of ${known.join(", ")}`,
+        message: `there is no host of that name. The declared hosts are ${known.join(", ")}.`,
         fix: "Correct the name, or add the host.",
       },
     ]);
@@ -220,12 +219,14 @@ export function formatProblem(problem: Problem): string {
 
 /** Formats what is wrong as sentences that end with a full stop. */
 export function formatDiagnosis({ message, found, expected }: Diagnosis): string {
-  return message ?? `found ${found}; expected ${expected}.`;
+  // A message may quote a program's output, which brings its own full stop.
+  return message?.replace(/(?<![./\s])\.\.(?= |$)/g, ".") ?? `found ${found}; expected ${expected}.`;
 }
 
 /** Formats the finding alone, as a clause without a full stop: `found Java 7`, or the first sentence of the message. */
-export function formatFinding({ message, found }: Diagnosis): string {
-  return message?.replace(/\.( [A-Z][^]*)?$/, "") ?? `found ${found}`;
+export function formatFinding(diagnosis: Diagnosis): string {
+  if (diagnosis.message === undefined) return `found ${diagnosis.found}`;
+  return formatDiagnosis(diagnosis).replace(/\.( [A-Z][^]*)?$/, "");
 }
 
 /** Formats a problem as a clause that follows "because", for one that changes a choice instead of causing a refusal. */

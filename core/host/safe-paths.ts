@@ -51,7 +51,6 @@ export function toFileError(error: Error): Error {
 /** @param stderr of a script that ended with {@link UNSAFE_LINK_EXIT_CODE} */
 const unsafeLinkProblem = defineProblem("link-not-trusted", (host: string, stderr: string) => ({
   where: host,
-  found: `that ${stderr.trim().split("\n").at(-1)}`,
-  expected: "a link that belongs to root or to the owner of its target, because root would follow it",
+  message: `${stderr.trim().split("\n").at(-1)}. Root follows only links that belong to root or to the owner of their target.`,
   fix: "If the link is intended, give it to root with `chown -h root LINK`, or for a hard link run `sysctl fs.protected_hardlinks=1`. Otherwise find out who created it.",
 }));

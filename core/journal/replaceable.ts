@@ -2,12 +2,10 @@
  * Checks whether a file can be replaced, without changing it. Otherwise we would notice a problem only after the file's
  * consumer is fenced. A mount point passes, because it is written in place.
  */
-import type { ErrorCode, Problem } from "../engine/errors";
+import type { Problem, UnlocatedProblem } from "../engine/errors";
 import type { Host } from "../host/contract";
 import { defineScript } from "../host/script";
 import { checkForUnsafeSymlinks } from "../host/safe-paths";
-
-const EXPECTED = "a file that can be replaced";
 
 export const findObstaclesScript = defineScript<{ path: string }>(
   __dirname,
@@ -20,39 +18,33 @@ export async function checkReplaceable(host: Host, path: string): Promise<Proble
   const unsafeLinks = await checkForUnsafeSymlinks(host, [path]);
   if (unsafeLinks.length > 0) return unsafeLinks;
   const obstacles = await host.query(findObstaclesScript, { path });
-  return obstacles.map((obstacle) => ({ where: `${host.name}:${path}`, expected: EXPECTED, ...obstacle }));
+  return obstacles.map((obstacle) => ({ where: `${host.name}:${path}`, ...obstacle }));
 }
 
-interface Obstacle {
-  readonly code: ErrorCode;
-  readonly found: string;
-  readonly fix: string;
-}
-
-const OBSTACLES: Readonly<Record<string, (detail: string) => Obstacle>> = {
+const OBSTACLES: Readonly<Record<string, (detail: string) => UnlocatedProblem>> = {
   file: (reason) => ({
     code: "file-not-writable",
-    found: `a file that cannot be opened for writing: ${reason}`,
+    message: `the file cannot be opened for writing: ${reason}.`,
     fix: "Make it writable: change its mode or how its disk is mounted, or set sudo: true for this host.",
   }),
   attributes: (flags) => ({
     code: "file-immutable",
-    found: `a file with the attributes ${flags}, so it cannot be replaced`,
+    message: `the file has the attributes ${flags}, so it cannot be replaced.`,
     fix: "Remove them with `chattr -i -a`, from this file and from its directory.",
   }),
   folder: (folder) => ({
     code: "folder-not-writable",
-    found: `no permission to create a file in ${folder}`,
+    message: `the login has no permission to create a file in ${folder}.`,
     fix: "The new file is written there and then renamed. Allow it, or set sudo: true for this host.",
   }),
   owner: (owner) => ({
     code: "file-owner-differs",
-    found: `a file that belongs to ${owner}, and a login that may not change owners of files`,
+    message: `the file belongs to ${owner}, and the login may not change owners of files.`,
     fix: "The new file must belong to the same user. Set sudo: true for this host.",
   }),
   space: (kilobytes) => ({
     code: "file-disk-full",
-    found: `${kilobytes} KiB free on its disk`,
+    message: `the file cannot be replaced with only ${kilobytes} KiB free on its disk.`,
     fix: "Free some space: the new file is written next to the old one.",
   }),
 };

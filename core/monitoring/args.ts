@@ -167,8 +167,7 @@ function checkSides(args: MonitoringArgs): Problem[] {
       problems.push({
         code: "monitoring-without-servers",
         where: `${where}.servers`,
-        found: "no server",
-        expected: "at least one",
+        message: "there is no server to monitor.",
         fix: "Name the ensemble's servers.",
       });
     for (const [host, address] of Object.entries(side.servers))
@@ -184,8 +183,7 @@ function checkSides(args: MonitoringArgs): Problem[] {
       problems.push({
         code: "monitoring-without-node-exporter",
         where,
-        found: "metrics by textfile without a node exporter",
-        expected: "a node exporter, which serves the text file",
+        message: "metrics by textfile need a node exporter, which serves the text file.",
         fix: "Set nodeExporter to its port, or metrics to none.",
       });
   }
@@ -193,16 +191,14 @@ function checkSides(args: MonitoringArgs): Problem[] {
     problems.push({
       code: "monitoring-same-ensemble-name",
       where: "monitoring.old.ensemble",
-      found: `${args.new.ensemble} on both sides`,
-      expected: "two names",
+      message: `both ensembles are named ${args.new.ensemble}.`,
       fix: "Give the ensembles different names. Otherwise their servers count as one quorum.",
     });
   if (args.old?.role === "serving" && args.new.role === "serving" && !args.bothServe)
     problems.push({
       code: "monitoring-both-serving",
       where: "monitoring",
-      found: "both sides serving",
-      expected: "one serving side",
+      message: "both sides have the role serving, but only one can serve.",
       fix: "Set the role of the side that is out of use to idle or stopped.",
     });
   return problems;

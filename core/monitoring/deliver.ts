@@ -128,13 +128,11 @@ function runPromtoolCheck(host: Host, { promtool, config }: Required<PrometheusH
 
 function refuseIfConfigInvalid(where: string, { code, stdout, stderr }: RunResult, fix: string): void {
   if (code === 0) return;
-  const found = `promtool refuses it: ${`${stdout}\n${stderr}`.trim()}`;
   throw new Refusal([
     {
       code: "prometheus-config-invalid",
       where,
-      found,
-      expected: "a valid configuration",
+      message: `promtool refuses it: ${`${stdout}\n${stderr}`.trim()}.`,
       fix,
     },
   ]);
@@ -152,8 +150,7 @@ function refuseIfRulesNotLoaded(
     {
       code: "prometheus-config-without-rules",
       where: `${host.name}:${config}`,
-      found: `no rule_files entry for ${rules}`,
-      expected: "our rules and scrape jobs in the configuration",
+      message: `there is no rule_files entry for ${rules}, so Prometheus would not load the alerts.`,
       fix:
         `Add '${rules}' to rule_files and the two jobs of scrape/zookeeper.yml to scrape_configs, ` +
         `or let Prometheus use ${directory}/prometheus.yml. The previous files are restored.`,

@@ -221,7 +221,9 @@ describe("the last meta of a copy", () => {
 test("a host that lacks a program is refused by the preview", async () => {
   expect(await checkRequiredTools(host)).toEqual([]);
   const lacking = createShellHost("pg-meta1", ["find-missing-tools.sh"], 'command() { [ "$2" != setsid ]; }');
-  expect(await checkRequiredTools(lacking)).toMatchObject([{ where: "pg-meta1", found: "no setsid" }]);
+  expect(await checkRequiredTools(lacking)).toMatchObject([
+    { where: "pg-meta1", message: expect.stringContaining("has no setsid.") },
+  ]);
 });
 
 describe("what a meta has loaded", () => {

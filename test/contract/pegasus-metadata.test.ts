@@ -116,7 +116,7 @@ test("recover_loses_envs.txt: the fake loses the same settings, and the restore 
     const path = "/meta0.ini";
     runtime.host("meta").files.set(path, Buffer.from(cluster.readOrWriteFile("meta0.ini")));
     await expect(runSaveSettingsStep({ path })).rejects.toThrow(
-      "found the dropped table gone (5), which the recovery would restore;",
+      "a recovery would lose the deletion of the table gone (5), which would come back.",
     );
     await runSaveSettingsStep({ path, acceptLost: true });
     await runClearRootStep();

@@ -27,7 +27,7 @@ async function listReplacementProblemsAsUser(path: string, user: string) {
 async function listReplacementProblems(host: Host, path: string) {
   const problems = await checkReplaceable(host, path);
   expect(readFileSync(path, "utf8")).toBe("<yandex/>");
-  return problems.map(({ where, found, fix }) => `${where.replace(path, "FILE")}: ${found}. ${fix}`);
+  return problems.map(({ where, message, fix }) => `${where.replace(path, "FILE")}: ${message} ${fix}`);
 }
 
 test("root can replace its own file", async () => {
@@ -37,7 +37,7 @@ test("root can replace its own file", async () => {
 test.each([
   ["read-only", 0o755, 0o644, /cannot be opened for writing: Permission denied.*set sudo: true/],
   ["folder", 0o755, 0o666, /no permission to create a file in \S+folder\. .*set sudo: true/],
-  ["owner", 0o777, 0o666, /belongs to root, and a login that may not change owners.*Set sudo: true/],
+  ["owner", 0o777, 0o666, /belongs to root, and the login may not change owners.*Set sudo: true/],
 ])("reports the obstacle for an unprivileged user: %s", async (folder, folderMode, mode, expected) => {
   const problems = await listReplacementProblemsAsUser(
     createRootOwnedFile(folder, folderMode, mode),
@@ -52,7 +52,7 @@ test.each(["the file", "its directory"])("reports the immutable attribute of %s"
   execFileSync("chattr", ["+i", locked]);
   try {
     expect(await listReplacementProblemsAsUser(path, "root")).toEqual([
-      expect.stringMatching(/with the attributes i, so it cannot be replaced.*chattr -i -a/),
+      expect.stringMatching(/has the attributes i, so it cannot be replaced.*chattr -i -a/),
     ]);
   } finally {
     execFileSync("chattr", ["-i", locked]);

@@ -133,7 +133,7 @@ test("where the arguments name no key and no password, the operator's own keys a
     const locked = await tryLogin({ privateKeyFile: "~/.ssh/id_rsa" });
     expect(locked?.message).toMatch(/connection.privateKeyFile: found text that cannot be read: Encrypted/);
     home.mockReturnValue("/nowhere");
-    expect((await tryLogin({}))?.message).toContain("found no login method: no key in ~/.ssh");
+    expect((await tryLogin({}))?.message).toContain("there is no login method: no key in ~/.ssh");
   } finally {
     home.mockRestore();
     if (SSH_AUTH_SOCK !== undefined) process.env["SSH_AUTH_SOCK"] = SSH_AUTH_SOCK;

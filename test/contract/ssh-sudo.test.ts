@@ -43,7 +43,7 @@ test.each([
   ],
 ])("%j: %s", async (sudoers, found, next) => {
   const { message } = await withSudoersRules(sudoers, captureRejection);
-  expect(message).toContain(`zk1: found that ${found}; expected that ops may run`);
+  expect(message).toContain(`zk1: ${found}. Commands run through`);
   expect(message).toContain(next);
 });
 

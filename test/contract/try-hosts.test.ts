@@ -25,7 +25,7 @@ test("refuses a login that is not root", async () => {
 
 test("refuses a user whose sudo asks for a password", async () => {
   const { message } = await captureRejection(probeHost(await scene.open({ user: PLAIN_USER }, {}, true)));
-  expect(message).toContain("zk1: found that sudo asks ops for a password");
+  expect(message).toContain("zk1: sudo asks ops for a password");
 });
 
 test("refuses a tool that lacks a required option", async () => {

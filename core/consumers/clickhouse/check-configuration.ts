@@ -35,8 +35,10 @@ export function nodesNotFoundProblem(
     return {
       code: "clickhouse-nodes-not-found",
       where: name,
-      found: `a server that does not report its configuration, and no server of the ${side} in ${files.map(({ path }) => path).join(", ")}`,
-      expected: "the file that holds the ZooKeeper nodes",
+      message:
+        "the file with the ZooKeeper nodes cannot be found. " +
+        `ClickHouse does not report its configuration, and there is no server of the ${side} in ` +
+        `${files.map(({ path }) => path).join(", ")}.`,
       fix: "Start ClickHouse, or set configPath and element.",
     };
   }
@@ -44,11 +46,10 @@ export function nodesNotFoundProblem(
   return {
     code: "clickhouse-uses-other-ensemble",
     where: name,
-    found:
+    message:
       used === ""
-        ? "that it uses no ZooKeeper"
-        : `that it uses ${used}, which is not a server of the ${side}`,
-    expected: `every replica to work with the ${side}`,
+        ? `ClickHouse uses no ZooKeeper. Every replica must use the ${side}.`
+        : `ClickHouse uses ${used}, which is not a server of the ${side}.`,
     fix: `Take it out of the consumer's hosts, or correct the ${side}'s hosts. ${ADDRESS_ADVICE}`,
   };
 }
@@ -66,15 +67,14 @@ export function checkFilesLoadable(
     ({ path, content, error }) => {
       const where = `${name}:${path}`;
       if (!content) return [missingFileProblem(where)];
-      const expected =
-        "every file of the configuration to load: with a broken one, ClickHouse takes no new ZooKeeper nodes";
       return error
         ? [
             {
               code: "clickhouse-file-broken",
               where,
-              found: error.problem.found,
-              expected,
+              message:
+                `the file does not load (${error.problem.found}). ` +
+                "While any file of its configuration is broken, ClickHouse takes no new ZooKeeper nodes.",
               fix: "Repair or remove the file.",
             },
           ]
@@ -101,24 +101,28 @@ export function checkUsesSource(server: ConfiguredServer, preflight: Preflight):
   if (moving.size === 0) return [nodesNotFoundProblem(server, "source")];
   const strayed = sessions.filter(({ ensemble, isOnFrom }) => moving.has(ensemble) && !isOnFrom);
   const elsewhere = [
-    ...strayed.map(({ node }) => `that it uses ${formatNodes([node])}, which is not a server of the source`),
+    ...strayed.map(
+      ({ node }) => `ClickHouse uses ${formatNodes([node])}, which is not a server of the source`,
+    ),
     ...(unconnected === undefined ? [] : [unconnected]),
   ];
   return [
     ...[...moving].flatMap(([ensemble, nodes]) => checkAllNodesEditable(server, ensemble, nodes)),
-    ...elsewhere.map((found): Problem => ({
+    ...elsewhere.map((finding): Problem => ({
       code: "clickhouse-not-on-source",
       where: name,
-      found,
-      expected: "every replica to work with the source",
+      message: `${finding}. Every replica must be connected to the source.`,
       fix: "If its files have changed since it started, restart it. Otherwise look for the cause in its log.",
     })),
     ...aliased.map((ensemble): Problem => ({
       code: "clickhouse-source-by-other-address",
       where: name,
-      found: `that ${toElementPath(ensemble)} names the old servers too, by other addresses or ports: ${formatNodes(loaded.ensembles.get(ensemble) ?? [])}`,
-      expected: "the addresses that the source's hosts have in the arguments, and one port in all elements",
-      fix: "Write these addresses into that element.",
+      message:
+        `${toElementPath(ensemble)} names the old servers too, by other addresses or ports: ` +
+        `${formatNodes(loaded.ensembles.get(ensemble) ?? [])}. It would not be repointed.`,
+      fix:
+        "Write the addresses that the source's hosts have in the arguments into that element, with the same port " +
+        "as in the other elements.",
     })),
   ];
 }
@@ -153,10 +157,11 @@ function checkAllNodesEditable(
     {
       code: "clickhouse-nodes-not-editable",
       where: best ? `${name}:${best.path}` : name,
-      found: best
-        ? `only some of the servers that ClickHouse uses; it has loaded ${formatNodes(best.others)} from another file`
-        : `that ${element} names the old servers (${formatNodes(used)}), but no file that has these nodes`,
-      expected: `all nodes of ${element} written out in one file: any other would stay on the old servers`,
+      message:
+        (best
+          ? `this file has only some of the servers that ClickHouse uses; it has loaded ${formatNodes(best.others)} from another file.`
+          : `${element} names the old servers (${formatNodes(used)}), but no file has these nodes.`) +
+        ` All nodes of ${element} must be written out in one file, or some would stay on the old servers.`,
       fix: `Look for them in ${paths}, and leave the nodes in one file only, without from_env or from_zk.`,
     },
   ];
@@ -187,9 +192,8 @@ export function checkDeclaredLocation(
     {
       code: "clickhouse-config-path-wrong",
       where: `${name}:${path}`,
-      found: `that ${what}; it takes its ZooKeeper nodes from ${actual}`,
-      expected: "configPath and element to name the place that is edited",
-      fix: "Leave both out: they are found from the loaded configuration.",
+      message: `${what}; it takes its ZooKeeper nodes from ${actual}.`,
+      fix: "Leave out configPath and element: they are found from the loaded configuration.",
     },
   ];
   if (configPath !== undefined && claimed === undefined)
@@ -220,7 +224,6 @@ function checkNodesWritable(host: string, content: Buffer, place: ConfigLocation
 
 const missingFileProblem = defineProblem("clickhouse-file-missing", (where: string) => ({
   where,
-  found: "no such file",
-  expected: "a file of ClickHouse's configuration",
+  message: "this file of ClickHouse's configuration does not exist.",
   fix: "Put it back. If ClickHouse runs in a container, its configuration needs the same paths on the host.",
 }));

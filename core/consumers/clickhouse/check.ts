@@ -61,8 +61,7 @@ function checkServer(
       {
         code: "clickhouse-host-unreachable",
         where: name,
-        found: `no SSH connection: ${server.unreachable}`,
-        expected: "every replica reachable over SSH",
+        message: `there is no SSH connection: ${server.unreachable}.`,
         fix: "A replica that is left behind would be split off. Fix the host, or take it out of the consumer's hosts.",
       },
     ];
@@ -119,8 +118,7 @@ function checkCanaryDatabaseExists(
     {
       code: "clickhouse-database-missing",
       where,
-      found: `no database ${query.database}`,
-      expected: "the database for the canary on every replica",
+      message: `there is no database ${query.database}. The canary needs it on every replica.`,
       fix: "Name another one in query.database, or set canary: false.",
     },
   ];
@@ -136,33 +134,37 @@ function checkQueryClusterExists(
     {
       code: "clickhouse-cluster-missing",
       where,
-      found: `no cluster ${query.cluster}${clusters.length > 0 ? `, only ${clusters.join(", ")}` : ""}`,
-      expected: "query.cluster in the remote_servers of every replica",
-      fix: "Name another one, or leave it out.",
+      message: `remote_servers has no cluster ${query.cluster}${clusters.length > 0 ? `, only ${clusters.join(", ")}` : ""}.`,
+      fix: "Name another one in query.cluster, or leave that out.",
     },
   ];
 }
 
 function checkHealth({ name: where, replicas, queryProblem }: ReplicaServerFacts): Problem[] {
-  const expected = "every replicated table writable before the move begins";
   const problems = replicas
     ? findReplicaProblems(replicas)
     : [
         queryProblem ?? {
           code: "clickhouse-not-answering" as const,
-          found: "no answer of ClickHouse",
+          found: "ClickHouse does not answer",
           fix: "Start it.",
         },
       ];
-  return problems.map(({ code, found, fix }) => ({ code, where, found, expected, fix }));
+  return problems.map(({ code, found, fix }) => ({
+    code,
+    where,
+    message: `${found}. Every replicated table must be writable before the move begins.`,
+    fix,
+  }));
 }
 
 function checkUndeclaredReplicas({ undeclared = [] }: ClickHouseFacts): Problem[] {
   return undeclared.map(({ table, replica, host }) => ({
     code: "clickhouse-replica-undeclared",
     where: host,
-    found: `${replica}, a replica of ${table}, on a host that the consumer does not name`,
-    expected: "every replica of the set among the consumer's hosts: one that is left behind splits the set",
+    message:
+      `${replica}, a replica of ${table}, is on a host that the consumer does not name. ` +
+      "A replica that is left behind would be split from the others.",
     fix: "Add its host to the consumer's hosts, or drop the replica if it is gone for good.",
   }));
 }

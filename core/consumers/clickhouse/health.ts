@@ -152,7 +152,7 @@ export function explainQueryFailure(
       "Correct query.caFile and query.serverName. If this port speaks plain HTTP, take out query.https.";
     return {
       code: "clickhouse-https-failed",
-      found: `no HTTPS connection to port ${port}: ${error.reason}`,
+      found: `there is no HTTPS connection to port ${port}: ${error.reason}`,
       fix,
       mayPass: false,
     };
@@ -163,7 +163,7 @@ export function explainQueryFailure(
       "its name on another replica, and take its host out of the consumer's hosts.";
     return {
       code: "clickhouse-not-listening",
-      found: `nothing that listens on port ${port}`,
+      found: `nothing listens on port ${port}`,
       fix,
       mayPass: true,
     };

@@ -80,13 +80,15 @@ async function readMergedConfig(
   directory: string,
 ): Promise<LoadedConfig | Refusal> {
   const path = (await host.query(findMergedConfig, { directory })) ?? `${directory}/config.xml`;
-  const toRefusal = (found: string) =>
+  const toRefusal = (reason: string) =>
     new Refusal([
       {
         code: "clickhouse-config-unreadable",
         where: `${host.name}:${path}`,
-        found,
-        ...UNREADABLE_CONFIG_ADVICE,
+        message:
+          `the configuration that ClickHouse has loaded cannot be read (${reason}). ` +
+          "Nothing else shows which files name ZooKeeper.",
+        fix: "Set sudo: true for this host. If ClickHouse runs in a container, its data and configuration need the same paths on the host.",
       },
     ]);
   const file = await host.readFile(path);
@@ -107,11 +109,6 @@ async function readMergedConfig(
     throw error;
   }
 }
-
-const UNREADABLE_CONFIG_ADVICE = {
-  expected: "the configuration that ClickHouse has loaded: nothing else shows which files name ZooKeeper",
-  fix: "Set sudo: true for this host. If ClickHouse runs in a container, its data and configuration need the same paths on the host.",
-};
 
 /**
  * Returns the server's data directory, with a trailing slash. Falls back to `system.databases`, because versions before

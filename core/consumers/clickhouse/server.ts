@@ -34,14 +34,13 @@ function loadTlsOptions({ caFile, serverName, insecureSkipVerify }: ClickHouseAr
   try {
     return { ...options, ca: readFileSync(resolveLocalPath(caFile), "utf8") };
   } catch (error) {
-    const found = `${resolveLocalPath(caFile)}, which cannot be read (${(error as NodeJS.ErrnoException).code})`;
-    const expected = "a PEM file on the machine that runs Pulumi";
     throw new Refusal([
       {
         code: "clickhouse-ca-file-invalid",
         where: "query.caFile",
-        found,
-        expected,
+        message:
+          `${resolveLocalPath(caFile)} cannot be read (${(error as NodeJS.ErrnoException).code}). ` +
+          "It must be a PEM file on the machine that runs Pulumi.",
         fix: "Correct the path.",
       },
     ]);

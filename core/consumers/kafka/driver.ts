@@ -55,15 +55,16 @@ async function observeCluster({ runtime, consumer, from, to, past, operation }: 
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
     return {
-      doubts: [unhealthyClusterProblem(consumer.name, `that its state cannot be read: ${error.text}`)],
+      doubts: [unhealthyClusterProblem(consumer.name, `its state cannot be read: ${error.text}`)],
     };
   }
 }
 
-const unhealthyClusterProblem = defineProblem("kafka-unhealthy", (name: string, found: string) => ({
+const unhealthyClusterProblem = defineProblem("kafka-unhealthy", (name: string, reason: string) => ({
   where: `consumers.${name}`,
-  found,
-  expected: "every broker registered and every replica in sync, before any broker is restarted",
+  message:
+    `the cluster is not known to be healthy: ${reason}. ` +
+    "Every broker must be registered and every replica in sync before a broker is restarted.",
   fix: "Repair the cluster first: see kafka-topics.sh --describe --under-replicated-partitions. Or correct hosts and configPath.",
 }));
 

@@ -50,8 +50,9 @@ const rollingNeedsForwardingProblem = defineProblem(
   "pegasus-rolling-needs-forwarding",
   ({ consumer, facts, route }: PegasusMove) => ({
     where: `consumers.${consumer.name}.method`,
-    found: `rolling, but this move (${formatStrategy(route)}) does not forward the old addresses`,
-    expected: "a live move with forwarding, which lets the meta servers keep their sessions",
+    message:
+      `\`rolling\` needs a live move with forwarding, but this move (${formatStrategy(route)}) does not forward ` +
+      "the old addresses.",
     fix:
       "Set forwardClientPort: true; if forwarding is impossible, the preview then says why. Or set method: copy and " +
       `strategy: { kind: tree, roots: [${getClusterZnodes(consumer, facts)?.root ?? "the cluster's root"}] }.`,
@@ -66,9 +67,9 @@ function checkNotLeftBehind({ consumer, facts, route }: PegasusMove): Problem[] 
     {
       code: "pegasus-declared-after-move",
       where: `consumers.${consumer.name}`,
-      found: `a cluster that took no part in the move to the ${route.to}, and has kept working on the other ensemble`,
-      expected:
-        "a cluster whose meta servers were stopped or forwarded by that move, so that the copy is current",
+      message:
+        `this cluster took no part in the move to the ${route.to}, and has kept working on the other ensemble. ` +
+        "The copy of its metadata may be out of date.",
       fix: "Remove the consumer again and reverse the move. Then declare the consumer, and move again.",
     },
   ];
@@ -83,8 +84,9 @@ function checkNoStrayMetas({ consumer, facts, route, staleHosts }: PegasusMove):
   return (facts.strayMetas ?? []).map((name) => ({
     code: "pegasus-meta-on-abandoned-ensemble",
     where: name,
-    found: "a meta server that runs on the abandoned ensemble, where it may have accepted changes to tables",
-    expected: `every running meta server on the ${route.to}`,
+    message:
+      `a meta server runs on the abandoned ensemble instead of the ${route.to}, and may have accepted changes ` +
+      "to tables there.",
     fix:
       "Note the tables that its shell lists, stop it, and run the same command again. Changes made through it are not " +
       "copied; acceptLost: true restarts it without this check.",
@@ -115,9 +117,8 @@ const unsafeToRestartProblem = defineProblem(
   "pegasus-unsafe-to-restart",
   (where: string, found: string, value: string) => ({
     where,
-    found,
-    expected: `${value}, so that the restarted meta server can take over the running cluster`,
-    fix: "Correct the file.",
+    message: `with ${found}, a restarted meta server could not take over the running cluster.`,
+    fix: `Set it to ${value} in that file.`,
   }),
 );
 
@@ -210,8 +211,7 @@ function checkMeta(consumer: PegasusArgs, meta: MetaFacts): Problem[] {
       {
         code: "pegasus-host-unreachable",
         where: meta.name,
-        found: `no SSH connection: ${meta.unreachable}`,
-        expected: "every meta server's host reachable over SSH",
+        message: `there is no SSH connection: ${meta.unreachable}.`,
         fix: "A meta that is left behind would lead on the old ensemble. Fix the host, or take it out of metas and server_list.",
       },
     ];
@@ -221,8 +221,7 @@ function checkMeta(consumer: PegasusArgs, meta: MetaFacts): Problem[] {
       {
         code: "pegasus-config-missing",
         where,
-        found: "no such file",
-        expected: "the meta server's config.ini",
+        message: "the meta server's config.ini is not at this path.",
         fix: "Set configPath.",
       },
     ];
@@ -240,8 +239,9 @@ function checkStrategyFitsMethod(consumer: PegasusArgs, facts: PegasusFacts, rou
         {
           code: "pegasus-recovery-with-chroot",
           where,
-          found: `recover, while hosts_list ends with the chroot ${chroot}`,
-          expected: "no chroot: nothing creates that znode on the other side",
+          message:
+            `\`method: recover\` does not work while hosts_list ends with the chroot ${chroot}. ` +
+            "Nothing would create that znode on the other ensemble.",
           fix: "Use method copy.",
         },
       ];
@@ -251,8 +251,8 @@ function checkStrategyFitsMethod(consumer: PegasusArgs, facts: PegasusFacts, rou
       {
         code: "pegasus-recovery-with-copy",
         where,
-        found: "recover, but the strategy also copies the old metadata",
-        expected: "strategy { kind: none }: a recovery starts from an empty root",
+        message:
+          "`method: recover` starts from an empty root, but the strategy also copies the old metadata.",
         fix: "Use method copy with this strategy, or strategy { kind: none } with method recover.",
       },
     ];
@@ -267,11 +267,9 @@ function checkStrategyFitsMethod(consumer: PegasusArgs, facts: PegasusFacts, rou
     {
       code: "pegasus-root-not-copied",
       where,
-      found:
-        route.roots === undefined
-          ? "copy, while the strategy copies nothing"
-          : `copy, while the strategy copies ${route.roots.join(", ")} alone`,
-      expected: `the cluster's root ${root} among what is copied`,
+      message:
+        `\`method: copy\` needs a copy of the cluster's root ${root}, but the strategy copies ` +
+        `${route.roots === undefined ? "nothing" : `only ${route.roots.join(", ")}`}.`,
       fix: `Set strategy: { kind: tree, roots: [${root}] }, or use method recover with strategy { kind: none }.`,
     },
   ];
@@ -283,8 +281,7 @@ function checkStrategyFitsMethod(consumer: PegasusArgs, facts: PegasusFacts, rou
  */
 const halfRecoveredProblem = defineProblem("pegasus-recovery-half-done", (where: string) => ({
   where,
-  found: "copy, while a recovery is half done",
-  expected: "recover, until the recovery is finished",
+  message: "the method cannot change to `copy` while a recovery is half done.",
   fix:
     "Set method: recover and strategy: { kind: none } again, and run pulumi up. It finishes the recovery, or rolls back if " +
     "active says so. After that you can change the method.",
@@ -296,8 +293,7 @@ function checkHealth(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
       {
         code: "pegasus-not-answering",
         where: consumer.name,
-        found: facts.silent ?? facts.envsUnread ?? "no answer",
-        expected: "a meta server that leads, asked through the shell",
+        message: `Pegasus's shell did not reach a meta server that leads: ${facts.silent ?? facts.envsUnread ?? "no answer"}.`,
         fix: "Fix the cluster, or the argument shell: it is the command as you type it, --cluster included.",
       },
     ];
@@ -305,8 +301,9 @@ function checkHealth(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
   return findHealthProblems(facts.cluster, Object.keys(consumer.metas)).map((found) => ({
     code: "pegasus-unhealthy",
     where: consumer.name,
-    found,
-    expected: "every node ALIVE and every partition fully healthy before the move begins",
+    message:
+      `the cluster is not healthy: ${found}. Every node must be ALIVE and every partition fully healthy before ` +
+      "the move begins.",
     fix: "Fix it first: after the move its cause would be unclear, and a recovery would lose what only that node has.",
   }));
 }
@@ -332,8 +329,7 @@ export function findHealthProblems(cluster: ClusterState, metas: readonly string
   ];
 }
 
-const UNKNOWN_LOSS =
-  "no metadata to read on the ensemble being left, so it is unknown what a recovery would lose";
+const UNKNOWN_LOSS = "an unknown part of the metadata, which cannot be read on the ensemble being left";
 
 /**
  * Lists what the next recovery would lose, in either direction. A recovery in progress checks this in
@@ -361,8 +357,7 @@ function checkRecoveryLosses(consumer: PegasusArgs, facts: PegasusFacts): Proble
   return found.map((what) => ({
     code: "pegasus-recovery-would-lose",
     where: consumer.name,
-    found: what,
-    expected: "nothing that a recovery does not bring back",
+    message: `a recovery would lose ${what}.`,
     fix: "Use method copy. Or note it down to set it up again, and set acceptLost: true.",
   }));
 }

@@ -60,8 +60,7 @@ export async function checkRequiredTools(host: Host): Promise<Problem[]> {
     {
       code: "pegasus-tools-missing",
       where: host.name,
-      found: `no ${missing.join(", ")}`,
-      expected: "the programs with which the meta server is restarted and checked",
+      message: `the host has no ${missing.join(", ")}. The meta server cannot be restarted and checked without these programs.`,
       fix: "Install util-linux, coreutils and the C library's tools there.",
     },
   ];

@@ -197,7 +197,7 @@ export function findResurrectedTables(
 ): string[] {
   return tables.flatMap(({ id, name = "", ...table }) =>
     table.isDropped && !isCanary({ name }) && !name.startsWith(PLACEHOLDER)
-      ? [`the dropped table ${name} (${id}), which the recovery would restore`]
+      ? [`the deletion of the table ${name} (${id}), which would come back`]
       : [],
   );
 }

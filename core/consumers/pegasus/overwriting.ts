@@ -52,8 +52,9 @@ export async function refuseOverwriting(
     {
       code: "pegasus-meta-would-be-overwritten",
       where: running.join(", "),
-      found: `a meta server that was started on ${to.connectString}, which this move copies over`,
-      expected: `none there: what it wrote is not on ${from.connectString}`,
+      message:
+        `a meta server was started on ${to.connectString}, which this move overwrites. ` +
+        `What it wrote is not on ${from.connectString}, and would be lost.`,
       fix:
         "Run pulumi up once with active as it was before: that also copies what it wrote. Then move again. If it wrote nothing " +
         "important, acceptLost: true copies over it; a dump of it is kept.",

@@ -53,8 +53,9 @@ export const hostKeyMismatchProblem = defineProblem(
     const expected = parseHostKey(connection.hostKey ?? "");
     return {
       where: `${where}.hostKey`,
-      found: `${connection.host} shows ${readKeyType(shown)} ${formatFingerprint(shown)}`,
-      expected: expected ? `${expected.type} ${formatFingerprint(expected.blob)}` : "a host key",
+      message:
+        `${connection.host} shows ${readKeyType(shown)} ${formatFingerprint(shown)}, ` +
+        `${expected ? `but the known key is ${expected.type} ${formatFingerprint(expected.blob)}` : "and no host key is known"}.`,
       fix:
         "The host was reinstalled, or another machine answers in its place. No password was sent. Compare the key with " +
         "`ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub` on the host's console. If it is the same, set " +

@@ -176,14 +176,12 @@ function rethrowFileError(error: Error): never {
 /** Refuses a relative path, which would depend on the directory in which the login shell starts. */
 function requireAbsolutePath(name: string, path: string): string {
   if (path.startsWith("/") && !path.endsWith("/")) return path;
-  const fix = "Give the full path of a file.";
   throw new Refusal([
     {
       code: "path-not-absolute",
       where: `${name}:${path}`,
-      found: "not the full path of a file",
-      expected: "/…",
-      fix,
+      message: "this is not the full path of a file.",
+      fix: "Give a path that starts with a slash, and does not end with one.",
     },
   ]);
 }

@@ -71,9 +71,9 @@ function checkCredentials(connection: Connection, where: string): Problem[] {
     {
       code: "ssh-no-login-method",
       where,
-      found: "no login method: no key in ~/.ssh that opens without a passphrase, and no SSH agent",
-      expected: "one of them, or privateKeyFile, privateKey or password",
-      fix: "Run `eval $(ssh-agent) && ssh-add`, or set one of these arguments.",
+      message:
+        "there is no login method: no key in ~/.ssh opens without a passphrase, and no SSH agent runs.",
+      fix: "Run `eval $(ssh-agent) && ssh-add`, or set privateKeyFile, privateKey or password.",
     },
   ];
 }

@@ -50,7 +50,12 @@ export async function readFile(
   const where = `${host.connection.name}:${path}`;
   const fix = "Check the path.";
   throw new Refusal([
-    { code: "file-too-large", where, found: "a file above 64 MiB", expected: "a configuration file", fix },
+    {
+      code: "file-too-large",
+      where,
+      message: "the file is above 64 MiB, which is too large for a configuration file.",
+      fix,
+    },
   ]);
 }
 

@@ -13,17 +13,21 @@ export function explainStartFailure(login: Login, code: number, output: string):
   return new LoginFailed(login.name, { where: login.name, ...reason });
 }
 
-function explainSudoFailure(user: string, { code, found, fix }: SudoFailure): UnlocatedProblem {
-  const expected = `that ${user} may run \`sudo -n sh\` over SSH`;
-  return { code, found: found(user), expected, fix: fix(user) };
+function explainSudoFailure(user: string, { code, describe, fix }: SudoFailure): UnlocatedProblem {
+  return {
+    code,
+    message: `${describe(user)}. Commands run through \`sudo -n sh\` over SSH.`,
+    fix: fix(user),
+  };
 }
 
 function explainShellFailure(user: string, code: number, output: string): UnlocatedProblem {
   const last = output.trim().split("\n").slice(-3).join("; ");
   return {
     code: "login-shell-broken",
-    found: `that the login shell of ${user} ended with exit code ${code} and did not run the command: ${last || "(no output)"}`,
-    expected: "a login shell that runs the command it is given (sh, bash, dash, ksh or zsh)",
+    message:
+      `the login shell of ${user} ended with exit code ${code} and did not run the command: ` +
+      `${last || "(no output)"}. It must be sh, bash, dash, ksh or zsh.`,
     fix: `Try \`ssh\` with a command by hand. Look at ${user}'s shell, its start-up files (~/.bashrc), and ForceCommand in sshd_config.`,
   };
 }
@@ -31,7 +35,7 @@ function explainShellFailure(user: string, code: number, output: string): Unloca
 interface SudoFailure {
   readonly code: ErrorCode;
   readonly pattern: RegExp;
-  found(user: string): string;
+  describe(user: string): string;
   fix(user: string): string;
 }
 
@@ -43,39 +47,39 @@ const SUDO_FAILURES: readonly SudoFailure[] = [
   {
     code: "sudo-needs-terminal",
     pattern: /^sudo: .*must have a tty/m,
-    found: () => "that sudo wants a terminal (requiretty)",
+    describe: () => "sudo wants a terminal (requiretty)",
     fix: (user) =>
       `Add this line to sudoers (\`visudo\`): \`Defaults:${user} !requiretty\`, or log in as root.`,
   },
   {
     code: "sudo-account-locked",
     pattern: /^sudo: account validation failure/m,
-    found: (user) => `that the account of ${user} is locked or expired, according to sudo`,
+    describe: (user) => `the account of ${user} is locked or expired, according to sudo`,
     fix: (user) => `Check it with \`chage -l ${user}\` as root.`,
   },
   {
     code: "sudo-needs-password",
     pattern: /^sudo: .*(password is required|authentication is required)/m,
-    found: (user) => `that sudo asks ${user} for a password`,
+    describe: (user) => `sudo asks ${user} for a password`,
     fix: (user) =>
       `Set sudoPassword, in a stack's configuration with \`pulumi config set --secret sudoPassword\`. Or do without a password: ${formatSudoersFix(user)}`,
   },
   {
     code: "sudo-not-allowed",
     pattern: /not allowed to (execute|run)|is not in the sudoers file|may not run sudo/m,
-    found: (user) => `that sudo does not allow ${user} to run it`,
+    describe: (user) => `sudo does not allow ${user} to run commands`,
     fix: formatSudoersFix,
   },
   {
     code: "sudo-missing",
     pattern: /sudo: (command )?not found|not found: sudo/m,
-    found: () => "no sudo",
+    describe: () => "sudo is not installed",
     fix: () => "Install it, or log in as root without `sudo: true`.",
   },
   {
     code: "sudo-broken",
     pattern: /^sudo: /m,
-    found: () => "that sudo does not work",
+    describe: () => "sudo does not work",
     fix: () => "Try `sudo -n sh -c id` there by hand.",
   },
 ];

@@ -149,8 +149,7 @@ const sudoPasswordRejectedProblem = defineProblem(
   "sudo-password-rejected",
   (where: string, user: string) => ({
     where,
-    found: `that sudo rejects the password of ${user}, or asks for a second factor`,
-    expected: "the password that sudo asks for",
+    message: `sudo rejects the password of ${user}, or asks for a second factor.`,
     fix: "Correct sudoPassword, in a stack's configuration with `pulumi config set --secret sudoPassword`.",
   }),
 );

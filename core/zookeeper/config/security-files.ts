@@ -35,8 +35,7 @@ export const fileSchema = z
     context.addIssue(
       createCustomIssue([], {
         code: "file-content-unclear",
-        found: `${count} of localPath, text and base64`,
-        expected: "one of them",
+        message: `this file has ${count} of localPath, text and base64.`,
         fix: "Set exactly one of localPath, text and base64.",
       }),
     );
@@ -79,8 +78,7 @@ function readLocalFile(where: string, path: string): Buffer {
       {
         code: "local-file-unreadable",
         where,
-        found: getErrorText(error),
-        expected: "a file on the machine that runs Pulumi",
+        message: `the file cannot be read on the machine that runs Pulumi: ${getErrorText(error)}.`,
         fix: "Correct the path. A relative path starts in the directory of the Pulumi program.",
       },
     ]);

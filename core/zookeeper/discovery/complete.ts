@@ -91,8 +91,9 @@ export function completeExistingArgs(written: WrittenExisting, found: Discovered
 
 const dataDirUnknownProblem = defineProblem("source-folder-unknown", (hosts: readonly string[]) => ({
   where: "source.dataDir",
-  found: `nothing, and no running server on ${hosts.join(", ")} that shows it`,
-  expected: "the folder that holds version-2 with the snapshots",
+  message:
+    `this is not set, and no running server on ${hosts.join(", ")} shows it. ` +
+    "It is the directory that holds version-2 with the snapshots.",
   fix: "Start the old servers, and set source.clientPort if a host has several. Or set source.dataDir and source.dataLogDir.",
 }));
 
@@ -120,10 +121,10 @@ const commandsUnknownProblem = defineProblem(
     });
     return {
       where: verbs.map((verb) => `source.${verb}`).join(", "),
-      found:
-        `nothing, and no unit, supervisor or container that runs only the server on ${hosts.join(", ")}` +
-        (obstacles.length > 0 ? ` (${obstacles.join("; ")})` : ""),
-      expected: "the commands that start and stop a server on its own host, and no other service",
+      message:
+        `this is not set, and no unit, supervisor or container runs only the server on ${hosts.join(", ")}` +
+        (obstacles.length > 0 ? ` (${obstacles.join("; ")})` : "") +
+        ". The commands must start and stop a server on its own host, and no other service.",
       fix:
         proposals.length > 0
           ? `These repeat how the servers were started. Check them, and add them to source: ${proposals.join(", ")}.`

@@ -90,8 +90,7 @@ const NETTY = "org.apache.zookeeper.server.NettyServerCnxnFactory";
 
 const unusableSettingsProblem = defineProblem("security-settings-unusable", (found: string, fix: string) => ({
   where: "zooCfg",
-  found,
-  expected: "settings with which the servers start and take clients",
+  message: `the servers could not start or take clients with ${found}.`,
   fix,
 }));
 
@@ -110,9 +109,9 @@ async function checkNoForeignFiles(host: Host, args: EnsembleArgs): Promise<Prob
   return (await findForeignFiles(host, args)).map((path) => ({
     code: "file-belongs-to-host",
     where: `${host.name}:${path}`,
-    found: `something that is no file of ${args.runAs}`,
-    expected:
-      "for files, a path of the ensemble's own: it is replaced, closed to other users, and removed with it",
+    message:
+      `this path exists, and is not a file of ${args.runAs}. ` +
+      "A path in `files` is replaced, closed to other users, and removed with the ensemble.",
     fix: "Take it out of files to use it as it is, or choose another path.",
   }));
 }
@@ -168,8 +167,7 @@ function checkDigestAuthInFipsMode(
     {
       code: "digest-in-fips-mode",
       where: host.name,
-      found: `DIGEST-MD5 between the servers, which ${version} does not use in FIPS mode`,
-      expected: "servers that can log in to each other",
+      message: `the servers could not log in to each other, because ${version} does not use DIGEST-MD5 in FIPS mode.`,
       fix: 'Add to the ensemble: zooCfg: { fips-mode: "false" }.',
     },
   ];
@@ -183,8 +181,7 @@ const missingSectionsProblem = defineProblem(
   "jaas-section-missing",
   (where: string, sections: readonly string[]) => ({
     where,
-    found: `no JAAS section ${sections.join(" or ")}`,
-    expected: "both, since quorum.auth.enableSasl is true",
+    message: `there is no JAAS section ${sections.join(" or ")}, which quorum.auth.enableSasl needs.`,
     fix: "Add them to the JAAS file, as the old servers have them.",
   }),
 );
@@ -203,8 +200,9 @@ const addressNotInPrincipalProblem = defineProblem(
   "address-not-in-principal",
   (name: string, address: string, principal: string) => ({
     where: `hosts.${name}.address`,
-    found: address,
-    expected: `the name in ${principal}, since the servers log in to each other with Kerberos`,
+    message:
+      `${address} is not the host name in ${principal}. ` +
+      "The two must match, because the servers log in to each other with Kerberos.",
     fix: `Set it to ${splitPrincipal(principal).host ?? "that name"}.`,
   }),
 );
@@ -239,8 +237,7 @@ function checkCertificates({ server, tls }: Credentials, all: readonly Credentia
 
 const unfitCertificateProblem = defineProblem("certificate-unfit", (where: string, fault: string) => ({
   where,
-  found: `a certificate ${fault}`,
-  expected: "one that clients and the other servers accept for this host",
+  message: `clients or the other servers would reject a certificate ${fault}.`,
   fix: "Have a new one made. If it names the host in another way, set the host's address to that.",
 }));
 

@@ -99,9 +99,9 @@ const fileGoneProblem = defineProblem(
   "security-file-gone",
   (where: string, path: string, setting: string) => ({
     where,
-    found: `no file ${path} (${setting})`,
-    expected:
-      "the file that the server was started with: it is compared with the other side, and a rollback needs it",
+    message:
+      `the server was started with ${path} (${setting}), which no longer exists. ` +
+      "It is compared with the other side, and a rollback needs it.",
     fix: "Put it back.",
   }),
 );
@@ -110,8 +110,9 @@ const fileMissingProblem = defineProblem(
   "security-file-missing",
   (where: string, path: string, setting: string) => ({
     where,
-    found: path === "" ? `no ${setting}` : `no file ${path} (${setting})`,
-    expected: "a file of the new host's own, which only your site can make",
+    message:
+      `${path === "" ? `there is no ${setting}` : `there is no file ${path} (${setting})`}. ` +
+      "Each new host needs its own, which only you can provide.",
     fix:
       path === ""
         ? "Set it in zooCfg, and give the file in files."

@@ -117,8 +117,7 @@ function loginRefusedError(where: string, reason: string): Refusal {
     {
       code: "quorum-login-failed",
       where,
-      found: `no login at the leader with its own JAAS file: ${reason}`,
-      expected: "for strategy live, that we can log in there as its followers do",
+      message: `the login at the leader with its own JAAS file has failed: ${reason}. A live move logs in there as the followers do.`,
       fix: "Check that host's keytab, its clock and the KDC. A server in a container needs strategy snapshot.",
     },
   ]);

@@ -123,8 +123,9 @@ function unreadableStoreError(
     {
       code: "tls-store-unreadable",
       where: `${host.name}:${path}`,
-      found: `a store that does not open as ${type}: ${reason}`,
-      expected: `for ${setting}.location, a PEM, JKS or PKCS12 file, and its password`,
+      message:
+        `the store does not open as ${type}: ${reason}. ` +
+        `The setting ${setting}.location needs a PEM, JKS or PKCS12 file, and its password.`,
       fix:
         pid === undefined
           ? `Correct the file, or ${setting}.type in zooCfg. Its password goes into secretSettings, as ${setting}.password.`

@@ -52,8 +52,7 @@ async function buildSecureContext(server: ServerConfig, prefix: TlsPrefix): Prom
       {
         code: "tls-key-unusable",
         where: server.host.name,
-        found: `a key in ${prefix}.keyStore.location that Node cannot use: ${getErrorText(error)}`,
-        expected: "one with which we can connect to this server",
+        message: `Node cannot use the key in ${prefix}.keyStore.location to connect to this server: ${getErrorText(error)}.`,
         fix: "Convert the store to PEM, or update the host's Java: an old keytool exports with RC2.",
       },
     ]);

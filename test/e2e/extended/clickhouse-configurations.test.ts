@@ -105,7 +105,7 @@ describe("the loaded configuration is queried from the server", () => {
     const stale = `<yandex><zookeeper-servers>${formatNodeXml(old)}</zookeeper-servers></yandex>`;
     await runOnBothReplicas((host) => writeHostFile(host, METRIKA_XML, stale));
     expect(await previewMigrationAsText(buildClickHouseMigrationArgs({ configPath: METRIKA_XML }))).toContain(
-      `REFUSED ck1:${METRIKA_XML}: found that ClickHouse does not load this file; it takes its ZooKeeper nodes from ${ZOOKEEPER_XML} (zookeeper)`,
+      `REFUSED ck1:${METRIKA_XML}: ClickHouse does not load this file; it takes its ZooKeeper nodes from ${ZOOKEEPER_XML} (zookeeper)`,
     );
     expect(await previewMigrationAsText()).toContain(`Edits  ck1, ck2 ${ZOOKEEPER_XML}`);
     await expectUpSucceeds(buildClickHouseMigrationArgs());
@@ -177,9 +177,7 @@ describe("the loaded configuration is queried from the server", () => {
     await queryClickHouse(ck2, "SYSTEM RELOAD CONFIG");
 
     const output = await previewMigrationAsText();
-    expect(output).toContain(
-      `REFUSED ck1: found that it uses ${old}:2182, which is not a server of the source`,
-    );
+    expect(output).toContain(`REFUSED ck1: ClickHouse uses ${old}:2182, which is not a server of the source`);
     expect(output).toMatch(new RegExp(`REFUSED ck2:${ZOOKEEPER_XML}: found .*incl`));
   });
 
@@ -196,9 +194,9 @@ describe("the loaded configuration is queried from the server", () => {
     });
     const output = await previewMigrationAsText();
     expect(output).toMatch(
-      /ck1: found lab\.\w+ has 1 of 2 replicas active, like 2 more tables.*SYSTEM DROP REPLICA/,
+      /ck1: lab\.\w+ has 1 of 2 replicas active, like 2 more tables.*SYSTEM DROP REPLICA/,
     );
-    expect(output).toMatch(/ck2: found nothing that listens on port 8123.*Start ClickHouse/);
+    expect(output).toMatch(/ck2: nothing listens on port 8123.*Start ClickHouse/);
   });
 
   test("the preview derives the impact on writers from the settings and the query log", async () => {
@@ -236,7 +234,7 @@ describe("the prerequisites of the cutover are checked before the fence", () => 
       "<clickhouse><max_table_size_to_drop>0</max_table_size_to_drop><clickhouse>",
     );
     expect(await previewMigrationAsText()).toMatch(
-      new RegExp(`REFUSED ck2:${CONFIG_D}/drop.xml: found .*Repair or remove the file`),
+      new RegExp(`REFUSED ck2:${CONFIG_D}/drop.xml: the file does not load .*Repair or remove the file`),
     );
 
     await writeHostFile(
@@ -245,7 +243,7 @@ describe("the prerequisites of the cutover are checked before the fence", () => 
       formatConfigXml("<max_table_size_to_drop>never</max_table_size_to_drop>"),
     );
     const { output, failed } = await scene.up(buildClickHouseMigrationArgs());
-    expect(failed).toMatch(/ck2: found that SYSTEM RELOAD CONFIG fails: .*never/);
+    expect(failed).toMatch(/ck2: SYSTEM RELOAD CONFIG fails: .*never/);
     expect(output).not.toMatch(FENCED);
   });
 

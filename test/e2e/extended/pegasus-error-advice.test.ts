@@ -102,7 +102,7 @@ test.each(["copy", "recover"] as const)(
     const { failed } = await pegasus.scene.up(buildArgsWithWrapperScripts(method));
 
     expect(failed).toContain("replica server pg-rep3:34801 is UNALIVE");
-    expect(failed).toContain("expected every node ALIVE and every partition fully healthy");
+    expect(failed).toContain("Every node must be ALIVE and every partition fully healthy");
     expect(
       await Promise.all(pegasus.metas.map(({ name }) => pegasus.readServerPidAndStartTime(name))),
     ).toEqual(processes);

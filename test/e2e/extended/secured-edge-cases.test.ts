@@ -89,7 +89,7 @@ describe("DIGEST-MD5", () => {
   test("a JAAS file that is missing, has another password, or would replace a file of the host is refused", async () => {
     const { password } = getLabSecurity(scene.lab);
     expect(await getPreviewRefusalText({}, (files) => delete files["jaas-conf"])).toMatch(
-      /zk-new1[^:]*: found no file \/etc\/zookeeper\/jaas.conf.*\[security-file-missing\]/,
+      /zk-new1[^:]*: there is no file \/etc\/zookeeper\/jaas.conf.*\[security-file-missing\]/,
     );
     const text = readFileSync(getLocalSecurityPath("zk-new1.jaas"), "utf8").replace(password, "another");
     const refused = await getPreviewRefusalText(
@@ -212,7 +212,7 @@ describe("TLS", () => {
       "[tls-store-unreadable]",
     );
     expect(await getPreviewRefusalText({}, createKeyStoreOverride("zk-new1.p12"))).toMatch(
-      /^zk-new[23]:\S+: found a certificate for zk-new1, .* and not for/,
+      /^zk-new[23]:\S+: clients or the other servers would reject a certificate for zk-new1, .* and not for/,
     );
     await createCertificateAuthority(security.folder, "other");
     await issueCertificate(security, "stranger", scene.newEnsemble, { authority: "other" });

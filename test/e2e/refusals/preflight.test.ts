@@ -214,7 +214,7 @@ describe("ClickHouse", () => {
     await queryClickHouse(ck2, "DETACH TABLE lab.events");
     const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
     await queryClickHouse(ck2, "ATTACH TABLE lab.events");
-    expect(output).toContain("ck1: found lab.events has 1 of 2 replicas active");
+    expect(output).toContain("ck1: lab.events has 1 of 2 replicas active");
     expect(extractErrorCodes(output)).toContain("clickhouse-replica-inactive");
   });
 
@@ -233,7 +233,7 @@ describe("ClickHouse", () => {
     await scene.runOnHost("ck2", buildBlackholeRouteCommands("del"));
     await scene.lab.waitUntilReady();
 
-    expect(output).toContain("ck2: found lab.audit is read-only, like 2 more tables");
+    expect(output).toContain("ck2: lab.audit is read-only, like 2 more tables");
     expect(extractErrorCodes(output)).toContain("clickhouse-table-read-only");
   });
 
@@ -244,7 +244,7 @@ describe("ClickHouse", () => {
         args,
       );
     });
-    expect(output).toMatch(/^ck2: found ck2, a replica of lab\.\w+/);
+    expect(output).toMatch(/^ck2: ck2, a replica of lab\.\w+/);
     expect(extractErrorCodes(output)).toContain("clickhouse-replica-undeclared");
   });
 
@@ -265,7 +265,7 @@ describe("ClickHouse", () => {
     await scene.runOnHost("ck1", 'rm "$1"/one.xml "$1"/two.xml', directory);
     await waitForConfigReload((config) => !config.includes("10.9.9.2"));
     expect(output).toContain(
-      `ck1:${METRIKA}: found only some of the servers that ClickHouse uses; it has loaded 10.9.9.1:2181, 10.9.9.2:2181 from another file`,
+      `ck1:${METRIKA}: this file has only some of the servers that ClickHouse uses; it has loaded 10.9.9.1:2181, 10.9.9.2:2181 from another file`,
     );
     expect(extractErrorCodes(output)).toContain("clickhouse-nodes-not-editable");
     expect(output).toContain(`${directory}/two.xml`);
@@ -275,9 +275,7 @@ describe("ClickHouse", () => {
     await scene.runOnHost("ck1", 'mount --bind "$1" "$1" && mount -o remount,bind,ro "$1"', METRIKA);
     const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
     await scene.runOnHost("ck1", 'umount "$1"', METRIKA);
-    expect(output).toContain(
-      `ck1:${METRIKA}: found a file that cannot be opened for writing: Read-only file system`,
-    );
+    expect(output).toContain(`ck1:${METRIKA}: the file cannot be opened for writing: Read-only file system`);
     expect(extractErrorCodes(output)).toContain("file-not-writable");
   });
 
@@ -295,7 +293,7 @@ describe("ClickHouse", () => {
     await setTcpForwarding("no");
     const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
     await setTcpForwarding("yes");
-    expect(output).toMatch(/^ck1: found cannot connect to .*:8123 from the host/);
+    expect(output).toMatch(/^ck1: cannot connect to .*:8123 from the host/);
     expect(extractErrorCodes(output)).toEqual(["ssh-forwarding-forbidden"]);
   });
 
@@ -305,9 +303,7 @@ describe("ClickHouse", () => {
         (consumer) => (consumer["query"] = { user: "default", password: "wrong" }),
       ),
     );
-    expect(output).toMatch(
-      /^ck1: found ClickHouse refused the user default: Code: \d+.*Authentication failed/,
-    );
+    expect(output).toMatch(/^ck1: ClickHouse refused the user default: Code: \d+.*Authentication failed/);
     expect(output).toContain("clickhousePassword");
     expect(extractErrorCodes(output)).toContain("clickhouse-user-refused");
   });

@@ -59,7 +59,7 @@ const MISTAKES: readonly [string, unknown, string][] = [
   [
     "no connection around the address",
     buildMigrationWithSourceHost({ host: "10.0.0.11" }),
-    "source.hosts.zk1.connection: found nothing; expected how to reach the host over SSH, for example { host: 192.0.2.11 }. Add source.hosts.zk1.connection. [argument-missing]\nsource.hosts.zk1.host: found an argument that does not exist; expected one of connection, address, sudo. Did you mean connection.host? [argument-unknown]",
+    "source.hosts.zk1.connection: found nothing; expected how to reach the host over SSH, for example { host: 192.0.2.11 }. Add source.hosts.zk1.connection. [argument-missing]\nsource.hosts.zk1.host: this argument does not exist. The arguments here are connection, address, sudo. Did you mean connection.host? [argument-unknown]",
   ],
   [
     "a port in the host",
@@ -96,7 +96,7 @@ const MISTAKES: readonly [string, unknown, string][] = [
     buildMigrationWithTarget({
       hosts: { ...migration.target.hosts, "zk-new3": { connection: { host: "127.26.64.168" } } },
     }),
-    "target.hosts.zk-new3: found the address 127.26.64.168, which always means the machine itself; expected an address that the other servers can dial. Look for a typo, for example 127 in place of 172. [address-is-loopback]",
+    "target.hosts.zk-new3: 127.26.64.168 always means the machine itself, so the other servers cannot connect to it. Look for a typo, for example 127 in place of 172. [address-is-loopback]",
   ],
   [
     "no distribution",
@@ -121,7 +121,7 @@ const MISTAKES: readonly [string, unknown, string][] = [
   [
     "neither url nor path",
     buildMigrationWithTarget({ distribution: { sha512: SHA512 } }),
-    "target.distribution: found neither url nor path; expected one of them. Set either url or path. [distribution-source-unclear]",
+    "target.distribution: neither url nor path is set. Set either url or path. [distribution-source-unclear]",
   ],
   [
     "a version without quotes",
@@ -181,12 +181,12 @@ const MISTAKES: readonly [string, unknown, string][] = [
   [
     "an argument in small letters",
     buildMigrationWithConsumer({ configpath: "/etc/metrika.xml" }),
-    "consumers.clickhouse.configpath: found an argument that does not exist; expected one of kind, name, hosts, secure, after, configPath, element, restart, stop, pauseMode, query, canary, writers. Did you mean configPath? [argument-unknown]",
+    "consumers.clickhouse.configpath: this argument does not exist. The arguments here are kind, name, hosts, secure, after, configPath, element, restart, stop, pauseMode, query, canary, writers. Did you mean configPath? [argument-unknown]",
   ],
   [
     "the former name of ClickHouse's pauseMode",
     buildMigrationWithConsumer({ fence: "stopped" }),
-    "consumers.clickhouse.fence: found an argument that was renamed; expected pauseMode. Rename it to pauseMode, and keep its value. [argument-renamed]",
+    "consumers.clickhouse.fence: this argument was renamed. Rename it to pauseMode, and keep its value. [argument-renamed]",
   ],
   [
     "the former name of a generic consumer's stopDuringPause",
@@ -195,7 +195,7 @@ const MISTAKES: readonly [string, unknown, string][] = [
       files: [{ path: "/etc/app.properties", key: "zookeeper" }],
       ...{ restart: "restart-app", stop: "stop-app", health: "true", fence: "stopped" },
     }),
-    "consumers.clickhouse.fence: found an argument that was renamed; expected stopDuringPause. Rename it to stopDuringPause, with true for stopped and false for running. [argument-renamed]",
+    "consumers.clickhouse.fence: this argument was renamed. Rename it to stopDuringPause, with true for stopped and false for running. [argument-renamed]",
   ],
   [
     "a command without a list",
@@ -210,7 +210,7 @@ const MISTAKES: readonly [string, unknown, string][] = [
   [
     "an argument that does not exist",
     { ...migration, dryRun: true },
-    "dryRun: found an argument that does not exist; expected one of source, target, active, strategy, cleanUpSource, sourceRetired, acceptDataLoss, makeZnodesPersistent, acceptForeignClients, abandonedConsumers, forwardClientPort, rehearseRollback, maxPauseSeconds, onFailure, consumers, finalized, verify, onCall, reports. Remove it. [argument-unknown]",
+    "dryRun: this argument does not exist. The arguments here are source, target, active, strategy, cleanUpSource, sourceRetired, acceptDataLoss, makeZnodesPersistent, acceptForeignClients, abandonedConsumers, forwardClientPort, rehearseRollback, maxPauseSeconds, onFailure, consumers, finalized, verify, onCall, reports. Remove it. [argument-unknown]",
   ],
 ];
 

@@ -69,7 +69,7 @@ test("a node that was changed after the move is corrected, and the original is k
 
 test("a file that has always named other servers is never edited", async () => {
   await expect(runEditStep("apply", buildConfigWithServer("10.9.9.9"))).rejects.toThrow(
-    "expected every replica to work with",
+    "Every replica must use",
   );
 });
 

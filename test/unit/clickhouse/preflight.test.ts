@@ -106,7 +106,7 @@ test.each<[string, Case, string]>([
   [
     "a configPath that is not loaded",
     { args: { configPath: METRIKA } },
-    `ck1:${METRIKA}: found that ClickHouse does not load this file; it takes its ZooKeeper nodes from ${FILE} (zookeeper)`,
+    `ck1:${METRIKA}: ClickHouse does not load this file; it takes its ZooKeeper nodes from ${FILE} (zookeeper)`,
   ],
   [
     "an element that is not there",
@@ -116,7 +116,7 @@ test.each<[string, Case, string]>([
   [
     "no merged configuration",
     { loaded: undefined },
-    "ck1:/opt/ck/data/preprocessed_configs/config.xml: found no such file",
+    "ck1:/opt/ck/data/preprocessed_configs/config.xml: the configuration that ClickHouse has loaded cannot be read (no such file",
   ],
   [
     "another ensemble",
@@ -125,12 +125,12 @@ test.each<[string, Case, string]>([
       sessions: {},
       files: { [FILE]: buildConfigXml(buildEnsembleXml("zookeeper", "10.9.9.9")) },
     },
-    "ck1: found that it uses 10.9.9.9:2181, which is not a server of the source",
+    "ck1: ClickHouse uses 10.9.9.9:2181, which is not a server of the source",
   ],
   [
     "the source in its files, but a session elsewhere",
     { sessions: { default: "10.9.9.9" } },
-    "it uses 10.9.9.9:2181, which is not a server of the source",
+    "ClickHouse uses 10.9.9.9:2181, which is not a server of the source",
   ],
   [
     "a connection elsewhere on 18.16",
@@ -183,7 +183,7 @@ test.each<[string, Case, string]>([
   [
     "no database for the canary",
     { answer: (sql) => (sql.startsWith("SELECT engine") ? "" : undefined) },
-    "found no database default",
+    "there is no database default",
   ],
 ])("refused: %s", async (_, given, expected) => {
   expect((await runPreview(given)).refused).toEqual([expect.stringContaining(expected)]);

@@ -149,7 +149,7 @@ describe("an undo that fails because its host is permanently gone", () => {
 
   test("fails on an undeclared host, unless the handler allows skipping", async () => {
     const gone = await prepareFailingUndo("b2", new UnknownHost("zk1", ["zk2"]));
-    await expect(gone.undoWithSkipCheck(undefined)).rejects.toThrow("zk1: found no host of that name");
+    await expect(gone.undoWithSkipCheck(undefined)).rejects.toThrow("zk1: there is no host of that name");
     const taken = await prepareFailingUndo("b2", new UnknownHost("zk1", ["zk2"]));
     await taken.undoWithSkipCheck(async ({ step: { host } }, failure) => isRemovedHostError(failure, host));
     expect(taken.store.runs[0]).toMatchObject({ outcome: "undone" });
@@ -157,7 +157,7 @@ describe("an undo that fails because its host is permanently gone", () => {
     const ofAnother = other.undoWithSkipCheck(async ({ step: { host } }, failure) =>
       isRemovedHostError(failure, host),
     );
-    await expect(ofAnother).rejects.toThrow("zk7: found no host of that name");
+    await expect(ofAnother).rejects.toThrow("zk7: there is no host of that name");
   });
 });
 

@@ -43,7 +43,7 @@ test("the published procedure's arguments are the defaults", () => {
 test.each([
   [
     { dataDri: "/data" },
-    /^dataDri: found an argument that does not exist; expected one of .* Did you mean dataDir\? \[argument-unknown\]$/,
+    /^dataDri: this argument does not exist\. The arguments here are .* Did you mean dataDir\? \[argument-unknown\]$/,
   ],
   [{ jvm: { maxheap: "1g" } }, /^jvm\.maxheap: .* Did you mean maxHeap\? \[argument-unknown\]$/],
   [{ nonsenseAltogether: 1 }, /^nonsenseAltogether: .* Remove it\. \[argument-unknown\]$/],
@@ -59,11 +59,11 @@ test.each([
   [{ version: "3.7" }, /^version: .*a release such as 3\.7\.1/],
   [{ distribution: { sha512: "ab".repeat(64) } }, /^distribution: found neither url nor path/],
   [{ distribution: { path: "/x", sha512: "abc" } }, /^distribution\.sha512: .*128 hexadecimal digits/],
-  [{ myIds: { "zk-new1": 2, "zk-new2": 2 } }, /^myIds: found the id 2 for both zk-new1 and zk-new2/],
-  [{ myIds: { zk9: 9 } }, /^myIds\.zk9: found no host of that name/],
+  [{ myIds: { "zk-new1": 2, "zk-new2": 2 } }, /^myIds: both zk-new1 and zk-new2 have the id 2/],
+  [{ myIds: { zk9: 9 } }, /^myIds\.zk9: there is no host of that name/],
   [{ hosts: {} }, /^hosts: .*at least one host/],
-  [{ clientPort: 7000 }, /^clientPort: found 7000, 3181, 4181, 7000 .*four different ports/],
-  [{ zooCfg: { dataDir: "/data" } }, /^zooCfg\.dataDir: found a line that another argument writes/],
+  [{ clientPort: 7000 }, /^clientPort: .* must differ, but are 7000, 3181, 4181, 7000/],
+  [{ zooCfg: { dataDir: "/data" } }, /^zooCfg\.dataDir: the argument dataDir writes this line/],
   [{ zooCfg: { "server.4": "a:1:2" } }, /^zooCfg\.server\.4: .*expected hosts alone/],
   [{ runAs: "zoo keeper" }, /^runAs: .*a user name/],
 ])("%j", (change, message) => {
@@ -80,7 +80,7 @@ test("a state with a directory inside the release directory can still be read, s
 test("a server at a loopback address, as in the published procedure's typo, is refused", () => {
   const typo = { ...NEW_HOSTS, "zk-new3": { connection: { host: "127.26.64.168" } } };
   expect(listArgumentProblems(buildEnsembleInput({ hosts: typo }))).toEqual([
-    expect.stringMatching(/^hosts\.zk-new3: found the address 127\.26\.64\.168, .*typo/),
+    expect.stringMatching(/^hosts\.zk-new3: 127\.26\.64\.168 always .*typo/),
   ]);
   expect(
     listArgumentProblems(buildEnsembleInput({ hosts: { zk1: { connection: { host: "127.0.0.1" } } } })),
@@ -90,7 +90,7 @@ test("a server at a loopback address, as in the published procedure's typo, is r
 test("two servers with the same address are reported once", () => {
   const twins = { ...NEW_HOSTS, "zk-new2": { connection: { host: "10.0.0.21" } } };
   expect(listArgumentProblems(buildEnsembleInput({ hosts: twins }))).toEqual([
-    expect.stringMatching(/^hosts\.zk-new2: found 10\.0\.0\.21, which is the address of zk-new1 too/),
+    expect.stringMatching(/^hosts\.zk-new2: 10\.0\.0\.21 is the address of zk-new1 too/),
   ]);
 });
 

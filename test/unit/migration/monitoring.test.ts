@@ -59,7 +59,7 @@ test("the preview lists the generated files and the unmonitored ensembles", asyn
 test("arguments that would make a rule silently wrong are refused", async () => {
   const same = { source: { ensemble: "zk" }, target: { ensemble: "zk" } };
   const { failures } = await monitoringLifecycle.check({}, { migration, files, ...same });
-  expect(failures).toMatchObject([{ reason: expect.stringContaining("zk on both sides") }]);
+  expect(failures).toMatchObject([{ reason: expect.stringContaining("both ensembles are named zk") }]);
   const two = await monitoringLifecycle.check(
     {},
     { migration, files, host: { a: { connection }, b: { connection } } },

@@ -259,7 +259,7 @@ test("a recovery whose result was not journaled is planned again", () => {
 test("a copy is refused while a recovery is half done, because the destination's root is empty", () => {
   const findProblems = (by: "copy" | "recover", fencedBy?: string) =>
     checkPegasus(buildMove("copy", { ...buildFacts(by), fencedBy }, {}), false).map(
-      (problem) => problem.found,
+      (problem) => problem.message,
     );
   expect(findProblems("recover", "move-1")).toEqual(["copy, while a recovery is half done"]);
   expect(findProblems("copy", "move-1")).toEqual([]);
@@ -277,7 +277,7 @@ test("a shell that does not return the envs is refused before the fence", () => 
   const cluster = { primary: "m1", info: { metaServers: ["m1", "m2"] }, nodes: [], apps: [] } as never;
   const findProblems = (envsUnread?: string) =>
     checkPegasus(buildMove("copy", { ...buildFacts("copy"), cluster, envsUnread }, {}), true).map(
-      (problem) => problem.found,
+      (problem) => problem.message,
     );
   expect(findProblems()).toEqual([]);
   expect(findProblems("get_app_envs: ERR_ACL_DENY")).toEqual(["get_app_envs: ERR_ACL_DENY"]);
@@ -290,7 +290,7 @@ describe("what a recovery would lose", () => {
     return checkPegasus(
       { ...fakeConsumerMove({ ...buildArgs("recover"), acceptLost }, NONE), facts: all },
       false,
-    ).map((problem) => problem.found);
+    ).map((problem) => problem.message);
   };
 
   test("needs acceptLost in a rollback too, and the summary then names it", () => {
@@ -304,7 +304,7 @@ describe("what a recovery would lose", () => {
   });
 
   test("is reported as unknown if the ensemble cannot be read, also after a failed copy", () => {
-    const unknown = [expect.stringContaining("it is unknown what a recovery would lose")];
+    const unknown = [expect.stringContaining("an unknown part of the metadata")];
     expect(findProblems({ returning: [] })).toEqual(unknown);
     expect(findProblems({ returning: [], fencedBy: "move-1", record: buildFacts("copy").record })).toEqual(
       unknown,

@@ -133,10 +133,10 @@ test("all problems are reported together, and a problem shared by many hosts is 
     "name, active, finalized, ssh, source, target, consumers, verify, monitoring, reports, onCall, options, sshPrivateKey, sshPrivateKeyPassword, sshPassword, sudoPassword, clickhousePassword";
   expect(problems).toEqual([
     'options.onFailure: found "rollback"; expected stop or rollBack. Did you mean rollBack? [argument-invalid]',
-    `opttions: found an argument that does not exist; expected one of ${keys}. Did you mean options? [argument-unknown]`,
-    `actve: found an argument that does not exist; expected one of ${keys}. Did you mean active? [argument-unknown]`,
+    `opttions: this argument does not exist. The arguments here are ${keys}. Did you mean options? [argument-unknown]`,
+    `actve: this argument does not exist. The arguments here are ${keys}. Did you mean active? [argument-unknown]`,
     "target: found nothing; expected the ensemble to install. Add target. [argument-missing]",
-    "bastion:2222, zk1: found no host key; expected the public key of every host in ~/.ssh/known_hosts, or as its hostKey. Run `pulumi-zookeeper host-keys`. It prints the keys, and says how to compare them. [host-key-unknown]",
+    "bastion:2222, zk1: no host key is known. Each host needs its public key in ~/.ssh/known_hosts, or as its hostKey. Run `pulumi-zookeeper host-keys`. It prints the keys, and says how to compare them. [host-key-unknown]",
     "ssh.privateKeyFile: found no file /nowhere that can be read; expected the file of a private key on the machine that runs Pulumi. Correct the path, set privateKeyPassword if the key has one, or add the key to an SSH agent: `ssh-add FILE`. [private-key-file-invalid]",
   ]);
 });
@@ -146,7 +146,7 @@ test("a ProxyCommand is left to OpenSSH, and refused with a login that OpenSSH c
   expect(readTestConfig(base, entries).problems).toEqual([]);
   expect(resolveConnection(entries)).toHaveProperty("systemSsh", expect.any(Function));
   expect(readTestConfig({ ...base, sshPassword: "one" }, entries).problems).toEqual([
-    expect.stringMatching(/^source.hosts.zk1.connection: found a ProxyCommand/),
+    expect.stringMatching(/^source.hosts.zk1.connection: the configuration of SSH has a ProxyCommand/),
   ]);
 });
 

@@ -46,13 +46,11 @@ export const tryReload = defineClickHouseStep({
     const fix = isDenied(failure)
       ? `Run GRANT SYSTEM RELOAD CONFIG ON *.* TO ${context.consumer.query.user}, or name another query.user.`
       : "Repair its configuration, until SYSTEM RELOAD CONFIG works.";
-    const found = `that SYSTEM RELOAD CONFIG fails: ${failure.reason}`;
     throw new Refusal([
       {
         code: "clickhouse-cannot-reload",
         where: context.host.name,
-        found,
-        expected: "a server that can load new ZooKeeper nodes",
+        message: `SYSTEM RELOAD CONFIG fails: ${failure.reason}. The server could not load the new ZooKeeper nodes.`,
         fix,
       },
     ]);

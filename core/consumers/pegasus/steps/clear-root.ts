@@ -118,8 +118,7 @@ function rootInUseError(where: string, found: string): Refusal {
     {
       code: "pegasus-root-in-use",
       where,
-      found,
-      expected: "no meta server alive on the root that is about to be emptied",
+      message: `there are ${found}, so a meta server may still use the root that is about to be emptied.`,
       fix: "Find out whose sessions those are (`cons`), stop them, and run the same command again.",
     },
   ]);
