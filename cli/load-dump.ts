@@ -20,7 +20,7 @@ export async function loadDump(dump: string, server: string): Promise<string> {
   if (!existsSync(dump))
     throw new MigrationError(
       "dump-file-missing",
-      `${dump}: found no such file. Copy the dump to this machine first.`,
+      `${dump}: there is no such file. Copy the dump to this machine first.`,
     );
   const target = createNamespace({
     name: server,

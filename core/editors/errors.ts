@@ -10,8 +10,7 @@
 type ErrorCode = `${string}-${string}`;
 
 interface ProblemText {
-  readonly found: string;
-  readonly expected: string;
+  readonly message: string;
   readonly fix: string;
 }
 
@@ -24,7 +23,7 @@ export class EditError extends Error {
     readonly code: ErrorCode,
     words: ProblemText,
   ) {
-    super(`found ${words.found}; expected ${words.expected}. ${words.fix} [${code}]`);
+    super(`${words.message} ${words.fix} [${code}]`);
     this.name = new.target.name;
     this.problem = { code, ...words };
   }
@@ -33,8 +32,7 @@ export class EditError extends Error {
 /** Two edits change the same characters, or an edit lies outside the text. */
 export function editsCollideError(offset: number, found: string): EditError {
   return new EditError("edits-collide", {
-    found: `${found} at offset ${offset}`,
-    expected: "edits that do not overlap",
+    message: `two edits overlap, or one lies outside the text: ${found} at offset ${offset}.`,
     fix: "Ask for one change at a time.",
   });
 }
@@ -42,46 +40,46 @@ export function editsCollideError(offset: number, found: string): EditError {
 /** The text holds a character that the file's encoding cannot write. */
 export function notEncodableError(codePoint: number): EditError {
   return new EditError("text-not-encodable", {
-    found: `the character U+${codePoint.toString(16).toUpperCase().padStart(4, "0")}`,
-    expected: "only characters of a single byte: the file is not UTF-8, and its encoding is not known",
+    message:
+      `the character U+${codePoint.toString(16).toUpperCase().padStart(4, "0")} cannot be written. ` +
+      "The file is not UTF-8, and its encoding is not known.",
     fix: "Use the host's ASCII name, or convert the file to UTF-8 first.",
   });
 }
 
 /** The file format cannot represent this value, so the program would read a different value. */
 export function notExpressibleError(what: string, expected: string): EditError {
-  return new EditError("value-not-expressible", { found: what, expected, fix: "Correct the argument." });
+  return new EditError("value-not-expressible", {
+    message: `the edit cannot be made with ${what}. It needs ${expected}.`,
+    fix: "Correct the argument.",
+  });
 }
 
 /** Parsing the edited text did not give the requested result, so the text must not be written. */
 export function editNotVerifiedError(reader: string, found: string): EditError {
   return new EditError("edit-not-verified", {
-    found: `${found}, when the edited text was read back by ${reader}`,
-    expected: "only the change that was asked for",
+    message: `the edit would change more than was asked for. When ${reader} read it back, it found ${found}.`,
     fix: "Nothing was changed. Edit this file by hand, or simplify this part of it.",
   });
 }
 
 export function malformedXmlError(line: number, found: string): EditError {
   return new EditError("xml-malformed", {
-    found: `line ${line}: ${found}`,
-    expected: "well-formed XML",
+    message: `the file is not well-formed XML: line ${line}: ${found}.`,
     fix: "Its program would not load this file either: repair it first.",
   });
 }
 
 export function malformedYamlError(line: number, found: string): EditError {
   return new EditError("yaml-malformed", {
-    found: `line ${line}: ${found}`,
-    expected: "well-formed YAML",
+    message: `the file is not well-formed YAML: line ${line}: ${found}.`,
     fix: "Its program would not load this file either: repair it first.",
   });
 }
 
 export function elementNotFoundError(element: string, ensembles: readonly string[]): EditError {
   return new EditError("element-not-found", {
-    found: `no element <${element}>`,
-    expected: "exactly one",
+    message: `there is no element <${element}>.`,
     fix:
       ensembles.length > 0
         ? `Elements with ZooKeeper nodes in this file: ${ensembles.join(", ")}.`
@@ -92,17 +90,15 @@ export function elementNotFoundError(element: string, ensembles: readonly string
 /** With several elements of the same name, it is unclear which element ClickHouse uses. */
 export function duplicateElementError(element: string, lines: readonly number[]): EditError {
   return new EditError("element-found-twice", {
-    found: `<${element}> on lines ${lines.join(" and ")}`,
-    expected: "exactly one",
+    message: `<${element}> occurs more than once, on lines ${lines.join(" and ")}.`,
     fix: "Remove the one that is not used, or name its path, as in auxiliary_zookeepers/zookeeper2.",
   });
 }
 
 export function noNodesError(element: string, line: number): EditError {
   return new EditError("element-without-nodes", {
-    found: `<${element}> on line ${line} without a <node>`,
-    expected: "at least one <node>",
-    fix: "Is this the file in use?",
+    message: `<${element}> on line ${line} has no <node>.`,
+    fix: "Check that this is the file in use.",
   });
 }
 
@@ -113,8 +109,7 @@ export function nodesElsewhereError(
   { name, value }: { readonly name: string; readonly value: string },
 ): EditError {
   return new EditError("nodes-elsewhere", {
-    found: `<${element}> with ${name}="${value}" on line ${line}`,
-    expected: "the nodes themselves",
+    message: `<${element}> on line ${line} takes its nodes from another place, with ${name}="${value}".`,
     fix:
       name === "incl"
         ? `Name the file of <include_from> (default /etc/metrika.xml) and the element "${value}".`
@@ -126,8 +121,7 @@ export function nodesElsewhereError(
 export class MalformedNode extends EditError {
   constructor(line: number, found: string) {
     super("node-malformed", {
-      found: `line ${line}: ${found}`,
-      expected: "<host> once and <port> at most once, as plain text",
+      message: `a <node> is malformed: line ${line}: ${found}. It needs <host> once and <port> at most once, as plain text.`,
       fix: "Repair this node first.",
     });
   }
@@ -136,25 +130,22 @@ export class MalformedNode extends EditError {
 /** Pegasus would refuse to load this file. */
 export function malformedIniError(line: number, found: string): EditError {
   return new EditError("ini-malformed", {
-    found: `line ${line}: ${found}`,
-    expected: "a file that Pegasus loads",
+    message: `the file is malformed: line ${line}: ${found}.`,
     fix: "Pegasus would not start with it: repair it first.",
   });
 }
 
 export function sectionNotFoundError(section: string): EditError {
   return new EditError("section-not-found", {
-    found: `no section [${section}]`,
-    expected: "the section",
-    fix: "Is this the server's own config.ini?",
+    message: `there is no section [${section}].`,
+    fix: "Check that this is the server's own config.ini.",
   });
 }
 
 /** `java.util.Properties` would refuse to load this file. */
 export function malformedPropertiesError(line: number, found: string): EditError {
   return new EditError("properties-malformed", {
-    found: `line ${line}: ${found}`,
-    expected: "a file that java.util.Properties loads",
+    message: `java.util.Properties would not load the file: line ${line}: ${found}.`,
     fix: "Repair it first.",
   });
 }

@@ -73,7 +73,7 @@ export function checkFilesLoadable(
               code: "clickhouse-file-broken",
               where,
               message:
-                `the file does not load (${error.problem.found}). ` +
+                `${error.problem.message} ` +
                 "While any file of its configuration is broken, ClickHouse takes no new ZooKeeper nodes.",
               fix: "Repair or remove the file.",
             },

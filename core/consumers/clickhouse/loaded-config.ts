@@ -8,7 +8,7 @@
 import { EditError } from "../../editors/errors";
 import { decodeText } from "../../editors/text";
 import { listEnsembles, listChroots } from "../../editors/xml/list-ensembles";
-import { Refusal } from "../../engine/errors";
+import { formatFinding, Refusal } from "../../engine/errors";
 import { waitFor } from "../../engine/wait";
 import { defineScript } from "../../host/script";
 import type { Node } from "./config-file";
@@ -105,7 +105,7 @@ async function readMergedConfig(
     const roots = new Map(used.map(([name]) => [name, written.get(toElementPath(name)) || "/"]));
     return { ensembles: new Map(used), roots, files };
   } catch (error) {
-    if (error instanceof EditError) return toRefusal(error.problem.found);
+    if (error instanceof EditError) return toRefusal(formatFinding(error.problem));
     throw error;
   }
 }

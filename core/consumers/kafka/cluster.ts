@@ -41,7 +41,7 @@ export async function readBrokerIdAndChroot(host: Host, configPath: string): Pro
   if (id === undefined)
     throw new MigrationError(
       "kafka-broker-id-missing",
-      `${host.name}: found no broker.id in ${configPath}, nor in ${directory}`,
+      `${host.name}: there is no broker.id in ${configPath}, nor in ${directory}`,
     );
   return { id, chroot: /\/.*/.exec(config.get("zookeeper.connect") ?? "")?.[0].trim() ?? "" };
 }
@@ -106,7 +106,7 @@ async function readJsonZnodes<Value>(
     } catch (cause) {
       throw new MigrationError(
         "kafka-znode-unreadable",
-        `${paths[index]}: found data that Kafka does not write`,
+        `${paths[index]}: this znode has data that Kafka does not write`,
         { cause },
       );
     }

@@ -87,7 +87,7 @@ class CanaryClient {
     if (!observation.done)
       throw new MigrationError(
         "pegasus-canary-not-dropped",
-        `after drop: ${observation.found}. Check the primary meta's log.`,
+        `the canary table was not dropped: ${observation.found}. Check the primary meta's log.`,
       );
   }
 

@@ -31,7 +31,7 @@ export async function withEnsembleClient<T>(
 ): Promise<T> {
   let failure = new MigrationError(
     "pegasus-without-ensemble",
-    "found no ZooKeeper server to ask; expected at least one",
+    "there is no ZooKeeper server to ask for Pegasus's metadata",
   );
   for (const server of servers) {
     try {

@@ -178,7 +178,7 @@ async function findReachableHost(runtime: RuntimeContext, names: readonly string
   }
   throw new HostUnreachable(names.join(", "), {
     code: "pegasus-shell-unreachable",
-    reason: `cannot run Pegasus's shell on any host (${found.join("; ")}); expected one that accepts the login and runs it`,
+    reason: `cannot run Pegasus's shell on any host (${found.join("; ")})`,
     fix: "Bring one of them back, or declare it again, and run the same command again.",
   });
 }

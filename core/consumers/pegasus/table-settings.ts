@@ -76,7 +76,7 @@ export async function loadSettings(
     if (saved) return saved;
     throw new MigrationError(
       "pegasus-saved-envs-damaged",
-      `${name}:${path}: found a damaged file; expected the settings of the tables as JSON. ` +
+      `${name}:${path}: this file with the settings of the tables is damaged. ` +
         "Remove it, since each meta's host has a copy, and run the same command again.",
     );
   }

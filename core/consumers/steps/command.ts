@@ -112,7 +112,7 @@ function getCommand(step: Commands & { readonly params: { list: CommandList; ind
   if (command) return command;
   throw new MigrationError(
     "command-removed",
-    `${formatPurpose(step, list)}: found no command ${index + 1}, which the unfinished run has. Put it back, and run the same command.`,
+    `${formatPurpose(step, list)}: the unfinished run needs command ${index + 1}, which is no longer in the arguments. Put it back, and run the same command.`,
   );
 }
 

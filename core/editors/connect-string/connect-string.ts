@@ -52,15 +52,13 @@ function findConnectString(
   const [setting, ...others] = findSetting(text, format, key);
   if (!setting)
     throw new EditError("setting-not-found", {
-      found: `no setting ${key}, read as ${format}`,
-      expected: "exactly one",
+      message: `the file, read as ${format}, has no setting ${key}.`,
       fix: "Correct key or format.",
     });
   const lines = [setting, ...others].map(({ whole }) => getLineNumber(text, whole.start)).join(" and ");
   if (others.length > 0)
     throw new EditError("setting-found-twice", {
-      found: `${key} on lines ${lines}`,
-      expected: "exactly one",
+      message: `${key} is set more than once, on lines ${lines}.`,
       fix: "Remove those that are not used.",
     });
   const [list = "", chroot = ""] = (setting.value ?? "").split(/(\/.*)/s);
@@ -69,8 +67,7 @@ function findConnectString(
   if (isPlain && !chroot.startsWith("//") && servers.every((server) => SERVER_PATTERN.test(server)))
     return { ...setting, servers, chroot };
   throw new EditError("setting-not-connect-string", {
-    found: `line ${lines}: a value of ${key} that is not a connect string`,
-    expected: "plain text such as zk1:2181,zk2:2181/chroot",
+    message: `the value of ${key} on line ${lines} is not a connect string such as zk1:2181,zk2:2181/chroot.`,
     fix: "Name the setting that holds the servers themselves. Lists, URLs and variables cannot be edited.",
   });
 }

@@ -27,15 +27,15 @@ export async function withEnsembleToBackUp<T>(
       if (chosen) return act(getRecordedEnsemble(runtime, history?.runs ?? [], chosen));
       throw new MigrationError(
         "backup-side-unknown",
-        `the migration: found ${history ? "an unfinished move" : "too few hosts to read its journal"}; expected one side that is ` +
-          "known to have the data. Pass --side source or --side target.",
+        `it is unknown which side has the data, because ${history ? "a move is unfinished" : "too few hosts answer to read the journal"}. ` +
+          "Pass --side source or --side target.",
       );
     });
   }
   if (side === "source")
     throw new MigrationError(
       "backup-source-missing",
-      "--side: found source; expected target, because the stack has no migration, or has finalized it. Leave the option out.",
+      "--side cannot be source, because the stack has no migration, or has finalized it. Leave the option out.",
     );
   const args = "migration" in subject ? subject.migration.target : subject.ensemble;
   return withEnsembleRuntime({ ...args, hosts: shortenConnectTimeouts(args.hosts) }, (runtime) =>

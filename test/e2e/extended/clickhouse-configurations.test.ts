@@ -178,7 +178,7 @@ describe("the loaded configuration is queried from the server", () => {
 
     const output = await previewMigrationAsText();
     expect(output).toContain(`REFUSED ck1: ClickHouse uses ${old}:2182, which is not a server of the source`);
-    expect(output).toMatch(new RegExp(`REFUSED ck2:${ZOOKEEPER_XML}: found .*incl`));
+    expect(output).toMatch(new RegExp(`REFUSED ck2:${ZOOKEEPER_XML}: .*incl`));
   });
 
   test("an unhealthy cluster and a user who cannot see the tables are refused with advice", async () => {
@@ -234,7 +234,9 @@ describe("the prerequisites of the cutover are checked before the fence", () => 
       "<clickhouse><max_table_size_to_drop>0</max_table_size_to_drop><clickhouse>",
     );
     expect(await previewMigrationAsText()).toMatch(
-      new RegExp(`REFUSED ck2:${CONFIG_D}/drop.xml: the file does not load .*Repair or remove the file`),
+      new RegExp(
+        `REFUSED ck2:${CONFIG_D}/drop.xml: the file is not well-formed XML.*Repair or remove the file`,
+      ),
     );
 
     await writeHostFile(

@@ -60,11 +60,11 @@ test("an address that YAML would read as something else is quoted", () => {
 });
 
 test.each([
-  ["zookeeper: [\n", /^found line \d+: .*; expected well-formed YAML/],
+  ["zookeeper: [\n", /^the file is not well-formed YAML: line \d+: /],
   ["- a\n", /no mapping at the top/],
   ["zookeper:\n  node: [{host: a, port: 1}]\n", /no element <zookeeper>.*in this file: zookeper/],
   ["zookeeper:\n  '@incl': zk\n", /incl="zk"/],
-  ["zookeeper:\n  root: /x\n", /without a <node>/],
+  ["zookeeper:\n  root: /x\n", /has no <node>/],
   ["zookeeper:\n  node: [{port: 1}]\n", /a node without host/],
   ["zookeeper:\n  node: {host: a, port: 1}\n", /2 servers for 1 nodes that are not a list/],
 ])("%j is refused", (text, message) => {

@@ -261,7 +261,9 @@ test("a copy is refused while a recovery is half done, because the destination's
     checkPegasus(buildMove("copy", { ...buildFacts(by), fencedBy }, {}), false).map(
       (problem) => problem.message,
     );
-  expect(findProblems("recover", "move-1")).toEqual(["copy, while a recovery is half done"]);
+  expect(findProblems("recover", "move-1")).toEqual([
+    "the method cannot change to `copy` while a recovery is half done.",
+  ]);
   expect(findProblems("copy", "move-1")).toEqual([]);
   expect(findProblems("recover")).toEqual([]);
 });
@@ -280,11 +282,13 @@ test("a shell that does not return the envs is refused before the fence", () => 
       (problem) => problem.message,
     );
   expect(findProblems()).toEqual([]);
-  expect(findProblems("get_app_envs: ERR_ACL_DENY")).toEqual(["get_app_envs: ERR_ACL_DENY"]);
+  expect(findProblems("get_app_envs: ERR_ACL_DENY")).toEqual([
+    expect.stringContaining("get_app_envs: ERR_ACL_DENY"),
+  ]);
 });
 
 describe("what a recovery would lose", () => {
-  const lossy = { recoveryLosses: ["1 bulk loads: 3"], returning: ["the dropped table gone"] };
+  const lossy = { recoveryLosses: ["1 bulk loads: 3"], returning: ["the deletion of the table gone"] };
   const findProblems = (facts: Partial<PegasusFacts>, acceptLost = false) => {
     const all = { ...buildOfflineFacts(buildArgs("recover")), metas: [], ...facts };
     return checkPegasus(
@@ -294,7 +298,10 @@ describe("what a recovery would lose", () => {
   };
 
   test("needs acceptLost in a rollback too, and the summary then names it", () => {
-    expect(findProblems(lossy)).toEqual(["1 bulk loads: 3", "the dropped table gone"]);
+    expect(findProblems(lossy)).toEqual([
+      "a recovery would lose 1 bulk loads: 3.",
+      "a recovery would lose the deletion of the table gone.",
+    ]);
     expect(findProblems(lossy, true)).toEqual([]);
     const lines = formatRecoveryImpact(
       { ...buildArgs("recover"), acceptLost: true },

@@ -16,8 +16,8 @@ const listProblems = (text: string) => {
 test("an unindented setting at the end of the file is reported", () => {
   const config = "config:\n  pulumi-zookeeper:active: source\n";
   expect(listProblems(`${config}pulumi-zookeeper:verify:\n  clickhouse:\n    - run: check\n`)).toEqual([
-    "Pulumi.production.yaml: pulumi-zookeeper:verify: found this setting beside `config:`, where Pulumi ignores it; " +
-      "expected all settings below `config:`. Indent it by two spaces, and move it there. [setting-misplaced]",
+    "Pulumi.production.yaml: pulumi-zookeeper:verify: this setting is beside `config:`, where Pulumi ignores it. " +
+      "Move it below `config:`, and indent it by two spaces. [setting-misplaced]",
   ]);
   expect(listProblems(`${config}encryptionsalt: v1:abc\n`)).toEqual([]);
 });

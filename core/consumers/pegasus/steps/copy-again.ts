@@ -78,7 +78,7 @@ export const copyAgain = definePegasusStep({
     throw new DecisionRequiredError(
       "pegasus-two-clusters",
       `${elsewhere.join(", ")} ran on ${from.connectString} and ${joined.join(", ")} on ${to.connectString} at the same time: ` +
-        "found two clusters' metadata, expected one. Compare " +
+        "there are now two versions of the cluster's metadata. Compare " +
         "the tables of both. acceptLost: true keeps the destination's tables, and discards the others. Leave " +
         "active as it is: with acceptLost, a move to the other side copies over its tables.",
     );

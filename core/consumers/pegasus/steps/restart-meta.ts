@@ -73,7 +73,7 @@ async function prepareFailover(context: Context): Promise<void> {
   if (backups.length > 0 && (await areAllMetasDown(runtime, backups)))
     throw new MigrationError(
       "pegasus-no-backup-runs",
-      `found no running meta server on ${backups.map(({ name }) => name).join(", ")}; expected a backup that can take ` +
+      `no meta server runs on ${backups.map(({ name }) => name).join(", ")}, so no backup could take ` +
         "over. The primary was not restarted. Check the backups' logs, start them, and run the same command again.",
     );
   await createMigrationDirectory(host, runtime.migration);

@@ -47,13 +47,13 @@ export const restoreTableSettings = definePegasusStep({
     if ((await queryShell(runtime, getShellLocation(context), CLUSTER_INFO)).ok)
       throw new MigrationError(
         "pegasus-meta-leads-too-early",
-        "found a meta server that leads; expected none. Stop it, and run the same command again.",
+        "a meta server leads already, although the tables' settings are not restored yet. Stop it, and run the same command again.",
       );
     const saved = await loadSettings(runtime, getSettingsLocation(context));
     if (!saved) {
       throw new MigrationError(
         "pegasus-saved-envs-missing",
-        `found no ${getSettingsPath(runtime, getSettingsLocation(context))} on any meta's host; expected the saved envs. ` +
+        `no meta's host has ${getSettingsPath(runtime, getSettingsLocation(context))}, the file with the saved envs. ` +
           "Put it back and run the same command again, or run pulumi up with the other side active.",
       );
     }
@@ -100,7 +100,7 @@ function computeRestoredTables(rebuilt: readonly TableZnode[], saved: readonly T
     if (!app)
       throw new MigrationError(
         "pegasus-table-unreadable",
-        `${znode.path}: found data that is not a table; expected what recover has written. Run pulumi up with the other side active.`,
+        `${znode.path}: this znode should be a table that recover has written, but has other data. Run pulumi up with the other side active.`,
       );
     if (isDropped(app)) continue;
     const wanted = byId.get(id);

@@ -53,7 +53,7 @@ export const saveTableSettings = definePegasusStep({
     if (lost.length > 0 && !consumer.acceptLost) {
       throw new DecisionRequiredError(
         "pegasus-recovery-would-lose-at-fence",
-        `found ${lost.join("; ")}; expected nothing that a recovery does not bring back. ` +
+        `a recovery would lose ${lost.join("; ")}. ` +
           "To continue without it, set acceptLost: true and run pulumi up. Or run pulumi up with the other side active.",
       );
     }

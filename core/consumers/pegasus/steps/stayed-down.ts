@@ -41,7 +41,7 @@ export const stayedDown = definePegasusStep({
       return;
     throw new MigrationError(
       "pegasus-meta-started-after-copy",
-      "the meta server was started after the last copy, by its host or by hand; expected it to stay stopped. " +
+      "the meta server was started after the last copy, by its host or by hand. " +
         "Run the same command again: it copies what that meta server wrote.",
     );
   },
