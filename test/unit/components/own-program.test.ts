@@ -94,7 +94,7 @@ test("a consumer without a repointing is reported, unless one whose name is an o
       names.map((name) => ({ name, after: [], consumer: EVENTS })),
     );
   expect(check("events")).toMatchObject([
-    { code: "repoint-missing", found: expect.stringContaining("billing") },
+    { code: "repoint-missing", message: expect.stringContaining("billing") },
   ]);
   expect([...check("events", "billing"), ...check("events", undefined)]).toEqual([]);
 });

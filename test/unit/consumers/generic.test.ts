@@ -203,7 +203,7 @@ describe("the steps", () => {
     const { findStep, runtime } = createConsumerFixture(OLD, { args: { stopDuringPause: true } });
     const forged = { ...findStep("generic.stop"), host: "zk-old1" };
     await expect(consumerHandlers[forged.kind]!.apply(createTestContext(forged, runtime))).rejects.toThrow(
-      "expected one of app1",
+      "The declared hosts are app1.",
     );
     expect(runtime.host("zk-old1")).toMatchObject({ calls: [], userCommands: [] });
   });

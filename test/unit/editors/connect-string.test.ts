@@ -54,7 +54,7 @@ test("a properties file keeps its escapes, and may continue a line", () => {
 
 test.each<readonly [Format, string, string]>([
   ["properties", "#zk=a:1\n", "no setting zk"],
-  ["properties", "zk=a:1\nzk=b:1\n", "zk on lines 1 and 2"],
+  ["properties", "zk=a:1\nzk=b:1\n", "zk is set more than once, on lines 1 and 2"],
   ["properties", "zk=\n", "not a connect string"],
   ["properties", "zk=zookeeper://hunter2:2181\n", "not a connect string"],
   ["xml", "<a><zk><host>a</host></zk></a>", "not a connect string"],

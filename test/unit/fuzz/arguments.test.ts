@@ -2,6 +2,7 @@
  * Fuzzes the argument schemas. Invalid arguments must yield problems that name the argument, and never an exception.
  */
 import fc from "fast-check";
+import { formatDiagnosis } from "../../../core/engine/errors";
 import { readArguments } from "../../../core/arguments/read";
 import { migrationSchema, repointSchema } from "../../../core/migration/state/schema";
 import { ensembleSchema } from "../../../core/zookeeper/config/args";
@@ -79,11 +80,12 @@ test.each([
     const read = readArguments(schema, value);
     if ("args" in read) return;
     expect(read.problems.length).toBeGreaterThan(0);
-    for (const { where, found, expected, fix } of read.problems) {
-      expect([typeof where, found, expected, fix].every((part) => part !== "")).toBe(true);
-      expect(`${found} ${expected} ${fix}`).not.toMatch(/\[object Object\]|undefined$/);
+    for (const problem of read.problems) {
+      const { where, found, expected, message, fix } = problem;
+      expect([typeof where, found, expected, message, fix].every((part) => part !== "")).toBe(true);
+      expect(`${formatDiagnosis(problem)} ${fix}`).not.toMatch(/\[object Object\]|undefined$/);
       // Zod's own messages must never reach the user.
-      expect(`${found} ${expected}`).not.toMatch(
+      expect(formatDiagnosis(problem)).not.toMatch(
         /Invalid (input|string|key|option)|Too (small|big)|received /,
       );
     }

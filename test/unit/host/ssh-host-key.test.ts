@@ -44,8 +44,8 @@ test("a mismatch shows both fingerprints", () => {
     "x",
     Buffer.from("\0\0\0\x07ssh-rsa…", "utf8"),
   );
-  expect(problem.found).toMatch(/^10.0.0.1 shows ssh-rsa SHA256:/);
-  expect(problem.expected).toBe(`ssh-ed25519 ${FINGERPRINT}`);
+  expect(problem.message).toMatch(/^10.0.0.1 shows ssh-rsa SHA256:/);
+  expect(problem.message).toContain(`the known key is ssh-ed25519 ${FINGERPRINT}`);
 });
 
 test("offers the expected key's algorithm first, and the SHA-2 algorithms for an RSA key", () => {

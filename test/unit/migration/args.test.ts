@@ -57,14 +57,14 @@ test.each([
   [{ jvm: { flags: ["-Da=b\nexport X=1"] } }, /^jvm\.flags\.0: .*one line/],
   [{ jvm: { maxHeap: "5 GB" } }, /^jvm\.maxHeap: .*a size such as 4096m/],
   [{ version: "3.7" }, /^version: .*a release such as 3\.7\.1/],
-  [{ distribution: { sha512: "ab".repeat(64) } }, /^distribution: found neither url nor path/],
+  [{ distribution: { sha512: "ab".repeat(64) } }, /^distribution: neither url nor path/],
   [{ distribution: { path: "/x", sha512: "abc" } }, /^distribution\.sha512: .*128 hexadecimal digits/],
   [{ myIds: { "zk-new1": 2, "zk-new2": 2 } }, /^myIds: both zk-new1 and zk-new2 have the id 2/],
   [{ myIds: { zk9: 9 } }, /^myIds\.zk9: there is no host of that name/],
   [{ hosts: {} }, /^hosts: .*at least one host/],
   [{ clientPort: 7000 }, /^clientPort: .* must differ, but are 7000, 3181, 4181, 7000/],
   [{ zooCfg: { dataDir: "/data" } }, /^zooCfg\.dataDir: the argument dataDir writes this line/],
-  [{ zooCfg: { "server.4": "a:1:2" } }, /^zooCfg\.server\.4: .*expected hosts alone/],
+  [{ zooCfg: { "server.4": "a:1:2" } }, /^zooCfg\.server\.4: the argument hosts writes this line/],
   [{ runAs: "zoo keeper" }, /^runAs: .*a user name/],
 ])("%j", (change, message) => {
   expect(listArgumentProblems({ ...buildEnsembleInput(), ...change })).toEqual([

@@ -165,7 +165,11 @@ describe("the plan", () => {
     const { runtime } = fakeCluster();
     runtime.host("pg-meta2").files.set(CONFIG_PATH, Buffer.from(config));
     expect(pegasus.check(await observeMove(FORWARDED, { runtime }), false)).toMatchObject([
-      { code: "pegasus-unsafe-to-restart", where: `pg-meta2:${CONFIG_PATH}`, found },
+      {
+        code: "pegasus-unsafe-to-restart",
+        where: `pg-meta2:${CONFIG_PATH}`,
+        message: expect.stringContaining(`with ${found},`),
+      },
     ]);
   });
 
