@@ -145,6 +145,10 @@ export interface HostLockOptions {
   readonly file: string;
   /** A one-line name that is unique to the run. */
   readonly owner: string;
+  /** The fencing token: a positive integer that is higher than that of every earlier run. */
+  readonly token: number;
+  /** Aborted when another run may have begun. Connections through the host then end. @default never */
+  readonly lost?: AbortSignal;
   /** How long to wait for commands of earlier runs. @default 120 */
   readonly lockTimeoutSeconds?: number;
   /** Reports what the run is waiting for. */
@@ -196,6 +200,8 @@ export interface Host {
    * to another machine.
    */
   readonly sshAddress?: string;
+  /** {@link HostLockOptions.lost}, for a view that {@link withHostLock} has returned. */
+  readonly lockLost?: AbortSignal;
   /** Runs a program. Its arguments are not read by a shell. */
   run(argv: readonly string[], options?: RunOptions): Promise<RunResult>;
   /** Runs a script that changes the host. @throws CommandFailed for an exit code that `options` does not accept */
@@ -254,7 +260,8 @@ export interface Host {
   writeStream(path: string, content: AsyncIterable<Buffer>, options?: FileOptions): Promise<WrittenFile>;
   /**
    * Appends to a file, and resolves when it is synced. A missing directory is created, with access for its owner only.
-   * This does not wait for the host lock. Links are not checked for each call, so no other user may control the path.
+   * Under the host lock, this fails once a later run has claimed the host, but does not wait for earlier runs' commands.
+   * Links are not checked for each call, so no other user may control the path.
    */
   append(path: string, content: string): Promise<void>;
   /**
@@ -267,6 +274,12 @@ export interface Host {
    * end, and fail once a later run has taken the lock. Both views share one connection, so closing either closes both.
    */
   withHostLock(options: HostLockOptions): Host;
+  /**
+   * Makes the host refuse the commands and appends of earlier runs. A view under the host lock does this by itself at its
+   * first use, and any other host does nothing.
+   * @throws HostClaimed if a later run has claimed the host
+   */
+  claim(): Promise<void>;
   /** @param options.keepInPool keeps the connection in the connection pool for a few seconds, for the next operation */
   close(options?: { readonly keepInPool?: boolean }): Promise<void>;
 }
@@ -331,7 +344,7 @@ export interface Connections {
   secret(name: string): string | undefined;
   /** Name of the migration, and of its directory on every host. */
   readonly migration: string;
-  /** Aborted just before the hosts are closed. Work that a step left running in the background stops then. */
+  /** Aborted when the lock is lost, or just before the hosts are closed. A step's background work stops then. */
   readonly ending: AbortSignal;
 }
 

@@ -29,6 +29,7 @@ export function createLostHost(name: string, address: string): Host {
     append: reject,
     dial: reject,
     withHostLock: () => host,
+    claim: reject,
     close: () => Promise.resolve(),
   };
   return host;

@@ -32,6 +32,8 @@ function adviseRetiredSource(): Advice {
     and ${setting("finalized", true)}, and run ${UP}.`;
 }
 
+export type JournalHost = Pick<Host, "name" | "readFile" | "append" | "exec">;
+
 export class RemoteJournal implements JournalStore {
   private readonly directory: string;
   private readonly file: string;
@@ -39,7 +41,7 @@ export class RemoteJournal implements JournalStore {
   /** @param sourceHosts how many of the hosts belong to the source, see `quorum.ts` */
   constructor(
     migration: string,
-    private readonly hosts: readonly Host[],
+    private readonly hosts: readonly JournalHost[],
     private readonly sourceHosts = hosts.length,
   ) {
     this.directory = getMigrationDirectory(migration);
@@ -55,7 +57,7 @@ export class RemoteJournal implements JournalStore {
     );
   }
 
-  private async appendLines(host: Host, lines: readonly string[]): Promise<void> {
+  private async appendLines(host: JournalHost, lines: readonly string[]): Promise<void> {
     await host.append(this.file, lines.map((line) => `\n${line}\n`).join(""));
   }
 
@@ -120,10 +122,10 @@ export class RemoteJournal implements JournalStore {
    */
   private async runOnAllRequiringQuorum<T>(
     verb: string,
-    operation: (host: Host) => Promise<T>,
+    operation: (host: JournalHost) => Promise<T>,
     graceMs?: number,
   ): Promise<(T | undefined)[]> {
-    const hasQuorum = (succeeded: readonly Host[]) =>
+    const hasQuorum = (succeeded: readonly JournalHost[]) =>
       isQuorum(
         this.hosts.map((host) => succeeded.includes(host)),
         this.sourceHosts,

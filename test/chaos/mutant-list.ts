@@ -20,6 +20,87 @@ const STACK_TESTS = "test/unit/model/stack-operations.test.ts";
 const FENCE_TESTS = "test/contract/fence.test.ts";
 const RULE_TESTS = "test/unit/model/cutover-rules.test.ts";
 
+const LOST_LOCK_TESTS = "test/unit/model/explorer/lost-lock.test.ts";
+const HOST_LOCK_TESTS = "test/contract/ssh-host-lock.test.ts";
+
+const LOCK_MUTANTS: readonly Mutant[] = [
+  {
+    name: "lock: the journal is written after the lock is lost",
+    file: "core/migration/session/session.ts",
+    text: "    lock.lost.throwIfAborted();\n",
+    instead: "    void lock;\n",
+    caughtBy: "test/unit/journal/majority.test.ts",
+    title: "writes no entry",
+  },
+  {
+    name: "lock: the journal is written without the fencing token",
+    file: "core/migration/session/session.ts",
+    text: "bound.append(path, content)",
+    instead: "host.append(path, content)",
+    caughtBy: LOST_LOCK_TESTS,
+    title: "cannot commit",
+  },
+  {
+    name: "lock: a host accepts an entry from an earlier holder",
+    file: "core/host/ssh/scripts/append.sh",
+    text: ' && require_turn "$turn_file" "$holder" 2>/dev/null',
+    instead: "",
+    caughtBy: HOST_LOCK_TESTS,
+    title: "shuts an earlier run out",
+  },
+  {
+    name: "lock: an earlier holder takes a host back",
+    file: "core/host/ssh/scripts/take-turn.sh",
+    text: '[ "$token" -gt "$current_token" ]',
+    instead: "true",
+    caughtBy: HOST_LOCK_TESTS,
+    title: "after a later run",
+  },
+  {
+    name: "lock: a run freezes servers without its lock",
+    file: "core/zookeeper/server/fence/fence.ts",
+    text: "host.lockLost?.throwIfAborted();\n  const { refusal,",
+    instead: "const { refusal,",
+    caughtBy: RULE_TESTS,
+    title: "freezes no server",
+  },
+  {
+    name: "lock: a run that has lost its lock leaves its pin",
+    file: "core/migration/operations/recover.ts",
+    text: "!mayHavePinned) throw",
+    instead: "mayHavePinned) throw",
+    caughtBy: LOST_LOCK_TESTS,
+    title: "advises recover",
+  },
+];
+
+const COMMIT_MUTANTS: readonly Mutant[] = [
+  {
+    name: "commit: the destination is not asked once more during the pin",
+    file: "core/zookeeper/steps/cutover/cutover.ts",
+    text: "fence.pin([...drained.keys()]), relay.confirmCommitted()",
+    instead: "fence.pin([...drained.keys()])",
+    caughtBy: RULE_TESTS,
+    title: "loses its quorum during the pin",
+  },
+  {
+    name: "commit: an abort does not start a server that the pin has killed",
+    file: "core/zookeeper/steps/fence/ensemble-fence.ts",
+    text: "exited.map(",
+    instead: "exited.slice(0, 0).map(",
+    caughtBy: RULE_TESTS,
+    title: "that its pin has killed",
+  },
+  {
+    name: "commit: one closed server counts as a closed destination",
+    file: "core/migration/preflight/interrupted-commit.ts",
+    text: "closed.every(Boolean)",
+    instead: "closed.some(Boolean)",
+    caughtBy: "test/unit/model/interrupted-commit.test.ts",
+    title: "a single target server is open",
+  },
+];
+
 const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "a replacement takes the id of a member that could not be disabled",
@@ -476,6 +557,8 @@ export const MUTANTS: readonly Mutant[] = [
   ...TRUST_MUTANTS,
   ...DATA_LOSS_MUTANTS,
   ...CUTOVER_MUTANTS,
+  ...LOCK_MUTANTS,
+  ...COMMIT_MUTANTS,
   ...MEMBER_MUTANTS,
   {
     name: "steps do not get the traits of their plan, and count observers as voters",

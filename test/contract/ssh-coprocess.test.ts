@@ -96,7 +96,8 @@ test("a brief command may take longer than a script if its time limit says so", 
 });
 
 test("the warm shell runs no scripts once a later run has taken the host lock", async () => {
-  const lockAs = (owner: string) => scene.zk1.withHostLock({ file: join(directory, "turn"), owner });
+  const lockAs = (owner: string) =>
+    scene.zk1.withHostLock({ file: join(directory, "turn"), owner, token: owner.length });
   const first = lockAs("first");
   await first.warmUp();
   await lockAs("second").run(["true"]);

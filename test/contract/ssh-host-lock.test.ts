@@ -2,7 +2,7 @@
  * A run does nothing on a host while a command of an earlier run still runs there. Uses a real sshd, which does not end
  * a command when its connection is lost.
  */
-import { existsSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { CommandFailed } from "../../core/engine/errors";
 import type { Host, HostLockOptions } from "../../core/host/contract";
 import { pollUntil } from "../lab/wait";
@@ -13,6 +13,8 @@ import { setUpSshFixture } from "./ssh-fixture";
 const scene = setUpSshFixture();
 const { open, path } = scene;
 
+let lastToken = 0;
+
 /** Opens a new connection that takes the host lock as `owner`, as a separate run would. */
 async function openHostWithLock(
   owner: string,
@@ -21,7 +23,7 @@ async function openHostWithLock(
   sudo = false,
 ) {
   const opened = await open({}, {}, sudo);
-  return { opened, host: opened.withHostLock({ file: path(file), owner, ...overrides }) };
+  return { opened, host: opened.withHostLock({ file: path(file), owner, token: ++lastToken, ...overrides }) };
 }
 
 /**
@@ -91,13 +93,15 @@ test("once a later run has the lock, the earlier run's commands and writes are r
     await openHostWithLock("second", "turn-3"),
   ];
   const file = path("one file");
-  await first.host.writeFile(file, "first");
+  await first.host.writeFile(file, "fi");
+  await first.host.append(file, "rst");
   await second.host.run(["true"]);
   const refused = [
     first.host.run(["rm", file]),
     execInlineScript(first.host, 'rm "$1"', [file]),
     first.host.writeFile(file, "late"),
     first.host.writeStream(file, toStream("late")),
+    first.host.append(file, "late"),
   ];
   for (const error of await Promise.all(refused.map(captureRejection))) {
     expect(error).toBeInstanceOf(CommandFailed);
@@ -106,9 +110,63 @@ test("once a later run has the lock, the earlier run's commands and writes are r
   expect(readFileSync(file, "utf8")).toBe("first");
   expect(readdirSync(path(".")).filter((name) => name.startsWith(".one file"))).toEqual([]);
   const lockContent = readFileSync(path("turn-3"), "utf8");
-  await first.opened.withHostLock({ file: path("turn-3"), owner: "a" }).run(["true"]);
-  expect(readFileSync(path("turn-3"), "utf8")).toBe(lockContent.replace("second", "a     "));
+  await first.opened.withHostLock({ file: path("turn-3"), owner: "a", token: 1e6 }).run(["true"]);
+  expect(readFileSync(path("turn-3"), "utf8")).toBe(`${"1000000 a".padEnd(lockContent.length - 1)}\n`);
   await expect(first.host.readFile(file)).resolves.toEqual(Buffer.from("first"));
+});
+
+test("a run that reaches a host after a later run is refused, until the file is deleted as advised", async () => {
+  const first = await openHostWithLock("first", "turn-6");
+  await (await openHostWithLock("second", "turn-6")).host.claim();
+  const file = path("reached late");
+  for (const refused of [() => first.host.run(["touch", file]), () => first.host.append(file, "late")])
+    expect((await captureRejection(refused())).message).toMatch(
+      /^zk1: a later run has started on this host: second\..*delete \S+turn-6 .*\[host-claimed\]/,
+    );
+  expect(existsSync(file)).toBe(false);
+  rmSync(path("turn-6"));
+  await first.host.run(["touch", file]);
+});
+
+test("a claim shuts an earlier run out without waiting for its command, and so does an append", async () => {
+  const gate = path("gate-7");
+  const [first, second] = [
+    await openHostWithLock("first", "turn-7"),
+    await openHostWithLock("second", "turn-7"),
+  ];
+  await first.host.append(`${gate}.log`, "before\n");
+  await startCommandAndDisconnect(await openHostWithLock("first", "turn-7", { token: lastToken - 1 }), gate);
+  await second.host.append(`${gate}.log`, "second\n");
+  await expect(first.host.append(`${gate}.log`, "late\n")).rejects.toThrow("another run has started");
+  expect(readFileSync(`${gate}.log`, "utf8")).toBe("before\nsecond\n");
+  writeFileSync(gate, "go\n");
+});
+
+test("appends under the host lock keep their bytes and their order", async () => {
+  const { host } = await openHostWithLock("first", "turn-8");
+  const texts = Array.from(
+    { length: 8 },
+    (_, index) => `\n${index} \\n%s.${"éˆ".repeat(index * 9_000)}.\n\n`,
+  );
+  await Promise.all(texts.map((text) => host.append(path("ordered"), text)));
+  expect(readFileSync(path("ordered"), "utf8")).toBe(texts.join(""));
+});
+
+test.each(["ana@ops1, pid 7, since 2026-01-02T03:04:05Z", "", "99999999999999999999 ana"])(
+  "a file without a valid token is claimed: %j",
+  async (content) => {
+    writeFileSync(path("turn-9"), `${content.padEnd(255)}\n`);
+    await (await openHostWithLock("first", "turn-9", { token: 1 })).host.run(["true"]);
+  },
+);
+
+test("the loss of the lock ends forwarded connections, and refuses new ones", async () => {
+  const losing = new AbortController();
+  const { host } = await openHostWithLock("first", "turn-10", { lost: losing.signal });
+  const socket = await host.dial(scene.sshd.port, "127.0.0.1");
+  losing.abort(new Error("lost"));
+  expect(socket.destroyed).toBe(true);
+  await expect(host.dial(scene.sshd.port, "127.0.0.1")).rejects.toThrow("lost");
 });
 
 test("a daemon that a command started does not keep the host lock", async () => {

@@ -32,8 +32,8 @@ const hasYieldingOwner = () =>
 
 test("an owner that yields gives the lock to another run without waiting for a heartbeat", async () => {
   const standby = await askForLock("standby", "yields");
-  expect([standby.answer, await hasYieldingOwner()]).toEqual(["locked", true]);
-  expect((await askForLock("up", "")).answer).toBe("locked");
+  expect([standby.answer, await hasYieldingOwner()]).toEqual(["locked 0", true]);
+  expect((await askForLock("up", "")).answer).toBe("locked 0");
   await standby.exited;
   expect(await hasYieldingOwner()).toBe(false);
 });

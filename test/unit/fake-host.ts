@@ -26,7 +26,7 @@ export class FakeHost implements Host {
   /**
    * The first line printed by any process started with `spawn`. The default tells the caller that it holds the lock.
    */
-  holds = "locked";
+  holds = "locked 0";
   released = 0;
   readonly lost = new AbortController();
 
@@ -162,6 +162,7 @@ export class FakeHost implements Host {
   writeStream = () => Promise.reject(new Error("not in this test"));
   warmUp = () => Promise.resolve();
   withHostLock = () => this;
+  claim = async () => this.throwIfDown();
   close = () => Promise.resolve();
 
   /** The other hosts that this host can connect to, by address. */

@@ -9,8 +9,10 @@ import { Coprocess } from "./coprocess";
 
 /** Appends to one file on one host. */
 export class Appender extends Coprocess {
-  constructor(host: ExecContext, path: string) {
-    super(host, readShellText(join(__dirname, "scripts/append.sh")), path);
+  /** The coprocess checks the host lock for each append, because holding it would keep the next run waiting. */
+  constructor({ hostLock, ...host }: ExecContext, path: string) {
+    const input = [path, ...(hostLock?.args ?? ["", ""])];
+    super(host, readShellText(join(__dirname, "scripts/append.sh")), input.join("\n"));
   }
 
   /** Resolves when the host has synced all bytes. After a failure it is not known how much was written. */

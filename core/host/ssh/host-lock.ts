@@ -1,17 +1,18 @@
 /**
- * The host lock, which lets only one run at a time change something on a host.
+ * The host lock, with which a host enforces that only the latest run changes it.
  *
- * The lock of the migration is not enough. When a run is killed, its lock is released at once, but sshd does not stop
- * its commands. So every command that changes something holds a shared lock on a file while it runs. A new run waits
- * until all of them have ended, and then writes its name into the file. From then on, commands of other runs refuse to
- * start, even if they arrive late.
+ * The lock of the migration is not enough. sshd does not stop the commands of a killed run, and a suspended run does not
+ * know that its lock has lapsed. A run therefore first _claims_ the host, by writing its fencing token and its name into a
+ * file. The host refuses a claim whose token is not higher than the file's, and the commands and appends of any run but
+ * the file's. Every command holds a shared lock on that file while it runs, so a new run can wait until those of earlier
+ * runs have ended.
  *
- * We read files only after the run has taken the host lock. Otherwise a late command could change them after we read
- * them. Commands that only read do not hold the lock. If they did, a read that hangs on a dead connection would make
- * the next run wait for no reason.
+ * We read files only after that. Otherwise a late command could change them after we read them. Reading a file does not
+ * hold the lock. If it did, a read that hangs on a dead connection would make the next run wait for no reason.
  */
 import { MigrationError } from "../../engine/errors";
 import type { HostLockOptions } from "../contract";
+import { HostClaimed } from "../lock-rules";
 import { defineScript, toArgv } from "../script";
 import type { ExecContext, HostLock } from "./program";
 import { runProgram } from "./run";
@@ -21,10 +22,14 @@ const LOCK_TIMEOUT_SECONDS = 120;
 /** How long to wait silently before reporting the wait. Most commands of a killed run end within this time. */
 const QUICK_LOCK_TIMEOUT_SECONDS = 2;
 
-const acquireHostLockScript = defineScript<{ file: string; owner: string; timeoutSeconds: number }>(
-  __dirname,
-  "scripts/take-turn.sh",
-);
+const EXIT_CODES = { acquired: 0, commandsRunning: 75, superseded: 76 };
+
+const acquireHostLockScript = defineScript<{
+  file: string;
+  token: number;
+  owner: string;
+  timeoutSeconds: number;
+}>(__dirname, "scripts/take-turn.sh");
 
 function createStillRunningError(host: string, commands: string, seconds: number): MigrationError {
   return new MigrationError(
@@ -36,13 +41,24 @@ function createStillRunningError(host: string, commands: string, seconds: number
 }
 
 export class SshHostLock implements HostLock {
+  private claiming: Promise<void> | undefined;
   private acquiring: Promise<void> | undefined;
+  /** The commands of earlier runs that were running at the last attempt. */
+  private earlierCommands: string | undefined;
 
   /** @param host must not itself be under a host lock */
   constructor(
     private readonly host: ExecContext,
     private readonly options: HostLockOptions,
   ) {}
+
+  claim(): Promise<void> {
+    this.claiming ??= this.tryLock(0).catch((error: unknown) => {
+      this.claiming = undefined;
+      throw error;
+    });
+    return this.claiming;
+  }
 
   acquire(): Promise<void> {
     this.acquiring ??= this.waitForLock().catch((error: unknown) => {
@@ -52,28 +68,31 @@ export class SshHostLock implements HostLock {
     return this.acquiring;
   }
 
-  get args(): [file: string, owner: string] {
-    return [this.options.file, this.options.owner];
+  get args(): [file: string, holder: string] {
+    const { file, token, owner } = this.options;
+    return [file, `${token} ${owner}`];
   }
 
   private async waitForLock(): Promise<void> {
     const { name } = this.host.connection;
     const { log, lockTimeoutSeconds = LOCK_TIMEOUT_SECONDS } = this.options;
-    const first = await this.tryLock(Math.min(QUICK_LOCK_TIMEOUT_SECONDS, lockTimeoutSeconds));
-    if (first === undefined) return;
-    log?.(`${name}  waiting for a command of an earlier run that is still running: ${first}`);
-    const second = await this.tryLock(lockTimeoutSeconds);
-    if (second !== undefined) throw createStillRunningError(name, second, lockTimeoutSeconds);
+    await this.claim();
+    if (this.earlierCommands) await this.tryLock(Math.min(QUICK_LOCK_TIMEOUT_SECONDS, lockTimeoutSeconds));
+    if (!this.earlierCommands) return;
+    log?.(`${name}  waiting for a command of an earlier run that is still running: ${this.earlierCommands}`);
+    await this.tryLock(lockTimeoutSeconds);
+    if (this.earlierCommands) throw createStillRunningError(name, this.earlierCommands, lockTimeoutSeconds);
   }
 
-  /** @returns the commands that still run; undefined once the lock is acquired */
-  private async tryLock(seconds: number): Promise<string | undefined> {
-    const { file, owner } = this.options;
-    const argv = toArgv(acquireHostLockScript.render({ file, owner, timeoutSeconds: seconds }));
+  private async tryLock(seconds: number): Promise<void> {
+    const { file, token, owner } = this.options;
+    const argv = toArgv(acquireHostLockScript.render({ file, token, owner, timeoutSeconds: seconds }));
     const { code, stdout } = await runProgram(this.host, argv, {
       timeoutMs: (seconds + 30) * 1000,
-      accept: [0, 75],
+      accept: Object.values(EXIT_CODES),
     });
-    return code === 0 ? undefined : stdout.trim().split("\n").join("; ") || "a command";
+    const output = stdout.trim().split("\n").join("; ");
+    if (code === EXIT_CODES.superseded) throw new HostClaimed(this.host.connection.name, output, file);
+    this.earlierCommands = code === EXIT_CODES.acquired ? undefined : output || "a command";
   }
 }

@@ -7,8 +7,9 @@
  */
 import { isIP } from "node:net";
 import { CommandFailed, Refusal } from "../../engine/errors";
-import type { CommandOptions, HostArgs, Host, RunOptions, ShellText } from "../contract";
+import type { CommandOptions, HostArgs, Host, HostLockOptions, RunOptions, ShellText } from "../contract";
 import { Deadline } from "../deadline";
+import { dialWhileLocked } from "../lock-rules";
 import { Appender } from "./append";
 import { ChannelSocket } from "./channel-socket";
 import { HostConnection } from "./connection";
@@ -72,9 +73,10 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
     const stdin = `set -- ${args.map(quote).join(" ")}\n${text}`;
     return shell.run({ argv: STDIN_SHELL_ARGV, hostLock: writer.hostLock, stdin, timeoutMs });
   };
-  const createHost = (writer: ExecContext): Host => ({
+  const createHost = (writer: ExecContext, lockLost?: HostLockOptions["lost"]): Host => ({
     name,
     address,
+    lockLost,
     sshAddress: port === 22 && isIP(sshAddress) !== 0 ? sshAddress : undefined,
     run: (argv, runOptions) => runProgram(writer, argv, runOptions),
     exec: async (script, params, runOptions = {}) => {
@@ -132,18 +134,23 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
         stallMs,
       }),
     append: async (path, content) => {
-      const appender = appenders.get(path) ?? new Appender(reader, requireAbsolutePath(name, path));
-      appenders.set(path, appender);
+      const key = [path, writer.hostLock?.args].join();
+      const appender = appenders.get(key) ?? new Appender(writer, requireAbsolutePath(name, path));
+      appenders.set(key, appender);
+      await writer.hostLock?.claim();
       return appender.append(content).catch(rethrowFileError);
     },
-    dial: async (port, target = address) => {
-      const link = await connection.open();
-      return new ChannelSocket(
-        await link.openForwardedConnection(target, port, new Deadline(dialTimeoutMs)),
-        link.lost,
-      );
-    },
-    withHostLock: (lockOptions) => createHost({ ...reader, hostLock: new SshHostLock(reader, lockOptions) }),
+    dial: (port, target = address) =>
+      dialWhileLocked(lockLost, async () => {
+        const link = await connection.open();
+        return new ChannelSocket(
+          await link.openForwardedConnection(target, port, new Deadline(dialTimeoutMs)),
+          link.lost,
+        );
+      }),
+    withHostLock: (lockOptions) =>
+      createHost({ ...reader, hostLock: new SshHostLock(reader, lockOptions) }, lockOptions.lost),
+    claim: async () => writer.hostLock?.claim(),
     close: async ({ keepInPool = false } = {}) => {
       if (keepInPool)
         await Promise.all([...appenders.values(), ranges, shell].map((coprocess) => coprocess.end()));

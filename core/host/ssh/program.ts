@@ -44,10 +44,12 @@ export interface RemoteProgram {
 
 /** A run's exclusive right to change a host. See host-lock.ts. */
 export interface HostLock {
-  /** Waits until no command of an earlier run is running on the host. Later calls return at once. */
+  /** Shuts earlier runs out of the host. Later calls return at once. */
+  claim(): Promise<void>;
+  /** Claims the host, and waits until no command of an earlier run is running there. Later calls return at once. */
   acquire(): Promise<void>;
   /** The arguments of `enter_turn` in `scripts/enter-turn.sh`. */
-  readonly args: readonly [file: string, owner: string];
+  readonly args: readonly [file: string, holder: string];
 }
 
 export interface ExecContext {

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Holds the migration lock until its input ends or is silent for 30 s. By then an owner whose network is cut knows that
-# its connection is lost. Prints `locked`, or `held by OWNER`.
+# its connection is lost. Prints `locked` and the host's fencing token, or `held by OWNER`.
 #
 # Reads the directory, the owner and whether it yields from standard input, one line each. If they were arguments, a stop
 # command such as `pkill -f zookeeper` would kill this process and release the lock.
@@ -10,6 +10,7 @@
 #
 # `lock.yields` marks an owner that yields. Another run asks for the lock by creating `lock.wanted`, and gets it within
 # half a second. The owner's script then exits with 75.
+. ../../host/ssh/scripts/read-token.sh
 
 IFS= read -r directory && IFS= read -r owner && IFS= read -r yields || exit 1
 mkdir -p -m 0700 "$directory" || exit 1
@@ -42,7 +43,8 @@ if take_lock; then
   if [ -n "$yields" ]; then : > "$directory/lock.yields"
   else rm -f "$directory/lock.yields" "$directory/lock.wanted"; fi
   printf '%s\n' "$owner" > "$directory/lock.owner"
-  echo locked
+  read_token "$directory/turn"
+  echo "locked $current_token"
   if [ -n "$yields" ]; then hold_lock 0.5 60; else hold_lock 30 1; fi
 else
   echo "held by $(cat "$directory/lock.owner" 2>/dev/null)"

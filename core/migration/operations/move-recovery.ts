@@ -9,6 +9,7 @@
  * In both directions, consumers that the previous move left fenced stay fenced, because they may be partly repointed.
  * Nothing is undone once clients may have written to the destination.
  */
+import { listHostNames } from "../../arguments/hosts";
 import { adviseDataLoss, RunFailedError, requiresDecision, getOppositeSide } from "../../engine/advice";
 import { Cancelled } from "../../engine/cancellation";
 import { getErrorText, Refusal, MigrationError } from "../../engine/errors";
@@ -18,6 +19,7 @@ import { showProgress } from "../../engine/progress";
 import { CannotUndo, UndoFailed } from "../../engine/undo";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
+import { findCommitToWithdraw } from "../preflight/interrupted-commit";
 import type { Session } from "../session/session";
 import { hasArmed, hasFenced, readHistory } from "../state/history";
 import type { MigrationArgs } from "../state/args";
@@ -29,6 +31,14 @@ export interface MoveRecoveryOptions {
   readonly to: ActiveSide;
   /** Hosts that serve no clients while `to` is inactive, so that a failed undo on them is harmless. */
   readonly destinationHosts: ReadonlySet<string>;
+}
+
+export function buildRecoveryOptions(args: MigrationArgs, to: ActiveSide): MoveRecoveryOptions {
+  return { args, to, destinationHosts: listSideHosts(args, to) };
+}
+
+export function listSideHosts(args: MigrationArgs, side: ActiveSide): ReadonlySet<string> {
+  return new Set(listHostNames(args[side].hosts));
 }
 
 /** Printed after the error when a failed move is about to be undone. The chaos explorer searches the output for it. */
@@ -106,6 +116,15 @@ export async function undoToleratingDestinationFailures(
     session.progress.log(`left for the next run to clean up: ${leftOvers.join("; ")}`);
     return [...new Set(leftOvers)];
   }
+}
+
+/** Takes back an interrupted commit that must not be resumed, so that its move can be undone. */
+export async function withdrawUnsafeCommit(session: Session, args: MigrationArgs): Promise<void> {
+  const history = readHistory(await session.runs());
+  const withdrawn = await findCommitToWithdraw({ runtime: session.runtime, args, history });
+  if (!withdrawn) return;
+  session.progress.log("the interrupted commit has not opened its destination, and is withdrawn");
+  await session.withdrawStep(withdrawn.run, withdrawn.step);
 }
 
 /** Whether the error is a refusal, which a retry cannot fix. */

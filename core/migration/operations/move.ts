@@ -4,7 +4,6 @@
  * Every operation reads the journal, gets its actions from `state/next.ts`, and runs them. Create, update and delete
  * differ only in the requested side, and in who releases the consumers at the end.
  */
-import { listHostNames } from "../../arguments/hosts";
 import { getOppositeSide } from "../../engine/advice";
 import { getErrorText, Refusal } from "../../engine/errors";
 import { CannotUndo, UndoFailed } from "../../engine/undo";
@@ -18,7 +17,6 @@ import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { checkQuorumServes } from "../../zookeeper/observation/donor";
 import { checkBeforeActions, checkBeforeFinalize, checkMigration } from "./checks";
-import { findCommitToWithdraw } from "../preflight/interrupted-commit";
 import { ignoreConsents } from "../session/consent";
 import { requirePausedConsumersDeclared } from "../preflight/check-consumers";
 import { mayHaveWritten } from "../state/consumers";
@@ -39,8 +37,11 @@ import { chooseMoveMethod, decideNextActions } from "../state/next";
 import { isTargetUnused } from "../state/unused";
 import { toGoal } from "../session/goal";
 import type { MigrationArgs, RepointArgs } from "../state/args";
-import type { MoveRecoveryOptions } from "./move-recovery";
+import { withWriteRecovery } from "./recover";
 import {
+  buildRecoveryOptions,
+  listSideHosts,
+  withdrawUnsafeCommit,
   withMoveRecovery,
   createRollbackFailedError,
   createRolledBackError,
@@ -84,7 +85,7 @@ export async function moveData(
   to: ActiveSide,
   { reviewed, ...caller }: Caller & MoveOptions,
 ): Promise<MoveResult> {
-  return withConsentingSession(await excludeRetiredHosts(configured), caller, async (session, args) => {
+  return withMoveSession(await excludeRetiredHosts(configured), caller, async (session, args) => {
     const history = readHistory(await session.runs());
     await checkMigration({ runtime: session.runtime, args, history });
     await session.own("migration");
@@ -105,7 +106,7 @@ export async function moveData(
  */
 export async function rollBack(configured: MigrationArgs, caller: Caller): Promise<boolean> {
   const options = { ...caller, areArgumentsStored: true };
-  return withConsentingSession({ ...configured, active: "source" }, options, async (session, valid) => {
+  return withMoveSession({ ...configured, active: "source" }, options, async (session, valid) => {
     const owner = await session.findOtherOwner("migration");
     if (owner !== undefined) {
       caller.log(formatPreviousOwnerMessage("migration", owner));
@@ -129,26 +130,39 @@ export async function repointOrRollBack(args: RepointArgs, caller: Caller): Prom
   // The move before this repointing has spent the consents.
   const migration = ignoreConsents(wanted.migration);
   // Ctrl-C must not cancel the automatic rollback, because the consumer would stay fenced.
-  return withMigrationSession(migration, { ...caller, cancelled: undefined }, async (session) => {
-    const repointed = await repointInOrder(session, wanted).catch(async (error: unknown) => {
-      const chosen = migration.onFailure === "rollBack" && migration.active === "target";
-      if (!(error instanceof RepointFailed) || !chosen) throw error;
-      showProgress(session.progress, error.message);
-      session.progress.log("onFailure: rollBack: rolling back to the source");
-      // Accept disconnecting the target's other clients, so that they cannot block the rollback.
-      await returnToSource(session, { ...migration, acceptForeignClients: true }).catch((second: Error) => {
-        throw createRollbackFailedError(error, second);
+  return withMoveSession(
+    migration,
+    { ...caller, cancelled: undefined, open: withMigrationSession },
+    async (session) => {
+      const repointed = await repointInOrder(session, wanted).catch(async (error: unknown) => {
+        const chosen = migration.onFailure === "rollBack" && migration.active === "target";
+        if (!(error instanceof RepointFailed) || !chosen) throw error;
+        showProgress(session.progress, error.message);
+        session.progress.log("onFailure: rollBack: rolling back to the source");
+        // Accept disconnecting the target's other clients, so that they cannot block the rollback.
+        await returnToSource(session, { ...migration, acceptForeignClients: true }).catch((second: Error) => {
+          throw createRollbackFailedError(error, second);
+        });
+        throw createRolledBackError(error);
       });
-      throw createRolledBackError(error);
-    });
-    // The next consumer may still be fenced, so only the last repointing repairs hosts and verifies.
-    const { awaitsRepointing } = readHistory(await session.runs());
-    if (migration.consumers.some(({ name }) => awaitsRepointing(name))) return repointed;
-    await runMaintenance(session, migration);
-    await requireOutcomeVerified(session, migration);
-    await requireJournalOnTarget(session, migration);
-    return repointed;
-  });
+      // The next consumer may still be fenced, so only the last repointing repairs hosts and verifies.
+      const { awaitsRepointing } = readHistory(await session.runs());
+      if (migration.consumers.some(({ name }) => awaitsRepointing(name))) return repointed;
+      await runMaintenance(session, migration);
+      await requireOutcomeVerified(session, migration);
+      await requireJournalOnTarget(session, migration);
+      return repointed;
+    },
+  );
+}
+
+/** Opens a session that may freeze servers. */
+function withMoveSession<T>(
+  args: MigrationArgs,
+  { open = withConsentingSession, ...caller }: Caller & { readonly open?: typeof withMigrationSession },
+  act: (session: Session, args: MigrationArgs) => Promise<T>,
+): Promise<T> {
+  return withWriteRecovery(args, caller, (watched) => open(args, watched, act));
 }
 
 async function returnToSource(session: Session, args: MigrationArgs): Promise<void> {
@@ -210,15 +224,6 @@ async function activateSide(
   if (timeline.length > 0) showProgress(session.progress, formatTimeline(timeline));
   // Writes may be paused, so the whole journal is read only if nothing was moved.
   return { active: args.active, timeline, history: readHistory(last ? [last] : await session.runs()) };
-}
-
-/** Takes back an interrupted commit that must not be resumed, so that its move can be undone. */
-export async function withdrawUnsafeCommit(session: Session, args: MigrationArgs): Promise<void> {
-  const history = readHistory(await session.runs());
-  const withdrawn = await findCommitToWithdraw({ runtime: session.runtime, args, history });
-  if (!withdrawn) return;
-  session.progress.log("the interrupted commit has not opened its destination, and is withdrawn");
-  await session.withdrawStep(withdrawn.run, withdrawn.step);
 }
 
 /** @returns the run that was executed, or undefined after an undo */
@@ -368,14 +373,6 @@ async function planMoveToTarget(context: MigrationContext, reviewed?: ReviewedCh
   const { plan, problems, route, ...facts } = await prepareMigration(context, "move", reviewed);
   if (!plan) throw new Refusal(problems);
   return { ...plan, found: summarizeFacts(context.args, facts, route) };
-}
-
-export function buildRecoveryOptions(args: MigrationArgs, to: ActiveSide): MoveRecoveryOptions {
-  return { args, to, destinationHosts: listSideHosts(args, to) };
-}
-
-function listSideHosts(args: MigrationArgs, side: ActiveSide): ReadonlySet<string> {
-  return new Set(listHostNames(args[side].hosts));
 }
 
 /** Undoes an unfinished move that goes in the wrong direction or no longer matches the arguments. */

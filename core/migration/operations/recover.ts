@@ -2,29 +2,43 @@
  * `pulumi-zookeeper recover`: ends the write pause of an interrupted cutover. It resumes the move if its commit is in the
  * journal, and undoes it otherwise, just as the next `up` would. It never plans a move or repoints a consumer.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import { getOppositeSide } from "../../engine/advice";
 import { MigrationError } from "../../engine/errors";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Move } from "../../engine/operation";
-import { advise, UP } from "../../engine/remedy";
+import { advise, RECOVER, UP } from "../../engine/remedy";
 import { CannotUndo } from "../../engine/undo";
+import { LockHeld, LockLost, LockUnavailable } from "../../journal/lock";
 import { awaitConfirmedWrite } from "../../zookeeper/server/probe";
 import { arm } from "../../zookeeper/steps/fence/arm";
+import { closePinWindow } from "../../zookeeper/steps/fence/pin-window";
 import { requirePausedConsumersDeclared } from "../preflight/check-consumers";
 import { checkResume, requireHostNamesUnchanged } from "../session/check-run";
 import { ignoreConsents } from "../session/consent";
 import { withMigrationSession } from "../session/open";
 import type { Caller } from "../session/progress";
-import { shortenConnectTimeouts } from "../session/runtime";
+import { mayLeavePin, withRecoveryProcess } from "../session/recovery-process";
+import { isOwnIdentity, shortenConnectTimeouts } from "../session/runtime";
 import type { Session } from "../session/session";
 import { findWritePauseInJournal } from "../session/status";
 import type { MigrationArgs, WrittenMigration } from "../state/args";
 import { hasArmed, hasFenced, readHistory, type History, type OperationRun } from "../state/history";
-import { buildRecoveryOptions, withdrawUnsafeCommit } from "./move";
-import { undoToleratingDestinationFailures, withMoveRecovery } from "./move-recovery";
+import {
+  buildRecoveryOptions,
+  undoToleratingDestinationFailures,
+  withdrawUnsafeCommit,
+  withMoveRecovery,
+} from "./move-recovery";
 import { verifyMigration } from "./verification";
 
 const CONFIRM_TIMEOUT_MS = 30_000;
+
+/** How long an unattended recovery tries to get the lock. A host keeps that of a lost connection for 30 s. */
+const RELOCK_TIMEOUT_MS = 120_000;
+const RELOCK_DELAY_MS = 1_000;
+/** Each attempt waits for three seconds. A standby that the stopped run had displaced may hold the lock for a moment. */
+const MAX_ATTEMPTS_AGAINST_OTHER_RUN = 3;
 
 /**
  * Accepts no loss, whatever the arguments say.
@@ -38,11 +52,76 @@ export function recoverWrites(configured: MigrationArgs, caller: Caller): Promis
   });
 }
 
-export function withRecoverySession(
+/**
+ * Runs an operation that may pin servers, and ends the pause if the operation cannot: from the recovery process if this
+ * process dies, and under a new lock if it loses its own. The operation itself never continues after that loss.
+ *
+ * @param act must report its progress to the caller that it is given
+ * @throws LockLost once no server is left pinned, or `lock-lost-in-cutover` if that is not certain
+ */
+export function withWriteRecovery<T>(
   args: MigrationArgs,
   caller: Caller,
-  act: (session: Session, args: MigrationArgs) => Promise<void>,
-): Promise<void> {
+  act: (caller: Caller) => Promise<T>,
+): Promise<T> {
+  return withRecoveryProcess(args, caller, async (watched) => {
+    let mayHavePinned = false;
+    try {
+      return await act({
+        ...watched,
+        begin(event) {
+          mayHavePinned = mayLeavePin(event) || (mayHavePinned && event.phase !== "clean up");
+          watched.begin?.(event);
+        },
+      });
+    } catch (error) {
+      if (!(error instanceof LockLost) || !mayHavePinned) throw error;
+      caller.log("the lock was lost during the cutover: taking it again, to resume writes");
+      await recoverUnattended(args, { ...watched, cancelled: undefined }).catch((second: unknown) => {
+        throw second instanceof MigrationError ? createNotRecoveredError(second) : second;
+      });
+      closePinWindow();
+      throw error;
+    }
+  });
+}
+
+function createNotRecoveredError(cause: MigrationError): MigrationError {
+  return new MigrationError(
+    "lock-lost-in-cutover",
+    `the lock was lost during the cutover, and the recovery has failed: ${cause.text}`,
+    { cause, advice: advise`${"\n"}Writes may be paused. Once that is resolved, run ${RECOVER}.` },
+  );
+}
+
+/**
+ * Ends the pause that a run has left, without an operator. Waits for hosts that are unreachable, and yields the lock, so that
+ * an operator's own command is never refused for it.
+ * @returns false if no cutover was interrupted
+ */
+export async function recoverUnattended(configured: MigrationArgs, caller: Caller): Promise<boolean> {
+  const deadline = performance.now() + RELOCK_TIMEOUT_MS;
+  for (let refusals = 0; ; await sleep(RELOCK_DELAY_MS)) {
+    try {
+      return await withRecoverySession(configured, { ...caller, yields: true }, async (session, args) => {
+        const hasActed = await settleInterruptedCutover(session, args);
+        if (hasActed) await requireWritesResumed(session, args, true);
+        return hasActed;
+      });
+    } catch (error) {
+      if (error instanceof LockHeld && !isOwnIdentity(error.owner)) refusals++;
+      const isAboutLock = [LockHeld, LockLost, LockUnavailable].some((type) => error instanceof type);
+      if (!isAboutLock || refusals === MAX_ATTEMPTS_AGAINST_OTHER_RUN || performance.now() > deadline)
+        throw error;
+    }
+  }
+}
+
+function withRecoverySession<T>(
+  args: MigrationArgs,
+  caller: Caller,
+  act: (session: Session, args: MigrationArgs) => Promise<T>,
+): Promise<T> {
   return withMigrationSession(ignoreConsents(withShortConnectTimeouts(args)), caller, act);
 }
 
@@ -57,7 +136,7 @@ export function withShortConnectTimeouts<Args extends WrittenMigration>(args: Ar
 }
 
 /** @returns false if the journal has no interrupted cutover */
-export async function settleInterruptedCutover(session: Session, args: MigrationArgs): Promise<boolean> {
+async function settleInterruptedCutover(session: Session, args: MigrationArgs): Promise<boolean> {
   const readInterrupted = async () => findInterruptedCutover(readHistory(await session.runs()));
   const interrupted = await readInterrupted();
   if (!interrupted) return false;
@@ -93,11 +172,7 @@ function findInterruptedCutover({ pendingMove: run }: History): OperationRun<Mov
 }
 
 /** @param confirms whether to send a test write, which is avoided on an ensemble that was not touched */
-export async function requireWritesResumed(
-  session: Session,
-  args: MigrationArgs,
-  confirms: boolean,
-): Promise<void> {
+async function requireWritesResumed(session: Session, args: MigrationArgs, confirms: boolean): Promise<void> {
   const { runtime, progress } = session;
   const history = readHistory(await session.runs());
   const { side, open, findings } = await verifyMigration(

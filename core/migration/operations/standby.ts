@@ -6,7 +6,6 @@
  * from fresh facts and appends it to that run (`plan/standby.ts`), so elections and new clients in the meantime do not
  * matter. A standby can be killed at any moment, and yields the lock to any other run.
  */
-import { once } from "node:events";
 import { setTimeout as pause } from "node:timers/promises";
 import { formatActivateCommand, getOppositeSide } from "../../engine/advice";
 import { defineProblem, HostUnreachable, MigrationError, Refusal } from "../../engine/errors";
@@ -16,12 +15,13 @@ import type { Progress } from "../../engine/progress";
 import { showProgress } from "../../engine/progress";
 import type { Plan } from "../../engine/step";
 import { isDivergence } from "../../zookeeper/relay/diverged";
+import { LockLost } from "../../journal/lock";
 import type { Relay } from "../../zookeeper/relay/relay";
 import { closeServer } from "../../zookeeper/server/closed";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { listServersWithExpiryMode } from "../../zookeeper/server/expiry";
 import { formatProgress, replicate } from "../../zookeeper/steps/cutover/replicate";
-import { endRelay, getRunningRelay } from "../../zookeeper/steps/cutover/running-relay";
+import { getRunningRelay } from "../../zookeeper/steps/cutover/running-relay";
 import { restartFollower } from "../../zookeeper/steps/rehearsal/restart-follower";
 import { seed } from "../../zookeeper/steps/seed/seed";
 import { attachArgumentFingerprint } from "../plan/choices";
@@ -40,8 +40,8 @@ import { findStandbyRun, readHistory, type History, type OperationRun } from "..
 import { getRequestedRoute } from "../state/route";
 import { checkBeforeActions, checkMigration } from "./checks";
 import { isChangeUnfinished } from "./install";
-import { buildRecoveryOptions, runPlanIfDue } from "./move";
-import { undoToleratingDestinationFailures, withMoveRecovery } from "./move-recovery";
+import { runPlanIfDue } from "./move";
+import { buildRecoveryOptions, undoToleratingDestinationFailures, withMoveRecovery } from "./move-recovery";
 import { previewMigration } from "./preview";
 import { requireOutcomeVerified } from "./verification";
 import { prepareMigration } from "../prepare/migration";
@@ -140,30 +140,17 @@ async function attemptStandby(
   caller: Caller,
   state: StandbyState,
 ): Promise<"ended" | "lock lost"> {
-  let isLockLost = false;
   try {
     await withMigrationSession(configured, { ...caller, yields: true }, async (session, args) => {
       const reason = findReasonToEnd(readHistory(await session.runs()), args.active, state);
       if (reason) return caller.log(reason);
-      await Promise.race([prepareAndReplicate(session, args, state), failWhenLockIsLost(session)]).finally(
-        () => (isLockLost = session.lost.aborted),
-      );
+      await prepareAndReplicate(session, args, state);
     });
     return "ended";
   } catch (error) {
-    if (!(error instanceof MigrationError) || !isLockLost) throw error;
-    return "lock lost";
+    if (error instanceof LockLost) return "lock lost";
+    throw error;
   }
-}
-
-/**
- * Ends the session even in the middle of a step. The relay must not run beside that of the next run, and a session that
- * fails closes its connections, which ends the commands that are still running.
- */
-async function failWhenLockIsLost({ lost, runtime }: Session): Promise<never> {
-  if (!lost.aborted) await once(lost, "abort");
-  void endRelay(runtime);
-  throw lost.reason;
 }
 
 async function prepareAndReplicate(

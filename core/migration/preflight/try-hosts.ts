@@ -47,7 +47,7 @@ async function tryPrerequisitesOnHost(host: Host): Promise<readonly Problem[]> {
 /** Exercises the same scripts that move data and edit files, under a host lock as in a real run. */
 async function tryFileOperations(host: Host, folder: string): Promise<Problem[]> {
   try {
-    const lockedHost = host.withHostLock({ file: `${folder}/turn`, owner: "preflight" });
+    const lockedHost = host.withHostLock({ file: `${folder}/turn`, owner: "preflight", token: 1 });
     await lockedHost.writeFile(`${folder}/file`, `tried${"\0".repeat(100)}`);
     const stream = await lockedHost.readStream(`${folder}/file`, { start: 1, withoutPadding: true });
     for await (const _ of stream);

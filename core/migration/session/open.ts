@@ -25,7 +25,6 @@ import {
 } from "./consent";
 import { hasLossGrown, observeConsentScope } from "./consent-scope";
 import type { Caller } from "./progress";
-import { withRecoveryProcess } from "./recovery-process";
 import type { Session, RunValidator } from "./session";
 import { openJournal, withSession } from "./session";
 import { trackJournal } from "./status";
@@ -136,11 +135,7 @@ export function withMigrationSession<T>(
   caller: Caller,
   act: (session: Session, args: MigrationArgs) => Promise<T>,
 ): Promise<T> {
-  return withValidConsents(configured, (args) =>
-    withRecoveryProcess(args, caller, (watched) =>
-      runSession(args, watched, (session) => act(session, args)),
-    ),
-  );
+  return withValidConsents(configured, (args) => runSession(args, caller, (session) => act(session, args)));
 }
 
 interface ConsentOptions {

@@ -7,6 +7,7 @@
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { isMap } from "../../arguments/schema-lookup";
+import type { PhaseEvent } from "../../engine/progress";
 import type { MigrationArgs } from "../state/args";
 import type { Caller } from "./progress";
 
@@ -35,11 +36,7 @@ export async function withRecoveryProcess<T>(
       ...caller,
       begin(event) {
         if (event.operation.kind === "move") child ??= startProcess(path, caller);
-        if (
-          child &&
-          !hasArguments &&
-          (event.phase === "fence" || event.phase === "cutover" || event.phase === "undo")
-        ) {
+        if (child && !hasArguments && mayLeavePin(event)) {
           child.stdin?.write(serializeArguments(args));
           hasArguments = true;
         }
@@ -49,6 +46,11 @@ export async function withRecoveryProcess<T>(
   } finally {
     child?.removeAllListeners("exit").kill("SIGKILL");
   }
+}
+
+/** Whether a run that stops in this phase, or before its next clean-up, may leave servers pinned. */
+export function mayLeavePin({ operation, phase }: PhaseEvent): boolean {
+  return operation.kind === "move" && (phase === "fence" || phase === "cutover" || phase === "undo");
 }
 
 /** A connection holds what only this operator may choose as a function, which stored JSON cannot contain. This pipe may. */

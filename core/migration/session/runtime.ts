@@ -2,10 +2,9 @@
 import { LOCAL_HOST } from "../../engine/step";
 import { hostname, userInfo } from "node:os";
 import { CommandFailed, gatherOrRefuse, Refusal, UnknownHost } from "../../engine/errors";
-import type { Progress } from "../../engine/progress";
-import { HOST_LOCK_FILE } from "../../journal/state-directory";
+import type { Lock } from "../../journal/lock";
 import { collectSecrets } from "../../report/conceal";
-import type { Host, Hosts, RunResult, UserCommand } from "../../host/contract";
+import type { Hosts, RunResult, UserCommand } from "../../host/contract";
 import { runLocally } from "../../host/local";
 import { createLostHost } from "../../host/lost-host";
 import { openHost } from "../../host/ssh";
@@ -95,25 +94,38 @@ export function shortenConnectTimeouts(hosts: Hosts): Hosts {
 /**
  * Returns a runtime whose commands run under the session's host lock, so that a superseded run cannot change a host.
  */
-export function bindToHostLock(runtime: RuntimeContext, owner: string, progress: Progress): RuntimeContext {
-  const hosts = new Map<string, Host>();
+export function bindToLock(runtime: RuntimeContext, lock: Lock): RuntimeContext {
+  const ending = new AbortController();
+  for (const signal of [runtime.ending, lock.lost]) signal.addEventListener("abort", () => ending.abort());
   const bound: RuntimeContext = {
     ...runtime,
     ...bindArgumentsToHosts(runtime, () => bound),
-    host(name) {
-      const turn = { file: HOST_LOCK_FILE, owner, log: (line: string) => progress.log(line) };
-      const host = hosts.get(name) ?? runtime.host(name).withHostLock(turn);
-      hosts.set(name, host);
-      return host;
+    ending: ending.signal,
+    host: (name) => lock.bind(runtime.host(name)),
+    async command(command) {
+      // No host would refuse a command that runs on this machine.
+      lock.lost.throwIfAborted();
+      return runCommand(bound, command);
     },
-    command: (command) => runCommand(bound, command),
   };
   return bound;
 }
 
 /** Identifies this process in the lock and in the journal. */
 export function formatProcessIdentity(): string {
-  return `${userInfo().username}@${hostname()}, pid ${process.pid}, since ${new Date().toISOString()}`;
+  return `${formatProcessName(process.pid)}since ${new Date().toISOString()}`;
+}
+
+/** Read at the start, because a process gets another parent when its own has died. */
+const PARENT_PID = process.ppid;
+
+/** Whether a lock's owner is this process, or the one whose recovery process this is. */
+export function isOwnIdentity(owner: string): boolean {
+  return [process.pid, PARENT_PID].some((pid) => owner.startsWith(formatProcessName(pid)));
+}
+
+function formatProcessName(pid: number): string {
+  return `${userInfo().username}@${hostname()}, pid ${pid}, `;
 }
 
 async function runCommand(runtime: Pick<RuntimeContext, "host">, command: UserCommand): Promise<RunResult> {

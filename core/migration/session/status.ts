@@ -36,7 +36,8 @@ export function trackJournal(
   store: JournalStore,
   { migration, ...requested }: RequestedState & { readonly migration: string },
 ): JournalStore {
-  const known: KnownJournal = { ...requested, entries: [] };
+  // What an earlier session has seen stays valid if this one cannot read the journal.
+  const known: KnownJournal = { ...requested, entries: journals.get(migration)?.entries ?? [] };
   journals.set(migration, known);
   return {
     async read() {

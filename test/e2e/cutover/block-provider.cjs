@@ -1,26 +1,30 @@
 /**
- * Blocks the provider for good at the step of the cutover that `CUTOVER_STEP` names, after creating the file
- * `CUTOVER_STEP_FILE`. NODE_OPTIONS loads this file.
+ * Blocks the provider at the step of the cutover that `CUTOVER_STEP` names, after creating the file
+ * `CUTOVER_STEP_FILE`, and until that file is deleted. NODE_OPTIONS loads this file.
  */
-const { writeFileSync } = require("node:fs");
+const { existsSync, writeFileSync } = require("node:fs");
 const { join } = require("node:path");
 
 if (/dynamic-provider/.test(process.argv[1] ?? "")) {
   const load = (path) => require(join(__dirname, "../../../dist/core", path));
   const { commitScript, freezeScript, pinScript } = load("zookeeper/server/fence/fence");
   const { commit } = load("zookeeper/steps/cutover/commit");
+  const { cutover } = load("zookeeper/steps/cutover/cutover");
   const [owner, method, count] = {
     frozen: [freezeScript, "parse", 2],
     drained: [pinScript, "render", 1],
     pinned: [pinScript, "parse", 2],
+    uncommitted: [cutover.handler, "observe", 2],
     journaled: [commit.handler, "apply", 1],
     opened: [commitScript, "render", 1],
   }[process.env.CUTOVER_STEP];
   const original = owner[method];
   let calls = 0;
   owner[method] = (value) => {
-    if (++calls < count) return original(value);
+    if (++calls !== count) return original(value);
     writeFileSync(process.env.CUTOVER_STEP_FILE, "");
-    return Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
+    while (existsSync(process.env.CUTOVER_STEP_FILE))
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+    return original(value);
   };
 }

@@ -1,16 +1,16 @@
 /** Runs `pulumi up` until its provider is blocked at a step of the cutover. `block-provider.cjs` lists the steps. */
-import { existsSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { waitFor } from "../../../core/engine/wait";
 import type { PulumiRun, PulumiStack } from "../../lab/pulumi";
 
 const REACH_TIMEOUT_MS = 240_000;
 
-/** @returns the run, and a function that resolves once it is blocked */
+/** @returns the run, a function that resolves once it is blocked, and one that lets it continue */
 export function startBlockedUp(
   stack: PulumiStack,
   step: string,
-): { run: PulumiRun; waitUntilBlocked: () => Promise<void> } {
+): { run: PulumiRun; waitUntilBlocked: () => Promise<void>; unblock: () => void } {
   const file = join(stack.folder, `reached-${Date.now()}`);
   const env = {
     NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ""} --require "${join(__dirname, "block-provider.cjs")}"`,
@@ -23,5 +23,5 @@ export function startBlockedUp(
     const { done, found } = await waitFor(observeStep, { timeoutMs: REACH_TIMEOUT_MS, everyMs: 10 });
     if (!done) throw new Error(`the cutover was never ${step}:\n${found}`);
   };
-  return { run, waitUntilBlocked };
+  return { run, waitUntilBlocked, unblock: () => rmSync(file) };
 }

@@ -1,9 +1,10 @@
 /**
  * Tests the write pause through the real Pulumi CLI, as a client with a session of 10 s feels it: after Ctrl-C, on slow
- * disks, and when Pulumi is killed at each step of the cutover. After a commit, the direction changes.
+ * disks, when Pulumi is killed at each step of the cutover, and when it loses its lock. After a commit, the direction changes.
  */
 import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { getOppositeSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { waitFor } from "../../../core/engine/wait";
@@ -143,7 +144,7 @@ test.each([
   ["opened", "finished"],
 ])("if Pulumi is killed once the cutover has %s, the move is %s without a command", async (step, outcome) => {
   (await runUpUntil(step)).end();
-  await waitForLog(/recovery: (done|failed|stopped|no server)/);
+  await waitForLog(/recovery: (done|failed|no server)/);
   expect(readLog()).toContain("recovery: done");
   if (outcome === "finished") active = getOppositeSide(active);
   expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
@@ -151,6 +152,57 @@ test.each([
   await expectStatusOk({ mayNeedCleanUp: active === "source" });
   console.log(`killed once ${step}: no write for ${ledger.longestGapMs} ms`);
   expect(ledger.expiredSessions).toBe(0);
+});
+
+describe("if the lock is lost", () => {
+  const runOnAll = (script: string) =>
+    Promise.all(
+      [...stage.old, ...stage.new].map(({ name }) => stage.lab.host(name).exec(["sh", "-c", script])),
+    );
+
+  async function blockUp(step: string) {
+    const blocked = startBlockedUp(stage.pulumi, step);
+    await startClients(blocked.run);
+    await blocked.waitUntilBlocked();
+    return blocked;
+  }
+
+  test.each(["frozen", "uncommitted"])(
+    "with SSH for 15 s once the cutover is %s, writes resume without a command",
+    async (step) => {
+      const { run, unblock } = await blockUp(step);
+      await runOnAll(
+        "nft 'add table inet cut { chain input { type filter hook input priority -50; tcp dport 22 drop; }; }'",
+      );
+      unblock();
+      await sleep(15_000).finally(() => runOnAll("nft delete table inet cut"));
+      expect((await run.done).output).toContain("[lock-lost]");
+      // The kernel may still deliver the commit's entry when the network is back.
+      if (!readLog().includes("was not committed, and is undone")) active = getOppositeSide(active);
+      expect(readLog()).toContain(`the ${active} accepts writes`);
+      await expectClientsUnharmed();
+      await expectStatusOk({ mayNeedCleanUp: active === "source" });
+      console.log(`SSH lost once ${step}: the ${active} serves; no write for ${ledger.longestGapMs} ms`);
+    },
+  );
+
+  test("by a suspended operator, who continues during a colleague's recover, the hosts refuse the commit", async () => {
+    const { run, unblock } = await blockUp("uncommitted");
+    const countCommits = () =>
+      runOnAll(
+        `cat /var/lib/pulumi-zookeeper/migration-*/journal.jsonl | grep -c '"intent","step":"commit"' || :`,
+      );
+    const commitsBefore = await countCommits();
+    await runOnAll("flock --wait 60 /var/lib/pulumi-zookeeper/lock true");
+    const recovering = stage.runCli("recover");
+    await ledger.waitForWrite(RUN_TIMEOUT_MS);
+    unblock();
+    expect(await recovering).toMatchObject({ code: 0 });
+    expect((await run.done).output).toMatch(/\[lock-lost(-in-cutover)?\]/);
+    expect(await countCommits()).toEqual(commitsBefore);
+    await expectClientsUnharmed();
+    await expectStatusOk({ mayNeedCleanUp: active === "source" });
+  });
 });
 
 test("if the operator's machine is lost after the pin, recover resumes writes while Pulumi's lock is held", async () => {

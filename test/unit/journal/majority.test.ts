@@ -158,7 +158,7 @@ test("the source's hosts alone can hold the lock, until one of them loses it", a
   const lock = await lockHosts(hosts, "ana");
   expect(lock.lost.aborted).toBe(false);
   hosts[1]!.lost.abort();
-  expect(String(lock.lost.reason)).toMatch(/lock was lost on a majority/);
+  expect(String(lock.lost.reason)).toMatch(/lock was lost on zk2, zk3, zk4\./);
 });
 
 test("acquires the lock although another operator holds it on a minority", async () => {
@@ -212,4 +212,37 @@ test("a lock that was lost on a majority stops its run", async () => {
   expect(lock.lost.aborted).toBe(false);
   hosts[1]!.lost.abort();
   expect(lock.lost.reason).toMatchObject({ code: "lock-lost" });
+});
+
+test("chooses a token above those of the hosts, even if this machine's clock is behind", async () => {
+  const hosts = createHosts(3);
+  const ahead = Date.now() + 86_400_000;
+  hosts[1]!.holds = `locked ${ahead}`;
+  const binding = jest.spyOn(hosts[0]!, "withHostLock");
+  await lockHosts(hosts, "ana");
+  expect(binding).toHaveBeenCalledWith(expect.objectContaining({ token: ahead + 1 }));
+});
+
+test("refuses the lock unless earlier holders are shut out of a majority", async () => {
+  const hosts = createHosts(3);
+  for (const host of hosts.slice(1)) host.claim = () => Promise.reject(new Error("read-only file system"));
+  await expect(lockHosts(hosts, "ana")).rejects.toThrow(/read-only file system.*\[lock-without-majority\]/);
+  expect(hosts.map(({ released }) => released)).toEqual([1, 1, 1]);
+});
+
+test("a session that has lost its lock writes no entry, although no other run has claimed the hosts", async () => {
+  const hosts = createHosts(3);
+  const runtime = new FakeRuntime([]);
+  for (const host of hosts) runtime.hosts.set(host.name, host);
+  const options = {
+    opened: runtime,
+    journalHosts: hosts.map(({ name }) => name),
+    caller: { log: () => undefined, urns: ["data"] },
+  };
+  const session = withSession(options, async (opened) => {
+    for (const host of hosts) host.lost.abort();
+    await opened.own("migration");
+  });
+  await expect(session).rejects.toMatchObject({ code: "lock-lost" });
+  expect(hosts.map(({ files }) => files.size)).toEqual([0, 0, 0]);
 });

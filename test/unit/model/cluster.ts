@@ -60,6 +60,8 @@ export interface Machine {
   filteredPort?: number;
   /** Whether files and journal entries cannot be written, and no server starts. */
   isDiskFull?: boolean;
+  /** The run that has claimed the host last, see `core/host/ssh/host-lock.ts`. It survives a reboot. */
+  claim?: { readonly token: number; readonly owner: string };
 }
 
 export interface ServerMachine extends Machine {

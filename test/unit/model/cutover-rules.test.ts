@@ -17,12 +17,16 @@ import {
   pinScript,
   releaseScript,
 } from "../../../core/zookeeper/server/fence/fence";
+import { pin } from "../../../core/zookeeper/steps/cutover/pin";
+import { freeze } from "../../../core/zookeeper/steps/fence/freeze";
 import { writeAsUndeclaredClient } from "./clients";
 import {
   copyCluster,
   getClientAddresses,
   getLeader,
   getMembers,
+  isPinned,
+  isServing,
   LAYOUTS,
   readJournal,
   SERVER_CONFIG,
@@ -93,6 +97,71 @@ test("an aborted cutover leaves the same leader serving, and the next attempt su
   expect(failure ?? listUnfinished("target")).toEqual([]);
   expect(lines).toContainEqual(expect.stringContaining("cutover aborted (attempt 1 of 3)"));
   expect(epochs.size).toBe(1);
+});
+
+test("a target that loses its quorum during the pin is not committed to", async () => {
+  const { cluster, up, listViolations } = await setUp();
+  const failure = await up((script) => {
+    if (script === pinScript) createPowerOffFault("zk-new2", "zk-new3").begin(cluster, "source");
+  });
+  expect(failure).toContain("[move-undone]");
+  endAllFaults(cluster);
+  expect(listViolations("source")).toEqual([]);
+});
+
+test("an aborted attempt starts the servers that its pin has killed", async () => {
+  const { cluster, lines, up, listUnfinished } = await setUp();
+  // Every server has to be pinned, so the attempt fails although a majority is.
+  for (const { disk } of getMembers(cluster, "source"))
+    disk.write(SERVER_CONFIG, `${String(disk.read(SERVER_CONFIG))}\nweight.1=1`);
+  let lostPins = 0;
+  const failure = await up((script, host) => {
+    if (script === pinScript && host === "zk-old3" && lostPins++ === 0) loseMessage(host);
+    // As on a host without a firewall.
+    if (script === releaseScript)
+      for (const server of cluster.servers.filter(isPinned)) server.process = undefined;
+  });
+  expect(failure ?? listUnfinished("target")).toEqual([]);
+  expect(lines).toContainEqual(expect.stringContaining("cutover aborted (attempt 1 of 3)"));
+});
+
+describe("a run that loses its lock", () => {
+  /** Ends the scripts that hold the lock, and nothing else. */
+  function interceptLock() {
+    const ending = new AbortController();
+    const original = Reflect.get(ModelHost.prototype, "spawn");
+    jest.spyOn(ModelHost.prototype, "spawn").mockImplementation(async function (this: ModelHost, ...args) {
+      const held = await original.apply(this, args);
+      if (ending.signal.aborted) return held;
+      ending.signal.addEventListener("abort", () => void held.release());
+      return { ...held, lost: ending.signal };
+    });
+    return ending;
+  }
+
+  test.each([
+    ["freezes", armScript, freezeScript],
+    ["pins", freezeScript, pinScript],
+  ])("%s no server", async (_, losesAt, forbidden) => {
+    const { up, listViolations } = await setUp(findScenario("migration (snapshot)"));
+    const lock = interceptLock();
+    const step = forbidden === freezeScript ? freeze : pin;
+    const apply = Reflect.get(step.handler, "apply");
+    jest.spyOn(step.handler, "apply").mockImplementation((context) => (lock.abort(), apply(context)));
+    const scripts = new Set<unknown>();
+    expect(await up((script) => void scripts.add(script))).toContain("[lock-lost]");
+    expect([scripts.has(losesAt), scripts.has(forbidden)]).toEqual([true, false]);
+    expect(listViolations("source")).toEqual([]);
+  });
+
+  test("with the hosts of a rollback's destination still releases its pin", async () => {
+    const { cluster, up } = await setUp(findScenario("rollback (live)"));
+    const failure = await up((script) => {
+      if (script === pinScript) createPowerOffFault("zk-old1", "zk-old2", "zk-old3").begin(cluster, "target");
+    });
+    expect(failure).toMatch(/\[lock-lost(-in-cutover)?\]/);
+    expect(getMembers(cluster, "target").map(isServing)).toEqual([true, true, true]);
+  });
 });
 
 describe("slow disks", () => {

@@ -68,6 +68,16 @@ describe.each(["live", "snapshot"])("a migration (%s) that was killed at its com
     await expectUpSucceeds(cluster, "source");
   });
 
+  test("is not withdrawn once a single target server is open, although no client has written there yet", async () => {
+    const cluster = copyCluster(afterIntent);
+    getMembers(cluster, "target")[0]!.portRule = undefined;
+    applyEvent(cluster, { name: "enable", args: OLD });
+    const lines: string[] = [];
+    const log = (line: string) => lines.push(line);
+    const failure = await runPulumiUp(cluster, { ...scenario, active: "source", log });
+    expect([failure, lines.join()]).toEqual([expect.any(String), expect.not.stringContaining("withdrawn")]);
+  });
+
   test("needs consent to resume while the hosts that may have later writes are off", async () => {
     const cluster = copyCluster(afterIntent);
     const hosts = OLD.slice(1);

@@ -6,6 +6,7 @@ import { DialFailed } from "../../../core/host/contract";
 import type {
   HeldProcess,
   Host,
+  HostLockOptions,
   ByteRange,
   ReadOptions,
   RunOptions,
@@ -13,6 +14,9 @@ import type {
   Script,
   WrittenFile,
 } from "../../../core/host/contract";
+import { dialWhileLocked, HostClaimed } from "../../../core/host/lock-rules";
+import { holdLockScript } from "../../../core/journal/lock";
+import { HOST_LOCK_FILE } from "../../../core/journal/state-directory";
 import { explainStartFailure } from "../../../core/host/ssh/start-failure";
 import { crashHereIfRequested } from "../../../core/migration/session/crash-point";
 import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
@@ -62,6 +66,19 @@ export interface SharedHostState {
   lastReached?: Machine;
   /** The latest lines that were written to a journal. */
   lastAppended?: string;
+  /** Whether the operator's machine has lost its network. */
+  isOffline?: boolean;
+  /** While the process is suspended, its calls wait for this before they reach a host. */
+  suspension?: Promise<void>;
+  /** Who holds the migration lock on each host. Processes that run at the same time share this. */
+  readonly lockHolders: Map<Machine, LockHolder>;
+}
+
+export interface LockHolder {
+  readonly owner: string;
+  readonly yields: boolean;
+  /** Tells the owner that its script has ended. */
+  readonly ending: AbortController;
 }
 
 export class ModelHost implements Host {
@@ -69,6 +86,9 @@ export class ModelHost implements Host {
   /** Aborted when the SSH connection is lost, which closes all channels. */
   private connection = new AbortController();
   private readonly sockets = new Set<Duplex>();
+  private readonly closing = new AbortController();
+  /** Set only on a view that {@link withHostLock} has returned. */
+  private readonly hostLock?: HostLockOptions & { isClaimed?: boolean };
 
   constructor(
     private readonly cluster: Cluster,
@@ -81,12 +101,21 @@ export class ModelHost implements Host {
 
   /** Drops the fake SSH connection if the machine has an outage, and restores it once the outage has ended. */
   updateConnectionForOutage(): void {
-    if (!this.machine.outage) {
+    if (!this.isUnreachable) {
       if (this.connection.signal.aborted) this.connection = new AbortController();
       return;
     }
     if (!this.connection.signal.aborted) this.connection.abort(this.createUnreachableError());
+    this.closeSockets();
+  }
+
+  closeSockets(): void {
     for (const socket of this.sockets) socket.destroy();
+    this.sockets.clear();
+  }
+
+  get lockLost(): AbortSignal | undefined {
+    return this.hostLock?.lost;
   }
 
   async run(argv: readonly string[], options?: RunOptions): Promise<RunResult> {
@@ -112,9 +141,10 @@ export class ModelHost implements Host {
     return this.runCommandModel(getUserCommandModel(command), options);
   }
 
-  async spawn<Params>(script: Script<Params, unknown>, params: Params): Promise<HeldProcess> {
-    await this.simulateRoundTrip();
+  async spawn<Params>(script: Script<Params, unknown>, params: Params, input = ""): Promise<HeldProcess> {
+    await this.simulateRoundTrip({ lock: "ignored" });
     const { firstLine, ports = [] } = getScriptModel(script)(this.context, params) as HeldModel;
+    if ((script as unknown) === holdLockScript) return this.holdLock(firstLine, input);
     for (const port of ports) this.shared.trialPorts.add(`${this.address}:${port}`);
     const release = async () =>
       ports.forEach((port) => this.shared.trialPorts.delete(`${this.address}:${port}`));
@@ -122,7 +152,7 @@ export class ModelHost implements Host {
   }
 
   async readFile(path: string): Promise<Buffer | undefined> {
-    await this.simulateRoundTrip();
+    await this.simulateRoundTrip({ lock: "claimed" });
     if (path.endsWith("/fib_trie")) return formatFibTrie(this.address);
     return this.machine.disk.read(stripProcessRoot(path));
   }
@@ -160,9 +190,48 @@ export class ModelHost implements Host {
     this.shared.lastAppended = content;
   }
 
-  async dial(port: number, address = this.address): Promise<Duplex> {
+  dial(port: number, address = this.address): Promise<Duplex> {
+    return dialWhileLocked(this.lockLost, () => this.forwardPort(port, address));
+  }
+
+  warmUp(): Promise<void> {
+    return this.simulateRoundTrip();
+  }
+
+  withHostLock(options: HostLockOptions): Host {
+    return Object.assign(Object.create(this) as ModelHost, { hostLock: { ...options } });
+  }
+
+  async claim(): Promise<void> {
+    if (this.hostLock && !this.hostLock.isClaimed) await this.simulateRoundTrip({ lock: "claimed" });
+  }
+
+  async close(): Promise<void> {
+    this.closing.abort();
+    this.closeSockets();
+  }
+
+  private holdLock(firstLine: string, input: string): HeldProcess {
+    const { machine, name, shared } = this;
+    const [, owner = "", yields] = input.split("\n");
+    const earlier = shared.lockHolders.get(machine);
+    if (earlier && (yields || !earlier.yields))
+      return { firstLine: `held by ${earlier.owner}`, release: async () => undefined };
+    earlier?.ending.abort(new CommandFailed(name, holdLockScript.name, { code: 75, output: "" }));
+    const holder = { owner, yields: Boolean(yields), ending: new AbortController() };
+    shared.lockHolders.set(machine, holder);
+    const { signal } = this.connection;
+    const release = async () => {
+      if (shared.lockHolders.get(machine) === holder) shared.lockHolders.delete(machine);
+    };
+    signal.addEventListener("abort", () => holder.ending.abort(signal.reason));
+    holder.ending.signal.addEventListener("abort", () => void release());
+    return { firstLine, lost: holder.ending.signal, release };
+  }
+
+  private async forwardPort(port: number, address: string): Promise<Duplex> {
     // sshd forwards a port without starting the login shell.
-    await this.simulateRoundTrip({ usesShell: false });
+    await this.simulateRoundTrip({ usesShell: false, lock: "ignored" });
     const socket = this.connectToFakePort(port, address);
     if (typeof socket === "string") {
       if (socket === "unanswered") await new Promise((resolve) => setTimeout(resolve, DIAL_TIMEOUT_MS));
@@ -172,12 +241,8 @@ export class ModelHost implements Host {
     return socket;
   }
 
-  warmUp = () => this.simulateRoundTrip();
-  withHostLock = () => this;
-
-  async close(): Promise<void> {
-    for (const socket of this.sockets) socket.destroy();
-    this.sockets.clear();
+  private get isUnreachable(): boolean {
+    return this.machine.outage !== undefined || this.shared.isOffline === true;
   }
 
   private get context(): ScriptContext {
@@ -234,11 +299,32 @@ export class ModelHost implements Host {
       throw new CommandFailed(this.name, `write ${path}`, { code: 1, output: "No space left on device" });
   }
 
-  private async simulateRoundTrip({ usesShell = true } = {}): Promise<void> {
+  /** @param options.lock what the call needs of the host lock */
+  private async simulateRoundTrip({
+    usesShell = true,
+    lock = "held",
+  }: { usesShell?: boolean; lock?: "held" | "claimed" | "ignored" } = {}): Promise<void> {
+    if (this.shared.suspension) await this.shared.suspension;
     if (this.shared.isKilled) await new Promise(() => undefined);
-    if (this.machine.outage) throw this.createUnreachableError();
+    if (this.isUnreachable || this.closing.signal.aborted) throw this.createUnreachableError();
     if (usesShell && this.machine.isLoginBroken)
       throw explainStartFailure({ name: this.name, user: "root" }, 1, "");
+    if (lock !== "ignored") this.takeTurn(lock === "held");
+  }
+
+  /** Mirrors `take-turn.sh` and `enter-turn.sh`. The lock that the preflight tries in a temporary folder is left out. */
+  private takeTurn(mustHold: boolean): void {
+    const { hostLock, machine, name } = this;
+    if (hostLock?.file !== HOST_LOCK_FILE) return;
+    const { token, owner } = hostLock;
+    if (!hostLock.isClaimed) {
+      if (machine.claim && token <= machine.claim.token)
+        throw new HostClaimed(name, machine.claim.owner, hostLock.file);
+      machine.claim = { token, owner };
+      hostLock.isClaimed = true;
+    }
+    if (mustHold && machine.claim?.token !== token)
+      throw new CommandFailed(name, "sh", { code: 75, output: "another run has started on this host" });
   }
 
   private createUnreachableError(): HostUnreachable {

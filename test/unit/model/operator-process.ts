@@ -5,7 +5,7 @@ import { getMachines, type Cluster, type Machine } from "./cluster";
 import { ModelHost, type SharedHostState } from "./model-host";
 import { NotModelled } from "./not-modelled";
 import { expireAllLeases } from "./scripts/fence";
-import { setSurroundings, type Workstation } from "./substitutes";
+import { runBeside, setSurroundings, type Surroundings, type Workstation } from "./substitutes";
 
 /** The part of Jest's fake timers that the model needs. */
 interface Clock {
@@ -17,6 +17,9 @@ interface Clock {
 
 /** A command that has not ended after this much virtual time is stuck. */
 export const COMMAND_TIMEOUT_MS = 3_600_000;
+
+/** How long a host keeps the lock of an owner that is silent. See `hold-lock.sh`. */
+const LOCK_LAPSE_MS = 30_000;
 
 let clock: Clock;
 
@@ -35,7 +38,9 @@ interface ProcessOptions {
 }
 
 export class OperatorProcess {
-  readonly state: SharedHostState = { trialPorts: new Set() };
+  readonly state: SharedHostState = { trialPorts: new Set(), lockHolders: new Map() };
+  /** The command of the operator who has taken over during {@link suspend}. */
+  takeover?: Promise<void>;
   private readonly hosts: ModelHost[] = [];
 
   constructor(
@@ -48,7 +53,9 @@ export class OperatorProcess {
     this.begin();
     const deadline = performance.now() + COMMAND_TIMEOUT_MS;
     let hasEnded = false;
-    const result = work().finally(() => (hasEnded = true));
+    const result = work()
+      .finally(() => this.takeover)
+      .finally(() => (hasEnded = true));
     result.catch(() => undefined);
     try {
       for (;;) {
@@ -75,20 +82,72 @@ export class OperatorProcess {
     this.cluster.watchers.clear();
   }
 
+  /** Cuts the operator's machine off from every host for a while, which ends its lock. */
+  goOffline(durationMs: number): void {
+    const setOffline = (isOffline: boolean) => {
+      this.state.isOffline = isOffline;
+      this.updateConnections();
+    };
+    setOffline(true);
+    setTimeout(setOffline, durationMs, false);
+  }
+
+  /**
+   * Suspends the process until its lock has lapsed and a second operator's command is under way. Its calls that were
+   * waiting then reach the hosts before it learns of the loss. Its timers keep running, as the clock does.
+   *
+   * @param wakesAt the number of crash points that the second command passes first. If it has fewer, it ends first.
+   */
+  suspend(wakesAt: number, command: () => Promise<void>): void {
+    const { state } = this;
+    let resume = () => {};
+    state.suspension = new Promise((resolve) => (resume = resolve));
+    for (const host of this.hosts) host.closeSockets();
+    const lapsed = [...state.lockHolders.values()];
+    state.lockHolders.clear();
+    const wake = () => {
+      state.suspension = undefined;
+      resume();
+      process.nextTick(() => lapsed.forEach(({ ending }) => ending.abort()));
+    };
+    let passed = 0;
+    const colleague: OperatorProcess = new OperatorProcess(this.cluster, {
+      ...this.options,
+      atCrashPoint: () => {
+        this.options.atCrashPoint?.();
+        if (passed++ !== wakesAt) return;
+        wake();
+        // The first process does all that it can at once, before the second continues.
+        colleague.state.suspension = new Promise((resolve) => setTimeout(resolve));
+      },
+    });
+    Object.assign(colleague.state, { lockHolders: state.lockHolders });
+    this.takeover = new Promise((resolve) => setTimeout(resolve, LOCK_LAPSE_MS))
+      .then(() => runBeside(colleague.createSurroundings(), command))
+      .finally(wake);
+    this.takeover.catch(() => undefined);
+  }
+
   /** Lets the connections notice the outages that have begun or ended. */
   updateConnections(): void {
     for (const host of this.hosts) host.updateConnectionForOutage();
   }
 
   private begin(): void {
-    const { cluster, state } = this;
-    const { atCrashPoint, workstation = { files: new Map() }, startsAt } = this.options;
+    const { cluster } = this;
+    const { startsAt } = this.options;
     expireAllLeases(cluster);
-    for (const cache of [discoveryCache, lookupIds, journals]) cache.clear();
     if (startsAt !== undefined) clock.setSystemTime(startsAt);
     // The virtual clock starts again for each command. By then, a restarted replica has caught up.
     for (const replica of cluster.replicas) replica.readyAt = 0;
-    setSurroundings({
+    setSurroundings(this.createSurroundings());
+  }
+
+  private createSurroundings(): Surroundings {
+    const { cluster, state } = this;
+    const { atCrashPoint, workstation = { files: new Map() } } = this.options;
+    for (const cache of [discoveryCache, lookupIds, journals]) cache.clear();
+    return {
       ...workstation,
       openHost: (name, { connection }) => {
         const machine = getMachines(cluster).find(({ address }) => address === connection.host);
@@ -102,7 +161,7 @@ export class OperatorProcess {
         atCrashPoint?.();
         this.updateConnections();
       },
-    });
+    };
   }
 }
 

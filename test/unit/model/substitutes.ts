@@ -2,6 +2,7 @@
  * The modules that are replaced when the product runs on the model. `mocks.ts` installs them in Jest, and
  * `explorer/bundle.ts` outside it. This file may import only types from core/.
  */
+import { AsyncLocalStorage } from "node:async_hooks";
 import type { ZodType } from "zod";
 import type * as HostArguments from "../../../core/arguments/hosts";
 import type * as ReadArguments from "../../../core/arguments/read";
@@ -18,7 +19,7 @@ export interface Workstation {
   readonly exportStack?: () => string;
 }
 
-interface Surroundings extends Workstation {
+export interface Surroundings extends Workstation {
   openHost(name: string, args: HostArgs): Host;
   passCrashPoint(): void;
 }
@@ -28,23 +29,34 @@ let lastProgressAt = 0;
 
 /** Connects the substitutes to a new process. */
 export function setSurroundings(surroundings: Surroundings): void {
+  second.disable();
   current = surroundings;
   lastProgressAt = performance.now();
+}
+
+/** Tracks the code of a second process. It is disabled for every new command, because it slows every promise down. */
+const second = new AsyncLocalStorage<Surroundings>();
+
+const getCurrent = () => second.getStore() ?? current;
+
+/** Runs a second process beside the current one. */
+export function runBeside<Result>(surroundings: Surroundings, work: () => Promise<Result>): Promise<Result> {
+  return second.run(surroundings, work);
 }
 
 /** Builds each module's exports, by the module's path in the checkout. */
 export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => object>> = {
   "core/host/ssh/index.ts": () => ({
-    openHost: async (name: string, args: HostArgs) => current.openHost(name, args),
+    openHost: async (name: string, args: HostArgs) => getCurrent().openHost(name, args),
   }),
   "core/migration/session/crash-point.ts": () => ({
     crashHereIfRequested() {
       lastProgressAt = performance.now();
-      current.passCrashPoint();
+      getCurrent().passCrashPoint();
     },
   }),
   "core/configuration/openssh.ts": () => ({ createSshConfigLookup: () => () => undefined }),
-  "cli/query-pulumi.ts": () => ({ queryPulumi: () => current.exportStack!() }),
+  "cli/query-pulumi.ts": () => ({ queryPulumi: () => getCurrent().exportStack!() }),
 
   // Each process has its own queues, so that a stuck or killed command cannot block the next command.
   "core/engine/serial-queue.ts"(loadActual: () => typeof SerialQueue) {
@@ -53,8 +65,8 @@ export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => o
       createSerialQueue() {
         const queues = new WeakMap<object, ReturnType<typeof createSerialQueue>>();
         return (work: () => Promise<unknown>) => {
-          if (!queues.has(current)) queues.set(current, createSerialQueue());
-          return queues.get(current)!(work);
+          if (!queues.has(getCurrent())) queues.set(getCurrent(), createSerialQueue());
+          return queues.get(getCurrent())!(work);
         };
       },
     };
@@ -77,8 +89,8 @@ export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => o
   // Virtual time would not wait for real files.
   "node:fs/promises": () => ({
     mkdir: async () => undefined,
-    rm: async (path: string) => void current.files.delete(path),
-    writeFile: async (path: string, content: string) => void current.files.set(path, content),
+    rm: async (path: string) => void getCurrent().files.delete(path),
+    writeFile: async (path: string, content: string) => void getCurrent().files.set(path, content),
     readFile: async (path: string) => readWorkstationFile(path),
     async open(path: string) {
       const content = Buffer.from(readWorkstationFile(path), "latin1");
@@ -131,7 +143,7 @@ export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => o
 };
 
 function readWorkstationFile(path: string): string {
-  const content = current.files.get(path);
+  const content = getCurrent().files.get(path);
   if (content !== undefined) return content;
   throw Object.assign(new Error(`no file ${path}`), { code: "ENOENT", syscall: "open" });
 }

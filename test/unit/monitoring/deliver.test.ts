@@ -135,6 +135,7 @@ class InMemoryHost {
       append: rejectUnexpectedCall,
       dial: rejectUnexpectedCall,
       withHostLock: () => this.toHost(),
+      claim: async () => undefined,
       close: () => Promise.resolve(),
     };
   }

@@ -1,10 +1,15 @@
 # shellcheck shell=sh
-# `enter_turn FILE OWNER` takes a shared lock on descriptor 9, and exits with 75 if a later run has taken the host lock.
-# See `host-lock.ts`.
+# Checks that a run still has the host lock. HOLDER is the line `TOKEN OWNER` that it wrote into FILE. See `host-lock.ts`.
 
+# `require_turn FILE HOLDER` exits with 75 if a later run has claimed the host.
+require_turn() {
+  read -r current_holder < "$1" || :
+  [ "$current_holder" = "$2" ] || { echo "another run has started on this host: ${current_holder#* }" >&2; exit 75; }
+}
+
+# `enter_turn FILE HOLDER` also takes a shared lock on descriptor 9, so that a later run waits for this command.
 enter_turn() {
   exec 9>>"$1"
   flock -s 9 || exit 1
-  read -r current_owner < "$1" || :
-  [ "$current_owner" = "$2" ] || { echo "another run has started on this host: $current_owner" >&2; exit 75; }
+  require_turn "$1" "$2"
 }

@@ -118,6 +118,8 @@ export async function freezeServer(
   attempt: string,
   { leaseMs, readFrom }: { readonly leaseMs: number; readonly readFrom?: LogPosition },
 ): Promise<FrozenFiles> {
+  // The host knows only whether a later run has begun. Without the lock, this run could not commit either.
+  host.lockLost?.throwIfAborted();
   const { refusal, ...files } = await host.exec(freezeScript, {
     port: endpoint.port,
     attempt,
@@ -135,6 +137,7 @@ export async function freezeServer(
 /** @throws MigrationError `fence-refused` if the lease has expired, or if the server has run since it was frozen */
 export async function pinServer({ host, endpoint, directories }: Server, attempt: string): Promise<void> {
   const { port, containedWith } = endpoint;
+  host.lockLost?.throwIfAborted();
   const refusal = await host.exec(pinScript, { port, attempt, containedWith, dataLogDir: directories.log });
   if (refusal !== undefined) throw createRefusedError(host, refusal);
 }

@@ -37,6 +37,8 @@ export class ModelDriver implements Driver {
   log?: (line: string) => void;
   /** The destination of the standby whose process counts as running. */
   runningStandby?: ActiveSide;
+  /** The configuration of the last `up`, from which a second operator starts. */
+  private configuration?: Configuration;
   private files = new Map<string, string>();
   private now = Date.UTC(2026, 0);
 
@@ -63,9 +65,9 @@ export class ModelDriver implements Driver {
 
   copy(): ModelDriver {
     const cluster = copyCluster(this.cluster);
-    const { stack, now, runningStandby } = this;
+    const { stack, now, runningStandby, configuration } = this;
     const copy = new ModelDriver(this.topology, cluster, this.ledger.copyFor(cluster));
-    return Object.assign(copy, { stack, now, runningStandby, files: new Map(this.files) });
+    return Object.assign(copy, { stack, now, runningStandby, configuration, files: new Map(this.files) });
   }
 
   async preview(request: UpRequest): Promise<Outcome> {
@@ -173,6 +175,7 @@ export class ModelDriver implements Driver {
 
   private async runProgram(engine: FakeEngine, request: UpRequest, isPreview: boolean): Promise<void> {
     const { configuration, refresh, replace } = request;
+    if (!isPreview) this.configuration = configuration;
     if (configuration.hasConsumer) this.deployConsumer(configuration);
     if (configuration.restoreFrom !== undefined) {
       const { content, argument } = buildBackup(configuration.restoreFrom);
@@ -227,7 +230,7 @@ export class ModelDriver implements Driver {
     });
     const engine = new FakeEngine(this.stack, {
       save: (state) => {
-        if (!operator.state.isKilled) this.stack = state;
+        if (!operator.state.isKilled && !operator.takeover) this.stack = state;
       },
       beginOperation(name) {
         endOperation();
@@ -236,12 +239,12 @@ export class ModelDriver implements Driver {
     });
     try {
       await operator.run(() => work(engine, operator));
-      return { end: "succeeded", error: "", changed, output };
+      return { end: operator.takeover ? "killed" : "succeeded", error: "", changed, output };
     } catch (error) {
       if (error instanceof ProcessKilled) return { end: "killed", error: "", changed, output };
       const { message, advice } = error as Error & Pick<Outcome, "advice">;
       if (listErrorCodes(message).length === 0) throw error;
-      return { end: "failed", error: message, advice, changed, output };
+      return { end: operator.takeover ? "killed" : "failed", error: message, advice, changed, output };
     } finally {
       endOperation();
       this.ledger.checkCopies();
@@ -263,11 +266,28 @@ export class ModelDriver implements Driver {
         const entry = describeLastEntry(operator.state.lastAppended);
         visits.set(entry, (visits.get(entry) ?? 0) + 1);
         const event = interrupt(`${entry}#${visits.get(entry)}`);
-        if (event)
+        if (event?.name === "suspend")
+          operator.suspend(Number(event.args[1]), () => this.takeOver(event.args[0]));
+        else if (event)
           aroundEvent(() => this.ledger.excuse(event, () => applyEvent(this.cluster, event, operator)));
       },
     });
     return operator;
+  }
+
+  /** Runs a second operator's command. That operator has cancelled the suspended update, which then counts as killed. */
+  private async takeOver(command: string | undefined): Promise<void> {
+    const { configuration } = this;
+    try {
+      if (command === "recover" || !configuration) return await recoverStack({}, createCaller("second"));
+      const active = command === "return" ? getOppositeSide(configuration.active) : configuration.active;
+      const engine = new FakeEngine(this.stack, { save: (state) => (this.stack = state) });
+      await this.runProgram(engine, { configuration: { ...configuration, active } }, false);
+    } catch (error) {
+      const { message } = error as Error;
+      if (listErrorCodes(message).length === 0) throw error;
+      this.log?.(`second: ${message}`);
+    }
   }
 
   /** More than `syncLimit` passes between two commands, so the peers of a frozen server give up on it. */

@@ -35,7 +35,7 @@ modelScript(awaitBarrierScript, () => true);
 
 // Commands run one after the other, so no standby is running while another command looks.
 modelScript(hasYieldingOwnerScript, () => false);
-modelHeldScript(holdLockScript, () => ({ firstLine: "locked" }));
+modelHeldScript(holdLockScript, ({ machine }) => ({ firstLine: `locked ${machine.claim?.token ?? 0}` }));
 modelHeldScript(listenOnPortsScript, ({ server: { process, launch, side } }, { args }) => {
   const taken = process && launch ? [LAYOUTS[side].clientPort, launch.quorumPort] : [];
   const ports = args.filter((port) => !taken.includes(port));

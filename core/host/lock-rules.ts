@@ -1,0 +1,32 @@
+/** The parts of the host lock that do not depend on how a host is reached. See `ssh/host-lock.ts`. */
+import type { Duplex } from "node:stream";
+import { MigrationError } from "../engine/errors";
+
+/** The host has a higher fencing token than this run. */
+export class HostClaimed extends MigrationError {
+  constructor(host: string, owner: string, file: string) {
+    super(
+      "host-claimed",
+      `${host}: a later run has started on this host: ${owner}. Wait for it to end, and run the same command again. ` +
+        `If that time is in the future, its machine's clock was wrong: delete ${file} on this host first.`,
+    );
+  }
+}
+
+/**
+ * Opens a connection that lasts only as long as the run's lock. A host cannot check what passes through a forwarded port,
+ * so this is what keeps a superseded run from writing to ZooKeeper or a consumer.
+ */
+export async function dialWhileLocked(
+  lost: AbortSignal | undefined,
+  dial: () => Promise<Duplex>,
+): Promise<Duplex> {
+  if (!lost) return dial();
+  lost.throwIfAborted();
+  const socket = await dial();
+  const close = () => socket.on("error", () => undefined).destroy(lost.reason as Error);
+  if (lost.aborted) close();
+  lost.throwIfAborted();
+  lost.addEventListener("abort", close, { once: true });
+  return socket.once("close", () => lost.removeEventListener("abort", close));
+}
