@@ -331,6 +331,10 @@ export interface Ensemble {
    */
   readonly removeData?: boolean;
   /**
+   * Another stack, as project/stack, whose installation on these hosts this one may take over. Example: `pulumi-zookeeper/production`.
+   */
+  readonly takeOverFrom?: string;
+  /**
    * Whether the servers may be started although a majority of them has lost its data; applies until one pulumi up succeeds.
    */
   readonly acceptEmptyMajority?: boolean;

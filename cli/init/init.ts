@@ -72,7 +72,9 @@ async function discoverAndWriteStackFile(
   const source = withoutUnverifiedConsumers(discovered, machines);
   const isAsAssumed = chooseVersion(options, source.version) === assumed.version;
   const release = isAsAssumed ? assumed : await findRelease(options, source.version);
-  const target = await chooseTargetSettings(source, targetMachines, release);
+  // A stack may be selected as `organization/project/stack`.
+  const stack = `${project.name}/${options.stack.split("/").at(-1)}`;
+  const target = await chooseTargetSettings(source, targetMachines, { release, stack });
   await requireTcpForwarding([
     { machines: source.machines, port: source.clientPort },
     { machines: targetMachines, port: target.clientPort },

@@ -7,10 +7,17 @@ import type { Problem } from "../../core/engine/errors";
 import { findPortListeners } from "../../core/host/sockets";
 import { estimateHeapMebibytes } from "../../core/migration/preflight/check-move";
 import { compareSettings } from "../../core/migration/preflight/compare-settings";
+import {
+  checkOtherInstallations,
+  findOtherInstallations,
+  listSharedArguments,
+  type OtherInstallation,
+} from "../../core/migration/preflight/other-stacks";
 import { withRuntime } from "../../core/migration/session/runtime";
 import { ensembleSchema, type EnsembleArgs } from "../../core/zookeeper/config/args";
 import { getConfiguredSettings } from "../../core/zookeeper/config/config-files";
 import { parseMembers } from "../../core/zookeeper/config/members";
+import { containsPath } from "../../core/zookeeper/config/own-directories";
 import { hasReleaseTrait } from "../../core/zookeeper/config/releases";
 import { isEnabled, readInteger } from "../../core/zookeeper/config/setting-values";
 import { selectInheritedSettings } from "../../core/zookeeper/config/settings";
@@ -33,13 +40,14 @@ const NO_CHOICE: TargetChoice = { settings: {}, notes: [] };
 type SourceFacts = Pick<Source, "facts" | "clients">;
 
 /**
- * @param release the target's `version` and `distribution`
+ * @param options.release the target's `version` and `distribution`
+ * @param options.stack the new stack, as `project/stack`
  * @returns also the problems that no setting can solve, such as a missing Java
  */
 export async function chooseTargetSettings(
   source: Source,
   machines: readonly Machine[],
-  release: PlainObject,
+  { release, stack }: { readonly release: PlainObject; readonly stack: string },
 ): Promise<TargetChoice & { readonly clientPort: number; readonly problems: readonly Problem[] }> {
   const hosts = toHostsArgument(machines);
   const { inherited } = selectInheritedSettings(source.settings);
@@ -52,16 +60,27 @@ export async function chooseTargetSettings(
       inspectHosts(runtime, args),
     );
   const defaults = toArgs();
-  const ports = choosePorts(source, defaults, await findTakenPorts(source, machines, defaults));
+  const others = await withHosts(machines, (host) =>
+    findOtherInstallations(
+      machines.map(({ name }) => host(name)),
+      { own: { names: [stack] } },
+    ),
+  );
+  const ports = choosePorts(source, defaults, await findTakenPorts(source, machines, { defaults, others }));
+  const otherDirectories = chooseOtherDirectories(others);
   const atDefaults = await inspect(toArgs(ports));
-  const elsewhere = areDirectoriesUsable(atDefaults)
-    ? undefined
-    : await inspect(toArgs(ports, OTHER_DIRECTORIES));
-  const isMoved = elsewhere !== undefined && areDirectoriesUsable(elsewhere);
+  const isOccupied = others.some((other) => listSharedArguments(toArgs(ports), other).length > 0);
+  const elsewhere =
+    !isOccupied && areDirectoriesUsable(atDefaults)
+      ? undefined
+      : await inspect(toArgs(ports, otherDirectories));
+  const isMoved = elsewhere !== undefined && (isOccupied || areDirectoriesUsable(elsewhere));
   const facts = isMoved ? elsewhere : atDefaults;
+  const owners = [...new Set(others.map((other) => other.stack))];
   const choice = mergeChoices([
+    { settings: {}, notes: owners.map((owner) => `the stack ${owner} has an ensemble on these hosts too`) },
     ports,
-    isMoved ? OTHER_DIRECTORIES : NO_CHOICE,
+    isMoved ? otherDirectories : NO_CHOICE,
     chooseService(facts),
     chooseHeap(source, defaults, facts),
     chooseZooCfg(source, defaults),
@@ -70,7 +89,11 @@ export async function chooseTargetSettings(
   return {
     ...choice,
     clientPort: args.clientPort,
-    problems: [...checkPreflight(args, facts), ...compareSettings(source.settings, args).problems],
+    problems: [
+      ...checkOtherInstallations(args, others, []),
+      ...checkPreflight(args, facts),
+      ...compareSettings(source.settings, args).problems,
+    ],
   };
 }
 
@@ -97,11 +120,14 @@ function listPortCandidates({ facts }: SourceFacts, defaults: EnsembleArgs) {
   };
 }
 
-/** Another ZooKeeper on the client port may mean that the sides are swapped, so that is left for the preview to refuse. */
+/**
+ * A ZooKeeper on the client port that no other stack has installed may mean that the sides are swapped, so that is left for
+ * the preview to refuse.
+ */
 async function findTakenPorts(
   source: Source,
   machines: readonly Machine[],
-  defaults: EnsembleArgs,
+  { defaults, others }: { readonly defaults: EnsembleArgs; readonly others: readonly OtherInstallation[] },
 ): Promise<Set<number>> {
   const candidates = Object.values(listPortCandidates(source, defaults)).flat();
   const taken = await withHosts(machines, (host) =>
@@ -119,7 +145,7 @@ async function findTakenPorts(
       }),
     ),
   );
-  return new Set(taken.flat());
+  return new Set([...taken.flat(), ...others.flatMap(({ ports }) => ports)]);
 }
 
 /** Pure. @param taken the ports that are in use on any new host */
@@ -148,17 +174,26 @@ export function choosePorts(
 
 const OTHER_ROOT = "/srv/pulumi-zookeeper";
 
-const OTHER_DIRECTORIES: TargetChoice = {
-  settings: {
-    installDir: OTHER_ROOT,
-    dataDir: `${OTHER_ROOT}/data`,
-    dataLogDir: `${OTHER_ROOT}/txnlog`,
-    logDir: `${OTHER_ROOT}/logs`,
-  },
-  notes: [
-    `directories in ${OTHER_ROOT}, because the default ones are in use or unfit. Check that its disk suits you`,
-  ],
-};
+/** Pure. Numbers the root if other stacks have taken it. */
+export function chooseOtherDirectories(
+  others: readonly Pick<OtherInstallation, "directories">[],
+): TargetChoice {
+  const taken = others.flatMap(({ directories }) => directories);
+  const isTaken = (root: string) => taken.some((directory) => containsPath(root, directory));
+  let root = OTHER_ROOT;
+  for (let number = 2; isTaken(root); number++) root = `${OTHER_ROOT}-${number}`;
+  return {
+    settings: {
+      installDir: root,
+      dataDir: `${root}/data`,
+      dataLogDir: `${root}/txnlog`,
+      logDir: `${root}/logs`,
+    },
+    notes: [
+      `directories in ${root}, because the default ones are in use or unfit. Check that its disk suits you`,
+    ],
+  };
+}
 
 function areDirectoriesUsable(hosts: readonly HostFacts[]): boolean {
   return hosts.every(

@@ -165,7 +165,7 @@ export class PulumiStack {
   runCli(args: readonly string[], options: Pick<PulumiOptions, "env"> = {}): Promise<Output> {
     const env = Object.entries({ ...this.env, ...options.env }).map(([name, value]) => `${name}=${value}`);
     const cli = [process.execPath, "dist/cli/pulumi-zookeeper.js"];
-    return runAndCapture(["env", "-C", this.checkout, ...env, ...cli, ...args, "--stack", STACK_NAME]);
+    return runAndCapture(["env", "-C", this.checkout, ...env, ...cli, ...args, ...getStackOption(args)]);
   }
 
   run(args: readonly string[], options: PulumiOptions = {}): Promise<PulumiResult> {
@@ -257,9 +257,10 @@ export class PulumiRun {
 }
 
 /** Returns `--stack NAME`, or nothing for the commands that do not accept it. */
-export function getStackOption([command, subcommand]: readonly string[]): string[] {
+export function getStackOption(args: readonly string[]): string[] {
+  const [command, subcommand] = args;
   const hasNone = command === "replay-events" || (command === "stack" && subcommand === "init");
-  return hasNone ? [] : ["--stack", STACK_NAME];
+  return hasNone || args.includes("--stack") ? [] : ["--stack", STACK_NAME];
 }
 
 /**

@@ -319,7 +319,10 @@ export const CHOICES: readonly string[] = [
   ),
   // Needs no wrong value here: `secured-edge-cases.test.ts` tests a key store that cannot be opened.
   "target.secretSettings",
-  ...prefixArgumentPaths("target", "metrics metrics.exportJvmInfo jvm.initialHeap startsWithData removeData"),
+  ...prefixArgumentPaths(
+    "target",
+    "metrics metrics.exportJvmInfo jvm.initialHeap startsWithData removeData takeOverFrom",
+  ),
   "source.acceptEmptyMajority",
   "target.acceptEmptyMajority",
   // Need no wrong value here: `unit/zookeeper/backup-file.test.ts` tests a missing file, a damaged one and another checksum.

@@ -3,9 +3,11 @@
  * only the source's addresses and is never reconfigured keeps its session throughout. Each test continues from the
  * state that the previous test left.
  */
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { parse, stringify } from "yaml";
 import { findForwardingLeftovers } from "../../lab/forwarding";
 import { BRIDGE_ADDRESS } from "../../lab/layout";
-import { buildInitOptions } from "../../lab/stack-config";
+import { buildInitOptions, STACK_CONFIG, STACK_NAME } from "../../lab/stack-config";
 import { pollUntil } from "../../lab/wait";
 import { openNativeSession, type ZooKeeperSession } from "../../lab/zookeeper-session";
 import { withZooKeeperSession } from "../direct/tree";
@@ -46,6 +48,51 @@ test("after pulumi up, the client's session writes to the target through the old
     code: 0,
     stdout: expect.stringMatching(new RegExp(`Forwarded +${BRIDGE_ADDRESS} through`)),
   });
+});
+
+test("a second stack on the same hosts is refused, and init chooses other ports and directories for it", async () => {
+  const { pulumi, lab } = stage;
+  const name = `${STACK_NAME}-second`;
+  const file = STACK_CONFIG.replace(`${STACK_NAME}.yaml`, `${name}.yaml`);
+  const runInSecond = (...args: string[]) => pulumi.run([...args, "--stack", name]);
+  const { config } = parse(readFileSync(STACK_CONFIG, "utf8")) as { config: Record<string, object> };
+  const writeTargetOnly = (target: object) =>
+    writeFileSync(
+      file,
+      stringify({
+        ...(parse(readFileSync(file, "utf8")) as object),
+        config: { "pulumi-zookeeper:ssh": config["pulumi-zookeeper:ssh"], "pulumi-zookeeper:target": target },
+      }),
+    );
+  const listPids = () =>
+    Promise.all(stage.new.map((host) => lab.host(host.name).exec(["pgrep", "-x", "java"])));
+  const pids = await listPids();
+  try {
+    const options = [...buildInitOptions(lab.inventory), "--accept-host-keys", "--stack", name];
+    // The target is the only ensemble that runs, so it is also the source of the second stack.
+    const init = await pulumi.runCli(["init", ...options, "--source", stage.new[0]!.address]);
+    expect(init).toMatchObject({ code: 0, stdout: expect.stringContaining("/srv/pulumi-zookeeper") });
+    expect(init.stdout).toContain(
+      `the stack pulumi-zookeeper/${STACK_NAME} has an ensemble on these hosts too`,
+    );
+    const chosen = (parse(readFileSync(file, "utf8")) as { config: Record<string, object> }).config;
+
+    const first = config["pulumi-zookeeper:target"];
+    writeTargetOnly({ ...first, peerPort: 2889, electionPort: 3889 });
+    const refused = await runInSecond("up", "--yes", "--skip-preview");
+    expect([refused.code !== 0, refused.output]).toEqual([
+      true,
+      expect.stringContaining("[owned-by-another-stack]"),
+    ]);
+
+    writeTargetOnly({ ...first, takeOverFrom: `pulumi-zookeeper/${STACK_NAME}` });
+    expectSuccess(await runInSecond("preview"));
+    writeTargetOnly(chosen["pulumi-zookeeper:target"]!);
+    expectSuccess(await runInSecond("preview"));
+    expect(await listPids()).toEqual(pids);
+  } finally {
+    rmSync(file, { force: true });
+  }
 });
 
 test("after pulumi destroy, the same session is back on the source with its writes, and no forwarding is left", async () => {

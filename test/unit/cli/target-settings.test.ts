@@ -1,5 +1,10 @@
 /** The settings that `init` chooses for the target, from observed facts. */
-import { chooseHeap, choosePorts, chooseZooCfg } from "../../../cli/init/target-settings";
+import {
+  chooseHeap,
+  chooseOtherDirectories,
+  choosePorts,
+  chooseZooCfg,
+} from "../../../cli/init/target-settings";
 import type { Client } from "../../../core/zookeeper/observation/clients";
 import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
 import type { HostFacts } from "../../../core/zookeeper/steps/install/preflight";
@@ -71,4 +76,10 @@ test("keeps FIPS mode off only for servers that log in to each other, on a relea
     {},
     {},
   ]);
+});
+
+test("a third stack on the same hosts gets directories of its own", () => {
+  const others = [{ directories: ["/opt/zookeeper"] }, { directories: ["/srv/pulumi-zookeeper/data"] }];
+  expect(chooseOtherDirectories(others.slice(0, 1)).settings["installDir"]).toBe("/srv/pulumi-zookeeper");
+  expect(chooseOtherDirectories(others).settings["dataDir"]).toBe("/srv/pulumi-zookeeper-2/data");
 });

@@ -1,4 +1,8 @@
 /** Models of the scripts that install, change and remove a managed ensemble, on hosts without systemd. */
+import {
+  readOwnersScript,
+  readReleaseSettingsScript,
+} from "../../../../core/migration/preflight/other-stacks";
 import { makeDirectoriesScript } from "../../../../core/host/safe-paths";
 import {
   listDirectoryScript,
@@ -39,6 +43,17 @@ modelScript(inspectInstallationScript, ({ disk }, { installDir, stateDir }) => {
     hasUnit: false,
     runsSystemd: false,
   };
+});
+modelScript(readOwnersScript, ({ disk }) =>
+  disk.listByAge(/\/ensemble-\w+\/journal\.jsonl$/).flatMap((path) => {
+    const entries = String(disk.read(path)).match(/^.*"event":"owned".*$/gm) ?? [];
+    return entries.map((entry): [string, string] => [path.split("/").at(-2)!, entry]);
+  }),
+);
+modelScript(readReleaseSettingsScript, ({ disk }, { installDir }) => {
+  const paths = disk.listByAge(new RegExp(`^${installDir}/apache-zookeeper-[^/]+-bin/conf/zoo\\.cfg$`));
+  const stdout = paths.map((path) => `\u0001\n${String(disk.read(path))}`).join("");
+  return readReleaseSettingsScript.parse({ code: 0, stdout, stderr: "" });
 });
 modelScript(inspectJavaScript, () => ({ java: { version: "17.0.15", major: 17 } }));
 modelScript(resolveDirectoriesScript, () => ({ realPaths: [], installedLines: [] }));

@@ -1,0 +1,95 @@
+/** Keeps a `ZooKeeperEnsemble` away from the installations of other stacks. See `preflight/other-stacks.ts`. */
+import { listHostNames } from "../arguments/hosts";
+import { readArguments } from "../arguments/read";
+import { hasUnknownValue } from "../arguments/unknown-values";
+import { ifObservable, ifReachable, Refusal, type Problem } from "../engine/errors";
+import {
+  checkOtherInstallations,
+  findOtherInstallations,
+  getStackName,
+} from "../migration/preflight/other-stacks";
+import { shortenConnectTimeouts, withRuntime } from "../migration/session/runtime";
+import {
+  ensembleSchema,
+  getEnsembleId,
+  getHostAddress,
+  type WrittenEnsemble,
+} from "../zookeeper/config/args";
+import {
+  extractArguments,
+  INITIAL_INSTANCE,
+  refuseInputs,
+  stripStackTrace,
+  toCaller,
+  type Lifecycle,
+  type Properties,
+} from "./lifecycle";
+
+/**
+ * `check` looks only at hosts that are new to the resource, because it gets no outputs, which alone show that a renamed stack is
+ * the owner. `diff` looks at the others too.
+ */
+export function refuseOtherStacks(lifecycle: Lifecycle): Lifecycle {
+  const requireNoConflict = async (olds: Properties, news: Properties) => {
+    try {
+      const problems = await checkOtherStacks(olds, news);
+      if (problems.length > 0) throw new Refusal(problems);
+    } catch (error) {
+      throw stripStackTrace(error);
+    }
+  };
+  return {
+    ...lifecycle,
+    async check(olds, news) {
+      // The ensemble's own check explains a host's failure better, and `create` and `diff` look again.
+      const problems = (await ifObservable(checkOtherStacks(olds, news, { isCheck: true }))) ?? [];
+      return problems.length > 0 ? refuseInputs(news, problems) : lifecycle.check(olds, news);
+    },
+    diff: (id, olds, news) => requireNoConflict(olds, news).then(() => lifecycle.diff(id, olds, news)),
+    create: (inputs) => requireNoConflict({}, inputs).then(() => lifecycle.create(inputs)),
+    update: (id, olds, news) => requireNoConflict(olds, news).then(() => lifecycle.update(id, olds, news)),
+  };
+}
+
+async function checkOtherStacks(
+  olds: Properties,
+  news: Properties,
+  { isCheck = false } = {},
+): Promise<Problem[]> {
+  const { urns = [], instance } = toCaller(news, olds);
+  const names = urns.flatMap((urn) => getStackName(urn) ?? []);
+  const args = readKnownArguments(news);
+  if (!args || names.length === 0) return [];
+  // After a failed first installation, the directories and ports may have been corrected.
+  const previous = olds["neverRan"] === true ? {} : (readKnownArguments(olds)?.hosts ?? {});
+  const addresses = listHostNames(previous).map((name) => getHostAddress(previous, name));
+  const installed = listHostNames(args.hosts).filter((name) =>
+    addresses.includes(getHostAddress(args.hosts, name)),
+  );
+  const joining = Object.fromEntries(
+    Object.entries(args.hosts).filter(([name]) => !installed.includes(name)),
+  );
+  // A rollback must not wait for a member that is down. An installation refuses an unreachable host anyway.
+  const hosts = isCheck ? joining : { ...shortenConnectTimeouts(args.hosts), ...joining };
+  const others = await withRuntime({ migration: getEnsembleId(args), hosts: [hosts] }, (runtime) =>
+    findOtherInstallations(
+      runtime.hostNames.map((name) => runtime.host(name)),
+      {
+        own: { names, instance: instance === INITIAL_INSTANCE ? undefined : instance },
+        installDir: args.installDir,
+        tolerate: (query, name) => (installed.includes(name) ? ifObservable(query) : ifReachable(query)),
+      },
+    ),
+  );
+  return checkOtherInstallations(args, others, installed);
+}
+
+/** @returns undefined for arguments that are not valid, which `check` refuses, or that a preview does not know yet */
+function readKnownArguments({
+  consumers: _consumers,
+  ...properties
+}: Properties): WrittenEnsemble | undefined {
+  const written = extractArguments(properties);
+  const read = hasUnknownValue(written) ? undefined : readArguments(ensembleSchema, written);
+  return read && "args" in read ? read.args : undefined;
+}

@@ -1,0 +1,139 @@
+/** Two stacks name the same hosts. */
+import "./operator";
+import type { Properties } from "../../../core/resources/lifecycle";
+import { setProgressSink } from "../../../core/migration/session/progress";
+import { EMPTY_STATE, FakeEngine } from "../../chaos/fake-engine";
+import { copyCluster, createEmptyCluster, getMembers, type Cluster } from "./cluster";
+import { createConfiguration } from "./explorer/configuration";
+import { applyEvent } from "./explorer/events";
+import { buildProgram } from "./explorer/program";
+import { DEFAULT_TOPOLOGY } from "./explorer/sequence";
+import { runInVirtualTime } from "./operator-process";
+
+const REFUSAL =
+  /the stack zk\/first has an ensemble here.*takeOverFrom: zk\/first.*\[owned-by-another-stack\]/;
+const OTHER_PORTS = { clientPort: 2182, peerPort: 2889, electionPort: 3889 };
+const OTHER_DIRECTORIES = { installDir: "/srv/zk", dataDir: "/srv/zk/data", dataLogDir: "/srv/zk/log" };
+
+let installed: Cluster;
+let cluster: Cluster;
+let firstState = EMPTY_STATE;
+
+/** A stack that only installs an ensemble, so that no check of a migration can intervene. */
+function openStack(name: string, state = EMPTY_STATE) {
+  const engine = new FakeEngine(state, { save: () => undefined });
+  const run = (work: () => Promise<void>) =>
+    runInVirtualTime(cluster, undefined, work).then(
+      () => "succeeded",
+      (error: Error) => error.message,
+    );
+  const runProgram =
+    (isPreview: boolean) =>
+    (changes: Properties = {}, machines = ["zk-new1", "zk-new2", "zk-new3"]) => {
+      const members = Object.fromEntries(machines.map((machine) => [machine, machine]));
+      const configuration = { ...createConfiguration(3, false), members, hasSource: false };
+      const program = buildProgram(cluster, DEFAULT_TOPOLOGY, configuration).map((resource) => ({
+        ...resource,
+        inputs: { ...resource.inputs, ...changes, selfUrn: `urn:pulumi:${name}::zk::type::ensemble` },
+      }));
+      return run(() => engine.up(program, { isPreview }));
+    };
+  return {
+    engine,
+    up: runProgram(false),
+    preview: runProgram(true),
+    destroy: () => run(() => engine.destroy()),
+  };
+}
+
+const listProcesses = () => getMembers(cluster, "target").map(({ process }) => process?.identity);
+
+function editJournals(edit: (text: string) => string): void {
+  for (const { disk } of cluster.servers)
+    for (const path of disk.listByAge(/journal\.jsonl$/)) {
+      const text = edit(String(disk.read(path)));
+      disk.remove(path);
+      disk.append(path, text);
+    }
+}
+
+beforeAll(async () => {
+  setProgressSink(() => undefined);
+  cluster = installed = createEmptyCluster({ targetHosts: 6 });
+  const first = openStack("first");
+  expect(await first.up()).toBe("succeeded");
+  firstState = first.engine.state;
+});
+beforeEach(() => (cluster = copyCluster(installed)));
+
+test.each([
+  ["other quorum ports", { peerPort: 2889, electionPort: 3889 }],
+  ["other ports", OTHER_PORTS],
+  ["other directories", OTHER_DIRECTORIES],
+  ["only the same installDir", { ...OTHER_PORTS, ...OTHER_DIRECTORIES, installDir: "/opt/zookeeper" }],
+  ["only the same dataLogDir", { ...OTHER_PORTS, ...OTHER_DIRECTORIES, dataLogDir: "/opt/zookeeper/log" }],
+])(
+  "a second stack with %s is refused, also while the first one's servers are stopped",
+  async (_, changes) => {
+    const before = listProcesses();
+    expect(await openStack("second").preview(changes)).toMatch(REFUSAL);
+    expect(await openStack("second").up(changes)).toMatch(REFUSAL);
+    expect(listProcesses()).toEqual(before);
+    applyEvent(cluster, { name: "disable", args: ["zk-new1", "zk-new2", "zk-new3"] });
+    expect(await openStack("second").up(changes)).toMatch(REFUSAL);
+  },
+);
+
+test("a second stack cannot add a host of the first to its own ensemble", async () => {
+  const second = openStack("second");
+  // The model has one running ensemble on each side.
+  applyEvent(cluster, { name: "disable", args: ["zk-new1", "zk-new2", "zk-new3"] });
+  const own = ["zk-new4", "zk-new5", "zk-new6"];
+  expect(await second.up({}, own)).toBe("succeeded");
+  const before = listProcesses();
+  expect(await second.up({}, [...own, "zk-new1"])).toMatch(REFUSAL);
+  expect(listProcesses()).toEqual(before);
+});
+
+test("the hosts are free once the first stack is destroyed", async () => {
+  expect(await openStack("first", firstState).destroy()).toBe("succeeded");
+  expect(await openStack("second").up()).toBe("succeeded");
+});
+
+test("a stack that has lost its state adopts its ensemble under the same name", async () => {
+  const before = listProcesses();
+  expect([await openStack("first").up(), listProcesses()]).toEqual(["succeeded", before]);
+});
+
+test("takeOverFrom admits a stack with another name, and the first is then refused and removes nothing", async () => {
+  const before = listProcesses();
+  const second = openStack("second");
+  expect(await second.up({ takeOverFrom: "zk/third" })).toMatch(REFUSAL);
+  expect(await second.up({ takeOverFrom: "zk/first" })).toBe("succeeded");
+  expect(await second.up()).toBe("succeeded");
+  const first = openStack("first", firstState);
+  expect(await first.up()).toMatch(/the stack zk\/second .*\[owned-by-another-stack\]/);
+  expect([await first.destroy(), listProcesses()]).toEqual(["succeeded", before]);
+});
+
+test("a renamed stack keeps its ensemble, and its old name no longer has it after a change", async () => {
+  const renamed = openStack("renamed", firstState);
+  for (const changes of [{}, {}, { jvm: { initialHeap: "512m", maxHeap: "512m" } }])
+    expect(await renamed.up(changes)).toBe("succeeded");
+  expect(await openStack("first").up()).toMatch(/the stack zk\/renamed /);
+});
+
+test("an ensemble of 0.5.0, which has recorded no directory, is protected and keeps working", async () => {
+  editJournals((text) => text.replace(/,"installDir":"[^"]*"/g, ""));
+  for (const server of cluster.servers) server.claim = undefined;
+  expect(await openStack("second").up(OTHER_DIRECTORIES)).toMatch(REFUSAL);
+  expect(await openStack("first", firstState).up({ jvm: { initialHeap: "512m", maxHeap: "512m" } })).toBe(
+    "succeeded",
+  );
+});
+
+test("an ensemble without a recorded owner belongs to the stack that asks", async () => {
+  editJournals((text) => text.replace(/^.*"event":"owned".*$/gm, ""));
+  expect(await openStack("first", firstState).up()).toBe("succeeded");
+  expect(await openStack("second").up()).toBe("succeeded");
+});
