@@ -74,7 +74,7 @@ export async function discoverMigration(written: WrittenMigration): Promise<Migr
         lookupIds.set(getOriginalMigrationId(written, saved.target), migration);
         return amended;
       }
-      // If a member of the target was replaced, the values are still saved under the id that its old address gave.
+      // If 0.5.0 has replaced a member of the target, the values are still saved under the id that its old address gave.
       const ofTarget = await inspectEnsemble(runtime, target);
       const id = getOriginalMigrationId(written, ofTarget);
       const earlier =
@@ -165,7 +165,7 @@ export async function saveMigrationDiscovery(runtime: Connections, args: Migrati
 }
 
 /**
- * Saves the values again if a member of the target was replaced. Until then only the target's hosts can tell the
+ * Saves the values again if 0.5.0 has replaced a member of the target. Until then only the target's hosts can tell the
  * migration's id, and a rollback must work without them. Amended values are saved too, because a supervisor cannot be
  * discovered once its server is stopped. Full disks must not block a rollback or finalizing, so a failed write is left to
  * the next update.

@@ -1,4 +1,4 @@
-/** Replaces members of an ensemble that ClickHouse uses, before and after the migration is finalized. */
+/** Replaces members of an ensemble that ClickHouse uses, once the migration is finalized. */
 import { queryConnectedZooKeeper } from "../../lab/clickhouse";
 import { ZK_CLIENT_PORT } from "../../lab/layout";
 import type { Load } from "../../lab/load/process";
@@ -19,39 +19,30 @@ test("an upgrade, more members and a stack without its source are refused until 
   configure({ ...(await getReleaseArgs(NEWEST_VERSION)) });
   expect(expectRefusal(await stage.pulumi.preview())).toMatch(/version: found.*\[change-before-finalize\]/s);
   configure({ hosts: buildHostsArg(stage.lab, [...members, "app1"]) });
-  expect(expectRefusal(await stage.pulumi.preview())).toContain("found 4 members in place of 3");
+  expect(expectRefusal(await stage.pulumi.preview())).toContain("[members-fixed-until-finalized]");
   const { ssh, target } = stage.buildConfig();
   stage.pulumi.configure({ ssh, target });
   expect(expectRefusal(await stage.pulumi.preview())).toContain("[source-removed-early]");
 });
 
-test("a dead member is replaced before finalizing, and the forwarding and ClickHouse follow", async () => {
+test("a dead member is replaced after finalizing without it, and ClickHouse follows", async () => {
   load = await stage.startUnpausedLoad();
   const dead = (await queryMembers(stage.lab, members)).find(({ mode }) => mode === "follower")!.name;
   await stage.lab.host(dead).kill();
+  configure({}, { finalized: true });
+  expectSuccess(await stage.pulumi.up());
   members = [...members.filter((name) => name !== dead), "app1"];
-  configure();
+  configure({}, { finalized: true });
   expect(expectSuccess(await stage.pulumi.up())).toContain("it loses its vote");
   // Both survivors have restarted together, so statements may have failed. No acknowledged row may be missing.
   await load.waitForWrites();
   undisturbedSince = Date.now();
 
-  // The rules and the proxy's arguments are read, because a connection through an old address would count as a client
-  // and prevent finalizing.
-  const memberAddresses = members.map((name) => stage.lab.host(name).spec.address);
-  for (const { name } of stage.old) {
-    const host = stage.lab.host(name);
-    expect((await host.exec(["nft", "list", "ruleset"])).stdout).toContain("jump to_proxy");
-    const { stdout } = await host.exec(["pgrep", "-af", "forwarding-prox[y]"]);
-    expect(memberAddresses).toContain(/ serve (\S+)/.exec(stdout)?.[1]);
-  }
   await expectClickHouseUndisturbed();
   expectSuccess(await stage.pulumi.preview(["--expect-no-changes"]));
 });
 
-test("after finalizing, ClickHouse is repointed before a running member is removed", async () => {
-  configure({}, { finalized: true });
-  expectSuccess(await stage.pulumi.up());
+test("ClickHouse is repointed before a running member is removed", async () => {
   const used = await queryConnectedZooKeeper(stage.clickhouse[0]!);
   const removed = members.find((name) => getAddress(name) === used)!;
   members = [...members.filter((name) => name !== removed), "app2"];

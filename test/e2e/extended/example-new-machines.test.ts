@@ -50,6 +50,22 @@ test("a first update follows its saved plan, and installs Java and the ensemble"
   expect(await example.shell.runOrThrow("pulumi-zookeeper status")).toMatch(/^OK +the source is active/m);
 });
 
+test("other members are refused, and the advised destroy removes the ensemble but keeps the machines", async () => {
+  const { program, shell } = example;
+  example.edit({ "Object.fromEntries(machines.map(": "Object.fromEntries(machines.slice(1).map(" });
+  expect(expectRefusal(await example.run("preview"))).toMatch(
+    /--target-dependents.*\[members-fixed-until-finalized\]/s,
+  );
+  const listUrns = async () => (await shell.runOrThrow("pulumi stack --show-urns")).match(/urn:pulumi:\S+/g)!;
+  const urns = await listUrns();
+  const ensemble = urns.find((urn) => urn.includes("ZooKeeperEnsemble"))!;
+  await example.succeed(`destroy --yes --target '${ensemble}' --target-dependents`);
+  expect(await listUrns()).toEqual(urns.filter((urn) => !/ZooKeeperEnsemble|ZkDataMigration/.test(urn)));
+  await example.succeed("preview");
+  example.program = program;
+  await example.succeed("up --yes --skip-preview");
+});
+
 test("a second update migrates", async () => {
   example.edit({ 'active: "source"': 'active: "target"' });
   await example.runRoundTrips(async (side) => {

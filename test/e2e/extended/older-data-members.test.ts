@@ -14,17 +14,19 @@ const rows = new InsertedRows(() => stage.clickhouse);
 const DEAD = ["zk-new1", "zk-new2"];
 let members = [...DEAD, "zk-new3"];
 
-function configure(target: object = {}, stack: object = {}): void {
+function configure(target: object = {}, finalized = true): void {
   stage.configure((config) => {
     Object.assign(config["target"] as object, { hosts: buildHostsArg(stage.lab, members) }, target);
     Object.assign(config["ssh"] as object, { dialErrorLimit: 1 });
-    Object.assign(config, stack, { options: { ...config.options, rehearseRollback: false } });
+    Object.assign(config, { finalized, options: { ...config.options, rehearseRollback: false } });
   });
 }
 
 test("two dead hosts of three are replaced with consent, and ClickHouse keeps every row", async () => {
-  configure();
-  expectSuccess(await stage.pulumi.up());
+  for (const finalized of [false, true]) {
+    configure({}, finalized);
+    expectSuccess(await stage.pulumi.up());
+  }
   await rows.insertAndMerge(10);
   await rows.insertUnreplicated(2);
   const reconnect = await takeLock(stage.new[2]!, "/lock");
@@ -66,10 +68,8 @@ test("a restore that is killed during the rebuild is finished even without its a
   const path = join(stage.pulumi.folder, "backup.snapshot");
   const sha256 = /SHA-256 +(\w+)/.exec((await stage.runCli("backup", path)).stdout)?.[1];
   await rows.insertAndMerge(10);
-  configure({}, { finalized: true });
-  expectSuccess(await stage.pulumi.up());
 
-  configure({ restoreFrom: { path, sha256, replaceData: true } }, { finalized: true });
+  configure({ restoreFrom: { path, sha256, replaceData: true } });
   const up = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
   await waitForTables("detached", (count) => count === 0);
   await waitForTables("attached again", (count) => count > 0);
@@ -78,7 +78,7 @@ test("a restore that is killed during the rebuild is finished even without its a
   expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
   expect((await stage.runCli("status")).stdout).toContain("await their rebuild");
 
-  configure({}, { finalized: true });
+  configure();
   expect(expectSuccess(await stage.pulumi.up())).toContain("rebuilt 3 tables with 30 rows");
 
   await rows.insertAndMerge(15);

@@ -1,5 +1,6 @@
-/** One of three members is replaced while its host is off, before the migration is finalized. The host then returns. */
+/** One of three members dies after the cutover. The migration is finalized, the member is replaced, and its host returns. */
 import { ensureEnsemble } from "../../../core/migration/operations/install";
+import { moveData } from "../../../core/migration/operations/move";
 import { observeStatus } from "../../../core/migration/operations/status";
 import { formatServiceCommand } from "../../../core/zookeeper/server/build-ensemble";
 import { formatLabConnectString } from "../../lab/layout";
@@ -22,9 +23,18 @@ beforeAll(async () => {
 
 afterAll(() => scene.close());
 
-test("the replacement keeps every write and the session", async () => {
+test("the dead member cannot be replaced until the migration is finalized, which needs only the others", async () => {
   await scene.lab.host(FORMER).kill();
   await waitForLabQuorum(getSpecs(SURVIVORS));
+  const { target } = await discoverReplaced();
+  const options = { previousHosts: scene.buildTargetArgs().hosts };
+  const { failed } = await captureRun((log) => ensureEnsemble(target, { log }, options));
+  expect(failed).toContain("[members-fixed-until-finalized]");
+  const args = await discoverMigrationArgs({ ...scene.buildRawArgs(), finalized: true });
+  expect((await captureRun((log) => moveData(args, "target", { log }))).failed).toBe("");
+});
+
+test("the replacement keeps every write and the session", async () => {
   const { target } = await discoverReplaced();
   const writer = await SessionWriter.start(formatLabConnectString(getSpecs(SURVIVORS)), { keep: 5000 });
   const options = { previousHosts: scene.buildTargetArgs().hosts };

@@ -45,29 +45,8 @@ test.each<[string, ChangeFacts, string[]]>([
     { ...UPGRADE, situation: { ...STANDBY, active: "target" } },
     ["change-before-finalize"],
   ],
-  [
-    "replacing a dead member during a move",
-    { ...REPLACEMENT, situation: { ...situation, state: "moving" } },
-    ["change-during-move"],
-  ],
   ["an upgrade", UPGRADE, []],
   ["an upgrade during a migration", { ...UPGRADE, situation }, ["change-before-finalize"]],
-  [
-    "a new member during a migration",
-    { ...buildFacts(["zk-new3"], []), situation },
-    ["change-before-finalize"],
-  ],
-  ["replacing a dead member during a migration", { ...REPLACEMENT, situation }, []],
-  [
-    "the second half of such a replacement",
-    { ...buildFacts(["zk-new3"], []), situation, previousSize: 3 },
-    [],
-  ],
-  [
-    "replacing a running member during a migration",
-    { ...REPLACEMENT, servers: buildServers({}), situation },
-    ["change-before-finalize"],
-  ],
   [
     "other members for stopped servers",
     { ...REPLACEMENT, leftDown: "why" },

@@ -184,11 +184,11 @@ test("the user's own run is copied to hosts that lack it, but not a forged resul
   expect(findHostsWithTextInJournal(args, "shadow")).toEqual(["zk-old3"]);
 });
 
-test("a run that has ended is copied from its last host, though a consumer was removed since", async () => {
+test("a run that has ended on a quorum is copied, though a consumer was removed since", async () => {
   const args = buildMigrationArgs();
   const before = buildMigrationArgs({ consumers: [CLICKHOUSE] });
   const lines = buildInterruptedMoveEntries({}, toStoredPlan(planMoveOffline(before, "target")));
-  writeJournal(args, [...lines, { ...lines[1], seq: 2, event: "end", outcome: "undone" }]);
+  writeJournal(args, [...lines, { ...lines[1], seq: 2, event: "end", outcome: "undone" }], OLD);
   await readRunsUnderLock(args);
   expect(findHostsWithTextInJournal(args, '"begin"')).toEqual([...OLD, ...NEW]);
 });

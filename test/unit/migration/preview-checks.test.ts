@@ -1,14 +1,5 @@
 /** Tests that the preview either runs or lists each check that `up` runs before the write pause. The hosts are fakes. */
-import {
-  caller,
-  fake,
-  buildMigrationArgs,
-  buildHistoryAfterMove,
-  NEW,
-  OLD,
-  runPreview,
-  setServerState,
-} from "./fake-migration";
+import { caller, fake, buildMigrationArgs, OLD, runPreview } from "./fake-migration";
 import { readFileSync } from "node:fs";
 import { CommandFailed } from "../../../core/engine/errors";
 import { listSteps, type Plan } from "../../../core/engine/step";
@@ -19,8 +10,6 @@ import { runPreviewChecks } from "../../../core/migration/session/preview-checks
 import { fakeSockets } from "../sockets";
 import { createFakeServerSocket } from "../zookeeper/fake-client-port";
 import { buildHostArgs } from "../zookeeper/samples";
-import { planFinalize } from "../../../core/migration/plan/finalize";
-import { findMigrationRoute } from "../../../core/migration/state/route";
 
 const APP = {
   kind: "generic",
@@ -91,18 +80,6 @@ test("the target's quorum is checked unless the ensemble is still to be installe
   expect((await withFastClock(() => runChecks(false))).problems).toMatchObject([
     { found: expect.stringContaining("zk-new1 refused") },
   ]);
-});
-
-test("finalizing needs a target that serves", async () => {
-  const args = buildMigrationArgs();
-  const runChecks = () =>
-    runPreviewChecks(
-      fake.runtime,
-      planFinalize(args, findMigrationRoute(buildHistoryAfterMove(args)), { baseline: {} }),
-    );
-  expect((await withFastClock(runChecks)).problems).toMatchObject([{ code: "check-step-failed" }]);
-  setServerState(NEW, "serving");
-  expect(await runChecks()).toEqual({ problems: [], leftToUp: [] });
 });
 
 describe("an unfinished run whose leader has changed", () => {

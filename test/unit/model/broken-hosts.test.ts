@@ -30,8 +30,10 @@ describe.each(["break", "hang", "fill-disk"])("%s on a target host", (fault) => 
     expect((await run(`${migration}; ${ROLL_BACK}`)).serving).toBe("zk-old1 zk-old2 zk-old3");
   });
 
-  test("does not keep the member from being replaced", async () => {
-    const { serving } = await run(`${MIGRATED}; ${fault} zk-new1; up replace=zk-new1:zk-new4`);
+  test("keeps neither the migration from being finalized nor the member from being replaced", async () => {
+    const { serving } = await run(
+      `${MIGRATED}; ${fault} zk-new1; up finalized=true; up replace=zk-new1:zk-new4`,
+    );
     expect(serving).toBe("zk-new2 zk-new3 zk-new4");
   });
 

@@ -152,7 +152,7 @@ describe("acceptEmptyMajority", () => {
 
   const REPLACE = "up replace=zk-new1:zk-new4 replace=zk-new2:zk-new5";
 
-  test.each([MIGRATED, STANDING_ALONE])(
+  test.each([`${MIGRATED}; up finalized=true`, STANDING_ALONE])(
     "replaces a dead majority, whose ids are never used again: %s",
     async (opening) => {
       const stack = await simulate(parseSequence(`${opening}; power-off zk-new1 zk-new2`));

@@ -1,4 +1,4 @@
-/** A dead member of the target is replaced before the migration is finalized. The migration must follow, and still roll back. */
+/** Former members. 0.5.0 could replace one before the migration was finalized: such a migration must follow, and still roll back. */
 import { runPulumiUp, type Command } from "./operator";
 import { prepareCluster, SCENARIOS } from "./scenarios";
 import { formatEnsembleConnectString } from "../../../core/zookeeper/config/args";
@@ -17,7 +17,7 @@ const SCENARIO = SCENARIOS.find(
 const MIGRATION = SCENARIOS.find(({ title }) => title === "migration (live)")!;
 const [OLD_ADDRESS, NEW_ADDRESS] = ["10.0.0.23", "10.0.0.24"];
 
-/** Does to the cluster what the ensemble's own update does, which ensemble-changes.test.ts covers. */
+/** Does to the cluster what the ensemble's own update did in 0.5.0. */
 function replaceMember(cluster: Cluster, name: string): Cluster {
   const dead = cluster.servers.find(({ address }) => address === OLD_ADDRESS)!;
   const config = String(dead.disk.read(SERVER_CONFIG)).replace(`3=${OLD_ADDRESS}`, `4=${NEW_ADDRESS}`);
@@ -106,42 +106,36 @@ test("renamed hosts get their deferred steps, and a rollback works", async () =>
 test("a member that returns during its interrupted replacement is reported, and the change can be finished", async () => {
   const replace = "up replace=zk-new3:zk-new4 @ intent start zk-new4a#1 @ kill";
   const { failures, visits } = await createSimulator()(
-    parseSequence(`default; up active=target; power-off zk-new3; ${replace}; reboot zk-new3; up`),
+    parseSequence(
+      `default; up active=target; up finalized=true; power-off zk-new3; ${replace}; reboot zk-new3; up`,
+    ),
   );
   expect(failures).toEqual([]);
-  expect(visits.slice(2).map(({ end }) => end)).toEqual(["killed", "succeeded", "succeeded"]);
+  expect(visits.slice(3).map(({ end }) => end)).toEqual(["killed", "succeeded", "succeeded"]);
 });
 
 test.each([
   [
     "prevents a rollback",
-    "reboot zk-new3; up active=source; disable zk-new3; up active=source",
+    "up active=target; reboot zk-new3; up active=source; disable zk-new3; up active=source",
     ["refused", "succeeded", "succeeded"],
   ],
   [
     "prevents a migration",
-    "up active=source; reboot zk-new3; up active=target; disable zk-new3; up active=target",
+    "reboot zk-new3; up active=target; disable zk-new3; up active=target",
     ["refused", "succeeded", "succeeded"],
   ],
   [
     "cannot follow a closed target",
-    "up active=source; standby; reboot zk-new4; reboot zk-new3; up active=target",
+    "standby; reboot zk-new4; reboot zk-new3; up active=target",
     ["succeeded", "refused"],
   ],
 ])("a former member that runs %s", async (_, commands, ends) => {
   const { failures, visits } = await createSimulator()(
-    parseSequence(`default; up active=target; power-off zk-new3; up replace=zk-new3:zk-new4; ${commands}`),
+    parseSequence(
+      `default; up active=target; power-off zk-new3; up active=source; destroy; up replace=zk-new3:zk-new4; ${commands}`,
+    ),
   );
   expect(failures).toEqual([]);
   expect(visits.slice(-ends.length).map(({ end }) => end)).toEqual(ends);
-});
-
-test("a new member on which the quorum depends is to be kept, not disabled", async () => {
-  const replace = "up replace=zk-new1:zk-new4 @ intent configure zk-new3#2 @ break zk-new3";
-  const simulation = await createSimulator()(
-    parseSequence(`default; up active=target; break zk-new1; ${replace}`),
-  );
-  const { preview } = await simulation.perform({ name: "up", args: ["revert=1", "active=source"] });
-  expect(preview?.error).toContain("[replacement-unfinished]");
-  expect(preview?.error).not.toContain("[former-member-runs]");
 });

@@ -1,12 +1,12 @@
 /** Tests operations that depend on the state of the stack, and the ways out of their refusals, through all resources. */
 import "./operator";
-import { dirname } from "node:path";
 import { CommandFailed, MigrationError } from "../../../core/engine/errors";
 import { Journal } from "../../../core/engine/journal";
-import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { removeSourceDataScript } from "../../../core/zookeeper/steps/finalize/clean-source";
 import { disableServerScript } from "../../../core/zookeeper/server/disable";
 import { closeSession } from "./clients";
+import { getMembers, isServing } from "./cluster";
+import { Disk } from "./disk";
 import { listErrorCodes } from "./explorer/driver";
 import { parseCommand, parseSequence } from "./explorer/sequence";
 import { createSimulator, type Simulation } from "./explorer/simulation";
@@ -31,7 +31,7 @@ async function expectSuccess(stack: Simulation, ...commands: string[]): Promise<
 
 test.each([
   ["default; up; standby", "up heap=2g", "up active=target"],
-  [`${MIGRATED}; standby; power-off zk-new1`, "up readdress=zk-new1:zk-new4", "up active=source"],
+  [`${MIGRATED}; standby`, "up heap=2g", "up active=source"],
 ])("a standby must be discarded before a change: %s", async (opening, change, move) => {
   const stack = await simulate(parseSequence(opening));
   await expectRefusal(stack, change, "change-during-standby");
@@ -54,11 +54,11 @@ test.each([
   expect(stack.state).toBe("finalized");
 });
 
-test("up --refresh repairs a member and finalizes without the retired hosts", async () => {
+test("up --refresh finalizes without the retired hosts, and the next up repairs a member", async () => {
   const stack = await simulate(
     parseSequence("consumer=true; up active=target; power-off zk-old1 zk-old2 zk-old3; hang zk-new1"),
   );
-  await expectSuccess(stack, "up --refresh finalized=true sourceRetired=true");
+  await expectSuccess(stack, "up --refresh finalized=true sourceRetired=true", "up");
   expect([stack.state, (await stack.driver.status()).level]).toEqual(["finalized", "ok"]);
 });
 
@@ -93,43 +93,105 @@ test("acceptDataLoss does not let an undo retire a copy whose original is lost d
   expect(lines.join("\n")).toContain("zk-old1:/var/lib/zookeeper/version-2 keeps the copied data");
 });
 
-test("a new member gets the discovered values that most members have, but not those of a single host", async () => {
-  const stack = await simulate(parseSequence(`${MIGRATED}; power-off zk-new1`));
-  const getDisk = (host: string) => stack.driver.cluster.servers.find(({ name }) => name === host)!.disk;
-  const disk = getDisk("zk-new3");
-  const genuine = dirname(disk.listByAge(/migration-\w+\/journal/)[0]!);
-  const forged = getMigrationDirectory("migration-forged");
-  disk.makeDirectory(forged);
-  disk.append(`${forged}/journal.jsonl`, String(disk.read(`${genuine}/journal.jsonl`)));
-  disk.write(`${forged}/discovered.json`, '{"source":{"dataDir":"/srv"}}\n');
+describe("the target's members are fixed until the migration is finalized", () => {
+  const REPLACE = "up replace=zk-new1:zk-new4";
+  const FIXED = "members-fixed-until-finalized";
+  const listServing = ({ driver }: Simulation) =>
+    driver.cluster.servers.filter(isServing).map(({ name }) => name);
 
-  await stack.run(parseCommand("up replace=zk-new1:zk-new4 @ intent start zk-new4a#1 @ kill"));
-
-  expect(stack.visits.at(-1)?.end).toBe("killed");
-  expect(getDisk("zk-new4").read(`${genuine}/discovered.json`)).toEqual(
-    disk.read(`${genuine}/discovered.json`),
-  );
-  expect(getDisk("zk-new4").exists(`${forged}/discovered.json`)).toBe(false);
-});
-
-describe("an interrupted replacement in a stack that has lost its state", () => {
-  const interruptAt = (point: string) =>
-    simulate(
-      parseSequence(
-        `target=5; up active=target; power-off zk-new3; up replace=zk-new3:zk-new6 @ ${point} @ kill; lose-state`,
-      ),
+  test.each([
+    ["default; up", "up add=zk-new4"],
+    ["default; up; lose-state", REPLACE],
+    ["default; up; standby", REPLACE],
+    ["target=5; up active=target", "up remove=zk-new1"],
+    [`${MIGRATED}; lose-state`, REPLACE],
+    [`${MIGRATED}; cut-ssh zk-new1`, `${REPLACE} finalized=true`],
+    [`${MIGRATED}; up active=source`, REPLACE],
+  ])("after %s, %s is refused", async (opening, change) => {
+    expect(await expectRefusal(await simulate(parseSequence(opening)), change, FIXED)).toContain(
+      "Set hosts back",
     );
-
-  test("does not admit both the member and its successor", async () => {
-    const stack = await interruptAt("intent start zk-new1#2");
-    await stack.perform(parseCommand("repair zk-new3"));
-    await expectRefusal(stack, "up add=zk-new3", "change-before-finalize");
   });
 
-  test("can be finished with another host if the successor dies", async () => {
-    const stack = await interruptAt("intent start zk-new6a#1");
-    await stack.perform(parseCommand("power-off zk-new6"));
-    await expectSuccess(stack, "up replace=zk-new6:zk-new7", "up active=source");
+  test("but an unfinished first installation can be corrected", async () => {
+    const stack = await simulate(parseSequence("default; up @ intent configure zk-new3#1 @ kill"));
+    expect(stack.visits.at(-1)?.end).toBe("killed");
+    await expectSuccess(stack, REPLACE, "up active=target");
+  });
+
+  test.each(["default; up", "default; up; standby", `${MIGRATED}; up active=source`])(
+    "after %s, a dead host is replaced by destroying the target",
+    async (opening) => {
+      const stack = await simulate(parseSequence(`${opening}; power-off zk-new1`));
+      expect(await expectRefusal(stack, REPLACE, FIXED)).toContain("pulumi destroy");
+      await expectSuccess(stack, "destroy", REPLACE, "up active=target");
+      expect(listServing(stack)).toEqual(["zk-new2", "zk-new3", "zk-new4"]);
+    },
+  );
+
+  test("a dead majority of an unused target takes a new stack on other hosts", async () => {
+    const stack = await simulate(parseSequence("default; up; power-off zk-new1 zk-new2; lose-state"));
+    await expectSuccess(stack, `${REPLACE} replace=zk-new2:zk-new5 replace=zk-new3:zk-new6 active=target`);
+    expect(listServing(stack)).toEqual(["zk-new4", "zk-new5", "zk-new6"]);
+  });
+
+  describe("a member that dies after the cutover", () => {
+    const loseMember = () => simulate(parseSequence("consumer=true; up active=target; power-off zk-new1"));
+
+    test("does not prevent the rollback", async () => {
+      const stack = await loseMember();
+      await expectRefusal(stack, REPLACE, FIXED);
+      await expectSuccess(stack, "up active=source");
+    });
+
+    test("can be rebuilt at its address, which keeps the rollback", async () => {
+      const stack = await loseMember();
+      await expectRefusal(stack, "up --refresh", "install-host-unreachable");
+      Object.assign(getMembers(stack.driver.cluster, "target")[0]!, { disk: new Disk(), launch: undefined });
+      await stack.perform(parseCommand("repair zk-new1"));
+      await expectSuccess(stack, "up --refresh");
+      expect(listServing(stack)).toEqual(["zk-new1", "zk-new2", "zk-new3"]);
+      await expectSuccess(stack, "up active=source");
+    });
+
+    test.each(["preview", "lose-state"])(
+      "is named when finalizing after %s, and is then replaced",
+      async (first) => {
+        const stack = await loseMember();
+        await stack.perform(parseCommand(first));
+        const { preview, outcome } = await stack.perform(parseCommand("up finalized=true"));
+        expect(preview!.output["data"]).toMatch(
+          /Closes +the rollback, for good.*Missing +zk-new1: not serving/s,
+        );
+        expect([outcome?.error, stack.state]).toEqual(["", "finalized"]);
+        await expectSuccess(stack, REPLACE);
+        expect(await stack.driver.status()).toMatchObject({ level: "ok" });
+      },
+    );
+  });
+
+  test("the preview refuses to finalize without a quorum", async () => {
+    const stack = await simulate(parseSequence(`${MIGRATED}; break zk-new1 zk-new2`));
+    const { preview } = await stack.perform(parseCommand("up finalized=true"));
+    expect(preview).toMatchObject({
+      end: "failed",
+      error: expect.stringContaining("a majority of its servers"),
+    });
+    for (const server of stack.driver.cluster.servers) server.isBroken = false;
+    await expectSuccess(stack, "up --refresh", "up finalized=true");
+  });
+
+  test("finalizing needs a login to a majority", async () => {
+    const stack = await simulate(parseSequence(`${MIGRATED}; break-login zk-new1 zk-new2`));
+    await expectRefusal(stack, "up finalized=true", "finalize-target-unreachable");
+    await expectSuccess(stack, "repair zk-new1", "up finalized=true");
+  });
+
+  test("afterwards, a change that cannot continue is refused instead of postponed", async () => {
+    const change = "up finalized=true; up heap=512m @ intent stop zk-new1#2 @ kill; power-off zk-new2";
+    const stack = await simulate(parseSequence(`${MIGRATED}; ${change}`));
+    await expectRefusal(stack, "up revert=1", "install-host-unreachable");
+    await expectSuccess(stack, "up replace=zk-new2:zk-new4");
   });
 });
 

@@ -93,7 +93,8 @@ const unreachableHostProblem = defineProblem(
     host: { name, address: hosts[name]?.connection.host },
     found: `no SSH connection: ${reason}`,
     expected: "every host of the ensemble reachable over SSH",
-    ...advise`Check hosts.${name}.connection for a typo, and ${repair([name], "the host itself")}. If a member is dead, replace it in hosts with a new host.`,
+    ...advise`Check hosts.${name}.connection for a typo, and ${repair([name], "the host itself")}. If it is gone for good,
+      rebuild it at its address. The addresses in hosts can change only without a migration, or once that is finalized.`,
   }),
 );
 

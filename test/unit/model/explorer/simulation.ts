@@ -141,7 +141,7 @@ export class Simulation {
   ): Promise<CommandResult> {
     const { driver, configuration, state, options } = this;
     const sideBefore = driver.ledger.side;
-    const operations = listStackOperations(planned, configuration, driver.cluster);
+    const operations = listStackOperations(planned, configuration);
     const hadFault = getMachines(driver.cluster).some(hasFault) || !driver.ledger.isWritable;
     const result = await performCommand(driver, planned, { configuration, interrupt });
     const command = { ...planned, interruption: getInterruption?.() };

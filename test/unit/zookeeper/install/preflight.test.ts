@@ -96,7 +96,7 @@ test("reports an unreachable host together with every problem of the other hosts
   ]).map(formatProblem);
   expect(all[0]).toBe(
     "zk1: found no SSH connection: connection refused; expected every host of the ensemble reachable over SSH. " +
-      "Check hosts.zk1.connection for a typo, and the host itself. If a member is dead, replace it in hosts with a new host. [install-host-unreachable]",
+      "Check hosts.zk1.connection for a typo, and the host itself. If it is gone for good, rebuild it at its address. The addresses in hosts can change only without a migration, or once that is finalized. [install-host-unreachable]",
   );
   expect(all.map((message) => message.slice(0, 3))).toEqual(["zk1", "zk2", "zk2", "zk3", "zk3"]);
 });
