@@ -76,7 +76,7 @@ export async function findRestartCause(observation: EnsembleObservation): Promis
   if (interrupted?.mustFinish) return { kind: "interrupted", earlier: interrupted.data };
   const isLost = ({ address }: { readonly address: string }) =>
     roster.lost.some((name) => getHostAddress(roster.args.hosts, name) === address);
-  const lists = listMemberLists(servers);
+  const lists = listMemberLists(roster.args, servers);
   const isMajorityLost =
     lists.length > 0 && lists.every((voters) => voters.filter(isLost).length >= voters.length / 2);
   return isMajorityLost ? { kind: "dead majority" } : undefined;
@@ -84,7 +84,7 @@ export async function findRestartCause(observation: EnsembleObservation): Promis
 
 /** The one round in which the wanted members restart. No list of members is in use meanwhile, so any change is safe. */
 export function buildRestartRound({ args, wanted }: Roster, servers: readonly ServerState[]): Round {
-  const listed = listMemberLists(servers).flat();
+  const listed = listMemberLists(args, servers).flat();
   const isListed = (name: string) =>
     listed.some(({ address }) => address === getHostAddress(args.hosts, name));
   return {
@@ -95,8 +95,12 @@ export function buildRestartRound({ args, wanted }: Roster, servers: readonly Se
   };
 }
 
-function listMemberLists(servers: readonly ServerState[]) {
-  const sightings = servers.map(({ voters = [], mode }) => ({ voters, isRunning: mode !== "down" }));
+function listMemberLists({ hosts }: EnsembleArgs, servers: readonly ServerState[]) {
+  const sightings = servers.map(({ name, voters = [], mode }) => ({
+    address: getHostAddress(hosts, name),
+    voters,
+    isRunning: mode !== "down",
+  }));
   return selectAuthoritative(sightings).map(({ voters }) => voters);
 }
 
@@ -232,7 +236,7 @@ async function requireLostQuorumOff({ runtime, roster, servers }: EnsembleObserv
   const flags = await Promise.all(lost.map((member) => mayHostBeUp(member, peers, ports)));
   const running = lost.filter((_, index) => flags[index]);
   const isUp = (voter: Voter) => running.some(({ address }) => address === voter.address);
-  if (listMemberLists(servers).some((voters) => voters.filter(isUp).length > voters.length / 2))
+  if (listMemberLists(roster.args, servers).some((voters) => voters.filter(isUp).length > voters.length / 2))
     throw new Refusal([unfencedQuorumProblem(running.map(({ name }) => name))]);
 }
 

@@ -4,17 +4,17 @@ import { ifReachable } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import { getMigrationDirectory } from "../../journal/state-directory";
 
-/** An id that was given to a host after the installation, or whose member has left. */
+/** An id that was given to a host. No other address ever gets it, although 0.5.0 may have recorded two. */
 export interface IdRecord {
   readonly id: number;
   readonly address: string;
   /** Whether its host was unreachable when it left, so that it could not be disabled. */
   readonly wasLost: boolean;
-  /** Set from before the host gets the id until it leaves. It stays set if the addition is abandoned. */
+  /** Set for a host that is added to an installed ensemble, from before it gets the id until it leaves. It stays set if the addition is abandoned. */
   readonly isIssued?: true;
 }
 
-/** Whether the host may have a server that starts with the recorded id. */
+/** Whether the host may have a server that starts with the recorded id, even if it is no member. */
 export function mayUseId({ wasLost, isIssued }: IdRecord): boolean {
   return wasLost || isIssued === true;
 }

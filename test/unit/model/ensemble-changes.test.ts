@@ -23,6 +23,7 @@ import {
   isServing,
   LAYOUTS,
   type Cluster,
+  type ServerMachine,
 } from "./cluster";
 import { EMPTY_TREE } from "./data-files";
 import { Disk } from "./disk";
@@ -194,7 +195,7 @@ test("a host that is renamed keeps its id, and no server restarts", async () => 
 
 test.each([
   ["dead", 4, [1]],
-  ["running", 1, []],
+  ["running", 4, []],
 ])(
   "a new address under the name of a %s member gets the id %i, also after a kill at any point",
   async (_, id, dead) => {
@@ -328,14 +329,98 @@ test("the id of an abandoned addition is not used again", async () => {
   expect(killed.servers.flatMap(({ launch }) => launch?.id ?? [])).toEqual([1, 2, 3, 4, 5]);
 });
 
-test("the id of a stopped member passes to one host only, and without an interruption", async () => {
+test("a stopped member of three is replaced like a dead one, under a new id", async () => {
   const cluster = await install(THREE);
   cluster.servers[0]!.process = undefined;
-  const killed = await killUpWhen(cluster, REPLACEMENT, () => isServing(cluster.servers[3]!));
-  expect(listViolations(cluster, { ...REPLACEMENT, ids: [2, 3, 1] })).toEqual([]);
-  expect(await runUp(killed, { before: THREE, after: THREE })).toContain("[member-id-passed-on]");
-  expect(await runUp(killed, { before: THREE, after: { members: [2, 3, 5] } })).toBeUndefined();
-  expect(killed.servers[4]!.launch?.id).toBe(4);
+  const change = { ...REPLACEMENT, interrupts: true };
+  expect((await runUp(cluster, change)) ?? listViolations(cluster, change)).toEqual([]);
+});
+
+test("a running newcomer that no member lists is stopped and reconfigured before any member restarts", async () => {
+  const cluster = await install(THREE);
+  const addition = { before: THREE, after: { members: [1, 2, 3, 4] } };
+  const killed = await killUpWhen(cluster, addition, () => isServing(cluster.servers[3]!));
+  const replaced = { members: [2, 3, 5] };
+  expect(await runUp(killed, { before: THREE, after: replaced })).toBeUndefined();
+  const change = { before: replaced, after: { members: [2, 3, 4, 5] } };
+  const listsNewcomer = ({ launch }: ServerMachine) => launch?.voterIds.includes(4);
+  const newcomer = killed.servers[3]!;
+  expect([newcomer.process !== undefined, newcomer.launch?.voterIds]).toEqual([true, [1, 2, 3, 4]]);
+  const failure = await runUp(killed, change, () => {
+    if (killed.servers.filter(listsNewcomer).length > 1 && newcomer.launch!.voterIds.includes(1))
+      killed.violations.add("the newcomer votes with its old list");
+  });
+  expect(failure ?? listViolations(killed, change)).toEqual([]);
+});
+
+test("an unfinished first installation keeps its ids from the hosts that correct it", async () => {
+  const cluster: Cluster = { ...createEmptyCluster(), servers: createServers() };
+  const isConfigured = () => cluster.servers[0]!.disk.exists(`${LAYOUTS.target.dataDir}/myid`);
+  const killed = await killUpWhen(cluster, { before: THREE, after: THREE }, isConfigured);
+  for (const { disk } of killed.servers.slice(1))
+    for (const path of disk.listByAge(/zoo\.cfg$/)) disk.remove(path);
+  const { after } = REPLACEMENT;
+  expect(await runUp(killed, { before: after, after })).toBeUndefined();
+  expect(killed.servers.slice(1, 4).map(({ launch }) => launch?.id)).not.toContain(1);
+});
+
+describe("an ensemble in which 0.5.0 has passed the id 1 on to zk4", () => {
+  const { after } = REPLACEMENT;
+
+  /** Replaces zk1, and rewrites the files to what 0.5.0 leaves. */
+  async function installWithReusedId(): Promise<Cluster> {
+    const cluster = await install(THREE);
+    expect(await runUp(cluster, REPLACEMENT)).toBeUndefined();
+    const members = cluster.servers.slice(1, 4);
+    const records = [
+      { id: 1, address: "10.0.0.21", wasLost: false, revision: 9 },
+      { id: 1, address: "10.0.0.24", wasLost: false, isIssued: true, revision: 9 },
+    ];
+    for (const server of members) {
+      const { disk, launch } = server;
+      server.process = undefined;
+      const config = String(disk.read(launch!.config));
+      disk.write(launch!.config, config.replace(/(server\.2=.*\n.*\n)server\.4(=.*\n)/, "server.1$2$1"));
+      disk.write(disk.listByAge(/former-members\.json$/)[0]!, JSON.stringify(records));
+    }
+    members[2]!.disk.write(`${LAYOUTS.target.dataDir}/myid`, "1\n");
+    members.forEach(startServer);
+    settleCluster(cluster);
+    cluster.violations.clear();
+    expect(listViolations(cluster, { ...REPLACEMENT, ids: [2, 3, 1] })).toEqual([]);
+    return cluster;
+  }
+
+  test.each<[string, State, number[]]>([
+    ["takes a setting", { ...after, tickTime: 3000, myIds: { zk4: 1 } }, [2, 3, 1]],
+    ["gets rid of that id when zk4 is replaced", { members: [2, 3, 5] }, [2, 3, 4]],
+  ])("%s", async (_, wanted, ids) => {
+    const cluster = await installWithReusedId();
+    const change = { before: after, after: wanted, ids };
+    expect((await runUp(cluster, change)) ?? listViolations(cluster, change)).toEqual([]);
+  });
+
+  test("has nothing to report in status, and gives the id to nobody after destroy", async () => {
+    const cluster = await installWithReusedId();
+    await runInVirtualTime(cluster, undefined, async () => {
+      const args = await discoverEnsemble(ensembleSchema.parse(buildInput(after)));
+      expect((await observeEnsembleStatus(args)).findings).toEqual([]);
+      await removeEnsemble(args, { log: () => undefined });
+    });
+    expect(await runUp(cluster, { before: after, after })).toBeUndefined();
+    expect(cluster.servers.filter(isServing).map(({ launch }) => launch!.id)).not.toContain(1);
+  });
+
+  test("cannot take zk1 back if that replacement is unfinished, but can finish it", async () => {
+    const cluster = await installWithReusedId();
+    for (const server of cluster.servers.slice(1, 3)) {
+      const { disk, launch } = server;
+      disk.write(launch!.config, String(disk.read(launch!.config)).replace("1=10.0.0.24", "1=10.0.0.21"));
+    }
+    expect(await runUp(cluster, { before: THREE, after: THREE })).toContain("[server-id-shared]");
+    const change = { ...REPLACEMENT, ids: [2, 3, 1], interrupts: true };
+    expect((await runUp(cluster, change)) ?? listViolations(cluster, change)).toEqual([]);
+  });
 });
 
 test("members in a dynamic file are changed only after they are back in zoo.cfg", async () => {
@@ -346,6 +431,13 @@ test("members in a dynamic file are changed only after they are back in zoo.cfg"
   }
   expect(await runUp(cluster, REPLACEMENT)).toContain("[members-in-dynamic-file]");
   expect(await runUp(cluster, { before: THREE, after: THREE })).toBeUndefined();
+  expect((await runUp(cluster, REPLACEMENT)) ?? listViolations(cluster, REPLACEMENT)).toEqual([]);
+});
+
+test("the id of a removed member is refused in myIds, and the host gets a new one without it", async () => {
+  const cluster = await install(THREE);
+  const after = { ...REPLACEMENT.after, myIds: { zk4: 1 } };
+  expect(await runUp(cluster, { before: THREE, after })).toContain("[myid-of-former-member]");
   expect((await runUp(cluster, REPLACEMENT)) ?? listViolations(cluster, REPLACEMENT)).toEqual([]);
 });
 
@@ -399,7 +491,13 @@ test.each<[string, State, State, number[], string]>([
   ["replacing a dead majority", THREE, { members: [3, 4, 5] }, [1, 2], "dead-majority"],
   ["the id of a dead member", THREE, { members: [2, 3, 4], myIds: { zk4: 1 } }, [1], "myid-of-former-member"],
   ["another id for a member", THREE, { ...THREE, myIds: { zk1: 9 } }, [], "installed-ids-changed"],
-  ["the id of another member", THREE, { members: [1, 2, 3, 4], myIds: { zk4: 2 } }, [], "myid-taken"],
+  [
+    "the id of another member",
+    THREE,
+    { members: [1, 2, 3, 4], myIds: { zk4: 2 } },
+    [],
+    "myid-of-former-member",
+  ],
   [
     "dynamic reconfiguration",
     THREE,
@@ -481,14 +579,18 @@ function buildOptions({ before, hasConsumer }: Command): ChangeOptions {
   return { previousHosts: hosts, consumers };
 }
 
-/** Installs the ensemble on hosts that have a first snapshot, writes to it, and switches the dead hosts off. */
-async function install(state: State, dead: readonly number[] = []): Promise<Cluster> {
-  const servers = [1, 2, 3, 4, 5, 6, 7].map((number) => ({
+function createServers(): ServerMachine[] {
+  return [1, 2, 3, 4, 5, 6, 7].map((number) => ({
     name: `zk${number}`,
     address: `10.0.0.2${number}`,
-    side: "target" as const,
+    side: "target",
     disk: new Disk(),
   }));
+}
+
+/** Installs the ensemble on hosts that have a first snapshot, writes to it, and switches the dead hosts off. */
+async function install(state: State, dead: readonly number[] = []): Promise<Cluster> {
+  const servers = createServers();
   for (const number of state.members)
     writeSnapshot(servers[number - 1]!.disk, LAYOUTS.target.dataDir, {
       ...EMPTY_TREE,

@@ -163,6 +163,7 @@ describe("acceptEmptyMajority", () => {
       expect(stack.driver.ledger.isWritable).toBe(true);
       // Nothing can keep them from serving until the next up, so the ledger must not count that.
       for (const server of stack.driver.cluster.servers) server.isEnabledByHand = server.outage !== undefined;
+      stack.driver.ledger.unfenced = ["zk-new1", "zk-new2"];
       await stack.perform(parseCommand("repair zk-new1 zk-new2"));
       expect(await stack.driver.status()).toMatchObject({ level: "critical" });
       expect(await run(stack, "up acceptEmptyMajority=false")).toContain("a former member runs again");

@@ -130,7 +130,9 @@ describe("the target's members are fixed until the migration is finalized", () =
   );
 
   test("a dead majority of an unused target takes a new stack on other hosts", async () => {
-    const stack = await simulate(parseSequence("default; up; power-off zk-new1 zk-new2; lose-state"));
+    const stack = await simulate(
+      parseSequence("default; up; power-off zk-new1 zk-new2; disable zk-new3; lose-state"),
+    );
     await expectSuccess(stack, `${REPLACE} replace=zk-new2:zk-new5 replace=zk-new3:zk-new6 active=target`);
     expect(listServing(stack)).toEqual(["zk-new4", "zk-new5", "zk-new6"]);
   });
@@ -146,7 +148,8 @@ describe("the target's members are fixed until the migration is finalized", () =
 
     test("can be rebuilt at its address, which keeps the rollback", async () => {
       const stack = await loseMember();
-      await expectRefusal(stack, "up --refresh", "install-host-unreachable");
+      const { preview } = await stack.copy().perform(parseCommand("up --refresh"));
+      expect(preview!.error).toMatch(/rebuild it at its address.*\[install-host-unreachable\]/s);
       Object.assign(getMembers(stack.driver.cluster, "target")[0]!, { disk: new Disk(), launch: undefined });
       await stack.perform(parseCommand("repair zk-new1"));
       await expectSuccess(stack, "up --refresh");
@@ -184,13 +187,15 @@ describe("the target's members are fixed until the migration is finalized", () =
   test("finalizing needs a login to a majority", async () => {
     const stack = await simulate(parseSequence(`${MIGRATED}; break-login zk-new1 zk-new2`));
     await expectRefusal(stack, "up finalized=true", "finalize-target-unreachable");
-    await expectSuccess(stack, "repair zk-new1", "up finalized=true");
+    await stack.perform(parseCommand("repair zk-new1"));
+    await expectSuccess(stack, "up finalized=true");
   });
 
   test("afterwards, a change that cannot continue is refused instead of postponed", async () => {
     const change = "up finalized=true; up heap=512m @ intent stop zk-new1#2 @ kill; power-off zk-new2";
     const stack = await simulate(parseSequence(`${MIGRATED}; ${change}`));
-    await expectRefusal(stack, "up revert=1", "install-host-unreachable");
+    const { preview } = await stack.perform(parseCommand("up revert=1"));
+    expect(listErrorCodes(preview!.error)).toContain("install-host-unreachable");
     await expectSuccess(stack, "up replace=zk-new2:zk-new4");
   });
 });

@@ -158,7 +158,7 @@ export class Ledger {
       cluster.acknowledged = this.latestStored = remaining;
     }
     for (const side of this.openSides) if (!before.includes(side)) this.checkOpening(side);
-    const hazard = findMembershipHazard(cluster);
+    const hazard = findMembershipHazard(cluster, this.unfenced);
     if (hazard) this.violation ??= { property: "one writer", summary: hazard };
   }
 

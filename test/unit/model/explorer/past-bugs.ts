@@ -60,11 +60,11 @@ export const PAST_BUGS = {
   "a migration enabled a member whose id had been passed on":
     "default; up active=target; break zk-new1 zk-new4; up replace=zk-new1:zk-new4; up revert=1 active=source; recover finalize",
   "the advice disabled a new member on which the quorum depended":
-    "default; up active=target; break zk-new1; up replace=zk-new1:zk-new4 @ intent configure zk-new3#2 @ break zk-new3; up revert=1 active=source; recover roll-back",
+    "default; up active=target; break zk-new1; up replace=zk-new1:zk-new4; up revert=1 active=source; recover roll-back",
   "a refused replacement blocked the rollback":
-    "target=5; up active=target; break zk-new1; up readdress=zk-new1:zk-new8 @ begin#1 @ kill; fill-disk zk-new4; recover roll-back",
+    "target=5; up active=target; break zk-new1; up readdress=zk-new1:zk-new8; fill-disk zk-new4; recover roll-back",
   "a replacement that had only passed on an id could not be finished after a rollback":
-    "default; up active=target; break zk-new1; up readdress=zk-new1:zk-new4 @ begin#1 @ kill; up revert=1 active=source; recover finalize",
+    "default; up active=target; break zk-new1; up readdress=zk-new1:zk-new4; up revert=1 active=source; recover finalize",
   "the preview of a change missed that a member was cut off":
     "default; up active=target; partition zk-new1; up heap=512m",
   "a member could not be removed while two others hung":
@@ -72,7 +72,7 @@ export const PAST_BUGS = {
   "a member could not be added while two others hung":
     "target=5; up active=target; up finalized=true; hang zk-new2 zk-new4; up add=zk-new6 @ intent start zk-new4#3 @ kill; recover finalize",
   "an interrupted restart after an interrupted replacement blocked finalizing":
-    "consumer=true; up active=target; break zk-new2; break app1; up readdress=zk-new2:zk-new4 @ end#4 @ kill; repair zk-new2; up revert=1 heap=768m; up heap=640m @ intent stop zk-new1#2 @ kill zk-new3; recover finalize",
+    "consumer=true; up active=target; break zk-new2; break app1; up readdress=zk-new2:zk-new4; repair zk-new2; up revert=1 heap=768m; up heap=640m; recover finalize",
   "the preview of a change after a rollback missed that the source was down":
     "default; up active=target; up active=source; power-off zk-old1 zk-old2; up heap=768m",
   "the preview of a rollback missed a partition of the source":
@@ -105,7 +105,7 @@ export const PAST_BUGS = {
   "the list of an unfinished new member kept a replacement from ending":
     "default; up active=target; up finalized=true; up add=zk-new5 @ intent start zk-new5a#2 @ hang zk-new1 zk-new2 zk-new3; repair zk-new1 zk-new2; up readdress=zk-new3:zk-new6",
   "the replacement of two members could not be finished after their return":
-    "default; up active=target; break zk-new3; up replace=zk-new3:zk-new5 @ intent unpack zk-new5a#2 @ kill; break zk-new1; up replace=zk-new1:zk-new6; recover finalize",
+    "default; up active=target; break zk-new3; up replace=zk-new3:zk-new5; break zk-new1; up replace=zk-new1:zk-new6; recover finalize",
   "destroy removed the scripts of a server that had restarted":
     "default; up; break zk-new1; destroy @ intent stop zk-new3#2 @ repair zk-new1; up active=target",
   "an undo left a replica running that it had not started":
@@ -137,7 +137,7 @@ export const PAST_BUGS = {
   "the refusal of entirely new hosts had no way out":
     "target=1; up active=target; up active=source; up --unknown replace=zk-new1:zk-new4; recover roll-back",
   "an unfinished replacement blocked the migration":
-    "default; up; up replace=zk-new3:zk-new5 @ intent stop zk-new2#2 @ kill; recover finalize",
+    "default; up; up replace=zk-new3:zk-new5; recover finalize",
   "a member that was cut off could not be replaced":
     "default; up active=target; up finalized=true; partition zk-new2; up replace=zk-new2:zk-new6",
   "an undo opened members beside a replica that it could not stop":
@@ -157,7 +157,7 @@ export const PAST_BUGS = {
   "a rebooted member joined a replica that SSH had lost during the undo":
     "consumer=true; up; up active=target @ intent tail#1 @ cut-ssh zk-new2; reboot zk-new1",
   "a dead member that returned halfway through its replacement blocked the rollback":
-    "default; up active=target; power-off zk-new2; up replace=zk-new2:zk-new5 @ intent configure zk-new3#2 @ kill; reboot zk-new2; recover roll-back",
+    "default; up active=target; power-off zk-new2; up replace=zk-new2:zk-new5; reboot zk-new2; recover roll-back",
   "the preview of a rollback missed that an observer was cut off":
     "observers=true; up active=target; partition zk-old4; up active=source",
   "the preview of a repointing missed that the consumer's host was off":
@@ -187,7 +187,7 @@ export const PAST_BUGS = {
   "the consent of a killed rollback covered the loss of its donor":
     "default; up active=target; power-off zk-new1 zk-new2; up active=source acceptDataLoss=true @ intent seed#1 @ kill; power-off zk-new3; up; up",
   "a replacement that a rollback had interrupted was refused for its own data":
-    "default; up active=target; break zk-new2; up replace=zk-new2:zk-new6 @ intent start zk-new6a#2 @ kill; up active=source @ intent stop zk-new6a#2 @ cut-ssh zk-new3; repair zk-new2 zk-new3; recover finalize",
+    "default; up active=target; break zk-new2; up replace=zk-new2:zk-new6; up active=source; repair zk-new2 zk-new3; recover finalize",
   "a resumed undo deleted the only copy":
     "target=1; up active=target; up active=source @ intent arm zk-new1#2 @ wipe zk-new1; power-off zk-new1; recover-writes; repair zk-new1; recover-writes",
   "a member with its own files kept an undo from finishing":
@@ -203,7 +203,7 @@ export const PAST_BUGS = {
   "a resumed move failed after an election on the source":
     "strategy=snapshot; up; up active=target @ intent data guard#2 @ kill; elect zk-old1; up",
   "a hung member that still listed a replaced one blocked the rollback":
-    "target=5; up active=target @ intent commit#2 @ hang zk-new1 zk-new2 zk-new5; repair zk-new2; up readdress=zk-new5:zk-new8 @ intent retire zk-new5-replaced#1 @ hang zk-new1 zk-new2 zk-new5; recover roll-back",
+    "target=5; up active=target @ intent commit#2 @ hang zk-new1 zk-new2 zk-new5; repair zk-new2; up readdress=zk-new5:zk-new8; recover roll-back",
   "an undo deleted the only copy of a source that was wiped just before its fence":
     "strategy=snapshot forwarding=false consumer=true; up; standby; up active=target @ intent pause writers of app 1#2 @ wipe zk-old1 zk-old2 zk-old3",
   "a new member made a restore that had served happen again":
@@ -215,15 +215,15 @@ export const PAST_BUGS = {
   "the operator had to give up the writes to a source that was enabled by hand":
     "target=1 consumer=true; up; up active=target @ intent pin#5 @ power-off zk-new1; enable zk-old1 zk-old2 zk-old3; lose-state; up consumer=false; recover roll-back",
   "a finished replacement went unnoticed after a kill and a revert":
-    "strategy=snapshot consumer=true; up; up readdress=zk-new2:zk-new4 @ end#5 @ kill; up revert=1; recover finalize",
+    "strategy=snapshot consumer=true; up; up readdress=zk-new2:zk-new4; up revert=1; recover finalize",
   "the advice to finish a replacement was refused because of the migration":
-    "target=5 strategy=snapshot; up; up readdress=zk-new4:zk-new6 @ intent retire zk-new4-replaced#2 @ kill; up revert=1; recover finalize",
+    "target=5 strategy=snapshot; up; up readdress=zk-new4:zk-new6; up revert=1; recover finalize",
   "a member of an empty ensemble never joined a leader with an older epoch":
     "default; up; elect zk-new3; elect zk-new3; wipe zk-new1 zk-new2; up --refresh; up version=3.9.4; recover roll-back",
   "the preview of an interrupted installation missed a partition":
     "default; up @ intent configure zk-new3#1 @ kill; partition zk-new1; up",
   "a rollback counted the disk of a member whose id had been passed on":
-    "source=1; up active=target; fill-disk zk-new2 zk-new3; repair zk-new3; up replace=zk-new2:zk-new6 @ intent stop zk-new3#2 @ power-off zk-new1; enable zk-new2; up revert=1; up active=source; recover roll-back",
+    "source=1; up active=target; fill-disk zk-new2 zk-new3; repair zk-new3; up replace=zk-new2:zk-new6; enable zk-new2; up revert=1; up active=source; recover roll-back",
   "the preview of an undo missed that the standalone target was cut off":
     "target=1; up active=target; partition zk-new1; up active=source @ done start zk-old1#2 @ kill; up revert=1",
   "nothing named the dead server to which the only old address was forwarded":
@@ -253,7 +253,7 @@ export const PAST_BUGS = {
   "a full disk stopped a change of members without advice":
     "default; up active=target; up finalized=true; up restoreFrom=1 @ intent start zk-new3#2 @ kill; up version=3.8.4; up replace=zk-new3:zk-new5 @ intent stop zk-new2#2 @ fill-disk zk-new2; up readdress=zk-new2:zk-new6; recover roll-back",
   "the advice was to add a successor beside its predecessor":
-    "default; up; partition zk-new1; up replace=zk-new1:zk-new5 @ intent start zk-new3#2 @ kill; up revert=1; recover finalize",
+    "default; up; partition zk-new1; up replace=zk-new1:zk-new5; up revert=1; recover finalize",
   "status took an unreachable ensemble for one that awaits its data":
     "strategy=live; up active=target; up finalized=true; power-off zk-new1 zk-new2 zk-new3; destroy",
   "the preview of a resumed move missed a partition between the ensembles":
@@ -261,7 +261,7 @@ export const PAST_BUGS = {
   "a replica that a full disk had kept from being disabled blocked its undo":
     "strategy=live consumer=true; up; standby; stop-standby; fill-disk zk-new3; cut-ssh zk-new2; up active=target acceptDataLoss=true; recover roll-back",
   "full disks on the old hosts blocked finalizing after a replacement":
-    "source=5; up active=target; power-off zk-new3; up readdress=zk-new3:zk-new5 @ intent stop zk-new2#2 @ fill-disk zk-new1; fill-disk zk-old1 zk-old2 zk-old3 zk-old4 zk-old5; recover finalize",
+    "source=5; up active=target; power-off zk-new3; up readdress=zk-new3:zk-new5; fill-disk zk-old1 zk-old2 zk-old3 zk-old4 zk-old5; recover finalize",
   "a closed replica without SSH was replaced as if it were dead":
     "source=5; up active=target; up active=source @ intent commit#5 @ hang zk-new1; up active=target @ intent tail#8 @ kill; cut-ssh zk-new1; up active=source; up replace=zk-new1:zk-new5; repair zk-new1; up active=target @ intent arm zk-old5#2 @ hang zk-new5; reboot zk-new2",
   "replicas that were wiped during an interrupted commit kept it from being withdrawn":
@@ -275,7 +275,7 @@ export const PAST_BUGS = {
   "a resumed repointing left the address of a replaced member":
     "target=5; up active=target; up consumer=true @ intent healthy app app1#1 @ kill; power-off zk-new5; up replace=zk-new5:zk-new7",
   "a closed member synced an undone copy into its own files, and served it later":
-    "consumer=true; up; up active=target @ intent tail#1 @ cut-ssh zk-new2; reboot zk-new1; fill-disk zk-new1 zk-new2 zk-new3; up revert=1 @ undoing close zk-new3#2 @ kill; recover finalize",
+    "consumer=true; up; up active=target @ intent tail#1 @ cut-ssh zk-new2; reboot zk-new1; fill-disk zk-new1 zk-new2 zk-new3; up revert=1; recover finalize",
   "a new stack adopted an ensemble without one of its members":
     "default; up active=target; up active=source @ intent arm zk-new3#2 @ kill; fill-disk zk-new2; lose-state; up remove=zk-new2; wipe zk-new3; recover roll-back",
   "a rollback that accepted a loss was resumed although the lost hosts were back":
@@ -287,17 +287,17 @@ export const PAST_BUGS = {
   "a change took the forwarded answers of the source for those of the members":
     "consumer=true; up active=target; up heap=768m @ intent start zk-new2#2 @ kill; up active=source @ end#3 @ kill; standby --keep; up --replace=data; recover roll-back",
   "a second replacement that had not begun blocked the rollback":
-    "default; up active=target; break zk-new1; up replace=zk-new1:zk-new4 @ intent configure zk-new3#2 @ break zk-new3; wipe zk-new3; up replace=zk-new3:zk-new5; recover roll-back",
+    "default; up active=target; break zk-new1; up replace=zk-new1:zk-new4; wipe zk-new3; up replace=zk-new3:zk-new5; recover roll-back",
   "the advice named a host that was no longer in hosts":
-    "default; up active=target; break zk-new1; up replace=zk-new1:zk-new4 @ intent configure zk-new3#2 @ break zk-new3; power-off zk-new4; up replace=zk-new4:zk-new5; recover roll-back",
+    "default; up active=target; break zk-new1; up replace=zk-new1:zk-new4; power-off zk-new4; up replace=zk-new4:zk-new5; recover roll-back",
   "a stopped replica without SSH restarted beside members that an undo had opened":
     "default; up; up active=target @ intent tail#1 @ cut-ssh zk-new2; reboot zk-new1; fill-disk zk-new2; up revert=1; power-off zk-new1 zk-new3; repair zk-new2; repair zk-new1 zk-new3",
   "a replacement that was postponed for a rollback kept that rollback from being undone":
-    "default; up active=target; break zk-new1; up readdress=zk-new1:zk-new4 @ intent stop zk-new3#1 @ hang zk-new4; up active=source @ intent tail#5 @ kill; recover finalize",
+    "default; up active=target; break zk-new1; up readdress=zk-new1:zk-new4; up active=source @ intent tail#5 @ kill; recover finalize",
   "the files of a server outside the move kept a commit from being withdrawn":
     "default; up active=target; up active=source @ intent arm zk-new3#2 @ kill; fill-disk zk-new2; lose-state; power-off zk-old2; up @ intent commit#1 @ kill; enable zk-new1 zk-new2 zk-new3; recover roll-back",
   "finalizing did not name the abandoned replacement that blocked it":
-    "source=1; up active=target; fill-disk zk-new2 zk-new3; repair zk-new3; up replace=zk-new2:zk-new6 @ intent stop zk-new3#2 @ power-off zk-new1; enable zk-new2; up revert=1; recover finalize",
+    "source=1; up active=target; fill-disk zk-new2 zk-new3; repair zk-new3; up replace=zk-new2:zk-new6; enable zk-new2; up revert=1; recover finalize",
   "the outdated replica of a discarded standby won an election after the rollback":
     "default; up active=target; standby; power-off zk-old2; up active=source; power-off zk-old3; enable zk-old2; recover roll-back",
   "a consumer could not be repointed through forwarding that led to a replaced member":
@@ -311,7 +311,7 @@ export const PAST_BUGS = {
   "the ids that a removed ensemble had issued blocked the next installation":
     "default; up; break zk-new3; up readdress=zk-new3:zk-new5; destroy; repair zk-new3; up --refresh @ intent start zk-new3#2 @ break zk-new2; up revert=1; recover finalize",
   "the preview of a returned member's retirement hid that the repair would be refused":
-    "default; up active=target; power-off zk-new3; up readdress=zk-new3:zk-new5 @ intent stop zk-new2#2 @ repair zk-new3; power-off zk-new2; up --refresh",
+    "default; up active=target; power-off zk-new3; up readdress=zk-new3:zk-new5; power-off zk-new2; up --refresh",
   "the undo of a rollback that had started over left the copy on the source":
     "default; up active=target; standby; fill-disk zk-old1; wipe zk-old1; up active=source; recover roll-back",
   "an undo enabled an outdated target that had been enabled by hand":
@@ -335,11 +335,11 @@ export const PAST_BUGS = {
   "a running server was given another id in a rolling change":
     "default; up active=target; up finalized=true; fill-disk zk-new1; up replace=zk-new1:zk-new6 @ intent stop zk-new3#2 @ kill; up --unknown add=zk-new1; power-off zk-new1 zk-new2 zk-new3 zk-new6; up restoreFrom=1; enable zk-new1; repair zk-new1 zk-new2 zk-new6; recover roll-back",
   "the advice to withdraw one replacement also withdrew another that had begun":
-    "default; up active=target; break zk-new3; up replace=zk-new3:zk-new5 @ intent unpack zk-new5a#2 @ kill; break zk-new1; up replace=zk-new1:zk-new6; reboot zk-old2; repair zk-new1; recover finalize",
+    "default; up active=target; break zk-new3; up replace=zk-new3:zk-new5; break zk-new1; up replace=zk-new1:zk-new6; reboot zk-old2; repair zk-new1; recover finalize",
   "a stand-in with data could not finish its replacement without a leader":
     "default; up active=target; up finalized=true; up readdress=zk-new2:zk-new5 @ intent stop zk-new1#2 @ kill; up revert=1; hang zk-new1 zk-new2 zk-new3; recover roll-back",
   "finalizing claimed to have no login to a member that the same update removes":
-    "default; up active=target; break zk-new1; up replace=zk-new1:zk-new4 @ intent configure zk-new3#2 @ break zk-new3; power-off zk-new4; up replace=zk-new4:zk-new5; enable zk-new1; reload-firewall zk-new2 zk-new3 zk-new5; recover finalize",
+    "default; up active=target; break zk-new1; up replace=zk-new1:zk-new4; power-off zk-new4; up replace=zk-new4:zk-new5; enable zk-new1; reload-firewall zk-new2 zk-new3 zk-new5; recover finalize",
   "the preview of a repointing missed that the forwarding of a rollback was cut off":
     "observers=true consumer=true; up active=target; up active=source acceptDataLoss=true @ intent keep forwarding zk-new3#2 @ kill; up revert=1 @ done keep forwarding zk-new2#2 @ partition zk-new2; wipe zk-new3; partition zk-new1 zk-new3; up revert=1 heap=768m",
   "a dead member made finalizing impossible once the old hosts were retired":
@@ -349,7 +349,7 @@ export const PAST_BUGS = {
   "a leader without a login made finalizing impossible once the old hosts were retired":
     "default; up active=target; break-login zk-new2; recover retire",
   "deferred work started a member whose id had been passed on":
-    "source=5; up; standby; up active=target @ intent tail#7 @ break zk-new3; break zk-old4; up replace=zk-new3:zk-new5 @ intent stop zk-new1#2 @ break zk-new1; up revert=1; recover retire",
+    "source=5; up; standby; up active=target @ intent tail#7 @ break zk-new3; break zk-old4; up replace=zk-new3:zk-new5; up revert=1; recover retire",
   "the preview of a removal missed that the leaving member, whose vote it needs, was cut off":
     "source=1; up active=target; up finalized=true; up add=zk-new6; enable zk-new6; partition zk-new6; up revert=1",
   "a replaced replica shared its epoch with the next migration, and was synced onto the abandoned copy":
@@ -357,13 +357,13 @@ export const PAST_BUGS = {
   "emptied members of a reinstalled ensemble elected a leader that the third refused":
     "default; up; up --refresh; up heap=768m @ intent joined after zk-new1#2 @ kill; wipe zk-new1; up --replace=ensemble @ intent start zk-new3#2 @ wipe zk-new2; destroy; wipe zk-new1 zk-new2; up --refresh",
   "a host that an unfinished replacement had configured blocked the next installation":
-    "source=1 strategy=snapshot; up; up replace=zk-new3:zk-new4 @ intent stop zk-new1#2 @ break zk-new1; up readdress=zk-new1:zk-new6; break zk-new1; up revert=1 active=target; destroy; repair zk-new1; up readdress=zk-new2:zk-new3; up heap=768m; up active=target; recover roll-back",
+    "source=1 strategy=snapshot; up; up replace=zk-new3:zk-new4; up readdress=zk-new1:zk-new6; break zk-new1; up revert=1 active=target; destroy; repair zk-new1; up readdress=zk-new2:zk-new3; up heap=768m; up active=target; recover roll-back",
   "the dead majority of a target without data could not be replaced":
     "default; up; power-off zk-new1 zk-new2; up replace=zk-new1:zk-new4 replace=zk-new2:zk-new5; repair zk-new1 zk-new2; recover finalize",
   "a leaving host's outdated records hid that its id had gone back to its predecessor":
     "default; up; hang zk-new3; up readdress=zk-new3:zk-new4; hang zk-new3; break zk-new3; up revert=1; repair zk-new3; up revert=1 add=zk-new5; up heap=640m; up active=target; recover finalize",
   "a migration did not name the reverted replacement that blocked it":
-    "strategy=snapshot; up; standby; up --refresh; power-off zk-new3; up active=target; up readdress=zk-new3:zk-new5 @ intent start zk-new2#2 @ kill; power-off zk-new3; power-off zk-new3; up revert=5; recover retire",
+    "strategy=snapshot; up; standby; up --refresh; power-off zk-new3; up active=target; up readdress=zk-new3:zk-new5; power-off zk-new3; power-off zk-new3; up revert=5; recover retire",
   "a rollback did not start over if its standby's gap showed only at the cutover":
     "default; up active=target; up --refresh; standby; wipe zk-new1; wipe zk-new3; wipe zk-new2; up restoreFrom=1; up remove=zk-new2; wipe zk-new2; wipe zk-new2; up heap=640m; recover roll-back",
   "a deferred opening did not wait for old hosts that had been enabled by hand and switched off":
@@ -381,13 +381,13 @@ export const PAST_BUGS = {
   "status missed a source that had not opened, if the state lacked the migration":
     "source=1; up active=target @ intent keep forwarding zk-old1#2 @ kill; up active=source @ intent verify tree#2 @ power-off zk-old1",
   "a rollback had no way out while only one survivor listed the new member":
-    "default; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent start zk-new3#2 @ power-off zk-new3; up revert=1; recover roll-back",
+    "default; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6; up revert=1; recover roll-back",
   "the advice of a refused rollback alternated between the old and the new member":
-    "default; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent start zk-new3#2 @ power-off zk-new3; repair zk-new2; recover roll-back",
+    "default; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6; repair zk-new2; recover roll-back",
   "a replacement that failed before a rollback did not say that the rollback can proceed":
-    "target=5; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent stop zk-new3#2 @ kill; break zk-new6; recover roll-back",
+    "target=5; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6; break zk-new6; recover roll-back",
   "a rollback was advised to wait for a new member that could not start":
-    "default; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent start zk-new3#2 @ power-off zk-new3; repair zk-new3; break zk-new6; recover roll-back",
+    "default; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6; repair zk-new3; break zk-new6; recover roll-back",
   "the copy that an earlier undo had left behind was taken for clients' writes":
     "default; up active=target; standby --keep; power-off zk-old3; up active=source @ intent expected tree#1 @ power-off zk-old2; recover roll-back",
   "a member took its id back from a replacement that was only cut off":
@@ -401,11 +401,11 @@ export const PAST_BUGS = {
   "a repointing that only the retired hosts had journaled blocked finalizing":
     "target=1 forwarding=false; up active=target; break-login zk-new1; up consumer=true; recover retire",
   "nothing explained the missing leader while a reverted replacement led":
-    "source=1 target=5; up active=target; hang zk-new5; up readdress=zk-new5:zk-new6 @ intent confirm zk-new1#2 @ kill zk-old1; up revert=1; elect zk-new5; recover retire",
+    "source=1 target=5; up active=target; hang zk-new5; up readdress=zk-new5:zk-new6; up revert=1; elect zk-new5; recover retire",
   "putting a returned member back counted as a resize after the state was lost":
-    "target=5 strategy=live; up active=target; power-off zk-new2; up heap=512m; repair zk-new2; power-off zk-new3; up readdress=zk-new3:zk-new7 @ intent start zk-new1#2 @ kill; up active=source; power-off zk-new3; up finalized=true @ intent start zk-new2#2 @ power-off zk-new2; lose-state; repair zk-new2 zk-new3; recover roll-back",
+    "target=5 strategy=live; up active=target; power-off zk-new2; up heap=512m; repair zk-new2; power-off zk-new3; up readdress=zk-new3:zk-new7; up active=source; power-off zk-new3; up finalized=true; lose-state; repair zk-new2 zk-new3; recover roll-back",
   "a returned member was to be put back beside its listed successor after the state was lost":
-    "strategy=snapshot; up active=target; power-off zk-new3; up readdress=zk-new3:zk-new6 @ intent start zk-new2#2 @ power-off zk-new2; up revert=1; power-off zk-new1; lose-state; recover roll-back",
+    "strategy=snapshot; up active=target; power-off zk-new3; up readdress=zk-new3:zk-new6; up revert=1; power-off zk-new1; lose-state; recover roll-back",
   "a rollback without state waited for the repair of a target whose version had been changed":
     "default; up version=3.9.4; up revert=5; up active=target; fill-disk zk-new1; lose-state; recover roll-back",
   "a migration that was killed after its commit could not be finalized without the old hosts":
@@ -417,11 +417,11 @@ export const PAST_BUGS = {
   "a rollback to a source that was off succeeded once the target had forgotten the migration":
     "source=1; up active=target; power-off zk-old1; power-off zk-new1; up replace=zk-new1:zk-new4; power-off zk-new2; up replace=zk-new2:zk-new5; power-off zk-new3; up replace=zk-new3:zk-new6 active=source; destroy",
   "the target forgot the migration when every replacement was killed before the migration's update":
-    "source=1; up active=target; power-off zk-old1; power-off zk-new1; up readdress=zk-new1:zk-new4 @ end#3 @ kill; power-off zk-new2; up readdress=zk-new2:zk-new5 @ end#3 @ kill; power-off zk-new3; lose-state; up readdress=zk-new3:zk-new6 active=source",
+    "source=1; up active=target; power-off zk-old1; power-off zk-new1; up readdress=zk-new1:zk-new4; power-off zk-new2; up readdress=zk-new2:zk-new5; power-off zk-new3; lose-state; up readdress=zk-new3:zk-new6 active=source",
   "a new installation took a former member's host for an ensemble that a move had left":
     "default; up; break zk-new3; up readdress=zk-new3:zk-new5; destroy; repair zk-new3; up --refresh @ intent start zk-new3#2 @ break zk-new2; up revert=1 replace=zk-new2:zk-new6; recover finalize",
   "a migration that followed a resumed rollback started a member whose id had been passed on":
-    "source=1; up active=target; fill-disk zk-new2 zk-new3; repair zk-new3; up replace=zk-new2:zk-new6 @ intent stop zk-new3#2 @ power-off zk-new1; enable zk-new2; up revert=1; up active=source; standby --keep; repair zk-new1 zk-new2; standby; up active=source @ intent commit#5 @ kill; recover finalize",
+    "source=1; up active=target; fill-disk zk-new2 zk-new3; repair zk-new3; up replace=zk-new2:zk-new6; enable zk-new2; up revert=1; up active=source; standby --keep; repair zk-new1 zk-new2; standby; up active=source; recover finalize",
   "a replaced member that was enabled by hand took its id back from a running successor":
     "default; up active=target; up finalized=true; up readdress=zk-new2:zk-new5 @ intent stop zk-new1#2 @ kill; up revert=1; hang zk-new1 zk-new2 zk-new3; up restoreFrom=1; up add=zk-new6; enable zk-new2; recover roll-back",
   "finalizing undid a rollback whose commit only the retired hosts had journaled":
@@ -437,7 +437,7 @@ export const PAST_BUGS = {
   "an undo deleted the copy of a hung server that was wiped afterwards":
     "target=1 consumer=true; up active=target; up active=source @ intent tail#1 @ kill; hang zk-new1; up @ intent freeze#3 @ kill; power-off zk-new1; wipe zk-new1; repair zk-new1; up active=source",
   "a replacement that failed in a stack without state did not say that a rollback can proceed":
-    "default; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent start zk-new3#2 @ power-off zk-new3; repair zk-new3; break zk-new6; up revert=1 readdress=zk-new6:zk-new5; repair zk-new2; lose-state; recover roll-back",
+    "default; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6; repair zk-new3; break zk-new6; up revert=1 readdress=zk-new6:zk-new5; repair zk-new2; lose-state; recover roll-back",
   "a consent let finalizing reopen a pinned target, beside a source that had only been switched off":
     "default; up active=target; up active=source @ intent tail#7 @ cut-ssh zk-new1 zk-new2 zk-new3; power-off zk-old1 zk-old2 zk-old3; repair zk-new1 zk-new2 zk-new3; up active=target finalized=true sourceRetired=true acceptDataLoss=true; repair zk-old1 zk-old2 zk-old3",
   "a resumed migration did not start over after a server had lost its copy":
@@ -445,9 +445,128 @@ export const PAST_BUGS = {
   "the explorer did not renew a consent as advised":
     "source=1 forwarding=false; up active=target; wipe zk-old1; wipe zk-new1; up active=source acceptDataLoss=true @ intent tail#2 @ kill; recover retire",
   "a new installation reused the id of a member whose host had failed during the removal":
-    "observers=true; up remove=zk-new1; destroy @ intent stop zk-new3#2 @ cut-ssh zk-new3; up readdress=zk-new3:zk-new4; up active=target @ intent commit#7 @ wipe zk-new4; wipe zk-new3",
+    "observers=true; up remove=zk-new1; destroy @ intent stop zk-new3#2 @ cut-ssh zk-new3; up readdress=zk-new3:zk-new4; up active=target; wipe zk-new3",
   "a refused removal did not name the full disks that had kept the journal out of date":
     "default; up; standby; up active=target @ intent sessions before replication#2 @ kill; hang zk-new1 zk-new2 zk-new3; repair zk-new3; up rename=zk-new2; up active=source @ undone back up zk-new3#2 @ fill-disk zk-new1 zk-new2 zk-new3; up revert=1; fill-disk zk-old2; discard-standby; up --replace=ensemble",
   "an undo enabled the target beside a replica without a network, and a reboot let the two serve":
     "default; up; up active=target @ intent tail#1 @ kill; isolate zk-new2; up revert=1; repair zk-new2; reboot zk-new1; recover finalize",
+  "the host of an abandoned replacement was added with a member's id, so a partition could elect two leaders":
+    "default; up active=target; up finalized=true; up readdress=zk-new2:zk-new6 @ intent start zk-new2#2 @ kill; up readdress=zk-new6:zk-new5; up add=zk-new6; recover finalize",
+  // Most changes of members above are refused now. These make the same changes once the migration is finalized.
+  "finalized: a replaced member could form a second quorum":
+    "default; up active=target; up finalized=true; power-off zk-new3; up replace=zk-new3:zk-new4; repair zk-new3; recover finalize",
+  "finalized: a replacement did not end the outage of a failed majority":
+    "default; up active=target; up finalized=true; fill-disk zk-new1; break zk-new3; up replace=zk-new1:zk-new4; up; recover finalize",
+  "finalized: a failed replacement blocked the rollback":
+    "default; up active=target; up finalized=true; power-off zk-new1; break zk-new4; up replace=zk-new1:zk-new4; recover finalize",
+  "finalized: a replacement that a rollback had interrupted could not be finished":
+    "default; up active=target; up finalized=true; break zk-new1 zk-new2 zk-new3; up readdress=zk-new2:zk-new4; up revert=1; recover finalize",
+  "finalized: a migration enabled a member whose id had been passed on":
+    "default; up active=target; up finalized=true; break zk-new1 zk-new4; up replace=zk-new1:zk-new4; up revert=1; recover finalize",
+  "finalized: the advice disabled a new member on which the quorum depended":
+    "default; up active=target; up finalized=true; break zk-new1; up replace=zk-new1:zk-new4 @ intent configure zk-new3#2 @ break zk-new3; up revert=1; recover finalize",
+  "finalized: a refused replacement blocked the rollback":
+    "target=5; up active=target; up finalized=true; break zk-new1; up readdress=zk-new1:zk-new8 @ begin#1 @ kill; fill-disk zk-new4; recover finalize",
+  "finalized: a replacement that had only passed on an id could not be finished after a rollback":
+    "default; up active=target; up finalized=true; break zk-new1; up readdress=zk-new1:zk-new4 @ begin#1 @ kill; up revert=1; recover finalize",
+  "finalized: an interrupted restart after an interrupted replacement blocked finalizing":
+    "consumer=true; up active=target; up finalized=true; break zk-new2; break app1; up readdress=zk-new2:zk-new4 @ end#4 @ kill; repair zk-new2; up revert=1 heap=768m; up heap=640m @ intent stop zk-new1#2 @ kill zk-new3; recover finalize",
+  "finalized: the replacement of two members could not be finished after their return":
+    "default; up active=target; up finalized=true; break zk-new3; up replace=zk-new3:zk-new5 @ intent unpack zk-new5a#2 @ kill; break zk-new1; up replace=zk-new1:zk-new6; recover finalize",
+  "finalized: a migration refused the data that it had left on a target whose member was replaced":
+    "default; up active=target; up finalized=true; break zk-new1; up replace=zk-new1:zk-new4; recover finalize",
+  "finalized: the refusal of entirely new hosts had no way out":
+    "target=1; up active=target; up finalized=true; up --unknown replace=zk-new1:zk-new4; recover finalize",
+  "finalized: an unfinished replacement blocked the migration":
+    "default; up active=target; up finalized=true; up replace=zk-new3:zk-new5 @ intent stop zk-new2#2 @ kill; recover finalize",
+  "finalized: a dead member that returned halfway through its replacement blocked the rollback":
+    "default; up active=target; up finalized=true; power-off zk-new2; up replace=zk-new2:zk-new5 @ intent configure zk-new3#2 @ kill; reboot zk-new2; recover finalize",
+  "finalized: a replacement that a rollback had interrupted was refused for its own data":
+    "default; up active=target; up finalized=true; break zk-new2; up replace=zk-new2:zk-new6 @ intent start zk-new6a#2 @ kill; cut-ssh zk-new3; repair zk-new2 zk-new3; recover finalize",
+  "finalized: a hung member that still listed a replaced one blocked the rollback":
+    "target=5; up active=target; up finalized=true; hang zk-new1 zk-new2 zk-new5; repair zk-new2; up readdress=zk-new5:zk-new8 @ intent retire zk-new5-replaced#1 @ hang zk-new1 zk-new2 zk-new5; recover finalize",
+  "finalized: a replacement without Pulumi's state was refused half way as a change of size":
+    "target=5; up active=target; up finalized=true; lose-state; power-off zk-new4; up readdress=zk-new4:zk-new7; recover finalize",
+  "finalized: a finished replacement went unnoticed after a kill and a revert":
+    "consumer=true; up active=target; up finalized=true; up readdress=zk-new2:zk-new4 @ end#5 @ kill; up revert=1; recover finalize",
+  "finalized: the advice to finish a replacement was refused because of the migration":
+    "target=5; up active=target; up finalized=true; up readdress=zk-new4:zk-new6 @ intent retire zk-new4-replaced#2 @ kill; up revert=1; recover finalize",
+  "finalized: a rollback counted the disk of a member whose id had been passed on":
+    "default; up active=target; up finalized=true; fill-disk zk-new2 zk-new3; repair zk-new3; up replace=zk-new2:zk-new6 @ intent stop zk-new3#2 @ power-off zk-new1; enable zk-new2; up revert=1; recover finalize",
+  "finalized: members were changed while their hosts forwarded to the source":
+    "consumer=true; up active=target; up finalized=true; up readdress=zk-new1:zk-new6; recover finalize",
+  "finalized: the advice was to add a successor beside its predecessor":
+    "default; up active=target; up finalized=true; partition zk-new1; up replace=zk-new1:zk-new5 @ intent start zk-new3#2 @ kill; up revert=1; recover finalize",
+  "finalized: full disks on the old hosts blocked finalizing after a replacement":
+    "default; up active=target; up finalized=true; power-off zk-new3; up readdress=zk-new3:zk-new5 @ intent stop zk-new2#2 @ fill-disk zk-new1; recover finalize",
+  "finalized: a resumed repointing left the address of a replaced member":
+    "target=5; up active=target; up finalized=true; power-off zk-new5; up replace=zk-new5:zk-new7; recover finalize",
+  "finalized: a second replacement that had not begun blocked the rollback":
+    "default; up active=target; up finalized=true; break zk-new1; up replace=zk-new1:zk-new4 @ intent configure zk-new3#2 @ break zk-new3; wipe zk-new3; up replace=zk-new3:zk-new5; recover finalize",
+  "finalized: the advice named a host that was no longer in hosts":
+    "default; up active=target; up finalized=true; break zk-new1; up replace=zk-new1:zk-new4 @ intent configure zk-new3#2 @ break zk-new3; power-off zk-new4; up replace=zk-new4:zk-new5; recover finalize",
+  "finalized: a replacement that was postponed for a rollback kept that rollback from being undone":
+    "default; up active=target; up finalized=true; break zk-new1; up readdress=zk-new1:zk-new4 @ intent stop zk-new3#1 @ hang zk-new4; recover finalize",
+  "finalized: a consumer could not be repointed through forwarding that led to a replaced member":
+    "consumer=true; up active=target; up finalized=true; power-off zk-new1; up readdress=zk-new1:zk-new5; recover finalize",
+  "finalized: an old host that had missed the rollback of a destroyed stack blocked a migration to other hosts":
+    "default; up active=target; up finalized=true; up replace=zk-new1:zk-new6; recover finalize",
+  "finalized: status was OK although it could log in to no member":
+    "default; up active=target; up finalized=true; power-off zk-new3; up readdress=zk-new3:zk-new6; repair zk-new3; break-login zk-new1 zk-new2 zk-new6; recover finalize",
+  "finalized: the ids that a removed ensemble had issued blocked the next installation":
+    "default; up active=target; up finalized=true; break zk-new3; up readdress=zk-new3:zk-new5; repair zk-new3; up --refresh; up revert=1; recover finalize",
+  "finalized: the preview of a returned member's retirement hid that the repair would be refused":
+    "default; up active=target; up finalized=true; power-off zk-new3; up readdress=zk-new3:zk-new5 @ intent stop zk-new2#2 @ repair zk-new3; power-off zk-new2; up --refresh; recover finalize",
+  "finalized: a standby kept an interrupted replacement from being finished":
+    "default; up active=target; up finalized=true; break zk-new1 zk-new4; up replace=zk-new1:zk-new4; up revert=1 readdress=zk-new4:zk-new6; recover finalize",
+  "finalized: a replacement whose new server had never started blocked the rollback":
+    "default; up active=target; up finalized=true; break zk-new1 zk-new4; up replace=zk-new1:zk-new4; lose-state; recover finalize",
+  "finalized: the advice to withdraw one replacement also withdrew another that had begun":
+    "default; up active=target; up finalized=true; break zk-new3; up replace=zk-new3:zk-new5 @ intent unpack zk-new5a#2 @ kill; break zk-new1; up replace=zk-new1:zk-new6; repair zk-new1; recover finalize",
+  "finalized: finalizing claimed to have no login to a member that the same update removes":
+    "default; up active=target; up finalized=true; break zk-new1; up replace=zk-new1:zk-new4 @ intent configure zk-new3#2 @ break zk-new3; power-off zk-new4; up replace=zk-new4:zk-new5; enable zk-new1; reload-firewall zk-new2 zk-new3 zk-new5; recover finalize",
+  "finalized: deferred work started a member whose id had been passed on":
+    "default; up active=target; up finalized=true; break zk-new3; up replace=zk-new3:zk-new5; up revert=1; recover finalize",
+  "finalized: a replaced replica shared its epoch with the next migration, and was synced onto the abandoned copy":
+    "default; up active=target; up finalized=true; power-off zk-new2; up readdress=zk-new2:zk-new6; up replace=zk-new2:zk-new6; enable zk-new2; recover finalize",
+  "finalized: a host that an unfinished replacement had configured blocked the next installation":
+    "default; up active=target; up finalized=true; up replace=zk-new3:zk-new4 @ intent stop zk-new1#2 @ break zk-new1; up readdress=zk-new1:zk-new6; break zk-new1; up revert=1; repair zk-new1; up readdress=zk-new2:zk-new3; up heap=768m; recover finalize",
+  "finalized: a leaving host's outdated records hid that its id had gone back to its predecessor":
+    "default; up active=target; up finalized=true; hang zk-new3; up readdress=zk-new3:zk-new4; hang zk-new3; break zk-new3; up revert=1; repair zk-new3; up revert=1 add=zk-new5; up heap=640m; recover finalize",
+  "finalized: a migration did not name the reverted replacement that blocked it":
+    "default; up active=target; up finalized=true; power-off zk-new3; up readdress=zk-new3:zk-new5 @ intent start zk-new2#2 @ kill; power-off zk-new3; power-off zk-new3; up revert=5; recover finalize",
+  "finalized: a replaced member that a rollback had left frozen was never stopped":
+    "default; up active=target; up finalized=true; cut-ssh zk-new3; repair zk-new3; up replace=zk-new3:zk-new5; recover finalize",
+  "finalized: a rollback had no way out while only one survivor listed the new member":
+    "default; up active=target; up finalized=true; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent start zk-new3#2 @ power-off zk-new3; up revert=1; recover finalize",
+  "finalized: the advice of a refused rollback alternated between the old and the new member":
+    "default; up active=target; up finalized=true; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent start zk-new3#2 @ power-off zk-new3; repair zk-new2; recover finalize",
+  "finalized: a replacement that failed before a rollback did not say that the rollback can proceed":
+    "target=5; up active=target; up finalized=true; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent stop zk-new3#2 @ kill; break zk-new6; recover finalize",
+  "finalized: a rollback was advised to wait for a new member that could not start":
+    "default; up active=target; up finalized=true; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent start zk-new3#2 @ power-off zk-new3; repair zk-new3; break zk-new6; recover finalize",
+  "finalized: the explorer expected a new migration to know the data of a destroyed one":
+    "default; up active=target; up finalized=true; up readdress=zk-new1:zk-new4; recover finalize",
+  "finalized: nothing explained the missing leader while a reverted replacement led":
+    "target=5; up active=target; up finalized=true; hang zk-new5; up readdress=zk-new5:zk-new6 @ intent confirm zk-new1#2 @ kill; up revert=1; elect zk-new5; recover finalize",
+  "finalized: putting a returned member back counted as a resize after the state was lost":
+    "target=5; up active=target; up finalized=true; power-off zk-new2; repair zk-new2; power-off zk-new3; up readdress=zk-new3:zk-new7 @ intent start zk-new1#2 @ kill; power-off zk-new3; up @ intent start zk-new2#2 @ power-off zk-new2; lose-state; repair zk-new2 zk-new3; recover finalize",
+  "finalized: a returned member was to be put back beside its listed successor after the state was lost":
+    "default; up active=target; up finalized=true; power-off zk-new3; up readdress=zk-new3:zk-new6 @ intent start zk-new2#2 @ power-off zk-new2; up revert=1; power-off zk-new1; lose-state; recover finalize",
+  "finalized: the target forgot the migration when its members were replaced while most old hosts were off":
+    "default; up active=target; up finalized=true; power-off zk-new1; up replace=zk-new1:zk-new4; power-off zk-new2; up replace=zk-new2:zk-new5; power-off zk-new3; recover finalize",
+  "finalized: a rollback to a source that was off succeeded once the target had forgotten the migration":
+    "default; up active=target; up finalized=true; power-off zk-new1; up replace=zk-new1:zk-new4; power-off zk-new2; up replace=zk-new2:zk-new5; power-off zk-new3; up replace=zk-new3:zk-new6; recover finalize",
+  "finalized: the target forgot the migration when every replacement was killed before the migration's update":
+    "default; up active=target; up finalized=true; power-off zk-new1; up readdress=zk-new1:zk-new4 @ end#3 @ kill; power-off zk-new2; up readdress=zk-new2:zk-new5 @ end#3 @ kill; power-off zk-new3; lose-state; up readdress=zk-new3:zk-new6; recover finalize",
+  "finalized: a new installation took a former member's host for an ensemble that a move had left":
+    "default; up active=target; up finalized=true; break zk-new3; up readdress=zk-new3:zk-new5; repair zk-new3; up --refresh; up revert=1 replace=zk-new2:zk-new6; recover finalize",
+  "finalized: a migration that followed a resumed rollback started a member whose id had been passed on":
+    "default; up active=target; up finalized=true; fill-disk zk-new2 zk-new3; repair zk-new3; up replace=zk-new2:zk-new6 @ intent stop zk-new3#2 @ power-off zk-new1; enable zk-new2; up revert=1; repair zk-new1 zk-new2; recover finalize",
+  "finalized: a returned member was stopped through systemd because no member could be inspected":
+    "default; up active=target; up finalized=true; power-off zk-new3; up readdress=zk-new3:zk-new6; repair zk-new3; break-login zk-new1 zk-new2 zk-new6; up; up heap=640m; up; recover finalize",
+  "finalized: a replacement that failed in a stack without state did not say that a rollback can proceed":
+    "default; up active=target; up finalized=true; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent start zk-new3#2 @ power-off zk-new3; repair zk-new3; break zk-new6; up revert=1 readdress=zk-new6:zk-new5; repair zk-new2; lose-state; recover finalize",
+  "finalized: a new installation reused the id of a member whose host had failed during the removal":
+    "default; up active=target; up finalized=true; up remove=zk-new1; up readdress=zk-new3:zk-new4; wipe zk-new4; wipe zk-new3; recover finalize",
 };

@@ -197,13 +197,7 @@ function describeDegradation(
   const members = listDeclaredServers(cluster, configuration, ledger.side).filter(
     ({ launch, isObserver }) => launch && (isObserver ?? voterIds?.includes(launch.id) ?? true),
   );
-  // A host that is being added again still has its earlier id, which another member may have now.
-  const servingIds = getMembers(cluster, ledger.side)
-    .filter(isServing)
-    .map(({ launch }) => launch!.id);
-  return members.every(({ launch }) => servingIds.includes(launch!.id))
-    ? undefined
-    : "a member does not serve";
+  return members.every(isServing) ? undefined : "a member does not serve";
 }
 
 async function checkSecondUp({ driver, command, configuration, outcome }: Step): Promise<Finding> {

@@ -56,12 +56,17 @@ export function findLatestStoredWrite({ servers, acknowledged }: Cluster): numbe
   return Math.min(acknowledged, Math.max(0, ...stored));
 }
 
-/** Describes how the target's running servers could get two leaders, if they could. */
-export function findMembershipHazard(cluster: Cluster): string | undefined {
+/**
+ * Describes how the target's running servers could get two leaders, if they could.
+ * @param unfenced the servers of a quorum that the user has given up while it was switched off
+ */
+export function findMembershipHazard(cluster: Cluster, unfenced: readonly string[]): string | undefined {
   const running = getMembers(cluster, "target").filter(
     // An empty standalone server is left from a stack whose state was lost, and belongs to no ensemble.
     (server) =>
-      server.process && !server.isEnabledByHand && (!isStandalone(server) || server.process.tree.counter),
+      server.process &&
+      !unfenced.includes(server.name) &&
+      (!isStandalone(server) || server.process.tree.counter),
   );
   if (!running.some(({ process }) => process!.tree.counter)) return undefined;
   const hasDuplicate = new Set(running.map(({ launch }) => launch!.id)).size < running.length;
