@@ -171,7 +171,7 @@ test.each<[string, Case, string]>([
   [
     "a loaded file that is broken by now",
     { files: { [FILE]: buildConfigXml(MAIN_XML), [OTHER]: "<clickhouse>" } },
-    `ck1:${OTHER}: found`,
+    `ck1:${OTHER}: the file is not well-formed XML`,
   ],
   [
     "a user who sees only some tables",
