@@ -70,7 +70,12 @@ export async function readEditedFile(file: EditedFile, what: string): Promise<Bu
   if (content) return content;
   const where = `${host.name}:${path}`;
   throw new Refusal([
-    { code: "edited-file-missing", where, found: "no such file", expected: what, fix: "Restore it." },
+    {
+      code: "edited-file-missing",
+      where,
+      message: `this file does not exist. It is ${what}.`,
+      fix: "Restore it.",
+    },
   ]);
 }
 

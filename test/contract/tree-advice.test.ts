@@ -140,7 +140,7 @@ test.each([
 ])("a new ACL %s: with the owner's digest, the znode arrives with it", async (_what, acl, found) => {
   const failed = await runMove({ meanwhile: () => createLateZnode(acl) });
 
-  expect(failed).toMatch(new RegExp(`/late: found .*${found}.* to strategy.digests, and run pulumi up`));
+  expect(failed).toMatch(new RegExp(`/late: .*${found}.* to strategy.digests, and run pulumi up`));
   await expectMoveToSucceed(["before", "late"], { digests: OWNER });
 });
 
@@ -158,7 +158,7 @@ test.each([
   });
   await client.close();
 
-  expect(failed).toMatch(new RegExp(`/${name}: found an ephemeral znode.*Stop that client`));
+  expect(failed).toMatch(new RegExp(`/${name}: an ephemeral znode.*Stop that client`));
   await expectMoveToSucceed(["before", "late"]);
 });
 
@@ -168,7 +168,7 @@ test("a znode has the name that is used to raise counters: once it is deleted, t
     meanwhile: () => Promise.all([createLateZnode(), source.create(taken, null)]),
   });
 
-  expect(failed).toMatch(/pulumi-zookeeper-sequence: found a znode of this name.*Delete it on both sides/);
+  expect(failed).toMatch(/pulumi-zookeeper-sequence: a znode of this name exists.*Delete it on both sides/);
   for (const client of [source, target]) if (await client.exists(taken)) await client.delete(taken);
   await expectMoveToSucceed(["before", "late"]);
 });

@@ -81,7 +81,7 @@ test("refuses to load over existing znodes", async () => {
   );
   expect(error).toBeInstanceOf(Refusal);
   expect((error as Error).message).toMatch(
-    /zk: \/kept: found a znode with 5 children; zk: \/other: found .*; expected nothing there/,
+    /zk: \/kept: this znode exists already, with 5 children; zk: \/other: .* only where there is nothing\./,
   );
 });
 
@@ -94,7 +94,7 @@ test("a dump that was cut off or changed is refused, and nothing of it is writte
       (refused: Error) => refused,
     );
     expect(error).toBeInstanceOf(Refusal);
-    expect((error as Error).message).toMatch(/^the dump: found .*; expected a whole tree dump/);
+    expect((error as Error).message).toMatch(/^the dump: this is not a whole tree dump/);
   }
   expect(await client.exists("/damaged")).toBeUndefined();
 });
@@ -118,7 +118,7 @@ test("`pulumi-zookeeper load` restores a dump once its roots are free", async ()
     const refused = await runLoadCommand();
     expect(refused.code).toBe(1);
     expect(refused.stderr).toMatch(
-      /^127\.0\.0\.1:\d+: \/kept: found a znode .* \/other: found a znode .*\n$/,
+      /^127\.0\.0\.1:\d+: \/kept: this znode exists .* \/other: this znode exists .*\n$/,
     );
     await client.delete("/other/alive");
     await removeTree(createTestNamespace(), ROOTS);

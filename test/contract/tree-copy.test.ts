@@ -242,7 +242,7 @@ describe("ACLs", () => {
 
   test("that deny access stop the copy with the path, and without the secret", async () => {
     const error = await captureRejection(copySubtrees(["/closed"]));
-    expect(error.message).toMatch(/3\.4\.14.*\/closed: found NoAuth.*strategy\.digests/);
+    expect(error.message).toMatch(/3\.4\.14.*\/closed: the server answered NoAuth.*strategy\.digests/);
     expect(error.message).not.toContain("secret");
   });
 
@@ -255,7 +255,7 @@ describe("ACLs", () => {
     const masked = (await source.getACL("/hidden")).acl;
     expect(masked).toContainEqual({ perms: 31, scheme: "digest", id: "owner:x" });
     const error = await captureRejection(copySubtrees(["/hidden"]));
-    expect(error.message).toMatch(/\/hidden: found an ACL with a digest that the server hides/);
+    expect(error.message).toMatch(/\/hidden: its ACL has a digest that the server hides/);
     expect(await target.exists("/hidden")).toBeUndefined();
     expect((await surveyTree(createTestNamespace(old), ["/hidden"])).masked).toEqual(["/hidden"]);
   });
@@ -299,11 +299,11 @@ test("znodes near the request size limit are sent separately", async () => {
 test("refuses a missing, nested or malformed root", async () => {
   const missing = await captureRejection(copySubtrees(["/nowhere", "/whole"]));
   expect(missing).toBeInstanceOf(Refusal);
-  expect(missing.message).toMatch(/3\.4\.14: \/nowhere: found no such znode/);
+  expect(missing.message).toMatch(/3\.4\.14: \/nowhere: this root of the tree to copy does not exist/);
   expect((await captureRejection(copySubtrees(["/a", "/a/b"]))).message).toMatch(
-    /root \/a\/b: found it within \/a/,
+    /root \/a\/b: it lies within \/a/,
   );
-  expect((await captureRejection(copySubtrees(["/a/"]))).message).toMatch(/found no path/);
+  expect((await captureRejection(copySubtrees(["/a/"]))).message).toMatch(/this is no path/);
 });
 
 test("removes a tree, unless it contains an ephemeral znode", async () => {

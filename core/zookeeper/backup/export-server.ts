@@ -266,15 +266,15 @@ const notCoveredProblem = defineProblem(
   "backup-point-not-covered",
   ({ name }: Server, found: string, ranges: readonly string[]) => ({
     where: name,
-    found: `${found}. Its files cover ${ranges.join(", and ") || "nothing"}`,
-    expected: "a snapshot from before the requested point, and every transaction in between",
+    message:
+      `the requested point cannot be backed up, because the server has ${found}. ` +
+      `Its files cover ${ranges.join(", and ") || "nothing"}.`,
     fix: "Pass --until with a zxid or time in such a range, or bring back a server that has the missing files.",
   }),
 );
 
 const unusableProblem = defineProblem("backup-logs-unusable", ({ name }: Server, reason: string) => ({
   where: name,
-  found: `that ${reason}`,
-  expected: "logs that can be applied to a snapshot",
+  message: `the logs cannot be applied to a snapshot, because ${reason}.`,
   fix: "Run the same command again. If memory is short, set NODE_OPTIONS=--max-old-space-size=MEGABYTES.",
 }));

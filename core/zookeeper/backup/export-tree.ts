@@ -103,7 +103,6 @@ function toProblems(name: string, error: unknown): readonly Problem[] {
 
 const unreadableProblem = defineProblem("backup-server-unreadable", (name: string, reason: string) => ({
   where: name,
-  found: `that its files cannot be read: ${reason}`,
-  expected: "one server with intact files",
+  message: `its files cannot be read: ${reason}. A backup needs one server with intact files.`,
   fix: "Repair one of the hosts, and run the same command again.",
 }));

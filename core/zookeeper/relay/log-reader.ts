@@ -213,7 +213,6 @@ const EMPTY_READ: ReadResult = { transactions: [], end: { kind: "clean" } };
 
 const logGapProblem = defineProblem("live-log-gap", (where: string, last: bigint, found: string) => ({
   where,
-  found: `after ${formatZxid(last)}, ${found}`,
-  expected: "a log without a gap",
+  message: `the log has a gap: after ${formatZxid(last)} it has ${found}.`,
   fix: "The server has deleted older logs, or never had them. Run the same command again: it begins with a new snapshot.",
 }));

@@ -100,8 +100,8 @@ export function checkRelayCanCatchUp(where: string, writes: WriteRate, link: Lin
     {
       code: "live-cannot-catch-up",
       where,
-      found: "more writes than the link between this machine and the hosts carries",
-      expected: "for strategy live, a link that is faster than the source's log grows",
+      message:
+        "clients write more than the link between this machine and the hosts carries. A live move would never catch up.",
       fix: "Run Pulumi on a machine near the hosts, or when less is written. Or use strategy snapshot.",
     },
   ];

@@ -65,8 +65,7 @@ export class LeaderBehindError extends Refusal {
       {
         code: "live-leader-behind",
         where: leader,
-        found: `a leader that goes on after ${formatZxid(leaderAt)}`,
-        expected: `one that has ${formatZxid(after)}, as the ensemble that was followed so far`,
+        message: `this leader continues after ${formatZxid(leaderAt)}, although the ensemble had already reached ${formatZxid(after)}.`,
         fix: "Its data was replaced or restored. Begin again with a new snapshot of it.",
       },
     ]);

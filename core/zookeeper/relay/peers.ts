@@ -39,7 +39,8 @@ export const LEADER_SILENCE_TIMEOUT_MS = 60_000;
 
 export const leaderSilentProblem = defineProblem("live-leader-silent", (servers: readonly Server[]) => ({
   where: servers.map(({ name }) => name).join(", "),
-  found: `no reachable leader that committed a transaction for ${LEADER_SILENCE_TIMEOUT_MS / 1000} s`,
-  expected: "a quorum of these servers, and SSH access to the host of their leader",
+  message:
+    `no reachable leader has committed a transaction for ${LEADER_SILENCE_TIMEOUT_MS / 1000} s. ` +
+    "Replication needs a quorum of these servers, and SSH access to the host of their leader.",
   ...advise`Bring the hosts back, check the servers' logs, and run ${SAME_COMMAND} again.`,
 }));

@@ -35,10 +35,7 @@ export async function readLeaderTree(ensemble: Ensemble): Promise<ServedTree> {
   const found = await observeEnsemble(ensemble);
   const facts = found.servers.find(({ server }) => server.name === found.leader?.name);
   if (!facts)
-    throw new MigrationError(
-      "served-tree-without-leader",
-      "found no single leader, expected one to read the tree from",
-    );
+    throw new MigrationError("served-tree-without-leader", "there is no single leader to read the tree from");
   const leader = ensemble.server(facts.server.name);
   const quorum = findQuorumAddress(facts, await readMyid(leader.host, leader.directories.data));
   if (!quorum) return { leader, tree: undefined };

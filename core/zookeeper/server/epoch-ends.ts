@@ -44,8 +44,9 @@ async function hasLogged({ host, ensemble }: Server, zxid: bigint): Promise<bool
 
 const logMissingProblem = defineProblem("epoch-log-missing", (donor: string, voter: string, end: bigint) => ({
   where: donor,
-  found: `files that continue with a new epoch after ${formatZxid(end)}, although ${voter} has logged ${formatZxid(end + 1n)}`,
-  expected: "every transaction since the newest snapshot; a log has probably been deleted",
+  message:
+    `its files continue with a new epoch after ${formatZxid(end)}, although ${voter} has logged ` +
+    `${formatZxid(end + 1n)}. A log has probably been deleted.`,
   fix:
     `Do not just restart ZooKeeper on ${donor}: it would load these files and lose writes. Check that the other servers form a quorum, ` +
     `stop ZooKeeper on ${donor}, move its snapshots and logs aside, and start it, so that it copies the data from them. Then run the same command again.`,

@@ -36,8 +36,9 @@ export async function requireExpirySuspended(server: Server): Promise<void> {
     {
       code: "live-expiring-znodes",
       where: server.name,
-      found: "container or TTL znodes, and a server that would delete them by its own clock",
-      expected: "for strategy live, a start command that passes the variable _JAVA_OPTIONS on to the JVM",
+      message:
+        "this server would delete container or TTL znodes by its own clock while it replicates. " +
+        "Preventing that needs a start command that passes the variable _JAVA_OPTIONS on to the JVM.",
       fix: "Use strategy snapshot.",
     },
   ]);

@@ -91,9 +91,10 @@ export async function collectReloadWarnings({ servers, inContainers }: Ensemble)
 
 const noFirewallProblem = defineProblem("live-without-firewall", (where: string, reason: string) => ({
   where,
-  found: reason,
+  message:
+    `the host has no usable firewall: ${reason}. ` +
+    "A live move needs one to keep clients out of this server until the cutover.",
   because: `${where} has no usable firewall (${reason})`,
-  expected: "for strategy live, a firewall that keeps clients out of this server until the cutover",
   fix: "Install nftables or iptables there, or use strategy snapshot.",
 }));
 

@@ -34,7 +34,7 @@ export async function waitForLeader(ensemble: Ensemble): Promise<void> {
   if (!observation.done) {
     throw new MigrationError(
       "leader-not-elected",
-      `${observation.found} ${LEADER_TIMEOUT_MS / 1000} s after the start, expected a leader. Check the servers' logs for the reason.`,
+      `there is no leader ${LEADER_TIMEOUT_MS / 1000} s after the start (${observation.found}). Check the servers' logs for the reason.`,
     );
   }
 }

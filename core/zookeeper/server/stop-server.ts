@@ -87,7 +87,7 @@ export async function awaitStopCommand({ host, port }: Endpoint<Host>): Promise<
   if (!isStillRunning) return;
   throw new MigrationError(
     "stop-command-still-runs",
-    `${host.name}: found the stop command of the server on port ${port} still running; expected it to end within ` +
+    `${host.name}: the stop command of the server on port ${port} is still running after ` +
       `${STOP_TIMEOUT_SECONDS} s. The server was not started, because that command could stop it again. End the command on that host, ` +
       "and run the same command again.",
   );

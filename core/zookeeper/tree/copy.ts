@@ -89,8 +89,7 @@ async function checkRootsExist(from: TreeReader, roots: readonly string[]): Prom
     return {
       code: "tree-root-missing",
       where: `${from.namespace.name}: ${root}`,
-      found: stat ? "an ephemeral znode" : "no such znode",
-      expected: "the root of the tree to copy",
+      message: `this root of the tree to copy ${stat ? "is an ephemeral znode" : "does not exist"}.`,
       fix: "Look for the right path with `ls` in zkCli.sh, and mind the chroot.",
     };
   });

@@ -20,52 +20,61 @@ export class TreeAclError extends TreeStoppedError {}
 export const ADD_DIGEST_FIX =
   "Add the user:password of its owner or of `super` to strategy.digests, and run pulumi up.";
 
-/** Adds what was expected and what to do to a server's bare error code. Other errors are returned unchanged. */
+/** Adds the meaning and what to do to a server's bare error code. Other errors are returned unchanged. */
 export function explainKeeperError(namespace: Namespace, error: unknown): unknown {
   if (!(error instanceof KeeperError)) return error;
   const advice = ADVICE[error.keeperCode];
   if (!advice || error instanceof RequestTooLarge) return error;
+  const { code, explanation, fix } = advice;
   const where = `${namespace.name}, ${error.host}: ${error.path || "/"}`;
   const ErrorClass =
     error.keeperCode === Code.noAuth || error.keeperCode === Code.invalidAcl
       ? TreeAclError
       : TreeStoppedError;
-  return new ErrorClass({ where, found: `${error.codeName} to ${error.operation}`, ...advice }, error);
+  return new ErrorClass(
+    {
+      where,
+      message: `the server answered ${error.codeName} to ${error.operation}. ${explanation}`,
+      code,
+      fix,
+    },
+    error,
+  );
 }
 
-type Advice = Pick<Problem, "code" | "fix"> & { readonly expected: string };
+type Advice = Pick<Problem, "code" | "fix"> & { readonly explanation: string };
 
 export const UNKNOWN_SCHEME = {
   code: "tree-acl-scheme-unknown",
-  expected: "a server that knows the schemes of the copied ACLs",
+
   fix: "Configure the authentication provider (sasl, x509) on both ensembles, or remove these entries from the ACLs.",
 } as const;
 
 const ADVICE: Readonly<Record<number, Advice>> = {
   [Code.noAuth]: {
     code: "tree-access-denied",
-    expected: "the right to read, create, delete and administer every znode of the tree",
+    explanation: "The copy needs the right to read, create, delete and administer every znode of the tree.",
     fix: ADD_DIGEST_FIX,
   },
   [Code.nodeExists]: {
     code: "tree-znode-created",
-    expected: "nobody else to write into the copied tree",
+    explanation: "Somebody else writes into the copied tree.",
     fix: "Stop what writes there, and run it again: it copies only what differs.",
   },
   [Code.noNode]: {
     code: "tree-znode-deleted",
-    expected: "nobody else to delete from the copied tree",
+    explanation: "Somebody else deletes from the copied tree.",
     fix: "Stop what writes there, and run it again: it copies only what differs.",
   },
   [Code.notEmpty]: {
     code: "tree-child-created",
-    expected: "no new children below what is being removed",
+    explanation: "Somebody creates children below what is being removed.",
     fix: "Stop what writes there (a live client's ephemerals count too), and run it again.",
   },
-  [Code.invalidAcl]: UNKNOWN_SCHEME,
+  [Code.invalidAcl]: { ...UNKNOWN_SCHEME, explanation: "It does not know a scheme of the copied ACLs." },
   [Code.noChildrenForEphemerals]: {
     code: "tree-parent-ephemeral",
-    expected: "a persistent znode",
+    explanation: "The parent is an ephemeral znode.",
     fix: "It belongs to a live client of the target: end that client, and run it again.",
   },
 };

@@ -55,8 +55,7 @@ async function verifyDumpIntegrity(name: string, open: OpenDump): Promise<DumpCo
     {
       code: "dump-broken",
       where: name,
-      found,
-      expected: "a whole tree dump",
+      message: `this is not a whole tree dump (${found}).`,
       fix: "Take another copy of it; nothing was written.",
     },
   ]);
@@ -170,8 +169,9 @@ async function requireRootsAbsent(
     return {
       code: "dump-root-not-empty",
       where: `${writer.namespace.name}: ${toServerPath(writer.namespace, root)}`,
-      found: `a znode with ${stat.numChildren} children`,
-      expected: top ? "no children but /zookeeper" : "nothing there",
+      message:
+        `this znode exists already, with ${stat.numChildren} children. ` +
+        `A dump is loaded only where there is ${top ? "nothing but /zookeeper" : "nothing"}.`,
       fix: "Load the dump into an ensemble that does not have these znodes. They may be in use, so nothing was changed.",
     };
   });

@@ -49,11 +49,7 @@ export function createNamespace(options: NamespaceOptions): Namespace {
   const connect = async (): Promise<ZooKeeperClient> => {
     const reachable = servers.filter((server) => !unreachable.has(server));
     const server = reachable[turn++ % reachable.length];
-    if (!server)
-      throw new MigrationError(
-        "tree-without-servers",
-        `${name}: found no server to ask; expected at least one.`,
-      );
+    if (!server) throw new MigrationError("tree-without-servers", `${name}: there is no server to ask.`);
     try {
       return await server.connect(options.connect);
     } catch (error) {

@@ -27,21 +27,21 @@ export const WALK_OPTIONS: WalkOptions = { batch: 500, workers: 10 };
 
 /** @throws MigrationError for a root that is not a path, or that lies within another */
 export function validateRootPaths(namespace: Namespace, roots: readonly string[]): void {
-  const invalidRootError = (root: string, found: string, expected: string) =>
-    new MigrationError(
-      "tree-root-invalid",
-      `${namespace.name}: root ${root}: found ${found}; expected ${expected}.`,
-    );
+  const invalidRootError = (root: string, reason: string) =>
+    new MigrationError("tree-root-invalid", `${namespace.name}: root ${root}: ${reason}`);
   if (roots.length === 0)
-    throw invalidRootError("(none)", "no root", "at least one, such as /pegasus/onebox");
+    throw invalidRootError("(none)", "there is no root. Name at least one, such as /pegasus/onebox.");
   for (const root of roots) {
     if (!isValidZnodePath(root))
-      throw invalidRootError(root, "no path", "one such as /pegasus/onebox, without a slash at its end");
+      throw invalidRootError(
+        root,
+        "this is no path. Write it like /pegasus/onebox, without a slash at its end.",
+      );
     if (isReservedPath(namespace, root))
-      throw invalidRootError(root, "the server's own part of the tree", "one of the users'");
+      throw invalidRootError(root, "this is the server's own part of the tree. Name a path outside it.");
     const outer = roots.find((other) => other !== root && root.startsWith(other === "/" ? "/" : `${other}/`));
     if (outer || roots.indexOf(root) !== roots.lastIndexOf(root))
-      throw invalidRootError(root, `it within ${outer ?? root}, another root`, "roots apart from each other");
+      throw invalidRootError(root, `it lies within ${outer ?? root}, another root. Leave one of them out.`);
   }
 }
 

@@ -47,8 +47,8 @@ function maskedParentError(name: string, path: string): TreeAclError {
   return new TreeAclError({
     code: "tree-parent-acl-hidden",
     where: `${name}: ${path}`,
-    found: "an ACL with a digest that the server hides from us",
-    expected: "to read it, because the parents of the copied root are created with the ACLs they have",
+    message:
+      "its ACL has a digest that the server hides. The parents of the copied root must be created with the same ACLs.",
     fix: `${ADD_DIGEST_FIX} Or create the parents on the target.`,
   });
 }

@@ -24,8 +24,7 @@ export async function removeTree(namespace: Namespace, roots: readonly string[])
       {
         code: "tree-has-ephemerals",
         where: `${namespace.name}: ${roots.join(", ")}`,
-        found: `${ephemerals} ephemeral znodes of live clients`,
-        expected: "none below what is to be removed",
+        message: `the tree that is to be removed has ${ephemerals} ephemeral znodes of live clients.`,
         fix: "Stop those clients (`cons` lists them), and run it again.",
       },
     ]);

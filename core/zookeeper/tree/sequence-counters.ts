@@ -92,8 +92,8 @@ export function checkTemporaryNameIsFree(parent: string, children: readonly stri
   throw new TreeStoppedError({
     code: "tree-counter-name-taken",
     where: joinChildPath(parent, TEMPORARY_CHILD_NAME),
-    found: "a znode of this name",
-    expected: "the name to be free: the copy creates and deletes it to carry sequence counters",
+    message:
+      "a znode of this name exists. The copy must create and delete it, to carry the sequence counter.",
     fix: "Check that no application uses it. Delete it on both sides if none does, and run the same command again.",
   });
 }

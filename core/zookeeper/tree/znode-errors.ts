@@ -6,8 +6,8 @@ export function maskedAclError(namespace: Namespace, path: string): TreeAclError
   return new TreeAclError({
     code: "tree-acl-hidden",
     where: `${namespace.name}: ${toServerPath(namespace, path)}`,
-    found: "an ACL with a digest that the server hides from us",
-    expected: "to read it: the hidden one, written elsewhere, would lock its owner out",
+    message:
+      "its ACL has a digest that the server hides. Copied as it is shown, that ACL would lock its owner out.",
     fix: ADD_DIGEST_FIX,
   });
 }
@@ -38,7 +38,7 @@ export function unknownSchemeError(
   return new TreeAclError({
     ...UNKNOWN_SCHEME,
     where: `${namespace.name}: ${toServerPath(namespace, path)}`,
-    found: `an ACL of the scheme ${scheme}, for which ${side} has no provider`,
+    message: `its ACL has the scheme ${scheme}, for which ${side} has no provider.`,
   });
 }
 
@@ -46,8 +46,7 @@ export function ephemeralConflictError(namespace: Namespace, path: string): Tree
   return new TreeStoppedError({
     code: "tree-ephemeral-in-the-way",
     where: `${namespace.name}: ${toServerPath(namespace, path)}`,
-    found: "an ephemeral znode of a live client",
-    expected: "a persistent one, as it is on the other side, or none",
+    message: "an ephemeral znode of a live client is in the way of the copy.",
     fix: "Stop that client, and run it again.",
   });
 }
@@ -56,8 +55,7 @@ export function reservedPathError(namespace: Namespace, path: string): TreeStopp
   return new TreeStoppedError({
     code: "tree-path-reserved",
     where: `${namespace.name}: ${toServerPath(namespace, path)}`,
-    found: "data of the other side that would have to go to the server's own part of the tree",
-    expected: "a target for it outside /zookeeper",
+    message: "copied data would have to go to /zookeeper, which is the server's own part of the tree.",
     fix: "Choose another chroot for the target, or exclude it.",
   });
 }

@@ -46,7 +46,7 @@ test.each([{ path }, { url: `file://${path}` }])(
 
 test("refuses a URL that cannot be fetched or that returns a web page", async () => {
   expect(await checkDistribution({ url: `file://${path}.gone` })).toMatch(
-    /^zk1: distribution.url: found no download of .*curl/,
+    /^zk1: distribution.url: the download of .*curl/,
   );
   writeFileSync(join(directory, "login.html"), "<html>");
   expect(await checkDistribution({ url: `file://${directory}/login.html` })).toContain(

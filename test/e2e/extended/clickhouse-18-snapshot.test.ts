@@ -243,7 +243,7 @@ describe("after a move", () => {
     await waitForLabQuorum(scene.newEnsemble);
     const { failed } = await repointClickHouse(back);
     const stop = formatServiceCommand(another, "stop");
-    expect(failed).toContain("zk-new1, zk-new2, zk-new3: found the ensemble serving");
+    expect(failed).toContain("zk-new1, zk-new2, zk-new3: the ensemble is serving");
     expect(failed).toContain(`; ${stop}; then run the same command again`);
     expect(await readPauseAndResumeLog()).toEqual(["pause"]);
 

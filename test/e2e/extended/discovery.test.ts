@@ -195,7 +195,7 @@ test.each(["drop", "reject with tcp reset"])(
     );
     const { refused } = await runPreview(buildArgsWithMinimalSource(SCRIPT_COMMANDS));
     expect(refused).toMatch(
-      new RegExp(`zk-new1[^:]*: found no connection to ${scene.newEnsemble[1]!.address}:4181`),
+      new RegExp(`zk-new1[^:]*: there is no connection to ${scene.newEnsemble[1]!.address}:4181`),
     );
   },
 );

@@ -40,7 +40,9 @@ test.each([
 ])("the preview reports a host that is unfit because of %s", async (words, setUp, tearDown) => {
   await scene.runOnHost("zk-new2", setUp);
   const { refused } = await runPreview(buildRawArgs()).finally(() => scene.runOnHost("zk-new2", tearDown));
-  expect(refused).toMatch(new RegExp(`^zk-new2: found .*${words}.*\\[host-unfit\\]$`));
+  expect(refused).toMatch(
+    new RegExp(`^zk-new2: a server cannot run and write with .*${words}.*\\[host-unfit\\]$`),
+  );
 });
 
 test("a migration and a rollback survive a strict umask, a watchdog, dropped large packets, ACLs, a quota and stopped fetches", async () => {

@@ -78,7 +78,7 @@ test("a stop command that also ends another service is refused, after the follow
   for (const { name } of scene.lab.oldEnsemble) await scene.runOnHost(name, startNeighbour);
   await installCommands({ stop: `pkill -x neighbour; ${String(scene.buildRawArgs().source["stop"])}` });
   const { failed } = await expectFailureBeforePause();
-  expect(failed).toMatch(/source.stop on zk-old\d: found that neighbour \(pid \d+\) ended/);
+  expect(failed).toMatch(/source.stop on zk-old\d: neighbour \(pid \d+\) ended/);
   expect(await countServingSourceServers()).toBe(3);
 });
 

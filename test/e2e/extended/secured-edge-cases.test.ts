@@ -181,9 +181,7 @@ describe("Kerberos", () => {
     );
     await scene.installTarget(args.target);
     const { failed, output } = await scene.up(args);
-    expect(failed).toMatch(
-      /zk-new2: found that a client cannot log in: .*Checksum failed.*\[login-trial-failed\]/,
-    );
+    expect(failed).toMatch(/zk-new2: a client cannot log in: .*Checksum failed.*\[login-trial-failed\]/);
     expect(output).not.toContain("WRITES PAUSED");
   });
 

@@ -87,7 +87,7 @@ export const MIGRATION_FAULTS: FaultScenarios = {
     );
     // A move by snapshot copies the files of one leader, whereas a live move can follow the next one.
     if (scene.strategy === "snapshot") {
-      expect(result.failed).toContain(`${leader} in the lead, as when the move was planned`);
+      expect(result.failed).toContain(`${leader}: this server led when the move was planned`);
       expect(result.failed).toContain("the source serves again, untouched");
       expect(result.output).not.toContain("freeze the");
     } else expectSuccessOrActionableError(result, leader);

@@ -284,7 +284,7 @@ describe("ClickHouse", () => {
     await scene.runOnHost("ck2", 'ip route add unreachable "$1"', address);
     const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
     await scene.runOnHost("ck2", 'ip route del unreachable "$1"', address);
-    expect(output).toContain(`ck2: found no connection to ${address}:2181: No route to host`);
+    expect(output).toContain(`ck2: there is no connection to ${address}:2181: No route to host`);
     expect(extractErrorCodes(output)).toContain("consumer-cannot-reach-target");
   });
 

@@ -170,7 +170,7 @@ test("a log that is missing at the end of an epoch is noticed in the other serve
   const { failed } = await scene.migrate();
 
   expect(failed).toMatch(
-    new RegExp(`${leader}: found files that continue with a new epoch.*\\[epoch-log-missing\\]`, "s"),
+    new RegExp(`${leader}: its files continue with a new epoch.*\\[epoch-log-missing\\]`, "s"),
   );
   await expectSourceServes(before);
 });
@@ -251,8 +251,8 @@ describe("a znode above the default jute.maxbuffer", () => {
 
   test("is refused until the target's limit is raised, and then migrates", async () => {
     const refused = await scene.migrate();
-    expect(refused.failed).toContain(`/big: found a znode of ${BIG_ZNODE_BYTES} bytes`);
-    expect(refused.failed).toContain("less than jute.maxbuffer of zk-new1,zk-new2,zk-new3");
+    expect(refused.failed).toContain(`/big: a znode of ${BIG_ZNODE_BYTES} bytes`);
+    expect(refused.failed).toContain("exceeds the jute.maxbuffer of zk-new1,zk-new2,zk-new3");
     expect(refused.failed).toContain("-Djute.maxbuffer=4194304");
     expect(refused.failed).toContain("the source serves again, untouched");
 
@@ -286,8 +286,8 @@ test("a rollback to 3.4 needs makeZnodesPersistent to make TTL and container zno
   await client.close();
 
   const refused = await scene.moveBack(args);
-  expect(refused.failed).toContain("found 1 container znode to load, for example /box");
-  expect(refused.failed).toContain("found 1 TTL znode to load, for example /lease");
+  expect(refused.failed).toContain("has 1 container znode, for example /box");
+  expect(refused.failed).toContain("has 1 TTL znode, for example /lease");
   expect(refused.failed).toContain("makeZnodesPersistent: true");
   expect(refused.failed).toContain("the target still serves, with all its data");
   expect(Object.keys(await readTree(getTargetConnectString()))).toContain("/kept");

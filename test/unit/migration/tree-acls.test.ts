@@ -90,13 +90,8 @@ test("containers and TTL znodes are refused unless they may become persistent", 
 });
 
 test.each([
-  ["an ACL", maskedAclError, OWNER, "/app/a: found an ACL"],
-  [
-    "a client, before it has come to a hidden ACL",
-    ephemeralConflictError,
-    undefined,
-    "/app/locked: found an ACL",
-  ],
+  ["an ACL", maskedAclError, OWNER, "/app/a: its ACL"],
+  ["a client, before it has come to a hidden ACL", ephemeralConflictError, undefined, "/app/locked: its ACL"],
   ["a client", ephemeralConflictError, OWNER, "goes on"],
 ])("the first copy is stopped by %s", async (_what, refuse, digests, outcome) => {
   mockSurvey = { ...NOTHING_FOUND, emptySide: OLD.join() };

@@ -112,8 +112,7 @@ function buildStandaloneRefusal(server: string): Refusal {
     {
       code: "live-cannot-join",
       where: server,
-      found: "a standalone server",
-      expected: "an ensemble whose leader takes observers",
+      message: "this is a standalone server. A live move needs an ensemble whose leader takes observers.",
       fix: "Use strategy snapshot.",
     },
   ]);

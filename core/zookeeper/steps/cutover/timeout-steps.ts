@@ -37,8 +37,7 @@ export const restoreTimeouts = defineMoveStep({
 
 const timeoutsNotRestoredProblem = defineProblem("live-timeouts-not-restored", (servers: string) => ({
   where: servers,
-  found: `no leader that confirmed the sessions' timeouts within ${RESTORE_TIMEOUT_MS / 1000} s`,
-  expected: "an ensemble that commits the relay's requests",
+  message: `no leader has confirmed the sessions' timeouts within ${RESTORE_TIMEOUT_MS / 1000} s.`,
   fix: "Look at `srvr` and the log of each of these servers, and run the same command again.",
 }));
 

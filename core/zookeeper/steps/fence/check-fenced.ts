@@ -45,7 +45,7 @@ export const checkFenced = defineEnsembleStep({
     const supervisors = await formatSupervisorStopHints(ensemble);
     throw new DecisionRequiredError(
       "fenced-ensemble-serves",
-      `${formatServers(ensemble)}: found the ensemble serving, expected it stopped since the fence: somebody has enabled its ` +
+      `${formatServers(ensemble)}: the ensemble is serving, although it was fenced: somebody has enabled its ` +
         `servers again. ${supervisors}${formatStopInstructions(ensemble)} What clients have written there since is not on the ` +
         `${to}. It stays in the files on those hosts.`,
     );

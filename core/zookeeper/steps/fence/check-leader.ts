@@ -63,8 +63,7 @@ export const checkLeader = defineServerStep({
       {
         code: "leader-changed",
         where: name,
-        found,
-        expected: `${name} in the lead, as when the move was planned: its files are taken`,
+        message: `this server led when the move was planned, but no longer does (${found}). The plan copies its files.`,
         fix: "Run the same command again: it plans the move from the server that leads then.",
       },
     ]);

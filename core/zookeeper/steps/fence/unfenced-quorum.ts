@@ -28,7 +28,8 @@ export async function checkNoUnfencedQuorum(
 
 export const unfencedQuorumProblem = defineProblem("unfenced-quorum-runs", (names: readonly string[]) => ({
   where: names.join(", "),
-  found: "a quorum of hosts that are up, but on which we cannot stop and disable the servers",
-  expected: "no quorum there, because both ensembles would accept writes",
+  message:
+    "these hosts are up and form a quorum, but their servers cannot be stopped and disabled. " +
+    "Both ensembles would accept writes.",
   ...advise`Restore ${repair(names, "SSH access")} to these hosts, and run ${SAME_COMMAND} again. ${OR}Or switch them off first.`,
 }));

@@ -78,8 +78,8 @@ async function requireTargetHasData({
 
 const targetDownProblem = defineProblem("target-down-before-cleanup", (target: Ensemble) => ({
   where: formatServers(target),
-  found: "no server of the target that serves",
-  expected: "a target that serves the migrated data, before the source's data is deleted",
+  message:
+    "no server of the target serves. The source's data is deleted only while the target serves the migrated data.",
   ...advise`Bring ${repair(listServerNames(target), "its servers")} back, and run ${SAME_COMMAND} again.`,
 }));
 

@@ -69,8 +69,9 @@ async function checkMarkIgnored({ name, host }: Server): Promise<Problem[]> {
     {
       code: "forwarding-mark-compared",
       where: name,
-      found: `the firewall rule \`${rule}\``,
-      expected: `for forwardClientPort, no input rule that tells the mark ${PROXIED_MARK} from none, because it could admit forwarded clients that it keeps out now`,
+      message:
+        `the firewall rule \`${rule}\` tells the mark ${PROXIED_MARK} from none. ` +
+        "With forwardClientPort, it could admit clients that it keeps out now.",
       fix: "Compare only the bits that the host uses, with a mask. Or repoint every client as a consumer.",
     },
   ];
@@ -90,9 +91,9 @@ async function checkNoBridgedPeers(
   return bridged.slice(0, 1).map(({ peer, bridge }) => ({
     code: "forwarding-through-bridge",
     where: name,
-    found: `that ${peer} reaches it through the bridge ${bridge}, whose frames pass the IP firewall`,
-    expected:
-      "for forwardClientPort, nftables, because iptables cannot hand such a client's packets to a proxy",
+    message:
+      `${peer} reaches this host through the bridge ${bridge}, whose frames pass the IP firewall. ` +
+      "Only nftables can forward such a client, and iptables cannot.",
     fix: "Install nftables there, which needs Linux 4.19. Or give a container on that host only the other hosts' addresses, or the host's network. Or set the sysctl net.bridge.bridge-nf-call-iptables=0, if nothing there needs it.",
   }));
 }
@@ -119,8 +120,9 @@ async function testForwardedPort(
       {
         code: "forwarding-blocked",
         where: name,
-        found: `no connection to ${forwarding.toAddress}:${toPort}: ${reason}`,
-        expected: "for forwardClientPort, that its proxy can connect there, as the user nobody",
+        message:
+          `there is no connection to ${forwarding.toAddress}:${toPort}: ${reason}. ` +
+          "With forwardClientPort, a proxy connects there as the user nobody.",
         fix: `Let the firewall of ${forwarding.toAddress} admit ${name} to port ${toPort}, and allow that connection in the outgoing rules of ${name}.`,
       },
     ];
@@ -131,16 +133,18 @@ async function testForwardedPort(
 
 const cannotForwardProblem = defineProblem("forwarding-not-possible", (where: string, reason: string) => ({
   where,
-  found: `that it cannot forward a port: ${reason}`,
-  expected:
-    "for forwardClientPort, Python or Perl, nftables or iptables, a kernel with TPROXY, and a firewall that accepts loopback connections",
+  message:
+    `this host cannot forward a port: ${reason}. ` +
+    "Forwarding needs Python or Perl, nftables or iptables, a kernel with TPROXY, and a firewall that accepts " +
+    "loopback connections.",
   fix: "Provide what is missing. Or repoint every client as a consumer.",
 }));
 
 const cannotListenProblem = defineProblem("forwarding-not-testable", (where: string) => ({
   where,
-  found: "neither perl nor python",
-  expected: "for forwardClientPort, one of them, to accept a trial connection while ZooKeeper is stopped",
+  message:
+    "this host has neither perl nor python. Forwarding needs one of them to accept a trial connection while " +
+    "ZooKeeper is stopped.",
   fix: "Install one. Or set forwardClientPort: false, and repoint every client as a consumer.",
 }));
 

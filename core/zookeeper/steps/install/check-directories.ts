@@ -100,8 +100,7 @@ export function checkLogDirUnchanged(
 
 const logDirUnsetProblem = defineProblem("log-directory-unset", (installed: string, fallback: string) => ({
   where: "logDir",
-  found: `nothing, for installed servers that log to ${installed}`,
-  expected: `a directory, because the default is ${fallback}`,
+  message: `this is not set, but the installed servers log to ${installed}, and the default is ${fallback}.`,
   fix: `Set logDir: ${installed} to keep it, or logDir: ${fallback} to change it with a rolling restart.`,
 }));
 

@@ -65,8 +65,7 @@ async function checkArchiveUrl(release: Release, url: string, host: Host): Promi
     {
       code: "release-url-fails",
       where: `${host.name}: distribution.url`,
-      found: `no download of ${url}: ${error ?? "an empty answer"}`,
-      expected: "a URL that each new host can fetch",
+      message: `the download of ${url} has failed: ${error ?? "an empty answer"}. Each new host must be able to fetch it.`,
       fix: "Correct it. Or fetch the release yourself, and name the file in distribution.path.",
     },
   ];

@@ -35,8 +35,7 @@ const runningButUnreachableProblem = defineProblem(
   "running-host-unreachable",
   ({ name }: Server, seenBy: readonly string[]) => ({
     where: name,
-    found: `cannot connect over SSH, though its server runs, as ${seenBy.join(" and ")} can see`,
-    expected: "a host that we can reach over SSH, or one that is gone for good",
+    message: `there is no SSH connection to this host, though its server runs, as ${seenBy.join(" and ")} can see.`,
     fix: "Fix the SSH connection to it, and run the same command again. Nothing was changed.",
   }),
 );

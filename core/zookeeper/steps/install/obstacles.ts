@@ -28,8 +28,7 @@ export function toObstacleProblems(where: string, obstacles: readonly string[]):
     return {
       code: "host-unfit",
       where,
-      found: what,
-      expected: "a host on which a server can run and write",
+      message: `a server cannot run and write with ${what}.`,
       fix,
     };
   });

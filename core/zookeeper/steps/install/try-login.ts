@@ -91,8 +91,9 @@ export const tryLogin = defineInstallStep({
       {
         code: "login-trial-failed",
         where: host.name,
-        found: `that a client cannot log in: ${errors.join("; ") || `no identity of ${client.schemes.join(" and ")}`}`,
-        expected: "a login with this host's own keytab, password or certificate",
+        message:
+          `a client cannot log in: ${errors.join("; ") || `no identity of ${client.schemes.join(" and ")}`}. ` +
+          "The trial used this host's own keytab, password or certificate.",
         fix: `Check that ${installed.runAs} can read the files, and that authProvider.* is set. With Kerberos: the KDC, the clock, and whether the keytab is current.`,
       },
     ]);

@@ -153,8 +153,7 @@ const consumerCannotReachProblem = defineProblem(
   "consumer-cannot-reach-target",
   (where: string, failedDials: FailedDials) => ({
     where,
-    found: formatFailedDials(failedDials),
-    expected: "a connection to every server of the target: the consumer will use these names or addresses",
+    message: `there is ${formatFailedDials(failedDials)}. The consumer will use these addresses of the target.`,
     fix: `Correct the target's hosts.*.address, or open the port for this host (firewall, security group). ${OPEN_PORT_ADVICE}`,
   }),
 );
@@ -163,8 +162,9 @@ const peerPortsClosedProblem = defineProblem(
   "peer-ports-closed",
   (where: string, failedDials: FailedDials) => ({
     where,
-    found: formatFailedDials(failedDials),
-    expected: "peerPort and electionPort open between all new hosts, or they cannot keep a quorum",
+    message:
+      `there is ${formatFailedDials(failedDials)}. ` +
+      "The new hosts cannot keep a quorum unless peerPort and electionPort are open between all of them.",
     fix: `Correct hosts.*.address, or open both for the other new hosts (firewall, security group). ${OPEN_PORT_ADVICE}`,
   }),
 );
@@ -173,8 +173,7 @@ const ownPortsClosedProblem = defineProblem(
   "own-ports-closed",
   (where: string, failedDials: FailedDials) => ({
     where,
-    found: formatFailedDials(failedDials),
-    expected: "that the host reaches its own ports at its address, through sshd",
+    message: `there is ${formatFailedDials(failedDials)}. The host must reach its own ports at its address, through sshd.`,
     fix: `Correct hosts.${where}.address, open the ports, or allow them in sshd_config (AllowTcpForwarding, PermitOpen).`,
   }),
 );

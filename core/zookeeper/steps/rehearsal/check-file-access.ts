@@ -59,8 +59,9 @@ const filesUnreadableProblem = defineProblem(
   "rollback-files-unreadable",
   (host: string, { directory, owner, user }: DeniedAccess) => ({
     where: `${host}:${directory}`,
-    found: `a server that runs as ${user} and cannot use files that belong to ${owner}`,
-    expected: "a server that can use the files of a rollback, which get the owner of its newest data file",
+    message:
+      `the server runs as ${user}, and cannot use files that belong to ${owner}. ` +
+      "The files of a rollback would get that owner, from its newest data file.",
     fix: `Run chown -R ${user} on its dataDir and dataLogDir, and run the same command again.`,
   }),
 );

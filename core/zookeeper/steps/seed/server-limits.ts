@@ -93,8 +93,9 @@ function checkRecordSize(
     {
       code: "znode-too-large",
       where: path,
-      found: `${what} of ${bytes} bytes, which needs up to ${needed} with its path and stat`,
-      expected: `less than jute.maxbuffer of ${where}, which are to load it (${limits.juteMaxBuffer})`,
+      message:
+        `${what} of ${bytes} bytes needs up to ${needed} with its path and stat. ` +
+        `That exceeds the jute.maxbuffer of ${where} (${limits.juteMaxBuffer}), which must load it.`,
       fix:
         `Start them with -Djute.maxbuffer=${2 ** Math.ceil(Math.log2(needed))} (in the target's jvm.flags; ` +
         "it has no effect in zoo.cfg), or make the znode smaller.",
@@ -114,8 +115,9 @@ function checkUnsupportedKinds(
     .map(([, name, { count, paths }]) => ({
       code: "znode-kind-unsupported",
       where,
-      found: `${count} ${name} znode${count === 1 ? "" : "s"} to load, for example ${paths.join(", ")}`,
-      expected: "only kinds that these servers keep: they would delete them as they start",
+      message:
+        `the data has ${count} ${name} znode${count === 1 ? "" : "s"}, for example ${paths.join(", ")}. ` +
+        "These servers would delete such znodes as they start.",
       fix:
         (limits.containers ? "Set extendedTypesEnabled=true there, or " : "") +
         "stop the applications that own these znodes and let them clean up, or accept that they become persistent and are never deleted automatically: makeZnodesPersistent: true, then pulumi up.",
@@ -133,8 +135,9 @@ export function checkNoIpAcls(where: string, { aclSchemes }: TreeSummary): Probl
     {
       code: "forwarding-ip-acl",
       where,
-      found: `${found.count} znodes with an ip: ACL, for example ${found.paths[0] || "/"}`,
-      expected: "for forwardClientPort, none: every forwarded client has the address of an old host",
+      message:
+        `there are ${found.count} znodes with an ip: ACL, for example ${found.paths[0] || "/"}. ` +
+        "With forwardClientPort, every forwarded client would have the address of an old host.",
       fix: "Replace these ACLs by digest ones. Or set forwardClientPort: false, and repoint every client as a consumer.",
     },
   ];

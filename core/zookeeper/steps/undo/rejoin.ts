@@ -74,8 +74,7 @@ const tooFewServingProblem = defineProblem(
   "rejoin-servers-not-serving",
   (names: readonly string[], found: string, needed: number) => ({
     where: names.join(", "),
-    found,
-    expected: `at least ${needed} of them serving, so that a server without data can sync`,
+    message: `fewer than ${needed} of these servers serve (${found}). A server without data cannot sync from them.`,
     ...advise`Check the logs of these servers, ${repair(names, "start those that are down")}, and run ${SAME_COMMAND} again.`,
   }),
 );

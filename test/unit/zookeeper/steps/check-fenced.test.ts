@@ -46,7 +46,7 @@ test("in a migration, advises stopping the source again", async () => {
   const forward = await applyStepAndGetErrorMessage(
     checkFencedStep(buildEnsembleForSide("source"), undefined),
   );
-  expect(forward).toContain("zk-new1, zk-new2, zk-new3: found the ensemble serving");
+  expect(forward).toContain("zk-new1, zk-new2, zk-new3: the ensemble is serving");
   expect(forward).toContain("Stop it again");
 });
 

@@ -57,7 +57,7 @@ test("the refusal lists each server's answer, and says that running the command 
   await expect(
     handler.apply(buildContextWithServerStates("leader", "follower", "unreachable")),
   ).rejects.toThrow(
-    "zk2: found zk1 leader 3.4.14, zk2 follower 3.4.14, zk3 is out of reach; expected zk2 in the lead, as when the move was " +
-      "planned: its files are taken. Run the same command again: it plans the move from the server that leads then.",
+    "zk2: this server led when the move was planned, but no longer does (zk1 leader 3.4.14, zk2 follower 3.4.14, " +
+      "zk3 is out of reach). The plan copies its files. Run the same command again: it plans the move from the server that leads then.",
   );
 });

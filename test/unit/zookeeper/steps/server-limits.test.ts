@@ -1,4 +1,5 @@
 /** Tests which data a destination of a given version could not load, or would delete at start. */
+import { formatFinding } from "../../../../core/engine/errors";
 import { summarizeSnapshot } from "../../../../core/zookeeper/protocol/files/rewrite-snapshot";
 import { toEnsemble } from "../../../../core/zookeeper/server/build-ensemble";
 import { checkTreeLoadable, getServerLimits } from "../../../../core/zookeeper/steps/seed/server-limits";
@@ -16,8 +17,8 @@ const getLimitsForVersion = (version: string | undefined, makesPersistent = fals
   );
 
 test.each([
-  ["3.4.14", ["2 container znodes to load, for example /app/container, /app/container2"]],
-  [undefined, ["2 container znodes to load, for example /app/container, /app/container2"]],
+  ["3.4.14", ["the data has 2 container znodes, for example /app/container, /app/container2"]],
+  [undefined, ["the data has 2 container znodes, for example /app/container, /app/container2"]],
   ["3.5.9", []],
   ["3.10.0", []],
 ])(
@@ -25,7 +26,7 @@ test.each([
   async (version, found) => {
     const { summary } = await summarizeSnapshot("s", streamRecordedSnapshot("3.9.3-gz", "snapshot.2e.gz"));
     const problems = checkTreeLoadable("zk-old1", getLimitsForVersion(version), summary);
-    expect(problems.map((problem) => problem.found)).toEqual(found);
+    expect(problems.map(formatFinding)).toEqual(found);
     expect(checkTreeLoadable("zk-old1", getLimitsForVersion(version, true), summary)).toEqual([]);
   },
 );
