@@ -335,9 +335,9 @@ export interface Ensemble {
    */
   readonly takeOverFrom?: string;
   /**
-   * Whether the servers may be started although a majority of them has lost its data; applies until one pulumi up succeeds.
+   * The tokens that refusals have printed, each of which accepts only the loss that its refusal names.
    */
-  readonly acceptEmptyMajority?: boolean;
+  readonly acceptLoss?: (string)[] | string;
   /**
    * A backup to restore; it applies once, and may stay in the configuration afterwards. Example: `{ path: monday.snapshot, sha256: … }`.
    */
@@ -373,10 +373,6 @@ export interface ExistingEnsemble {
    * The command that stops a server on its own host, or one for each host by its short name (derived from its supervisor by default). Example: `/opt/zookeeper/bin/zkServer.sh stop`.
    */
   readonly stop?: string | Readonly<Record<string, string>>;
-  /**
-   * Whether the servers may be started although a majority of them has lost its data; applies until one pulumi up succeeds.
-   */
-  readonly acceptEmptyMajority?: boolean;
 }
 
 export interface MigrationStrategyTree {
@@ -815,10 +811,9 @@ export interface Migration {
    */
   readonly sourceRetired?: boolean;
   /**
-   * Whether a rollback may proceed even if it loses data; applies until one pulumi up succeeds.
-   * @default false
+   * The tokens that refusals have printed, each of which accepts only the loss that its refusal names.
    */
-  readonly acceptDataLoss?: boolean;
+  readonly acceptLoss?: (string)[] | string;
   /**
    * Whether container and TTL znodes that a move cannot keep as such may become persistent, and are then never deleted automatically.
    * @default false

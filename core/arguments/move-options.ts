@@ -5,6 +5,7 @@
 import { z } from "zod";
 import { formatAlternatives } from "./describe";
 import { secretText } from "./fields";
+import { describeRemovedConsent, lossTokensSchema } from "./loss-tokens";
 
 const treeRoot = z.string().regex(/^(\/[^/\0\n]+)+$/, "a path such as /pegasus/onebox, not / itself");
 
@@ -57,10 +58,7 @@ export const moveOptionsSchema = z.strictObject({
     .describe(
       "whether the old hosts that cannot be reached are gone for good, so that finalized leaves them out",
     ),
-  acceptDataLoss: z
-    .boolean()
-    .default(false)
-    .describe("whether a rollback may proceed even if it loses data; applies until one pulumi up succeeds"),
+  acceptLoss: lossTokensSchema.meta({ supersedes: describeRemovedConsent("acceptDataLoss", "acceptLoss") }),
   makeZnodesPersistent: z
     .boolean()
     .default(false)

@@ -8,7 +8,7 @@
 import { existsSync } from "node:fs";
 import { isMap } from "../arguments/schema-lookup";
 import type { ActiveSide } from "../engine/operation";
-import { getSelfUrn, type Properties } from "../resources/lifecycle";
+import { getSelfUrn, omitRemovedArguments, type Properties } from "../resources/lifecycle";
 import { dropMissingKeyFiles, replaceOperatorSettings } from "../resources/operator-settings";
 import { resolveLocalPath } from "../host/local-path";
 import { readConfiguration, stackSchema, toPortableArguments } from "./configuration";
@@ -28,7 +28,7 @@ export function applyCurrentSettings(kind: ResourceKind, stored: Properties): Pr
   const config = readStackConfig(stored, readDecryptedConfig);
   const configuration = config && readConfiguration(config.texts);
   const usable = createLoginCompleter()(
-    dropMissingKeyFiles(stored, (path) => existsSync(resolveLocalPath(path))),
+    dropMissingKeyFiles(omitRemovedArguments(stored), (path) => existsSync(resolveLocalPath(path))),
     configuration ? toPortableArguments(configuration) : {},
   );
   if (!configuration) return usable;

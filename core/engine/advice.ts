@@ -3,7 +3,7 @@
  * RunFailedError} names the command to run. docs/internals/recovery-advice.md lists each piece of advice with the test that follows it.
  */
 import { MigrationError, type ErrorCode } from "./errors";
-import { activate, advise, setting, UP, type Advice } from "./remedy";
+import { activate, type Advice } from "./remedy";
 import type { ActiveSide } from "./operation";
 
 /** The outermost error of a failed run. Its message gives the cause, the current state and what to do next. */
@@ -37,10 +37,4 @@ export function getOppositeSide(side: ActiveSide): ActiveSide {
 /** Returns the text of {@link activate}. */
 export function formatActivateCommand(side: ActiveSide): string {
   return activate(side).fix;
-}
-
-/** Explains how to force the undo of a move to `to` when clients may already have written to that side. */
-export function adviseDataLoss(to: ActiveSide): Advice {
-  return advise`set ${setting("acceptDataLoss", true)} and ${setting("active", getOppositeSide(to))}, and run ${UP}.
-    What clients have written on the ${to} then stays only in the files on its hosts. Remove acceptDataLoss afterwards.`;
 }

@@ -12,8 +12,6 @@ export interface Execution<Runtime> {
   readonly handlers: Handlers<Runtime>;
   readonly runtime: Runtime;
   readonly progress: Progress;
-  /** See {@link HandlerContext.acceptsDataLoss}. With it, an undo continues even if a guard objects. */
-  readonly acceptsDataLoss?: () => Promise<boolean>;
   /** See `cancellation.ts`. @default never */
   readonly cancelled?: AbortSignal;
 }
@@ -30,7 +28,6 @@ export function createHandlerContext<Runtime>(
     run: execution.journal.run,
     applied: false,
     cancelled: execution.cancelled,
-    acceptsDataLoss: execution.acceptsDataLoss,
     result(stepId) {
       const result = results.get(stepId);
       if (!result) throw new Error(`step "${step.id}" needs the result of "${stepId}", which has none`);

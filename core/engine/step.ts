@@ -203,8 +203,6 @@ export interface HandlerContext<Runtime> {
   log(line: string): void;
   /** Aborted once the operator has asked to stop. A step that begins the write pause checks it last. @default never */
   readonly cancelled?: AbortSignal;
-  /** Whether the user's consent covers what is lost by now. A loss can grow while a run is undone. @default no consent */
-  readonly acceptsDataLoss?: () => Promise<boolean>;
 }
 
 /** Implements one kind of step. */

@@ -59,9 +59,7 @@ export async function undoRun<Runtime>(
   await execution.journal.write([{ event: "end", outcome: "undone" }]);
 }
 
-/**
- * Runs the undo of every guard step ({@link Step.guardsUndo}), and throws if one objects, unless data loss is accepted.
- */
+/** Runs the undo of every guard step ({@link Step.guardsUndo}), and throws if one objects. */
 export async function runUndoGuards<Runtime>(
   run: Run,
   execution: Omit<Execution<Runtime>, "plan">,
@@ -77,12 +75,8 @@ export async function runUndoGuards<Runtime>(
       emitStepEvent(progress, { step, state: "undone", plan: run.plan, seconds: getSecondsSince(startedAt) });
       passed.push({ event: "undone", step: step.id });
     } catch (error) {
-      if (!(error instanceof MigrationError) || !(await execution.acceptsDataLoss?.())) {
-        if (error instanceof CannotUndo) await journal.write([{ event: "kept", because: error.message }]);
-        throw error;
-      }
-      progress.log(`${step.host}  continuing because acceptDataLoss is set, despite: ${error.message}`);
-      passed.push({ event: "undone", step: step.id, lossAccepted: true });
+      if (error instanceof CannotUndo) await journal.write([{ event: "kept", because: error.message }]);
+      throw error;
     }
   }
   await journal.write(passed);

@@ -48,7 +48,6 @@ config:
     start: /opt/zookeeper/bin/zkServer.sh start # needed unless a unit, a supervisor or a container runs the servers
     stop: /opt/zookeeper/bin/zkServer.sh stop # either may also be a map, with a command for each host's short name
     lost: {} # members whose hosts are dead, such as { zk-old4: 192.0.2.14 }; see docs/concepts/discovery.md
-    acceptEmptyMajority: false # `true`: an undo or a rollback starts the servers although most have lost their data
 
   # The new ensemble, which the stack installs.
   pulumi-zookeeper:target:
@@ -87,7 +86,7 @@ config:
     startsWithData: false # `true`: the servers stay stopped until they are seeded; the default with `strategy: live`
     removeData: false # `true`: `pulumi destroy` also removes the new ensemble's data
     takeOverFrom: pulumi-zookeeper/production # a lost stack whose ensemble this one adopts; none by default. See docs/guides/teams-and-ci.md
-    acceptEmptyMajority: false # `true`: start the servers although most have lost their data; see docs/guides/backup.md
+    acceptLoss: [] # the tokens that refusals print if most servers have lost their data; see docs/guides/backup.md
     restoreFrom: # a backup to restore, once; refused until a migration is finalized. See docs/guides/backup.md
       path: monday.snapshot # on the machine that runs Pulumi
       sha256: "0000000000000000000000000000000000000000000000000000000000000000" # as `pulumi-zookeeper backup` has printed it
@@ -209,7 +208,7 @@ config:
     rehearseRollback: true # `false`: no source follower is restarted before the move, so `source.start` stays untested
     acceptForeignClients: false # `true`: undeclared clients may be disconnected
     makeZnodesPersistent: false # `true`: container and TTL znodes that cannot be kept as such become persistent
-    acceptDataLoss: false # `true`: roll back even if something is lost; the message says what
+    acceptLoss: [] # the tokens that refusals print, each for one loss; see docs/guides/rollback.md
     cleanUpSource: false # `true`: `finalized` also removes the old ensemble's data
     sourceRetired: false # `true`: `finalized` leaves out the old hosts that cannot be reached
 

@@ -164,7 +164,6 @@ export async function seedEnsemble(from: Ensemble, to: Ensemble, containers: boo
     juteMaxBuffer: DEFAULT_JUTE_MAX_BUFFER,
     extendedTypes: false,
     containers,
-    acceptDataLoss: false,
   };
   const donor = (await from.leader()).server;
   const { lastZxid } = await mergeAndDistribute(

@@ -39,6 +39,7 @@ export class FakeRuntime implements RuntimeContext {
   withArguments(args: Partial<Arguments>): this {
     this.args = { ...this.args, ...args };
     this.options = this.args.options;
+    this.consent = this.args.consent;
     return this;
   }
 
@@ -46,6 +47,7 @@ export class FakeRuntime implements RuntimeContext {
   expectForwarding: Arguments["expectForwarding"] = () => this.args.expectForwarding();
   installed: Arguments["installed"] = () => this.args.installed();
   options = this.args.options;
+  consent = this.args.consent;
   consumer: Arguments["consumer"] = (name) => this.args.consumer(name);
   consumerHosts: Arguments["consumerHosts"] = () => this.args.consumerHosts();
   verifyCommands: Arguments["verifyCommands"] = (name) => this.args.verifyCommands(name);

@@ -87,11 +87,11 @@ export async function predictResumeFailure(
   return [...formatFaultWarning(faults.flat()), ...reasons.flat().map(formatExpectedFailure)];
 }
 
-/** @param options.restartsOnOlderData whether the origin's servers are given the surviving data before the undo */
+/** @param options.isLossAccepted whether the user accepts that the origin has lost data */
 export async function predictUndoFailure(
   context: MigrationContext,
   run: Run,
-  { restartsOnOlderData = false } = {},
+  { isLossAccepted = false } = {},
 ): Promise<string[]> {
   const { args, history } = context;
   const origin = history.active;
@@ -100,7 +100,7 @@ export async function predictUndoFailure(
   const [faults, ...reasons] = await Promise.all([
     needsOrigin ? listSideFaults(context, origin) : [],
     needsOrigin ? findOriginOutage(context, run, origin) : [],
-    restartsOnOlderData ? [] : findLostData(context, run),
+    isLossAccepted ? [] : findLostData(context, run),
     findUnstoppedDestination(context, run),
   ]);
   return [...formatFaultWarning(faults), ...reasons.flat().map(formatExpectedFailure)];
@@ -169,13 +169,11 @@ async function listCriticalFindings(context: MigrationContext): Promise<string[]
 }
 
 async function findLostData(context: MigrationContext, run: Run): Promise<string[]> {
-  const { args, history } = context;
-  const origin = getEnsemble(context, history.active);
+  const origin = getEnsemble(context, context.history.active);
   const loss = await predictGuardedLoss(run, origin);
-  if (loss === undefined) return args.acceptDataLoss ? [] : findServedLoss(context, origin.side);
-  // The consent lets the undo proceed, but a member that still has the data cannot join the emptied ones.
-  const condition = args.acceptDataLoss ? ". acceptDataLoss is enough only if no server has more" : "";
-  return [`the ${origin.side} has lost data: ${loss}${condition}`];
+  return loss === undefined
+    ? findServedLoss(context, origin.side)
+    : [`the ${origin.side} has lost data: ${loss}`];
 }
 
 async function findServedLoss(context: MigrationContext, side: ActiveSide): Promise<string[]> {

@@ -3,7 +3,7 @@
  */
 import { listHostNames } from "../../arguments/hosts";
 import { MigrationError, type Problem } from "../../engine/errors";
-import { reconstructRuns, type Entry, type JournalStore } from "../../engine/journal";
+import { reconstructRuns, type Entry } from "../../engine/journal";
 import { listSteps } from "../../engine/step";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
@@ -12,16 +12,15 @@ import {
   checkNoMemberAheadOfLeader,
   findEmptyMajority,
   describeMissingData,
-  mayHoldData,
   hasData,
   hasTransactions,
   type MemberData,
 } from "../../zookeeper/server/member-data";
 import { start } from "../../zookeeper/steps/service/start";
+import type { DataBaseline } from "../../zookeeper/server/lineage";
+import { findDataBaseline } from "../preflight/data-baseline";
 import { findMigrationsOnHosts, type FoundMigration } from "../preflight/found-migrations";
-import { ConsentRecord, explainSpentConsents } from "../session/consent";
-import { openJournal } from "../session/session";
-import type { Consent } from "../state/args";
+import { readJournal } from "../session/session";
 
 export interface KnownInstallation {
   /**
@@ -30,8 +29,8 @@ export interface KnownInstallation {
    * @default false
    */
   readonly wasInstalled?: boolean;
-  /** Whether the last successful update had `acceptEmptyMajority`, which rebuilt hosts do not record either. @default false */
-  readonly hadConsent?: boolean;
+  /** The `acceptLoss` in Pulumi's state. If all hosts were rebuilt, nothing else tells one such loss from the next. */
+  readonly storedTokens?: unknown;
   /** Whether the ensemble is the target of a stack whose source was active at the last update. @default false */
   readonly awaitsMigration?: boolean;
   /** Whether the ensemble is the target of a migration in its stack. @default false */
@@ -45,33 +44,13 @@ export interface LostData {
   readonly findings: readonly string[];
   /** The reasons not to start the servers. */
   readonly problems: readonly Problem[];
-  /** Whether a majority has lost its data, with or without the user's consent. @default false */
-  readonly isMajorityEmpty?: boolean;
+  /** Set if a majority has lost its data, which the user may accept (`older-data.ts`). */
+  readonly emptyMajority?: Problem;
 }
 
 export const NO_LOST_DATA: LostData = { findings: [], problems: [] };
 
-export function listEnsembleConsents({
-  acceptEmptyMajority,
-}: Pick<EnsembleArgs, "acceptEmptyMajority">): Consent[] {
-  return acceptEmptyMajority ? ["target.acceptEmptyMajority"] : [];
-}
-
-export interface ConsentFacts extends Pick<KnownInstallation, "hadConsent"> {
-  /**
-   * The addresses of the servers that have data now. `acceptEmptyMajority` lapses if a server that had data at its first
-   * use is not among them.
-   * @default none
-   */
-  readonly holders?: readonly string[];
-}
-
-/** Lists the addresses of the servers that have data. */
-export function listDataHolders(runtime: RuntimeContext, members: readonly MemberData[]): string[] {
-  return members.filter(mayHoldData).map(({ name }) => runtime.ensemble("target").server(name).address);
-}
-
-/** Returns {@link LostData.findings}. Leaves the record of consents alone, so the arguments may be stored ones. */
+/** Returns {@link LostData.findings}. */
 export async function describeLostData(
   runtime: RuntimeContext,
   members: readonly MemberData[],
@@ -86,42 +65,13 @@ export async function describeLostData(
 export async function findLostData(
   runtime: RuntimeContext,
   members: readonly MemberData[],
-  known: KnownInstallation & ConsentFacts,
+  known: KnownInstallation,
 ): Promise<LostData> {
   const ensemble = runtime.ensemble("target");
   const findings = await describeLostData(runtime, members, known);
   if (findings.length === 0 && !members.every((member) => hasData(member))) return NO_LOST_DATA;
-  const emptyMajority = findEmptyMajority(ensemble, members);
-  return {
-    isMajorityEmpty: emptyMajority.length > 0,
-    findings,
-    problems: [
-      ...(await applyConsent(runtime, emptyMajority, known)),
-      ...checkNoMemberAheadOfLeader(ensemble, members),
-    ],
-  };
-}
-
-/** Drops the problems of an empty majority if the user's consent is not spent, and the loss has not grown since its first use. */
-export async function applyConsent(
-  runtime: RuntimeContext,
-  problems: Problem[],
-  { hadConsent, holders = [] }: ConsentFacts,
-): Promise<Problem[]> {
-  if (problems.length === 0) return [];
-  const journal = openEnsembleJournal(runtime);
-  const entries = await readEntries(journal);
-  if (!entries) return problems;
-  const record = new ConsentRecord(journal, entries, {
-    presumed: listEnsembleConsents({ acceptEmptyMajority: hadConsent }),
-    scoped: "target.acceptEmptyMajority",
-  });
-  const configured = listEnsembleConsents(runtime.installed());
-  await record.forgetRemoved(configured);
-  const hasLossGrown = record.scope?.holders.some((address) => !holders.includes(address));
-  return !hasLossGrown && configured.some((consent) => !record.spent.includes(consent))
-    ? []
-    : explainSpentConsents(problems, configured);
+  const [emptyMajority] = findEmptyMajority(ensemble, members);
+  return { emptyMajority, findings, problems: checkNoMemberAheadOfLeader(ensemble, members) };
 }
 
 async function hasHeldData(
@@ -131,7 +81,7 @@ async function hasHeldData(
 ): Promise<boolean> {
   if (members.some(hasTransactions)) return true;
   const args = runtime.installed();
-  const runs = reconstructRuns((await readEntries(openEnsembleJournal(runtime))) ?? []);
+  const runs = reconstructRuns((await readEntries(runtime)) ?? []);
   const sinceRemoval = runs.slice(runs.findLastIndex(({ plan }) => plan.operation.kind === "remove") + 1);
   const migrations =
     sinceRemoval.length > 0 ? await findMigrationsOnHosts(runtime, listHostNames(args.hosts)) : [];
@@ -159,23 +109,37 @@ export function hasMovedDataTo({ hosts }: EnsembleArgs, { history }: FoundMigrat
   );
 }
 
-/** Whether an update of the ensemble has succeeded with `acceptEmptyMajority` after that ISO time. */
-export async function hasAcceptedLossSince(runtime: RuntimeContext, time: string): Promise<boolean> {
-  const entries = (await readEntries(openEnsembleJournal(runtime))) ?? [];
-  return entries.some((entry) => entry.event === "consents" && entry.spent.length > 0 && entry.at > time);
-}
-
-function openEnsembleJournal(runtime: RuntimeContext): JournalStore {
-  return openJournal(runtime, listHostNames(runtime.installed().hosts));
+/**
+ * Returns the data that a migration has left on the ensemble, unless an update of the ensemble has since accepted a loss
+ * and recorded a new baseline.
+ */
+export async function findEnsembleBaseline(
+  runtime: RuntimeContext,
+  { history }: FoundMigration,
+): Promise<DataBaseline> {
+  const since = history.runs.at(-1)?.begun;
+  if (since === undefined) return {};
+  const entries = (await readEntries(runtime)) ?? [];
+  const recorded = reconstructRuns(entries)
+    .flatMap(
+      ({ begun, plan: { operation } }) =>
+        (operation.kind === "maintenance" && begun > since && operation.baseline) || [],
+    )
+    .at(-1);
+  if (recorded) return { zxid: BigInt(recorded.zxid) };
+  // 0.5.0 has recorded only that it used a consent.
+  if (entries.some((entry) => entry.event === "consents" && entry.spent.length > 0 && entry.at > since))
+    return {};
+  return findDataBaseline(history, "target");
 }
 
 /**
  * Returns undefined if a majority of the hosts is unreachable. Only a refresh gets that far, and it reports those hosts
  * itself.
  */
-async function readEntries(journal: JournalStore): Promise<readonly Entry[] | undefined> {
+async function readEntries(runtime: RuntimeContext): Promise<readonly Entry[] | undefined> {
   try {
-    return await journal.read();
+    return await readJournal(runtime, listHostNames(runtime.installed().hosts));
   } catch (error) {
     if (error instanceof MigrationError) return undefined;
     throw error;

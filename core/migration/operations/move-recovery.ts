@@ -10,19 +10,26 @@
  * Nothing is undone once clients may have written to the destination.
  */
 import { listHostNames } from "../../arguments/hosts";
-import { adviseDataLoss, RunFailedError, requiresDecision, getOppositeSide } from "../../engine/advice";
+import {
+  DecisionRequiredError,
+  RunFailedError,
+  requiresDecision,
+  getOppositeSide,
+} from "../../engine/advice";
 import { Cancelled } from "../../engine/cancellation";
-import { getErrorText, Refusal, MigrationError } from "../../engine/errors";
+import { getErrorText, ifObservable, Refusal, MigrationError } from "../../engine/errors";
 import { activate, advise, OR, SAME_COMMAND, setting, UP } from "../../engine/remedy";
 import { isPastPointOfNoReturn, StepFailed } from "../../engine/execute";
 import { showProgress } from "../../engine/progress";
 import { CannotUndo, UndoFailed } from "../../engine/undo";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
+import type { AcceptedLoss } from "../../zookeeper/steps/definition/arguments";
 import { findCommitToWithdraw } from "../preflight/interrupted-commit";
 import type { Session } from "../session/session";
 import { hasArmed, hasFenced, readHistory } from "../state/history";
 import type { MigrationArgs } from "../state/args";
+import { offerUndoLosses } from "../prepare/undo-losses";
 import { requireOutcomeVerified } from "./verification";
 import { FollowerNotRestarted } from "../../zookeeper/steps/rehearsal/restart-follower";
 
@@ -60,9 +67,7 @@ export async function withMoveRecovery(
     const { pendingMove, standby } = readHistory(await session.runs());
     const failed = pendingMove ?? standby;
     if (!failed) throw error;
-    // If only client writes prevent the undo, the operator may choose to discard them.
-    const mayGiveUp = !isPastPointOfNoReturn({ ...failed, kept: false });
-    if (isPastPointOfNoReturn(failed)) throw createPastPointOfNoReturnError(error, to, mayGiveUp);
+    if (isPastPointOfNoReturn(failed)) throw createPastPointOfNoReturnError(error, to);
     if (to === "source" && hasFenced(failed) && !hasArmed(failed) && !isRefusal(error))
       throw createRollbackStoppedFencedError(error);
     // The line is transient, because the error that ends the operation repeats it.
@@ -73,7 +78,6 @@ export async function withMoveRecovery(
         throw createPastPointOfNoReturnError(
           new MigrationError(second.code, `${error.message}\n${second.message}`, { cause: error }),
           to,
-          true,
         );
       },
     );
@@ -101,9 +105,10 @@ export async function undoToleratingDestinationFailures(
   session: Session,
   run: Run,
   destinationHosts: ReadonlySet<string>,
+  accepted?: AcceptedLoss,
 ): Promise<readonly string[]> {
   try {
-    await session.undoRun(run);
+    await session.undoRun(run, accepted);
     return [];
   } catch (error) {
     if (
@@ -127,20 +132,36 @@ export async function withdrawUnsafeCommit(session: Session, args: MigrationArgs
   await session.withdrawStep(withdrawn.run, withdrawn.step);
 }
 
+/**
+ * Returns the error with which an operation has failed, and adds the tokens that undo its unfinished move at a loss, if that
+ * undo would have one.
+ */
+export async function appendUndoOffers(
+  session: Session,
+  args: MigrationArgs,
+  error: unknown,
+): Promise<unknown> {
+  if (!(error instanceof MigrationError) || error instanceof Refusal || session.lost.aborted) return error;
+  const findOffers = async () =>
+    offerUndoLosses({ runtime: session.runtime, args, history: readHistory(await session.runs()) });
+  const offers = (await ifObservable(findOffers())) ?? [];
+  if (offers.length === 0) return error;
+  return new DecisionRequiredError("undo-loses-data", error.message, {
+    cause: error,
+    advice: offers.reduce((all, offer) => advise`${all}${"\n"}${offer}`, advise``),
+  });
+}
+
 /** Whether the error is a refusal, which a retry cannot fix. */
 export function isRefusal(error: MigrationError): boolean {
   return error instanceof Refusal || (error instanceof StepFailed && error.cause instanceof Refusal);
 }
 
-/**
- * The error for a move that failed after the destination was opened to clients.
- * @param mayGiveUp whether `acceptDataLoss` would still allow an undo
- */
-function createPastPointOfNoReturnError(cause: Error, to: ActiveSide, mayGiveUp: boolean): RunFailedError {
-  const giveUp = mayGiveUp ? advise` ${OR}If the ${to} cannot be repaired, ${adviseDataLoss(to)}` : "";
+/** The error for a move that failed after the destination was opened to clients. */
+function createPastPointOfNoReturnError(cause: Error, to: ActiveSide): RunFailedError {
   return new RunFailedError("past-point-of-no-return", {
     facts: `${cause.message}\nThe ${to} has all the data, and clients may write there already. So nothing is undone.`,
-    advice: advise`Fix the cause, start each of its servers that is down, and run ${SAME_COMMAND} again.${giveUp}`,
+    advice: advise`Fix the cause, start each of its servers that is down, and run ${SAME_COMMAND} again.`,
     cause,
   });
 }

@@ -13,16 +13,16 @@ import type { ActiveSide, Move } from "../../engine/operation";
 import { listSteps, type Plan } from "../../engine/step";
 import type { PhaseSpan } from "../../engine/timeline";
 import { formatTimeline, buildTimeline } from "../../engine/timeline";
+import type { AcceptedLoss } from "../../zookeeper/steps/definition/arguments";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { checkQuorumServes } from "../../zookeeper/observation/donor";
 import { checkBeforeActions, checkBeforeFinalize, checkMigration } from "./checks";
-import { ignoreConsents } from "../session/consent";
 import { requirePausedConsumersDeclared } from "../preflight/check-consumers";
 import { mayHaveWritten } from "../state/consumers";
 import type { RepointResult } from "./repoint";
 import { repointConsumer, repointInOrder, RepointFailed, toRepointRequest } from "./repoint";
-import { withConsentingSession, withMigrationSession } from "../session/open";
+import { withMigrationSession } from "../session/open";
 import { formatPreviousOwnerMessage } from "../session/owner";
 import { excludeRetiredHosts } from "../session/retired-source";
 import type { Caller } from "../session/progress";
@@ -36,9 +36,10 @@ import type { Action, Goal } from "../state/next";
 import { chooseMoveMethod, decideNextActions } from "../state/next";
 import { isTargetUnused } from "../state/unused";
 import { toGoal } from "../session/goal";
-import type { MigrationArgs, RepointArgs } from "../state/args";
+import { omitLossTokens, type MigrationArgs, type RepointArgs } from "../state/args";
 import { withWriteRecovery } from "./recover";
 import {
+  appendUndoOffers,
   buildRecoveryOptions,
   listSideHosts,
   withdrawUnsafeCommit,
@@ -50,7 +51,7 @@ import {
 import { summarizeFacts } from "../review/review";
 import { planRollback } from "../prepare/rollback";
 import { type ReviewedChoices, requestsWholeEnsemble, mayFallBack } from "../state/route";
-import { isOriginDown, requireJournalOnTarget, requireOutcomeVerified } from "./verification";
+import { isOriginDown, recordBaseline, requireJournalOnTarget, requireOutcomeVerified } from "./verification";
 import { isReplicationRefusal, isUndoneAsOutdated } from "./fallback";
 import {
   dropCachedDiscovery,
@@ -61,6 +62,12 @@ import {
 import { planDeferred } from "../prepare/deferred";
 import { planMaintenance } from "../prepare/maintenance";
 import { planOlderDataForUndo } from "../prepare/older-data";
+import {
+  applyUndoConsent,
+  isOriginLossAccepted,
+  isRollbackNext,
+  offerUndoLosses,
+} from "../prepare/undo-losses";
 import { formatFacts } from "../../report/plan-text";
 import { checkResume } from "../session/check-run";
 import { prepareFinalize } from "../prepare/finalize";
@@ -85,12 +92,18 @@ export async function moveData(
   to: ActiveSide,
   { reviewed, ...caller }: Caller & MoveOptions,
 ): Promise<MoveResult> {
-  return withMoveSession(await excludeRetiredHosts(configured), caller, async (session, args) => {
+  const args = await excludeRetiredHosts(configured);
+  return withMoveSession(args, caller, async (session) => {
     const history = readHistory(await session.runs());
     await checkMigration({ runtime: session.runtime, args, history });
     await session.own("migration");
     if (history.active === "target") await saveDiscoveryAfterReplacement(session.runtime, args);
-    const moved = await activateSide(session, { ...args, active: to }, { reviewed });
+    const wanted = { ...args, active: to };
+    const moved = await activateSide(session, wanted, { reviewed }).catch(async (error: unknown) => {
+      throw await appendUndoOffers(session, wanted, error);
+    });
+    for (const loss of session.runtime.consent.listAccepted())
+      caller.log(`warning: accepted the loss ${loss}`);
     // Maintenance is postponed while fenced consumers are waiting to be repointed.
     if (moved.timeline.length === 0 || args.consumers.length === 0) await runMaintenance(session, args);
     await requireOutcomeVerified(session, args);
@@ -105,14 +118,13 @@ export async function moveData(
  *   that case.
  */
 export async function rollBack(configured: MigrationArgs, caller: Caller): Promise<boolean> {
-  const options = { ...caller, areArgumentsStored: true };
-  return withMoveSession({ ...configured, active: "source" }, options, async (session, valid) => {
+  const args = omitLossTokens(configured);
+  return withMoveSession({ ...args, active: "source" }, caller, async (session) => {
     const owner = await session.findOtherOwner("migration");
     if (owner !== undefined) {
       caller.log(formatPreviousOwnerMessage("migration", owner));
       return false;
     }
-    const args = { ...valid, active: configured.active };
     requirePausedConsumersDeclared(args, readHistory(await session.runs()));
     await returnToSource(session, args);
     await deleteMigrationDiscovery(session.runtime, args);
@@ -127,42 +139,37 @@ export async function rollBack(configured: MigrationArgs, caller: Caller): Promi
  */
 export async function repointOrRollBack(args: RepointArgs, caller: Caller): Promise<RepointResult> {
   const wanted = toRepointRequest(args);
-  // The move before this repointing has spent the consents.
-  const migration = ignoreConsents(wanted.migration);
+  const migration = omitLossTokens(wanted.migration);
   // Ctrl-C must not cancel the automatic rollback, because the consumer would stay fenced.
-  return withMoveSession(
-    migration,
-    { ...caller, cancelled: undefined, open: withMigrationSession },
-    async (session) => {
-      const repointed = await repointInOrder(session, wanted).catch(async (error: unknown) => {
-        const chosen = migration.onFailure === "rollBack" && migration.active === "target";
-        if (!(error instanceof RepointFailed) || !chosen) throw error;
-        showProgress(session.progress, error.message);
-        session.progress.log("onFailure: rollBack: rolling back to the source");
-        // Accept disconnecting the target's other clients, so that they cannot block the rollback.
-        await returnToSource(session, { ...migration, acceptForeignClients: true }).catch((second: Error) => {
-          throw createRollbackFailedError(error, second);
-        });
-        throw createRolledBackError(error);
+  return withMoveSession(migration, { ...caller, cancelled: undefined }, async (session) => {
+    const repointed = await repointInOrder(session, wanted).catch(async (error: unknown) => {
+      const chosen = migration.onFailure === "rollBack" && migration.active === "target";
+      if (!(error instanceof RepointFailed) || !chosen) throw error;
+      showProgress(session.progress, error.message);
+      session.progress.log("onFailure: rollBack: rolling back to the source");
+      // Accept disconnecting the target's other clients, so that they cannot block the rollback.
+      await returnToSource(session, { ...migration, acceptForeignClients: true }).catch((second: Error) => {
+        throw createRollbackFailedError(error, second);
       });
-      // The next consumer may still be fenced, so only the last repointing repairs hosts and verifies.
-      const { awaitsRepointing } = readHistory(await session.runs());
-      if (migration.consumers.some(({ name }) => awaitsRepointing(name))) return repointed;
-      await runMaintenance(session, migration);
-      await requireOutcomeVerified(session, migration);
-      await requireJournalOnTarget(session, migration);
-      return repointed;
-    },
-  );
+      throw createRolledBackError(error);
+    });
+    // The next consumer may still be fenced, so only the last repointing repairs hosts and verifies.
+    const { awaitsRepointing } = readHistory(await session.runs());
+    if (migration.consumers.some(({ name }) => awaitsRepointing(name))) return repointed;
+    await runMaintenance(session, migration);
+    await requireOutcomeVerified(session, migration);
+    await requireJournalOnTarget(session, migration);
+    return repointed;
+  });
 }
 
 /** Opens a session that may freeze servers. */
 function withMoveSession<T>(
   args: MigrationArgs,
-  { open = withConsentingSession, ...caller }: Caller & { readonly open?: typeof withMigrationSession },
-  act: (session: Session, args: MigrationArgs) => Promise<T>,
+  caller: Caller,
+  act: (session: Session) => Promise<T>,
 ): Promise<T> {
-  return withWriteRecovery(args, caller, (watched) => open(args, watched, act));
+  return withWriteRecovery(args, caller, (watched) => withMigrationSession(args, watched, act));
 }
 
 async function returnToSource(session: Session, args: MigrationArgs): Promise<void> {
@@ -204,7 +211,10 @@ async function activateSide(
     history: readHistory(await session.runs()),
   });
   await withdrawUnsafeCommit(session, args);
-  const actions = decideNextActions(readHistory(await session.runs()), { ...toGoal(args), ...goal });
+  const actions = decideNextActions(await applyUndoConsent(await readContext()), {
+    ...toGoal(args),
+    ...goal,
+  });
   if (actions.length > 0) await runPlanIfDue(session, args, planDeferred);
   let last: Run | undefined;
   try {
@@ -384,15 +394,30 @@ async function undoPendingMove(
   const { to } = run.plan.operation;
   const from = getOppositeSide(to);
   const { runtime } = session;
-  const history = readHistory(await session.runs());
-  const acceptDataLoss = await session.acceptsDataLoss();
-  const older = await planOlderDataForUndo({ runtime, args: { ...args, acceptDataLoss }, history }, run);
+  const readContext = async () => ({ runtime, args, history: readHistory(await session.runs()) });
+  const context = await readContext();
+  const isLossAccepted = await isOriginLossAccepted(context, run);
+  const older = await planOlderDataForUndo(context, run, isLossAccepted);
+  // Older data gets a later epoch, so it passes the undo's checks, which then still notice a further loss.
+  const accepted: AcceptedLoss | undefined =
+    isLossAccepted && !older
+      ? { side: from, mayLackData: true, ...(!isRollbackNext(context) && { mayServeWithoutData: true }) }
+      : undefined;
   if (older) {
     await session.run(older.plan);
     session.progress.log(formatFacts(older.rows));
   }
   try {
-    await undoToleratingDestinationFailures(session, run, listSideHosts(args, to));
+    const leftOvers = await undoToleratingDestinationFailures(
+      session,
+      run,
+      listSideHosts(args, to),
+      accepted,
+    );
+    if (accepted?.mayServeWithoutData)
+      await recordBaseline(session, from, await runtime.ensemble(from).status({ quick: true }));
+    if (leftOvers.length > 0)
+      for (const { fix } of await offerUndoLosses(await readContext())) session.progress.log(fix);
     if (older) await runPlanIfDue(session, args, planDeferred);
   } catch (error) {
     if (!(error instanceof UndoFailed)) throw error;

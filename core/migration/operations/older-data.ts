@@ -1,11 +1,12 @@
 /**
  * Decides whether a managed ensemble restarts on older data, and on which: a backup (`restoreFrom`), or the files of the
- * survivors of a lost majority (`acceptEmptyMajority`). `steps/older-data/` has the mechanism. Changes nothing.
+ * survivors of a lost majority. `steps/older-data/` has the mechanism. Changes nothing.
  */
 import { listHostNames } from "../../arguments/hosts";
+import type { Loss } from "../../engine/consent";
 import { defineProblem, ifReachable, Refusal, type Problem } from "../../engine/errors";
 import { reconstructRuns, type Run } from "../../engine/journal";
-import { advise, OR, repair, restore, SAME_COMMAND, setting, unset, UP } from "../../engine/remedy";
+import { advise, OR, repair, restore, SAME_COMMAND, unset, UP, type Advice } from "../../engine/remedy";
 import { resolveLocalPath } from "../../host/local-path";
 import { inspectBackup } from "../../zookeeper/backup/backup-file";
 import { formatTxnPoint } from "../../zookeeper/backup/unbroken-logs";
@@ -20,7 +21,7 @@ import { getEpoch, maxZxid } from "../../zookeeper/protocol/files/zxid-order";
 import { listServerFiles } from "../../zookeeper/server/data/data-directory";
 import { formatServers, type Ensemble } from "../../zookeeper/server/ensemble";
 import { hasEmptiedFiles, type DataBaseline } from "../../zookeeper/server/lineage";
-import { hasTransactions } from "../../zookeeper/server/member-data";
+import { hasTransactions, offerEmptyMajority } from "../../zookeeper/server/member-data";
 import { mayHostBeUp } from "../../zookeeper/server/stopped";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { unfencedQuorumProblem } from "../../zookeeper/steps/fence/unfenced-quorum";
@@ -42,7 +43,7 @@ import { findDataBaseline } from "../preflight/data-baseline";
 import type { FoundMigration } from "../preflight/found-migrations";
 import { readJournal } from "../session/session";
 import { checkOperation, restoreDuringMigration, type Situation } from "../state/allowed-operations";
-import { applyConsent, hasMovedDataTo, type ConsentFacts, type KnownInstallation } from "./lost-data";
+import { hasMovedDataTo, type KnownInstallation } from "./lost-data";
 
 export interface EnsembleObservation {
   readonly runtime: RuntimeContext;
@@ -51,14 +52,15 @@ export interface EnsembleObservation {
   readonly servers: readonly ServerState[];
   readonly migrations: readonly FoundMigration[];
   readonly situation: Situation;
-  readonly known: KnownInstallation & ConsentFacts;
+  readonly known: KnownInstallation;
 }
 
 /** Why all members must restart together. An empty majority is only found later, by `findLostData`. */
 export type RestartCause =
   | { readonly kind: "restore"; readonly backup: RestoreFrom }
   | { readonly kind: "interrupted"; readonly earlier: OlderData }
-  | { readonly kind: "dead majority" | "empty majority" };
+  | { readonly kind: "dead majority" }
+  | { readonly kind: "empty majority"; readonly problem: Problem };
 
 /** @throws Refusal if a restore is requested in a state that does not allow it */
 export async function findRestartCause(observation: EnsembleObservation): Promise<RestartCause | undefined> {
@@ -184,7 +186,7 @@ export async function reviewOlderData(
   observation: EnsembleObservation,
   cause: RestartCause,
 ): Promise<ReviewedOlderData | undefined> {
-  const { runtime, roster, servers, known } = observation;
+  const { runtime, roster, servers } = observation;
   await requireLostQuorumOff(observation);
   const restarts = (await readRuns(runtime)).flatMap(({ plan }) => stageOlderData.findParams(plan) ?? []);
   const knownZxids = [
@@ -201,18 +203,44 @@ export async function reviewOlderData(
 
   const earlier = cause.kind === "interrupted" ? cause.earlier : undefined;
   const survivors = await findSurvivors(observation, restarts, earlier);
-  if (cause.kind === "empty majority")
-    return survivors.servers.length > 0 ? reviewSurvivors(survivors, knownZxids) : undefined;
-  if (!earlier && (await isAwaitingData(observation))) return undefined;
-  if (survivors.servers.length === 0) throw new Refusal([noSurvivorProblem(roster.lost)]);
-  const reviewed = await reviewSurvivors(survivors, knownZxids);
-  const args = selectMembers(roster.args, roster.wanted);
-  const problem = earlier
-    ? interruptedProblem(args, earlier, reviewed)
-    : deadMajorityProblem(roster.lost, reviewed);
-  const problems = await applyConsent({ ...runtime, installed: () => args }, [problem], known);
-  if (problems.length > 0) throw new Refusal(problems);
-  return reviewed;
+  if (cause.kind === "dead majority" && (await isAwaitingData(observation))) return undefined;
+  const hasSurvivor = survivors.servers.length > 0;
+  if (!hasSurvivor && cause.kind !== "empty majority") throw new Refusal([noSurvivorProblem(roster.lost)]);
+  const reviewed = hasSurvivor ? await reviewSurvivors(survivors, knownZxids) : undefined;
+  const loss = await describeMajorityLoss(observation, reviewed, earlier);
+  if (runtime.consent.accepts(loss)) return reviewed;
+  const offer = runtime.consent.offer(loss);
+  if (cause.kind === "empty majority") throw new Refusal([offerEmptyMajority(cause.problem, offer)]);
+  if (earlier)
+    throw new Refusal([interruptedProblem(selectMembers(roster.args, roster.wanted), earlier, offer)]);
+  throw new Refusal([deadMajorityProblem(roster.lost, offer)]);
+}
+
+/**
+ * @param reviewed undefined if the ensemble would start empty
+ * @param earlier an interrupted restart, whose token stays valid while its data is left
+ */
+async function describeMajorityLoss(
+  { runtime, roster, known }: EnsembleObservation,
+  reviewed: ReviewedOlderData | undefined,
+  earlier: OlderData | undefined,
+): Promise<Loss> {
+  const isRepeated = earlier && !earlier.restores && BigInt(reviewed?.data.zxid ?? 0) >= BigInt(earlier.zxid);
+  const { donors = [], zxid = 0 } = (isRepeated ? earlier : reviewed?.data) ?? {};
+  const run = (await readRuns(runtime)).findLast(
+    ({ plan, outcome }) => plan.operation.kind === "install" && outcome === "done",
+  )?.id;
+  const vouched = roster.lost.length > 0 ? `, and you vouch that ${roster.lost.join(", ")} stay off` : "";
+  return {
+    kind: "lost-majority",
+    continues: "target",
+    run,
+    // The survivors stand for the hosts that are given up, which an interrupted restart may have dropped from zoo.cfg.
+    hosts: [],
+    zxid: BigInt(zxid),
+    evidence: [donors, run === undefined ? known.storedTokens : undefined],
+    outcome: `with ${reviewed?.description ?? "an EMPTY tree"}${vouched}`,
+  };
 }
 
 /** Whether the ensemble is a target that is known to have no data yet, so that nothing is lost with its majority. */
@@ -314,18 +342,13 @@ async function reviewBackup(
   };
 }
 
-const CONSENT = setting("target.acceptEmptyMajority", true);
-
-const deadMajorityProblem = defineProblem(
-  "dead-majority",
-  (lost: readonly string[], { description }: ReviewedOlderData) => ({
-    where: lost.join(", "),
-    found: "too many members gone for a quorum, and they alone may have the last acknowledged writes",
-    expected: "a majority of the members, before any is replaced",
-    ...advise`Set ${restore("hosts")} back, bring ${repair(lost, "one of them")} back, and run ${SAME_COMMAND} again. ${OR}If they are gone
-      for good, set ${CONSENT}, run ${UP}, and remove the setting again. The ensemble then continues with ${description}.`,
-  }),
-);
+const deadMajorityProblem = defineProblem("dead-majority", (lost: readonly string[], offer: Advice) => ({
+  where: lost.join(", "),
+  found: "too many members gone for a quorum, and they alone may have the last acknowledged writes",
+  expected: "a majority of the members, before any is replaced",
+  ...advise`Set ${restore("hosts")} back, bring ${repair(lost, "one of them")} back, and run ${SAME_COMMAND} again. ${OR}If they are gone
+      for good, they can be given up. ${offer}`,
+}));
 
 const noSurvivorProblem = defineProblem("no-surviving-data", (lost: readonly string[]) => ({
   where: lost.join(", ") || "hosts",
@@ -336,12 +359,11 @@ const noSurvivorProblem = defineProblem("no-surviving-data", (lost: readonly str
 
 const interruptedProblem = defineProblem(
   "older-data-unfinished",
-  ({ hosts }: EnsembleArgs, { restores }: OlderData, { description }: ReviewedOlderData) => ({
+  ({ hosts }: EnsembleArgs, { restores }: OlderData, offer: Advice) => ({
     where: listHostNames(hosts).join(", "),
     found: `servers that an interrupted ${restores ? "restore" : "restart on older data"} has stopped and disabled`,
     expected: "the setting that asked for it, until it has finished",
-    ...advise`${restores ? advise`Put ${restore("restoreFrom")} back, and run ${UP}. ${OR}Or set` : "Set"} ${CONSENT} for one ${UP},
-      which continues with ${description}.`,
+    ...advise`${restores ? advise`Put ${restore("restoreFrom")} back, and run ${UP}. ${OR}Or finish` : "Finish"} it with the data that is left. ${offer}`,
   }),
 );
 

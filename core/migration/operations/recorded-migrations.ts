@@ -2,20 +2,24 @@
  * What the journals on an ensemble's own hosts contribute to `status`. Pulumi's state has no migration after a failed
  * first `up`, or once `source` is removed, but these journals still record a write pause and the data that was moved.
  */
+import type { Loss } from "../../engine/consent";
 import { MigrationError } from "../../engine/errors";
-import { advise, UP } from "../../engine/remedy";
+import { advise, OR, UP } from "../../engine/remedy";
 import { getMigrationDirectory } from "../../journal/state-directory";
 import { createFinding, toFinding, type Finding } from "../../zookeeper/observation/verify-serving";
 import type { ServerStatus } from "../../zookeeper/server/ensemble";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { checkDataIntact } from "../../zookeeper/observation/data-intact";
+import {
+  areWritesMissing,
+  checkDataIntact,
+  describeMissingWrites,
+} from "../../zookeeper/observation/data-intact";
 import { isCommitUnconfirmed } from "../../zookeeper/steps/cutover/commit";
 import { isOpeningDeferred } from "../preflight/abandoned-side";
-import { findDataBaseline } from "../preflight/data-baseline";
 import { findMigrationsOnHosts, type FoundMigration } from "../preflight/found-migrations";
 import { readFinalizedIds } from "../session/finalized";
 import { findWritePauseInJournal } from "../session/status";
-import { hasAcceptedLossSince, hasMovedDataTo } from "./lost-data";
+import { findEnsembleBaseline, hasMovedDataTo } from "./lost-data";
 import { findServingSide } from "../state/history";
 
 interface RecordedMigrations {
@@ -33,19 +37,7 @@ export async function verifyRecordedMigrations(
   isTarget: boolean,
 ): Promise<RecordedMigrations> {
   try {
-    const [migrations, finalizedIds] = await Promise.all([
-      findMigrationsOnHosts(runtime, runtime.hostNames),
-      readFinalizedIds(runtime),
-    ]);
-    const finalized = migrations.find(({ folder }) =>
-      finalizedIds.map(getMigrationDirectory).includes(folder),
-    );
-    const open = migrations.filter((migration) => migration !== finalized && !migration.history.finalized);
-    const arrived = open.find((migration) =>
-      isTarget
-        ? findServingSide(migration.history) === "target"
-        : hasMovedDataTo(runtime.installed(), migration),
-    );
+    const { open, arrived, finalized } = await findRecordedMigrations(runtime, isTarget);
     const losses = await describeLosses(runtime, statuses, arrived ?? finalized);
     return {
       findings: [
@@ -61,6 +53,21 @@ export async function verifyRecordedMigrations(
     const text = `the journals were not checked: ${error.message}`;
     return { findings: [{ level: "unknown", text }], mustServe: false };
   }
+}
+
+async function findRecordedMigrations(runtime: RuntimeContext, isTarget: boolean) {
+  const [migrations, finalizedIds] = await Promise.all([
+    findMigrationsOnHosts(runtime, runtime.hostNames),
+    readFinalizedIds(runtime),
+  ]);
+  const finalized = migrations.find(({ folder }) => finalizedIds.map(getMigrationDirectory).includes(folder));
+  const open = migrations.filter((migration) => migration !== finalized && !migration.history.finalized);
+  const arrived = open.find((migration) =>
+    isTarget
+      ? findServingSide(migration.history) === "target"
+      : hasMovedDataTo(runtime.installed(), migration),
+  );
+  return { open, arrived, finalized };
 }
 
 /** An interrupted cutover counts as a pause, because the other ensemble cannot be asked whether it has thawed. */
@@ -84,14 +91,38 @@ function describeUnopenedSource({ history }: FoundMigration): Finding[] {
   ];
 }
 
+/** Returns the loss of an ensemble that serves without the data which a migration has brought to it. */
+export async function findMissingWrites(
+  runtime: RuntimeContext,
+  statuses: readonly ServerStatus[],
+): Promise<Loss | undefined> {
+  const { arrived, finalized } = await findRecordedMigrations(runtime, false);
+  const { problems, loss } = await checkBaseline(runtime, statuses, arrived ?? finalized);
+  return problems.some(areWritesMissing) ? loss : undefined;
+}
+
 async function describeLosses(
   runtime: RuntimeContext,
   statuses: readonly ServerStatus[],
   migration: FoundMigration | undefined,
 ): Promise<Finding[]> {
-  const lastRun = migration?.history.runs.at(-1);
-  const isBinding = migration && lastRun && !(await hasAcceptedLossSince(runtime, lastRun.begun));
-  const baseline = isBinding ? findDataBaseline(migration.history, "target") : {};
-  const problems = await checkDataIntact(runtime.ensemble("target"), statuses, baseline);
-  return problems.map((problem) => toFinding("critical", problem));
+  const { problems, loss } = await checkBaseline(runtime, statuses, migration);
+  return problems.map((problem) => {
+    const { fix, remedies = [] } = problem;
+    const advice = advise`${{ fix, remedies }} ${OR}Or give up those copies. ${runtime.consent.offer(loss)}`;
+    return toFinding("critical", areWritesMissing(problem) ? { ...problem, ...advice } : problem);
+  });
+}
+
+async function checkBaseline(
+  runtime: RuntimeContext,
+  statuses: readonly ServerStatus[],
+  migration: FoundMigration | undefined,
+) {
+  const target = runtime.ensemble("target");
+  const baseline = migration ? await findEnsembleBaseline(runtime, migration) : {};
+  return {
+    problems: await checkDataIntact(target, statuses, baseline),
+    loss: describeMissingWrites(target, baseline, migration?.history.lastMoveId),
+  };
 }

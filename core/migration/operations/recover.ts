@@ -15,14 +15,13 @@ import { arm } from "../../zookeeper/steps/fence/arm";
 import { closePinWindow } from "../../zookeeper/steps/fence/pin-window";
 import { requirePausedConsumersDeclared } from "../preflight/check-consumers";
 import { checkResume, requireHostNamesUnchanged } from "../session/check-run";
-import { ignoreConsents } from "../session/consent";
 import { withMigrationSession } from "../session/open";
 import type { Caller } from "../session/progress";
 import { mayLeavePin, withRecoveryProcess } from "../session/recovery-process";
 import { isOwnIdentity, shortenConnectTimeouts } from "../session/runtime";
 import type { Session } from "../session/session";
 import { findWritePauseInJournal } from "../session/status";
-import type { MigrationArgs, WrittenMigration } from "../state/args";
+import { omitLossTokens, type MigrationArgs, type WrittenMigration } from "../state/args";
 import { hasArmed, hasFenced, readHistory, type History, type OperationRun } from "../state/history";
 import {
   buildRecoveryOptions,
@@ -41,7 +40,7 @@ const RELOCK_DELAY_MS = 1_000;
 const MAX_ATTEMPTS_AGAINST_OTHER_RUN = 3;
 
 /**
- * Accepts no loss, whatever the arguments say.
+ * Accepts no loss. Its arguments are those of the last `up`, and may have a token that the user has removed since.
  * @throws MigrationError `writes-not-recovered` if ZooKeeper or a consumer still cannot write
  */
 export function recoverWrites(configured: MigrationArgs, caller: Caller): Promise<void> {
@@ -122,7 +121,8 @@ function withRecoverySession<T>(
   caller: Caller,
   act: (session: Session, args: MigrationArgs) => Promise<T>,
 ): Promise<T> {
-  return withMigrationSession(ignoreConsents(withShortConnectTimeouts(args)), caller, act);
+  const cautious = omitLossTokens(withShortConnectTimeouts(args));
+  return withMigrationSession(cautious, caller, (session) => act(session, cautious));
 }
 
 /** Clients must not wait for a host that is down, which may be why the cutover was interrupted. */

@@ -136,12 +136,12 @@ function findReasonToEnd(history: History, to: ActiveSide, { hasRun }: StandbySt
 
 /** @param args `active` is the side that replicates */
 async function attemptStandby(
-  configured: MigrationArgs,
+  args: MigrationArgs,
   caller: Caller,
   state: StandbyState,
 ): Promise<"ended" | "lock lost"> {
   try {
-    await withMigrationSession(configured, { ...caller, yields: true }, async (session, args) => {
+    await withMigrationSession(args, { ...caller, yields: true }, async (session) => {
       const reason = findReasonToEnd(readHistory(await session.runs()), args.active, state);
       if (reason) return caller.log(reason);
       await prepareAndReplicate(session, args, state);

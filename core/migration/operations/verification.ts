@@ -26,8 +26,8 @@ import {
   checkReconnectedStep,
   describeReconnected,
 } from "../../zookeeper/steps/cutover/check-reconnected";
-import { checkDataIntact } from "../../zookeeper/observation/data-intact";
-import { findDataBaseline } from "../preflight/data-baseline";
+import { areWritesMissing, checkDataIntact } from "../../zookeeper/observation/data-intact";
+import { describeBaselineLoss, findDataBaseline, offerBaselineLoss } from "../preflight/data-baseline";
 import { getRecordedEnsemble } from "../state/sides";
 import { findHighestZxid, hasLeader } from "../../zookeeper/protocol/srvr";
 import {
@@ -102,7 +102,7 @@ export async function verifyMigration(
     findings: [
       ...fences,
       ...serving.findings,
-      ...losses.map((loss) => toFinding("critical", loss)),
+      ...offerBaselineLoss(context, side, losses).map((loss) => toFinding("critical", loss)),
       ...(inactive?.findings ?? []),
       ...ofForwarding,
       ...describeDeferredSteps(context),
@@ -122,8 +122,7 @@ export async function requireOutcomeVerified(
   failure?: Error,
 ): Promise<void> {
   const { runtime, progress } = session;
-  if (args.acceptDataLoss && !failure && (await session.acceptsDataLoss()))
-    await acceptMissingWrites(session);
+  if (args.acceptLoss && !failure) await acceptMissingWrites(session, args);
   const history = readHistory(await session.runs());
   // Nothing was ever changed, so there is no outcome to report.
   if (history.runs.length === 0) return;
@@ -182,18 +181,20 @@ export async function isOriginDown(runtime: RuntimeContext, move: Run, origin: A
 }
 
 /** Makes what the serving side has now the baseline, so that this loss is no longer reported, but a later one is. */
-async function acceptMissingWrites(session: Session): Promise<void> {
+async function acceptMissingWrites(session: Session, args: MigrationArgs): Promise<void> {
   const history = readHistory(await session.runs());
   const side = findServingSide(history);
   const ensemble = getRecordedEnsemble(session.runtime, history.runs, side);
   const statuses = await ensemble.status({ quick: true });
-  const [loss] = await checkDataIntact(ensemble, statuses, findDataBaseline(history, side));
-  if (!loss) return;
-  session.progress.log(`warning: acceptDataLoss is set, and accepts ${loss.found}`);
+  const problems = await checkDataIntact(ensemble, statuses, findDataBaseline(history, side));
+  const { runtime } = session;
+  const missing = problems.find(areWritesMissing);
+  if (!missing || !runtime.consent.accepts(describeBaselineLoss({ runtime, args, history }, side))) return;
+  session.progress.log(`warning: acceptLoss accepts ${missing.found}`);
   await recordBaseline(session, side, statuses);
 }
 
-async function recordBaseline(
+export async function recordBaseline(
   session: Session,
   side: ActiveSide,
   statuses: readonly ServerStatus[],

@@ -61,7 +61,6 @@ export function toMoveArgs(move: DataMove): MoveArgs {
     forwardedConsumers: move.forwardedConsumers,
     resumeChecks: move.resumeChecks,
     hasForwardedClients: hasForwardedClients || undefined,
-    acceptDataLoss: args.acceptDataLoss,
     makeZnodesPersistent: args.makeZnodesPersistent,
     consumerAddresses:
       args.acceptForeignClients || hasForwardedClients ? (clients?.addresses ?? []) : undefined,

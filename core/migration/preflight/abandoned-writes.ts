@@ -3,11 +3,13 @@
  * The last move is read from the journal, because the arguments may have changed since.
  */
 import { getOppositeSide } from "../../engine/advice";
+import type { Loss } from "../../engine/consent";
 import type { Problem } from "../../engine/errors";
-import { advise, OR, repair, setting, UP } from "../../engine/remedy";
+import { advise, OR, repair, type Remedy } from "../../engine/remedy";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { type Ensemble, type Server, formatServers, listServerNames } from "../../zookeeper/server/ensemble";
+import { hasLeader } from "../../zookeeper/protocol/srvr";
 import { getEpoch } from "../../zookeeper/protocol/files/zxid-order";
 import { cutover } from "../../zookeeper/steps/cutover/cutover";
 import { pin } from "../../zookeeper/steps/cutover/pin";
@@ -21,6 +23,7 @@ import type { MigrationContext } from "../state/context";
 import type { History } from "../state/history";
 import {
   collectWrites,
+  describeDiscardedWrites,
   formatWriteList,
   readClientWritesOnReplica,
   readServerWrites,
@@ -106,25 +109,46 @@ export async function checkOverwrittenWrites(
   context: MigrationContext,
   side: ActiveSide,
 ): Promise<Problem[]> {
-  if (context.args.acceptDataLoss) return [];
-  const writes = await readWritesSinceAbandoned(context, side);
-  if (writes.state === "absent") return [];
+  const overwritten = await findOverwrittenWrites(context, side);
+  const { consent } = context.runtime;
+  if (!overwritten || consent.accepts(overwritten.loss)) return [];
+  const { writes, loss } = overwritten;
   const ensemble = context.runtime.ensemble(side);
   const avoidLoss =
     writes.state === "known"
       ? "Copy what is needed of it to the other ensemble"
       : advise`Bring ${repair(listServerNames(ensemble), "its hosts")} back if they are down`;
+  const serving = (await ensemble.status({ quick: true })).filter(hasLeader).map(({ server }) => server);
+  const stop = { fix: "stop its servers", remedies: [toDisableRemedy(serving)] };
+  const stopFirst =
+    serving.length > 0
+      ? advise` If clients still write there, ${stop} first: each write changes the token.`
+      : "";
   return [
     {
       code: "writes-would-be-replaced",
       where: formatServers(ensemble),
       found: formatStrayWrites(writes, side),
       expected: `a ${side} as it was left: the move replaces its data`,
-      ...advise`${avoidLoss}.
-        ${OR}To proceed without it, set ${setting("acceptDataLoss", true)} and run ${UP}. It then stays only in
-        version-2.aside-… on these hosts.`,
+      ...advise`${avoidLoss}. ${OR}Or proceed without it.${stopFirst} ${consent.offer(loss)}`,
     },
   ];
+}
+
+/** Returns the clients' writes that a move to the side would replace, unless there are none. */
+export async function findOverwrittenWrites(
+  context: MigrationContext,
+  side: ActiveSide,
+): Promise<{ readonly writes: Writes; readonly loss: Loss } | undefined> {
+  const { runtime, history } = context;
+  const writes = await readWritesSinceAbandoned(context, side);
+  if (writes.state === "absent") return undefined;
+  const copied = findLastCopiedZxid(history, side)?.zxid;
+  return { writes, loss: await describeDiscardedWrites(runtime.ensemble(side), copied, history.lastMoveId) };
+}
+
+export function toDisableRemedy(servers: readonly Server[]): Remedy {
+  return servers.map(({ address }) => ({ kind: "disable", address }));
 }
 
 /** @param writes must be in the state `known` or `unknown` */

@@ -1,10 +1,12 @@
 /** Reads from the journal which data an ensemble must have, for `checkDataIntact` and for a rollback by `tree`. */
+import type { Loss } from "../../engine/consent";
 import { defineProblem, type Problem } from "../../engine/errors";
-import { advise, OR, setting, UP } from "../../engine/remedy";
+import { advise, OR, setting, type Advice } from "../../engine/remedy";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import type { Route } from "../../engine/route";
+import { areWritesMissing, describeMissingWrites } from "../../zookeeper/observation/data-intact";
 import type { DataBaseline } from "../../zookeeper/server/lineage";
 import { stageOlderData } from "../../zookeeper/steps/older-data/steps";
 import { seed } from "../../zookeeper/steps/seed/seed";
@@ -13,7 +15,7 @@ import { dataGuard, findFenceZxid } from "../../zookeeper/steps/undo/data-guard"
 import { createDigestCredentialsReader } from "../../zookeeper/steps/tree/tree-args";
 import { verifyCopy } from "../../zookeeper/steps/tree/verify-copy";
 import { createNamespace } from "../../zookeeper/tree/namespace";
-import { listReplacedRoots } from "../../zookeeper/tree/root-stamps";
+import { listReplacedRoots, readRootStamps } from "../../zookeeper/tree/root-stamps";
 import type { MigrationContext } from "../state/context";
 import type { History } from "../state/history";
 
@@ -39,6 +41,29 @@ export function findDataBaseline({ runs }: History, side: ActiveSide): DataBasel
   return { zxid: fenceZxid };
 }
 
+/** Describes the loss of a side that `checkDataIntact` has found to serve without its baseline. */
+export function describeBaselineLoss({ runtime, history }: MigrationContext, side: ActiveSide): Loss {
+  return describeMissingWrites(runtime.ensemble(side), findDataBaseline(history, side), history.lastMoveId);
+}
+
+/** Adds the offer to accept that loss to the problems of `checkDataIntact`. */
+export function offerBaselineLoss(
+  context: MigrationContext,
+  side: ActiveSide,
+  problems: readonly Problem[],
+): Problem[] {
+  const offer = () => context.runtime.consent.offer(describeBaselineLoss(context, side));
+  return problems.map((problem) => {
+    if (!areWritesMissing(problem)) return problem;
+    const { fix, remedies = [] } = problem;
+    return {
+      ...problem,
+      ...advise`${{ fix, remedies }} ${OR}Or give up those copies, in an update with ${setting("active", side)} that does
+        not finalize. ${offer()}`,
+    };
+  });
+}
+
 /** Returns what a move has given to its destination. */
 export function readCopiedBaseline(move: Run): DataBaseline {
   const [copied, seeded] = [tail.findResult(move) ?? stageOlderData.findResult(move), seed.findResult(move)];
@@ -53,31 +78,45 @@ export function readCopiedBaseline(move: Run): DataBaseline {
  * @param silent the servers that do not serve
  */
 export async function checkTreeRootsNotReplaced(
-  { runtime, args, history }: MigrationContext,
+  { runtime, history }: MigrationContext,
   { roots = [] }: Route,
   silent: ReadonlySet<string>,
 ): Promise<Problem[]> {
   const { stamps = [] } = verifyCopy.findResult(history.findLastMoveTo("target")) ?? {};
   const copied = stamps.filter(({ path }) => roots.includes(path));
-  if (copied.length === 0 || args.acceptDataLoss) return [];
+  if (copied.length === 0) return [];
   const servers = runtime.ensemble("target").servers.filter(({ name }) => !silent.has(name));
   const target = createNamespace({ name: "target", servers, digest: createDigestCredentialsReader(runtime) });
   const replaced = await listReplacedRoots(target, copied);
-  return replaced.length > 0 ? [rootsReplacedProblem(replaced)] : [];
+  if (replaced.length === 0) return [];
+  const current = await readRootStamps(target, replaced);
+  const loss: Loss = {
+    kind: "replaced-roots",
+    continues: "source",
+    run: history.lastMoveId,
+    hosts: [],
+    zxid: undefined,
+    evidence: [replaced, current.map(({ ctime }) => ctime)],
+    outcome: `with what the target now has at ${replaced.join(", ")}, and its own znodes there would stay only in a dump beside the journal`,
+  };
+  return runtime.consent.accepts(loss) ? [] : [rootsReplacedProblem(replaced, runtime.consent.offer(loss))];
 }
 
+/** Reads how 0.5.0 has recorded an accepted loss, instead of as a new baseline. */
 function hasAcceptedLoss({ entries }: Run): boolean {
   return entries.some(
     (entry) => entry.event === "undone" && entry.step === dataGuard.id && entry.lossAccepted,
   );
 }
 
-const rootsReplacedProblem = defineProblem("tree-root-replaced", (paths: readonly string[]) => ({
-  where: `target: ${paths.join(", ")}`,
-  found:
-    "a subtree that is missing or was created again since the migration, as after a loss of the target's data",
-  expected:
-    "the subtree that the migration has copied, because a rollback deletes the source's znodes that it lacks",
-  ...advise`Restore the target's files if you can. ${OR}If this tree is the right one, set ${setting("acceptDataLoss", true)}
-    and run ${UP}. The source's znodes then stay only in a dump beside the journal.`,
-}));
+const rootsReplacedProblem = defineProblem(
+  "tree-root-replaced",
+  (paths: readonly string[], offer: Advice) => ({
+    where: `target: ${paths.join(", ")}`,
+    found:
+      "a subtree that is missing or was created again since the migration, as after a loss of the target's data",
+    expected:
+      "the subtree that the migration has copied, because a rollback deletes the source's znodes that it lacks",
+    ...advise`Restore the target's files if you can. ${OR}If this tree is the right one, roll back with it. ${offer}`,
+  }),
+);

@@ -6,7 +6,7 @@ import { getOppositeSide } from "../../engine/advice";
 import { defineProblem, ifObservable, Refusal } from "../../engine/errors";
 import { ABSENT } from "../../engine/fact";
 import type { Run } from "../../engine/journal";
-import { advise, OR, repair, SAME_COMMAND, setting, UP } from "../../engine/remedy";
+import { advise, OR, repair, SAME_COMMAND, type Advice } from "../../engine/remedy";
 import type { Step } from "../../engine/step";
 import { observeServer } from "../../zookeeper/observation/client-access";
 import { parseFileZxid } from "../../zookeeper/protocol/files/file-name";
@@ -17,12 +17,18 @@ import {
   formatServers,
   listServerNames,
   type Ensemble,
+  type EnsemblePair,
   type Server,
   type ServerStatus,
 } from "../../zookeeper/server/ensemble";
 import { readFence } from "../../zookeeper/server/fence/fence";
 import { isPortClosed } from "../../zookeeper/server/port-rule";
-import { collectWrites, readServerWrites, type Writes } from "../../zookeeper/server/writes-since";
+import {
+  collectWrites,
+  describeDiscardedWrites,
+  readServerWrites,
+  type Writes,
+} from "../../zookeeper/server/writes-since";
 import { commit } from "../../zookeeper/steps/cutover/commit";
 import { readArmedFence } from "../../zookeeper/steps/fence/arm";
 import { seed } from "../../zookeeper/steps/seed/seed";
@@ -30,7 +36,7 @@ import { tail } from "../../zookeeper/steps/tail/tail";
 import { findFenceZxid, listServersLackingData } from "../../zookeeper/steps/undo/data-guard";
 import type { MigrationContext } from "../state/context";
 import { getRecordedEnsemble } from "../state/sides";
-import { checkAbandonedSide, pinUnconfirmedProblem } from "./abandoned-side";
+import { checkAbandonedSide, checkUnconfirmedPinAccepted } from "./abandoned-side";
 import { formatStrayWrites, readWritesSincePinned } from "./abandoned-writes";
 import { checkDataIntact } from "../../zookeeper/observation/data-intact";
 import { readCopiedBaseline } from "./data-baseline";
@@ -61,17 +67,23 @@ export async function findCommitToWithdraw(
   const loss = await checkDataIntact(to, destination, readCopiedBaseline(run));
   // Neither outcome can be shown to be safe, and a withdrawal would give up the only ensemble within reach.
   if (pin.unconfirmed && pin.serving.length === 0 && loss.length === 0) {
-    if (args.acceptDataLoss || pin.hasSentClientsOn || !(await hasNeverOpened(to, destination, run)))
-      return undefined;
-    throw new Refusal([pinUnconfirmedProblem(from, to, pin.unconfirmed)]);
+    if (pin.hasSentClientsOn || !(await hasNeverOpened(to, destination, run))) return undefined;
+    const problems = checkUnconfirmedPinAccepted(context, from, { hosts: pin.unconfirmed, run: run.id });
+    if (problems.length > 0) throw new Refusal(problems);
+    return undefined;
   }
   const isUnfit = loss.length > 0 || (args.active === from.side && !destination.some(hasLeader));
   if (pin.serving.length === 0 && !pin.writes && !isUnfit) return undefined;
 
   if (!pin.hasSentClientsOn && (await hasNeverOpened(to, destination, run)) && (await hasKeptData(from, run)))
     return { run, step };
-  const lostWrites = pin.writes && !args.acceptDataLoss ? [writesAfterPinProblem(from, to, pin.writes)] : [];
-  const problems = [...pin.serving, ...lostWrites];
+  const problems = [...pin.serving];
+  if (pin.writes) {
+    const { consent } = runtime;
+    const discarded = await describeDiscardedWrites(from, tail.findResult(run)?.lastZxid, run.id);
+    if (!consent.accepts(discarded))
+      problems.push(writesAfterPinProblem({ from, to }, pin.writes, consent.offer(discarded)));
+  }
   if (problems.length > 0) throw new Refusal(problems);
   return undefined;
 }
@@ -142,12 +154,11 @@ async function hasKeptData(from: Ensemble, run: Run): Promise<boolean> {
 
 const writesAfterPinProblem = defineProblem(
   "writes-after-pin",
-  (from: Ensemble, to: Ensemble, writes: Writes) => ({
+  ({ from, to }: EnsemblePair, writes: Writes, offer: Advice) => ({
     where: formatServers(from),
     found: formatStrayWrites(writes, from.side),
     expected: `no writes since the interrupted commit, which may have opened the ${to.side}`,
     ...advise`If a host of the ${to.side} is down, ${repair(listServerNames(to), "bring it back")} and run ${SAME_COMMAND}
-      again: a move whose destination never opened is undone. ${OR}Otherwise set ${setting("acceptDataLoss", true)} and run
-      ${UP}. These writes then stay only in the ${from.side}'s files.`,
+      again: a move whose destination never opened is undone. ${OR}Otherwise give up these writes. ${offer}`,
   }),
 );

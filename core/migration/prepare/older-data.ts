@@ -11,16 +11,14 @@ import type { Row } from "../../report/model";
 import { hasProcess, observeEnsemble } from "../../zookeeper/observation/observe";
 import { listServerNames } from "../../zookeeper/server/ensemble";
 import { hasEmptiedFiles } from "../../zookeeper/server/lineage";
-import { findEmptyMajority, hasTransactions, toMemberData } from "../../zookeeper/server/member-data";
+import { hasTransactions, toMemberData } from "../../zookeeper/server/member-data";
 import {
   activateOlderData,
   activateOlderDataStep,
   stageOlderDataStep,
 } from "../../zookeeper/steps/older-data/steps";
 import { reviewSurvivors } from "../../zookeeper/steps/older-data/survivors";
-import { seed } from "../../zookeeper/steps/seed/seed";
 import { stopStep } from "../../zookeeper/steps/service/stop";
-import { predictGuardedLoss } from "../../zookeeper/steps/undo/data-guard";
 import { planHold, planRebuild } from "../plan/consumer-stages";
 import { findDataBaseline } from "../preflight/data-baseline";
 import {
@@ -31,6 +29,7 @@ import {
 import { buildConsumerContext } from "../state/consumers";
 import type { MigrationContext } from "../state/context";
 import { getRecordedEnsemble } from "../state/sides";
+import { isRollbackNext } from "./undo-losses";
 
 export function planConsumerHolds(
   context: MigrationContext,
@@ -62,24 +61,25 @@ export async function planConsumerRebuilds(
  * Plans the exchange of the active side's data, if that side has lost writes since the move stopped it, and the user
  * accepts that. The plan starts no server, because the move's destination may be open until the undo.
  *
+ * @param isLossAccepted see `isOriginLossAccepted`
  * @returns undefined if the undo needs none, or if it is left to refuse the loss
  * @throws Refusal if the data is not usable, or a consumer cannot be held
  */
 export async function planOlderDataForUndo(
   context: MigrationContext,
   move: Run,
+  isLossAccepted: boolean,
 ): Promise<{ readonly plan: Plan; readonly rows: readonly Row[] } | undefined> {
-  const { runtime, args, history } = context;
+  const { runtime, history } = context;
   const side = history.active;
-  // The rollback that follows works from the target's files.
-  if (side === "target" && args.active === "source") return undefined;
+  if (isRollbackNext(context)) return undefined;
   const ensemble = getRecordedEnsemble(runtime, history.runs, side);
   const earlier = history.runs
     .slice(history.runs.findIndex(({ id }) => id === move.id) + 1)
     .findLast(({ plan }) => activateOlderData.isIn(plan));
   const isHalfExchanged =
     !earlier?.outcome && earlier?.begunSteps.some(({ kind }) => kind === activateOlderData.kind);
-  if (!args.acceptDataLoss && !ensemble.acceptsEmptyMajority && !isHalfExchanged) return undefined;
+  if (!isLossAccepted && !isHalfExchanged) return undefined;
 
   const { servers } = await observeEnsemble(ensemble);
   // Frozen servers still have the data in memory.
@@ -88,14 +88,6 @@ export async function planOlderDataForUndo(
   const members = servers.flatMap(({ server, seen }) =>
     seen ? { ...toMemberData(server.name, seen), seen } : [],
   );
-  const seeded = seed.findResult({ results: move.found })?.lastZxid;
-  const isMajorityEmpty =
-    findEmptyMajority(ensemble, members, seeded === undefined ? undefined : BigInt(seeded)).length > 0;
-  const isGuarded = (await predictGuardedLoss(move, ensemble)) !== undefined;
-  const isAccepted =
-    (!isMajorityEmpty || ensemble.acceptsEmptyMajority) && (!isGuarded || args.acceptDataLoss);
-  if (!isHalfExchanged && !((isMajorityEmpty || isGuarded) && isAccepted)) return undefined;
-
   const baseline = findDataBaseline(history, side);
   const holders = members.filter(hasTransactions);
   const survivors = holders.filter(({ seen, fileZxid = 0n }) => !hasEmptiedFiles(seen, fileZxid, baseline));

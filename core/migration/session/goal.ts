@@ -7,7 +7,6 @@ export function toGoal(args: MigrationArgs): Goal {
   return {
     active: args.active,
     finalized: args.finalized,
-    acceptDataLoss: args.acceptDataLoss,
     isSourceRetired: isSourceRetired(args),
     consumers: args.consumers.map(({ name }) => name),
     isStillWanted: ({ plan }) => matchesArgumentFingerprint(plan, args),

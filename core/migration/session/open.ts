@@ -17,16 +17,9 @@ import {
 import type { History } from "../state/history";
 import { readHistory } from "../state/history";
 import { checkResume, checkUndo, createStepDescriber, isTrustedEntry } from "./check-run";
-import {
-  ConsentRecord,
-  explainSpentConsentsInError,
-  ignoreConsents,
-  listConfiguredConsents,
-} from "./consent";
-import { hasLossGrown, observeConsentScope } from "./consent-scope";
 import type { Caller } from "./progress";
 import type { Session, RunValidator } from "./session";
-import { openJournal, withSession } from "./session";
+import { readJournal, withSession } from "./session";
 import { trackJournal } from "./status";
 import { withRuntime } from "./runtime";
 import { collectMigrationSecrets } from "./secrets";
@@ -76,11 +69,7 @@ export function readMigrationEntries(
   runtime: RuntimeContext,
   args: WrittenMigration,
 ): Promise<readonly Entry[]> {
-  return openMigrationJournal(runtime, args).read();
-}
-
-export function openMigrationJournal(runtime: RuntimeContext, args: WrittenMigration): JournalStore {
-  return openJournal(runtime, listJournalHosts(args), listSourceJournalHosts(args).length);
+  return readJournal(runtime, listJournalHosts(args), listSourceJournalHosts(args).length);
 }
 
 /**
@@ -105,75 +94,13 @@ export function toHistory(entries: readonly Entry[], args: MigrationArgs): Histo
   return readHistory(reconstructRuns(entries, createStepDescriber(args)));
 }
 
-/** Calls `act` with arguments in which the spent consents are ignored. Contacts the hosts only if a consent is set. */
-export async function withValidConsents<T>(
-  configured: MigrationArgs,
-  act: (args: MigrationArgs) => Promise<T>,
-): Promise<T> {
-  const readSpent = async (runtime: RuntimeContext) => {
-    const journal = openMigrationJournal(runtime, configured);
-    const entries = await journal.read();
-    const { spent, scope } = new ConsentRecord(journal, entries);
-    const isExceeded = scope && (await hasLossGrown(runtime, toHistory(entries, configured), scope));
-    return isExceeded ? [...spent, "acceptDataLoss"] : spent;
-  };
-  const isDecided = configured.spentConsents !== undefined || listConfiguredConsents(configured).length === 0;
-  const args = isDecided
-    ? configured
-    : ignoreConsents(configured, await withMigrationRuntime(configured, readSpent));
-  return act(args).catch((error: unknown) => {
-    throw explainSpentConsentsInError(error, args.spentConsents);
-  });
-}
-
-/**
- * Opens a session with the lock, see {@link withSession}.
- * @param act must use the arguments that it is given, see {@link withValidConsents}
- */
+/** Opens a session with the lock, see {@link withSession}. */
 export function withMigrationSession<T>(
-  configured: MigrationArgs,
-  caller: Caller,
-  act: (session: Session, args: MigrationArgs) => Promise<T>,
-): Promise<T> {
-  return withValidConsents(configured, (args) => runSession(args, caller, (session) => act(session, args)));
-}
-
-interface ConsentOptions {
-  /**
-   * Whether the arguments come from Pulumi's state, as in `destroy`. A consent that they lack may still be in the
-   * configuration, so it does not count as removed.
-   * @default false
-   */
-  readonly areArgumentsStored?: boolean;
-}
-
-/** Like {@link withMigrationSession}, for an operation that spends the configured consents if it succeeds. */
-export function withConsentingSession<T>(
-  configured: MigrationArgs,
-  { areArgumentsStored, ...caller }: Caller & ConsentOptions,
-  act: (session: Session, args: MigrationArgs) => Promise<T>,
-): Promise<T> {
-  return withMigrationSession(configured, caller, async (session, args) => {
-    const record = await session.consents();
-    const unseen = areArgumentsStored ? record.listUsed() : [];
-    const consents = [...new Set([...listConfiguredConsents(configured), ...unseen])];
-    const isFirstUse = args.acceptDataLoss && !record.scope;
-    const scope = isFirstUse
-      ? await observeConsentScope(session.runtime, readHistory(await session.runs()))
-      : record.scope;
-    await record.forgetRemoved(consents, scope);
-    const result = await act(session, args);
-    await (await session.consents()).spend(consents);
-    return result;
-  });
-}
-
-function runSession<T>(
   args: MigrationArgs,
   caller: Caller,
   act: (session: Session) => Promise<T>,
 ): Promise<T> {
-  const { acceptDataLoss, abandonedConsumers } = args;
+  const { abandonedConsumers } = args;
   const consumers = args.consumers.map(({ name }) => name);
   const trackMigrationJournal = (journal: JournalStore) =>
     trackJournal(journal, {
@@ -201,7 +128,6 @@ function runSession<T>(
         concealed: collectMigrationSecrets(args),
         trust,
         watch: trackMigrationJournal,
-        acceptDataLoss,
       },
       act,
     ),

@@ -2,8 +2,9 @@
  * Checks that an ensemble still serves the data that it has acknowledged. The final verification and `status` report
  * these problems. While they exist, that ensemble is not copied, and the other one is neither given up nor deleted.
  */
+import type { Loss } from "../../engine/consent";
 import { defineProblem, MigrationError, type Problem } from "../../engine/errors";
-import { advise, OR, setting, UP, UP_WITH_REFRESH } from "../../engine/remedy";
+import { advise, UP_WITH_REFRESH } from "../../engine/remedy";
 import { formatZxid } from "../protocol/files/file-name";
 import { findHighestZxid, hasLeader } from "../protocol/srvr";
 import { listServerFiles, listVersionDirs } from "../server/data/data-directory";
@@ -30,6 +31,32 @@ export async function checkDataIntact(
     return [writesMissingProblem(ensemble, serving, "a tree that began empty after the move")];
   const members = voters.flatMap((voter) => (voter ? toMemberData(voter.name, voter) : []));
   return checkNoSurvivorAhead(ensemble, members);
+}
+
+/** Whether the problem of {@link checkDataIntact} is one that the user can accept. */
+export function areWritesMissing({ code }: Problem): boolean {
+  return code === "acknowledged-writes-missing";
+}
+
+/**
+ * Describes the loss of an ensemble that serves without its baseline. Accepting it records a new baseline.
+ * @param run see {@link Loss.run}
+ */
+export function describeMissingWrites(
+  { side }: Ensemble,
+  { zxid, seed }: DataBaseline,
+  run: string | undefined,
+): Loss {
+  const outcome = "with what it serves now, and the missing writes would no longer be reported";
+  return {
+    kind: "missing-writes",
+    continues: side,
+    run,
+    hosts: [],
+    zxid,
+    evidence: seed?.zxid.toString(),
+    outcome,
+  };
 }
 
 /** @returns undefined if the host is unreachable or broken */
@@ -65,9 +92,6 @@ const writesMissingProblem = defineProblem(
     found: `the ${ensemble.side} serving ${found}`,
     expected: "every acknowledged write",
     ...advise`These servers have lost data. Stop ZooKeeper on them, rename ${listVersionDirs(ensemble).join(" and ")}
-      there, and restore their files if you can. Then run ${UP_WITH_REFRESH}, which says what the surviving copies hold.
-      ${OR}To give up those copies instead, set ${setting("active", ensemble.side)} and ${setting("acceptDataLoss", true)},
-      and run ${UP} without finalizing. ${OR}In a stack without source, set
-      ${setting("target.acceptEmptyMajority", true)} for one ${UP}.`,
+      there, and restore their files if you can. Then run ${UP_WITH_REFRESH}, which says what the surviving copies hold.`,
   }),
 );

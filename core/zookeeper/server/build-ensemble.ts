@@ -27,9 +27,8 @@ export function toEnsemble(
   const servers = listHostNames(hosts).map((name) => ({ name, address: getHostAddress(hosts, name) }));
   const own = "distribution" in args ? buildManagedSettings(args) : buildExistingSettings(args);
   const { clientPort, tls } = "distribution" in args ? getClientPorts(args) : args;
-  const consent = args.acceptEmptyMajority ? { acceptsEmptyMajority: true as const } : {};
   return new Ensemble(
-    { side, servers, clientPort, ...(tls && { tls }), dataDir, dataLogDir, ...consent, ...own },
+    { side, servers, clientPort, ...(tls && { tls }), dataDir, dataLogDir, ...own },
     makeServer,
   );
 }

@@ -181,8 +181,10 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
    * so, this tool connects to the reserved address. For what the current move does, see `Route.forwards`.
    */
   declare readonly mayForward?: true;
-  /** Whether the servers may start although a majority has lost its data (`server/member-data.ts`). */
-  declare readonly acceptsEmptyMajority?: true;
+  /** Whether an undo may proceed although these servers have lost data since the move stopped them. */
+  declare readonly mayLackData?: true;
+  /** Whether that undo may also let them serve without it, even an empty tree, and give up the move's copy. */
+  declare readonly mayServeWithoutData?: true;
   declare readonly version?: string;
   declare readonly juteMaxBuffer: number;
   declare readonly extendedTypes: boolean;
@@ -270,7 +272,8 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
   withTraits({
     observers = [],
     ...traits
-  }: Partial<EnsembleTraits & Pick<Ensemble, "mayForward">> & Observers): Ensemble {
+  }: Partial<EnsembleTraits & Pick<Ensemble, "mayForward" | "mayLackData" | "mayServeWithoutData">> &
+    Observers): Ensemble {
     const servers = this.#settings.servers.map(({ name, address, observer }) =>
       observer || observers.includes(name) ? { name, address, observer: true as const } : { name, address },
     );

@@ -8,7 +8,7 @@
  * @see org.apache.zookeeper.server.quorum.FastLeaderElection, ZOOKEEPER-261
  */
 import { defineProblem, type Problem } from "../../engine/errors";
-import { advise, OR, repair, SAME_COMMAND, setting, UP } from "../../engine/remedy";
+import { advise, OR, repair, SAME_COMMAND, type Advice } from "../../engine/remedy";
 import { listServerNames, type Ensemble, type Server } from "./ensemble";
 import { parseFileName, formatZxid } from "../protocol/files/file-name";
 import { getZxidCounter } from "../protocol/files/zxid-order";
@@ -109,19 +109,10 @@ export function describeMissingData({ fileZxid = 0n }: MemberData): string {
  * Refuses to start members without data if a whole quorum may have lost its data: a write that only this quorum
  * acknowledged would silently be gone. Members that could not be observed count as lost.
  *
- * @param ensemble the whole ensemble. Its `acceptsEmptyMajority` skips the check
+ * @param ensemble the whole ensemble
  * @param members the members that could be observed
  * @param expectedZxid see {@link hasData}
  */
-export function checkMajorityHasData(
-  ensemble: Ensemble,
-  members: readonly MemberData[],
-  expectedZxid?: bigint,
-): Problem[] {
-  return ensemble.acceptsEmptyMajority ? [] : findEmptyMajority(ensemble, members, expectedZxid);
-}
-
-/** Like {@link checkMajorityHasData}, regardless of consent. */
 export function findEmptyMajority(
   ensemble: Ensemble,
   members: readonly MemberData[],
@@ -132,6 +123,15 @@ export function findEmptyMajority(
   const unknown = voters.filter((name) => !members.some((member) => member.name === name));
   const isSafe = empty.length === 0 || empty.length + unknown.length < ensemble.quorum;
   return isSafe ? [] : [emptyMajorityProblem(ensemble, empty, unknown)];
+}
+
+/** Adds the offer to accept the loss to a problem of {@link findEmptyMajority}. */
+export function offerEmptyMajority(problem: Problem, offer: Advice): Problem {
+  const { fix, remedies = [] } = problem;
+  return {
+    ...problem,
+    ...advise`${{ fix, remedies }} ${OR}If the data is lost, it can be given up. ${offer}`,
+  };
 }
 
 /**
@@ -151,11 +151,6 @@ const emptyMajorityProblem = defineProblem(
   "empty-majority",
   (ensemble: Ensemble, empty: readonly MemberData[], unknown: readonly string[]) => {
     const lost = [...empty.map(({ name }) => name), ...unknown];
-    const survivors = listServerNames(ensemble.voters).filter((name) => !lost.includes(name));
-    const outcome =
-      survivors.length > 0
-        ? `The ensemble then continues with the data of ${survivors.join(", ")}, which may lack the last acknowledged writes.`
-        : "The ensemble then starts from what is left, which may be an EMPTY tree.";
     const details = [
       ...empty.map((member) => `${member.name} ${describeMissingData(member)}`),
       ...unknown.map((name) => `${name} could not be checked`),
@@ -165,8 +160,7 @@ const emptyMajorityProblem = defineProblem(
       found: `a majority without data (${details.join(", ")})`,
       expected: `data on at least ${ensemble.voters.servers.length + ensemble.lost.length - ensemble.quorum + 1} of the members, so that no acknowledged write is lost`,
       ...advise`They were not started. If a disk is not mounted or a host is down, ${repair(lost, "fix that")} and run
-        ${SAME_COMMAND} again. ${OR}If the data is lost, set ${setting(`${ensemble.side}.acceptEmptyMajority`, true)},
-        run ${UP}, and remove the setting again. ${outcome}`,
+        ${SAME_COMMAND} again.`,
     };
   },
 );

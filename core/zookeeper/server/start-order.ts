@@ -8,7 +8,6 @@ import type { Host } from "../../host/contract";
 import { formatEnableCommand } from "./disable";
 import type { Ensemble, Server } from "./ensemble";
 import {
-  checkMajorityHasData,
   findEmptyMajority,
   hasData,
   hasTransactions,
@@ -82,8 +81,8 @@ async function startInOrder(name: string, peers: Ensemble, expectedZxid: bigint 
     findRunningMembersWithoutData(order).map((member) => ensemble.server(member.name).stop()),
   );
   // Consent starts only an empty tree here. A survivor's sessions must end first (`steps/older-data/`).
-  const check = members.some(hasTransactions) ? findEmptyMajority : checkMajorityHasData;
-  const problems = check(ensemble, members, expectedZxid);
+  const startsEmpty = ensemble.mayServeWithoutData && !members.some(hasTransactions);
+  const problems = startsEmpty ? [] : findEmptyMajority(ensemble, members, expectedZxid);
   const first = order.first.filter((member) => problems.length === 0 || hasData(member, expectedZxid));
   await gatherOrRefuse(first.map((member) => startUnlessAlreadyStarting(ensemble.server(member.name))));
   if (problems.length > 0) throw new Refusal(problems);

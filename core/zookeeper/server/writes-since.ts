@@ -4,10 +4,13 @@
  *
  * Every step that replaces or deletes data checks this first, and may proceed only if the result is `absent`.
  */
+import { getOppositeSide } from "../../engine/advice";
+import type { Loss } from "../../engine/consent";
 import { formatTruncatedList, ifReachable } from "../../engine/errors";
 import { ABSENT, getKnownValue, knownFact, unknownFact, type Fact } from "../../engine/fact";
-import { parseFileZxid } from "../protocol/files/file-name";
-import { listChangesAfter, type WriteBaseline } from "./data/changes-after";
+import { formatZxid, parseFileZxid } from "../protocol/files/file-name";
+import { maxZxid } from "../protocol/files/zxid-order";
+import { findLastChangeAfter, listChangesAfter, type WriteBaseline } from "./data/changes-after";
 import { listServerFiles } from "./data/data-directory";
 import type { Ensemble, Server } from "./ensemble";
 
@@ -68,6 +71,35 @@ export async function readServerWrites(
  */
 export async function readClientWritesOnReplica(server: Server, seedZxid?: string): Promise<Writes> {
   return readServerWrites(server, { zxid: seedZxid ?? (await findSeedZxid(server)), isReplicating: true });
+}
+
+/**
+ * Describes the loss of what clients have written on these servers after `afterZxid` (decimal). Sessions and elections do
+ * not change the result, but another write does.
+ *
+ * @param run see {@link Loss.run}
+ */
+export async function describeDiscardedWrites(
+  { side, servers }: Pick<Ensemble, "side" | "servers">,
+  afterZxid: string | undefined,
+  run: string | undefined,
+): Promise<Loss> {
+  const readLast = async ({ host, ensemble }: Server) =>
+    (await findLastChangeAfter(host, ensemble, BigInt(afterZxid ?? 0))) ?? 0n;
+  const found = await Promise.all(servers.map((server) => ifReachable(readLast(server))));
+  const hosts = servers.filter((_, index) => found[index] === undefined).map(({ name }) => name);
+  const zxid = maxZxid(found) || undefined;
+  const last = zxid === undefined ? "" : `, last at zxid ${formatZxid(zxid)}`;
+  const unread =
+    hosts.length > 0 ? `. ${hosts.join(", ")} cannot be read, and you vouch that no server runs there` : "";
+  return {
+    kind: "discarded-writes",
+    continues: getOppositeSide(side),
+    run,
+    hosts,
+    zxid,
+    outcome: `without what clients have written on the ${side}${last}, which stays only in the files on its hosts${unread}`,
+  };
 }
 
 /** Formats writes for a message: `create /app, setData /clickhouse and 3 more`. */

@@ -309,7 +309,7 @@ export const CHOICES: readonly string[] = [
     "sourceRetired",
     "forwardClientPort",
   ],
-  ...["acceptDataLoss", "acceptForeignClients", "onFailure", "onCall.name", "onCall.contact", "reports"],
+  ...["acceptLoss", "acceptForeignClients", "onFailure", "onCall.name", "onCall.contact", "reports"],
   ...["makeZnodesPersistent", "abandonedConsumers", "rehearseRollback", "maxPauseSeconds"],
   // Needs no wrong value here: a wrong digest acts like a missing digest; see `unit/migration/tree-acls.test.ts`.
   "strategy.tree.digests",
@@ -323,8 +323,7 @@ export const CHOICES: readonly string[] = [
     "target",
     "metrics metrics.exportJvmInfo jvm.initialHeap startsWithData removeData takeOverFrom",
   ),
-  "source.acceptEmptyMajority",
-  "target.acceptEmptyMajority",
+  "target.acceptLoss",
   // Need no wrong value here: `unit/zookeeper/backup-file.test.ts` tests a missing file, a damaged one and another checksum.
   ...prefixArgumentPaths("target.restoreFrom", "path sha256 replaceData attempt"),
   ...prefixArgumentPaths("target.log4j", "level maxFileSize maxBackupIndex"),

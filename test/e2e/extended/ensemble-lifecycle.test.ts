@@ -7,6 +7,7 @@ import { withZooKeeperSession } from "../direct/tree";
 import { expectSuccess, buildPulumiTargetFlags, expectRefusal } from "../harness/expect";
 import { SessionWriter } from "../../lab/load/session-writer";
 import { useStage } from "../harness/stage";
+import { readLossTokens } from "../../loss-tokens";
 
 const stage = useStage({ scenario: "zookeeper", znodes: 0 });
 const ENSEMBLE = buildPulumiTargetFlags("ZooKeeperEnsemble");
@@ -58,7 +59,9 @@ test("two wiped members are started only with consent, and get the data of the t
 
   const preview = expectRefusal(await stage.pulumi.preview(["--refresh", ...ENSEMBLE]));
   expect(preview).toContain("a majority without data (zk-new1 has no data, zk-new2 has no data)");
-  stage.configure((config) => Object.assign(config.target as object, { acceptEmptyMajority: true }));
+  stage.configure((config) =>
+    Object.assign(config.target as object, { acceptLoss: readLossTokens(preview) }),
+  );
   expectSuccess(await stage.pulumi.up(ENSEMBLE));
 
   expect(await withZooKeeperSession(stage.lab.inventory.new, (client) => client.children("/"))).toContain(

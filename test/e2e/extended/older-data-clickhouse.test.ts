@@ -10,6 +10,7 @@ import { expectRefusal, expectSuccess } from "../harness/expect";
 import { queryMembers } from "../harness/members";
 import { InsertedRows, takeLock } from "../harness/older-data";
 import { useStage } from "../harness/stage";
+import { readLossTokens } from "../../loss-tokens";
 
 const stage = useStage({ znodes: 0, systemd: true });
 const rows = new InsertedRows(() => stage.clickhouse);
@@ -22,9 +23,9 @@ async function backUp(name: string, ...options: string[]) {
   return { side: /of the (\w+)/.exec(stdout)?.[1], znodes: Number(/Znodes +(\d+)/.exec(stdout)?.[1]) };
 }
 
-function configureRollback(user = "default"): void {
+function configureRollback(acceptLoss?: string[], user = "default"): void {
   stage.configure((config) => {
-    Object.assign(config, { active: "source", options: { ...config.options, acceptDataLoss: true } });
+    Object.assign(config, { active: "source", options: { ...config.options, acceptLoss } });
     Object.assign(config["ssh"] as object, { dialErrorLimit: 1 });
     for (const consumer of Object.values(config["consumers"] as Record<string, { query?: object }>))
       consumer.query = { ...consumer.query, user };
@@ -55,12 +56,14 @@ test("the rollback expires the target's clients, and keeps every row, even those
   const reconnect = await takeLock(stage.new[0]!, "/lock");
   await Promise.all(stage.new.map(({ name }) => stage.lab.host(name).kill()));
 
-  configureRollback("reader");
+  configureRollback();
+  const tokens = readLossTokens(expectRefusal(await stage.pulumi.preview()));
+  configureRollback(tokens, "reader");
   const refusal = expectRefusal(await stage.pulumi.preview());
   expect(refusal).toContain("[clickhouse-rebuild-not-granted]");
   expect(refusal).toContain("[clickhouse-buffer-attached]");
   await queryClickHouse(stage.clickhouse[1]!, "DETACH TABLE lab.buffer PERMANENTLY");
-  configureRollback();
+  configureRollback(tokens);
   const output = expectSuccess(await stage.pulumi.up());
 
   expect(output).toContain("rebuilt 3 tables with 44 rows");

@@ -8,6 +8,7 @@ import { expectRefusal, expectSuccess } from "../harness/expect";
 import { buildHostsArg, queryMembers } from "../harness/members";
 import { InsertedRows, takeLock } from "../harness/older-data";
 import { useStage } from "../harness/stage";
+import { readLossTokens } from "../../loss-tokens";
 
 const stage = useStage({ scenario: "clickhouse-spares", znodes: 0, systemd: true });
 const rows = new InsertedRows(() => stage.clickhouse);
@@ -34,8 +35,9 @@ test("two dead hosts of three are replaced with consent, and ClickHouse keeps ev
   members = ["zk-new3", "app1", "app2"];
 
   configure();
-  expect(expectRefusal(await stage.pulumi.preview())).toContain("[dead-majority]");
-  configure({ acceptEmptyMajority: true });
+  const refusal = expectRefusal(await stage.pulumi.preview());
+  expect(refusal).toContain("[dead-majority]");
+  configure({ acceptLoss: readLossTokens(refusal) });
   expect(expectSuccess(await stage.pulumi.up())).toContain("rebuilt 3 tables with 14 rows");
 
   await expect(reconnect(stage.new[2]!)).rejects.toThrow(SessionExpired);

@@ -8,6 +8,7 @@ import { createZnodes, readChildren, readTree, withZooKeeperSession } from "../d
 import { expectRefusal, expectSuccess } from "../harness/expect";
 import { takeLock } from "../harness/older-data";
 import { useStage } from "../harness/stage";
+import { readLossTokens } from "../../loss-tokens";
 
 const stage = useStage({ scenario: "zookeeper", znodes: 0 });
 const directory = mkdtempSync(join(tmpdir(), "backups-"));
@@ -58,7 +59,8 @@ test("after two members have lost their disks, no lock survives, and the backup 
   for (const { name } of stage.new.slice(0, 2))
     await stage.lab.host(name).exec(["sh", "-c", `rm -rf ${ZK_DATA_DIR}/* ${ZK_DATA_LOG_DIR}/*`]);
 
-  configureTarget({ restoreFrom, acceptEmptyMajority: true });
+  const acceptLoss = readLossTokens(expectRefusal(await stage.pulumi.preview(["--refresh"])));
+  configureTarget({ restoreFrom, acceptLoss });
   expectSuccess(await stage.pulumi.up());
 
   expect((await readChildren(servers, "/")).sort()).toEqual(["app", "later", "zookeeper"]);

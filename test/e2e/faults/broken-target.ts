@@ -21,7 +21,7 @@ export const BROKEN_TARGET_FAULTS: FaultScenarios = {
     expect(refused.failed).toMatch(new RegExp(`1 usable disk of 3 \\(${alive}, last zxid 0x[0-9a-f]+\\)`));
     expect(refused.failed).toContain("at least 2: acknowledged writes may exist only on the other disks");
     expect(refused.failed).toMatch(
-      /acceptDataLoss: true to roll back with \S+: every write acknowledged after zxid 0x[0-9a-f]+ would be lost/,
+      /continue from zxid 0x[0-9a-f]+ of \S+: every write acknowledged after it would be lost/,
     );
     await scene.lab.host(dead).start();
     await scene.expectMoveSucceeds("source");
@@ -41,8 +41,9 @@ export const BROKEN_TARGET_FAULTS: FaultScenarios = {
     await killTargetServers(scene);
     await truncateNewestTxnLog(scene, alive);
     await scene.cutPower(dead);
-    expect((await scene.moveBack()).failed).toContain(`1 usable disk of 3 (${alive}`);
-    expect((await scene.rollBackAcceptingLoss()).failed).toBe("");
+    const refused = await scene.moveBack();
+    expect(refused.failed).toContain(`1 usable disk of 3 (${alive}`);
+    expect((await scene.rollBackAcceptingLoss(refused)).failed).toBe("");
     const lost = await scene.collectLostPaths();
     expect(lost.length).toBeGreaterThan(0);
     expect(lost).toEqual(scene.writtenOnTarget.slice(-lost.length).sort());
@@ -55,9 +56,9 @@ export const BROKEN_TARGET_FAULTS: FaultScenarios = {
     const refused = await scene.moveBack();
     expect(refused.failed).toContain("target: found no server with a complete set of data files");
     expect(refused.failed).toMatch(
-      /Every write acknowledged since the move \(zxid 0x[0-9a-f]+, begun .+\) is lost/,
+      /Every write acknowledged since the move \(zxid 0x[0-9a-f]+, begun .+\) would be lost/,
     );
-    expect((await scene.rollBackAcceptingLoss()).failed).toBe("");
+    expect((await scene.rollBackAcceptingLoss(refused)).failed).toBe("");
     expect(await scene.collectLostPaths()).toEqual([...scene.writtenOnTarget].sort());
   },
 };

@@ -65,8 +65,8 @@ export const DEAD_HOST_ROLLBACK_FAULTS: FaultScenarios = {
       scene.cutPower(dead),
     );
     expect(result.failed).toMatch(/Bring the hosts? back/);
-    expect((await withCommandTimeout(scene.moveBack())).failed).toContain("acceptDataLoss: true");
-    expect(await withCommandTimeout(scene.rollBackAcceptingLoss())).toMatchObject({ failed: "" });
+    const refused = await withCommandTimeout(scene.moveBack());
+    expect(await withCommandTimeout(scene.rollBackAcceptingLoss(refused))).toMatchObject({ failed: "" });
     await scene.expectSideHasAllZnodes("source");
   },
 
@@ -94,8 +94,8 @@ export const DEAD_HOST_ROLLBACK_FAULTS: FaultScenarios = {
   ) {
     await crashAfterRollbackCopy(scene);
     await scene.cutPower(scene.newEnsemble.map(({ name }) => name));
-    expect((await withCommandTimeout(scene.moveBack())).failed).toContain("acceptDataLoss: true");
-    expect(await withCommandTimeout(scene.rollBackAcceptingLoss())).toMatchObject({ failed: "" });
+    const refused = await withCommandTimeout(scene.moveBack());
+    expect(await withCommandTimeout(scene.rollBackAcceptingLoss(refused))).toMatchObject({ failed: "" });
     await scene.expectSideHasAllZnodes("source");
   },
 };

@@ -43,7 +43,7 @@ const SEQUENCES: Record<string, [command: string, end: string, writable: string]
     ["repair zk-new3", "succeeded", ""],
     ["up active=source", "refused", ""],
     ["break zk-new1 zk-new2", "succeeded", ""],
-    ["up active=source acceptDataLoss=true", "succeeded", "source"],
+    ["up active=source acceptLoss=shown", "succeeded", "source"],
   ],
 };
 

@@ -10,6 +10,7 @@ import { afterStep, LAST_WRITES, type RunPoint } from "../direct/run-points";
 import { Scene, type StepListener, type SceneStrategy, type CapturedRun } from "../direct/scene";
 import { readTree, createZnodes, type Tree } from "../direct/tree";
 import { queryMembers } from "../harness/members";
+import { readLossTokens } from "../../loss-tokens";
 
 /** Fault scenarios, keyed by test title. */
 export type FaultScenarios = Readonly<Record<string, (scene: FaultScene) => Promise<void>>>;
@@ -110,8 +111,9 @@ export class FaultScene extends Scene {
     if (side === "source") await this.expectOldAddressesNotForwarded();
   }
 
-  rollBackAcceptingLoss(): Promise<CapturedRun> {
-    return this.moveBack({ ...this.buildArgs(), acceptDataLoss: true });
+  /** Rolls back with the tokens that a refused rollback has printed. */
+  rollBackAcceptingLoss(refused: CapturedRun): Promise<CapturedRun> {
+    return this.moveBack({ ...this.buildArgs(), acceptLoss: readLossTokens(refused.failed) });
   }
 
   /**

@@ -11,6 +11,7 @@ import { StandbyProcess } from "../../lab/standby";
 import { pollUntil } from "../../lab/wait";
 import { expectSuccess } from "../harness/expect";
 import { useStage } from "../harness/stage";
+import { readLossTokens } from "../../loss-tokens";
 
 const stage = useStage({ sourceSettings: ["snapCount=100"] });
 const setActiveSide = (active: "source" | "target") =>
@@ -118,13 +119,10 @@ test("if the whole target dies, the rollback keeps what the standby has replicat
 
   setActiveSide("source");
   const refused = await stage.pulumi.up();
-  expect([refused.code === 0, refused.output]).toEqual([
-    false,
-    expect.stringContaining("acceptDataLoss: true"),
-  ]);
+  expect(refused.code).not.toBe(0);
+  const acceptLoss = readLossTokens(refused.output).join();
   stage.configure(
-    (config) =>
-      Object.assign(config, { active: "source", options: { ...config.options, acceptDataLoss: true } }),
+    (config) => Object.assign(config, { active: "source", options: { ...config.options, acceptLoss } }),
     { withLoad: true },
   );
   expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the source is active/);

@@ -8,7 +8,7 @@ import { PulumiStack } from "../../lab/pulumi";
 import { StandbyProcess } from "../../lab/standby";
 import { pollUntil } from "../../lab/wait";
 import { CONSUMER } from "../../unit/model/clients";
-import type { Configuration } from "../../unit/model/explorer/configuration";
+import { listTokens, type Configuration } from "../../unit/model/explorer/configuration";
 import type { Driver, Interrupter, Outcome, UpRequest } from "../../unit/model/explorer/driver";
 import type { Event, Topology } from "../../unit/model/explorer/sequence";
 import { buildHostsArg, getReleaseArgs } from "../harness/members";
@@ -51,7 +51,7 @@ export class LabDriver implements Driver {
   }
 
   async up(request: UpRequest, interrupt?: Interrupter): Promise<Outcome> {
-    this.clients.hasConsent = request.configuration.acceptDataLoss === true;
+    this.clients.hasConsent = listTokens(request.configuration).length > 0;
     this.applied = await this.buildConfig(request.configuration);
     this.stage.pulumi.configure(this.applied);
     return this.runPulumi(["up", "--yes", "--skip-preview", ...listOptions(request)], interrupt);
@@ -156,7 +156,7 @@ export class LabDriver implements Driver {
 
   private async buildConfig(configuration: Configuration): Promise<StackConfig> {
     const { active, finalized, members, hasSource, hasConsumer, heap, version, ...rest } = configuration;
-    const { previous: _previous, isApplied: _isApplied, acceptEmptyMajority, ...options } = rest;
+    const { previous: _previous, isApplied: _isApplied, targetLoss, ...options } = rest;
     const { strategy, forwarding } = this.topology;
     const { lab } = this.stage;
     const { ssh, source, target } = this.stage.buildConfig() as Record<string, Record<string, object>>;
@@ -170,7 +170,7 @@ export class LabDriver implements Driver {
       source: hasSource ? source : undefined,
       target: {
         ...target,
-        ...(acceptEmptyMajority && { acceptEmptyMajority }),
+        ...(targetLoss && { acceptLoss: targetLoss }),
         ...(version && (await getReleaseArgs(version))),
         hosts: Object.fromEntries(hosts.map(([machine, host]) => [members[machine], host])),
         jvm: { ...target!["jvm"], maxHeap: heap ?? "1g" },

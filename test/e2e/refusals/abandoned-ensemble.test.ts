@@ -20,6 +20,7 @@ import { afterStep } from "../direct/run-points";
 import { SOURCE_SERVER_SCRIPT, Scene, captureRun, type StepListener } from "../direct/scene";
 import { readTree, withZooKeeperSession, createZnodes } from "../direct/tree";
 import { waitForOwnServersQuorum } from "../harness/own-server";
+import { readLossTokens } from "../../loss-tokens";
 
 const METRIKA = "/etc/clickhouse-server/metrika.xml";
 
@@ -213,7 +214,8 @@ describe("a source that was restarted by hand for other clients", () => {
   });
 
   test("is overwritten by a rollback once the loss is accepted, and keeps their writes in a backup", async () => {
-    expect(await scene.up(buildRollbackArgs({ acceptDataLoss: true }))).toMatchObject({ failed: "" });
+    const acceptLoss = readLossTokens((await scene.up(buildRollbackArgs())).failed);
+    expect(await scene.up(buildRollbackArgs({ acceptLoss }))).toMatchObject({ failed: "" });
     const backups = await runOnHosts(
       listSourceHosts(),
       `grep -rl /others/n9 ${ZK_DATA_LOG_DIR}/version-2.aside-* || true`,
@@ -301,8 +303,11 @@ describe("an abandoned source stays down", () => {
     expect(
       await runOnHosts(listSourceHosts(), `grep -sl /stray ${ZK_DATA_LOG_DIR}/version-2/log.* | wc -l`),
     ).toEqual(["1", "1", "1"]);
+    const refused = await scene.up(buildClickHouseMigrationArgs({ active: "source" }));
     expect(
-      await scene.up(buildClickHouseMigrationArgs({ active: "source", acceptDataLoss: true })),
+      await scene.up(
+        buildClickHouseMigrationArgs({ active: "source", acceptLoss: readLossTokens(refused.failed) }),
+      ),
     ).toMatchObject({
       failed: "",
     });

@@ -34,6 +34,7 @@ import {
   TARGET_SERVER_SCRIPT,
 } from "../direct/scene";
 import { readTree, withZooKeeperSession, createZnodes } from "../direct/tree";
+import { readLossTokens } from "../../loss-tokens";
 
 const SILENT = { log: () => undefined };
 const LOST_HOSTS = ["zk-new2", "zk-new3"];
@@ -125,15 +126,15 @@ test(
 );
 
 test(
-  "if a source server does not start and a client writes to the others, acceptDataLoss discards only those writes",
+  "if a source server does not start and a client writes to the others, its token discards only those writes",
   withoutFirewalls(async () => {
     await withFailingServerStart("zk-old3", SOURCE_SERVER_SCRIPT, async () => {
       writeBeforeUndo(() => writeAsUndeclaredClient(["zk-old1", "zk-old2"], "/stray"));
 
       const kept = await scene.up(buildArgs({ active: "source" }));
-      expect(kept.failed).toMatch(/nothing is undone.*set acceptDataLoss: true and active: target/s);
+      expect(kept.failed).toMatch(/nothing is undone.*at a loss, with active: target/s);
 
-      await expectAdvisedUpSucceeds(buildArgs({ acceptDataLoss: true }));
+      await expectAdvisedUpSucceeds(buildArgs({ acceptLoss: readLossTokens(kept.failed) }));
     });
     await scene.runOnHost("zk-old1", `grep -rq /stray/n4 ${ZK_DATA_LOG_DIR}/version-2.aside-*`);
   }),
@@ -201,7 +202,7 @@ test(
   }),
 );
 
-test("if most target hosts die after a live cutover, acceptDataLoss lets the source serve again", async () => {
+test("if most target hosts die after a live cutover, a token accepts that loss, but not a later one", async () => {
   const buildLiveArgs = (change = {}) => buildArgs({ strategy: "live", ...change });
   expect((await scene.up(buildLiveArgs(), simulateCrashAtPoint(afterStep("open")))).failed).toContain(
     "dies here",
@@ -210,8 +211,24 @@ test("if most target hosts die after a live cutover, acceptDataLoss lets the sou
 
   const { failed } = await scene.up(buildLiveArgs({ active: "source" }));
 
-  expect(failed).toMatch(/1 usable disk of 3.*set acceptDataLoss: true/s);
-  await expectAdvisedUpSucceeds(buildLiveArgs({ active: "source", acceptDataLoss: true }));
+  expect(failed).toContain("[too-few-usable-disks]");
+  const first = buildLiveArgs({ active: "source", acceptLoss: readLossTokens(failed) });
+  expect((await scene.up(first, simulateCrashAtPoint(afterStep("zk.backUpData")))).failed).toContain(
+    "dies here",
+  );
+
+  await killOrStartTargetMajority("start");
+  await waitForLabQuorum(scene.newEnsemble);
+  const later = await createZnodes(scene.lab.inventory.new, "/later", 3);
+  await killOrStartTargetMajority("kill");
+  const second = await scene.up(first);
+  expect(second.failed).toContain("[too-few-usable-disks]");
+  expect(readLossTokens(second.failed)).not.toEqual(readLossTokens(failed));
+
+  await expectAdvisedUpSucceeds(
+    buildLiveArgs({ active: "source", acceptLoss: readLossTokens(second.failed) }),
+  );
+  expect(Object.keys(await readTree(scene.lab.inventory.old))).toEqual(expect.arrayContaining(later));
   await killOrStartTargetMajority("start");
   await expectAdvisedUpSucceeds(buildLiveArgs({ active: "source" }));
 });

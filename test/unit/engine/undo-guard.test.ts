@@ -96,12 +96,3 @@ test("a guard prevents a run from starting over, and the run then resumes where 
 
   expect(runtime.listCalls("apply")).toEqual(["a", "guard", "b", "b"]);
 });
-
-test("a guard is overridden if data loss is accepted, and its objection is logged", async () => {
-  await executeGuardedPlan();
-  guardError = new CannotUndo("fake-failure", "written");
-  const execution = prepareResumeWithGuard({ acceptsDataLoss: async () => true });
-  await undoRun(store.runs[0]!, execution);
-  expect(store.runs[0]?.outcome).toBe("undone");
-  expect(execution.output.join("\n")).toMatch(/acceptDataLoss.*written/);
-});

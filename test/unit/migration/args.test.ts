@@ -154,7 +154,7 @@ test("ids follow the natural order of names, whatever the order of the map", () 
 test("a migration's id depends only on its two ensembles", () => {
   const id = getMigrationId(migrationSchema.parse(migration));
   expect(id).toMatch(/^migration-[0-9a-f]{12}$/);
-  const other = { ...migration, active: "source", strategy: "snapshot", acceptDataLoss: true };
+  const other = { ...migration, active: "source", strategy: "snapshot", acceptLoss: "a73f9c2e" };
   expect(getMigrationId(migrationSchema.parse(other))).toBe(id);
   expect(
     getMigrationId(migrationSchema.parse({ ...migration, source: { ...EXISTING_ENSEMBLE, clientPort: 1 } })),

@@ -58,7 +58,6 @@ test.each<[string, Change]>([
     { consumer: { hosts: { ck1: { connection }, ck2: { connection: { host: "10.0.0.31" } } } } },
   ],
   ["the target's version", { migration: { target: buildEnsembleInput({ version: "3.8.6" }) } }],
-  ["what may be lost", { migration: { acceptDataLoss: true } }],
 ])("an unfinished move is replanned after a change of %s", (_what, change) => {
   expect(getChoicesFingerprint(args(change), BACK)).not.toBe(getChoicesFingerprint(args(), BACK));
 });

@@ -72,6 +72,7 @@ jest.mock("../../../core/zookeeper/server/data/inspect-files", () => ({
 }));
 jest.mock("../../../core/zookeeper/server/data/changes-after", () => ({
   listChangesAfter: async () => fake.writtenSince,
+  findLastChangeAfter: async () => 100n + BigInt(fake.writtenSince.length),
 }));
 
 /** The spare ports that a trial of the forwarding has opened. */

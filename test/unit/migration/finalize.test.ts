@@ -46,8 +46,8 @@ test("cleanUpSource is refused where the source serves others, also if the argum
   expect(problem?.fix).toContain("Keep the old data");
 });
 
-test("cleanUpSource is refused where the source has taken writes, whatever is accepted", async () => {
-  const args = buildMigrationArgs({ ...CLEANING, acceptDataLoss: true });
+test("cleanUpSource is refused where the source has taken writes", async () => {
+  const args = buildMigrationArgs(CLEANING);
   const runFinalizeCheck = () =>
     checkFinalize({ runtime: fake.runtime, args, history: buildHistoryAfterMove(args) });
   expect(await runFinalizeCheck()).toEqual([]);

@@ -9,7 +9,6 @@ import { readJournalsScript } from "../../../core/migration/preflight/found-migr
 import { buildInstallArguments } from "../../../core/zookeeper/steps/definition/arguments";
 import type { MemberData } from "../../../core/zookeeper/server/member-data";
 import { startStep } from "../../../core/zookeeper/steps/service/start";
-import type { EnsembleInput } from "../inputs";
 import { FakeRuntime } from "../runtime";
 import { buildEnsembleArgs } from "../zookeeper/samples";
 
@@ -32,20 +31,19 @@ type Event = "started" | "interrupted" | "prepared" | "removed";
 
 interface Situation extends KnownInstallation {
   readonly journal?: readonly Event[];
-  readonly input?: Partial<EnsembleInput>;
 }
 
 async function checkMembersForLostData(
   members: readonly (keyof typeof DATA)[],
-  { journal = [], input, ...known }: Situation = {},
+  { journal = [], ...known }: Situation = {},
 ) {
-  const runtime = new FakeRuntime(NAMES).withArguments(buildInstallArguments(buildEnsembleArgs(input)));
+  const runtime = new FakeRuntime(NAMES).withArguments(buildInstallArguments(buildEnsembleArgs()));
   for (const host of runtime.hosts.values()) host.on(readJournalsScript, () => []);
   const store = new RemoteJournal(runtime.migration, [...runtime.hosts.values()]);
   for (const [number, event] of journal.entries()) await writeRunToJournal(runtime, store, event, number);
   const data = members.map((kind, index) => ({ name: NAMES[index]!, ...DATA[kind] }));
-  const { findings, problems } = await findLostData(runtime, data, known);
-  return { findings, codes: problems.map(({ code }) => code) };
+  const { findings, problems, emptyMajority = [] } = await findLostData(runtime, data, known);
+  return { findings, codes: [emptyMajority, problems].flat().map(({ code }) => code) };
 }
 
 async function writeRunToJournal(
@@ -115,20 +113,6 @@ test.each<[string, Parameters<typeof checkMembersForLostData>]>([
   ["all hosts rebuilt", [["none", "none", "none"], { wasInstalled: true }]],
 ])("consent is needed for %s", async (_, [members, situation]) => {
   expect((await checkMembersForLostData(members, situation)).codes).toEqual(["empty-majority"]);
-  const accepted = await checkMembersForLostData(members, {
-    ...situation,
-    input: { acceptEmptyMajority: true },
-  });
-  expect(accepted).toEqual({
-    findings: expect.arrayContaining([expect.stringMatching(/^zk-new1: has /)]),
-    codes: [],
-  });
-});
-
-test("the consent of an earlier update does not apply, even if all hosts were rebuilt", async () => {
-  const situation = { wasInstalled: true, hadConsent: true, input: { acceptEmptyMajority: true } };
-  const { codes } = await checkMembersForLostData(["none", "none", "none"], situation);
-  expect(codes).toEqual(["empty-majority", "consent-spent"]);
 });
 
 test("the member with the data is not started into a quorum that has formed without it", async () => {

@@ -4,10 +4,12 @@ import { checkBeforeActions } from "../../../core/migration/operations/checks";
 import { attachArgumentFingerprint } from "../../../core/migration/plan/choices";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { toGoal } from "../../../core/migration/session/goal";
+import { toStepArguments } from "../../../core/migration/state/args";
 import { readHistory } from "../../../core/migration/state/history";
 import { decideNextActions } from "../../../core/migration/state/next";
 import { TreeReader } from "../../../core/zookeeper/tree/read";
 import { buildFakeRun } from "../engine/fake-execution";
+import { readRefusedTokens } from "../../loss-tokens";
 
 const STAMP = { path: "/pegasus", ctime: 1000, cversion: 3 };
 
@@ -26,7 +28,10 @@ function checkBeforeResuming(stat: { ctime: number; cversion: number }, options:
   ]);
   const actions = decideNextActions(history, toGoal(args));
   expect(actions.map(({ kind }) => kind)).toEqual(["resume"]);
-  return checkBeforeActions({ runtime: fake.runtime, args, history }, actions);
+  return checkBeforeActions(
+    { runtime: fake.runtime.withArguments(toStepArguments(args)), args, history },
+    actions,
+  );
 }
 
 test("it is resumed while the target has the copied roots", async () => {
@@ -36,5 +41,9 @@ test("it is resumed while the target has the copied roots", async () => {
 test("it needs consent once a root was created again", async () => {
   const recreated = { ctime: 2000, cversion: 0 };
   await expect(checkBeforeResuming(recreated)).rejects.toThrow("tree-root-replaced");
-  await expect(checkBeforeResuming(recreated, { acceptDataLoss: true })).resolves.toBeUndefined();
+  const acceptLoss = await readRefusedTokens(checkBeforeResuming(recreated));
+  await expect(checkBeforeResuming(recreated, { acceptLoss })).resolves.toBeUndefined();
+  await expect(checkBeforeResuming({ ctime: 3000, cversion: 0 }, { acceptLoss })).rejects.toThrow(
+    "tree-root-replaced",
+  );
 });

@@ -2,19 +2,22 @@
 import { fake, buildMigrationArgs, buildHistoryAfterMove, NEW, OLD, setServerState } from "./fake-migration";
 import { describeUndo } from "../../../core/engine/plan-text";
 import { listSteps, type Plan } from "../../../core/engine/step";
+import { toStepArguments } from "../../../core/migration/state/args";
 import { isTargetUnused } from "../../../core/migration/state/unused";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { planRollback } from "../../../core/migration/prepare/rollback";
+import { readRefusedTokens } from "../../loss-tokens";
 
 const SNAPSHOT = { strategy: "snapshot" };
 
 /** Plans a rollback with the arguments `now`, after a migration that ran with the arguments `then`. */
 async function planRollbackWithArgs(now: object, then = now): Promise<Plan> {
   setServerState(NEW, "serving");
+  const args = buildMigrationArgs(now);
   return (
     await planRollback({
-      runtime: fake.runtime,
-      args: buildMigrationArgs(now),
+      runtime: fake.runtime.withArguments({ consent: toStepArguments(args).consent }),
+      args,
       history: buildHistoryAfterMove(buildMigrationArgs(then)),
     })
   ).plan;
@@ -32,7 +35,10 @@ test.each(["serving", "stopped"] as const)(
     await expect(planRollbackWithArgs(SNAPSHOT)).rejects.toThrow(
       "create /others in the source's logs since the fence",
     );
-    await planRollbackWithArgs({ ...SNAPSHOT, acceptDataLoss: true });
+    const accepted = { ...SNAPSHOT, acceptLoss: await readRefusedTokens(planRollbackWithArgs(SNAPSHOT)) };
+    await planRollbackWithArgs(accepted);
+    fake.writtenSince.push("setData /others");
+    await expect(planRollbackWithArgs(accepted)).rejects.toThrow("[writes-would-be-replaced]");
   },
 );
 
@@ -42,7 +48,8 @@ test("accepting other clients of the target does not stop a restarted source tha
   await expect(planRollbackWithArgs({ ...SNAPSHOT, acceptForeignClients: true })).rejects.toThrow(
     "10.0.0.99",
   );
-  await planRollbackWithArgs({ ...SNAPSHOT, acceptForeignClients: true, acceptDataLoss: true });
+  setServerState(OLD, "stopped");
+  await planRollbackWithArgs(SNAPSHOT);
 });
 
 test("a rollback that fails early does not start the source, even if somebody had restarted it", async () => {
@@ -87,7 +94,7 @@ test.each(["zk-old2", "zk-new2"])("a rollback is planned by snapshot while %s is
 test("a rollback from a target without a leader is planned by snapshot", async () => {
   setServerState(OLD, "stopped");
   setServerState(NEW, "stopped");
-  const args = buildMigrationArgs({ acceptDataLoss: true });
+  const args = buildMigrationArgs();
   const { plan: planned } = await planRollback({
     runtime: fake.runtime,
     args,
@@ -97,7 +104,7 @@ test("a rollback from a target without a leader is planned by snapshot", async (
 });
 
 test("after a tree move, a whole-ensemble rollback is refused regardless of the accept flags", async () => {
-  const accepted = { acceptDataLoss: true, acceptForeignClients: true };
+  const accepted = { acceptForeignClients: true };
   await expect(
     planRollbackWithArgs(accepted, { strategy: { kind: "tree", roots: ["/p"] } }),
   ).rejects.toMatchObject({

@@ -39,7 +39,6 @@ function buildMigrationRun(from: typeof source): Run {
       from,
       to,
       consumerFence: [],
-      acceptDataLoss: false,
     },
     {
       donor: "zk-old1",

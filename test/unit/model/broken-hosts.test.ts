@@ -101,7 +101,7 @@ describe("a failed change of the target", () => {
 
   test("does not block the way out of a destroy that needs consent", async () => {
     const refused = `${FAILED}; power-off zk-new2 zk-new3; destroy`;
-    const rolledBack = await run(`${refused}; ${ROLL_BACK} acceptDataLoss=true`);
+    const rolledBack = await run(`${refused}; ${ROLL_BACK} acceptLoss=shown`);
     expect(rolledBack).toMatchObject({ serving: "zk-old1 zk-old2 zk-old3", failedCommands: 2 });
   });
 });

@@ -1,5 +1,12 @@
 /** The active ensemble loses its data and restarts. Nothing may replace the surviving copies without a new consent. */
-import { runPulumiPreview, runPulumiUp, runStandbyUntilReady, runStatus, type Command } from "./operator";
+import {
+  acceptPrintedLosses,
+  runPulumiPreview,
+  runPulumiUp,
+  runStandbyUntilReady,
+  runStatus,
+  type Command,
+} from "./operator";
 import { prepareCluster, SCENARIOS } from "./scenarios";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { copyCluster, getLeader, getMembers, LAYOUTS, readJournal, type Cluster } from "./cluster";
@@ -8,7 +15,6 @@ import { countWrites, settleCluster } from "./invariants";
 import { leaveQuorum, startServer } from "./zookeeper";
 
 const MISSING = "[acknowledged-writes-missing]";
-const CONSENT = { acceptDataLoss: true };
 
 function stopTarget(cluster: Cluster): void {
   for (const server of getMembers(cluster, "target")) server.process = undefined;
@@ -46,6 +52,8 @@ describe.each(["live", "snapshot"])("after a migration (%s)", (strategy) => {
     active,
     configure: (args) => ({ ...args, ...change }),
   });
+  const acceptRefusedLoss = async (cluster: Cluster, active: Command["active"]) =>
+    acceptPrintedLosses(buildCommand(active), await runPulumiUp(cluster, buildCommand(active)));
   let migrated: Cluster;
   beforeAll(async () => {
     migrated = await prepareCluster(scenario);
@@ -53,24 +61,25 @@ describe.each(["live", "snapshot"])("after a migration (%s)", (strategy) => {
 
   test.each([2, 3])("nothing relies on a target of which %i servers have restarted empty", async (count) => {
     const cluster = loseData(copyCluster(migrated), count);
+    const refusal = await runPulumiPreview(cluster, buildCommand("source"));
+    const consenting = (command: Command) => acceptPrintedLosses(command, refusal);
     for (const command of [
       buildCommand("source"),
-      buildCommand("source", CONSENT),
-      buildCommand("target", { ...CONSENT, finalized: true, cleanUpSource: true }),
+      consenting(buildCommand("source")),
+      consenting(buildCommand("target", { finalized: true, cleanUpSource: true })),
     ]) {
       expect(await runPulumiUp(cluster, command)).toContain(MISSING);
       expect(await runPulumiPreview(cluster, command)).toContain(MISSING);
     }
     expect(await runStandbyUntilReady(cluster, buildCommand("source"))).toContain(MISSING);
-    expect((await runStatus(cluster, buildCommand("target", CONSENT))).level).toBe("critical");
+    expect((await runStatus(cluster, consenting(buildCommand("target")))).level).toBe("critical");
     expect(countSourceWrites(cluster)).toEqual(countSourceWrites(migrated));
   });
 
   test.each([2, 3])("once %i emptied servers are stopped, a rollback keeps the best copy", async (count) => {
     const cluster = loseData(copyCluster(migrated), count);
     stopTarget(cluster);
-    expect(await runPulumiUp(cluster, buildCommand("source"))).toContain("acceptDataLoss: true");
-    expect(await runPulumiUp(cluster, buildCommand("source", CONSENT))).toBeUndefined();
+    expect(await runPulumiUp(cluster, await acceptRefusedLoss(cluster, "source"))).toBeUndefined();
     expect(countSourceWrites(cluster)).toEqual(
       count === 2 ? Array(3).fill(migrated.acknowledged) : countSourceWrites(migrated),
     );
@@ -85,10 +94,11 @@ describe.each(["live", "snapshot"])("after a migration (%s)", (strategy) => {
 
   test("an accepted loss stays accepted, but a later one is reported", async () => {
     const cluster = loseData(copyCluster(migrated), 3);
-    expect(await runPulumiUp(cluster, buildCommand("target", CONSENT))).toBeUndefined();
+    const consenting = await acceptRefusedLoss(cluster, "target");
+    expect(await runPulumiUp(cluster, consenting)).toBeUndefined();
     expect((await runStatus(cluster, buildCommand("target"))).findings).toEqual([]);
     restartEmpty(cluster, 0, 3);
-    expect(await runPulumiUp(cluster, buildCommand("target", CONSENT))).toContain(MISSING);
+    expect(await runPulumiUp(cluster, consenting)).toContain(MISSING);
   });
 
   test("a consent to roll back with the last disk does not cover the loss of that disk", async () => {
@@ -99,21 +109,17 @@ describe.each(["live", "snapshot"])("after a migration (%s)", (strategy) => {
       if (readJournal(cluster.servers[0]!).includes('"intent","step":"seed"', earlier))
         createPowerOffFault("zk-new3").begin(cluster, "target");
     };
-    const consenting = buildCommand("source", CONSENT);
+    const consenting = await acceptRefusedLoss(cluster, "source");
     expect(await runPulumiUp(cluster, { ...consenting, atCrashPoint })).toContain("zk-new3");
-    expect(await runPulumiUp(cluster, consenting)).toContain("[consent-spent]");
-    expect(await runPulumiUp(cluster, buildCommand("source"))).toContain("[rollback-without-complete-data]");
-    expect(await runPulumiUp(cluster, consenting)).toBeUndefined();
+    const refusal = await runPulumiUp(cluster, consenting);
+    expect(refusal).toContain("[rollback-without-complete-data]");
+    expect(await runPulumiUp(cluster, acceptPrintedLosses(consenting, refusal))).toBeUndefined();
   });
 
-  test("a consent that was left set does not apply, and a new one outlasts a kill", async () => {
+  test("a token outlasts a kill", async () => {
     const cluster = copyCluster(migrated);
-    expect(await runPulumiUp(cluster, buildCommand("target", CONSENT))).toBeUndefined();
     stopTarget(loseData(cluster, 2));
-    const consenting = buildCommand("source", CONSENT);
-    expect(await runPulumiUp(cluster, consenting)).toContain("[consent-spent]");
-    expect(await runPulumiPreview(cluster, consenting)).toContain("[consent-spent]");
-    expect(await runPulumiPreview(cluster, buildCommand("source"))).toContain("[too-few-usable-disks]");
+    const consenting = await acceptRefusedLoss(cluster, "source");
 
     const earlier = readJournal(cluster.servers[0]!).length;
     let killed: Cluster | undefined;

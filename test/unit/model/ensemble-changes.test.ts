@@ -32,6 +32,7 @@ import { countWrites, settleCluster } from "./invariants";
 import { runInVirtualTime } from "./operator-process";
 import { sampleCases } from "./sample";
 import { FATAL_SETTING, startServer, writeSnapshot } from "./zookeeper";
+import { readLossTokens } from "../../loss-tokens";
 
 /** The arguments of one `pulumi up`. Host N is `zkN` at 10.0.0.2N, and the highest of the first hosts leads. */
 interface State extends Partial<EnsembleInput> {
@@ -116,8 +117,7 @@ test.each(CHANGES)(
   },
 );
 
-test("acceptEmptyMajority applies to one update, and again after it was removed", async () => {
-  const consenting = { ...THREE, acceptEmptyMajority: true };
+test("the token for one empty majority does not apply to the next", async () => {
   const cluster = await install(THREE);
   const update = (after: State) => runUp(cluster, { ...CHANGES[0]!, after });
   const wipeMajority = () => {
@@ -128,11 +128,12 @@ test("acceptEmptyMajority applies to one update, and again after it was removed"
     settleCluster(cluster);
   };
   wipeMajority();
+  const consenting = { ...THREE, acceptLoss: readLossTokens(await update(THREE)) };
   expect(await update(consenting)).toBeUndefined();
   wipeMajority();
-  expect(await update(consenting)).toContain("[consent-spent]");
-  expect(await update(THREE)).toContain("[empty-majority]");
-  expect(await update(consenting)).toBeUndefined();
+  const refusal = await update(consenting);
+  expect(refusal).toContain("[empty-majority]");
+  expect(await update({ ...THREE, acceptLoss: readLossTokens(refusal) } as State)).toBeUndefined();
   expect(cluster.servers.filter(isServing).map(countWrites)).toEqual(Array(3).fill(cluster.acknowledged));
 });
 

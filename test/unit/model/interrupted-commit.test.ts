@@ -1,8 +1,7 @@
 /** The operator dies just after journaling the commit, and the hosts change before the next command. */
-import { runPulumiPreview, runPulumiUp } from "./operator";
+import { acceptPrintedLosses, runRecover, runPulumiPreview, runPulumiUp } from "./operator";
 import { prepareCluster, SCENARIOS } from "./scenarios";
 import type { ActiveSide } from "../../../core/engine/operation";
-import type { MigrationArgs } from "../../../core/migration/state/args";
 import { writeAsUndeclaredClient } from "./clients";
 import {
   copyCluster,
@@ -78,13 +77,14 @@ describe.each(["live", "snapshot"])("a migration (%s) that was killed at its com
     expect([failure, lines.join()]).toEqual([expect.any(String), expect.not.stringContaining("withdrawn")]);
   });
 
-  test("needs consent to resume while the hosts that may have later writes are off", async () => {
+  test("needs consent to resume while the hosts that may have later writes are off, which recover never has", async () => {
     const cluster = copyCluster(afterIntent);
     const hosts = OLD.slice(1);
     applyEvent(cluster, { name: "power-off", args: hosts });
     const command = { ...scenario, active: "target" as const };
-    const configure = (args: MigrationArgs) => ({ ...args, acceptDataLoss: true });
-    expect(await runPulumiUp(copyCluster(cluster), { ...command, configure })).toBeUndefined();
+    const consenting = acceptPrintedLosses(command, await runPulumiPreview(cluster, command));
+    expect(await runRecover(copyCluster(cluster), consenting)).toContain("[pin-unconfirmed]");
+    expect(await runPulumiUp(copyCluster(cluster), consenting)).toBeUndefined();
 
     endAllFaults(cluster);
     restartSourceAndWrite(cluster, hosts);

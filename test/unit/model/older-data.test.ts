@@ -62,14 +62,14 @@ async function forEachKill(
   expect(kills).toBeGreaterThan(3);
 }
 
-describe("a rollback with acceptDataLoss", () => {
-  const ROLL_BACK = "up active=source acceptDataLoss=true";
+describe("a rollback that accepts a loss", () => {
+  const ROLL_BACK = "up active=source acceptLoss=shown";
 
   test("is refused beside a majority whose firewalls admit only clients to the client port", async () => {
     const stack = await simulate(parseSequence(`${MIGRATED}; cut-ssh zk-new1 zk-new2`));
     for (const server of getMembers(stack.driver.cluster, "target").slice(0, 2))
       server.filteredPort = LAYOUTS.target.clientPort;
-    expect(await listRefusals(stack, ROLL_BACK)).toEqual(["unfenced-quorum-runs"]);
+    expect(await listRefusals(stack, ROLL_BACK)).toContain("unfenced-quorum-runs");
     await run(stack, "power-off zk-new1 zk-new2", ROLL_BACK);
     expect(getMembers(stack.driver.cluster, "source").filter(isServing)).toHaveLength(3);
   });
@@ -108,13 +108,13 @@ describe("a rollback with acceptDataLoss", () => {
       await run(finished, "up");
       expect(finished.driver.ledger).toMatchObject({ side: "source", isWritable: true });
       if (getMembers(reverted.driver.cluster, "source").some(({ process }) => process)) return;
-      await run(reverted, `repair ${NEW}`, "up active=target acceptDataLoss=false", "up active=source");
+      await run(reverted, `repair ${NEW}`, "up active=target acceptLoss=false", "up active=source");
     });
   });
 });
 
-describe("acceptEmptyMajority", () => {
-  const CONSENT = "up --refresh acceptEmptyMajority=true";
+describe("the accepted loss of a majority", () => {
+  const CONSENT = "up --refresh acceptLoss=shown";
 
   test.each([MIGRATED, STANDING_ALONE])(
     "restarts on the survivor's data without its sessions: %s",
@@ -135,16 +135,15 @@ describe("acceptEmptyMajority", () => {
   );
 
   test.each([MIGRATED, STANDING_ALONE])(
-    "lapses if the survivor is lost after a kill, and can then be given again: %s",
+    "needs another token if the survivor is lost after a kill: %s",
     async (opening) => {
       const stack = await simulate(parseSequence(opening));
       await run(stack, "break zk-new1 zk-new2", "wipe zk-new1 zk-new2");
       await stack.run(parseCommand(`${CONSENT} @ intent stage older data#1 @ kill`));
       await run(stack, "break zk-new3", "wipe zk-new3");
       for (const server of stack.driver.cluster.servers) server.isBroken = false;
-      for (const command of ["up", "up --refresh", "up --refresh"])
-        expect(await listRefusals(stack, command)).toContain("consent-spent");
-      expect(await listRefusals(stack, "up --refresh acceptEmptyMajority=false")).toEqual(["empty-majority"]);
+      for (const command of ["up", "up --refresh"])
+        expect(await listRefusals(stack, command)).toEqual(["empty-majority"]);
       await stack.perform(parseCommand(CONSENT));
       expect(getMembers(stack.driver.cluster, "target").filter(isServing)).toHaveLength(3);
     },
@@ -157,7 +156,7 @@ describe("acceptEmptyMajority", () => {
     async (opening) => {
       const stack = await simulate(parseSequence(`${opening}; power-off zk-new1 zk-new2`));
       expect(await listRefusals(stack.copy(), REPLACE)).toEqual(["dead-majority"]);
-      await run(stack, `${REPLACE} acceptEmptyMajority=true`);
+      await run(stack, `${REPLACE} acceptLoss=shown`);
       const serving = getMembers(stack.driver.cluster, "target").filter(isServing);
       expect(serving.map(({ launch }) => launch!.voterIds.toSorted())).toEqual(Array(3).fill([3, 4, 5]));
       expect(stack.driver.ledger.isWritable).toBe(true);
@@ -166,7 +165,7 @@ describe("acceptEmptyMajority", () => {
       stack.driver.ledger.unfenced = ["zk-new1", "zk-new2"];
       await stack.perform(parseCommand("repair zk-new1 zk-new2"));
       expect(await stack.driver.status()).toMatchObject({ level: "critical" });
-      expect(await run(stack, "up acceptEmptyMajority=false")).toContain("a former member runs again");
+      expect(await run(stack, "up acceptLoss=false")).toContain("a former member runs again");
       await run(stack, "reboot zk-new1 zk-new2");
       expect(getMembers(stack.driver.cluster, "target").filter(({ process }) => process)).toHaveLength(3);
       expect(await stack.driver.status()).toMatchObject({ level: "ok" });
@@ -177,7 +176,7 @@ describe("acceptEmptyMajority", () => {
     ["live", "tail"],
     ["snapshot", "pin"],
   ])("in the undo of a %s rollback", (strategy, step) => {
-    const UNDO = "up active=target acceptEmptyMajority=true acceptDataLoss=true";
+    const UNDO = "up active=target acceptLoss=shown";
 
     /** Kills the rollback during its fence. Two servers of the target then lose their disks. */
     async function loseFencedMajority() {
@@ -214,7 +213,7 @@ describe("acceptEmptyMajority", () => {
     });
   });
 
-  test.each(["acceptEmptyMajority=true", "restoreFrom=1"])(
+  test.each(["acceptLoss=shown", "restoreFrom=1"])(
     "does not replace a majority whose hosts are up without SSH, since its servers may restart: %s",
     async (consent) => {
       const stack = await simulate(
@@ -232,9 +231,7 @@ describe("acceptEmptyMajority", () => {
     );
     for (const server of getMembers(stack.driver.cluster, "target").slice(0, 2))
       server.filteredPort = LAYOUTS.target.clientPort;
-    expect(await listRefusals(stack, `${REPLACE} acceptEmptyMajority=true`)).toEqual([
-      "unfenced-quorum-runs",
-    ]);
+    expect(await listRefusals(stack, `${REPLACE} acceptLoss=shown`)).toEqual(["unfenced-quorum-runs"]);
   });
 
   test("replaces two dead members of four", async () => {
@@ -242,13 +239,13 @@ describe("acceptEmptyMajority", () => {
       parseSequence(`${STANDING_ALONE}; up add=zk-new6; power-off zk-new1 zk-new2`),
     );
     expect(await listRefusals(stack.copy(), REPLACE)).toEqual(["dead-majority"]);
-    await run(stack, `${REPLACE} acceptEmptyMajority=true`);
+    await run(stack, `${REPLACE} acceptLoss=shown`);
     expect(getMembers(stack.driver.cluster, "target").filter(isServing)).toHaveLength(4);
   });
 
   test("finishes the replacement of a dead majority after a kill", async () => {
     const stack = await simulate(parseSequence(`${STANDING_ALONE}; power-off zk-new1 zk-new2`));
-    await forEachKill(stack, `${REPLACE} acceptEmptyMajority=true`, 5, async (killed) => {
+    await forEachKill(stack, `${REPLACE} acceptLoss=shown`, 5, async (killed) => {
       await run(killed, "reboot zk-new3 zk-new4 zk-new5", "up");
       expect(killed.driver.ledger.isWritable).toBe(true);
     });

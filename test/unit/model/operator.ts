@@ -3,6 +3,7 @@
  * it must be imported before any module in core/.
  */
 import "./mocks";
+import { listLossTokens } from "../../../core/arguments/loss-tokens";
 import { MigrationError, Refusal } from "../../../core/engine/errors";
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/state/args";
@@ -18,6 +19,7 @@ import { runInVirtualTime, useClock } from "./operator-process";
 import { buildReplicaConsumer, type ReplicaProgram } from "./replicas";
 import { runStandby } from "../../../core/migration/operations/standby";
 import type { ReviewedChoices } from "../../../core/migration/state/route";
+import { readLossTokens } from "../../loss-tokens";
 
 export interface Setup {
   /** `live` leaves the argument at its default, which chooses a live move on these hosts. */
@@ -67,6 +69,16 @@ export async function runPulumiUp(cluster: Cluster, command: Command): Promise<s
     if (error instanceof MigrationError) return error.message;
     throw error;
   }
+}
+
+/** Returns the command with the tokens that this text prints, besides those that it has. */
+export function acceptPrintedLosses(command: Command, printed: string | undefined): Command {
+  const { configure = (args) => args } = command;
+  const addTokens = (args: MigrationArgs) => ({
+    ...args,
+    acceptLoss: [...listLossTokens(args.acceptLoss), ...readLossTokens(printed)],
+  });
+  return { ...command, configure: (args) => addTokens(configure(args)) };
 }
 
 /**

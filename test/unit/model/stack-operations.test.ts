@@ -11,6 +11,7 @@ import { listErrorCodes } from "./explorer/driver";
 import { parseCommand, parseSequence } from "./explorer/sequence";
 import { createSimulator, type Simulation } from "./explorer/simulation";
 import { ModelHost } from "./model-host";
+import { readLossTokens } from "../../loss-tokens";
 
 const MIGRATED = "default; up active=target";
 const simulate = createSimulator({ property: "true preview" });
@@ -82,13 +83,13 @@ test("a finalization that was killed after its first marker has closed the rollb
   await expectSuccess(stack, "up");
 });
 
-test("acceptDataLoss does not let an undo retire a copy whose original is lost during that undo", async () => {
+test("a consent does not let an undo retire a copy whose original is lost during that undo", async () => {
   const killed = "up active=source @ intent verify tree#1 @ kill";
   const stack = await simulate(parseSequence(`target=1; up active=target; ${killed}`));
   const lines: string[] = [];
   stack.driver.log = (line) => lines.push(line);
 
-  await stack.run(parseCommand("up active=target acceptDataLoss=true @ undone data guard#1 @ wipe zk-new1"));
+  await stack.run(parseCommand("up active=target acceptLoss=shown @ undone data guard#1 @ wipe zk-new1"));
 
   expect(lines.join("\n")).toContain("zk-old1:/var/lib/zookeeper/version-2 keeps the copied data");
 });
@@ -250,7 +251,7 @@ describe("finalizing without old hosts", () => {
       parseSequence(`${MIGRATED}; up active=source @ intent tail#1 @ kill; power-off ${OLD}`),
     );
     await expectRefusal(stack, FINALIZE, "rollback-outcome-unknown");
-    const { preview } = await stack.perform(parseCommand(`${FINALIZE} acceptDataLoss=true`));
+    const { preview } = await stack.perform(parseCommand(`${FINALIZE} acceptLoss=shown`));
     expect(preview!.output["data"]).toContain("only the retired hosts have the writes since");
     expect(stack.state).toBe("finalized");
   });
@@ -261,7 +262,7 @@ describe("finalizing without old hosts", () => {
   });
 
   test("is refused after a rollback that the target has missed", async () => {
-    const rollBack = `power-off ${NEW}; up active=source acceptDataLoss=true`;
+    const rollBack = `power-off ${NEW}; up active=source acceptLoss=shown`;
     const stack = await simulate(parseSequence(`${MIGRATED}; ${rollBack}; power-off ${OLD}; repair ${NEW}`));
     expect(await stack.driver.readActiveSide()).toBe("source");
     await expectRefusal(stack, FINALIZE, "retired-source-has-data");
@@ -269,13 +270,15 @@ describe("finalizing without old hosts", () => {
 });
 
 test.each([
-  ["up finalized=true", "acceptDataLoss"],
-  ["up finalized=true; up source=false", "acceptEmptyMajority"],
-])("a loss after %s is reported until %s accepts it", async (opening, consent) => {
+  ["up finalized=true", "options.acceptLoss"],
+  ["up finalized=true; up source=false", "target.acceptLoss"],
+])("a loss after %s is reported until %s accepts it", async (opening, setting) => {
   const stack = await simulate(parseSequence(`${MIGRATED}; ${opening}; wipe zk-new1 zk-new2 zk-new3`));
-  expect(JSON.stringify(await stack.driver.status())).toContain("[acknowledged-writes-missing]");
-  for (const value of [true, false]) {
-    expect(await stack.perform(parseCommand(`up ${consent}=${value}`))).toMatchObject({
+  const { text } = await stack.driver.status();
+  expect(text).toContain("[acknowledged-writes-missing]");
+  expect(text).toContain(`pulumi config set --path ${setting} `);
+  for (const edit of [`${setting}=${readLossTokens(text)[0]}`, "acceptLoss=false"]) {
+    expect(await stack.perform(parseCommand(`up ${edit}`))).toMatchObject({
       outcome: { error: "" },
     });
     expect(await stack.driver.status()).toMatchObject({ findings: [] });

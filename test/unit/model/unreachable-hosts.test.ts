@@ -1,5 +1,12 @@
 /** Particular outages, and what the user is told about them. `failing-hosts.test.ts` tries outages at every point. */
-import { hasPulumiChanges, runPulumiUp, runStandbyUntilReady, runStatus, type Command } from "./operator";
+import {
+  acceptPrintedLosses,
+  hasPulumiChanges,
+  runPulumiUp,
+  runStandbyUntilReady,
+  runStatus,
+  type Command,
+} from "./operator";
 import { prepareCluster, SCENARIOS, runUpWithClients } from "./scenarios";
 import { getOppositeSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
@@ -183,11 +190,7 @@ describe("if the whole target dies before the commit, the source continues with 
   }
 
   async function expectRollbackKeepsCopy({ cluster, back }: { cluster: Cluster; back: Command }) {
-    expect(await runPulumiUp(cluster, back)).toContain("acceptDataLoss: true");
-    const failure = await runPulumiUp(cluster, {
-      ...back,
-      configure: (args) => ({ ...args, acceptDataLoss: true }),
-    });
+    const failure = await runPulumiUp(cluster, acceptPrintedLosses(back, await runPulumiUp(cluster, back)));
     expect(failure ?? listViolationsAfterSuccess(cluster, back)).toEqual([]);
   }
 

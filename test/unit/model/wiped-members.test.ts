@@ -1,7 +1,6 @@
 /** Servers of the source lose their data while they are fenced. Starting them again must never elect an empty leader. */
-import { runPulumiUp, type Command } from "./operator";
+import { acceptPrintedLosses, runPulumiUp, type Command } from "./operator";
 import { prepareCluster, SCENARIOS } from "./scenarios";
-import type { MigrationArgs } from "../../../core/migration/state/args";
 import {
   copyCluster,
   getLeader,
@@ -13,6 +12,7 @@ import {
   type ServerMachine,
 } from "./cluster";
 import { countWrites } from "./invariants";
+import { readLossTokens } from "../../loss-tokens";
 
 const SNAPSHOT = SCENARIOS.find(
   ({ strategy, hasConsumer, to }) => strategy === "snapshot" && !hasConsumer && to === "target",
@@ -30,16 +30,8 @@ function wipeServerData(server: ServerMachine): void {
 const countWritesPerSourceServer = (cluster: Cluster) =>
   getMembers(cluster, "source").map((server) => (isServing(server) ? countWrites(server) : "not serving"));
 
-const withAcceptDataLoss = (args: MigrationArgs): MigrationArgs => ({ ...args, acceptDataLoss: true });
-
-const withAcceptEmptyMajority = (args: MigrationArgs): MigrationArgs => ({
-  ...withAcceptDataLoss(args),
-  source: { ...args.source, acceptEmptyMajority: true },
-});
-
 describe("an undo", () => {
-  // Set `acceptDataLoss`, or the undo would refuse before it reaches the server starts that these tests examine.
-  const undo: Command = { ...SNAPSHOT, active: "source", configure: withAcceptDataLoss };
+  const undo: Command = { ...SNAPSHOT, active: "source" };
   let fenced: Cluster;
   let leader: string;
 
@@ -70,18 +62,20 @@ describe("an undo", () => {
 
   test("starts an empty majority only with consent, and then with the data of the last member", async () => {
     const cluster = wipeAllButSurvivors(1);
-    expect(await runPulumiUp(cluster, undo)).toMatch(
-      /set source.acceptEmptyMajority: true.*\[empty-majority\]/,
-    );
+    const refusal = await runPulumiUp(cluster, undo);
+    expect(refusal).toMatch(/The source would continue from zxid 0x\w+ on zk-old\d, and every later write/);
     expect(countWritesPerSourceServer(cluster)).toEqual(Array(3).fill("not serving"));
-    expect(await runPulumiUp(cluster, { ...undo, configure: withAcceptEmptyMajority })).toBeUndefined();
+    expect(await runPulumiUp(cluster, acceptPrintedLosses(undo, refusal))).toBeUndefined();
     expect(countWritesPerSourceServer(cluster)).toEqual(Array(3).fill(cluster.acknowledged));
   });
 
-  test("starts nothing if every member is empty", async () => {
+  test("starts nothing if every member is empty, until that is accepted", async () => {
     const cluster = wipeAllButSurvivors(0);
-    expect(await runPulumiUp(cluster, undo)).toContain("may be an EMPTY tree. [empty-majority]");
+    const refusal = await runPulumiUp(cluster, undo);
+    expect(refusal).toContain("The source would continue with an EMPTY tree");
     expect(getMembers(cluster, "source").filter(({ process }) => process)).toEqual([]);
+    expect(await runPulumiUp(cluster, acceptPrintedLosses(undo, refusal))).toBeUndefined();
+    expect(getMembers(cluster, "source").filter(isServing)).toHaveLength(3);
   });
 
   test("does not count on the data of an unreachable member", async () => {
@@ -101,9 +95,16 @@ test("a rollback to the source's own files starts an empty majority only with co
   expect(await runPulumiUp(cluster, { ...SNAPSHOT, active: "target" })).toBeUndefined();
   for (const server of [...getMembers(cluster, "target"), ...getMembers(cluster, "source").slice(0, 2)])
     wipeServerData(server);
-  const rollback: Command = { ...SNAPSHOT, active: "source", configure: withAcceptDataLoss };
+  const rollback: Command = { ...SNAPSHOT, active: "source" };
 
-  expect(await runPulumiUp(cluster, rollback)).toContain("zk-old1 has no data, zk-old2 has no data");
-  expect(await runPulumiUp(cluster, { ...rollback, configure: withAcceptEmptyMajority })).toBeUndefined();
+  const [ofTarget] = readLossTokens(await runPulumiUp(cluster, rollback));
+  const partly: Command = { ...rollback, configure: (args) => ({ ...args, acceptLoss: ofTarget }) };
+  const refusal = await runPulumiUp(cluster, partly);
+  expect(refusal).toContain("zk-old1 has no data, zk-old2 has no data");
+  // The printed command keeps the first token.
+  const [, acceptLoss] = /options.acceptLoss (\w+,\w+) /.exec(refusal ?? "") ?? [];
+  expect(
+    await runPulumiUp(cluster, { ...rollback, configure: (args) => ({ ...args, acceptLoss }) }),
+  ).toBeUndefined();
   expect(countWritesPerSourceServer(cluster)).toEqual(Array(3).fill(writesAtFence));
 });

@@ -1,5 +1,6 @@
 /** A stack of 0.4.0 keeps working if it is finalized or has only an ensemble. Any other is refused. */
 import { buildMigrationArgs, caller, CLICKHOUSE, fake, NEW, OLD } from "../migration/fake-migration";
+import { formatProblem } from "../../../core/engine/errors";
 import { RemoteJournal } from "../../../core/journal/remote-journal";
 import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { moveData, rollBack } from "../../../core/migration/operations/move";
@@ -65,6 +66,24 @@ describe.each(["stopSource", "consumersOnly"])("fence: %s", (fence) => {
       await expect(resource.delete("id", state)).resolves.toBeUndefined();
     });
   });
+});
+
+test.each([
+  [{ acceptDataLoss: true }, "acceptDataLoss"],
+  [{ target: { ...buildEnsembleInput(), acceptEmptyMajority: true } }, "target.acceptEmptyMajority"],
+  [{ source: { ...EXISTING_ENSEMBLE, acceptEmptyMajority: true } }, "source.acceptEmptyMajority"],
+])("a consent of 0.5.0 is refused with its replacement: %#", async (change, where) => {
+  const inputs = { source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), ...change };
+  expect((await migrationLifecycle.check({}, inputs)).failures).toMatchObject([
+    { reason: expect.stringMatching(new RegExp(`^${where}: .*acceptLoss.*\\[argument-removed\\]`)) },
+  ]);
+});
+
+test("acceptLoss: true is refused with what it takes instead", () => {
+  const { problems } = readConfiguration({ options: JSON.stringify({ acceptLoss: true }) });
+  expect(problems.filter(({ where }) => where === "options.acceptLoss").map(formatProblem)).toEqual([
+    expect.stringContaining("tokens that refusals have printed"),
+  ]);
 });
 
 describe("a journal in format 3", () => {

@@ -62,6 +62,20 @@ export async function listChangesAfter(
   return isComplete || changes.size > 0 ? [...changes] : undefined;
 }
 
+/** Returns the zxid of the last of the clients' writes after the given zxid, or undefined if the logs have none. */
+export async function findLastChangeAfter(
+  host: Host,
+  directories: DataDirectories,
+  after: bigint,
+): Promise<bigint | undefined> {
+  const { logs } = await listServerFiles(host, directories);
+  let last: bigint | undefined;
+  await walkLogs(host, { dataLogDir: directories.dataLogDir, logs, after }, (txn, file) => {
+    if (describeWrites(file, txn).length > 0) last = txn.zxid;
+  });
+  return last;
+}
+
 function describeWrites(file: string, txn: Txn): string[] {
   if (txn.type === OpCode.deleteContainer) return [];
   return listTxnChanges(file, txn).map(({ kind, path }) => `${kind} /${path.split("/")[1] ?? ""}`);

@@ -23,8 +23,8 @@ export const pinResultSchema = z.object({
   pinnedAt: z.iso.datetime(),
 });
 
-export function pinStep(move: MoveArgs, { donor, donorLeads }: MoveFacts): Step {
-  const params = { acceptsLoss: move.acceptDataLoss && !donorLeads };
+export function pinStep(move: MoveArgs, { donor, mayLackWrites = false }: MoveFacts): Step {
+  const params = { acceptsLoss: mayLackWrites };
   return pin.step(move, { host: donor, params });
 }
 

@@ -1,7 +1,9 @@
 /** Builds the {@link Arguments} of operations other than a migration, whose arguments come from `state/args.ts`. */
+import { listLossTokens } from "../../../arguments/loss-tokens";
 import { moveOptionsSchema } from "../../../arguments/move-options";
+import { Consent } from "../../../engine/consent";
 import type { SourceTraits } from "../../../engine/step";
-import type { EnsembleArgs } from "../../config/args";
+import { getEnsembleId, type EnsembleArgs } from "../../config/args";
 import type { Ensemble } from "../../server/ensemble";
 import { toEnsemble } from "../../server/build-ensemble";
 import type { Arguments } from "./runtime";
@@ -12,6 +14,7 @@ export const NO_ARGUMENTS: Arguments = {
   expectForwarding: () => undefined,
   installed: throwMissingArgument,
   options: moveOptionsSchema.parse({}),
+  consent: new Consent("", "options.acceptLoss"),
   consumer: throwMissingArgument,
   consumerHosts: () => [],
   verifyCommands: throwMissingArgument,
@@ -30,6 +33,7 @@ export function buildInstallArguments(args: EnsembleArgs): Arguments {
       if (!target.mayForward) target = target.withTraits({ mayForward: true });
     },
     installed: () => args,
+    consent: new Consent(getEnsembleId(args), "target.acceptLoss", listLossTokens(args.acceptLoss)),
   };
 }
 
@@ -48,6 +52,18 @@ export function applySourceTraits<Args extends Arguments>(
     ensemble.side === "source" ? ensemble.withTraits(traits) : ensemble,
   );
 }
+
+/** Returns the same arguments or runtime for an undo, once the user has accepted that its origin has lost data. */
+export function applyAcceptedLoss<Args extends Arguments>(
+  args: Args,
+  accepted: AcceptedLoss | undefined,
+): Args {
+  if (!accepted) return args;
+  const { side, ...traits } = accepted;
+  return mapEnsembles(args, (ensemble) => (ensemble.side === side ? ensemble.withTraits(traits) : ensemble));
+}
+
+export type AcceptedLoss = Pick<Ensemble, "side" | "mayLackData" | "mayServeWithoutData">;
 
 /** Maps on demand, because `expectForwarding` replaces the ensembles. */
 function mapEnsembles<Args extends Arguments>(args: Args, map: (ensemble: Ensemble) => Ensemble): Args {

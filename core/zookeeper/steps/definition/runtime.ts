@@ -1,5 +1,6 @@
 /** The current arguments, as steps see them. Steps use these accessors to resolve the names in their params. */
 import type { MoveOptions } from "../../../arguments/move-options";
+import type { Consent } from "../../../engine/consent";
 import type { ActiveSide } from "../../../engine/operation";
 import type { Connections, UserCommand } from "../../../host/contract";
 import type { EnsembleArgs } from "../../config/args";
@@ -15,6 +16,8 @@ export interface Arguments {
   installed(): EnsembleArgs;
   /** The options of the migration, or their defaults in an operation that has none. */
   readonly options: MoveOptions;
+  /** The losses that the user accepts: those of the migration, or of the ensemble in an operation without one. */
+  readonly consent: Consent;
   /**
    * Returns all arguments of a consumer, whose full type only its driver knows.
    * @throws MigrationError if no consumer has that name

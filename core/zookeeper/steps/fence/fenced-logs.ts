@@ -11,7 +11,7 @@ import type { StepContextFor } from "../definition/define-step";
 import { listServerNames, type EnsemblePair } from "../../server/ensemble";
 import { formatZxid } from "../../protocol/files/file-name";
 import { readLastLoggedZxid } from "../../server/last-logged";
-import type { MoveArgs, MoveFacts } from "../definition/move";
+import type { MoveFacts } from "../definition/move";
 import { getArmedFence } from "./arm";
 import { freeze } from "./freeze";
 
@@ -31,11 +31,11 @@ type Context = Pick<
 /** How long the remaining servers may take once enough have answered. Writes are paused during this time. */
 const STRAGGLER_TIMEOUT_MS = 500;
 
-export function toFencedLogsParams(
-  { acceptDataLoss }: MoveArgs,
-  { donorLeads }: MoveFacts,
-): z.output<typeof fencedLogsParams> {
-  return donorLeads ? {} : { chosenByFiles: acceptDataLoss ? "lossAccepted" : "complete" };
+export function toFencedLogsParams({
+  donorLeads,
+  mayLackWrites,
+}: MoveFacts): z.output<typeof fencedLogsParams> {
+  return donorLeads ? {} : { chosenByFiles: mayLackWrites ? "lossAccepted" : "complete" };
 }
 
 /**

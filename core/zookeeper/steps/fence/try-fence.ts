@@ -10,10 +10,10 @@ import { namesParam } from "../definition/params";
 import { replaceFence } from "./arm";
 import { EnsembleFence } from "./ensemble-fence";
 
-export function tryFenceStep({ from, acceptDataLoss }: MoveArgs, facts: MoveFacts): Step {
+export function tryFenceStep({ from }: MoveArgs, facts: MoveFacts): Step {
   const params = {
     servers: facts.reachableFrom,
-    acceptsLoss: acceptDataLoss && !facts.donorLeads,
+    acceptsLoss: facts.mayLackWrites === true,
   };
   return tryFence.step({ ensemble: from }, { host: facts.donor, params });
 }

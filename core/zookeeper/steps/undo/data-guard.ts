@@ -9,7 +9,7 @@
 import { z } from "zod";
 import { DecisionRequiredError } from "../../../engine/advice";
 import { HostUnreachable, MigrationError } from "../../../engine/errors";
-import { advise, OR, SAME_COMMAND, setting, UP } from "../../../engine/remedy";
+import { advise, SAME_COMMAND } from "../../../engine/remedy";
 import type { Run } from "../../../engine/journal";
 import type { Step } from "../../../engine/step";
 import { CannotUndo } from "../../../engine/undo";
@@ -59,6 +59,7 @@ export const dataGuard = defineMoveStep({
     };
   },
   async undo({ from, to, has, resultIfAny }): Promise<void> {
+    if (from.mayLackData) return;
     const missing = await describeQuorumDataLoss(from, selectRequiredZxid(resultIfAny));
     if (missing === undefined) return;
     const loss = `The ${from.side} has lost data since it was stopped: ${missing}. Its servers were not started.`;
@@ -70,15 +71,13 @@ export const dataGuard = defineMoveStep({
       `${loss} The most recent copy is in version-2 below ${[...new Set([to.dataDir, to.dataLogDir])].join(" and ")} on ` +
         `${formatServers(to)}: back it up.`,
       {
-        advice: advise`Then restore the files of the ${from.side}, and run ${SAME_COMMAND} again. ${OR}To start the
-          ${from.side} with what it has instead, set ${setting("acceptDataLoss", true)},
-          ${setting(`${from.side}.acceptEmptyMajority`, true)} and ${setting("active", from.side)}, and run ${UP}.`,
+        advice: advise`Then restore the files of the ${from.side}, and run ${SAME_COMMAND} again.`,
       },
     );
   },
 });
 
-/** For a preview: describes the loss for which the guard would refuse to undo the run, if there is one. */
+/** Describes the loss for which the guard would refuse to undo the run, if there is one. */
 export async function predictGuardedLoss(run: Run, from: Ensemble): Promise<string | undefined> {
   if (!run.begunSteps.some(({ kind }) => kind === dataGuard.kind)) return undefined;
   return describeQuorumDataLoss(from, selectRequiredZxid(toResultReader(run)));
@@ -105,9 +104,9 @@ export function findFenceZxid(run: Pick<Run, "found">): bigint | undefined {
   return selectAcknowledgedZxid(toResultReader(run));
 }
 
-type ResultReader = StepContext<never>["resultIfAny"];
+export type ResultReader = StepContext<never>["resultIfAny"];
 
-function toResultReader({ found: results }: Pick<Run, "found">): ResultReader {
+export function toResultReader({ found: results }: Pick<Run, "found">): ResultReader {
   return (source) => source.findResult({ results });
 }
 

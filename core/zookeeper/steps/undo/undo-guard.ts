@@ -6,9 +6,11 @@
  * client has written, the destination is restarted and the move is past its point of no return.
  */
 import { z } from "zod";
-import { adviseDataLoss, DecisionRequiredError } from "../../../engine/advice";
-import { MigrationError } from "../../../engine/errors";
-import { advise, OR, repair, SAME_COMMAND } from "../../../engine/remedy";
+import { DecisionRequiredError, getOppositeSide } from "../../../engine/advice";
+import type { Loss } from "../../../engine/consent";
+import { MigrationError, Refusal } from "../../../engine/errors";
+import type { Run } from "../../../engine/journal";
+import { advise, repair, SAME_COMMAND } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
 import { CannotUndo } from "../../../engine/undo";
 import { defineEnsembleStep, type StepContextFor } from "../definition/define-step";
@@ -17,9 +19,15 @@ import { waitForLeader } from "../../server/quorum";
 import { restartMember } from "../../server/start-order";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import { namesParam } from "../definition/params";
+import { checkNoUnfencedQuorum } from "../fence/unfenced-quorum";
 import { tail } from "../tail/tail";
-import { formatWriteList, readWritesSince, type Writes } from "../../server/writes-since";
-import { ABSENT, unknownFact } from "../../../engine/fact";
+import {
+  describeDiscardedWrites,
+  formatWriteList,
+  readWritesSince,
+  type Writes,
+} from "../../server/writes-since";
+import { unknownFact } from "../../../engine/fact";
 
 const params = z.object({
   /** Names of the destination servers that the move starts. */
@@ -50,8 +58,10 @@ export const undoGuard = defineEnsembleStep({
   async undo(context) {
     // Without a tail result, the destination never had all the data and so was never opened.
     const zxid = context.resultIfAny(tail)?.zxid;
-    const writes = zxid === undefined ? ABSENT : await stopAndReadWrites(context, zxid);
-    if (writes.state === "absent") return;
+    if (zxid === undefined) return;
+    const stopped = await stopDestination(context);
+    const writes = await readWrites(context, stopped, zxid);
+    if (writes.state === "absent" || (await isLossAccepted(context, stopped, zxid))) return;
     const where = formatServers(selectStartedServers(context));
     if (writes.state === "unknown") {
       const hosts = selectStartedServers(context).servers.map(({ name }) => name);
@@ -60,8 +70,7 @@ export const undoGuard = defineEnsembleStep({
         `${where}: found too few servers that can be stopped and whose logs can be read; expected enough to know that no ` +
           "client has written there. Nothing was undone.",
         {
-          advice: advise`Bring ${repair(hosts, "the hosts")} back, and run ${SAME_COMMAND} again.
-            ${OR}If they are gone for good, make sure that they stay off, ${adviseDataLoss(context.ensemble.side)}`,
+          advice: advise`Bring ${repair(hosts, "the hosts")} back, and run ${SAME_COMMAND} again.`,
         },
       );
     }
@@ -69,6 +78,29 @@ export const undoGuard = defineEnsembleStep({
     throw new CannotUndo("clients-have-written", [kept, ...(await restartDestination(context))].join("\n"));
   },
 });
+
+/** Returns the loss for which the guard would refuse to undo the run, if there is one. Stops no server. */
+export async function predictDestinationLoss(run: Run, destination: Ensemble): Promise<Loss | undefined> {
+  const zxid = tail.findResult({ results: run.found })?.zxid;
+  if (zxid === undefined || !run.begunSteps.some(({ kind }) => kind === undoGuard.kind)) return undefined;
+  const names = undoGuard.findParams(run.plan)?.servers ?? [];
+  const servers = destination.servers.filter(({ name }) => names.includes(name));
+  const writes = await readWritesSince({ servers, quorum: destination.quorum }, { zxid });
+  if (writes.state === "absent") return undefined;
+  return describeDiscardedWrites({ side: destination.side, servers }, zxid, run.id);
+}
+
+/** @throws Refusal if the loss is accepted, but a quorum of the destination may still run */
+async function isLossAccepted(context: Context, stopped: readonly string[], zxid: string): Promise<boolean> {
+  const { runtime, ensemble, run } = context;
+  if (runtime.options.acceptLoss === undefined) return false;
+  if (!runtime.consent.accepts(await describeDiscardedWrites(selectStartedServers(context), zxid, run)))
+    return false;
+  const origin = runtime.ensemble(getOppositeSide(ensemble.side));
+  const problems = await checkNoUnfencedQuorum({ from: ensemble, to: origin }, stopped);
+  if (problems.length > 0) throw new Refusal(problems);
+  return true;
+}
 
 function selectStartedServers({ ensemble, params }: Context) {
   return ensemble.selectServers(params.servers);
@@ -93,8 +125,9 @@ async function restartDestination(context: Context): Promise<string[]> {
   return failures;
 }
 
-async function stopAndReadWrites(context: Context, zxid: string): Promise<Writes> {
-  const started = selectStartedServers(context);
+/** @returns the names of the servers that are known to be stopped */
+async function stopDestination(context: Context): Promise<string[]> {
+  const { servers } = selectStartedServers(context);
   const tryToStop = async (server: Server) => {
     try {
       await server.stop({ disable: true });
@@ -104,10 +137,13 @@ async function stopAndReadWrites(context: Context, zxid: string): Promise<Writes
       throw error;
     }
   };
+  const flags = await Promise.all(servers.map(tryToStop));
+  return servers.filter((_, index) => flags[index]).map(({ name }) => name);
+}
+
+async function readWrites(context: Context, stopped: readonly string[], zxid: string): Promise<Writes> {
+  const { servers } = selectStartedServers(context);
   const { quorum } = context.ensemble;
-  const possiblyRunning = (await Promise.all(started.servers.map(tryToStop))).filter(
-    (isStopped) => !isStopped,
-  );
-  if (possiblyRunning.length >= quorum) return unknownFact("a quorum that may still run");
-  return readWritesSince({ servers: started.servers, quorum }, { zxid });
+  if (servers.length - stopped.length >= quorum) return unknownFact("a quorum that may still run");
+  return readWritesSince({ servers, quorum }, { zxid });
 }

@@ -14,8 +14,10 @@ export interface Configuration {
   readonly finalized?: true;
   readonly sourceRetired?: true;
   readonly cleanUpSource?: true;
-  readonly acceptDataLoss?: true;
-  readonly acceptEmptyMajority?: true;
+  /** The tokens of the migration. */
+  readonly acceptLoss?: readonly string[];
+  /** The tokens of the ensemble. */
+  readonly targetLoss?: readonly string[];
   readonly acceptForeignClients?: true;
   /** The number of writes in the backup to restore, which also identifies that backup. */
   readonly restoreFrom?: number;
@@ -38,8 +40,11 @@ export const EDITS: Readonly<Record<string, Edit>> = {
   finalized: setFlag("finalized"),
   sourceRetired: setFlag("sourceRetired"),
   cleanUpSource: setFlag("cleanUpSource"),
-  acceptDataLoss: setFlag("acceptDataLoss"),
-  acceptEmptyMajority: setFlag("acceptEmptyMajority"),
+  /** `false` removes all tokens. With `shown`, `performCommand` adds those that the preview prints. */
+  acceptLoss: (old, value) =>
+    value === "false" ? { ...old, acceptLoss: undefined, targetLoss: undefined } : old,
+  "options.acceptLoss": addToken("acceptLoss"),
+  "target.acceptLoss": addToken("targetLoss"),
   acceptForeignClients: setFlag("acceptForeignClients"),
   restoreFrom: (old, writes) => ({ ...old, restoreFrom: writes === "false" ? undefined : Number(writes) }),
   add: (old, machine) => ({ ...old, members: { [machine]: `${machine}a`, ...old.members } }),
@@ -85,6 +90,14 @@ export function applyEdits(previous: Configuration, args: readonly string[]): Co
 
 function setFlag(key: keyof Configuration): Edit {
   return (old, value) => ({ ...old, [key]: value === "true" || undefined });
+}
+
+function addToken(key: "acceptLoss" | "targetLoss"): Edit {
+  return (old, token) => (old[key]?.includes(token) ? old : { ...old, [key]: [...(old[key] ?? []), token] });
+}
+
+export function listTokens({ acceptLoss = [], targetLoss = [] }: Configuration): string[] {
+  return [...acceptLoss, ...targetLoss];
 }
 
 function replaceMember(

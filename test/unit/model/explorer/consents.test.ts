@@ -1,12 +1,115 @@
-/** Tests when `acceptDataLoss` expires. The explorer's durability check permits these losses while that option is set. */
+/** Tests that a token accepts the loss that its refusal has named, and no other. */
 import "../operator";
+import type { Properties } from "../../../../core/resources/lifecycle";
+import { listErrorCodes } from "./driver";
 import { parseCommand, parseSequence } from "./sequence";
-import { createSimulator } from "./simulation";
+import { createSimulator, Simulation } from "./simulation";
+import { readLossTokens } from "../../../loss-tokens";
+import { listJournals, readJournal } from "../cluster";
 
 const simulate = createSimulator();
 
 const TARGET = "zk-new1 zk-new2 zk-new3";
-const MIGRATE = "strategy=snapshot; up; up active=target acceptDataLoss=true";
+const MAJORITY_OFF = "default; up active=target; power-off zk-new1 zk-new2";
+
+async function readError(stack: Simulation, command: string): Promise<string> {
+  const { preview, outcome = preview } = await stack.perform(parseCommand(command));
+  expect(stack.driver.ledger.violation).toBeUndefined();
+  return outcome?.error ?? "";
+}
+
+test("the token of a killed rollback does not cover writes that were acknowledged after it", async () => {
+  const killed = "up active=source acceptLoss=shown @ intent seed#1 @ kill";
+  const writes = "repair zk-new1 zk-new2; break zk-new3; elect zk-new1; elect zk-new2; elect zk-new1";
+  const stack = await simulate(
+    parseSequence(`${MAJORITY_OFF}; ${killed}; ${writes}; power-off zk-new1 zk-new2`),
+  );
+  expect(stack.configuration.acceptLoss).toHaveLength(1);
+
+  const refusal = await readError(stack, "up");
+  expect(listErrorCodes(refusal)).toContain("too-few-usable-disks");
+  const [token] = readLossTokens(refusal);
+  expect(stack.configuration.acceptLoss).not.toContain(token);
+
+  const repaired = stack.copy();
+  await readError(repaired, "repair zk-new1");
+  expect(await readError(repaired, "up")).toBe("");
+  expect(await readError(stack, `up options.acceptLoss=${token}`)).toBe("");
+  for (const { driver } of [repaired, stack])
+    expect(driver.ledger).toMatchObject({ side: "source", isWritable: true });
+  expect(repaired.driver.cluster.acknowledged).toBeGreaterThan(stack.driver.cluster.acknowledged);
+});
+
+test("a preview names the accepted loss and what the operator vouches for, and writes nothing", async () => {
+  const stack = await simulate(parseSequence(MAJORITY_OFF));
+  const journals = stack.driver.cluster.servers.map(readJournal);
+  const { preview } = await stack.perform(parseCommand("preview active=source acceptLoss=shown"));
+  expect(preview!.output["data"]!.replace(/\s+/g, " ")).toMatch(
+    /Accepted loss \w{8}: The source would continue from zxid 0x\w+ of zk-new3.*zk-new1, zk-new2 cannot be disabled.*you vouch/,
+  );
+  expect(stack.driver.cluster.servers.map(readJournal)).toEqual(journals);
+});
+
+test("destroy accepts no loss, even if the state has its token, and succeeds after the advised up", async () => {
+  const off = `default; up active=target; power-off ${TARGET}`;
+  const [token] = readLossTokens(await readError(await simulate(parseSequence(off)), "up active=source"));
+  const stack = await simulate(
+    parseSequence(`${off}; repair ${TARGET}; up options.acceptLoss=${token}; power-off ${TARGET}`),
+  );
+  expect(readLossTokens(await readError(stack, "destroy"))).toEqual([token]);
+  expect(await readError(stack, "up active=source")).toBe("");
+  for (const command of [`repair ${TARGET}`, "up", "destroy"])
+    expect(await readError(stack, command)).toBe("");
+});
+
+test("a stack whose state and journal have the consents of 0.5.0 keeps working", async () => {
+  const stack = await simulate(parseSequence("consumer=true; up active=target"));
+  const { driver } = stack;
+  const addToSide = (side: unknown) => ({ ...(side as object), acceptEmptyMajority: true });
+  const addConsents = (stored: Properties): Properties => {
+    const { migration, source, target } = stored;
+    if (migration) return { ...stored, migration: addConsents(migration as Properties) };
+    if (!target) return addToSide(stored);
+    return { ...stored, acceptDataLoss: true, source: addToSide(source), target: addToSide(target) };
+  };
+  const resources = driver.stack.resources.map((resource) => ({
+    ...resource,
+    inputs: addConsents(resource.inputs),
+    outs: addConsents(resource.outs),
+  }));
+  driver.stack = { ...driver.stack, resources };
+  const scope = { side: "target", holders: ["192.0.2.1"] };
+  const entry = {
+    run: "consents",
+    seq: 0,
+    at: "2026-01-01T00:00:00Z",
+    event: "consents",
+    spent: ["acceptDataLoss"],
+    scope,
+  };
+  for (const { disk } of driver.cluster.servers)
+    for (const { folder, text } of listJournals(disk))
+      disk.write(`${folder}/journal.jsonl`, `${text}${JSON.stringify(entry)}\n`);
+
+  expect(await driver.status()).toMatchObject({ level: "ok" });
+  for (const command of ["recover-writes", "up --refresh", "destroy"])
+    expect(await readError(stack.copy(), command)).toBe("");
+});
+
+test("hosts that are all rebuilt for a second time need another token", async () => {
+  const stack = await simulate(parseSequence("default; up source=false"));
+  const rebuildHosts = () => {
+    const blank = new Simulation(stack.topology).driver.cluster.servers;
+    for (const [index, server] of stack.driver.cluster.servers.entries())
+      if (server.side === "target")
+        Object.assign(server, blank[index], { process: undefined, launch: undefined });
+  };
+  rebuildHosts();
+  const [token] = readLossTokens(await readError(stack, "up --refresh"));
+  expect(await readError(stack, `up --refresh target.acceptLoss=${token}`)).toBe("");
+  rebuildHosts();
+  expect(await readError(stack, "up --refresh")).toContain("[empty-majority]");
+});
 
 test.each([
   [
@@ -17,11 +120,12 @@ test.each([
     "writes-after-pin",
     "@ intent commit#1 @ kill; enable zk-old1 zk-old2 zk-old3; disable zk-old1 zk-old2 zk-old3; power-off zk-new3",
   ],
-])("%s needs a consent from after the commit", async (code, faults) => {
-  const simulation = await simulate(parseSequence(`${MIGRATE} ${faults}`));
-  const run = (command: string) => simulation.perform(parseCommand(command));
-
-  expect((await run("up")).preview?.error).toContain("[consent-spent]");
-  expect((await run("up acceptDataLoss=false")).preview?.error).toContain(`[${code}]`);
-  expect((await run("up acceptDataLoss=true")).outcome?.end).toBe("succeeded");
+])("%s prints a token that resolves it", async (code, faults) => {
+  const stack = await simulate(parseSequence(`strategy=snapshot; up; up active=target ${faults}`));
+  const refusal = await readError(stack, "up");
+  expect(refusal).toContain(`[${code}]`);
+  const { outcome } = await stack.perform(
+    parseCommand(`up options.acceptLoss=${readLossTokens(refusal)[0]}`),
+  );
+  expect(outcome?.end).toBe("succeeded");
 });

@@ -2,7 +2,8 @@
 import type { ActiveSide } from "../../../../core/engine/operation";
 import type { Advice } from "../../../../core/engine/remedy";
 import type { Level } from "../../../../core/zookeeper/observation/verify-serving";
-import { applyEdits, type Configuration } from "./configuration";
+import { listLossOffers } from "../../../loss-tokens";
+import { applyEdits, listTokens, type Configuration } from "./configuration";
 import { isEvent, type Command, type Event } from "./sequence";
 
 /** Called at each crash point of a command. Returns the event that happens there, if any. */
@@ -60,12 +61,15 @@ export async function performCommand(
 ): Promise<CommandResult> {
   const { name, args } = command;
   if (name === "up" || name === "preview") {
-    const request = {
+    const edited = {
       configuration: applyEdits(configuration, args),
       refresh: args.includes("--refresh"),
       hasUnknownAddresses: args.includes("--unknown"),
       replace: args.find((arg) => arg.startsWith("--replace="))?.split("=")[1],
     };
+    const request = args.includes("acceptLoss=shown")
+      ? await acceptShownLosses(driver, edited, configuration)
+      : edited;
     const preview = await driver.preview(request);
     if (name === "preview" || preview.end !== "succeeded") return { configuration, preview };
     const outcome = await driver.up(request, interrupt);
@@ -88,6 +92,27 @@ export async function performCommand(
   if (isEvent(command)) await driver.inject(command);
   return { configuration };
 }
+
+/** Adds the tokens that previews print, until no new one appears. Only `status` prints one for an ensemble that serves. */
+async function acceptShownLosses(
+  driver: Driver,
+  request: UpRequest,
+  previous: Configuration,
+): Promise<UpRequest> {
+  let { configuration } = request;
+  for (let count = 0; count < MAX_LOSSES; count++) {
+    const { error, output } = await driver.preview({ ...request, configuration });
+    const status = previous.hasSource || error ? "" : (await driver.status()).text;
+    const edits = listLossOffers([error, ...Object.values(output), status].join("\n"))
+      .filter(({ token }) => !listTokens(configuration).includes(token))
+      .map(({ setting, token }) => `${setting}=${token}`);
+    if (edits.length === 0) break;
+    configuration = { ...applyEdits(configuration, edits), previous };
+  }
+  return { ...request, configuration };
+}
+
+const MAX_LOSSES = 3;
 
 /** Whether an `up` has succeeded without applying its change of the heap. */
 function hasPostponedEdit({ heap, previous }: Configuration, { output }: Outcome): boolean {

@@ -1,6 +1,7 @@
 /** The clients of a sequence, and the two properties that must hold at every moment: durability and one writer. */
 import { getOppositeSide } from "../../../../core/engine/advice";
 import type { ActiveSide } from "../../../../core/engine/operation";
+import { listLossOffers } from "../../../loss-tokens";
 import { incrementCounter } from "../clients";
 import { getMembers, isServing, SIDES, type Cluster, type ServerMachine } from "../cluster";
 import { countWrites } from "../invariants";
@@ -24,16 +25,25 @@ export interface Violation {
   readonly details?: string;
 }
 
+interface NamedLoss {
+  /** The number of writes that the named data had when the token was printed. */
+  readonly kept: number;
+  /** The number of acknowledged writes at that time. */
+  readonly acknowledged: number;
+  /** Whether the operator vouches that unreachable hosts stay off. */
+  readonly isVouched: boolean;
+}
+
 export class Ledger {
   /** The side that has acknowledged the last write. */
   side: ActiveSide = "source";
   hasUsedTarget = false;
-  /** Whether the last `up` or `destroy` had an `acceptDataLoss` that was not spent. */
-  hasConsent = false;
-  /** Whether `acceptDataLoss` is left from an `up` that has succeeded. */
-  isConsentSpent = false;
-  /** The number of writes that could still be saved when the consent was first used. Their loss was not accepted. */
-  consentFloor?: number;
+  /** The tokens of the running command. Only `up` has any. */
+  tokens: readonly string[] = [];
+  /** What each token that was printed has named. */
+  private offers: ReadonlyMap<string, NamedLoss> = new Map();
+  /** Whether an event has ever destroyed data. */
+  hasWiped = false;
   /** Whether events have left the last write on less than a majority, which ZooKeeper itself does not survive. */
   hasLostMajority = false;
   /** Whether the user has accepted an ensemble that has none of the clients' znodes. */
@@ -75,9 +85,33 @@ export class Ledger {
     return this.hasAbandonedWrites || this.isServedByHand;
   }
 
-  /** Whether the user has agreed to continue with only this many writes. */
+  /** Records what the hosts hold of the data that each token in this text names. */
+  noteOffers(printed: string): void {
+    const { cluster } = this;
+    for (const { token, description } of listLossOffers(printed)) {
+      // A rollback continues with the files of a target server.
+      const side = /^The target|none up to it/.test(description) ? "target" : "source";
+      const servers = getMembers(cluster, side).filter(
+        ({ outage, isLoginBroken }) => !outage && !isLoginBroken,
+      );
+      const kept = description.includes("what it serves now")
+        ? (countServedWrites(cluster, side) ?? 0)
+        : Math.max(0, ...servers.map((server) => countWrites(server) ?? 0));
+      const loss = { kept, acknowledged: cluster.acknowledged, isVouched: description.includes("vouch") };
+      this.offers = new Map([...this.offers, [token, loss]]);
+    }
+  }
+
+  /** Whether a token names the data with this many writes. More is fine too, unless clients have written since. */
   accepts(writes: number): boolean {
-    return this.hasConsent && writes >= (this.consentFloor ?? 0);
+    return this.listAcceptedLosses().some(
+      ({ kept, acknowledged }) =>
+        writes === kept || (writes > kept && this.cluster.acknowledged <= acknowledged),
+    );
+  }
+
+  private listAcceptedLosses(): NamedLoss[] {
+    return this.tokens.flatMap((token) => this.offers.get(token) ?? []);
   }
 
   /** Clients try every old and new address. They shun an ensemble that lacks a write, so the history never forks. */
@@ -115,6 +149,7 @@ export class Ledger {
   private excuseLoss(wiped: readonly string[], apply: () => void): void {
     const { cluster } = this;
     this.checkCopies();
+    this.hasWiped = true;
     const losesMajority = (holders: readonly ServerMachine[]) => {
       const remaining = holders.filter((server) => !wiped.includes(server.name));
       return !remaining.some((server) => isMajorityFor(server, remaining));
@@ -188,7 +223,8 @@ export class Ledger {
     this.hasTwoHistories ||= this.isInEvent && wroteByHand && writes < cluster.acknowledged;
     if (this.hasTwoHistories) return;
     const isRestart = this.isInEvent && side === this.side;
-    if (side === "source" && this.hasConsent && !isRestart) this.excuseUnfencedTarget();
+    if (!isRestart && this.listAcceptedLosses().some(({ isVouched }) => isVouched))
+      this.excuseUnfencedTarget();
     if (this.openSides.includes(other)) {
       const summary = `the ${side} opens while the ${other} accepts writes${isOpenedByHand(other) ? " after a start by hand" : ""}`;
       this.violation ??= { property: "one writer", summary };

@@ -13,19 +13,13 @@ import { copyCluster, createEmptyCluster, LAYOUTS, type Cluster } from "../clust
 import { settleCluster } from "../invariants";
 import { COMMAND_TIMEOUT_MS, OperatorProcess, ProcessKilled } from "../operator-process";
 import { leaveQuorum, startExistingEnsemble } from "../zookeeper";
-import type { Configuration } from "./configuration";
+import { listTokens, type Configuration } from "./configuration";
 import { listErrorCodes, type Driver, type Interrupter, type Outcome, type UpRequest } from "./driver";
 import { applyEvent } from "./events";
 import { Ledger } from "./ledger";
 import { buildBackup, buildProgram, hideTargetAddresses } from "./program";
 import type { Event, Topology } from "./sequence";
-import {
-  findLatestStoredWrite,
-  findOpenServer,
-  listDeclaredServers,
-  listRestartedServers,
-  snapshotProcesses,
-} from "./truth";
+import { findOpenServer, listDeclaredServers, listRestartedServers, snapshotProcesses } from "./truth";
 
 const SPARE_HOSTS = 3;
 
@@ -74,32 +68,21 @@ export class ModelDriver implements Driver {
     const { stack } = this;
     const outcome = await this.runProcess((engine) => this.runProgram(engine, request, true));
     this.stack = stack;
-    const hasShownLoss = [outcome.error, ...Object.values(outcome.output)]
-      .join()
-      .includes("acceptDataLoss: true");
-    if (hasShownLoss) this.renewConsent(request);
     return outcome;
   }
 
   async up(request: UpRequest, interrupt?: Interrupter): Promise<Outcome> {
     const { ledger } = this;
-    this.renewConsent(request);
-    ledger.hasConsent = request.configuration.acceptDataLoss === true && !ledger.isConsentSpent;
-    if (ledger.hasConsent) ledger.consentFloor ??= this.countSavableWrites();
+    ledger.tokens = listTokens(request.configuration);
     const outcome = await this.runProcess((engine) => this.runProgram(engine, request, false), interrupt);
-    const spendsConsent =
-      ledger.hasConsent && outcome.end === "succeeded" && outcome.changed.includes("data");
-    ledger.isConsentSpent ||= spendsConsent;
     const open = findOpenServer(this.cluster, request.configuration.active);
-    ledger.hasAcceptedEmptyTree ||=
-      spendsConsent && ledger.accepts(0) && open !== undefined && !open.process!.tree.counter;
+    ledger.hasAcceptedEmptyTree ||= ledger.accepts(0) && open !== undefined && !open.process!.tree.counter;
     return outcome;
   }
 
   destroy(interrupt?: Interrupter): Promise<Outcome> {
     this.runningStandby = undefined;
-    this.ledger.hasConsent =
-      !this.ledger.isConsentSpent && this.stack.resources.some(({ outs }) => outs["acceptDataLoss"] === true);
+    this.ledger.tokens = [];
     return this.runProcess((engine) => engine.destroy(), interrupt);
   }
 
@@ -128,7 +111,7 @@ export class ModelDriver implements Driver {
   }
 
   recoverWrites(interrupt?: Interrupter): Promise<Outcome> {
-    this.ledger.hasConsent = false;
+    this.ledger.tokens = [];
     return this.runProcess(() => recoverStack({}, createCaller("recover")), interrupt);
   }
 
@@ -138,7 +121,9 @@ export class ModelDriver implements Driver {
 
   async status() {
     const status = await this.createProcess().run(() => queryStatus({}));
-    return { ...status, text: status.findings.map(({ text }) => text).join("\n") };
+    const text = status.findings.map((finding) => finding.text).join("\n");
+    this.ledger.noteOffers(text);
+    return { ...status, text };
   }
 
   async readActiveSide(): Promise<ActiveSide | undefined> {
@@ -154,23 +139,6 @@ export class ModelDriver implements Driver {
     this.ledger.excuse(event, () => applyEvent(this.cluster, event));
     this.letTimePass();
     if (this.runningStandby) await this.startStandby();
-  }
-
-  /** Setting `acceptDataLoss` again is a new consent after an `up` without it, or after a preview has shown the loss. */
-  private renewConsent({ configuration }: UpRequest): void {
-    if (configuration.acceptDataLoss) return;
-    this.ledger.isConsentSpent = false;
-    this.ledger.consentFloor = undefined;
-  }
-
-  /** After the loss of a majority, the user may also give up the copies that are left. */
-  private countSavableWrites(): number {
-    const { cluster, ledger } = this;
-    if (ledger.hasLostMajority) return 0;
-    const reachable = cluster.servers.filter(({ outage, isLoginBroken }) => !outage && !isLoginBroken);
-    // The consent also covers the writes to an ensemble that was enabled by hand.
-    const kept = ledger.isServedByHand ? getOppositeSide(ledger.side) : ledger.side;
-    return findLatestStoredWrite({ ...cluster, servers: reachable.filter(({ side }) => side === kept) });
   }
 
   private async runProgram(engine: FakeEngine, request: UpRequest, isPreview: boolean): Promise<void> {
@@ -244,9 +212,11 @@ export class ModelDriver implements Driver {
       if (error instanceof ProcessKilled) return { end: "killed", error: "", changed, output };
       const { message, advice } = error as Error & Pick<Outcome, "advice">;
       if (listErrorCodes(message).length === 0) throw error;
+      this.ledger.noteOffers(message);
       return { end: operator.takeover ? "killed" : "failed", error: message, advice, changed, output };
     } finally {
       endOperation();
+      this.ledger.noteOffers(Object.values(output).join("\n"));
       this.ledger.checkCopies();
       this.letTimePass();
     }

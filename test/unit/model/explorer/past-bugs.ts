@@ -91,11 +91,11 @@ export const PAST_BUGS = {
   "a resumed move started servers that had lost their copy":
     "default; up; up active=target @ intent start zk-new3#1 @ kill; wipe zk-new1 zk-new3; up",
   "a rollback that accepted a loss opened the source beside a target that SSH did not reach":
-    "default; up active=target; cut-ssh zk-new1 zk-new2 zk-new3; up active=source acceptDataLoss=true",
+    "default; up active=target; cut-ssh zk-new1 zk-new2 zk-new3; up active=source acceptLoss=shown",
   "a rollback that accepted a loss left a majority of the target running":
-    "default; up active=target; cut-ssh zk-new1 zk-new2; up active=source acceptDataLoss=true",
+    "default; up active=target; cut-ssh zk-new1 zk-new2; up active=source acceptLoss=shown",
   "a majority was replaced while its hosts were up without SSH":
-    "default; up active=target; up finalized=true; break zk-new1 zk-new2; break-login zk-new1 zk-new2; up replace=zk-new1:zk-new4 replace=zk-new2:zk-new5 acceptEmptyMajority=true; repair zk-new1 zk-new2",
+    "default; up active=target; up finalized=true; break zk-new1 zk-new2; break-login zk-new1 zk-new2; up replace=zk-new1:zk-new4 replace=zk-new2:zk-new5 acceptLoss=shown; repair zk-new1 zk-new2",
   "a standby's closed servers kept a new consumer from being repointed":
     "default; up active=target; standby; up consumer=true",
   "members with the new list could not join after an interrupted addition":
@@ -147,7 +147,7 @@ export const PAST_BUGS = {
   "a failed verification lost the advice of its findings":
     "consumer=true; up active=target; lose-state; up active=source @ end#1 @ kill; enable zk-new1 zk-new2 zk-new3; recover roll-back",
   "a rollback that accepted a loss left crashed servers free to restart":
-    "default; up active=target; break-login zk-new1 zk-new2; break zk-new1 zk-new2; up active=source acceptDataLoss=true; repair zk-new1 zk-new2",
+    "default; up active=target; break-login zk-new1 zk-new2; break zk-new1 zk-new2; up active=source acceptLoss=shown; repair zk-new1 zk-new2",
   "the undo of a second rollback hid the unfinished undo of the first":
     "target=1; up active=target; up active=source @ intent tail#1 @ kill; hang zk-new1; up @ intent freeze#3 @ kill; repair zk-new1; recover roll-back",
   "the preview of a repointing missed that the consumer reached only a minority":
@@ -180,12 +180,12 @@ export const PAST_BUGS = {
     "consumer=true; up active=target; up active=source @ end#3 @ kill; up active=target @ intent data guard#1 @ kill; wipe zk-new1 zk-new3; wipe zk-new1 zk-new3; wipe zk-new2; up",
   "a member was disabled although the others could not form a quorum":
     "default; up active=target; up finalized=true; break zk-new1 zk-new3; up readdress=zk-new1:zk-new6; up revert=1 readdress=zk-new3:zk-new4; recover finalize",
-  "a preview without acceptDataLoss renewed the spent consent":
-    "default; up active=target acceptDataLoss=true; preview acceptDataLoss=false; power-off zk-new1 zk-new2 zk-new3; up active=source",
+  "a preview without the consent renewed the spent consent":
+    "default; up active=target acceptLoss=shown; preview acceptLoss=false; power-off zk-new1 zk-new2 zk-new3; up active=source",
   "the consent of a killed migration accepted an empty target":
-    "default; up active=target acceptDataLoss=true @ intent keep forwarding zk-old3#2 @ kill; wipe zk-new1 zk-new2 zk-new3; up",
+    "default; up active=target acceptLoss=shown @ intent keep forwarding zk-old3#2 @ kill; wipe zk-new1 zk-new2 zk-new3; up",
   "the consent of a killed rollback covered the loss of its donor":
-    "default; up active=target; power-off zk-new1 zk-new2; up active=source acceptDataLoss=true @ intent seed#1 @ kill; power-off zk-new3; up; up",
+    "default; up active=target; power-off zk-new1 zk-new2; up active=source acceptLoss=shown @ intent seed#1 @ kill; power-off zk-new3; up; up",
   "a replacement that a rollback had interrupted was refused for its own data":
     "default; up active=target; break zk-new2; up replace=zk-new2:zk-new6; up active=source; repair zk-new2 zk-new3; recover finalize",
   "a resumed undo deleted the only copy":
@@ -199,7 +199,7 @@ export const PAST_BUGS = {
   "a member that died halfway through its replacement could not be removed":
     "default; up active=target; up finalized=true; elect zk-new3; up replace=zk-new2:zk-new6 @ intent start zk-new6a#2 @ kill; up @ intent configure zk-new2#1 @ kill; power-off zk-new2; up; recover finalize",
   "the undo of a failed rollback used its consent to delete the only copy":
-    "strategy=snapshot; up active=target; up active=source acceptDataLoss=true @ done start zk-old3#1 @ wipe zk-new1 zk-new2 zk-new3",
+    "strategy=snapshot; up active=target; up active=source acceptLoss=shown @ done start zk-old3#1 @ wipe zk-new1 zk-new2 zk-new3",
   "a resumed move failed after an election on the source":
     "strategy=snapshot; up; up active=target @ intent data guard#2 @ kill; elect zk-old1; up",
   "a hung member that still listed a replaced one blocked the rollback":
@@ -259,7 +259,7 @@ export const PAST_BUGS = {
   "the preview of a resumed move missed a partition between the ensembles":
     "default; up; up active=target @ intent prepare forwarding#2 @ kill; partition zk-old1 zk-old2 zk-old3; up",
   "a replica that a full disk had kept from being disabled blocked its undo":
-    "strategy=live consumer=true; up; standby; stop-standby; fill-disk zk-new3; cut-ssh zk-new2; up active=target acceptDataLoss=true; recover roll-back",
+    "strategy=live consumer=true; up; standby; stop-standby; fill-disk zk-new3; cut-ssh zk-new2; up active=target acceptLoss=shown; recover roll-back",
   "full disks on the old hosts blocked finalizing after a replacement":
     "source=5; up active=target; power-off zk-new3; up readdress=zk-new3:zk-new5; fill-disk zk-old1 zk-old2 zk-old3 zk-old4 zk-old5; recover finalize",
   "a closed replica without SSH was replaced as if it were dead":
@@ -279,7 +279,7 @@ export const PAST_BUGS = {
   "a new stack adopted an ensemble without one of its members":
     "default; up active=target; up active=source @ intent arm zk-new3#2 @ kill; fill-disk zk-new2; lose-state; up remove=zk-new2; wipe zk-new3; recover roll-back",
   "a rollback that accepted a loss was resumed although the lost hosts were back":
-    "default; up active=target; power-off zk-new1 zk-new2; up active=source acceptDataLoss=true @ intent seed#1 @ kill; power-off zk-new3; recover roll-back",
+    "default; up active=target; power-off zk-new1 zk-new2; up active=source acceptLoss=shown @ intent seed#1 @ kill; power-off zk-new3; recover roll-back",
   "status missed the pause of a new consumer while its move was being undone":
     "source=1 target=1; up active=target; up active=source consumer=true @ done start zk-old1#1 @ kill; up active=target @ undoing start zk-old1#2 @ fill-disk zk-old1",
   "an undo deleted the only copy, because the emptied server's host ran no command":
@@ -320,14 +320,14 @@ export const PAST_BUGS = {
     "target=1 strategy=snapshot; up; up active=target @ intent verify tree#2 @ power-off zk-new1; enable zk-old1 zk-old2 zk-old3; repair zk-new1; power-off zk-new1; repair zk-new1; break zk-old1 zk-old2; up heap=512m; recover finalize",
   "a standby kept an interrupted replacement from being finished":
     "default; up active=target; break zk-new1 zk-new4; up replace=zk-new1:zk-new4; hang zk-old1; standby --keep; up revert=1 readdress=zk-new4:zk-new6; recover finalize",
-  "the preview of an undo with acceptDataLoss hid that a majority was emptied":
-    "target=1; up active=target; up active=source; up active=target @ intent tail#1 @ kill; wipe zk-new1; up @ intent tail#2 @ wipe zk-old1 zk-old3; up active=source; up active=target acceptDataLoss=true @ undoing data guard#2 @ kill; up active=source",
+  "the preview of an undo with a consent hid that a majority was emptied":
+    "target=1; up active=target; up active=source; up active=target @ intent tail#1 @ kill; wipe zk-new1; up @ intent tail#2 @ wipe zk-old1 zk-old3; up active=source; up active=target acceptLoss=shown @ undoing data guard#2 @ kill; up active=source",
   "cleanUpSource deleted the only copy of a target that was wiped while finalizing":
     "default; up active=target; up finalized=true cleanUpSource=true @ intent disable zk-old3#2 @ wipe zk-new1 zk-new2 zk-new3",
   "a former member that was enabled by hand led the ensemble unnoticed":
     "target=5 strategy=snapshot; up active=target; up finalized=true; up readdress=zk-new3:zk-new7; enable zk-new3; up heap=768m @ intent stop zk-new1#2 @ wipe zk-new1 zk-new2 zk-new4 zk-new5 zk-new7; recover finalize",
   "a failed destroy renewed a consent that had lapsed":
-    "strategy=snapshot; up active=target; up active=source acceptDataLoss=true @ done start zk-old3#1 @ wipe zk-new1 zk-new2 zk-new3; destroy; up active=source",
+    "strategy=snapshot; up active=target; up active=source acceptLoss=shown @ done start zk-old3#1 @ wipe zk-new1 zk-new2 zk-new3; destroy; up active=source",
   "a replacement whose new server had never started blocked the rollback":
     "default; up active=target; break zk-new1 zk-new4; up replace=zk-new1:zk-new4; lose-state; recover roll-back",
   "a former member that ran with its old id was taken for a new member that had joined":
@@ -341,7 +341,7 @@ export const PAST_BUGS = {
   "finalizing claimed to have no login to a member that the same update removes":
     "default; up active=target; break zk-new1; up replace=zk-new1:zk-new4; power-off zk-new4; up replace=zk-new4:zk-new5; enable zk-new1; reload-firewall zk-new2 zk-new3 zk-new5; recover finalize",
   "the preview of a repointing missed that the forwarding of a rollback was cut off":
-    "observers=true consumer=true; up active=target; up active=source acceptDataLoss=true @ intent keep forwarding zk-new3#2 @ kill; up revert=1 @ done keep forwarding zk-new2#2 @ partition zk-new2; wipe zk-new3; partition zk-new1 zk-new3; up revert=1 heap=768m",
+    "observers=true consumer=true; up active=target; up active=source acceptLoss=shown @ intent keep forwarding zk-new3#2 @ kill; up revert=1 @ done keep forwarding zk-new2#2 @ partition zk-new2; wipe zk-new3; partition zk-new1 zk-new3; up revert=1 heap=768m",
   "a dead member made finalizing impossible once the old hosts were retired":
     "default; up active=target; power-off zk-new1; recover retire",
   "the source could be removed after finalizing was killed before its first mark":
@@ -353,7 +353,7 @@ export const PAST_BUGS = {
   "the preview of a removal missed that the leaving member, whose vote it needs, was cut off":
     "source=1; up active=target; up finalized=true; up add=zk-new6; enable zk-new6; partition zk-new6; up revert=1",
   "a replaced replica shared its epoch with the next migration, and was synced onto the abandoned copy":
-    "default; up; standby; power-off zk-new2; up active=target acceptDataLoss=true; up readdress=zk-new2:zk-new6; up replace=zk-new2:zk-new6; enable zk-new2",
+    "default; up; standby; power-off zk-new2; up active=target acceptLoss=shown; up readdress=zk-new2:zk-new6; up replace=zk-new2:zk-new6; enable zk-new2",
   "emptied members of a reinstalled ensemble elected a leader that the third refused":
     "default; up; up --refresh; up heap=768m @ intent joined after zk-new1#2 @ kill; wipe zk-new1; up --replace=ensemble @ intent start zk-new3#2 @ wipe zk-new2; destroy; wipe zk-new1 zk-new2; up --refresh",
   "a host that an unfinished replacement had configured blocked the next installation":
@@ -439,11 +439,11 @@ export const PAST_BUGS = {
   "a replacement that failed in a stack without state did not say that a rollback can proceed":
     "default; up active=target; power-off zk-new2; up readdress=zk-new2:zk-new6; repair zk-new3; break zk-new6; up revert=1 readdress=zk-new6:zk-new5; repair zk-new2; lose-state; recover roll-back",
   "a consent let finalizing reopen a pinned target, beside a source that had only been switched off":
-    "default; up active=target; up active=source @ intent tail#7 @ cut-ssh zk-new1 zk-new2 zk-new3; power-off zk-old1 zk-old2 zk-old3; repair zk-new1 zk-new2 zk-new3; up active=target finalized=true sourceRetired=true acceptDataLoss=true; repair zk-old1 zk-old2 zk-old3",
+    "default; up active=target; up active=source @ intent tail#7 @ cut-ssh zk-new1 zk-new2 zk-new3; power-off zk-old1 zk-old2 zk-old3; repair zk-new1 zk-new2 zk-new3; up active=target finalized=true sourceRetired=true acceptLoss=shown; repair zk-old1 zk-old2 zk-old3",
   "a resumed migration did not start over after a server had lost its copy":
     "default; up active=target; up active=source; up --unknown consumer=true; up active=target @ intent joined zk-new1 zk-new2 zk-new3#2 @ kill app1; wipe zk-new2; up",
   "the explorer did not renew a consent as advised":
-    "source=1 forwarding=false; up active=target; wipe zk-old1; wipe zk-new1; up active=source acceptDataLoss=true @ intent tail#2 @ kill; recover retire",
+    "source=1 forwarding=false; up active=target; wipe zk-old1; wipe zk-new1; up active=source acceptLoss=shown @ intent tail#2 @ kill; recover retire",
   "a new installation reused the id of a member whose host had failed during the removal":
     "observers=true; up remove=zk-new1; destroy @ intent stop zk-new3#2 @ cut-ssh zk-new3; up readdress=zk-new3:zk-new4; up active=target; wipe zk-new3",
   "a refused removal did not name the full disks that had kept the journal out of date":

@@ -94,7 +94,7 @@ describe("the rollback", () => {
     const runtime = new FakeRuntime(source.servers.map(({ name }) => name));
     const choice = await chooseRollbackDonor(source.withHosts(runtime), {
       ...buildEnsembleFacts(),
-      acceptDataLoss: false,
+      consent: runtime.consent,
     });
     expect(choice.chosen).toBeUndefined();
     expect(formatProblems(choice.problems)).toContainEqual(
@@ -115,7 +115,7 @@ describe("the rollback", () => {
     });
     const choice = await chooseRollbackDonor(source.withHosts(runtime), {
       ...buildEnsembleFacts({ servers }),
-      acceptDataLoss: false,
+      consent: runtime.consent,
     });
     expect(choice.chosen?.donor).toBe("zk-old3");
     expect(formatProblems(choice.problems)).toEqual([
@@ -129,7 +129,10 @@ describe("the rollback", () => {
     const silent = { answer: { kind: "unanswered" } as never };
     const servers = [buildServingFacts(source, "zk-old1", "follower", silent), ...gone.slice(1)];
     const runtime = new FakeRuntime(["zk-old1"]);
-    const choice = await chooseRollbackDonor(source.withHosts(runtime), { servers, acceptDataLoss: true });
+    const choice = await chooseRollbackDonor(source.withHosts(runtime), {
+      servers,
+      consent: runtime.consent,
+    });
     expect(choice.chosen).toBeUndefined();
     expect(formatProblems(choice.problems)).toEqual([
       expect.stringMatching(/^zk-old1: found no snapshot and no log; /),

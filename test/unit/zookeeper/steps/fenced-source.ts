@@ -22,7 +22,6 @@ export const MOVE = {
   from: ENSEMBLES.source,
   to: ENSEMBLES.target,
   route: { to: "target" },
-  acceptDataLoss: false,
 } as MoveArgs;
 
 export const FACTS: MoveFacts = {

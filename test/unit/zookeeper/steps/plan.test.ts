@@ -25,7 +25,6 @@ function buildPlan(args: Partial<MoveArgs> = {}, facts: Partial<MoveFacts> = {})
       from: source,
       to: target,
       consumerFence: [pause],
-      acceptDataLoss: false,
       ...args,
     },
     {

@@ -101,13 +101,10 @@ describe("without a leader, in a rollback", () => {
     });
   });
 
-  test("acceptDataLoss accepts losing the writes that the donor lacks, but only without a leader", async () => {
-    const accepted = { acceptDataLoss: true };
-    expect(await applyTailStep(await fenceSourceWithLastZxids(5, 8, 8), facts, accepted)).toMatchObject({
+  test("a quorum may be ahead of the donor once that loss is accepted", async () => {
+    const accepted = { ...facts, mayLackWrites: true };
+    expect(await applyTailStep(await fenceSourceWithLastZxids(5, 8, 8), accepted)).toMatchObject({
       lastZxid: "5",
-    });
-    await expect(applyTailStep(await fenceSourceWithLastZxids(5, 8, 8), {}, accepted)).rejects.toMatchObject({
-      code: "donor-log-behind",
     });
   });
 });

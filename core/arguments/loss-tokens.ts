@@ -1,0 +1,27 @@
+/** The argument `acceptLoss` of a migration and of an ensemble, see `engine/consent.ts`. */
+import { z } from "zod";
+
+const EXPECTED = "the token that a refusal has printed for one particular loss, such as a73f9c2e";
+
+/** `pulumi config set` writes one string, in which commas separate the tokens. */
+export const lossTokensSchema = z
+  .union([
+    z.array(z.string().regex(/^[a-f][0-9a-f]{7}$/, EXPECTED)),
+    z.string().regex(/^[a-f][0-9a-f]{7}(,[a-f][0-9a-f]{7})*$/, EXPECTED),
+  ])
+  .optional()
+  .describe(
+    "the tokens that refusals have printed, each of which accepts only the loss that its refusal names",
+  );
+
+export function listLossTokens(written: z.output<typeof lossTokensSchema> = []): readonly string[] {
+  return typeof written === "string" ? written.split(",") : written;
+}
+
+/** @param key the argument of 0.5.0 that `replacement` replaces */
+export function describeRemovedConsent(key: string, replacement: string) {
+  return {
+    key,
+    fix: `Remove it. If pulumi up would lose data, it now names that loss, and prints a token to put into ${replacement}.`,
+  };
+}

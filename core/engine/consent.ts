@@ -1,0 +1,76 @@
+/**
+ * Consent to the loss of acknowledged writes. A check describes its loss as data, and the refusal prints the hash of that
+ * data as a token. The check passes once the arguments have the token, which matches no other loss, so nothing about a
+ * consent has to be stored or to expire.
+ */
+import type { ActiveSide } from "./operation";
+import { computeFingerprint } from "./plan-text";
+import { advise, chooseWording, setting, UP, type Advice } from "./remedy";
+
+/** Everything but `outcome` is hashed, and so must not change while the situation stays the same. */
+export interface Loss {
+  readonly kind: string;
+  /** The side whose data is served afterwards. */
+  readonly continues: ActiveSide;
+  /** The id of the last finished move or installation, or of the unfinished move that the loss settles. */
+  readonly run: string | undefined;
+  /** The hosts whose data is given up. */
+  readonly hosts: readonly string[];
+  /** The last transaction that is kept or, if the lost writes can be read, the last that is lost. */
+  readonly zxid: bigint | undefined;
+  /** Further JSON that tells this loss from a later one. */
+  readonly evidence?: unknown;
+  /** Completes the sentence "The source would continue …". */
+  readonly outcome: string;
+}
+
+/** Where the packaged program reads the tokens of the migration, and those of the ensemble. */
+type TokenSetting = "options.acceptLoss" | "target.acceptLoss";
+
+/** The tokens of one operation. */
+export class Consent {
+  private readonly accepted = new Map<string, Loss>();
+
+  /** @param subject the id of the migration or ensemble */
+  constructor(
+    private readonly subject: string,
+    private readonly key: TokenSetting,
+    private readonly tokens: readonly string[] = [],
+  ) {}
+
+  accepts(loss: Loss): boolean {
+    const token = this.computeToken(loss);
+    if (!this.tokens.includes(token)) return false;
+    this.accepted.set(token, loss);
+    return true;
+  }
+
+  /** Describes the loss, and how to accept it. The command keeps the tokens that this operation has needed so far. */
+  offer(loss: Loss): Advice {
+    const token = this.computeToken(loss);
+    const tokens = [...new Set([...this.accepted.keys(), token])];
+    const resource = this.key === "options.acceptLoss" ? "migration" : "ensemble";
+    const fix = chooseWording(
+      `pulumi config set --path ${this.key} ${tokens.join()} && pulumi up`,
+      `run pulumi up with acceptLoss: ${JSON.stringify(tokens)} in the ${resource}'s arguments`,
+    );
+    const command = { ...advise`${setting(this.key, token)}${UP}`, fix };
+    return advise`${describeLoss(loss)} To accept this: ${command}`;
+  }
+
+  /** Describes the losses for which {@link accepts} has returned true. */
+  listAccepted(): string[] {
+    return [...this.accepted].map(([token, loss]) => `${token}: ${describeLoss(loss)}`);
+  }
+
+  private computeToken({ kind, continues, run, hosts, zxid, evidence }: Loss): string {
+    const named = [this.subject, kind, continues, run, hosts.toSorted(), zxid?.toString(), evidence];
+    const hash = computeFingerprint(named.map((part) => part ?? null));
+    // A leading letter keeps YAML and `pulumi config set` from reading the token as a number.
+    return `${"abcdef"[parseInt(hash.slice(0, 2), 16) % 6]}${hash.slice(2, 9)}`;
+  }
+}
+
+function describeLoss({ continues, outcome }: Loss): string {
+  return `The ${continues} would continue ${outcome}.`;
+}

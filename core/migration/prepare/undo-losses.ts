@@ -1,0 +1,110 @@
+/** Finds out what the undo of an unfinished move would lose, so that the user can accept it. Changes nothing. */
+import { getOppositeSide } from "../../engine/advice";
+import type { Loss } from "../../engine/consent";
+import { ifObservable } from "../../engine/errors";
+import { isPastPointOfNoReturn } from "../../engine/execute";
+import type { Run } from "../../engine/journal";
+import { advise, OR, setting, type Advice } from "../../engine/remedy";
+import { hasProcess, observeEnsemble } from "../../zookeeper/observation/observe";
+import { formatZxid } from "../../zookeeper/protocol/files/file-name";
+import { maxZxid } from "../../zookeeper/protocol/files/zxid-order";
+import { listServerNames } from "../../zookeeper/server/ensemble";
+import { readLastLoggedZxid } from "../../zookeeper/server/last-logged";
+import { findEmptyMajority, toMemberData } from "../../zookeeper/server/member-data";
+import { seed } from "../../zookeeper/steps/seed/seed";
+import { backUpData, describeOriginLoss } from "../../zookeeper/steps/undo/back-up-data";
+import { predictGuardedLoss, toResultReader } from "../../zookeeper/steps/undo/data-guard";
+import { predictDestinationLoss } from "../../zookeeper/steps/undo/undo-guard";
+import type { MigrationContext } from "../state/context";
+import { readHistory, type History } from "../state/history";
+import { getRecordedEnsemble } from "../state/sides";
+
+/** Whether the origin of the move has lost data, and the user accepts that. */
+export async function isOriginLossAccepted(context: MigrationContext, move: Run): Promise<boolean> {
+  const loss = context.args.acceptLoss && (await findOriginLoss(context, move));
+  return Boolean(loss && context.runtime.consent.accepts(loss));
+}
+
+/** Returns the loss of an origin that no longer has the data which the move has copied from it. */
+async function findOriginLoss(context: MigrationContext, move: Run): Promise<Loss | undefined> {
+  const { runtime, history } = context;
+  const side = history.active;
+  const origin = getRecordedEnsemble(runtime, history.runs, side);
+  const { servers } = await observeEnsemble(origin);
+  const members = servers.flatMap(({ server, seen }) => (seen ? toMemberData(server.name, seen) : []));
+  // Frozen servers still have the data in memory.
+  const running = servers.filter((facts) => hasProcess(facts) && facts.seen?.answer.kind !== "notServing");
+  const isRunning = running.length >= origin.quorum;
+  const seeded = seed.findResult({ results: move.found })?.lastZxid;
+  const isEmpty = () =>
+    findEmptyMajority(origin, members, seeded === undefined ? undefined : BigInt(seeded)).length > 0;
+  const servesLess = async () =>
+    move.begunSteps.some(({ kind }) => kind === backUpData.kind) &&
+    (await describeOriginLoss(origin, toResultReader(move))) !== undefined;
+  const hasLost =
+    (await predictGuardedLoss(move, origin)) !== undefined ||
+    (!isRollbackNext(context) && (isRunning ? await servesLess() : isEmpty()));
+  if (!hasLost) return undefined;
+
+  const ends = await Promise.all(
+    members.map(({ name }) => ifObservable(readLastLoggedZxid(origin.server(name)))),
+  );
+  const zxid = maxZxid(ends);
+  const kept = members.filter((_, index) => zxid > 0n && ends[index] === zxid).map(({ name }) => name);
+  const loss = { kind: "origin-data", continues: side, run: move.id };
+  const copy = `The move's copy on the ${getOppositeSide(side)} is given up`;
+  // The zxid of an ensemble that serves keeps changing.
+  if (isRunning) return { ...loss, hosts: [], zxid: undefined, outcome: `with what it serves now. ${copy}` };
+  const data = zxid > 0n ? `from zxid ${formatZxid(zxid)} on ${kept.join(", ")}` : "with an EMPTY tree";
+  return {
+    ...loss,
+    hosts: listServerNames(origin).filter((name) => !kept.includes(name)),
+    zxid,
+    outcome: isRollbackNext(context)
+      ? `${data}, until the rollback is planned again from what is left on either side`
+      : `${data}, and every later write would be lost. ${copy}`,
+  };
+}
+
+/** Whether another rollback follows the undo. That works from the target's files, so the target need not serve. */
+export function isRollbackNext({ args, history }: MigrationContext): boolean {
+  return history.active === "target" && args.active === "source";
+}
+
+/** Returns the advice for each loss of the unfinished move's undo that the user has not accepted. */
+export async function offerUndoLosses(context: MigrationContext): Promise<Advice[]> {
+  const { runtime, history } = context;
+  const losses = await listUndoLosses(context);
+  return losses
+    .filter((loss) => !runtime.consent.accepts(loss))
+    .map((loss) => {
+      const isFinishing = history.pendingMove?.kept === true && context.args.active !== history.active;
+      const first = isFinishing ? advise`, with ${setting("active", history.active)}` : "";
+      return advise`${OR}If that cannot be repaired, the move can be undone at a loss${first}. ${runtime.consent.offer(loss)}`;
+    });
+}
+
+/**
+ * A move stays once its undo has found that it would lose data (`Run.kept`). Returns the history without that mark if the
+ * user asks for the move's origin, and accepts those losses.
+ */
+export async function applyUndoConsent(context: MigrationContext): Promise<History> {
+  const { runtime, args, history } = context;
+  const { pendingMove } = history;
+  if (!pendingMove?.kept || args.acceptLoss === undefined || args.active !== history.active) return history;
+  const losses = await listUndoLosses(context);
+  if (losses.length === 0 || !losses.every((loss) => runtime.consent.accepts(loss))) return history;
+  return readHistory(history.runs.map((run) => (run === pendingMove ? { ...run, kept: false } : run)));
+}
+
+async function listUndoLosses(context: MigrationContext): Promise<Loss[]> {
+  const { runtime, history } = context;
+  const move = history.pendingMove;
+  if (!move || isPastPointOfNoReturn({ ...move, kept: false })) return [];
+  const destination = getRecordedEnsemble(runtime, history.runs, move.plan.operation.to);
+  const losses = await Promise.all([
+    findOriginLoss(context, move),
+    predictDestinationLoss(move, destination),
+  ]);
+  return losses.filter((loss) => loss !== undefined);
+}
