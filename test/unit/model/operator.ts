@@ -165,7 +165,8 @@ function getMigrationArgs(setup: Setup): MigrationArgs {
         ...EXISTING_ENSEMBLE,
         hosts: { ...EXISTING_ENSEMBLE.hosts, ...(hasObservers && OBSERVER_HOSTS) },
       },
-      target: buildEnsembleInput(),
+      // These tests skip the discovery, which inherits this setting from a source of 3.4.
+      target: buildEnsembleInput({ zooCfg: { "closeSessionTxn.enabled": "false" } }),
       consumers: replicas ? [buildReplicaConsumer(replicas)] : hasConsumer ? [CONSUMER] : [],
       ...(strategy === "snapshot" && { strategy }),
       ...(strategy === "live" && !forwards && { forwardClientPort: false }),
