@@ -10,12 +10,13 @@ import { fetchArtifactJars } from "./setup/zookeeper-jars.mjs";
 const ARTIFACTS = [
   "org.apache.kafka:kafka_2.13:3.9.1",
   "org.apache.curator:curator-recipes:5.7.1",
+  "org.apache.curator:curator-x-discovery:5.7.1",
   "org.slf4j:slf4j-reload4j:1.7.36",
 ];
 const KAZOO = "kazoo==2.10.0";
 
 await runMain(async () => {
-  const home = join(getCacheDir(), "real-clients-1");
+  const home = join(getCacheDir(), "real-clients-2");
   if (!existsSync(home))
     await createDirectoryAtomically(home, async (directory) => {
       await fetchArtifactJars(ARTIFACTS, directory, "Kafka and Curator");

@@ -19,10 +19,10 @@ import org.apache.zookeeper.server.EphemeralType;
 import org.apache.zookeeper.server.persistence.FileTxnSnapLog;
 
 /**
- * Reads whole trees with ZooKeeper's own code. Each line of the input is `SERVERS LOGIN [DATA_DIR]`, separated by tabs.
+ * Reads whole trees with ZooKeeper's own code. Each line of the input is `SERVERS LOGIN [DATA_DIR DATA_LOG_DIR]`, separated by tabs.
  * The answer is one line for each znode, as judge.ts parses it, and then `end` or `error REASON`.
  *
- * No request reveals containers and TTL znodes, so their kinds come from loading the files in DATA_DIR.
+ * No request reveals containers and TTL znodes, so their kinds come from loading a server's files.
  */
 public class Judge {
   private static final PrintStream OUT = new PrintStream(System.out, false, StandardCharsets.UTF_8);
@@ -36,7 +36,7 @@ public class Judge {
     for (String line; (line = input.readLine()) != null; OUT.flush()) {
       String[] fields = line.split("\t");
       try {
-        printTree(fields[0], fields[1], fields.length > 2 ? loadFiles(new File(fields[2])) : null);
+        printTree(fields[0], fields[1], fields.length > 2 ? loadFiles(new File(fields[2]), new File(fields[3])) : null);
         OUT.println("end");
       } catch (Exception error) {
         OUT.println("error " + error.toString().replace('\n', ' '));
@@ -45,8 +45,8 @@ public class Judge {
     System.exit(0);
   }
 
-  private static DataTree loadFiles(File dataDir) throws Exception {
-    FileTxnSnapLog files = new FileTxnSnapLog(dataDir, dataDir);
+  private static DataTree loadFiles(File dataDir, File dataLogDir) throws Exception {
+    FileTxnSnapLog files = new FileTxnSnapLog(dataLogDir, dataDir);
     DataTree tree = new DataTree();
     try {
       files.restore(tree, new HashMap<>(), (header, txn, digest) -> {});

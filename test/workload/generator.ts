@@ -48,7 +48,7 @@ export const CLIENTS: readonly { readonly login?: string; readonly isBrief: bool
   { isBrief: true },
 ];
 /** A TTL znode either expires during a run, or outlives it. */
-export const SHORT_TTL_MS = 300;
+const SHORT_TTL_MS = 300;
 const LONG_TTL_MS = 86_400_000;
 
 const SUPER_CLIENT = 0;
@@ -79,7 +79,7 @@ class RequestGenerator {
   createRounds(): Round[] {
     return this.random.callWeighted<Round[]>([
       [12, () => [this.createBursts()]],
-      [3, () => this.createRegistration()],
+      [8, () => this.createRegistration()],
       [2, () => [[{ client: SUPER_CLIENT, sweep: this.pickPath(1), requests: [] }]]],
       [0.5, () => [[{ client: SUPER_CLIENT, requests: this.changeRootOrQuota() }]]],
     ]);

@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import type { Readable, Writable } from "node:stream";
 import { locateRelease } from "../contract/zookeeper";
+import { pollUntil } from "../lab/wait";
 
 const COLUMNS = [
   "data",
@@ -38,8 +39,10 @@ export interface TreeLocation {
   readonly servers: string;
   /** The `user:password` of an identity that may read every znode. @default none */
   readonly login?: string;
-  /** The dataDir of one of the servers, which also holds its logs. Without it, containers and TTL znodes look persistent. */
+  /** The dataDir of one of the servers. Without it, containers and TTL znodes look persistent. */
   readonly dataDir?: string;
+  /** @default dataDir */
+  readonly dataLogDir?: string;
 }
 
 /** What a live move keeps. The destination assigns its own zxids and times. */
@@ -67,6 +70,9 @@ export const STORED_FIELDS = [
 ] as const;
 
 const MAX_DIFFERENCES = 20;
+const SETTLE_TIMEOUT_MS = 180_000;
+/** A TTL znode with a longer life outlasts a test. */
+const MAX_DUE_TTL_MS = 60_000;
 
 export class Judge {
   private readonly directory = mkdtempSync(join(tmpdir(), "judge-"));
@@ -86,8 +92,8 @@ export class Judge {
    * Reads every znode except /zookeeper/config, in a session of its own. Calls must not overlap.
    * @throws Error if no server answers, or if a znode disappears meanwhile
    */
-  async readTree({ servers, login = "", dataDir = "" }: TreeLocation): Promise<Tree> {
-    this.child.stdin.write(`${[servers, login, dataDir].join("\t")}\n`);
+  async readTree({ servers, login = "", dataDir = "", dataLogDir = dataDir }: TreeLocation): Promise<Tree> {
+    this.child.stdin.write(`${[servers, login, dataDir, dataLogDir].join("\t")}\n`);
     const tree = new Map<string, Znode>();
     for (;;) {
       const line = await this.lines.next();
@@ -96,6 +102,25 @@ export class Judge {
       if (!line.value.startsWith("/")) throw new Error(`${servers}: ${line.value}`);
       tree.set(...parseZnode(line.value));
     }
+  }
+
+  /**
+   * Waits until the other sessions have expired and the leader has deleted every znode that is due, and reads the tree.
+   * No client may write meanwhile.
+   * @param openSessions the sessions that stay open, in hexadecimal
+   */
+  async readSettledTree(location: TreeLocation, openSessions: readonly string[]): Promise<Tree> {
+    let tree: Tree = new Map();
+    const findUnsettled = async () => {
+      const previous = tree;
+      tree = await this.readTree(location);
+      const [path, znode] = [...tree].find((entry) => isDue(entry[1], openSessions)) ?? [];
+      if (path !== undefined) return `the ${znode?.kind} znode ${path} is still there`;
+      // A walk is not atomic, so it takes two equal ones.
+      return listDifferences(previous, tree, ["cversion"])[0];
+    };
+    await pollUntil("nothing is left to expire", findUnsettled, SETTLE_TIMEOUT_MS);
+    return tree;
   }
 
   stop(): void {
@@ -119,6 +144,15 @@ export function listDifferences(expected: Tree, found: Tree, fields: readonly (k
 
 export function filterZnodes(tree: Tree, isKept: (znode: Znode, path: string) => boolean): Tree {
   return new Map([...tree].filter(([path, znode]) => isKept(znode, path)));
+}
+
+function isDue(
+  { kind, ephemeralOwner, numChildren, cversion }: Znode,
+  openSessions: readonly string[],
+): boolean {
+  if (kind === "ephemeral") return !openSessions.includes(ephemeralOwner);
+  if (numChildren !== "0") return false;
+  return kind === "container" ? cversion !== "0" : Number(kind.split(" ")[1]) <= MAX_DUE_TTL_MS;
 }
 
 function parseZnode(line: string): [string, Znode] {

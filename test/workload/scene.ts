@@ -5,9 +5,8 @@ import type { Connection, Host } from "../../core/host/contract";
 import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/config/setting-values";
 import type { ServerLimits } from "../../core/zookeeper/steps/seed/server-limits";
 import { Ensemble } from "../contract/zookeeper-ensemble";
-import { pollUntil } from "../lab/wait";
-import { SHORT_TTL_MS, SUPERUSER, toDigestId, type Features } from "./generator";
-import { listDifferences, type Judge, type Tree, type Znode } from "./judge";
+import { SUPERUSER, toDigestId, type Features } from "./generator";
+import { listDifferences, type Judge, type Tree, type TreeLocation, type Znode } from "./judge";
 import { LONG_SESSION_TIMEOUT_MS, type Workload } from "./workload";
 
 export interface Machine {
@@ -45,7 +44,6 @@ export interface SettledTree {
   readonly sessions: readonly bigint[];
 }
 
-const SETTLE_TIMEOUT_MS = 180_000;
 const AUTH_PACKAGE = "org.apache.zookeeper.server.auth";
 
 export class Scene {
@@ -82,26 +80,14 @@ export class Scene {
   }
 
   async readTree(ensemble: Ensemble): Promise<Tree> {
-    const { clientPort, dataLogDir } = await ensemble.leader();
-    const dataDir = gte(ensemble.version, "3.5.0") ? dataLogDir : undefined;
-    return this.machine.judge.readTree({ servers: `127.0.0.1:${clientPort}`, login: SUPERUSER, dataDir });
+    return this.machine.judge.readTree(await locateTree(ensemble));
   }
 
   /** Waits until the abandoned sessions have expired, and the leader has deleted every znode that is due. */
   async settle(ensemble: Ensemble, workload: Workload): Promise<SettledTree> {
     const sessions = await workload.keepLongSessions();
     const kept = sessions.map((id) => BigInt.asUintN(64, id).toString(16));
-    let tree: Tree = new Map();
-    const findDueZnode = async () => {
-      tree = await this.readTree(ensemble);
-      const [path, znode] = [...tree].find((entry) => isDue(entry[1], kept)) ?? [];
-      return path === undefined ? undefined : `the ${znode?.kind} znode ${path} is still there`;
-    };
-    await pollUntil("nothing is left to expire", findDueZnode, SETTLE_TIMEOUT_MS);
-    // The walk is not atomic, so it may have missed a deletion behind it, or the znode that became due as a result.
-    const first = tree;
-    if ((await findDueZnode().catch(String)) || listDifferences(first, tree, ["cversion"]).length > 0)
-      return this.settle(ensemble, workload);
+    const tree = await this.machine.judge.readSettledTree(await locateTree(ensemble), kept);
     const answer = await (await ensemble.leader()).server.status();
     if (answer.kind !== "serving") throw new Error("the leader has stopped serving");
     return { tree, zxid: answer.zxid, sessions };
@@ -166,8 +152,8 @@ export function listClientPorts({ servers }: Ensemble): number[] {
   return servers.map(({ clientPort }) => clientPort);
 }
 
-function isDue({ kind, ephemeralOwner, numChildren, cversion }: Znode, kept: readonly string[]): boolean {
-  if (kind === "ephemeral") return !kept.includes(ephemeralOwner);
-  if (numChildren !== "0") return false;
-  return kind === `ttl ${SHORT_TTL_MS}` || (kind === "container" && cversion !== "0");
+async function locateTree(ensemble: Ensemble): Promise<TreeLocation> {
+  const { clientPort, dataLogDir } = await ensemble.leader();
+  const dataDir = gte(ensemble.version, "3.5.0") ? dataLogDir : undefined;
+  return { servers: `127.0.0.1:${clientPort}`, login: SUPERUSER, dataDir };
 }

@@ -129,6 +129,12 @@ export class Witness {
     return new Witness(["java", ...SMALL_JVM, ...program, servers, brokers.join()]).waitUntilReady();
   }
 
+  /** Starts `AbruptRecipes.java` on this machine. */
+  static async startAbruptRecipes(servers: string): Promise<Witness> {
+    const program = ["-cp", `${await fetchClientLibraries()}/lib/*`, `${__dirname}/AbruptRecipes.java`];
+    return new Witness(["java", ...SMALL_JVM, ...program, servers]).waitUntilReady();
+  }
+
   /** Starts `Login.java`, a client that authenticates with SASL or TLS, on host app1 of a secured lab. */
   static async startAuthenticatedClient(lab: Lab, servers: string): Promise<Witness> {
     return new Witness(
