@@ -2,6 +2,7 @@
 import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { cpSync } from "node:fs";
+import { lt } from "semver";
 import { Deadline } from "../../core/host/deadline";
 import { Relay } from "../../core/zookeeper/relay/relay";
 import { getVersionDir } from "../../core/zookeeper/server/data/data-directory";
@@ -10,7 +11,7 @@ import { stopAndDrain, type Ensemble } from "../contract/zookeeper-ensemble";
 import { seedFirstServer } from "./files";
 import { REPLAYED_FIELDS, type Tree } from "./judge";
 import { Random } from "./random";
-import { convertKinds, type Move } from "./scene";
+import { convertKinds, requireEqual, requireNoRepeatedSequence, type Move } from "./scene";
 
 export interface FaultCounts {
   relayKills: number;
@@ -76,9 +77,9 @@ export class LiveMove {
     }
   }
 
-  /** Cuts over with a new relay, which stops the origin, and judges the destination. */
+  /** Cuts over with a new relay, which includes its own proof of equality and stops the origin, and judges the destination. */
   async finish(expected: Tree, keptSessions: readonly bigint[]): Promise<void> {
-    const { from, to, scene } = this.move;
+    const { from, origin, to, scene } = this.move;
     await this.killRelayProcess();
     if (this.failure) throw this.failure;
     const relay = await Relay.start({
@@ -95,7 +96,12 @@ export class LiveMove {
     } finally {
       await relay.stop();
     }
-    await scene.requireTree(this.destination, convertKinds(expected, to), REPLAYED_FIELDS);
+    const found = await scene.readTree(this.destination);
+    // A destination counts the children that 3.4.5 has failed to count (ZOOKEEPER-1624).
+    const mayCountMore = origin.lateMultiFailures && lt(origin.version, "3.4.6");
+    const fields = REPLAYED_FIELDS.filter((field) => !mayCountMore || field !== "cversion");
+    requireEqual(convertKinds(expected, to), found, fields);
+    requireNoRepeatedSequence(expected, found);
   }
 
   async killRelayProcess(): Promise<void> {

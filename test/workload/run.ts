@@ -110,7 +110,7 @@ function chooseSides({ seed, source, target }: RunOptions): [Side, Side] {
     // The preview refuses a scheme that the other side lacks.
     x509Acls: gte(source, "3.5.0"),
     ttls: gte(version, "3.5.4") && hasUsualSessionIds,
-    lateMultiFailures: gte(version, "3.4.6"),
+    lateMultiFailures: gte(version, "3.4.6") || seed % 2 === 0,
   });
   // The package starts the target's servers with UTF-8.
   return [toSide(source, random.pick(["UTF-8", "US-ASCII"])), toSide(target, "UTF-8")];

@@ -109,6 +109,13 @@ export function requireEqual(expected: Tree, found: Tree, fields: readonly (keyo
   if (differences.length > 0) throw new Error(`the trees differ:\n  ${differences.join("\n  ")}`);
 }
 
+/** For the paths that may leave a sequence counter ahead. */
+export function requireNoRepeatedSequence(expected: Tree, found: Tree): void {
+  for (const [path, { nextSequence }] of expected)
+    if (Number(found.get(path)?.nextSequence) < Number(nextSequence))
+      throw new Error(`${path}: the destination would repeat sequence numbers below ${nextSequence}`);
+}
+
 /** Returns the tree as a side must have it, where the kinds of znodes that it lacks have become persistent. */
 export function convertKinds(tree: Tree, to: Pick<Side, "containers" | "ttls">): Tree {
   const isLacking = ({ kind }: Znode) =>

@@ -12,7 +12,7 @@ import { copyAndVerify } from "../../core/zookeeper/steps/tree/verify-copy";
 import type { Ensemble } from "../contract/zookeeper-ensemble";
 import { ROOT, SUPERUSER } from "./generator";
 import { filterZnodes, type Tree } from "./judge";
-import { convertKinds, requireEqual, type Move } from "./scene";
+import { convertKinds, requireEqual, requireNoRepeatedSequence, type Move } from "./scene";
 
 /** @returns a function that makes the final copy, and judges the destination */
 export async function startTreeMove(move: Move): Promise<(expected: Tree) => Promise<void>> {
@@ -32,9 +32,7 @@ export async function startTreeMove(move: Move): Promise<(expected: Tree) => Pro
     const expected = convertKinds(selectCopied(tree), { containers: false, ttls: false });
     const found = selectCopied(await scene.readTree(destination));
     requireEqual(expected, found, ["data", "acl", "kind"]);
-    for (const [path, { nextSequence }] of expected)
-      if (Number(found.get(path)?.nextSequence) < Number(nextSequence))
-        throw new Error(`${path}: the destination would repeat sequence numbers below ${nextSequence}`);
+    requireNoRepeatedSequence(expected, found);
     await scene.removeEnsemble(destination);
   };
 }
