@@ -42,7 +42,7 @@ export function selectShard(parts, shard) {
 
 const TIERS = {
   check: () => [UNIT, ...STATIC_CHECKS],
-  test: () => [UNIT, TYPES, FIXED_SEQUENCES, ...toE2eParts(["round-trip"])],
+  test: () => [UNIT, TYPES, FIXED_SEQUENCES, ...toE2eParts(["round-trip"]), WORKLOAD],
   ci: () => [...CI_BASE, toModelPart(1), ...toE2eParts(CI_E2E)],
   release: () => [...CI_BASE, toModelPart(5), toExplorerPart(3), ...toE2eParts(GATE_GROUPS)],
   nightly: () => [...CI_BASE, toModelPart(40), toExplorerPart(30), ...NIGHTLY_SUITES, ...toE2eParts([])],
@@ -52,6 +52,7 @@ const SET_UP = { name: "set-up", command: "nice npm run setup", minutes: 40, run
 const UNIT = toQuickPart("unit", "test:unit");
 const TYPES = toQuickPart("types");
 const FIXED_SEQUENCES = { ...toQuickPart("sequences", "explore -- --seed 1 --sequences 40"), runs: "beside" };
+const WORKLOAD = toLabPart("workload", "npm run workload -- --seed 1 --transactions 6000");
 const DEMO = { ...toLabPart("demo", "npm run demo"), usesPulumi: true };
 
 /** The slowest come first, so that no slow check starts last. */
@@ -72,6 +73,7 @@ const CI_BASE = [
   toQuickPart("shellcheck"),
   { name: "contract", command: "npm run test:contract", minutes: 25, runs: "alone" },
   FIXED_SEQUENCES,
+  WORKLOAD,
 ];
 
 /** A fixed list, because every end-to-end file imports all of core/, so any change may affect any of them. */
@@ -131,6 +133,7 @@ const NIGHTLY_SUITES = [
     "crash-points-tls": "--scenario tls --no-relays --points 4",
     "unreachable-hosts": "--fault unreachable --points 8",
   }).map(([name, options]) => toLabPart(name, `npm run chaos -- --lanes 1 ${options}`)),
+  ...["3.4.5", "3.4.14", "3.7.1", "3.9.4"].map(toLongWorkloadPart),
   toLabPart("versions", "npm run versions -- --sample"),
   toLabPart("fresh-clone", FRESH_CLONE_COMMAND),
   DEMO,
@@ -159,6 +162,12 @@ function toModelPart(scale) {
 function toExplorerPart(minutes) {
   const command = `npm run explore -- --seed ${randomInt(1, 1_000_000)} --minutes ${minutes} --no-shrink`;
   return { name: "explore", command, minutes: minutes + 10, runs: "beside" };
+}
+
+/** An odd seed, because an even one provokes a bug of 3.4.5 that may rightly stop a live move. */
+function toLongWorkloadPart(source) {
+  const options = `--seed ${2 * randomInt(500_000) + 1} --source ${source} --transactions 250000`;
+  return toLabPart(`workload-${source}`, `npm run workload -- ${options}`);
 }
 
 function toE2eParts(names) {

@@ -5,7 +5,11 @@
 import { createServer } from "node:net";
 
 const PORTS_PER_WORKER = 1_000;
-let next = 20_000 + PORTS_PER_WORKER * Number(process.env.JEST_WORKER_ID ?? 0);
+const { JEST_WORKER_ID, PULUMI_ZOOKEEPER_LAB = 0 } = process.env;
+// Programs outside Jest that run at once have different lab numbers, and use the ranges below Jest's.
+let next = JEST_WORKER_ID
+  ? 20_000 + PORTS_PER_WORKER * Number(JEST_WORKER_ID)
+  : 10_000 + PORTS_PER_WORKER * Number(PULUMI_ZOOKEEPER_LAB);
 
 /** Returns a port that is free now and has not been returned to this test file before. */
 export function allocatePort(): Promise<number> {

@@ -90,13 +90,14 @@ export class Ensemble {
   /** Starts those servers that are not running. Resolves when one of them leads and the others follow it. */
   async start(servers = this.servers): Promise<this> {
     for (const server of servers) if (!server.process) this.spawnServer(server);
-    await pollUntil(`${this.options.version} has a leader`, async () => {
+    const findObstacle = async () => {
       const modes = await Promise.all(servers.map(queryServerMode));
       if (modes.join() === "standalone") return undefined;
       const isLed =
         modes.includes("leader") && modes.every((mode) => mode === "leader" || mode === "follower");
       return isLed ? undefined : `modes are ${modes.join(", ")}`;
-    });
+    };
+    await pollUntil(`${this.options.version} has a leader`, findObstacle, START_TIMEOUT_MS);
     return this;
   }
 
@@ -179,6 +180,9 @@ export async function seedEnsemble(from: Ensemble, to: Ensemble, containers: boo
     cpSync(getVersionDir(first.dataLogDir), getVersionDir(dataLogDir), { recursive: true });
   return lastZxid;
 }
+
+/** Several ensembles may start at once on a busy machine. */
+const START_TIMEOUT_MS = 240_000;
 
 const SMALL_JVM_OPTIONS = [
   "-Xms64m",

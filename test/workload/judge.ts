@@ -89,7 +89,7 @@ export class Judge {
   }
 
   /**
-   * Reads every znode except /zookeeper/config, in a session of its own. Calls must not overlap.
+   * Reads every znode except /zookeeper and /zookeeper/config, which differ between releases. Calls must not overlap.
    * @throws Error if no server answers, or if a znode disappears meanwhile
    */
   async readTree({ servers, login = "", dataDir = "", dataLogDir = dataDir }: TreeLocation): Promise<Tree> {
@@ -100,7 +100,8 @@ export class Judge {
       if (line.done) throw new Error(`the judge has ended: ${this.errors}`);
       if (line.value === "end") return tree;
       if (!line.value.startsWith("/")) throw new Error(`${servers}: ${line.value}`);
-      tree.set(...parseZnode(line.value));
+      const [path, znode] = parseZnode(line.value);
+      if (path !== "/zookeeper") tree.set(path, znode);
     }
   }
 

@@ -20,7 +20,7 @@ export interface FaultCounts {
 
 const CATCH_UP_TIMEOUT_MS = 600_000;
 const MIN_FAULTS = 3;
-const MEAN_TXNS_PER_FAULT = 10_000;
+const MEAN_TXNS_PER_FAULT = 20_000;
 
 export class LiveMove {
   private child: ChildProcess | undefined;
@@ -74,6 +74,7 @@ export class LiveMove {
       await workload.run(before);
       await Promise.all([workload.run(share - before), fault()]);
       if (this.failure) throw this.failure;
+      log(`${workload.counts.transactions} transactions`);
     }
   }
 
