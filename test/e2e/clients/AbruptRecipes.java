@@ -31,6 +31,7 @@ public class AbruptRecipes {
     LeaderLatch latch = new LeaderLatch(resident, "/curator/elections/resident");
     latch.start();
     latch.await();
+    // Not started, or it would register again when it reconnects, and change the tree that is to be compared.
     ServiceDiscovery<Void> discovery = register(resident, "resident");
     List<Thread> threads = new ArrayList<>();
     System.out.println("\"ready\"");
@@ -78,7 +79,7 @@ public class AbruptRecipes {
     Random random = ThreadLocalRandom.current();
     try (CuratorFramework client = connect(servers, 4_000)) {
       new LeaderLatch(client, "/curator/elections/" + random.nextInt(8)).start();
-      register(client, "service-" + random.nextInt(8));
+      register(client, "service-" + random.nextInt(8)).start();
       if (new InterProcessMutex(client, "/curator/locks/" + random.nextInt(8)).acquire(200, TimeUnit.MILLISECONDS))
         acknowledged.add(client.create().idempotent().creatingParentsIfNeeded().forPath("/curator/work/" + UUID.randomUUID()));
       // This ends the client without telling the server, as a crash does, so the session has to expire.
@@ -90,7 +91,6 @@ public class AbruptRecipes {
   static ServiceDiscovery<Void> register(CuratorFramework client, String name) throws Exception {
     ServiceDiscovery<Void> discovery =
         ServiceDiscoveryBuilder.builder(Void.class).client(client).basePath("/curator/services").build();
-    discovery.start();
     discovery.registerService(ServiceInstance.<Void>builder().name(name).address("192.0.2.1").port(80).build());
     return discovery;
   }
