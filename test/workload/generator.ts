@@ -7,7 +7,7 @@ import { OPEN_ACL, type Acl, type MultiOp } from "../../core/zookeeper/protocol/
 import type { CreateMode, NewNode } from "../../core/zookeeper/protocol/client/records";
 import { Random } from "./random";
 
-/** What the servers accept. */
+/** What the servers accept, and how hard the clients push. */
 export interface Features {
   /** Containers and create2, which need 3.5. */
   readonly containers: boolean;
@@ -15,6 +15,8 @@ export interface Features {
   readonly ttls: boolean;
   /** Whether a multi may fail after it has created a znode. 3.4.5 then miscounts children (ZOOKEEPER-1624). */
   readonly lateMultiFailures: boolean;
+  /** The most groups of requests that a client sends without waiting for an answer. */
+  readonly burst: number;
 }
 
 export type Request =
@@ -90,7 +92,7 @@ class RequestGenerator {
     const first = random.below(CLIENTS.length);
     return Array.from({ length: random.pick([1, 1, 2, 3]) }, (_, index) => {
       const client = (first + index) % CLIENTS.length;
-      const length = random.pick([1, 5, 30, 100, 200]);
+      const length = random.pick([1, 5, 30, Math.ceil(this.features.burst / 2), this.features.burst]);
       const requests = Array.from({ length }, () => this.createRequests()).flat();
       return { client, requests, end: random.chance(0.15) ? this.pickEnd(client) : undefined };
     });

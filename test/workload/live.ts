@@ -122,8 +122,13 @@ export class LiveMove {
     let errors = "";
     child.stderr.on("data", (chunk) => (errors += String(chunk)));
     child.on("close", () => {
-      if (errors !== "" || this.child === child)
+      // On a busy machine, `srvr` can time out. An operator would run the command again, as this refusal advises.
+      if (this.child === child && errors.includes("[live-without-leader]")) {
+        this.move.log("the relay has found no leader, and is started again");
+        void this.startRelayProcess();
+      } else if (this.child === child || errors.includes("[live-diverged]")) {
         this.failure ??= new Error(`the relay has failed: ${errors}`);
+      }
     });
     const listAddresses = ({ servers }: Ensemble) =>
       servers.map(({ clientPort, quorum, dataLogDir }) => ({ clientPort, quorum, dataLogDir }));

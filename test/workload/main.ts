@@ -19,6 +19,7 @@ const options = program
   .option("--source <versions>", "releases of the source, with commas", splitList, ["3.4.14"])
   .option("--target <version>", "the release of the target", "3.7.1")
   .option("--transactions <number>", "the least number in each run", parseCount, 20_000)
+  .option("--burst <number>", "about how many requests a client pipelines at most", parseCount, 200)
   .option("--runs <number>", "how many seeds to run for each source", parseCount, 1)
   .option("--paths <names>", "the data paths, with commas", parsePaths, [...DATA_PATHS])
   .parse()
@@ -55,8 +56,8 @@ async function main(): Promise<boolean> {
 }
 
 async function runAndReport(machine: Machine, run: RunOptions): Promise<RunResult> {
-  const { seed, source, target, transactions, paths } = run;
-  const args = `--seed ${seed} --source ${source} --target ${target} --transactions ${transactions} --paths ${paths.join()}`;
+  const { seed, source, target, transactions, burst, paths } = run;
+  const args = `--seed ${seed} --source ${source} --target ${target} --transactions ${transactions} --burst ${burst} --paths ${paths.join()}`;
   console.log(`npm run workload -- ${args}`);
   const startMs = performance.now();
   const log = (line: string) =>

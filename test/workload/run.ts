@@ -17,6 +17,8 @@ export interface RunOptions {
   readonly target: string;
   /** The least number of transactions in both directions together. */
   readonly transactions: number;
+  /** See `Features.burst`. */
+  readonly burst: number;
   readonly paths: readonly DataPath[];
 }
 
@@ -99,13 +101,14 @@ async function runMove(move: Move, options: RunOptions, faults: FaultCounts): Pr
   return live?.destination;
 }
 
-function chooseSides({ seed, source, target }: RunOptions): [Side, Side] {
+function chooseSides({ seed, source, target, burst }: RunOptions): [Side, Side] {
   const random = new Random(`${seed}/sides`);
   // With TTL znodes enabled, a server would mistake the session ids of 3.4.5 for them (ZOOKEEPER-1622).
   const hasUsualSessionIds = gte(source, "3.4.6");
   const toSide = (version: string, charset: Side["charset"]): Side => ({
     version,
     charset,
+    burst,
     containers: gte(version, "3.5.0"),
     // The preview refuses a scheme that the other side lacks.
     x509Acls: gte(source, "3.5.0"),

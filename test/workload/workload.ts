@@ -154,6 +154,7 @@ export class Workload {
     const options = {
       sessionTimeoutMs: isBrief ? BRIEF_SESSION_TIMEOUT_MS : LONG_SESSION_TIMEOUT_MS,
       maxInFlight: Infinity,
+      requestTimeoutMs: 60_000,
       resume: previous?.session,
     };
     const deadline = performance.now() + RECONNECT_TIMEOUT_MS;

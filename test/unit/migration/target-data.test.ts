@@ -23,7 +23,7 @@ import { listStoredFilesScript } from "../../../core/zookeeper/observation/obser
 import { isDisabledScript } from "../../../core/zookeeper/server/disable";
 
 jest.mock("../../../core/zookeeper/tree/survey", () => ({
-  surveyTree: async () => ({ znodes: 1, bytes: 1, masked: [] }),
+  surveyTree: async () => ({ znodes: 1, bytes: 1, masked: [], restricted: [], optionalSchemes: [] }),
 }));
 
 const TREE = { strategy: { kind: "tree", roots: ["/apps/kv"] } };

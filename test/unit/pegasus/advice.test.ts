@@ -28,6 +28,9 @@ import { handlers, RECORD } from "./step-context";
 import { fakeIdleHost } from "../sockets";
 import { FakeHost } from "../fake-host";
 
+// The fake servers have no tree.
+jest.mock("../../../core/migration/preflight/tree-copy", () => ({ checkTreeRollback: async () => [] }));
+
 const PEGASUS = {
   kind: "pegasus",
   name: "pegasus",
