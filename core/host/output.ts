@@ -59,8 +59,8 @@ export class MarkedStream {
   /** Flushes the buffered bytes when the stream ends, which may happen without an end mark. */
   finish(): void {
     if (!this.begun || this.ended) return;
-    this.ended = true;
     if (this.held.length > 0) this.onOutput(this.held);
+    this.held = Buffer.alloc(0);
   }
 
   /** What was printed before the begin mark, if the command has not begun. */

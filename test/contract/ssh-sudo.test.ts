@@ -1,4 +1,5 @@
 /** The reasons why a real sudo refuses a command. Each error contains the sudoers line that fixes the problem. */
+import { randomBytes } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import type { Host } from "../../core/host/contract";
 import { openHost } from "../../core/host/ssh";
@@ -50,6 +51,48 @@ test.each([
 test("the sudoers line in SECURITY.md is sufficient", async () => {
   const [, line = ""] = /^```\n\w+ (ALL=.*)\n```$/m.exec(readFileSync("SECURITY.md", "utf8")) ?? [];
   await expect(withSudoersRules(`${PLAIN_USER} ${line}\n`, (whoAmI) => whoAmI)).resolves.toBe("root\n");
+});
+
+describe.each([
+  ["log_output", undefined],
+  ["log_output, log_input, use_pty", PLAIN_USER_PASSWORD],
+])("with Defaults %s", (defaults, password) => {
+  const sudoers = `Defaults ${defaults}, iolog_dir=/root/sudo-io\nops ALL=(root) ${password ? "" : "NOPASSWD: "}ALL\n`;
+
+  // Without a confirmation, sudo 1.9.13 loses the end of about one such output in four.
+  test("every kind of output arrives completely", () =>
+    withSudoHost(sudoers, password, async (host, directory) => {
+      const [path, content] = [`${directory}/file`, randomBytes(166_246).toString("hex")];
+      await host.writeFile(path, content);
+      for (let round = 0; round < 8; round++) {
+        const outputs = await Promise.all([
+          host.readStream(path).then(async (stream) => (await stream.toArray()).join("")),
+          host.readFile(path).then(String),
+          host.readRange(path, { start: 0, length: content.length }).then(String),
+          host.run(["cat"], { stdin: content }).then(({ stdout }) => stdout),
+          host.run(["sh", "-c", `cat ${path}; exit 3`], { accept: [3] }).then(({ stdout }) => stdout),
+          host.userCommand(`cat ${path}`).then(({ stdout }) => stdout),
+        ]);
+        expect(outputs.map(({ length }) => length)).toEqual(outputs.map(() => content.length));
+      }
+      expect(existsSync(`${directory}/home/sudo-io`)).toBe(true);
+    }));
+
+  test("a write that fails early reports its cause", () =>
+    withSudoHost(sudoers, password, async (host, directory) => {
+      await expect(host.writeFile(directory, Buffer.alloc(8 << 20))).rejects.toThrow("is a directory");
+    }));
+});
+
+test("output without its end is an error", async () => {
+  const sshd = await startSshd(['ForceCommand sh -c "$SSH_ORIGINAL_COMMAND" | stdbuf -o0 tr -d "\\002"']);
+  const host = await openHost("zk1", { connection: sshd.connection });
+  try {
+    await expect(host.readFile("/etc/passwd")).rejects.toMatchObject({ code: "command-output-incomplete" });
+  } finally {
+    await host.close();
+    await sshd.stop();
+  }
 });
 
 describe("with a password", () => {

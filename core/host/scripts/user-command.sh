@@ -4,7 +4,7 @@
 # The parameters are positional, because the command would see a named one.
 . ./marks.sh
 
-print_begin_mark "$1"
+mark_output "$1"
 eval "$3"
 
 # Sends the signal $1 to all processes of this session, except the caller, its descendants and its ancestors, and sets
@@ -54,5 +54,4 @@ case $? in
   2) echo "It took longer than $2 s, and some of its processes could not be killed. Look for them with ps." >&2
     set -- "$1" "$2" 124 ;;
 esac
-print_end_mark "$1"
 exit "$3"

@@ -76,7 +76,7 @@ export class Coprocess {
     const { program } = await startProgram(this.host, argv, () => new Deadline(START_TIMEOUT_MS));
     // A program's end is noticed only while its output is read, and a renewed coprocess may never get a request.
     program.read(() => undefined);
-    program.channel.write(`${this.firstLine}\n`);
+    program.write(`${this.firstLine}\n`);
     // If the connection is lost between two requests, the next request reconnects.
     const started = this.program;
     void program.ended
@@ -100,7 +100,7 @@ async function writeAndAwaitResponse<Answer>(
     throw program.createExitError(code);
   });
   earlyExit.catch(() => undefined);
-  program.channel.write(request);
+  program.write(request);
   try {
     return await deadline.race(Promise.race([answered, earlyExit]), () =>
       program.createTimeoutError(deadline),

@@ -7,7 +7,7 @@
 import { join } from "node:path";
 import { createOutputMark } from "../output";
 import { readShellText, toArgv } from "../script";
-import { STDIN_SHELL_ARGV, renderUserCommand } from "../user-command";
+import { renderUserCommand } from "../user-command";
 import { quote, abbreviateCommand } from "../quote";
 
 export interface FramedCommand {
@@ -16,21 +16,30 @@ export interface FramedCommand {
   readonly mark: string;
   /** The command as messages show it. */
   readonly description: string;
+  /**
+   * The program's whole input, whose length the frame knows. The channel's input then stays open until all output has
+   * arrived; see `scripts/marks.sh`. Absent if the caller streams the input.
+   */
+  readonly input?: string | Buffer;
 }
 
 /**
  * @param hostLock the file and the owner of the host lock. The command then runs only while that owner has the lock.
+ * @param input see {@link FramedCommand.input}
  */
 export function wrapWithMarksAndLock(
   argv: readonly string[],
   hostLock?: readonly [string, string],
+  input?: string | Buffer,
 ): FramedCommand {
   const [program] = argv;
   if (!program || program.startsWith("-")) throw new TypeError(`not a program: ${JSON.stringify(program)}`);
   const mark = createOutputMark();
   const text = readShellText(join(__dirname, "scripts/frame.sh"));
+  const inputBytes = input === undefined ? "" : String(Buffer.byteLength(input));
   return {
-    argv: toArgv({ text, args: [mark, ...(hostLock ?? ["", ""]), ...argv] }),
+    argv: toArgv({ text, args: [mark, ...(hostLock ?? ["", ""]), inputBytes, ...argv] }),
+    input,
     mark,
     description: abbreviateCommand(argv),
   };
@@ -47,14 +56,15 @@ export interface UserCommandFrame {
 export function frameUserCommand(
   text: string,
   { args, seconds, hostLock, survivesDisconnect }: UserCommandFrame,
-): FramedCommand & { readonly stdin: string } {
+): FramedCommand {
   const mark = createOutputMark();
   const enter = hostLock && renderHostLockCheck(hostLock);
   const command = survivesDisconnect
     ? `${readShellText(join(__dirname, "../relay-output.sh"))}\nrelay_output eval ${quote(text)}`
     : text;
-  const stdin = renderUserCommand(command, { mark, seconds, args, enter });
-  return { argv: STDIN_SHELL_ARGV, mark, description: abbreviateCommand(["sh", "-c", text]), stdin };
+  const input = renderUserCommand(command, { mark, seconds, args, enter });
+  const argv = ["sh", "-c", `eval "$(head -c ${Buffer.byteLength(input)})"`];
+  return { argv, mark, description: abbreviateCommand(["sh", "-c", text]), input };
 }
 
 /** Shell text that takes the host lock on descriptor 9, or exits if a later run has begun. */

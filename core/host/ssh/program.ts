@@ -3,6 +3,9 @@
  *
  * When the connection is lost, the channel only reports the end of the output, without an exit code. So a program has ended
  * only if there is an exit code. Without one, we report the lost connection.
+ *
+ * All output from a host, including every file that is read, passes through here. A program whose input was given in
+ * advance succeeds only once both of its end marks have arrived, so its output is complete.
  */
 import { StringDecoder } from "node:string_decoder";
 import { CommandFailed, HostUnreachable } from "../../engine/errors";
@@ -19,7 +22,7 @@ import { buildCommandLine } from "../quote";
 const FINISH_TIMEOUT_MS = 10_000;
 
 export interface RemoteProgram {
-  /** The program's standard input. Read the output with {@link RemoteProgram.read}. */
+  /** Use {@link RemoteProgram.write} and {@link RemoteProgram.read} for the program's input and output. */
   readonly channel: SshChannel;
   /** The command as messages show it. */
   readonly description: string;
@@ -28,6 +31,8 @@ export interface RemoteProgram {
    * Refusal when the host did not start the program.
    */
   readonly ended: Promise<number>;
+  /** Writes to standard input. Once the program has ended, this does nothing, and `onWritten` is not called. */
+  write(chunk: string | Buffer, onWritten?: () => void): void;
   /** From now on, passes its standard output to `listener` instead of the previous listener. */
   read(listener: (chunk: Buffer) => void): void;
   /** The program's standard error so far, at most the last 64 KiB. */
@@ -36,7 +41,7 @@ export interface RemoteProgram {
   createExitError(code: number, stdout?: Buffer): CommandFailed;
   /** Closes the program's input and waits for it to end. Throws after 10 s. */
   finish(): Promise<void>;
-  /** Sends SIGTERM and closes the channel without waiting, so the program may still be running. */
+  /** Closes the channel without waiting, so the program may still be running. One with streamed input gets SIGTERM. */
   abandon(): void;
   /** The error for a program that took too long. */
   createTimeoutError(deadline: Deadline): HostUnreachable;
@@ -76,7 +81,7 @@ export function startProgram(
 /** Like {@link startProgram}, but for a command that already has its frame. */
 export async function startFramedProgram(
   { connection, sudo, sudoPassword, hostLock }: ExecContext,
-  { argv, mark, description: description }: FramedCommand,
+  { argv, mark, description, input }: FramedCommand,
   createDeadline: () => Deadline,
 ): Promise<{ program: RemoteProgram; deadline: Deadline }> {
   await hostLock?.acquire();
@@ -100,12 +105,19 @@ export async function startFramedProgram(
   if (earlyStderr) streams.err.push(earlyStderr);
   channel.stderr.on("data", (chunk: Buffer) => streams.err.push(chunk)).resume();
   channel.on("error", () => {});
-  const ended = waitForExit({ started, link, streams, login: connection, description: description });
+  const ended = waitForExit({ started, link, streams, login: connection, description }).then((code) => {
+    const isCut = input !== undefined && code === 0 && !(streams.out.ended && streams.err.ended);
+    if (isCut) throw createOutputCutError(connection, description);
+    return code;
+  });
   ended.catch(() => {});
   const program: RemoteProgram = {
     channel,
     description: description,
     ended,
+    write(chunk, onWritten) {
+      if (!channel.writableEnded) channel.write(chunk, (error) => !error && onWritten?.());
+    },
     read(next) {
       listener = next;
       if (!channel.listeners("data").includes(onStdout)) channel.on("data", onStdout);
@@ -129,7 +141,7 @@ export async function startFramedProgram(
     abandon: () => {
       // Drain the channel, because it never reports its end while data is unread.
       channel.removeAllListeners("data").resume();
-      channel.signal("TERM");
+      if (input === undefined) channel.signal("TERM");
       channel.close();
       started.free();
     },
@@ -140,11 +152,20 @@ export async function startFramedProgram(
         fix: "It may still run there: check with ps before you run it again.",
       }),
   };
+  if (input?.length) program.write(input);
   return { program, deadline };
 
   function onStdout(chunk: Buffer): void {
     streams.out.push(chunk);
   }
+}
+
+function createOutputCutError({ name, user }: Login, description: string): HostUnreachable {
+  return new HostUnreachable(name, {
+    code: "command-output-incomplete",
+    reason: `the end of the output of \`${description}\` was lost`,
+    fix: `Run the same command again. If sudo logs the output there, add \`Defaults:${user} !log_output\` to sudoers.`,
+  });
 }
 
 interface RunningProgram {
@@ -166,8 +187,13 @@ function waitForExit({
   return new Promise((resolve, reject) => {
     // A server that the program started may keep the channel open. So we only wait for the program itself to end.
     const resolveIfEnded = () => {
+      if (!out.ended || !err.ended) return;
       const code = started.exitCode();
-      if (code === undefined || !out.ended || !err.ended) return;
+      if (code === undefined) {
+        // Confirms the end marks, for which the frame may be waiting.
+        if (!channel.writableEnded) channel.end();
+        return;
+      }
       channel.close();
       // Free the slot now, without waiting a round trip for the channel to close, because only an idle connection can
       // return to the pool.

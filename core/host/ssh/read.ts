@@ -10,7 +10,7 @@ import { HostUnreachable, Refusal } from "../../engine/errors";
 import type { ReadOptions } from "../contract";
 import { Deadline } from "../deadline";
 import { wrapWithMarksAndLock } from "./frame";
-import { startProgram, type RemoteProgram, type ExecContext } from "./program";
+import { startFramedProgram, type RemoteProgram, type ExecContext } from "./program";
 import { collectOutput } from "./run";
 import { toFileError } from "../safe-paths";
 import { defineScript, toArgv } from "../script";
@@ -37,7 +37,7 @@ export async function readFile(
   const argv = ["env", "LC_ALL=C", ...toArgv(readFileScript.render({ path, maxBytes: MAX_FILE_BYTES + 1 }))];
   const { code, stdout, stderr, createExitError } = await collectOutput(
     host,
-    { ...wrapWithMarksAndLock(argv, host.hostLock?.args), description: `read ${path}` },
+    { ...wrapWithMarksAndLock(argv, host.hostLock?.args, ""), description: `read ${path}` },
     {
       timeoutMs: stallMs,
       accept: "any",
@@ -69,8 +69,8 @@ export async function readStream(
   { start: from = 0, withoutPadding = false, lastBytes, stallMs }: ReadOptions & { readonly stallMs: number },
 ): Promise<Readable> {
   const argv = toArgv(sendFileScript.render({ path, offset: from, withoutPadding, lastBytes }));
-  const { program, deadline } = await startProgram(host, argv, () => new Deadline(stallMs));
-  program.channel.end();
+  const framed = wrapWithMarksAndLock(argv, host.hostLock?.args, "");
+  const { program, deadline } = await startFramedProgram(host, framed, () => new Deadline(stallMs));
   const announced = new Promise<number>((resolve) => {
     const resolveIfAnnounced = () => {
       const length = parseAnnouncedLength(program.stderr());

@@ -17,7 +17,8 @@ export async function runProgram(
   argv: readonly string[],
   options: RunOptions = {},
 ): Promise<RunResult> {
-  return toRunResult(await collectOutput(host, wrapWithMarksAndLock(argv, host.hostLock?.args), options));
+  const framed = wrapWithMarksAndLock(argv, host.hostLock?.args, options.stdin ?? "");
+  return toRunResult(await collectOutput(host, framed, options));
 }
 
 /** Implements {@link Host.userCommand}. The host stops the command when its time is up, so we wait a little longer. */
@@ -33,7 +34,7 @@ export async function runUserCommand(
 ): Promise<RunResult> {
   const seconds = Math.ceil(timeoutMs / 1000);
   const framed = frameUserCommand(text, { args, seconds, hostLock: host.hostLock?.args, survivesDisconnect });
-  const runOptions = { timeoutMs: (seconds + KILL_GRACE_SECONDS) * 1000, stdin: framed.stdin };
+  const runOptions = { timeoutMs: (seconds + KILL_GRACE_SECONDS) * 1000 };
   const result = toRunResult(await collectOutput(host, framed, { ...runOptions, accept: "any" }));
   const { code, stdout, stderr } = result;
   if (accept === "any" || accept.includes(code)) return result;
@@ -59,7 +60,7 @@ export interface CollectedOutput {
 export async function collectOutput(
   host: ExecContext,
   framed: FramedCommand,
-  { limit = MAX_OUTPUT_BYTES, ...options }: RunOptions & { readonly limit?: number },
+  { limit = MAX_OUTPUT_BYTES, ...options }: Omit<RunOptions, "stdin"> & { readonly limit?: number },
 ): Promise<CollectedOutput> {
   const { program, deadline } = await startFramedProgram(
     host,
@@ -75,7 +76,6 @@ export async function collectOutput(
       if (size > limit) reject(createOutputLimitError(host.connection.name, program, limit));
     });
   });
-  program.channel.end(options.stdin);
   try {
     const code = await deadline.race(Promise.race([program.ended, overflow]), () =>
       program.createTimeoutError(deadline),
@@ -107,7 +107,7 @@ export async function spawnHeldProcess(
   { input = "", timeoutMs }: { readonly input?: string; readonly timeoutMs: number },
 ): Promise<HeldProcess> {
   const { program, deadline } = await startProgram(host, argv, () => new Deadline(timeoutMs));
-  if (input !== "") program.channel.write(input);
+  if (input !== "") program.write(input);
   const losing = new AbortController();
   let released = false;
   const earlyExit = program.ended.then((code) => {
@@ -116,7 +116,7 @@ export async function spawnHeldProcess(
   earlyExit.catch((error: unknown) => {
     if (!released) losing.abort(error);
   });
-  const heartbeat = setInterval(() => program.channel.write("."), HEARTBEAT_MS);
+  const heartbeat = setInterval(() => program.write("."), HEARTBEAT_MS);
   heartbeat.unref();
   void program.ended.catch(() => undefined).then(() => clearInterval(heartbeat));
   try {

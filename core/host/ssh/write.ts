@@ -52,7 +52,8 @@ export async function writeFileAtomically(
   program.read((chunk) => (printed += chunk.toString("latin1")));
   try {
     const written = await sendContent(program, content, stallMs);
-    program.channel.end(written.sha256);
+    program.write(written.sha256);
+    program.channel.end();
     const deadline = new Deadline(stallMs);
     const code = await deadline.race(program.ended, () => program.createTimeoutError(deadline));
     if (code === 22) throw createChecksumRefusal(`${host.connection.name}:${path}`, written, printed.trim());
@@ -96,10 +97,7 @@ async function sendContent(
       stalled.refresh();
       await new Promise<void>((resolve, reject) => {
         pending = reject;
-        // Ignore a write error: it means that the program has ended, and `stop` rejects with the real reason.
-        program.channel.write(chunk, (error) => {
-          if (!error) resolve();
-        });
+        program.write(chunk, resolve);
       });
       pending = undefined;
     }
