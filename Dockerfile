@@ -20,6 +20,7 @@ RUN apt-get update \
     python3-pip \
     python3-venv \
     systemd \
+    e2fsprogs \
     unzip \
     util-linux \
   && rm -rf /var/lib/apt/lists/*

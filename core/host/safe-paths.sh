@@ -12,6 +12,8 @@
 # A link is followed only if it belongs to root, to the login, or to the owner of its target, like systemd's `CHASE_SAFE`.
 # `cd -P` sets `PWD` from getcwd(3), which exposes a directory that was swapped for a link after it was tested. Walking a
 # path without links starts no program, so it is cheap enough for the write pause.
+# Directories are created, and paths removed, durably.
+. ./flush.sh
 
 refuse_path() { printf '%s\n' "$1" >&2; exit "${2:-1}"; }
 # distrust_link DESCRIPTION UID
@@ -53,7 +55,7 @@ walk_dirs() {
       walk_dirs "$link_target"
       check_link "$3" "$4" ""
     else
-      [ -z "$2" ] || [ -e "./$3" ] || mkdir "./$3" || [ -d "./$3" ] || exit 1
+      [ -z "$2" ] || [ -e "./$3" ] || { { mkdir "./$3" || [ -d "./$3" ]; } && flush_paths .; } || exit 1
       enter_child "$3"
     fi
   done
@@ -89,5 +91,5 @@ enter_scratch() {
 remove_path() (
   [ -e "$1" ] || [ -L "$1" ] || exit 0
   enter_dir "${1%/*}/"
-  rm -rf "./${1##*/}"
+  rm -rf "./${1##*/}" && flush_paths .
 )

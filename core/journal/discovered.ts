@@ -8,6 +8,7 @@
 import type { z } from "zod";
 import { CommandFailed, ifReachable } from "../engine/errors";
 import type { Host } from "../host/contract";
+import { removePath } from "../host/safe-paths";
 import { getMigrationDirectory, createMigrationDirectory } from "./state-directory";
 
 const getDiscoveredPath = (id: string) => `${getMigrationDirectory(id)}/discovered.json`;
@@ -25,7 +26,7 @@ export async function writeDiscovered(hosts: readonly Host[], id: string, value:
 }
 
 export async function removeDiscovered(hosts: readonly Host[], id: string): Promise<void> {
-  await Promise.all(hosts.map((host) => ifReachable(host.run(["rm", "-f", "--", getDiscoveredPath(id)]))));
+  await Promise.all(hosts.map((host) => ifReachable(removePath(host, getDiscoveredPath(id)))));
 }
 
 /**

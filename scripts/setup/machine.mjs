@@ -31,6 +31,8 @@ const TEST_PACKAGES = {
   // The hosts see this machine's programs. Some boot with its systemd, and some download a release with its curl.
   systemd: ["systemctl"],
   curl: ["curl"],
+  // The disks of a lab with real power failures.
+  e2fsprogs: ["mkfs.ext4"],
 };
 const PACKAGES_BY_PURPOSE = { "round-trip": LAB_PACKAGES, demo: DEMO_PACKAGES, tests: TEST_PACKAGES };
 /** Older versions cannot write the class archives with which the lab's servers start. */

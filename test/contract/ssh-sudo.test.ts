@@ -59,7 +59,7 @@ describe.each([
 ])("with Defaults %s", (defaults, password) => {
   const sudoers = `Defaults ${defaults}, iolog_dir=/root/sudo-io\nops ALL=(root) ${password ? "" : "NOPASSWD: "}ALL\n`;
 
-  // Without a confirmation, sudo 1.9.13 loses the end of about one such output in four.
+  // The loss depends on timing, so each kind is read several times.
   test("every kind of output arrives completely", () =>
     withSudoHost(sudoers, password, async (host, directory) => {
       const [path, content] = [`${directory}/file`, randomBytes(166_246).toString("hex")];

@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { readNamespaceTcpConnections, listProcessSockets, type LabSocketAddress } from "./connections";
 import { getHostDir, getLayersDir, SSH_PORT, getLabStateDir, type HostSpec } from "./layout";
 import { getNamespaceName, plugInHost, unplugHost } from "./network";
+import type { LoopDisks } from "./power";
 import { ROLE_SETUPS } from "./roles";
 import {
   readPidNamespace,
@@ -24,10 +25,14 @@ import { pollUntil } from "./wait";
 import { createHostCgroup } from "./cgroup";
 
 export class LabHost {
-  /** @param systemd whether the host's init is the real systemd rather than a shell script */
+  /**
+   * @param systemd whether the host's init is the real systemd rather than a shell script
+   * @param disks absent unless the lab has real power failures
+   */
   constructor(
     readonly spec: HostSpec,
     private readonly systemd = false,
+    readonly disks?: LoopDisks,
   ) {}
 
   get name(): string {
@@ -41,6 +46,7 @@ export class LabHost {
   /** Powers the host on and waits for its sshd. It does not wait for the host's services. */
   async start(): Promise<void> {
     if (this.isOn()) return;
+    await this.disks?.create();
     await plugInHost(this.name);
     const directory = getHostDir(this.name);
     const console = openSync(join(directory, "console.log"), "a");
@@ -71,15 +77,24 @@ export class LabHost {
     );
   }
 
-  /** Cuts the power. The link goes down first, so that no peer sees its connections close. The disk stays as it is. */
+  /**
+   * Cuts the power. The link goes down first, so that no peer sees its connections close. Unflushed writes are lost only if
+   * the host has {@link disks}.
+   */
   async kill(): Promise<void> {
     const pid = this.findInitPid();
     await unplugHost(this.name);
     if (pid === undefined) return;
-    process.kill(pid, "SIGKILL");
-    await pollUntil(`${this.name}: off`, async () =>
-      this.isOn() ? `process ${pid} is still there` : undefined,
-    );
+    const started = readProcessStartTime(pid);
+    const stop = async () => {
+      process.kill(pid, "SIGKILL");
+      await pollUntil(`${this.name}: off`, async () =>
+        started !== undefined && readProcessStartTime(pid) === started
+          ? `process ${pid} is still there`
+          : undefined,
+      );
+    };
+    await (this.disks?.cutPower(stop) ?? stop());
     rmSync(join(getHostDir(this.name), "first-process"), { force: true });
   }
 
@@ -89,6 +104,7 @@ export class LabHost {
       const idle = "^(sh|systemd|sleep|ps|grep|seq)$";
       const quiet = `kill -TERM -1; for i in $(seq 200); do ps -e -o comm= | grep -qvE '${idle}' || exit 0; sleep 0.05; done`;
       await this.exec(["sh", "-c", quiet]);
+      await this.disks?.flush();
     }
     await this.kill();
   }

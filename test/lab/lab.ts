@@ -39,6 +39,7 @@ import { installOldTools } from "./old-host";
 import { bundlePegasus } from "./pegasus/bundle";
 import { queryServerMode, waitForLabQuorum } from "./old-zookeeper";
 import { SHELL_SEED } from "./pegasus-hosts";
+import { LoopDisks, requireLoopDevices } from "./power";
 import { ROLE_SETUPS } from "./roles";
 import { seedZnodes, writeSeedSnapshotInChild } from "./seed";
 import { runOrThrow } from "./shell";
@@ -76,6 +77,8 @@ export interface LabOptions extends Versions, ClickHouseOptions {
   readonly layout?: SourceLayoutName;
   /** Whether all hosts have the tools of CentOS 7, as far as `old-host.ts` imitates them. @default false */
   readonly oldHosts?: boolean;
+  /** Whether a power cut discards what was not flushed; see `power.ts`. Needs root and loop devices. @default false */
+  readonly powerFailures?: boolean;
   /** Take down a running lab instead of failing. @default false */
   readonly replace?: boolean;
   /** Receives a progress line for each finished boot step. @default silent */
@@ -99,6 +102,7 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
   const systemd = options.systemd === true || layout !== "script";
   requireLabAccess();
   if (systemd) requireSystemd();
+  if (options.powerFailures) requireLoopDevices();
   const { version: layoutVersion, targetVersion, packages } = SOURCE_LAYOUTS[layout];
   const sourceVersion = options.sourceVersion ?? (options.security === "tls" ? "3.6.4" : layoutVersion);
   const packagesDir = packages && (await ensurePackageGroup(packages));
@@ -137,6 +141,7 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
         packagesDir,
       }),
       oldHosts: options.oldHosts,
+      powerFailures: options.powerFailures,
     },
     znodes,
     startsFromSnapshot,
@@ -155,6 +160,7 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
       seedZnodes(lab.inventory.old, znodes).then((rate) => log(`seeded ${znodes} znodes, ${rate}/s`)),
   ]);
   await lab.waitUntilReady();
+  for (const { name } of specs) await lab.host(name).disks?.flush();
   writeInventory(lab.inventory);
   writeStackConfig(lab.inventory);
   writeLabRecord({ ...record, ready: true });
@@ -183,7 +189,9 @@ export class Lab {
     private readonly znodes: number,
     private readonly startsFromSnapshot = false,
   ) {
-    this.hosts = new Map(specs.map((spec) => [spec.name, new LabHost(spec, inventory.systemd)]));
+    const createHost = (spec: HostSpec) =>
+      new LabHost(spec, inventory.systemd, inventory.powerFailures ? new LoopDisks(spec) : undefined);
+    this.hosts = new Map(specs.map((spec) => [spec.name, createHost(spec)]));
   }
 
   get oldEnsemble(): HostSpec[] {
@@ -222,7 +230,10 @@ export class Lab {
     const host = this.host(name);
     await host.kill();
     const disk = new Disk(name);
-    await withCrashCheck(() => disk.resetToBaseFiles(this.specs));
+    await withCrashCheck(async () => {
+      await host.disks?.remove();
+      await disk.resetToBaseFiles(this.specs);
+    });
     const { source, clickhouse, security } = this.inventory;
     const context = { everyHost: this.specs, znodes: this.znodes, source, clickhouse };
     if (this.inventory.oldHosts) await installOldTools(disk);
@@ -258,6 +269,7 @@ export class Lab {
       throw new MigrationError("lab-state-unknown", `Nothing was saved as ${name}.`);
     const restoreDisk = async (host: LabHost) => {
       await host.kill();
+      await host.disks?.remove();
       for (const part of ["upper", "work"]) {
         rmSync(join(getHostDir(host.name), part), { recursive: true, force: true });
       }

@@ -179,7 +179,7 @@ export function getLabStateDir(): string {
  * Everything that a lab creates in {@link getLabStateDir}, in the order in which it is removed. lab.json comes last, so that
  * an interrupted removal is still recognised as a lab.
  */
-export const STATE_ENTRIES = ["hosts", "saved", "keys", "security", "layers", "lab.json"] as const;
+export const STATE_ENTRIES = ["hosts", "images", "saved", "keys", "security", "layers", "lab.json"] as const;
 /** Use this for every path in {@link getLabStateDir}, so that nothing is created that `lab down` does not remove. */
 export const getLabStatePath = (entry: (typeof STATE_ENTRIES)[number]) => join(getLabStateDir(), entry);
 

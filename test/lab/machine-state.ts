@@ -19,6 +19,7 @@ import {
   type Scenario,
 } from "./layout";
 import { listLabNamespaces, listNamespacePids, removeNetwork } from "./network";
+import { unmountBelow } from "./power";
 import { readProcessStartTime } from "./processes";
 import { runOrThrow } from "./shell";
 import { pollUntil } from "./wait";
@@ -130,6 +131,7 @@ export async function removeLab(): Promise<void> {
   });
   await removeNetwork();
   await removeCgroups();
+  await unmountBelow(getLabStatePath("hosts"));
   await unmount(LAYERS_MOUNT_SOURCE, getLayersDir());
   await unmount(DISKS_MOUNT_SOURCE, getLabStateDir());
   for (const entry of STATE_ENTRIES) rmSync(getLabStatePath(entry), { recursive: true, force: true });
@@ -142,7 +144,7 @@ export async function removeLab(): Promise<void> {
 
 /**
  * Whether the hosts' disks are on a tmpfs. Disks are restored before many tests, which on a file system mounted with
- * `discard` can take longer than the test itself. A simulated power cut behaves the same either way. Without root
+ * `discard` can take longer than the test itself. A power cut behaves the same either way. Without root
  * the disks stay where they are, because the overlays then need extended attributes that a tmpfs lacks before Linux 6.6.
  *
  * If the state directory is on an overlay, as in a container, there is no choice: the kernel does not accept an overlay

@@ -114,7 +114,7 @@ async function readMergedConfig(
  * Returns the server's data directory, with a trailing slash. Falls back to `system.databases`, because versions before
  * 19.15 lack `system.disks`.
  */
-async function readDataDirectory(server: ClickHouseServer): Promise<string> {
+export async function readDataDirectory(server: ClickHouseServer): Promise<string> {
   const disks = await query(server, "SELECT path FROM system.disks WHERE name = 'default'").catch(
     ignoreUnknownIdentifier,
   );

@@ -8,4 +8,4 @@ set -e
 enter_parent "$path"
 dd if="$saved_content" of="./$file_name" bs=256K oflag=nofollow conv=notrunc,nocreat status=none
 dd if=/dev/null of="./$file_name" bs=1 seek="$(wc -c < "$saved_content")" oflag=nofollow conv=nocreat,fsync status=none
-rm "$saved_content"
+remove_path "$saved_content"

@@ -6,11 +6,10 @@
 : "${path?}" "${original?}" "${saved_content?}"
 
 set -e
-(umask 077 && mkdir -p "$(dirname "$original")")
+(umask 077 && enter_dir "${original%/*}" create)
 enter_parent "$path"
 rm -f "$original.part"
 cp -pP "./$file_name" "$original.part"
 [ ! -L "$original.part" ] || refuse_path "$path was replaced by a link while it was being copied"
 if [ -e "$saved_content" ]; then cat "$saved_content" > "$original.part"; fi
-flush_paths "$original.part"
-mv "$original.part" "$original"
+move_durably "$original.part" "$original"

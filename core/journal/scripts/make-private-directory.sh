@@ -1,6 +1,7 @@
 #!/bin/sh
 # Creates a directory and its missing parents so that only the owner can access them, unlike `mkdir -m`.
+. ../../host/safe-paths.sh
 : "${path?}"
 
 umask 077
-mkdir -p "$path"
+enter_dir "$path" create

@@ -159,3 +159,13 @@ test("the scripts use the same names as the TypeScript modules", () => {
     Object.values(names),
   );
 });
+
+test("an empty notice, which ZooKeeper skips, does not count, and is replaced", async () => {
+  const notice = join(directories.dataLogDir, "version-2", NO_LOG);
+  writeFileSync(notice, "");
+  expect(await isDisabled(host, directories)).toBe(false);
+
+  await disableServer(host, directories);
+
+  expect(readFileSync(notice, "utf8")).toContain("was stopped by pulumi-zookeeper");
+});

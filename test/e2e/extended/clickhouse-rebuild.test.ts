@@ -10,6 +10,7 @@ import {
 import type { ClickHouseServer } from "../../../core/consumers/clickhouse/query";
 import type { Host } from "../../../core/host/contract";
 import { createDirectDialler } from "../../../core/host/direct";
+import { removePathScript } from "../../../core/host/safe-paths";
 import { queryClickHouse } from "../../lab/clickhouse";
 import { bootLab, type Lab } from "../../lab/lab";
 import { CLICKHOUSE_HTTP_PORT, type HostSpec } from "../../lab/layout";
@@ -41,7 +42,8 @@ function createServer({ name, address }: HostSpec): ClickHouseServer {
     },
     readFile: () => unlessKilled(() => record),
     writeFile: (_path: string, text: string) => unlessKilled(() => (record = Buffer.from(text))),
-    exec: () => unlessKilled(() => (record = undefined)),
+    exec: (script: unknown) =>
+      unlessKilled(() => (record = script === removePathScript ? undefined : record)),
   };
   return { host: host as unknown as Host, port: CLICKHOUSE_HTTP_PORT, user: "default" };
 }
@@ -72,7 +74,7 @@ test("after a kill at any point, the repetition keeps every row exactly once", a
     await rows.insertAndMerge(2);
     await rows.insertUnreplicated(1);
     await holdTable();
-    remainingRequests = 4 + 3 * kills;
+    remainingRequests = 4 + 4 * kills;
     isKilled = await rebuild().then(
       () => false,
       (error: unknown) => error === KILLED || Promise.reject(error),

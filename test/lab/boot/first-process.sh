@@ -5,7 +5,7 @@
 # hide what the host must not share with the machine: processes, run-time files and other hosts' disks.
 #
 # usage: first-process.sh NAME DISK LAYERS STATE INIT
-#   NAME    host name          DISK   directory with upper/, work/, root/ and the list `shared`
+#   NAME    host name          DISK   directory with upper/, work/, root/ and the lists `shared` and `separate-disks`
 #   LAYERS  lower layers above the machine's root, colon-terminated, or empty
 #   STATE   the lab's own directory, hidden from the hosts
 #   INIT    systemd, or sh for a host without it
@@ -58,6 +58,7 @@ if ! [ -e ".$checkout/package.json" ]; then
   mkdir -p ".$checkout"
   mount --bind "$checkout" ".$checkout"
 fi
+[ ! -e "$disk/separate-disks" ] || while read -r path; do mount --bind "$disk/upper$path" ".$path"; done <"$disk/separate-disks"
 while read -r path folder; do
   mount --bind "$folder" ".$path"
   # A separate remount keeps flags such as nosuid, which a user namespace may not clear.

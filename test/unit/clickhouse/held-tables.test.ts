@@ -28,7 +28,7 @@ function createReplicas() {
     if (sql.includes("/events/replicas")) return [...znodes].map((znode) => `${znode}\n`).join("");
     if (sql.includes("lost_part_count")) return "0\n";
     if (sql.includes("system.replicas")) return attached.has(name) ? `db\tevents\t/events\t${name}\n` : "";
-    return sql.startsWith("SELECT sum(rows)") ? "0\n" : undefined;
+    return /^SELECT (metadata_path|arrayJoin)/.test(sql) ? "" : undefined;
   };
   const loaded = buildEnsembleXml("zookeeper", "10.0.0.21");
   const servers = NAMES.map((name) =>

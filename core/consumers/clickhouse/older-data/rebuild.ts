@@ -26,6 +26,7 @@ import {
   selectUnattached,
 } from "./parts";
 import {
+  flushPartNames,
   formatTable,
   getHeldTablesPath,
   mapInBatches,
@@ -67,6 +68,7 @@ export async function rebuildHeldTables(servers: readonly ClickHouseServer[], lo
     }),
   );
   if (problems.length > 0) throw new Refusal(problems);
+  await gatherOrRefuse(servers.map(flushPartNames));
   await gatherOrRefuse(servers.map(removeHeldTables));
   return formatSummary(tables);
 }
@@ -162,7 +164,8 @@ async function rebuildTable(replicas: Replicas, log: Log): Promise<void> {
     throw new Refusal([notRebuiltProblem(replicas[0], obstacle)]);
   }
   for (const { replica, share } of shares) {
-    await setTablesAttached(replica.server, [replica], true);
+    // A kill may have left it detached; see `restoreReplica`.
+    if (!(await isAttached(replica))) await setTablesAttached(replica.server, [replica], true);
     // Instead of fetching a part, a restored replica takes any identical one from its `detached/`, even one of its share.
     const guardsShare = !share.isFirst && share.parts.length > 0;
     if (guardsShare) await run(replica, `SYSTEM STOP REPLICATION QUEUES ${quoteTable(replica)}`);
@@ -251,6 +254,12 @@ function requireNoParts(replica: Replica, state: string, names: readonly string[
   if (names.length === 0) return;
   const reason = `the parts ${formatTruncatedList(names, MAX_LISTED_PARTS)} ${state}`;
   throw new Refusal([notRebuiltProblem(replica, reason)]);
+}
+
+async function isAttached(replica: Replica): Promise<boolean> {
+  return (
+    (await query(replica.server, `SELECT 1 FROM system.replicas WHERE ${matchTable(replica)}`)).length > 0
+  );
 }
 
 async function isWritable(replica: Replica): Promise<boolean> {

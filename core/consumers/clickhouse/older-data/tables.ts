@@ -2,16 +2,18 @@
  * Lists a server's replicated tables, and records on its host which of them await a rebuild. ClickHouse says nothing
  * about a detached table's znodes, and the run that rebuilds it may belong to another resource, with another journal.
  */
+import { posix } from "node:path";
 import { z } from "zod";
 import { gatherOrRefuse } from "../../../engine/errors";
 import { removePath } from "../../../host/safe-paths";
+import { defineScript } from "../../../host/script";
 import { isListening } from "../../../host/sockets";
 import { STATE_DIRECTORY } from "../../../journal/state-directory";
 import type { HostContext } from "../../driver";
 import type { ClickHouseArgs } from "../args";
 import { readConfiguration } from "../configuration";
 import { checkSeesAllTables, selectMovingReplicas } from "../health";
-import { MAIN_ENSEMBLE } from "../loaded-config";
+import { MAIN_ENSEMBLE, readDataDirectory } from "../loaded-config";
 import { splitMovingAndStayingEnsembles } from "../observe";
 import { query, quoteSqlString, type ClickHouseServer } from "../query";
 import { toClickHouseServer } from "../server";
@@ -107,7 +109,7 @@ export async function listAttachedTables(
   };
 }
 
-/** Skips the tables that are already in that state. */
+/** Skips the tables that are already in that state. The change survives a power failure. */
 export async function setTablesAttached(
   server: ClickHouseServer,
   tables: readonly Table[],
@@ -123,6 +125,37 @@ export async function setTablesAttached(
       : `DETACH TABLE ${name} PERMANENTLY SYNC SETTINGS check_table_dependencies = 0`;
   const due = tables.map(quoteTable).filter((name) => attached.has(name) !== attaches);
   await mapInBatches(due, (name) => query(server, toStatement(name), STATEMENT_TIMEOUT_MS));
+  const databases = [...new Set(tables.map(({ database }) => quoteSqlString(database)))];
+  await flushDirectories(
+    server,
+    `SELECT metadata_path FROM system.databases WHERE name IN (${databases.join(", ")})`,
+  );
+}
+
+/** Makes the new names of the parts survive a power failure, because the rebuilt metadata knows only those. */
+export function flushPartNames(server: ClickHouseServer): Promise<void> {
+  return flushDirectories(
+    server,
+    "SELECT arrayJoin(data_paths) || arrayJoin(['', 'detached']) FROM system.tables WHERE engine LIKE 'Replicated%'",
+  );
+}
+
+export const flushDirectoriesScript = defineScript<{ args: readonly string[] }>(
+  __dirname,
+  "../scripts/flush-directories.sh",
+);
+
+/** Keeps a command far below the kernel's limit of 128 KiB for one argument. */
+const DIRECTORIES_PER_COMMAND = 200;
+
+/** ClickHouse flushes no directory by default. @param sql selects paths, which may be relative to the data directory */
+async function flushDirectories(server: ClickHouseServer, sql: string): Promise<void> {
+  const base = await readDataDirectory(server);
+  const paths = (await query(server, sql)).flat().map((path) => posix.resolve(base, path));
+  for (let start = 0; start < paths.length; start += DIRECTORIES_PER_COMMAND) {
+    const args = paths.slice(start, start + DIRECTORIES_PER_COMMAND);
+    await server.host.exec(flushDirectoriesScript, { args }, { timeoutMs: STATEMENT_TIMEOUT_MS });
+  }
 }
 
 type TableName = Pick<Table, "database" | "table">;

@@ -41,7 +41,7 @@ fi
 touch "$directory/starts"
 await_stop_command "$meta_port" || finish "not stopped" "the command itself has not ended"
 [ -z "$(listening "$meta_port")" ] || finish "done"
-[ -z "$timed_out" ] || { (umask 077; cat "$config_path" > "$directory/$auto_restart_config"); flush_paths "$directory/$auto_restart_config"; }
+[ -z "$timed_out" ] || (umask 077; write_durably "$directory/$auto_restart_config" < "$config_path")
 output=$(exec 8>&-; relay_output start_meta "$start_command")
 code=$?
 [ $code != 124 ] || finish "too slow" "$output"

@@ -36,7 +36,10 @@ resolve_address() {
     *) echo "$1" ;;
   esac | grep . || { echo "$1 has no address" >&2; return 1; }
 }
-write_state() { mkdir -p "$state" && echo "$2" >"$state/.$1" && mv "$state/.$1" "$state/$1"; }
+write_state() {
+  [ -d "$state" ] || { mkdir -p "$state" && flush_paths "$state_folder"; } || return 1
+  echo "$2" | write_durably "$state/$1"
+}
 # shellcheck disable=SC2034 # the other files use these variables
 read_destination() {
   [ -e "$state/destination" ] && read -r address pairs <"$state/destination" && read -r endpoints <"$state/endpoints"
@@ -102,12 +105,14 @@ stop_forwarding() {
   stop_status=$?
   stop_proxy && { [ "$stop_status" = 0 ] || { [ ! -e "$state/on" ] && grep -qs nft "$run/tool"; }; }
 }
-remove_forwarding() { stop_forwarding && for_each_tool delete_rules && rm -rf "$state" "$run"; }
+remove_forwarding() { stop_forwarding && for_each_tool delete_rules && remove_files; }
+remove_files() { rm -rf "$run" && { [ ! -d "$state" ] || { rm -rf "$state" && flush_paths "$state_folder"; }; }; }
 # Takes the lock itself, because the keeper needs it in order to exit.
 remove_with_keeper() {
   with_lock stop_forwarding && rm -f "$state/destination" || return 1
   if [ -e "$unit_file" ]; then
     systemctl stop "$unit" && systemctl disable --quiet "$unit" && rm "$unit_file" && systemctl daemon-reload || return 1
+    flush_paths "${unit_file%/*}" || return 1
   fi
   [ ! -e "$run/keeper" ] || flock -w 10 "$run/keeper" true
   with_lock remove_forwarding

@@ -6,10 +6,10 @@
 set -e
 # shellcheck disable=SC2317 # called through with_lock
 stop_hung_proxy() { is_proxy_answering || stop_proxy; }
-cat >"$state/.keeper" && mv "$state/.keeper" "$state/keeper"
+write_durably "$state/keeper"
 with_lock stop_hung_proxy
 if [ -d /run/systemd/system ]; then
-  cat >"$unit_file" <<EOF
+  write_durably "$unit_file" <<EOF
 [Unit]
 Description=Forwards port $port to the other ZooKeeper ensemble (pulumi-zookeeper)
 After=network-online.target
@@ -27,12 +27,11 @@ WantedBy=multi-user.target
 EOF
   systemctl enable --quiet "$unit"
   systemctl start "$unit"
-  flush_paths "$unit_file" /etc/systemd/system /etc/systemd/system/multi-user.target.wants
+  flush_paths /etc/systemd/system /etc/systemd/system/multi-user.target.wants
 else
   # Read from standard input, so that the keeper has no arguments for `pkill -f zookeeper` to match.
   setsid sh <"$state/keeper" >/dev/null 2>&1 &
 fi
-flush_paths "$state"/* "$state" "$state_folder"
 for _ in $(seq 200); do ! { has_keeper && has_proxy; } || break; sleep 0.05; done
 has_keeper || { echo "the keeper of the forwarding has not started" >&2; exit 1; }
 # The keeper's errors are lost, so its work is repeated here.

@@ -8,9 +8,10 @@
 
 IFS= read -r file && IFS= read -r turn_file && IFS= read -r holder || exit 1
 directory=${file%/*}
-[ -d "$directory" ] || { (umask 077 && enter_dir "$directory" create) && flush_paths "${directory%/*}"; } || exit
+[ -d "$directory" ] || (umask 077 && enter_dir "$directory" create) || exit
 enter_parent "$file"
 file=${PWD%/}/$file_name
+[ -e "$file" ] || { true >>"$file" && flush_paths .; } || exit
 cd /
 export LC_ALL=C
 

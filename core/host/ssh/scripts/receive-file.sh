@@ -28,5 +28,4 @@ sum=${sum%% *}
 printf '%s\n' "$sum"
 [ "$sent" = "$sum" ] || exit 22
 [ -z "$turn_file" ] || enter_turn "$turn_file" "$turn_owner"
-mv -fT content "../$file_name"
-flush_paths ..
+move_durably content "../$file_name"

@@ -19,7 +19,7 @@ flush_paths "$data_dir" &
     flush_paths .
   fi
   enter_dir "$logs"
-  if is_real "$NO_LOG" && is_real "$NO_LOG_DIR"; then exit; fi
+  if is_notice "$NO_LOG" && is_real "$NO_LOG_DIR"; then exit; fi
   { [ ! -e .no-log ] && [ ! -L .no-log ]; } || rm -rf .no-log
   enter_scratch .no-log
   mkdir twin
@@ -29,10 +29,16 @@ It does not start while $NO_LOG or $NO_LOG_DIR is here. To start it anyway, run 
 rm -rf $logs/$NO_LOG_PATTERN
 EOF
   touch -t "$FUTURE_TIMESTAMP" notice twin/README twin
-  # ZooKeeper skips an empty log, so a notice that did not fit on the disk must not count.
-  is_real "../$NO_LOG" || ! [ -s notice ] || mv -fT notice "../$NO_LOG"
+  command exec 3<notice
+  command exec 4<twin/README
+  is_notice "../$NO_LOG" || ! is_notice notice || mv -fT notice "../$NO_LOG"
   is_real "../$NO_LOG_DIR" || { [ ! -L "../$NO_LOG_DIR" ] || rm -f "../$NO_LOG_DIR"; mv -T twin "../$NO_LOG_DIR"; }
   cd -P .. && rm -rf .no-log
+  # Unlike move_durably, this flushes the content and the directory at the same time, so that the pin waits only once.
+  flush_paths /dev/fd/3 &
+  flush_paths /dev/fd/4 &
+  flush_paths .
+  wait
 )
 flush_paths "$logs"
 wait

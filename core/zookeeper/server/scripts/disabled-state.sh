@@ -6,3 +6,5 @@
 # shellcheck disable=SC2034 # used by the scripts that include this file
 RENAMED_MYID=myid.stopped-by-pulumi-zookeeper.rename-to-myid-to-start FUTURE_TIMESTAMP=203801010000 logs=$data_log_dir/$VERSION_DIR
 is_real() { [ -e "$1" ] && ! [ -L "$1" ]; }
+# ZooKeeper skips an empty log, which a full disk or a power failure may leave.
+is_notice() { [ -s "$1" ] && ! [ -L "$1" ]; }

@@ -10,7 +10,7 @@
 if [ -e "$record" ]; then
   echo closed=yes
   [ -s "$mark" ] || echo rebooted=yes
-  [ -d "$logs" ] || { enter_dir "$data_log_dir"; create_version_dir "$(find_server_owner "$data_dir" "$data_log_dir")"; }
+  [ -d "$logs" ] || { enter_dir "$data_log_dir"; create_version_dir "$(find_server_owner "$data_dir" "$data_log_dir")"; flush_paths .; }
 fi
 if [ -e "$record" ] || [ -d "$logs" ]; then
   enter_dir "$logs"

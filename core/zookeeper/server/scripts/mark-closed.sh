@@ -8,10 +8,9 @@
 set -e
 if [ -s "$record" ] && [ -s "$mark" ]; then exit 0; fi
 
-(umask 077 && mkdir -p "${record%/*}" && printf '%s\n' "$close_command" >"$record")
-flush_paths "$record" "${record%/*}"
+(umask 077 && enter_dir "${record%/*}" create && printf '%s\n' "$close_command" | write_durably "$record")
 if [ -d /run/systemd/system ] && [ -w "$units" ]; then
-  cat >"$unit_file" <<EOF
+  write_durably "$unit_file" <<EOF
 [Unit]
 Description=Keeps clients out of a ZooKeeper server until its cutover (pulumi-zookeeper)
 RequiresMountsFor=${record%/*}
@@ -23,9 +22,9 @@ Before=network.target
 Type=oneshot
 ExecStart=/bin/sh $record
 EOF
-  mkdir -p "${unit_link%/*}"
+  (enter_dir "${unit_link%/*}" create)
   ln -sfT "$unit_file" "$unit_link"
-  flush_paths "$unit_file" "$units" "${unit_link%/*}"
+  flush_paths "${unit_link%/*}"
 elif [ -d "${env_file%/*}" ] && [ ! -s "$env_file" ]; then
   enter_dir "${env_file%/*}"
   rm -rf .closed.part
@@ -34,10 +33,9 @@ elif [ -d "${env_file%/*}" ] && [ ! -s "$env_file" ]; then
 case \$1 in *start*) [ -s $mark ] || { echo "$env_file: closed until the cutover; run pulumi up" >&2; exit 1; } ;; esac
 EOF
   chmod 644 guard
-  mv -fT guard "../${env_file##*/}"
+  move_durably guard "../${env_file##*/}"
   enter_dir "${env_file%/*}"
   rmdir .closed.part
-  flush_paths "$env_file" .
 fi
 mkdir -p "${mark%/*}"
 [ -s "$mark" ] || printf 'ZKLG\0\0\0\002\0\0\0\0\0\0\0\0' > "$mark"

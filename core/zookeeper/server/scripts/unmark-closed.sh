@@ -5,11 +5,8 @@
 . ./closed-unit.sh
 : "${record?}" "${mark?}" "${link?}" "${env_file?}"
 set -e
-[ ! -L "$link" ] || { remove_path "$link"; flush_paths "${link%/*}"; }
-if [ -f "$env_file" ] && grep -qF "$mark" "$env_file"; then
-  remove_path "$env_file"
-  flush_paths "${env_file%/*}"
-fi
+[ ! -L "$link" ] || remove_path "$link"
+if [ -f "$env_file" ] && grep -qF "$mark" "$env_file"; then remove_path "$env_file"; fi
 [ -z "$env_file" ] || remove_path "${env_file%/*}/.closed.part"
 if [ -e "$record.undo" ]; then
   sh "$record.undo" </dev/null

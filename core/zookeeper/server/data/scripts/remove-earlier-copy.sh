@@ -11,3 +11,4 @@ for file in "$kind".*; do
   # shellcheck disable=SC2254 # it is a pattern
   case $file in $keep_pattern) ;; *) rm -f "$file" || exit 1 ;; esac
 done
+flush_paths .

@@ -8,4 +8,5 @@ for dir in "$@"; do
   enter_dir "$dir" create
   chown "$user:" .
   chmod 0750 .
+  flush_paths .
 done

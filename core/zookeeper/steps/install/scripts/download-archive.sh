@@ -9,4 +9,4 @@ scratch=$file_name.part
 rm -rf "./$scratch"
 enter_scratch "$scratch"
 trap 'cd -P .. && rm -rf "./$scratch"' EXIT
-download "$url" archive && mv -fT archive "../$file_name"
+download "$url" archive && move_durably archive "../$file_name"

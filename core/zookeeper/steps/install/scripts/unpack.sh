@@ -27,5 +27,5 @@ chown -hR "$user:" release
 # Before coreutils 8.24, sync has no -f and can only flush every file system.
 sync -f release 2>/dev/null || sync
 remove_path "$home"
-mv -T release "../${home##*/}"
+move_durably release "../${home##*/}"
 remove_path "$archive"
