@@ -9,7 +9,7 @@ import { Coprocess } from "./coprocess";
 
 /** Appends to one file on one host. */
 export class Appender extends Coprocess {
-  /** The coprocess checks the host lock for each append, because holding it would keep the next run waiting. */
+  /** The coprocess does not hold the host lock, which would keep the next run waiting. That run's claim ends it. */
   constructor({ hostLock, ...host }: ExecContext, path: string) {
     const input = [path, ...(hostLock?.args ?? ["", ""])];
     super(host, readShellText(join(__dirname, "scripts/append.sh")), input.join("\n"));

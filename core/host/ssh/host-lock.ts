@@ -29,6 +29,7 @@ const acquireHostLockScript = defineScript<{
   token: number;
   owner: string;
   timeoutSeconds: number;
+  isClaimed: boolean;
 }>(__dirname, "scripts/take-turn.sh");
 
 function createStillRunningError(host: string, commands: string, seconds: number): MigrationError {
@@ -53,7 +54,7 @@ export class SshHostLock implements HostLock {
   ) {}
 
   claim(): Promise<void> {
-    this.claiming ??= this.tryLock(0).catch((error: unknown) => {
+    this.claiming ??= this.tryLock(0, { isClaimed: false }).catch((error: unknown) => {
       this.claiming = undefined;
       throw error;
     });
@@ -84,9 +85,11 @@ export class SshHostLock implements HostLock {
     if (this.earlierCommands) throw createStillRunningError(name, this.earlierCommands, lockTimeoutSeconds);
   }
 
-  private async tryLock(seconds: number): Promise<void> {
+  private async tryLock(seconds: number, { isClaimed } = { isClaimed: true }): Promise<void> {
     const { file, token, owner } = this.options;
-    const argv = toArgv(acquireHostLockScript.render({ file, token, owner, timeoutSeconds: seconds }));
+    const argv = toArgv(
+      acquireHostLockScript.render({ file, token, owner, timeoutSeconds: seconds, isClaimed }),
+    );
     const { code, stdout } = await runProgram(this.host, argv, {
       timeoutMs: (seconds + 30) * 1000,
       accept: Object.values(EXIT_CODES),

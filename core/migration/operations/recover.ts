@@ -7,7 +7,7 @@ import { getOppositeSide } from "../../engine/advice";
 import { MigrationError } from "../../engine/errors";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Move } from "../../engine/operation";
-import { advise, RECOVER, UP } from "../../engine/remedy";
+import { advise, RECOVER, SAME_COMMAND, UP } from "../../engine/remedy";
 import { CannotUndo } from "../../engine/undo";
 import { LockHeld, LockLost, LockUnavailable } from "../../journal/lock";
 import { awaitConfirmedWrite } from "../../zookeeper/server/probe";
@@ -89,7 +89,10 @@ function createNotRecoveredError(cause: MigrationError): MigrationError {
   return new MigrationError(
     "lock-lost-in-cutover",
     `the lock was lost during the cutover, and the recovery has failed: ${cause.text}`,
-    { cause, advice: advise`${"\n"}Writes may be paused. Once that is resolved, run ${RECOVER}.` },
+    {
+      cause,
+      advice: advise`${"\n"}Writes may be paused. Once that is resolved, run ${RECOVER}, and then ${SAME_COMMAND} again.`,
+    },
   );
 }
 
