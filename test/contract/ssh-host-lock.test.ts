@@ -119,7 +119,7 @@ test("a run that reaches a host after a later run is refused, until the file is 
   await (await openHostWithLock("second", "turn-6")).host.claim();
   const file = path("reached late");
   for (const refused of [() => first.host.run(["touch", file]), () => first.host.append(file, "late")])
-    expect((await captureRejection(refused())).message).toMatch(
+    await expect(refused()).rejects.toThrow(
       /^zk1: a later run has started on this host: second\..*delete \S+turn-6 .*\[host-claimed\]/,
     );
   expect(existsSync(file)).toBe(false);

@@ -167,6 +167,7 @@ describe("if the lock is lost", () => {
     return blocked;
   }
 
+  // The `up` of the next test is the advised way out.
   test.each(["frozen", "uncommitted"])(
     "with SSH for 15 s once the cutover is %s, writes resume without a command",
     async (step) => {
@@ -181,7 +182,6 @@ describe("if the lock is lost", () => {
       if (!readLog().includes("was not committed, and is undone")) active = getOppositeSide(active);
       expect(readLog()).toContain(`the ${active} accepts writes`);
       await expectClientsUnharmed();
-      await expectStatusOk({ mayNeedCleanUp: active === "source" });
       console.log(`SSH lost once ${step}: the ${active} serves; no write for ${ledger.longestGapMs} ms`);
     },
   );
@@ -201,7 +201,10 @@ describe("if the lock is lost", () => {
     expect((await run.done).output).toMatch(/\[lock-lost(-in-cutover)?\]/);
     expect(await countCommits()).toEqual(commitsBefore);
     await expectClientsUnharmed();
-    await expectStatusOk({ mayNeedCleanUp: active === "source" });
+
+    expectSuccess(await stage.pulumi.up());
+    active = getOppositeSide(active);
+    await expectStatusOk();
   });
 });
 

@@ -1,5 +1,6 @@
 /** An operator loses the lock in the middle of a move. The simulation checks durability and one writer throughout. */
 import "../operator";
+import { readJournal } from "../cluster";
 import { sampleCases } from "../sample";
 import { formatSequence, parseCommand, parseSequence, TAKEOVERS } from "./sequence";
 import { describeOutage } from "./properties";
@@ -60,6 +61,7 @@ test("a suspended operator cannot commit while a second one undoes the move", as
       `default; up; up active=target @ ${point} @ suspend recover ${wakesAt}`,
     );
     expect([driver.ledger.side, describeOutage(driver)]).toEqual(["source", undefined]);
+    expect(driver.cluster.servers.map(readJournal).join()).not.toContain('"intent","step":"commit"');
   }
 });
 
