@@ -13,11 +13,11 @@ import {
   getResourceName,
   getSelfUrn,
   refuseInputs,
-  SIBLINGS_PROPERTY,
   toCaller,
   type Lifecycle,
   type Properties,
 } from "./lifecycle";
+import type { StateChanges } from "./state";
 
 /**
  * Keeps `delete` from touching the hosts of a resource that the program still declares, and whose replacement is yet to be
@@ -75,7 +75,7 @@ export function refuseOverlaps(lifecycle: Lifecycle): Lifecycle {
       const [urn, read] = [getSelfUrn(news), readArguments(migrationSchema, extractArguments(news))];
       const others = [...declared].filter(([other]) => other !== urn);
       const siblings = others.map(([, args]) => getMigrationId(args));
-      const checked = hasUnknownValue(news) ? { ...news, [SIBLINGS_PROPERTY]: siblings } : news;
+      const checked = hasUnknownValue(news) ? { ...news, ...({ siblings } satisfies StateChanges) } : news;
       if (urn === undefined || !("args" in read) || hasUnknownValue(read.args))
         return lifecycle.check(olds, checked);
       declared.set(urn, read.args);

@@ -1,6 +1,12 @@
 /** The Pulumi lifecycle of `ZooKeeperMonitoring`, which delegates to `deliver-monitoring.ts`. */
 import { hasUnknownValue } from "../arguments/unknown-values";
 import { Refusal } from "../engine/errors";
+import {
+  ensureMonitoring,
+  getMonitoringId,
+  resetMonitoringToSource,
+  reviewMonitoring,
+} from "./deliver-monitoring";
 import { monitoringSchema } from "./monitoring-args";
 import type { Caller } from "../migration/session/progress";
 import type { Lifecycle, Properties } from "./lifecycle";
@@ -9,7 +15,6 @@ import {
   areArgumentsEqual,
   extractArguments,
   toResourceOutputs,
-  stripStackTrace,
   parseResourceArgs,
   parseArgsForCheck,
   refuseInputs,
@@ -18,16 +23,12 @@ import {
 } from "./lifecycle";
 import { acceptKnownInputs } from "./unknown-inputs";
 
-/** Imported lazily, because Grafana's SDK is a fifth of the provider's files and most programs have no monitoring. */
-const importDelivery = () => import("./deliver-monitoring");
-
 export const monitoringLifecycle: Lifecycle = withStoredState({
   async check(_olds, news) {
     if (hasUnknownValue(news)) return acceptKnownInputs(monitoringSchema, news);
     const read = parseArgsForCheck(monitoringSchema, news);
     if ("answer" in read) return read.answer;
     try {
-      const { reviewMonitoring } = await importDelivery();
       const { files, unwatched } = reviewMonitoring(read.args);
       const plan = { files: files.map(({ path }) => path), unwatched };
       return acceptInputs(news, { plan });
@@ -42,7 +43,6 @@ export const monitoringLifecycle: Lifecycle = withStoredState({
   },
 
   async create(inputs) {
-    const { getMonitoringId } = await importDelivery();
     return {
       id: getMonitoringId(parseResourceArgs(monitoringSchema, inputs)),
       outs: await applyMonitoring(inputs, toCaller(inputs)),
@@ -58,21 +58,11 @@ export const monitoringLifecycle: Lifecycle = withStoredState({
   },
 
   async delete(_id, props) {
-    try {
-      const { resetMonitoringToSource } = await importDelivery();
-      await resetMonitoringToSource(parseResourceArgs(monitoringSchema, props), toCaller(props));
-    } catch (error) {
-      throw stripStackTrace(error);
-    }
+    await resetMonitoringToSource(parseResourceArgs(monitoringSchema, props), toCaller(props));
   },
 });
 
 async function applyMonitoring(inputs: Properties, caller: Caller): Promise<Properties> {
-  try {
-    const { ensureMonitoring } = await importDelivery();
-    const { changed } = await ensureMonitoring(parseResourceArgs(monitoringSchema, inputs), caller);
-    return toResourceOutputs({ ...inputs, changed });
-  } catch (error) {
-    throw stripStackTrace(error);
-  }
+  const { changed } = await ensureMonitoring(parseResourceArgs(monitoringSchema, inputs), caller);
+  return toResourceOutputs(inputs, { changed });
 }

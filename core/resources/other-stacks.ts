@@ -19,11 +19,11 @@ import {
   extractArguments,
   INITIAL_INSTANCE,
   refuseInputs,
-  stripStackTrace,
   toCaller,
   type Lifecycle,
   type Properties,
 } from "./lifecycle";
+import { ensembleStateSchema, parseState } from "./state";
 
 /**
  * `check` looks only at hosts that are new to the resource, because it gets no outputs, which alone show that a renamed stack is
@@ -31,12 +31,8 @@ import {
  */
 export function refuseOtherStacks(lifecycle: Lifecycle): Lifecycle {
   const requireNoConflict = async (olds: Properties, news: Properties) => {
-    try {
-      const problems = await checkOtherStacks(olds, news);
-      if (problems.length > 0) throw new Refusal(problems);
-    } catch (error) {
-      throw stripStackTrace(error);
-    }
+    const problems = await checkOtherStacks(olds, news);
+    if (problems.length > 0) throw new Refusal(problems);
   };
   return {
     ...lifecycle,
@@ -61,7 +57,9 @@ async function checkOtherStacks(
   const args = readKnownArguments(news);
   if (!args || names.length === 0) return [];
   // After a failed first installation, the directories and ports may have been corrected.
-  const previous = olds["neverRan"] === true ? {} : (readKnownArguments(olds)?.hosts ?? {});
+  const previous = parseState(ensembleStateSchema, olds).neverRan
+    ? {}
+    : (readKnownArguments(olds)?.hosts ?? {});
   const addresses = listHostNames(previous).map((name) => getHostAddress(previous, name));
   const installed = listHostNames(args.hosts).filter((name) =>
     addresses.includes(getHostAddress(args.hosts, name)),

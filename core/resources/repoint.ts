@@ -1,6 +1,5 @@
 /** The Pulumi lifecycle of `ConsumerRepoint`, which delegates to `operations/repoint.ts`. */
 import { Refusal, MigrationError } from "../engine/errors";
-import { readArguments } from "../arguments/read";
 import { hasUnknownValue } from "../arguments/unknown-values";
 import { checkConsumerNames, checkConsumerDeclared } from "../migration/preflight/check-consumers";
 import type { RepointArgs } from "../migration/state/args";
@@ -15,18 +14,17 @@ import { formatFacts } from "../report/plan-text";
 import { reviewRepoint, readRepointStatus, toRepointRequest } from "../migration/operations/repoint";
 import { checkWasRepointed } from "../migration/session/finalized";
 import { toPortablePath } from "../host/local-path";
-import type { CheckResult, Lifecycle, Properties } from "./lifecycle";
+import type { CheckResult, Lifecycle, Properties, Resource, Unchecked } from "./lifecycle";
 import {
   acceptInputs,
   areArgumentsEqual,
   extractArguments,
-  isPreviewCheck,
   toPartialFailure,
   toResourceOutputs,
   fingerprintPlanParts,
-  stripStackTrace,
   parseResourceArgs,
   parseArgsForCheck,
+  readResource,
   refuseInputs,
   logDrift,
   appendWritePauseStatus,
@@ -34,6 +32,7 @@ import {
   tolerateUnreadableJournal,
   withStoredState,
 } from "./lifecycle";
+import { commonStateSchema, parseState, repointStateSchema } from "./state";
 import { acceptKnownInputs, checkKnownInputs } from "./unknown-inputs";
 import { discoverMigration } from "../migration/session/discover";
 import type { z } from "zod";
@@ -45,37 +44,28 @@ export const repointLifecycle: Lifecycle = withStoredState({
     if ("answer" in read) return read.answer;
     const problems = [...checkConsumerNames(read.args.migration), ...checkConsumerDeclared(read.args)];
     if (problems.length > 0) return refuseInputs(news, problems);
-    const before = readArguments(repointSchema, extractArguments(olds));
-    const isSame =
-      olds["plan"] !== undefined && "args" in before && areArgumentsEqual(before.args, read.args);
+    const old = readRepoint(olds);
     try {
-      if (read.args.migration.finalized) return await checkInputsAfterFinalize(read.args, olds, news);
-      if (isSame && !(await hasDrifted(read.args))) return acceptInputs(news, { plan: olds["plan"] });
-      const args = await discoverRepointArgs(read.args);
-      const reviewed = await readReviewedChoices(args.migration);
-      const { summary, steps, diffs } = await reviewRepoint(args, reviewed);
-      if (isPreviewCheck(news) && summary.length > 0)
-        createCaller(getSelfUrn(news)).log(formatFacts(summary));
-      return acceptInputs(news, { plan: fingerprintPlanParts({ steps, ...diffs }) });
+      if (read.args.migration.finalized) return await checkAfterFinalize(read.args, old, news);
+      const isUnchanged =
+        old.plan !== undefined && old.args !== undefined && areArgumentsEqual(old.args, read.args);
+      if (isUnchanged && !(await hasDrifted(read.args))) return acceptInputs(news, { plan: old.plan });
+      return await reviewInputs(read.args, news);
     } catch (error) {
       if (error instanceof Refusal) return refuseInputs(news, error.problems);
-      throw stripStackTrace(error);
+      throw error;
     }
   },
 
   async diff(_id, olds, news) {
-    const same = areArgumentsEqual(extractArguments(olds), extractArguments(news));
-    if (!same || olds["incomplete"] === true) return { changes: true };
+    const old = readRepoint(olds);
+    if (old.incomplete || !areArgumentsEqual(old.written, extractArguments(news))) return { changes: true };
     const args = parseResourceArgs(repointSchema, news);
     if (args.migration.finalized) return { changes: false };
     // Ask the hosts, because Pulumi's state is stale after a manual edit or a killed repointing in the other direction.
-    try {
-      const { awaits, drift } = await readRepointStatus(await discoverRepointArgs(args));
-      for (const line of drift.unseen) createCaller(getSelfUrn(news)).log(line);
-      return { changes: awaits };
-    } catch (error) {
-      throw stripStackTrace(error);
-    }
+    const { awaits, drift } = await readRepointStatus(await discoverRepointArgs(args));
+    for (const line of drift.unseen) createCaller(getSelfUrn(news)).log(line);
+    return { changes: awaits };
   },
 
   async create(inputs) {
@@ -95,7 +85,7 @@ export const repointLifecycle: Lifecycle = withStoredState({
       const { changed, unseen } = (await readRepointStatus(await discoverRepointArgs(args))).drift;
       const drift = [...changed, ...unseen];
       logDrift(props, drift);
-      return { id, props: toResourceOutputs({ ...props, drift }) };
+      return { id, props: toResourceOutputs(props, { drift }) };
     } catch (error) {
       tolerateUnreadableJournal(error, props);
       return { id, props };
@@ -107,26 +97,36 @@ export const repointLifecycle: Lifecycle = withStoredState({
    * writes would be paused during the whole preparation of the rollback.
    */
   async delete(_id, props) {
-    try {
-      const { consumer, migration } = parseResourceArgs(repointSchema, props);
-      createCaller(getSelfUrn(props)).log(
-        migration.finalized
-          ? "the migration is finalized: no host is touched"
-          : `no host is touched: ${consumer.name} keeps working, and rolls back together with the migration's data`,
-      );
-    } catch (error) {
-      throw stripStackTrace(error);
-    }
+    const { consumer, migration } = parseResourceArgs(repointSchema, props);
+    createCaller(getSelfUrn(props)).log(
+      migration.finalized
+        ? "the migration is finalized: no host is touched"
+        : `no host is touched: ${consumer.name} keeps working, and rolls back together with the migration's data`,
+    );
   },
 });
 
 type WrittenRepoint = z.output<typeof repointSchema>;
+type Repoint = Resource<z.output<typeof repointStateSchema>, WrittenRepoint>;
+
+function readRepoint(properties: Properties): Repoint {
+  return readResource({ state: repointStateSchema, args: repointSchema }, properties);
+}
+
+async function reviewInputs(written: WrittenRepoint, news: Properties): Promise<CheckResult> {
+  const { reviewing, selfUrn } = parseState(commonStateSchema, news);
+  const args = await discoverRepointArgs(written);
+  const { summary, steps, diffs } = await reviewRepoint(args, await readReviewedChoices(args.migration));
+  if (reviewing && summary.length > 0) createCaller(selfUrn).log(formatFacts(summary));
+  return acceptInputs(news, { plan: fingerprintPlanParts({ steps, ...diffs }) });
+}
 
 /** The migration has reported on all other inputs. It does not know `verify`, which runs during the write pause. */
 async function checkUnknownRepoint(olds: Properties, news: Properties): Promise<CheckResult> {
-  if (!hasUnknownValue(news["verify"]) || hasUnknownValue(news["migration"]))
+  const wanted: Unchecked<WrittenRepoint> = news;
+  if (!hasUnknownValue(wanted.verify) || hasUnknownValue(wanted.migration))
     return acceptKnownInputs(repointSchema, news);
-  const selectMigration = ({ migration = {} }: Properties) => migration as Properties;
+  const selectMigration = ({ migration = {} }: Unchecked<WrittenRepoint>) => migration as Properties;
   return checkKnownInputs(repointSchema, { olds, news }, { selectMigration });
 }
 
@@ -140,24 +140,23 @@ async function hasDrifted(args: WrittenRepoint): Promise<boolean> {
 }
 
 /** The migration refuses `finalized` until every consumer is repointed, so only a consumer that is new here is checked. */
-async function checkInputsAfterFinalize(
+async function checkAfterFinalize(
   { migration, consumer }: WrittenRepoint,
-  olds: Properties,
+  old: Repoint,
   news: Properties,
 ): Promise<CheckResult> {
-  const problems = olds["plan"] === undefined ? await checkWasRepointed(migration, consumer.name) : [];
-  return problems.length > 0
-    ? refuseInputs(news, problems)
-    : acceptInputs(news, { plan: olds["plan"] ?? {} });
+  const problems = old.plan === undefined ? await checkWasRepointed(migration, consumer.name) : [];
+  if (problems.length > 0) return refuseInputs(news, problems);
+  return acceptInputs(news, { plan: old.plan ?? {} });
 }
 
 async function applyRepoint(id: string, inputs: Properties, olds: Properties = {}): Promise<Properties> {
   try {
     const written = parseResourceArgs(repointSchema, inputs);
     if (written.migration.finalized) {
-      const { timeline = [], writePauseSeconds, report } = olds;
+      const { timeline = [], writePauseSeconds, report } = parseState(repointStateSchema, olds);
       const rollbackPlan = "finalized: destroy touches no host";
-      return toResourceOutputs({ ...inputs, timeline, writePauseSeconds, drift: [], report, rollbackPlan });
+      return toResourceOutputs(inputs, { timeline, writePauseSeconds, drift: [], report, rollbackPlan });
     }
     const args = await discoverRepointArgs(written);
     const progress = addProgressLog(createCaller(getSelfUrn(inputs)), args.migration.reports);
@@ -165,8 +164,7 @@ async function applyRepoint(id: string, inputs: Properties, olds: Properties = {
       repointOrRollBack(args, progress),
     );
     const { timeline, writePauseSeconds } = value;
-    return toResourceOutputs({
-      ...inputs,
+    return toResourceOutputs(inputs, {
       timeline,
       writePauseSeconds,
       drift: [],

@@ -25,22 +25,18 @@ import {
 } from "../migration/operations/known-hosts";
 import { createCaller } from "../migration/session/progress";
 import type { FoundMigration } from "../migration/preflight/found-migrations";
-import { getMigrationId } from "../migration/state/args";
+import { getMigrationId, type WrittenMigration } from "../migration/state/args";
 import { migrationSchema } from "../migration/state/schema";
 import type { Row } from "../report/model";
 import { formatFacts } from "../report/plan-text";
 import { ensembleSchema, existingEnsembleSchema } from "../zookeeper/config/args";
-import type { CheckResult, Properties } from "./lifecycle";
-import {
-  acceptInputs,
-  extractArguments,
-  getSelfUrn,
-  PREPARED_BY_PROPERTY,
-  refuseInputs,
-  SIBLINGS_PROPERTY,
-} from "./lifecycle";
+import type { CheckResult, Properties, Unchecked } from "./lifecycle";
+import { acceptInputs, extractArguments, getSelfUrn, refuseInputs } from "./lifecycle";
+import { commonStateSchema, parseState } from "./state";
 
 const MAX_LISTED_PATHS = 9;
+
+type UncheckedMigration = Unchecked<WrittenMigration>;
 
 interface PartialCheck {
   /** Observes the hosts that are known. @default no host is contacted */
@@ -81,7 +77,7 @@ export async function checkKnownInputs(
     ]),
   ];
   createCaller(getSelfUrn(news)).log(formatFacts(rows));
-  const siblings = (news[SIBLINGS_PROPERTY] ?? []) as readonly string[];
+  const { siblings = [] } = parseState(commonStateSchema, news);
   const cutover =
     selectMigration && (await findDueCutover(selectMigration(olds), selectMigration(news), siblings));
   const refusals = [
@@ -102,7 +98,7 @@ export function acceptKnownInputs(schema: z.ZodType, news: Properties): CheckRes
 
 /** Checks the members of an ensemble whose connections are known, unless other resources have yet to prepare them. */
 export async function checkEnsembleHosts(olds: Properties, news: Properties): Promise<HostFindings> {
-  const hosts = hasUnknownValue(news[PREPARED_BY_PROPERTY]) ? {} : selectKnownHosts(news["hosts"]);
+  const hosts = awaitsPreparation(news) ? {} : selectKnownHosts(getHosts(news));
   const {
     consumers: _consumers,
     inheritFrom: _inheritFrom,
@@ -123,15 +119,15 @@ export async function checkEnsembleHosts(olds: Properties, news: Properties): Pr
 const PLACEHOLDER_HOSTS = { placeholder: { connection: { host: "placeholder.invalid" } } };
 
 /** Checks the source and the consumers. The ensemble's own resource checks the target. */
-export async function checkMigrationHosts(olds: Properties, news: Properties): Promise<HostFindings> {
-  if (news["finalized"] === true) return { checked: [], problems: [] };
-  const consumers = Object.values(news["consumers"] ?? {}).flatMap((consumer) =>
+export async function checkMigrationHosts(olds: Properties, news: UncheckedMigration): Promise<HostFindings> {
+  if (news.finalized === true) return { checked: [], problems: [] };
+  const consumers = Object.values(news.consumers ?? {}).flatMap((consumer) =>
     isMap(consumer) ? Object.values(consumer) : [],
   );
-  const hosts = Object.assign({}, ...[getHosts(news["source"]), ...consumers].map(selectKnownHosts)) as Hosts;
-  const source = hasUnknownValue(news["source"])
+  const hosts = Object.assign({}, ...[getHosts(news.source), ...consumers].map(selectKnownHosts)) as Hosts;
+  const source = hasUnknownValue(news.source)
     ? undefined
-    : existingEnsembleSchema.safeParse(news["source"]).data;
+    : existingEnsembleSchema.safeParse(news.source).data;
   const problems = await checkKnownHosts(hosts);
   // The source of an existing migration may have been stopped by it.
   if (problems.length === 0 && source && Object.keys(olds).length === 0)
@@ -141,24 +137,24 @@ export async function checkMigrationHosts(olds: Properties, news: Properties): P
 
 /** Names the irreversible or disruptive operation that `up` may run. A new migration starts on its source. */
 async function findDueCutover(
-  olds: Properties,
-  news: Properties,
+  olds: UncheckedMigration,
+  news: UncheckedMigration,
   siblings: readonly string[],
 ): Promise<string | undefined> {
   const { active = "target", finalized = false } = news;
   if (hasUnknownValue([active, finalized])) return "a move in either direction";
-  if (finalized === true) return olds["finalized"] === true ? undefined : "finalizing";
+  if (finalized === true) return olds.finalized === true ? undefined : "finalizing";
   const move = active === "target" ? "a migration" : "a rollback";
   const isNew = Object.keys(olds).length === 0;
-  const side = isNew || olds["active"] === "source" ? "source" : "target";
+  const side = isNew || olds.active === "source" ? "source" : "target";
   if (active !== side) return move;
   // Pulumi's state is stale after a killed move, and says nothing after it was lost.
-  const filled = fillUnknownValues(news, olds) as Properties;
-  const sourceHosts = selectKnownHosts(getHosts(filled["source"]));
+  const filled = fillUnknownValues(news, olds) as UncheckedMigration;
+  const sourceHosts = selectKnownHosts(getHosts(filled.source));
   if (isNew && Object.keys(sourceHosts).length === 0) return "a possible rollback";
   const found = await findMigrationsOnKnownHosts({
     ...sourceHosts,
-    ...selectKnownHosts(getHosts(filled["target"])),
+    ...selectKnownHosts(getHosts(filled.target)),
   });
   const open = selectOwnJournals(found, [olds, filled], siblings).filter(({ history }) => !history.finalized);
   const isSettled = open.every(({ history }) => history.isSettledOn(side));
@@ -171,7 +167,7 @@ async function findDueCutover(
  */
 function selectOwnJournals(
   found: readonly FoundMigration[],
-  versions: readonly Properties[],
+  versions: readonly UncheckedMigration[],
   siblings: readonly string[],
 ): FoundMigration[] {
   const ids = versions.flatMap((properties) => {
@@ -200,9 +196,7 @@ function describeUnknownInputs(news: Properties): string {
     ...(paths.length > 0
       ? [`values that are not known yet: ${formatTruncatedList(paths, MAX_LISTED_PATHS)}`]
       : []),
-    ...(hasUnknownValue(news[PREPARED_BY_PROPERTY])
-      ? ["the target's hosts, which other resources have yet to prepare"]
-      : []),
+    ...(awaitsPreparation(news) ? ["the target's hosts, which other resources have yet to prepare"] : []),
   ].join(", and on ");
 }
 
@@ -217,6 +211,10 @@ function checkLoginsOfUnknownHosts(value: unknown, path: readonly string[] = [])
   return checkConnection({ ...connection, host: "HOST" }, path.join(".")).filter(({ where }) =>
     Object.keys(connection).some((key) => key !== "proxy" && where.endsWith(`.connection.${key}`)),
   );
+}
+
+function awaitsPreparation(news: Properties): boolean {
+  return hasUnknownValue(parseState(commonStateSchema, news).preparedBy);
 }
 
 function getHosts(ensemble: unknown): unknown {

@@ -602,8 +602,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a failed change of the target blocks the rollback",
     file: "core/resources/ensemble.ts",
-    text: "getKnownInstallation(olds).wasInstalled === true &&",
-    instead: 'olds["incomplete"] !== true &&',
+    text: "wasInstalled(old) &&",
+    instead: "!old.incomplete &&",
     caughtBy: "test/unit/resources/ensemble.test.ts",
     title: "a rollback postpones",
   },

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ensembleLifecycle } from "../../../core/resources/ensemble";
-import { SCHEMA_VERSION } from "../../../core/resources/lifecycle";
+import { extractArguments, SCHEMA_VERSION } from "../../../core/resources/lifecycle";
 import { migrationLifecycle } from "../../../core/resources/migration";
 import { monitoringLifecycle } from "../../../core/resources/monitoring";
 import { repointLifecycle } from "../../../core/resources/repoint";
@@ -40,4 +40,17 @@ describe.each(
       await expect(resource.delete("id", state)).rejects.toMatchObject(refusal);
     },
   );
+});
+
+test("a flag of another type is refused, and not taken for an absent one", async () => {
+  await expect(ensembleLifecycle.update("id", { neverRan: "true" }, {})).rejects.toMatchObject({
+    code: "stored-format-unsupported",
+    message: expect.stringContaining("neverRan"),
+  });
+});
+
+test("no property that 0.5.0 has stored beside the arguments is taken for an argument", () => {
+  const stored = `__provider __defaults selfUrn instance schemaVersion plan planPage rollbackPlan timeline drift incomplete neverRan
+    lostHosts unsettled connectString servers activeSide standsAlone keepsConsumers writePauseSeconds report changed`;
+  expect(extractArguments(Object.fromEntries(stored.split(/\s+/).map((name) => [name, true])))).toEqual({});
 });

@@ -1,0 +1,126 @@
+/**
+ * What each resource keeps in Pulumi's state besides the user's arguments. The names are stored, so renaming one needs a new
+ * `SCHEMA_VERSION`. `check` gets only inputs, and the other methods get the stored outputs, which include the inputs.
+ */
+import { z } from "zod";
+import { isMap } from "../arguments/schema-lookup";
+import { Refusal, type Problem } from "../engine/errors";
+import { unsupportedFormatProblem } from "../engine/unsupported-format";
+import type { Hosts } from "../host/contract";
+
+/** Absent unless it is set. */
+const flagSchema = z.boolean().optional();
+/** Shown to the user and carried over, but never interpreted. */
+const shownSchema = z.unknown().optional();
+
+export const commonStateSchema = z.object({
+  /** Pulumi's own: the serialized provider, and the names of the inputs that have got a default. */
+  __provider: shownSchema,
+  __defaults: shownSchema,
+  /** The resource's URN, which Pulumi does not tell a dynamic provider. */
+  selfUrn: z.string().optional(),
+  /** Output: tells the resource from its replacement, which has the same URN. See `session/owner.ts`. */
+  instance: z.string().optional(),
+  /** Output: the `SCHEMA_VERSION` of the release that wrote the state. */
+  schemaVersion: z.number().optional(),
+  /** Added by `check`: fingerprints of the reviewed plan, which `pulumi up --plan` compares. */
+  plan: shownSchema,
+  /** Output: what `destroy` would do. */
+  rollbackPlan: shownSchema,
+  /** Output: the phases of the last operation, with their durations. */
+  timeline: shownSchema,
+
+  // `check` removes the following inputs, so that they reach neither the state nor a saved plan.
+
+  /** Set in a preview. `up` checks the same arguments again without it. */
+  reviewing: flagSchema,
+  /**
+   * Unknown in a preview while the target's hosts may not be ready. An ensemble has it if other resources provide or prepare
+   * its hosts, with the ids of those in `dependsOn`. Its dependents get it as unknown if the ensemble could not be checked.
+   */
+  preparedBy: z.unknown().optional(),
+  /**
+   * Carries the problems of an ensemble's installation to its migration, in a preview. Pulumi stops at the first `check` that
+   * fails, so the migration reports them together with its own. An ensemble may defer them if it gets an empty list.
+   */
+  installProblems: z.custom<readonly Problem[]>(Array.isArray).optional(),
+  /** The ids of the program's earlier migrations, which `refuseOverlaps` gives to the `check` of one with unknown inputs. */
+  siblings: z.array(z.string()).readonly().optional(),
+});
+
+export const ensembleStateSchema = commonStateSchema.extend({
+  /**
+   * Input: the `active` of the migration to this ensemble, or absent if there is none. It is `unknown` if a preview does not
+   * know it yet, or if it is invalid, which the migration reports.
+   */
+  activeSide: z.enum(["source", "target", "unknown"]).optional().catch("unknown"),
+  /** Input: that migration has `finalized: true`. */
+  finalizes: flagSchema,
+  /** Input: `consumers` are only checked, because the migration still repoints them. */
+  keepsConsumers: flagSchema,
+  /** Input: the stack has no source, so Pulumi will delete any migration that its state has. */
+  standsAlone: flagSchema,
+  /** Added by `check`: the arguments are unchanged, but the journal shows unfinished work. */
+  unsettled: flagSchema,
+  /** Output: the first installation has failed, so every argument may still change, and it may be uninstalled. */
+  neverRan: flagSchema,
+  /** Output: the last update has failed, or was postponed. */
+  incomplete: flagSchema,
+  /** Output: the former members that could not be disabled, with their logins, by address. */
+  lostHosts: z.custom<Hosts>(isMap).optional(),
+  /** Output: how the hosts differed from the arguments at the last refresh. */
+  drift: z.array(z.string()).optional(),
+  /** Outputs: the servers as a connect string, and by name with their ids. */
+  connectString: shownSchema,
+  servers: shownSchema,
+});
+
+export const migrationStateSchema = commonStateSchema.extend({
+  /** Added by `check`: the path of the plan's HTML page. */
+  planPage: shownSchema,
+  /** Output: the side that has the data. */
+  activeSide: shownSchema,
+  /** Output: the path of the last move's report. */
+  report: shownSchema,
+});
+
+export const repointStateSchema = commonStateSchema.extend({
+  /** Output: the last repointing has failed, and may have changed some hosts. */
+  incomplete: flagSchema,
+  /** Output: how the consumer's files differed from the last repointing, at the last refresh. */
+  drift: shownSchema,
+  /** Output: for how long the consumer could not write. */
+  writePauseSeconds: shownSchema,
+  /** Output: the path of the last move's report. */
+  report: shownSchema,
+});
+
+const monitoringStateSchema = commonStateSchema.extend({
+  /** Output: the files that the last update has changed. */
+  changed: shownSchema,
+});
+
+const STATE_SCHEMAS = [ensembleStateSchema, migrationStateSchema, repointStateSchema, monitoringStateSchema];
+
+/** The properties that a method may add to a resource's inputs or outputs. */
+export type StateChanges = Partial<z.output<(typeof STATE_SCHEMAS)[number]>>;
+
+/** Every other property is an argument. */
+export const NON_ARGUMENT_PROPERTIES: ReadonlySet<string> = new Set(
+  STATE_SCHEMAS.flatMap(({ shape }) => Object.keys(shape)),
+);
+
+/** @throws Refusal if a property has another type than this release writes, so that it is never mistaken for an absent one */
+export function parseState<T extends z.ZodObject>(schema: T, properties: object): z.output<T> {
+  // Some of Pulumi's SDKs send null for an absent value.
+  const present = Object.entries(properties).filter(([, value]) => value !== null);
+  const { success, data, error } = schema.safeParse(Object.fromEntries(present));
+  if (success) return data;
+  const names = [...new Set(error.issues.map(({ path }) => String(path[0])))].join(", ");
+  const problem = {
+    where: "the stack's state",
+    found: `an unexpected type of ${names}`,
+    expected: "this release's types",
+  };
+  throw new Refusal([unsupportedFormatProblem(problem)]);
+}
