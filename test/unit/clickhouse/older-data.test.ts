@@ -1,4 +1,8 @@
-import { checkPartNamesUnused, selectUnattached } from "../../../core/consumers/clickhouse/older-data/parts";
+import {
+  checkPartNamesUnused,
+  planShares,
+  selectUnattached,
+} from "../../../core/consumers/clickhouse/older-data/parts";
 import { olderDataProcedure } from "../../../core/consumers/clickhouse/older-data/steps";
 import { HostUnreachable } from "../../../core/engine/errors";
 import type { Host } from "../../../core/host/contract";
@@ -28,6 +32,24 @@ test.each([
   const share = { isFirst: true, parts: ["all_3_5_2"], rows: 3, ...others };
 
   expect(selectUnattached(share, new Set(detached.split(" ")))).toEqual(expected);
+});
+
+test("an outdated part that is still being loaded is not taken for the part that has replaced it", async () => {
+  let isLoaded = false;
+  const answer = (sql: string) => {
+    isLoaded ||= sql === "SYSTEM WAIT LOADING PARTS `db`.`events`";
+    if (!sql.startsWith("SELECT name, partition_id")) return "";
+    if (!sql.includes("NOT active")) return "all_3_3_0_7\tall\t3\t3\t1\tmutated\n";
+    return isLoaded ? "all_3_3_0\tall\t3\t3\t1\toriginal\n" : "";
+  };
+  const host = { name: "ck1", address: "10.0.0.31", dial: async () => createSqlHttpStream(answer) };
+  const server = { host: host as unknown as Host, port: 8123, user: "default" };
+  const replica = { server, database: "db", table: "events", root: "", path: "/events", replica: "ck1" };
+
+  const { shares = [] } = await planShares([replica]);
+
+  // The restore has attached the mutated part, and left its predecessor detached.
+  expect(shares.map((share) => selectUnattached(share, new Set(["all_3_3_0"])))).toEqual([[]]);
 });
 
 test.each([

@@ -110,6 +110,7 @@ async function checkGrants(replicas: readonly Replica[]): Promise<Problem[]> {
       `DETACH TABLE ${table}`,
       `SYSTEM DROP REPLICA 'none' FROM TABLE ${table}`,
       `ATTACH TABLE ${table}`,
+      `SYSTEM WAIT LOADING PARTS ${table}`,
       `SYSTEM RESTORE REPLICA ${table}`,
       `ALTER TABLE ${table} ATTACH PART 'none'`,
       `ALTER TABLE ${table} DROP DETACHED PART 'none'`,
@@ -174,7 +175,7 @@ const grantsMissingProblem = defineProblem(
     where: host.name,
     found: `that ${user} may not rebuild the tables: ${reason}`,
     expected: EXPECTED,
-    fix: `Run GRANT SELECT, INSERT, CREATE TABLE, DROP TABLE, ALTER DELETE, SYSTEM DROP REPLICA, SYSTEM RESTORE REPLICA, SYSTEM SYNC REPLICA, SYSTEM REPLICATION QUEUES ON *.* TO ${user}, or name another query.user.`,
+    fix: `Run GRANT SELECT, INSERT, CREATE TABLE, DROP TABLE, ALTER DELETE, SYSTEM DROP REPLICA, SYSTEM RESTORE REPLICA, SYSTEM SYNC REPLICA, SYSTEM REPLICATION QUEUES, SYSTEM WAIT LOADING PARTS ON *.* TO ${user}, or name another query.user.`,
   }),
 );
 

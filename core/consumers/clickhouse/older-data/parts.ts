@@ -11,7 +11,14 @@ import { groupBy } from "../../../engine/group-by";
 import { query, quoteSqlString } from "../query";
 import { canReattachDuplicates, readVersion } from "../version";
 import { findSupersedingPart } from "./part-order";
-import { formatTable, matchTable, type Replica, type Share } from "./tables";
+import {
+  formatTable,
+  matchTable,
+  quoteTable,
+  STATEMENT_TIMEOUT_MS,
+  type Replica,
+  type Share,
+} from "./tables";
 
 export interface Part {
   readonly name: string;
@@ -49,6 +56,9 @@ export async function planShares(
   const obstacle = await findAttachObstacle(contributions);
   if (obstacle !== undefined) return { obstacle };
   const toShare = async ({ replica, isFirst, parts }: Contribution): Promise<Share> => {
+    // Outdated parts load in the background after an ATTACH. One that is not listed would pass for the part that has
+    // replaced it (`selectUnattached`), and its rows would be attached a second time.
+    await query(replica.server, `SYSTEM WAIT LOADING PARTS ${quoteTable(replica)}`, STATEMENT_TIMEOUT_MS);
     const detached = await listDetachedParts(replica);
     const outdated = (await readParts(replica, "NOT active")).filter(({ name }) => !detached.has(name));
     return {
