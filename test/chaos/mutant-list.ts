@@ -200,11 +200,11 @@ const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the preview of an undo ignores lost data",
-    file: "core/migration/operations/expected-failures.ts",
-    text: "restartsOnOlderData ? [] : findLostData(context, run)",
-    instead: "restartsOnOlderData || run.begunSteps.length >= 0 ? [] : findLostData(context, run)",
-    caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
-    title: "the preview missed that an undo would be refused",
+    file: "core/migration/operations/preview.ts",
+    text: "const notes = await warnOfFailure(context, () => listUndoOffers(context));",
+    instead: "const notes: Row[] = [];",
+    caughtBy: "test/unit/model/older-data.test.ts",
+    title: "keeps the servers disabled until the undo",
   },
   {
     name: "every consumer needs a stopped target",

@@ -12,8 +12,6 @@ import { readFence } from "../../zookeeper/server/fence/fence";
 export interface FaultScope {
   /** The hosts that connect to the ensemble, each with the port that it uses. @default none */
   readonly clients?: readonly Endpoint<Host>[];
-  /** Whether the work leaves out the servers whose hosts are unreachable. @default false */
-  readonly skipsUnreachable?: boolean;
   /** The servers that the work restarts because they hang. @default none */
   readonly restarted?: readonly string[];
 }
@@ -21,10 +19,10 @@ export interface FaultScope {
 /** @returns one phrase for each kind of fault, such as `no connection from zk1 to zk2` */
 export async function listHostFaults(
   ensemble: Ensemble,
-  { clients = [], skipsUnreachable = false, restarted = [] }: FaultScope = {},
+  { clients = [], restarted = [] }: FaultScope = {},
 ): Promise<string[]> {
   const reachable = await findReachable([...ensemble.servers, ...clients].map(({ host }) => host));
-  const needed = [...(skipsUnreachable ? [] : ensemble.servers), ...clients].map(({ host }) => host.name);
+  const needed = [...ensemble.servers, ...clients].map(({ host }) => host.name);
   const unreachable = [...new Set(needed)].filter((name) => !reachable.has(name));
   const reached = ensemble.selectServers(listServerNames(ensemble).filter((name) => reachable.has(name)));
   const [silent, links] = await Promise.all([listHungServers(reached), listBrokenLinks(reached, clients)]);

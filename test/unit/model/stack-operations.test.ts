@@ -361,3 +361,14 @@ describe("up --replace", () => {
     expect(stack.state).toBe("finalized");
   });
 });
+
+test("the preview of an undo lists the faults of both ensembles in one warning", async () => {
+  const stack = await simulate(parseSequence(`${MIGRATED}; up active=source @ intent tail#1 @ kill`));
+  const listWarnings = async () => {
+    const { preview } = await stack.perform(parseCommand("preview active=target"));
+    return preview!.output["data"]!.match(/may fail while these faults last.*/g) ?? [];
+  };
+  expect(await listWarnings()).toEqual([]);
+  await stack.perform(parseCommand("cut-ssh zk-old1 zk-new3"));
+  expect(await listWarnings()).toEqual([expect.stringMatching(/no login to zk-old1.*zk-new3/)]);
+});

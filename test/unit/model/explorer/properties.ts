@@ -3,7 +3,7 @@
  * last one. docs/internals/fault-testing.md lists every exemption.
  */
 import { getOppositeSide } from "../../../../core/engine/advice";
-import { getLeader, getMachines, getMembers, isServer, isServing, SIDES, type Machine } from "../cluster";
+import { getLeader, getMembers, isServing, SIDES, type Machine } from "../cluster";
 import type { Configuration } from "./configuration";
 import { listErrorCodes, type CommandResult } from "./driver";
 import { hasFault } from "./events";
@@ -18,6 +18,8 @@ export interface Step extends CommandResult {
   readonly command: Command;
   /** Whether some host had a fault, or no ensemble served, when the command began. */
   readonly hadFault: boolean;
+  /** Whether some host had a fault, a majority had lost its data, or a server was enabled by hand. */
+  readonly hadHostFault: boolean;
 }
 
 type Finding = Omit<Violation, "property"> | undefined;
@@ -71,7 +73,7 @@ function checkReturnedQuorumStopped({ driver, command, outcome, hadFault }: Step
     : undefined;
 }
 
-function checkPreview({ driver, command, configuration, preview, outcome, hadFault }: Step): Finding {
+function checkPreview({ driver, command, preview, outcome, hadFault, hadHostFault }: Step): Finding {
   if (!preview || command.interruption) return undefined;
   const shown = Object.values(preview.output).join();
   if (shown.includes("while these faults last") && !hadFault)
@@ -91,21 +93,10 @@ function checkPreview({ driver, command, configuration, preview, outcome, hadFau
     return {
       summary: `up${command.args.some((arg) => arg.startsWith("--replace")) ? " --replace" : ""} stops or starts servers for "${unannounced}", whose preview showed nothing to do`,
     };
-  // Only an attempt shows that a server cannot start, and the model reports a full disk only to an installation.
-  const hasHiddenFault = getMachines(driver.cluster)
-    .filter((machine) => machine.isDiskFull || (isServer(machine) && machine.isBroken))
-    .some(
-      ({ name }) =>
-        outcome.error.includes(configuration.members[name] ?? name) ||
-        outcome.error.includes("No space left"),
-    );
   const wasWarned =
-    /is expected to fail|while these faults last|the move will be refused|is planned once that is done/.test(
-      shown,
-    ) ||
-    (shown.includes("fails its final verification") && outcome.error.includes("[outcome-not-verified]")) ||
-    (shown.includes("the target cannot journal") && outcome.error.includes("[journal-not-on-target]"));
-  if (outcome.end !== "failed" || hasHiddenFault || wasWarned) return undefined;
+    /is expected to fail|the move will be refused|is planned once that is done/.test(shown) ||
+    (shown.includes("fails its final verification") && outcome.error.includes("[outcome-not-verified]"));
+  if (outcome.end !== "failed" || hadHostFault || wasWarned) return undefined;
   return {
     summary: `up fails after a green preview ${summarizeError(outcome.error)}`,
     details: outcome.error,

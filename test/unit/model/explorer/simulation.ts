@@ -142,6 +142,10 @@ export class Simulation {
     const { driver, configuration, state, options } = this;
     const sideBefore = driver.ledger.side;
     const operations = listStackOperations(planned, configuration);
+    const hadHostFault =
+      getMachines(driver.cluster).some(hasFault) ||
+      driver.ledger.hasLostMajority ||
+      driver.cluster.servers.some(({ isEnabledByHand }) => isEnabledByHand);
     const hadFault = getMachines(driver.cluster).some(hasFault) || !driver.ledger.isWritable;
     const result = await performCommand(driver, planned, { configuration, interrupt });
     const command = { ...planned, interruption: getInterruption?.() };
@@ -169,7 +173,7 @@ export class Simulation {
     for (const [property, check] of this.hasEnded ? [] : CHECKS) {
       if (property !== (options.property ?? property)) continue;
       if (!isPromised(property, this.isRecovering ? this.commands : [...this.commands, command])) continue;
-      const finding = await check({ ...result, driver, command, hadFault });
+      const finding = await check({ ...result, driver, command, hadFault, hadHostFault });
       this.report(finding && { property, ...finding });
     }
     return result;
