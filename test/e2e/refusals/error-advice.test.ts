@@ -218,6 +218,7 @@ test("if most target hosts die after a live cutover, a token accepts that loss, 
   );
 
   await killOrStartTargetMajority("start");
+  await Promise.all(LOST_HOSTS.map((name) => scene.runOnHost(name, buildTargetServiceCommand("start"))));
   await waitForLabQuorum(scene.newEnsemble);
   const later = await createZnodes(scene.lab.inventory.new, "/later", 3);
   await killOrStartTargetMajority("kill");
