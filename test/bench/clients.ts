@@ -23,7 +23,7 @@ interface Report {
 }
 
 /** The kinds of client. Each exits with an error if it loses an acknowledged write or its session. */
-const CLIENTS = { steady: writeSteadily, flood: writeAtMaxRate };
+const CLIENTS = { steady: writeSteadily, flood: writeAtMaxRate, registry: registerAndLeave };
 
 /**
  * Forks a client and resolves once it has begun to write.
@@ -120,6 +120,33 @@ async function writeAtMaxRate(addresses: readonly string[]): Promise<Report> {
     clients.flatMap((client) => Array.from({ length: IN_FLIGHT_PER_SERVER }, () => insertAndClean(client))),
   );
   await Promise.all(clients.map((client) => client.close()));
+  return { acknowledged, longestGapMs: NaN, resumedAt: NaN };
+}
+
+const SERVICES = 8;
+const SESSIONS_PER_SERVICE = 10;
+
+/**
+ * Like a service registry: sessions register an ephemeral and end, as fast as the servers accept. After every tenth
+ * session, its service's znode is deleted at once, for which the relay has to wait (`miscounted-parents.ts`).
+ */
+async function registerAndLeave(addresses: readonly string[]): Promise<Report> {
+  const janitor = await connect(addresses[0] ?? "");
+  let acknowledged = 0;
+  const runServices = async (_: unknown, index: number) => {
+    for (; !isStopping; acknowledged += 2) {
+      const service = await janitor.create("/service-", null, { mode: "persistentSequential" });
+      for (let count = 0; count < SESSIONS_PER_SERVICE; count++, acknowledged += 3) {
+        const member = await connect(addresses[index % addresses.length] ?? "");
+        await member.create(`${service}/member`, PART, { mode: "ephemeral" });
+        await member.close();
+      }
+      await janitor.delete(service);
+    }
+  };
+  process.send?.("writing");
+  await Promise.all(Array.from({ length: SERVICES }, runServices));
+  await janitor.close();
   return { acknowledged, longestGapMs: NaN, resumedAt: NaN };
 }
 

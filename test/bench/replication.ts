@@ -26,8 +26,8 @@ import { SessionWriter, type SessionWriteResult } from "../lab/load/session-writ
 import { BRIDGE_ADDRESS, filterByRole, ZK_CLIENT_PORT, type HostSpec } from "../lab/layout";
 import { runOrThrow } from "../lab/shell";
 import { parseMigration } from "../unit/inputs";
-import { median } from "./measurements";
-import { benchRelayRate } from "./rate";
+import { median, parseWholeNumber } from "./measurements";
+import { benchRelayRate, type RateOptions } from "./rate";
 
 const WRITERS = 4;
 /** How many znodes each writer retains. Older znodes are deleted, so that a growing tree does not look like a leak. */
@@ -51,8 +51,10 @@ export function createReplicationCommand(): Command {
     .addOption(
       new Option("--rate <rate>", "max: compare the peak rates of source and relay instead").choices(["max"]),
     )
-    .action((options: { minutes: number; rate?: "max" }) =>
-      options.rate ? benchRelayRate() : benchReplication(options),
+    .option("--sessions", "with --rate: add sessions that come and go")
+    .option("--round-trip <ms>", "with --rate: between the operator and the hosts", parseWholeNumber, 0)
+    .action((options: { minutes: number; rate?: "max" } & RateOptions) =>
+      options.rate ? benchRelayRate(options) : benchReplication(options),
     );
 }
 
