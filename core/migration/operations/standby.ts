@@ -16,7 +16,7 @@ import { showProgress } from "../../engine/progress";
 import type { Plan } from "../../engine/step";
 import { isDivergence } from "../../zookeeper/relay/diverged";
 import { LockLost } from "../../journal/lock";
-import type { Relay } from "../../zookeeper/relay/relay";
+import { VERIFY_INTERVAL_MS, type Relay } from "../../zookeeper/relay/relay";
 import { closeServer } from "../../zookeeper/server/closed";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { listServersWithExpiryMode } from "../../zookeeper/server/expiry";
@@ -47,8 +47,6 @@ import { requireOutcomeVerified } from "./verification";
 import { prepareMigration } from "../prepare/migration";
 
 const LOG_INTERVAL_MS = 60_000;
-/** How often the logs are compared. A busy ensemble may purge a log within a minute of writing it. */
-const VERIFY_INTERVAL_MS = 10_000;
 /** The time between two attempts. It is well below the two minutes for which a 3.4 replica keeps its sessions. */
 const RETRY_DELAY_MS = 5_000;
 
@@ -249,13 +247,12 @@ async function keepReplicating(session: Session, replica: Ensemble): Promise<nev
   for (;;) {
     const before = sampleProgress(relay);
     for (let waitedMs = 0; waitedMs < LOG_INTERVAL_MS; waitedMs += VERIFY_INTERVAL_MS) {
-      const { position } = relay.progress();
       const interval = pause(VERIFY_INTERVAL_MS, undefined, { signal: runtime.ending }).catch(
         () => undefined,
       );
       await Promise.race([ended, interval]);
       session.lost.throwIfAborted();
-      if (relay.progress().position !== position) await relay.verify();
+      await relay.verifyIfDue();
     }
     for (const { message } of await restoreReplicas(session, replica)) progress.log(message);
     showProgress(progress, formatProgress(before, sampleProgress(relay)));

@@ -47,6 +47,8 @@ interface VerifyOptions {
   readonly onProgress?: (transactions: number) => void;
 }
 
+/** A busy ensemble may purge a log within a minute of writing it. */
+export const VERIFY_INTERVAL_MS = 10_000;
 const RELEASE_TIMEOUT_MS = 2_000;
 const CATCH_UP_POLL_MS = 10;
 
@@ -62,6 +64,8 @@ export class Relay {
   private readonly startZxid: bigint;
   /** Created on first use, because a relay that resumes a commit only ends the sessions. */
   private comparison: LogComparison | undefined;
+  /** The relay's position at the last comparison, and its time on the clock of `performance.now()`. */
+  private lastVerified: { readonly position: bigint; readonly at: number };
   private hasExpiring = false;
   /** Whether replication is paused while the destination restarts with container and TTL expiry turned off. */
   isSuspendingExpiry = false;
@@ -74,6 +78,7 @@ export class Relay {
   ) {
     this.lastCommitted = applier.position;
     this.startZxid = applier.zxid;
+    this.lastVerified = { position: applier.position, at: performance.now() };
     this.tailer = new LogTailer(options.from, applier.position, options.bookmark);
     this.applying = applier.run(this.end.signal);
     this.tailing = this.relayTransactions();
@@ -148,7 +153,15 @@ export class Relay {
     const from = maxZxid([atLeast, position < this.lastCommitted ? position : this.lastCommitted]);
     const verified = await this.compareLogs((comparison) => comparison.compareUpTo({ from, to }, onProgress));
     this.applier.recordVerifiedPosition(verified);
+    this.lastVerified = { position, at: performance.now() };
     return verified;
+  }
+
+  /** Call this regularly during a long wait, so that both logs are compared before a server purges them. */
+  async verifyIfDue(): Promise<void> {
+    const { position, at } = this.lastVerified;
+    const isDue = this.applier.position !== position && performance.now() >= at + VERIFY_INTERVAL_MS;
+    if (isDue && !this.isSuspendingExpiry) await this.verify();
   }
 
   /**

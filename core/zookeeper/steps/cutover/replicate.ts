@@ -84,6 +84,7 @@ async function awaitCaughtUp(
   let lastLogged = { ...relay.progress(), at: performance.now() };
   for (;;) {
     await Promise.race([failed, pause(POLL_INTERVAL_MS)]);
+    await relay.verifyIfDue();
     const now = performance.now();
     const progress = relay.progress();
     if (relay.isReady && !relay.isSuspendingExpiry && progress.behind <= CAUGHT_UP_LAG_TXNS) return;
