@@ -40,6 +40,22 @@ test("the token of a killed rollback does not cover writes that were acknowledge
   expect(repaired.driver.cluster.acknowledged).toBeGreaterThan(stack.driver.cluster.acknowledged);
 });
 
+test.each([
+  ["too-few-usable-disks", "zk-new1 zk-new2"],
+  ["rollback-without-complete-data", TARGET],
+])("the token of %s does not vouch for a quorum that is switched off later", async (code, hosts) => {
+  const stack = await simulate(parseSequence(`default; up active=target; break ${TARGET}; wipe ${hosts}`));
+  const first = await readError(stack, "up active=source");
+  expect([listErrorCodes(first).includes(code), first.includes("vouch")]).toEqual([true, false]);
+  await readError(stack, "power-off zk-new1 zk-new2");
+
+  const rollBack = (refusal: string) =>
+    readError(stack, `up active=source options.acceptLoss=${readLossTokens(refusal)[0]}`);
+  const second = await rollBack(first);
+  expect(listErrorCodes(second)).toContain(code);
+  expect(await rollBack(second)).toBe("");
+});
+
 test("a preview names the accepted loss and what the operator vouches for, and writes nothing", async () => {
   const stack = await simulate(parseSequence(MAJORITY_OFF));
   const journals = stack.driver.cluster.servers.map(readJournal);
