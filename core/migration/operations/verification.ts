@@ -17,6 +17,7 @@ import {
   type Server,
   type ServerStatus,
 } from "../../zookeeper/server/ensemble";
+import { flushSnapshots } from "../../zookeeper/server/data/flush-snapshots";
 import { readFence } from "../../zookeeper/server/fence/fence";
 import { awaitStopCommand } from "../../zookeeper/server/stop-server";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
@@ -29,7 +30,7 @@ import {
 import { areWritesMissing, checkDataIntact } from "../../zookeeper/observation/data-intact";
 import { describeBaselineLoss, findDataBaseline, offerBaselineLoss } from "../preflight/data-baseline";
 import { getRecordedEnsemble } from "../state/sides";
-import { findHighestZxid, hasLeader } from "../../zookeeper/protocol/srvr";
+import { findHighestZxid, hasLeader, isLeaderMode } from "../../zookeeper/protocol/srvr";
 import {
   createFinding,
   describeUnexpectedMode,
@@ -245,6 +246,8 @@ export async function requireServing(
     open: servers.filter(({ isOpen }) => isOpen),
     findings: [...findings, ...losses.map((loss) => toFinding("critical", loss))],
   });
+  const leader = servers.find(({ answer }) => answer?.kind === "serving" && isLeaderMode(answer.mode));
+  if (leader) await ifReachable(flushSnapshots(ensemble.server(leader.name)));
 }
 
 function reportFindings(

@@ -13,6 +13,7 @@ import {
   createAlwaysApplyObserver,
   type StepContextFor,
 } from "../definition/define-step";
+import { flushSnapshots } from "../../server/data/flush-snapshots";
 import type { Ensemble } from "../../server/ensemble";
 import { probeWrite } from "../../server/probe";
 import { seed } from "../seed/seed";
@@ -73,6 +74,9 @@ export const verifyTree = defineEnsembleStep({
       if (!(error instanceof Refusal) || !(await hasClientWrites(context, expected))) throw error;
       return compareTrees(context, { ...expected, hasChanged: true });
     });
+    await Promise.all(
+      ensemble.selectServers(servers).servers.map((server) => flushSnapshots(server, result(seed).name)),
+    );
     const compared = { servers, trees, ...expected };
     if (context.params.isReplicating)
       return { ...compared, probe: "no test write, since the servers replicate" };
