@@ -28,7 +28,7 @@ export async function checkTreeMigration(migration: ObservedMigration): Promise<
   const target: AclSubject = {
     name: "target",
     isExempt: () => isExemptByArguments(args.target, namespace),
-    acceptsEntry: async ({ scheme }) => hasAuthProvider(args.target, scheme),
+    acceptsEntry: async ({ scheme }) => scheme === "ip" || hasAuthProvider(args.target, scheme),
   };
   const obstacles = await listAclObstacles(namespace, survey, [toAclSubject(namespace), target]);
   return [

@@ -1,6 +1,7 @@
 /** The errors that report that the destination has diverged from the ensemble that it replicates. */
 import { MigrationError, Refusal } from "../../engine/errors";
 import { advise, SAME_COMMAND } from "../../engine/remedy";
+import { Code } from "../protocol/client/errors";
 import { formatZxid } from "../protocol/files/file-name";
 import { findTxnErrorCode, listTxnChanges, type Txn } from "../protocol/files/txn";
 import { getTxnTypeName } from "../protocol/files/txn-types";
@@ -8,7 +9,11 @@ import { RELAYED_TXN_LOCATION } from "../protocol/transaction";
 
 /** A request that had succeeded on the old ensemble failed on the destination. */
 export function failedRequestError(txn: Txn, code: number): Refusal {
-  return divergedError(`${describeTxn(txn)} failed there with code ${code}.`);
+  const cause =
+    code === Code.invalidAcl
+      ? " Its servers reject that ACL: they lack the scheme's provider, or run 3.4, which allows no mask in an ip entry. The strategy snapshot copies such ACLs."
+      : "";
+  return divergedError(`${describeTxn(txn)} failed there with code ${code}.${cause}`);
 }
 
 /** The destination's log shows that a relayed request has failed. */

@@ -15,7 +15,7 @@ export interface AclSubject {
   readonly name: string;
   /** Whether it ignores ACLs for our sessions, because of `skipACL` or a superuser's login. */
   isExempt(): Promise<boolean>;
-  /** Whether it has a provider for the entry's scheme. */
+  /** Whether it has a provider that accepts the entry. */
   acceptsEntry(entry: Acl): Promise<boolean>;
 }
 

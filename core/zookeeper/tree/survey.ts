@@ -28,12 +28,11 @@ export interface TreeSurvey {
   readonly masked: readonly string[];
   /** The first 20 znodes whose ACL denies any permission to these identities. */
   readonly restricted: readonly string[];
-  /** The first ACL entry of each scheme that a server may lack, such as `sasl`. */
+  /** The first ACL entry of each scheme that a server may reject, such as `sasl`, or `ip` with a mask before 3.5. */
   readonly optionalSchemes: readonly { readonly path: string; readonly entry: Acl }[];
 }
 
 const MAX_EXAMPLES = 20;
-const BUILT_IN_SCHEMES: ReadonlySet<string> = new Set(["world", "digest", "ip"]);
 
 /**
  * Counts the znodes below the roots, and finds masked and restricted ACLs. Roots that do not exist count as empty. Also throws the
@@ -127,7 +126,11 @@ class Survey implements TreeVisitor<Directory> {
     if (isRestricted(acl, this.identities) && this.restricted.length < MAX_EXAMPLES)
       this.restricted.push(path);
     for (const entry of acl)
-      if (!BUILT_IN_SCHEMES.has(entry.scheme) && !this.schemes.has(entry.scheme))
+      if (!isAlwaysValid(entry) && !this.schemes.has(entry.scheme))
         this.schemes.set(entry.scheme, { path, entry });
   }
+}
+
+function isAlwaysValid({ scheme, id }: Acl): boolean {
+  return scheme === "world" || scheme === "digest" || (scheme === "ip" && !id.includes("/"));
 }
