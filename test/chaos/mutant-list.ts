@@ -965,8 +965,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a move is undone although a quorum may still run",
     file: "core/zookeeper/steps/undo/undo-guard.ts",
-    text: "possiblyRunning.length >= quorum",
-    instead: "possiblyRunning.length > quorum",
+    text: "servers.length - stopped.length >= quorum",
+    instead: "servers.length - stopped.length > quorum",
     caughtBy: "test/unit/zookeeper/steps/undo-guard.test.ts",
   },
   {
