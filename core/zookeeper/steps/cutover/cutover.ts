@@ -118,6 +118,14 @@ interface AttemptOptions extends Pick<PreparedAttempt, "fence" | "relay"> {
 /** Does everything that can be done while `from` serves, and makes sure that the destination commits. */
 async function prepareAttempt(options: AttemptOptions): Promise<PreparedAttempt> {
   const { fence, relay, to, abortedMs } = options;
+  const requireCommits = () =>
+    new Deadline(READY_TIMEOUT_MS).race(relay.confirmCommitted(), () =>
+      createNotReadyError(`the ${to.side} (${formatServers(to)}) commits no transactions`, abortedMs),
+    );
+  await requireCommits();
+  // The logs are compared twice, so that the pause is left with only what clients write during the second, short pass.
+  await relay.verify();
+
   const patience = { graceMs: STRAGGLER_TIMEOUT_MS.serving };
   const warmUpAndLocate = async (server: Server) => {
     await server.host.warmUp();
@@ -130,13 +138,6 @@ async function prepareAttempt(options: AttemptOptions): Promise<PreparedAttempt>
   const tails = new Map(fence.requireEnough("readable", located));
   await requireLimitWithinReach(options);
 
-  const requireCommits = () =>
-    new Deadline(READY_TIMEOUT_MS).race(relay.confirmCommitted(), () =>
-      createNotReadyError(`the ${to.side} (${formatServers(to)}) commits no transactions`, abortedMs),
-    );
-  await requireCommits();
-  // The logs are compared twice, so that the pause is left with only what clients write during the second, short pass.
-  await relay.verify();
   const checkpoint = await relay.catchUp(new Deadline(READY_TIMEOUT_MS));
   if (!checkpoint)
     throw createNotReadyError(
