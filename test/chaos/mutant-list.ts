@@ -930,8 +930,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "the bodies of a transaction and its echo are not compared",
     file: "core/zookeeper/relay/txn-applier.ts",
-    text: " || !replayed.body.equals(txn.body)",
-    instead: "",
+    text: "compareTxns(txn, replayed)",
+    instead: "compareTxns(txn, txn)",
     caughtBy: "test/unit/zookeeper/relay/relay.test.ts",
   },
   {
