@@ -3,8 +3,10 @@ import {
   compareTrees,
   copyTree,
   createNamespace,
+  listAclObstacles,
   removeTree,
   surveyTree,
+  toAclSubject,
   type Namespace,
 } from "../../core/zookeeper/tree";
 import type { CopyOptions } from "../../core/zookeeper/tree/options";
@@ -238,6 +240,16 @@ describe("ACLs", () => {
     });
     expect(await compareSubtrees(["/open"])).toMatchObject({ equal: true });
     expect((await target.getACL("/open")).acl).toEqual(READ_ONLY);
+  });
+
+  test("with a masked ip entry are refused for 3.4", async () => {
+    await target.create("/subnet", null, {
+      acl: [...OPEN_ACL, { perms: 1, scheme: "ip", id: "192.0.2.0/24" }],
+    });
+    const [from, to] = [createTestNamespace(next), createTestNamespace(old)];
+    const survey = await surveyTree(from, ["/subnet"]);
+    const obstacles = await listAclObstacles(from, survey, [from, to].map(toAclSubject));
+    expect(obstacles.map(({ code }) => code)).toEqual(["tree-acl-scheme-unknown"]);
   });
 
   test("that deny access stop the copy with the path, and without the secret", async () => {

@@ -11,7 +11,8 @@ import { Random } from "./random";
 export interface Features {
   /** Containers and create2, which need 3.5. */
   readonly containers: boolean;
-  readonly x509Acls: boolean;
+  /** x509 entries, and ip entries with a mask, which 3.4 rejects. */
+  readonly newerAcls: boolean;
   readonly ttls: boolean;
   /** Whether a multi may fail after it has created a znode. 3.4.5 then miscounts children (ZOOKEEPER-1624). */
   readonly lateMultiFailures: boolean;
@@ -263,9 +264,9 @@ class RequestGenerator {
       [2, () => ["auth", ""]],
       [3, () => ["digest", toDigestId(random.pick(["alice:secret", "bob:secret", "用户:secret"]))]],
       [2, () => ["digest", `user${random.below(500)}:unknown`]],
-      [2, () => ["ip", random.pick(["127.0.0.1", "192.0.2.0/24"])]],
+      [2, () => ["ip", random.pick(["127.0.0.1", this.features.newerAcls ? "192.0.2.0/24" : "192.0.2.1"])]],
       [2, () => ["sasl", "app@EXAMPLE.COM"]],
-      [this.features.x509Acls ? 2 : 0, () => ["x509", "CN=app,O=example"]],
+      [this.features.newerAcls ? 2 : 0, () => ["x509", "CN=app,O=example"]],
     ]);
     return { perms: random.pick([ALL, ALL, 1, random.below(ALL + 1)]), scheme, id };
   }

@@ -110,8 +110,8 @@ function chooseSides({ seed, source, target, burst }: RunOptions): [Side, Side] 
     charset,
     burst,
     containers: gte(version, "3.5.0"),
-    // The preview refuses a scheme that the other side lacks.
-    x509Acls: gte(source, "3.5.0"),
+    // Neither a live nor a tree move can write an ACL that the other side rejects.
+    newerAcls: gte(source, "3.5.0"),
     ttls: gte(version, "3.5.4") && hasUsualSessionIds,
     lateMultiFailures: gte(version, "3.4.6") || seed % 2 === 0,
   });

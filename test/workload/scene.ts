@@ -141,7 +141,7 @@ interface JvmOptions {
   readonly voters?: number;
 }
 
-export function listJvmOptions({ charset, x509Acls, ttls }: Side, { expires }: JvmOptions): string[] {
+export function listJvmOptions({ charset, newerAcls, ttls }: Side, { expires }: JvmOptions): string[] {
   return [
     "-Xmx256m",
     `-Dfile.encoding=${charset}`,
@@ -149,7 +149,7 @@ export function listJvmOptions({ charset, x509Acls, ttls }: Side, { expires }: J
     "-Dzookeeper.snapCount=10000",
     `-Dzookeeper.DigestAuthenticationProvider.superDigest=${toDigestId(SUPERUSER)}`,
     `-Dzookeeper.authProvider.1=${AUTH_PACKAGE}.SASLAuthenticationProvider`,
-    ...(x509Acls ? [`-Dzookeeper.authProvider.2=${AUTH_PACKAGE}.X509AuthenticationProvider`] : []),
+    ...(newerAcls ? [`-Dzookeeper.authProvider.2=${AUTH_PACKAGE}.X509AuthenticationProvider`] : []),
     `-Dzookeeper.extendedTypesEnabled=${ttls}`,
     `-Dznode.container.checkIntervalMs=${expires ? 200 : 2 ** 31 - 1}`,
   ];

@@ -38,7 +38,7 @@ export function unknownSchemeError(
   return new TreeAclError({
     ...UNKNOWN_SCHEME,
     where: `${namespace.name}: ${toServerPath(namespace, path)}`,
-    message: `its ACL has the scheme ${scheme}, for which ${side} has no provider.`,
+    message: `its ACL has an entry of the scheme ${scheme} that ${side} rejects.`,
   });
 }
 
