@@ -11,11 +11,13 @@ const OFFER =
   /(The (?:source|target) would continue (?:(?!would continue).)*?) To accept this: pulumi config set --path (\S+) (?:\w+,)*(\w{8})/g;
 
 export function listLossOffers(printed: string | undefined = ""): LossOffer[] {
-  return [...printed.replace(/\s+/g, " ").matchAll(OFFER)].map(([, description, setting, token]) => ({
-    setting: setting as LossOffer["setting"],
-    token: token!,
-    description: description!,
-  }));
+  return [...printed.replace(/\s+/g, " ").matchAll(OFFER)].map(
+    ([, description = "", setting, token = ""]) => ({
+      setting: setting as LossOffer["setting"],
+      token,
+      description,
+    }),
+  );
 }
 
 /** @throws if no token was printed */

@@ -44,7 +44,7 @@ export function buildRecoveryOptions(args: MigrationArgs, to: ActiveSide): MoveR
   return { args, to, destinationHosts: listSideHosts(args, to) };
 }
 
-export function listSideHosts(args: MigrationArgs, side: ActiveSide): ReadonlySet<string> {
+function listSideHosts(args: MigrationArgs, side: ActiveSide): ReadonlySet<string> {
   return new Set(listHostNames(args[side].hosts));
 }
 
@@ -72,7 +72,7 @@ export async function withMoveRecovery(
       throw createRollbackStoppedFencedError(error);
     // The line is transient, because the error that ends the operation repeats it.
     showProgress(session.progress, `${error.text}; ${UNDO_AFTER_FAILURE_MESSAGE}`);
-    const leftOvers = await undoToleratingDestinationFailures(session, failed, destinationHosts).catch(
+    const leftOvers = await undoToleratingDestinationFailures(session, failed, { destinationHosts }).catch(
       (second: Error) => {
         if (!(second instanceof CannotUndo)) throw createUndoFailedError(error, second, to);
         throw createPastPointOfNoReturnError(
@@ -104,8 +104,10 @@ export async function withMoveRecovery(
 export async function undoToleratingDestinationFailures(
   session: Session,
   run: Run,
-  destinationHosts: ReadonlySet<string>,
-  accepted?: AcceptedLoss,
+  {
+    destinationHosts,
+    accepted,
+  }: Pick<MoveRecoveryOptions, "destinationHosts"> & { readonly accepted?: AcceptedLoss },
 ): Promise<readonly string[]> {
   try {
     await session.undoRun(run, accepted);

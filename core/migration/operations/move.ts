@@ -41,7 +41,6 @@ import { withWriteRecovery } from "./recover";
 import {
   appendUndoOffers,
   buildRecoveryOptions,
-  listSideHosts,
   withdrawUnsafeCommit,
   withMoveRecovery,
   createRollbackFailedError,
@@ -307,7 +306,7 @@ async function runMove(
   if (how.kind === "undo") {
     progress.log("nobody has used the target yet: the source continues with its own, unchanged files");
     for (const run of history.partialRepointings) await session.undoRun(run);
-    await undoToleratingDestinationFailures(session, how.run, listSideHosts(args, "target"));
+    await undoToleratingDestinationFailures(session, how.run, buildRecoveryOptions(args, "target"));
     return undefined;
   }
   const context = await repointConsumersStartedWhileFenced(session, { runtime, args, history }, to);
@@ -408,12 +407,10 @@ async function undoPendingMove(
     session.progress.log(formatFacts(older.rows));
   }
   try {
-    const leftOvers = await undoToleratingDestinationFailures(
-      session,
-      run,
-      listSideHosts(args, to),
+    const leftOvers = await undoToleratingDestinationFailures(session, run, {
+      ...buildRecoveryOptions(args, to),
       accepted,
-    );
+    });
     if (accepted?.mayServeWithoutData)
       await recordBaseline(session, from, await runtime.ensemble(from).status({ quick: true }));
     if (leftOvers.length > 0)

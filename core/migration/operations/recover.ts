@@ -159,7 +159,7 @@ async function settleInterruptedCutover(session: Session, args: MigrationArgs): 
   requirePausedConsumersDeclared(args, readHistory(await session.runs()));
   session.progress.log(`the move to the ${to} was not committed, and is undone`);
   try {
-    await undoToleratingDestinationFailures(session, run, options.destinationHosts);
+    await undoToleratingDestinationFailures(session, run, options);
     return true;
   } catch (error) {
     if (!(error instanceof CannotUndo)) throw error;

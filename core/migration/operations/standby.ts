@@ -110,11 +110,7 @@ export async function discardStandby(args: MigrationArgs, caller: Caller): Promi
     const standby = findStandbyRun(history);
     if (!standby) return caller.log(NO_STANDBY_MESSAGE);
     const { to } = standby.plan.operation;
-    await undoToleratingDestinationFailures(
-      session,
-      standby,
-      buildRecoveryOptions(args, to).destinationHosts,
-    );
+    await undoToleratingDestinationFailures(session, standby, buildRecoveryOptions(args, to));
     await requireOutcomeVerified(session, args);
     caller.log(`the standby is discarded: the ${to} no longer replicates`);
   });
@@ -202,7 +198,7 @@ async function beginStandby(session: Session, args: MigrationArgs, state: Standb
   requireAllowed(readSituation(history, toGoal(args).consumers), { operation: "start a standby" });
   if (await isChangeUnfinished(args.target)) throw new Refusal([changeUnfinishedProblem()]);
   const leftOver = history.standby ?? history.pendingMove;
-  if (leftOver) await undoToleratingDestinationFailures(session, leftOver, recovery.destinationHosts);
+  if (leftOver) await undoToleratingDestinationFailures(session, leftOver, recovery);
   await runPlanIfDue(session, args, planDeferred);
 
   const context = await readContext();

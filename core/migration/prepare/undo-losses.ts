@@ -80,7 +80,9 @@ export async function offerUndoLosses(context: MigrationContext): Promise<Advice
     .map((loss) => {
       const isFinishing = history.pendingMove?.kept === true && context.args.active !== history.active;
       const first = isFinishing ? advise`, with ${setting("active", history.active)}` : "";
-      return advise`${OR}If that cannot be repaired, the move can be undone at a loss${first}. ${runtime.consent.offer(loss)}`;
+      const isWritten = loss.kind === "discarded-writes" && loss.zxid !== undefined;
+      const stop = isWritten ? " Stop the clients first, because each write changes the token." : "";
+      return advise`${OR}If that cannot be repaired, the move can be undone at a loss${first}.${stop} ${runtime.consent.offer(loss)}`;
     });
 }
 

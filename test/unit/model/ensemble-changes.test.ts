@@ -133,7 +133,8 @@ test("the token for one empty majority does not apply to the next", async () => 
   wipeMajority();
   const refusal = await update(consenting);
   expect(refusal).toContain("[empty-majority]");
-  expect(await update({ ...THREE, acceptLoss: readLossTokens(refusal) } as State)).toBeUndefined();
+  const again = { ...THREE, acceptLoss: readLossTokens(refusal) };
+  expect(await update(again)).toBeUndefined();
   expect(cluster.servers.filter(isServing).map(countWrites)).toEqual(Array(3).fill(cluster.acknowledged));
 });
 
