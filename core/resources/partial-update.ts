@@ -51,8 +51,8 @@ function hasFlag({ argv, env }: EngineCommand, name: string, letter?: string): b
 
 const partialUpdateProblem = defineProblem("partial-update-unreviewed", (where: string) => ({
   where,
-  found: "--skip-preview together with --target or --exclude",
-  expected:
-    "an update that is known to include the repointings, because their consumers may stay paused otherwise",
+  message:
+    "with --skip-preview and --target or --exclude, it is unknown whether the update includes the " +
+    "repointings. Their consumers might stay paused.",
   fix: "Run pulumi up without --skip-preview or without those flags, or add --target-dependents to --target. In the Automation API, set targetDependents, and no exclude.",
 }));

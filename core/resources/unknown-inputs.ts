@@ -182,8 +182,7 @@ function selectOwnJournals(
 
 const cutoverUncheckedProblem = defineProblem("cutover-unchecked", (operation: string, unknown: string) => ({
   where: "active",
-  found: `${operation} that the preview cannot check, because it depends on ${unknown}`,
-  expected: "a cutover that has been checked and reviewed",
+  message: `the preview cannot check ${operation}, because it depends on ${unknown}.`,
   fix:
     'Use two updates. In a new stack, run pulumi up with active: "source", which creates the machines and installs the ' +
     'ensemble, and then with active: "target". Otherwise, first apply the other resources alone with pulumi up ' +

@@ -128,7 +128,7 @@ describe.each(Object.entries(entryPoints))("%s", (_, { program, secret }) => {
     ).toBe(true);
     await expect(
       providerReportsChanges({ ...written, drift: ["zk1: another zoo.cfg"] }, written),
-    ).rejects.toThrow("zk1: found no SSH connection");
+    ).rejects.toThrow("zk1: there is no SSH connection");
   });
 
   test("keeps the state and secrets of a failed creation, so that it can be resumed", async () => {
@@ -142,6 +142,6 @@ describe.each(Object.entries(entryPoints))("%s", (_, { program, secret }) => {
     const failed = messages.ErrorResourceInitFailed.deserializeBinary(detail!.getValue_asU8());
     const kept = failed.getProperties()?.toJavaScript() as Properties;
     expect(kept).toMatchObject({ hosts, incomplete: true });
-    await expect(providerReportsChanges(kept, written)).rejects.toThrow("zk1: found no SSH connection");
+    await expect(providerReportsChanges(kept, written)).rejects.toThrow("zk1: there is no SSH connection");
   });
 });

@@ -38,6 +38,6 @@ test("refuses a tool that lacks a required option", async () => {
   writeFileSync(scene.path("home/.bashrc"), `PATH=${scene.path("bin")}:$PATH\n`);
   const { message } = await captureRejection(probeHost(await scene.open()));
   expect(message).toContain(
-    "zk1: found that its tools fail: dd: invalid status flag: 'none'; expected GNU coreutils 8.20",
+    "zk1: its tools fail: dd: invalid status flag: 'none'. It needs GNU coreutils 8.20",
   );
 });

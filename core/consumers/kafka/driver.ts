@@ -5,7 +5,7 @@
  */
 import { posix } from "node:path";
 import { listHostNames } from "../../arguments/hosts";
-import { defineProblem, MigrationError } from "../../engine/errors";
+import { defineProblem, getFailureReason, MigrationError } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import type { Program } from "../../host/programs";
 import type { ConsumerContext, ConsumerDriver, RecognizedConsumer } from "../driver";
@@ -55,7 +55,9 @@ async function observeCluster({ runtime, consumer, from, to, past, operation }: 
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
     return {
-      doubts: [unhealthyClusterProblem(consumer.name, `its state cannot be read: ${error.text}`)],
+      doubts: [
+        unhealthyClusterProblem(consumer.name, `its state cannot be read: ${getFailureReason(error)}`),
+      ],
     };
   }
 }

@@ -118,8 +118,7 @@ const knownHostUnreachableProblem = defineProblem(
   "known-host-unreachable",
   ({ host, reason, fix }: HostUnreachable) => ({
     where: host,
-    found: `no SSH connection: ${reason}`,
-    expected: "every host with a known address reachable over SSH",
+    message: `there is no SSH connection: ${reason}.`,
     fix,
   }),
 );

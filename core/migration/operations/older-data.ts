@@ -344,16 +344,14 @@ async function reviewBackup(
 
 const deadMajorityProblem = defineProblem("dead-majority", (lost: readonly string[], offer: Advice) => ({
   where: lost.join(", "),
-  found: "too many members gone for a quorum, and they alone may have the last acknowledged writes",
-  expected: "a majority of the members, before any is replaced",
+  message: "too many members are gone for a quorum, and they alone may have the last acknowledged writes.",
   ...advise`Set ${restore("hosts")} back, bring ${repair(lost, "one of them")} back, and run ${SAME_COMMAND} again. ${OR}If they are gone
       for good, they can be given up. ${offer}`,
 }));
 
 const noSurvivorProblem = defineProblem("no-surviving-data", (lost: readonly string[]) => ({
   where: lost.join(", ") || "hosts",
-  found: "no reachable member that has the ensemble's data",
-  expected: "at least one, to continue with its data",
+  message: "no reachable member has the ensemble's data.",
   ...advise`Bring ${repair(lost, "a member with data")} back, and run ${SAME_COMMAND} again. ${OR}Or restore a backup with restoreFrom.`,
 }));
 
@@ -361,23 +359,22 @@ const interruptedProblem = defineProblem(
   "older-data-unfinished",
   ({ hosts }: EnsembleArgs, { restores }: OlderData, offer: Advice) => ({
     where: listHostNames(hosts).join(", "),
-    found: `servers that an interrupted ${restores ? "restore" : "restart on older data"} has stopped and disabled`,
-    expected: "the setting that asked for it, until it has finished",
+    message:
+      `an interrupted ${restores ? "restore" : "restart on older data"} has stopped and disabled these servers, ` +
+      "and the setting that asked for it is gone.",
     ...advise`${restores ? advise`Put ${restore("restoreFrom")} back, and run ${UP}. ${OR}Or finish` : "Finish"} it with the data that is left. ${offer}`,
   }),
 );
 
 const replacesDataProblem = defineProblem("restore-replaces-data", (holders: readonly string[]) => ({
   where: "restoreFrom",
-  found: `data on ${holders.join(", ")}`,
-  expected: "empty servers, or your consent to replace their data",
+  message: `a restore would replace the data on ${holders.join(", ")}.`,
   ...advise`Remove ${unset("restoreFrom")}, and run ${UP}. ${OR}Or set restoreFrom.replaceData: true. Every write since the backup is then
     lost, and stays only in version-2.aside-… on the hosts.`,
 }));
 
 export const restoreWhileStoppedProblem = defineProblem("restore-while-stopped", (reason: string) => ({
   where: "restoreFrom",
-  found: `a backup to restore, for servers that must stay stopped: ${reason}`,
-  expected: "an ensemble that may serve",
+  message: `a backup cannot be restored on servers that must stay stopped: ${reason}.`,
   ...advise`Remove ${unset("restoreFrom")}, and run ${UP}. Restore the backup in the stack of the ensemble that serves.`,
 }));

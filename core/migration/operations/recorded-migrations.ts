@@ -50,7 +50,7 @@ export async function verifyRecordedMigrations(
     };
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
-    const text = `the journals were not checked: ${error.message}`;
+    const text = `the journals were not checked: ${error.text}`;
     return { findings: [{ level: "unknown", text }], mustServe: false };
   }
 }

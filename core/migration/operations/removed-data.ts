@@ -31,8 +31,9 @@ export async function checkRemovalLosesNoWrites(
     {
       code: "writes-would-be-removed",
       where: formatServers(ensemble),
-      found: formatStrayWrites(writes, side),
-      expected: "only data that the other ensemble got, since removeData leaves no copy",
+      message:
+        `there are ${formatStrayWrites(writes, side)}. ` +
+        "The other ensemble lacks any such writes, and removeData leaves no copy.",
       fix: "Nothing was removed. Set removeData: false, and after a rollback active: source. Run pulumi up, and then pulumi destroy: the data stays.",
     },
   ];

@@ -67,9 +67,9 @@ export function formatStandbyRow({ to, isRunning, isReady, lagTransactions }: St
 
 export const standbyDivergedProblem = defineProblem("standby-diverged", () => ({
   where: "target",
-  found:
-    "a standby with changes that the source lacks, such as sessions that expired while nothing replicated",
-  expected: "a copy from which replication can continue",
+  message:
+    "the standby has changes that the source lacks, such as sessions that expired while nothing replicated. " +
+    "Replication cannot continue from that copy.",
   ...advise`Run ${DISCARD_STANDBY}, and then ${SAME_COMMAND} again. ${OR}Or let ${STANDBY} copy the data again first.`,
 }));
 

@@ -285,17 +285,17 @@ const FINALIZED_MESSAGE = "the migration is finalized: there is nothing to prepa
 
 const changeUnfinishedProblem = defineProblem("standby-during-change", () => ({
   where: "standby",
-  found: "a change of the target that has failed or was interrupted",
-  expected: "no unfinished change, because a standby would keep it from being finished",
+  message:
+    "a change of the target has failed or was interrupted. A standby would keep it from being finished.",
   ...advise`Finish the change with ${UP}, and run ${SAME_COMMAND} again. A rollback needs neither the change nor a standby.`,
 }));
 
 const notLiveProblem = defineProblem("standby-not-possible", (to: ActiveSide) => ({
   where: "standby",
-  found:
+  message:
     to === "target"
-      ? "a strategy that rules out a live migration"
-      : "a migration that was moved by snapshot, a target without a leader, a host that cannot be reached, or a source that is standalone or has a quorum login",
-  expected: "strategy live or auto, an active ensemble that serves, and all hosts",
+      ? "a standby needs a live migration, which the strategy rules out."
+      : "a standby needs a live rollback. That is impossible after a migration by snapshot, if the target has no leader, " +
+        "if a host cannot be reached, or if the source is standalone or has a quorum login.",
   ...advise`The move also works without a standby, and then copies the data first: ${activate(to)}`,
 }));

@@ -4,7 +4,7 @@
  */
 import { listHostNames } from "../../arguments/hosts";
 import { getOppositeSide } from "../../engine/advice";
-import { ifObservable, ifReachable, MigrationError } from "../../engine/errors";
+import { formatFinding, ifObservable, ifReachable, MigrationError } from "../../engine/errors";
 import { activate, advise, OR, RECOVER, repair, SAME_COMMAND, UP } from "../../engine/remedy";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
@@ -191,7 +191,7 @@ async function acceptMissingWrites(session: Session, args: MigrationArgs): Promi
   const { runtime } = session;
   const missing = problems.find(areWritesMissing);
   if (!missing || !runtime.consent.accepts(describeBaselineLoss({ runtime, args, history }, side))) return;
-  session.progress.log(`warning: acceptLoss accepts ${missing.found}`);
+  session.progress.log(`warning: acceptLoss accepts that ${formatFinding(missing)}`);
   await recordBaseline(session, side, statuses);
 }
 

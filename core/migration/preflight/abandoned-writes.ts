@@ -128,8 +128,7 @@ export async function checkOverwrittenWrites(
     {
       code: "writes-would-be-replaced",
       where: formatServers(ensemble),
-      found: formatStrayWrites(writes, side),
-      expected: `a ${side} as it was left: the move replaces its data`,
+      message: `there are ${formatStrayWrites(writes, side)}. The move would replace the ${side}'s data.`,
       ...advise`${avoidLoss}. ${OR}Or proceed without it.${stopFirst} ${consent.offer(loss)}`,
     },
   ];

@@ -84,8 +84,7 @@ function groupIntoProblems(missing: readonly FailedCommand[]): Problem[] {
       return {
         code: "command-cannot-run",
         where: failure.where,
-        found: `${failure.why} on ${places.join(", ")}`,
-        expected: `that \`${failure.run}\` can run there`,
+        message: `\`${failure.run}\` cannot run on ${places.join(", ")}: ${failure.why}.`,
         fix: "Correct the command, or install what it needs.",
       };
     });

@@ -14,9 +14,8 @@ export function checkConsumerNames({ consumers }: Pick<MigrationArgs, "consumers
   return [...repeated].map((name) => ({
     code: "consumer-name-used-twice",
     where: "consumers",
-    found: `${names.filter((other) => other === name).length} consumers with the name ${name}`,
-    expected: "a different name for each consumer",
-    fix: "Set name in each of them, or write consumers as a map by name.",
+    message: `there are ${names.filter((other) => other === name).length} consumers with the name ${name}.`,
+    fix: "Give each of them another name, or write consumers as a map by name.",
   }));
 }
 
@@ -35,8 +34,7 @@ export function checkConsumerDeclared({
       {
         code: "consumer-unknown",
         where: "consumer.name",
-        found: `${consumer.name}, which the migration does not know`,
-        expected: names === "" ? "a consumer of the migration, which has none" : `one of ${names}`,
+        message: `the migration does not know ${consumer.name}. Its consumers are: ${names || "none"}.`,
         fix: "Add it to the consumers of the ZkDataMigration, or correct the name.",
       },
     ];
@@ -49,8 +47,7 @@ export function checkConsumerDeclared({
     {
       code: "consumer-differs",
       where: `consumer ${consumer.name}`,
-      found: `other values than the migration has for the same consumer: ${differing.join(", ")}`,
-      expected: "the same consumer in both",
+      message: `the migration has other values for the same consumer: ${differing.join(", ")}.`,
       fix: "Give ZkDataMigration and ConsumerRepoint one and the same object.",
     },
   ];
@@ -69,8 +66,9 @@ export function requirePausedConsumersDeclared(
 
 const pausedConsumerRemovedProblem = defineProblem("paused-consumer-removed", (name: string) => ({
   where: "consumers",
-  found: `no consumer ${name}, which a move has paused`,
-  expected: "its declaration, which has the commands that resume it",
+  message:
+    `a move has paused the consumer ${name}, which is no longer declared. ` +
+    "Only its declaration has the commands that resume it.",
   ...advise`Add ${restore(`consumers.${name}`, "it")} again and run ${UP}; you can remove it afterwards.
     ${OR}If it is gone for good, list it in abandonedConsumers.`,
 }));

@@ -16,9 +16,9 @@ export function checkConnectionLimit(clients: readonly Client[], limit: number):
     {
       code: "forwarding-too-many-connections",
       where: "target.zooCfg.maxClientCnxns",
-      found: `${limit} for each address, which the source's connections reach`,
-      expected:
-        "for forwardClientPort, more than all of them together: they may all come through one old host",
+      message:
+        `the source's connections reach the limit of ${limit} for each address. ` +
+        "With forwardClientPort, they may all come through one old host.",
       fix: `Set it to ${2 * clients.length}, or to 0 for no limit.`,
     },
   ];
@@ -51,8 +51,9 @@ export function checkPortsForwarded(move: EnsemblePair, clients: readonly Client
   return [...found].map(([where, port]) => ({
     code: "forwarding-port-unmatched",
     where,
-    found: `a client on port ${port}, which would not be forwarded`,
-    expected: "for forwardClientPort, a port of that kind on both sides that other hosts can dial",
+    message:
+      `a client uses port ${port}, which would not be forwarded. ` +
+      "Both sides need a port of that kind that other hosts can dial.",
     fix: "Give the target such a port, or let the client use the other one.",
   }));
 }

@@ -28,9 +28,8 @@ export function checkTargetNotStandalone(target: Target): Problem[] {
     {
       code: "live-takes-no-observer",
       where: "target",
-      found: "one host",
+      message: "the target has only one host. A live move needs an ensemble whose leader takes observers.",
       because: "the target has only one host",
-      expected: "for strategy live, an ensemble whose leader takes observers",
       fix: USE_SNAPSHOT_ADVICE,
       remedies: setting("strategy", "snapshot").remedies,
     },
@@ -63,10 +62,9 @@ export function checkContainersCanBlockClients(source: EnsembleFacts, clients: r
       {
         code: "live-container-open",
         where: server.name,
-        found: direct
-          ? `a client in the network of the server's container: ${formatClient(direct)}`
-          : "a container without the host's /run/pulumi-zookeeper",
-        expected: "for strategy live, a container that can be kept closed to clients while it replicates",
+        message:
+          `${direct ? `a client is in the network of the server's container: ${formatClient(direct)}` : "the server's container lacks the host's /run/pulumi-zookeeper"}. ` +
+          "A live move could not keep that container closed to clients while it replicates.",
         fix: direct
           ? USE_SNAPSHOT_ADVICE
           : `${USE_SNAPSHOT_ADVICE} Or mount that directory into it, at the same path.`,
@@ -86,9 +84,10 @@ export function checkQuotaEnforcementMatches(source: EnsembleFacts, target: Targ
     {
       code: "live-quotas-differ",
       where: "target.zooCfg.enforceQuota",
-      found: "true, while the source does not enforce quotas",
+      message:
+        "the target enforces quotas, and the source does not. " +
+        "In a live move, the target must accept every write of the source.",
       because: "the target enforces quotas, and the source does not",
-      expected: "for strategy live, a target that takes every write of the source",
       fix: `${USE_SNAPSHOT_ADVICE} Or set enforceQuota after the move.`,
     },
   ];
@@ -111,10 +110,10 @@ export function checkNoLocalSessions(source: EnsembleFacts, target: Target): Pro
     {
       code: "live-local-sessions",
       where: places.join(", "),
-      found:
-        "localSessionsEnabled=true, with which a session without ephemerals can be neither replicated nor kept",
+      message:
+        "with localSessionsEnabled=true, a session without ephemerals can be neither replicated nor kept. " +
+        "A live move needs every session in the transaction log.",
       because: `localSessionsEnabled is true for ${places.join(", ")}`,
-      expected: "for strategy live, that every session is in the transaction log",
       fix: `${USE_SNAPSHOT_ADVICE} Or remove that setting, and restart the servers that have it one at a time.`,
     },
   ];
@@ -135,8 +134,9 @@ export function checkAclSchemesSupported(
     .map(([scheme, { count, paths }]) => ({
       code: "live-acl-scheme-unknown",
       where,
-      found: `${count} znodes with an ACL of the scheme ${scheme}, for example ${paths[0] || "/"}`,
-      expected: `for strategy live, a target with a provider for ${scheme}: without one it refuses new ACLs of that kind`,
+      message:
+        `there are ${count} znodes with an ACL of the scheme ${scheme}, for example ${paths[0] || "/"}. ` +
+        `The target has no provider for ${scheme}, so it would refuse to replicate new ACLs of that kind.`,
       fix: `${USE_SNAPSHOT_ADVICE} Or name the provider in target.zooCfg: authProvider.1, as the source has it.`,
     }));
 }

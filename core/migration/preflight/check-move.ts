@@ -19,8 +19,7 @@ export function checkTargetVersion(
     {
       code: "target-version-older",
       where: "target.version",
-      found: `${args.target.version}, while the source runs ${version}`,
-      expected: "the source's version or a newer one",
+      message: `${args.target.version} is older than the source's ${version}.`,
       fix: "An older server may not read a newer one's files. Choose a newer target version.",
     },
   ];
@@ -43,9 +42,10 @@ export function checkSessionIdsFitExtendedTypes(
     {
       code: "session-ids-incompatible",
       where: "target.zooCfg.extendedTypesEnabled",
-      found: `true, while ${isOld ? `the source runs ${version}` : "the source has a server of the id 255"}: the ids of its sessions begin with 0xff`,
-      expected:
-        "false: a server takes the ephemerals of such sessions for broken TTL znodes, and does not start",
+      message:
+        "this cannot be true while " +
+        `${isOld ? `the source runs ${version}` : "the source has a server of the id 255"}: the ids of its ` +
+        "sessions begin with 0xff. A new server would take their ephemerals for broken TTL znodes, and would not start.",
       fix: "Take extendedTypesEnabled out of zooCfg. It can be set after the move, once finalized.",
     },
   ];
@@ -74,8 +74,7 @@ export function checkHeapFitsTree(
     {
       code: "heap-too-small",
       where: "target.jvm.maxHeap",
-      found: `${maxHeap}, for ${znodes} znodes that take about ${mebibytes} MiB`,
-      expected: "a heap that holds the whole tree, with room to spare",
+      message: `${maxHeap} is too little for ${znodes} znodes that take about ${mebibytes} MiB.`,
       fix: `Set it to ${mebibytes * 2}m or more.`,
     },
   ];

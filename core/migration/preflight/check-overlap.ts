@@ -46,16 +46,15 @@ const overlapProblem = defineProblem(
   "migrations-overlap",
   (side: ActiveSide, otherSide: ActiveSide, other: string) => ({
     where: side,
-    found: `an ensemble that is also the ${otherSide} of the migration ${other}`,
-    expected:
-      "one open migration for each ensemble, because its move and its rollback stop servers and replace data",
+    message:
+      `this ensemble is also the ${otherSide} of the migration ${other}. ` +
+      "An ensemble can have only one open migration, because a move stops its servers and replaces its data.",
     fix: 'Give one of the two migrations active: "source" until the other is finalized.',
   }),
 );
 
 const duplicateProblem = defineProblem("migration-declared-twice", (other: string) => ({
   where: "target",
-  found: `the same source and target as in the migration ${other}`,
-  expected: "one migration between two ensembles, because each would move or roll back the other's data",
+  message: `the migration ${other} has the same source and target. Each would move or roll back the other's data.`,
   fix: "Keep only the migration that was applied first, and declare all consumers in it.",
 }));

@@ -20,18 +20,25 @@ export async function checkReservedAddress(source: Ensemble, target: EnsembleArg
         ifReachable(server.status({ address: RESERVED_ADDRESS })),
       ]);
       if (usual?.kind !== "serving" || reserved?.kind === "serving") return [];
-      return { where: server.name, found: `a server that does not answer at ${RESERVED_ADDRESS}` };
+      return { where: server.name, message: `the server does not answer at ${RESERVED_ADDRESS}. ${REASON}` };
     }),
   );
   const key = usesTls(getClientPorts(target)) ? "secureClientPortAddress" : "clientPortAddress";
   const bound = target.zooCfg[key] ?? "0.0.0.0";
   const ofTarget = ["0.0.0.0", "::"].includes(bound)
     ? []
-    : [{ where: `target.zooCfg.${key}`, found: bound, because: `the target listens only on ${bound}` }];
+    : [
+        {
+          where: `target.zooCfg.${key}`,
+          message: `the target would listen only on ${bound}. ${REASON}`,
+          because: `the target listens only on ${bound}`,
+        },
+      ];
   return [...unreached.flat(), ...ofTarget].map((finding) => ({
     code: "live-reserved-address-closed",
     ...finding,
-    expected: `for strategy live, a server that its own host reaches at ${RESERVED_ADDRESS}: while it replicates, all other addresses are closed`,
     fix: "Use strategy snapshot. Or let it listen on all addresses (no clientPortAddress), and allow that one in the host's firewall and in sshd's PermitOpen.",
   }));
 }
+
+const REASON = `While a server replicates in a live move, it is open only at ${RESERVED_ADDRESS}, to its own host.`;

@@ -129,8 +129,7 @@ const supervisorRestartsProblem = defineProblem(
   "supervisor-restarts-server",
   (where: string, by: Supervisor, stop: string) => ({
     where,
-    found: `a server that ${formatSupervisor(by)} starts again after "${stop}"`,
-    expected: "the supervisor's own commands",
+    message: `${formatSupervisor(by)} would start the server again after "${stop}".`,
     fix: `Leave out source.stop and source.start. They are then ${buildSupervisorCommands(by).stop} and ${buildSupervisorCommands(by).start}.`,
   }),
 );
@@ -139,8 +138,7 @@ const stopsOtherServiceProblem = defineProblem(
   "stop-affects-other-service",
   (host: string, stop: string, affected: readonly string[]) => ({
     where: `source.stop on ${host}`,
-    found: `that "${stop}" would also stop ${affected.join("; ")}`,
-    expected: "a server that can be stopped alone",
+    message: `"${stop}" would also stop ${affected.join("; ")}.`,
     fix:
       "If a unit depends on the server's, replace its Requires=, BindsTo= or PartOf= with Wants=, and run systemctl daemon-reload; it need not be restarted. " +
       "Otherwise name a command that stops only ZooKeeper, or give ZooKeeper a unit or container of its own.",

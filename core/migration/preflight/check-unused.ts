@@ -21,7 +21,7 @@ import {
 } from "../../zookeeper/server/data/data-directory";
 import { walkLogs } from "../../zookeeper/server/data/walk-logs";
 
-const EXPECTED_UNUSED_TARGET = "a target that nobody uses: this strategy replaces all its data";
+const REPLACES_DATA_NOTE = "This strategy replaces all its data.";
 const USE_TREE_ADVICE = "To add to what is there, use strategy { kind: tree, roots: [/path] }.";
 
 /** @param clients the target's clients, except those that this migration has repointed or forwarded */
@@ -31,8 +31,7 @@ export function checkNoClients(clients: readonly Client[]): Problem[] {
     return {
       code: "target-has-clients",
       where,
-      found: `clients of the target: ${formatTruncatedList(named, MAX_LISTED_ITEMS)}`,
-      expected: EXPECTED_UNUSED_TARGET,
+      message: `the target has clients: ${formatTruncatedList(named, MAX_LISTED_ITEMS)}. ${REPLACES_DATA_NOTE}`,
       fix: `${USE_TREE_ADVICE} Or stop these clients. If they only wait for the move, stop the target's servers and set strategy: live.`,
     };
   });
@@ -84,8 +83,9 @@ export async function checkNoZnodes(
     {
       code: "target-has-data",
       where: formatServers({ servers: holders.map(({ server }) => server) }),
-      found: `znodes that this migration did not put there: ${formatTruncatedList(paths, MAX_LISTED_ITEMS) || `${holders[0]?.more} by its own count`}`,
-      expected: EXPECTED_UNUSED_TARGET,
+      message:
+        "the target has znodes that this migration did not put there: " +
+        `${formatTruncatedList(paths, MAX_LISTED_ITEMS) || `${holders[0]?.more} by its own count`}. ${REPLACES_DATA_NOTE}`,
       fix: `${USE_TREE_ADVICE} If nobody needs them, stop the target's servers and rename ${listVersionDirs(target).join(" and ")} on each.`,
     },
   ];
@@ -93,8 +93,9 @@ export async function checkNoZnodes(
 
 const unknownDataProblem = defineProblem("target-data-unknown", (target: Ensemble, reached: number) => ({
   where: formatServers(target),
-  found: `${reached} of ${target.servers.length} hosts reachable with readable files, too few to tell whether the target has data`,
-  expected: EXPECTED_UNUSED_TARGET,
+  message:
+    `only ${reached} of ${target.servers.length} hosts are reachable with readable files, too few to tell ` +
+    `whether the target has data. ${REPLACES_DATA_NOTE}`,
   ...advise`Bring the hosts back, or start their servers, and run ${SAME_COMMAND} again.`,
 }));
 

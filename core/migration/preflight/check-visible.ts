@@ -24,8 +24,7 @@ export async function checkServerProcessesVisible(
     return {
       code: "server-not-visible",
       where: server.name,
-      found,
-      expected: "a server whose process, clients and files can be seen on this host",
+      message: `the server's process cannot be seen on this host (${found}). Its clients and files would not be found either.`,
       fix:
         "If it runs on another machine, correct this host's connection and address. If it runs in a container, publish its " +
         "client port under the same number, keep its data in a volume, and name that directory of the host as dataDir.",
@@ -57,9 +56,7 @@ export function checkConfigsKnown({ servers }: EnsembleFacts): Problem[] {
     return {
       code: "server-config-unknown",
       where: server.name,
-      found,
-      expected:
-        "the configuration that the server runs on: its directories and members are checked, and it may be started again",
+      message: `the configuration that the server runs on is unknown: the check found ${found}.`,
       fix: "Put that configuration back. Or, if its data is safe on a disk of the host, restart the server with its file as the argument after the main class.",
     };
   });

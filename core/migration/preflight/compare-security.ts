@@ -204,9 +204,9 @@ function checkAcceptsOwnCertificate(source: Ensemble, { server, tls: { ssl } }: 
     {
       code: "tls-port-closed-to-us",
       where: server.host.name,
-      found:
-        "a TLS port that does not take the server's own certificate from a client, and no plain port for other hosts",
-      expected: "a port on which we can ask the server",
+      message:
+        "the server cannot be queried. Its TLS port does not take the server's own certificate from a client, and " +
+        "it has no plain port for other hosts.",
       fix: "Give it a certificate with the extended key usage clientAuth, from an authority in its own trust store.",
     },
   ];
@@ -238,9 +238,9 @@ function checkKeepsOldIdentity(old: Credentials, partner: Credentials): Problem[
 
 const oldPrincipalProblem = defineProblem("forwarding-kerberos", (where: string) => ({
   where,
-  found: "a server that takes Kerberos logins under a principal of its own",
-  expected:
-    "for forwardClientPort, none: a client asks for a ticket in the old host's name, and a failed login ends it",
+  message:
+    "this server takes Kerberos logins under a principal of its own. " +
+    "A forwarded client would ask for a ticket in the old host's name, and the failed login would end it.",
   fix:
     "Repoint every client as a consumer, or give each both ensembles. By hand, old names also work if the KDC gives the old " +
     "and the new principal the same key, or if names and principals move to the new hosts.",
@@ -250,8 +250,7 @@ const oldNamesProblem = defineProblem(
   "forwarding-certificate",
   (where: string, old: string, names: readonly string[]) => ({
     where,
-    found: `a certificate that is not for ${names.join(", ")}`,
-    expected: `for forwardClientPort, one that also has the names of ${old}: its clients check them`,
+    message: `its certificate is not for ${names.join(", ")}. Forwarded clients of ${old} would check these names.`,
     fix: "Have one made with these names. Or repoint every client as a consumer.",
   }),
 );

@@ -160,11 +160,9 @@ const missingSettingProblem = defineProblem(
       : `${how} ${formatAddAdvice(name, isInherited(kind) ? value : undefined)}`;
     return {
       where,
-      found: `${isInherited(kind) ? `${name}=${value}` : name}, which the new servers would not have`,
-      expected:
-        key === CLOSE_SESSION_TXN
-          ? "the same on the target: the end of a session with many ephemerals would stop the target for good (ZOOKEEPER-4306)"
-          : "the same on the target: clients would lose rights, or the target would be more open than the source",
+      message:
+        `the old servers have ${isInherited(kind) ? `${name}=${value}` : name}, which the new servers would not ` +
+        `have. ${key === CLOSE_SESSION_TXN ? LARGE_SESSION_HAZARD : RIGHTS_HAZARD}`,
       fix: `${add}. To go without it, set target.notInherited: [${name}].`,
     };
   },
@@ -177,3 +175,7 @@ function sanitizeKey(key: string): string {
 function sortUnique(texts: readonly string[]): string[] {
   return [...new Set(texts)].sort();
 }
+
+const LARGE_SESSION_HAZARD =
+  "The end of a session with many ephemerals would stop the target for good (ZOOKEEPER-4306).";
+const RIGHTS_HAZARD = "Clients would lose rights, or the target would be more open than the source.";

@@ -38,8 +38,7 @@ async function findServerReferences(
     .map(({ line }) => ({
       code: "ensembles-know-each-other",
       where: `${server.name}:${getKnownValue(seen?.config)?.path ?? "zoo.cfg"}`,
-      found: `${line}, a server of the other ensemble`,
-      expected: "two ensembles that do not know each other",
+      message: `the line ${line} names a server of the other ensemble.`,
       fix: "Take the line out and restart that server: servers that can elect each other become one ensemble.",
     }));
 }

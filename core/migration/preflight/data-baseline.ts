@@ -113,10 +113,9 @@ const rootsReplacedProblem = defineProblem(
   "tree-root-replaced",
   (paths: readonly string[], offer: Advice) => ({
     where: `target: ${paths.join(", ")}`,
-    found:
-      "a subtree that is missing or was created again since the migration, as after a loss of the target's data",
-    expected:
-      "the subtree that the migration has copied, because a rollback deletes the source's znodes that it lacks",
+    message:
+      "this subtree is missing or was created again since the migration, as after a loss of the target's data. " +
+      "A rollback would delete the source's znodes that it lacks.",
     ...advise`Restore the target's files if you can. ${OR}If this tree is the right one, roll back with it. ${offer}`,
   }),
 );

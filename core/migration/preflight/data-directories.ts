@@ -139,9 +139,7 @@ const transientDirectoryProblem = defineProblem(
   "data-directory-transient",
   ({ host, pid, setting, configured }: ServerDirectory, reason: string) => ({
     where: host,
-    found: `that ${configured} (${setting}) ${reason}`,
-    expected:
-      "a directory of the host that outlives the server, because the move stops it and reads its files",
+    message: `${configured} (${setting}) ${reason}. The move stops the server and reads its files, so they must outlive it.`,
     fix:
       "Do not stop or restart this server yet: that may destroy its data. If it is the only server, first stop its clients. " +
       `Copy the data while it runs, with \`cp -a ${resolveProcessPath(pid, configured)}/. NEW_DIR\`. Then set ${setting} to NEW_DIR ` +
@@ -152,8 +150,7 @@ const transientDirectoryProblem = defineProblem(
 
 const myidMissingProblem = defineProblem("myid-missing", (host: string, dataDir: string) => ({
   where: host,
-  found: `no ${dataDir}/myid`,
-  expected: "the server's id, without which a rollback cannot start it",
+  message: `there is no ${dataDir}/myid. Without that id, a rollback cannot start the server.`,
   fix:
     `Write the N of this host's server.N line in zoo.cfg to that file, and give ${dataDir} and the file to the server's user. ` +
     "Find out what has deleted it: a reboot or a clean-up job empties /tmp.",

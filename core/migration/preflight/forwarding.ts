@@ -44,8 +44,9 @@ export function checkSourceCertificatesKnown({ runtime, args }: MigrationContext
 
 const unknownCertificatesProblem = defineProblem("rollback-forwarding-tls", (consumer: string) => ({
   where: `consumers.${consumer}`,
-  found: "a consumer that uses TLS, and would reach the old servers under the new hosts' names",
-  expected: "old certificates that are known to have those names",
+  message:
+    "this consumer uses TLS, and would reach the old servers under the new hosts' names. " +
+    "The old certificates are not known to have those names.",
   fix: "If they have them, or the consumer checks no names, set forwardClientPort: true.",
 }));
 
@@ -78,15 +79,15 @@ export async function checkTargetHasNoIpAcls({
 const IP_ACL_PROBLEM: Problem = {
   code: "rollback-forwarding-ip-acl",
   where: "target",
-  found: "an ip: ACL in the leader's newest snapshot or in the logs after it",
-  expected: "for forwardClientPort, none: every forwarded client has the address of a new host",
+  message:
+    "there is an ip: ACL in the leader's newest snapshot or in the logs after it. " +
+    "With forwardClientPort, every forwarded client would have the address of a new host.",
   fix: "Roll back without forwarding. Or replace these ACLs by digest ones, and wait for the leader's next snapshot.",
 };
 
 const uncheckedProblem = defineProblem("rollback-forwarding-unchecked", (unreadable: string) => ({
   where: "target",
-  found: `${unreadable} that cannot be read`,
-  expected: "for forwardClientPort, evidence that the servers do not admit clients by their address",
+  message: `${unreadable} cannot be read. Forwarding needs evidence that the servers do not admit clients by their address.`,
   fix: "Roll back without forwarding. Or repair the host, and run the preview again.",
 }));
 
@@ -103,9 +104,9 @@ function needsConsToFindSessions(args: MigrationArgs): boolean {
 const CONS_REQUIRED_PROBLEM: Problem = {
   code: "forwarding-needs-cons",
   where: "source",
-  found: "a server that does not answer cons",
-  expected:
-    "for forwardClientPort, to tell the sessions of consumers that are restarted from those that are kept",
+  message:
+    "a server does not answer cons. Forwarding needs that command to tell the sessions of restarted consumers " +
+    "from those that are kept.",
   fix: "Add cons to 4lw.commands.whitelist of the old servers.",
 };
 
@@ -115,8 +116,9 @@ export function checkForwardingRoute({ forwardClientPort }: MigrationArgs, route
     {
       code: "forwarding-needs-live",
       where: "forwardClientPort",
-      found: `true, with a move by ${route.strategy}`,
-      expected: "a live move, since no other keeps the clients' sessions",
+      message:
+        `forwarding needs a live move, but this is a move by ${route.strategy}. ` +
+        "No other strategy keeps the clients' sessions.",
       fix: "Set strategy: live. If that cannot be, the preview then says why.",
     },
   ];
@@ -141,8 +143,9 @@ export function refuseChangedForwarding(args: MigrationArgs, history: History): 
     {
       code: "forwarding-changed",
       where: "forwardClientPort",
-      found: `${forwardClientPort}, after a move to the target ${forwardClientPort ? "without" : "with"} it`,
-      expected: "the value of that move",
+      message:
+        `this cannot become ${forwardClientPort} after a move to the target ` +
+        `${forwardClientPort ? "without" : "with"} forwarding.`,
       fix: "Set it back, or to auto. It can be changed for a rollback. finalized removes the forwarding.",
     },
   ]);
@@ -270,8 +273,9 @@ export function checkNoForwardedClients(clients: readonly ForwardedClient[]): Pr
     .map((client) => ({
       code: "old-addresses-in-use",
       where: "finalized",
-      found: formatForwardedClient(client),
-      expected: "no client of the old addresses for a minute, before the forwarding is removed",
+      message:
+        `a client has used the old addresses within the last minute: ${formatForwardedClient(client)}. ` +
+        "Finalizing would remove the forwarding.",
       ...advise`Give it the new addresses, and restart it. pulumi-zookeeper status lists who is left. A minute after the last
         one has gone, run ${SAME_COMMAND} again.`,
     }));

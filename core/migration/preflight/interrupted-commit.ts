@@ -156,8 +156,9 @@ const writesAfterPinProblem = defineProblem(
   "writes-after-pin",
   ({ from, to }: EnsemblePair, writes: Writes, offer: Advice) => ({
     where: formatServers(from),
-    found: formatStrayWrites(writes, from.side),
-    expected: `no writes since the interrupted commit, which may have opened the ${to.side}`,
+    message:
+      `there are ${formatStrayWrites(writes, from.side)}. ` +
+      `The interrupted commit may already have opened the ${to.side}, which lacks any such writes.`,
     ...advise`If a host of the ${to.side} is down, ${repair(listServerNames(to), "bring it back")} and run ${SAME_COMMAND}
       again: a move whose destination never opened is undone. ${OR}Otherwise give up these writes. ${offer}`,
   }),

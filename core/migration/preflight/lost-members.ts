@@ -42,22 +42,24 @@ export function warnOfLostMembers(source: Ensemble): string[] {
 
 const lostMemberServesProblem = defineProblem("lost-member-serves", ({ name, address }: Member) => ({
   where: `source.lost.${name}`,
-  found: `a server at ${address} that is serving clients`,
-  expected: "a member that is down: its clients cannot be seen, and it could become the leader",
+  message:
+    `this member is declared lost, but a server at ${address} is serving clients. ` +
+    "Its clients cannot be seen, and it could become the leader.",
   fix: "Move it to source.hosts under the same name, or stop ZooKeeper there.",
 }));
 
 const everyMemberNeededProblem = defineProblem("lost-member-could-serve", () => ({
   where: "source.lost",
-  found:
-    "a source with group.N, weight.N, oraclePath or readonlymode.enabled, where a member that comes back could serve without a majority",
-  expected: "a lost member that cannot serve by itself",
+  message:
+    "a lost member that comes back could serve without a majority, because the source has group.N, weight.N, " +
+    "oraclePath or readonlymode.enabled.",
   fix: "Bring the member back. Or make sure that it never returns, remove it from every server's configuration and from source.lost, and restart the servers.",
 }));
 
 const tooManyLostProblem = defineProblem("lost-members-too-many", (remaining: number, lost: number) => ({
   where: "source.lost",
-  found: `${lost} lost and ${remaining} remaining voters`,
-  expected: "a majority in source.hosts: otherwise acknowledged writes may exist only on the lost members",
+  message:
+    `there are ${lost} lost and only ${remaining} remaining voters. ` +
+    "Without a majority in source.hosts, acknowledged writes may exist only on the lost members.",
   fix: "Bring back a lost member. A lost observer counts as a voter here, so remove it from the servers' configuration instead.",
 }));

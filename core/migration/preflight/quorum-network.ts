@@ -37,8 +37,9 @@ const announcesLoopbackProblem = defineProblem(
   "member-announces-loopback",
   (where: string, address: string) => ({
     where,
-    found: `that its own name in zoo.cfg resolves to ${address} there`,
-    expected: "an address that the other members can reach, or the server cannot rejoin them after a restart",
+    message:
+      `its own name in zoo.cfg resolves to ${address} there. ` +
+      "The other members cannot reach that address, so the server could not rejoin them after a restart.",
     fix: "Remove that name from the loopback line of its /etc/hosts. The server need not be restarted.",
   }),
 );

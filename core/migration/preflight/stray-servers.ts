@@ -40,8 +40,8 @@ export async function checkStrayServers(
 
 const strayServerProblem = defineProblem("stray-server-may-lead", (where: string) => ({
   where,
-  found:
-    "a host that is up but unreachable over SSH, where an earlier attempt has started ZooKeeper on a copy that is now outdated",
-  expected: "that server stopped, because it could win the election and discard newer writes",
+  message:
+    "this host is up but unreachable over SSH, and an earlier attempt has started ZooKeeper there on a copy " +
+    "that is now outdated. That server could win the election and discard newer writes.",
   fix: "Restore SSH access to the host, or power it off. Then run the same command again.",
 }));

@@ -15,9 +15,11 @@ export async function checkTargetReachable({
     .map(({ server, unreachable }) => targetUnreachableProblem(server.name, unreachable ?? "no answer"));
 }
 
-const targetUnreachableProblem = defineProblem("target-host-unreachable", (where: string, found: string) => ({
-  where,
-  found,
-  expected: "every host of the target reachable, because each receives the data",
-  ...advise`Bring ${repair([where], "the host")} back, and run ${SAME_COMMAND} again.`,
-}));
+const targetUnreachableProblem = defineProblem(
+  "target-host-unreachable",
+  (where: string, reason: string) => ({
+    where,
+    message: `the host is unreachable: ${reason}. Every host of the target must receive the data.`,
+    ...advise`Bring ${repair([where], "the host")} back, and run ${SAME_COMMAND} again.`,
+  }),
+);

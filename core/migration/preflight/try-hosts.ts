@@ -71,8 +71,9 @@ const REQUIRED_SSH_CHANNELS = 6;
 
 const tooFewChannelsProblem = defineProblem("ssh-sessions-too-few", (where: string) => ({
   where,
-  found: `an SSH server that does not run ${REQUIRED_SSH_CHANNELS} programs at the same time, even on several connections`,
-  expected: `at least ${REQUIRED_SSH_CHANNELS}: a move would wait for itself`,
+  message:
+    `the SSH server does not run ${REQUIRED_SSH_CHANNELS} programs at the same time, even on several ` +
+    "connections. A move would wait for itself.",
   fix: "Set MaxSessions 10 in its sshd_config, which is the default, or let the user log in several times.",
 }));
 
@@ -89,8 +90,9 @@ const toolFailedProblem = defineProblem(
     const lastLine = output.trim().split("\n").at(-1);
     return {
       where: host,
-      found: `that its tools fail: ${lastLine || `exit code ${code}`}`,
-      expected: "GNU coreutils 8.20 or newer, diffutils, findutils, procps and util-linux",
+      message:
+        `its tools fail: ${lastLine || `exit code ${code}`}. ` +
+        "It needs GNU coreutils 8.20 or newer, diffutils, findutils, procps and util-linux.",
       ...advise`Install or update ${repair([host], "them")}, or free some space if a disk is full.`,
     };
   },

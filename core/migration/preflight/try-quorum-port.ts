@@ -28,8 +28,9 @@ export async function tryQuorumPort(
       {
         code: "live-quorum-port-closed",
         where: leader.name,
-        found: `no connection to the leader's port ${quorum.port}: ${error.reason}`,
-        expected: "for strategy live, that its own host can connect there, through sshd",
+        message:
+          `there is no connection to the leader's port ${quorum.port}: ${error.reason}. ` +
+          "A live move connects there from the leader's own host, through sshd.",
         fix: `${error.fix} Or use strategy snapshot.`,
       },
     ];

@@ -31,7 +31,6 @@ async function findFilteringUnit(host: Host, unit: string): Promise<string | und
 
 const unitFiltersProblem = defineProblem("forwarding-past-unit-filter", (where: string, unit: string) => ({
   where,
-  found: `IPAddressDeny in ${unit}, which would not apply to forwarded clients`,
-  expected: "for forwardClientPort, an allow-list in the host's firewall",
+  message: `IPAddressDeny in ${unit} would not apply to forwarded clients.`,
   fix: "Move that list into the firewall and remove IPAddressDeny, or repoint every client as a consumer.",
 }));

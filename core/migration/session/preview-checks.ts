@@ -129,19 +129,18 @@ async function runCheck(
     if (!(error instanceof MigrationError)) throw error;
     // `up` decides whether the stage reaches its quorum without that host.
     if (error instanceof HostUnreachable && stage.quorum) return [];
-    return error.problems.length > 0
-      ? error.problems
-      : [checkFailedProblem(step, error.message, error.advice)];
+    if (error.problems.length > 0) return error.problems;
+    const advice = error.advice.at(-1);
+    return [checkFailedProblem(step, error.text.replace(advice?.fix ?? "", "").trim(), advice)];
   }
 }
 
 const checkFailedProblem = defineProblem(
   "check-step-failed",
-  ({ host, description }: Step, reason: string, advice: readonly Advice[] = []) => ({
+  ({ host, description }: Step, reason: string, advice?: Advice) => ({
     where: host,
-    found: `that the step "${description}" fails: ${reason}`,
-    expected: "it to pass, because pulumi up would stop there",
-    fix: "Fix the cause, and run the preview again.",
-    remedies: advice.at(-1)?.remedies,
+    message: `pulumi up would stop at the step "${description}", which fails: ${reason}.`,
+    fix: advice?.fix.trim() ?? "Fix the cause, and run the preview again.",
+    remedies: advice?.remedies,
   }),
 );

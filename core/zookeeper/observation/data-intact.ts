@@ -89,8 +89,7 @@ const writesMissingProblem = defineProblem(
   "acknowledged-writes-missing",
   (ensemble: Ensemble, serving: readonly ServerStatus[], found: string) => ({
     where: formatServers({ servers: serving }),
-    found: `the ${ensemble.side} serving ${found}`,
-    expected: "every acknowledged write",
+    message: `the ${ensemble.side} is serving ${found}.`,
     ...advise`These servers have lost data. Stop ZooKeeper on them, rename ${listVersionDirs(ensemble).join(" and ")}
       there, and restore their files if you can. Then run ${UP_WITH_REFRESH}, which says what the surviving copies hold.`,
   }),

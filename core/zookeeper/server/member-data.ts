@@ -157,8 +157,10 @@ const emptyMajorityProblem = defineProblem(
     ];
     return {
       where: lost.join(", "),
-      found: `a majority without data (${details.join(", ")})`,
-      expected: `data on at least ${ensemble.voters.servers.length + ensemble.lost.length - ensemble.quorum + 1} of the members, so that no acknowledged write is lost`,
+      message:
+        `a majority of the members has no data (${details.join(", ")}). ` +
+        `Unless ${ensemble.voters.servers.length + ensemble.lost.length - ensemble.quorum + 1} of the members ` +
+        "have it, acknowledged writes may be lost.",
       ...advise`They were not started. If a disk is not mounted or a host is down, ${repair(lost, "fix that")} and run
         ${SAME_COMMAND} again.`,
     };
@@ -176,8 +178,9 @@ const aheadOfLeaderProblem = defineProblem(
     const directories = listVersionDirs(ensemble).join(" and ");
     return {
       where: name,
-      found: `data up to at least zxid ${formatZxid(fileZxid)}, while ${others} serve at ${formatZxid(leaderZxid)} and so have started without it`,
-      expected: "a leader that has all the data of this member",
+      message:
+        `this member has data up to at least zxid ${formatZxid(fileZxid)}, while ${others} serve at ` +
+        `${formatZxid(leaderZxid)} and so have started without it.`,
       fix:
         `Nothing was changed. Decide whose data to keep. To keep that of ${name}, stop ${others} and rename ${directories} ` +
         `there. Otherwise stop ${name} and rename them there. Then run pulumi up --refresh.`,

@@ -75,10 +75,10 @@ test("reports a version-2 with another owner, and flags that the host's Java rej
     }),
   ).toEqual([
     expect.stringMatching(
-      /^zk1: found jvm\.flags with which Java 17\.0\.15 does not start: Unrecognized VM option 'X'; /,
+      /^zk1: Java 17\.0\.15 does not start with jvm\.flags: Unrecognized VM option 'X'\. /,
     ),
     expect.stringMatching(
-      /version-2: found older data that belongs to \w+; expected zookeeper, .*`chown -R zookeeper: .*version-2`/,
+      /version-2: this older data belongs to \w+, but .* as zookeeper\. .*`chown -R zookeeper: .*version-2`/,
     ),
   ]);
 });

@@ -222,7 +222,7 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
   "consumers.pegasus.writers.resume": WRITER_COMMANDS_CLAIM,
 
   "consumers.generic.hosts": {
-    ...defineWrongHostLists(/zk-old3|\.52: found 1 connection/, { swapped: false }),
+    ...defineWrongHostLists(/zk-old3|\.52: this client has 1 connection/, { swapped: false }),
     // With forwarding, a host that is left out keeps working like any undeclared client, and is not refused.
     given: (all) => (all["forwardClientPort"] = false),
   },

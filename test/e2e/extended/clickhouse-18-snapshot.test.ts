@@ -273,7 +273,7 @@ describe("after a finished migration", () => {
         delete input.source.hosts["zk-old3"];
       };
       const refusal = expect.stringMatching(
-        /migration-\w+ on .*zk-new1.*: found another migration of these hosts, whose data is on its target: move zk-old1, zk-old2, zk-old3 to zk-new1/,
+        /migration-\w+ on .*zk-new1.*: there is another migration of these hosts, whose data is on its target: move zk-old1, zk-old2, zk-old3 to zk-new1/,
       );
       expect((await scene.up(buildArgsWithWriters(changed))).failed).toEqual(refusal);
       const { failures } = await migrationLifecycle.check({}, scene.buildRawArgs(changed));

@@ -152,11 +152,11 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
 
     // The move itself has finished, so its verification refuses before any consumer is repointed.
     expect((await withCommandTimeout(scene.up(buildArgsForActiveSide("target")))).failed).toMatch(
-      /zk-old1: found the old ensemble serving again.*\[source-serves-again\]/,
+      /zk-old1: the old ensemble is serving again.*\[source-serves-again\]/,
     );
     // After the commit, going back copies the target's data over the source's.
     expect((await withCommandTimeout(scene.up(buildArgsForActiveSide("source")))).failed).toMatch(
-      /zk-old1: found .* clients have written there.*\[writes-would-be-replaced\]/,
+      /zk-old1: there are .* clients have written there.*\[writes-would-be-replaced\]/,
     );
     await expectRowCountOnAllReplicas(row);
   });

@@ -138,7 +138,7 @@ test("servers in containers migrate and roll back live", async () => {
     });
     await withZooKeeperSession(inventory.old, async () => {
       expect((await runPreview(wanted)).refused).toContain(
-        `${BRIDGE_ADDRESS}: found 1 connection to the source`,
+        `${BRIDGE_ADDRESS}: this client has 1 connection to the source`,
       );
     });
 
@@ -173,7 +173,9 @@ test("a client on a source host is reported, whichever address it connects to", 
   const unforwarded = buildArgsWithMinimalSource(SCRIPT_COMMANDS, { forwardClientPort: false });
   await pollUntil("both are connected", async () => {
     const { refused } = await runPreview(unforwarded);
-    return refused.includes("billing of the user root on zk-old1: found 2 connections") ? undefined : refused;
+    return refused.includes("billing of the user root on zk-old1: this client has 2 connections")
+      ? undefined
+      : refused;
   });
 });
 
@@ -203,7 +205,7 @@ test.each(["drop", "reject with tcp reset"])(
 test("the preview reports why Java does not start", async () => {
   await scene.runOnHost("zk-new1", "echo export JAVA_TOOL_OPTIONS=-XX:+Nonsense >>/root/.bashrc");
   expect((await runPreview(buildArgsWithMinimalSource(SCRIPT_COMMANDS))).refused).toContain(
-    "zk-new1: found a Java that does not start: Unrecognized VM option",
+    "zk-new1: Java does not start: Unrecognized VM option",
   );
   await scene.runOnHost("zk-new1", "sed -i '$d' /root/.bashrc");
 });

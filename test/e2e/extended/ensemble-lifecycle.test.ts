@@ -58,7 +58,9 @@ test("two wiped members are started only with consent, and get the data of the t
     await stage.lab.host(name).exec(["sh", "-c", `rm -rf ${ZK_DATA_DIR}/* ${ZK_DATA_LOG_DIR}/*`]);
 
   const preview = expectRefusal(await stage.pulumi.preview(["--refresh", ...ENSEMBLE]));
-  expect(preview).toContain("a majority without data (zk-new1 has no data, zk-new2 has no data)");
+  expect(preview).toContain(
+    "a majority of the members has no data (zk-new1 has no data, zk-new2 has no data)",
+  );
   stage.configure((config) =>
     Object.assign(config.target as object, { acceptLoss: readLossTokens(preview) }),
   );

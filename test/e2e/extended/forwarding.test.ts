@@ -109,7 +109,7 @@ test("after a second migration, every client still has its first session", async
 test("finalized is refused while the brokers come through the old addresses", async () => {
   const { refused } = await runPreview(buildForwardingArgs({ finalized: true }));
   for (const { address } of listBrokers())
-    expect(refused).toMatch(new RegExp(`found ${address} through .*old-addresses-in-use`));
+    expect(refused).toMatch(new RegExp(`the last minute: ${address} through .*old-addresses-in-use`));
   expect(
     (await scene.up(await discoverMigrationArgs(buildForwardingArgs({ finalized: true })))).failed,
   ).toContain("old-addresses-in-use");

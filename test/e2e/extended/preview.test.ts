@@ -100,7 +100,7 @@ test("without forwarding, an unknown client is reported and refused before anyth
   const preview = await stage.pulumi.preview();
   await unknownClient.close();
   const text = expectRefusal(preview);
-  const refusal = `${BRIDGE_ADDRESS}: found 1 connection to the source, and no consumer that it belongs to`;
+  const refusal = `${BRIDGE_ADDRESS}: this client has 1 connection to the source, and belongs to no consumer`;
   // Only one resource reports the problem. The CLI prints it twice: immediately, and in the summary.
   expect(text.split(refusal)).toHaveLength(1 + 2);
 });

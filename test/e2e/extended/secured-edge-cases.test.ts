@@ -204,7 +204,7 @@ describe("TLS", () => {
     client = await Witness.startAuthenticatedClient(scene.lab, buildSecuredConnectString(scene.lab, "old"));
     const app = filterByRole(scene.lab.specs, "app")[0]!;
     expect(await getPreviewRefusalText({ acceptForeignClients: false })).toContain(
-      `${app.address}: found 1 connection to the source`,
+      `${app.address}: this client has 1 connection to the source`,
     );
     expect(await getPreviewRefusalText({}, (_, { target }) => delete target["secretSettings"])).toContain(
       "[tls-store-unreadable]",

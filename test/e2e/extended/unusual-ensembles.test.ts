@@ -58,7 +58,7 @@ test("undeclared members are reported, even if zoo.cfg no longer lists them", as
 
   const alone = await previewMigrationAsText(buildArgsWithSourceHosts(leader));
   for (const { address } of [follower!, missing!])
-    expect(alone).toContain(`=${address}:2888:3888, a member that is not in source.hosts`);
+    expect(alone).toContain(`=${address}:2888:3888 is a member that is not in source.hosts`);
   expect((await scene.migrate(buildArgsWithSourceHosts(leader, follower!.name))).failed).toContain(
     `=${missing!.address}:`,
   );
@@ -90,7 +90,9 @@ test("a containerized server whose data is not in the declared directory is refu
     );
     await waitForLabQuorum([follower]);
     const { failed } = await scene.migrate(buildArgs("snapshot"));
-    expect(failed).toContain(`${name}: found an answer at ${address}:${ZK_CLIENT_PORT}, asked from zk-`);
+    expect(failed).toContain(
+      `${name}: the server's process cannot be seen on this host (an answer at ${address}:${ZK_CLIENT_PORT}, asked from zk-`,
+    );
     expect(failed).toContain("[server-not-visible]");
     expect(await queryServerMode(scene.lab.host(leader).spec)).toBe("leader");
   } finally {
@@ -194,7 +196,9 @@ test("a target that others use is not overwritten, running or not, until its dat
   expect(await previewMigrationAsText(args)).toBe("accepted");
 
   await withZooKeeperSession(getTargetConnectString(), async () => {
-    expect(await previewMigrationAsText(args)).toContain(`found clients of the target: ${BRIDGE_ADDRESS};`);
+    expect(await previewMigrationAsText(args)).toContain(
+      `the target has clients: ${BRIDGE_ADDRESS}. This strategy`,
+    );
   });
   await createZnodes(getTargetConnectString(), "/theirs", 1);
   const refusal = /znodes that this migration did not put there: \/theirs;.*kind: tree/;

@@ -54,7 +54,7 @@ export const BROKEN_TARGET_FAULTS: FaultScenarios = {
   ) {
     await scene.cutPower(scene.newEnsemble.map(({ name }) => name));
     const refused = await scene.moveBack();
-    expect(refused.failed).toContain("target: found no server with a complete set of data files");
+    expect(refused.failed).toContain("target: no server has a complete set of data files");
     expect(refused.failed).toMatch(
       /Every write acknowledged since the move \(zxid 0x[0-9a-f]+, begun .+\) would be lost/,
     );

@@ -270,7 +270,7 @@ describe("an abandoned source stays down", () => {
     );
     await waitForOwnServersQuorum(scene.lab, listSourceHosts());
     const refusal = await previewMigrationAsText(buildClickHouseMigrationArgs());
-    expect(refusal).toMatch(/found the old ensemble serving again.*No client has written there yet/);
+    expect(refusal).toMatch(/the old ensemble is serving again.*No client has written there yet/);
 
     await runOnHosts(listSourceHosts(), /on each of its hosts: (.*); then run/.exec(refusal)?.[1] ?? "false");
     await simulateConfigManagementRun();

@@ -149,7 +149,7 @@ describe("the target's hosts", () => {
       const host = getHost(target, "zk-new3");
       host.connection["host"] = String(host.connection["host"]).replace(/\d+$/, "99");
     });
-    expect(output).toMatch(/^zk-new3: found no SSH connection: .*\.99:22 after 1 try/);
+    expect(output).toMatch(/^zk-new3: there is no SSH connection: .*\.99:22 after 1 try/);
     expect(extractErrorCodes(output)).toEqual(["install-host-unreachable"]);
   });
 
@@ -179,7 +179,7 @@ describe("the source and its clients", () => {
     const output = await getMigrationPreviewProblems(() => undefined);
     await scene.runOnHost("zk-old2", `cat /run/zoo.cfg > ${config}`);
     expect(output).toContain(`zk-old2:`);
-    expect(output).toContain(`found server.4=${address}:2888:3888`);
+    expect(output).toContain(`the line server.4=${address}:2888:3888`);
     expect(extractErrorCodes(output)).toContain("ensembles-know-each-other");
   });
 
@@ -189,7 +189,7 @@ describe("the source and its clients", () => {
     await withZooKeeperSession(scene.lab.inventory.old, async () => {
       expect(await getProblems({})).toBe("");
       const output = await getProblems({ forwardClientPort: false });
-      expect(output).toContain(`${BRIDGE_ADDRESS}: found 1 connection`);
+      expect(output).toContain(`${BRIDGE_ADDRESS}: this client has 1 connection`);
       expect(extractErrorCodes(output)).toEqual(["foreign-clients"]);
       expect(output).toContain("acceptForeignClients: true");
       expect(await getProblems({ forwardClientPort: false, acceptForeignClients: true })).toBe("");

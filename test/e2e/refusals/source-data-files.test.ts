@@ -219,7 +219,7 @@ test("a source without a leader is refused, with the state of each server", asyn
   const { output, failed } = await scene.migrate();
 
   expect(failed).toContain(
-    "zk-old1, zk-old2, zk-old3: found no single leader: " +
+    "zk-old1, zk-old2, zk-old3: there is no single leader: " +
       scene.lab.oldEnsemble
         .map(({ name }) => `${name} ${name === leader ? "notServing" : "refused"}`)
         .join(", "),
@@ -281,7 +281,7 @@ test("a rollback to 3.4 needs makeZnodesPersistent to make TTL and container zno
   await client.create("/box/child", null);
   await client.create("/kept", Buffer.from("written on the new side"));
   expect((await scene.moveBack(args)).failed).toContain(
-    "1 connection to the target, and no consumer that it belongs to",
+    "1 connection to the target, and belongs to no consumer",
   );
   await client.close();
 

@@ -71,9 +71,12 @@ test("the user's checks run before a forwarded consumer's writers resume, and ag
 test.each([
   [
     { a: { after: ["z"] }, b: {} },
-    /consumers\.a\.after: found no consumer with the name z.*consumer-dependency-unknown/,
+    /consumers\.a\.after: there is no consumer with the name z.*consumer-dependency-unknown/,
   ],
-  [{ a: { after: ["b"] }, b: { after: ["a"] }, c: { after: ["a"] } }, /of a, b;.*consumer-dependency-cycle/],
+  [
+    { a: { after: ["b"] }, b: { after: ["a"] }, c: { after: ["a"] } },
+    /of a, b form a cycle.*consumer-dependency-cycle/,
+  ],
   [{ a: { after: ["a"] } }, /consumer-dependency-cycle/],
   [{ a: { order: ["app9"] } }, /order: .*only names from the consumer's hosts/],
   [{ a: { stepDown: "resign" } }, /active: .*since stepDown is set/],

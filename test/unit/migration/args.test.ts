@@ -122,7 +122,7 @@ test("one name for two machines is a problem; one machine under one name is not"
     buildHostArgs(["ck1"], "10.0.0.2"),
   ]);
   expect(found.map(formatProblem)).toEqual([
-    "hosts.ck1: found two hosts of that name: 10.0.0.1 and 10.0.0.2; expected one name for one machine, " +
+    "hosts.ck1: two hosts have that name: 10.0.0.1 and 10.0.0.2. A name must mean one machine, " +
       "in all ensembles and consumers together. Rename one of them. [host-name-used-twice]",
   ]);
 });

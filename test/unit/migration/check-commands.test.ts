@@ -64,13 +64,13 @@ test.each([
   ["sudo service zookeeper stop", "sudo: a password is required"],
 ])("%s: %s", async (stop, why) => {
   await expect(listCommandProblems({ stop })).resolves.toEqual([
-    `source.stop: found ${why} on zk-old1, zk-old2, zk-old3; expected that \`${stop}\` can run there. ` +
+    `source.stop: \`${stop}\` cannot run on zk-old1, zk-old2, zk-old3: ${why.replace(/\.$/, "")}. ` +
       "Correct the command, or install what it needs. [command-cannot-run]",
   ]);
 });
 
 test("a verify command is checked on the machine where it will run", async () => {
   await expect(listCommandProblems({ verify: { run: "chek" } })).resolves.toEqual([
-    expect.stringContaining("verify.clickhouse: found no program chek on this machine"),
+    expect.stringMatching(/^verify\.clickhouse: .* cannot run on this machine: no program chek\./),
   ]);
 });

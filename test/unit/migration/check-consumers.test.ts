@@ -24,8 +24,8 @@ test("two unnamed consumers are refused, because both would be called `clickhous
     buildClickHouseConsumer("ck2"),
   ]);
   expect(checkConsumerNames(migration).map(formatProblem)).toEqual([
-    "consumers: found 2 consumers with the name clickhouse; expected a different name for each consumer. " +
-      "Set name in each of them, or write consumers as a map by name. [consumer-name-used-twice]",
+    "consumers: there are 2 consumers with the name clickhouse. " +
+      "Give each of them another name, or write consumers as a map by name. [consumer-name-used-twice]",
   ]);
 });
 
@@ -35,12 +35,10 @@ test("repointing is refused for a consumer that the migration does not declare, 
     checkConsumerDeclared(parseRepointArgs(consumer, known)).map(formatProblem);
   expect(listUndeclaredConsumerProblems(buildClickHouseConsumer("ck2", "billing"))).toEqual([]);
   expect(listUndeclaredConsumerProblems(buildClickHouseConsumer("ck3"))).toEqual([
-    expect.stringContaining(
-      "found clickhouse, which the migration does not know; expected one of events, billing",
-    ),
+    expect.stringContaining("the migration does not know clickhouse. Its consumers are: events, billing"),
   ]);
   expect(listUndeclaredConsumerProblems(buildClickHouseConsumer("ck3", "events"))).toEqual([
-    expect.stringContaining("other values than the migration has for the same consumer: hosts"),
+    expect.stringContaining("the migration has other values for the same consumer: hosts"),
   ]);
 });
 

@@ -57,7 +57,7 @@ describe("members", () => {
   test("an observer that only one configuration file lists is refused", async () => {
     editZooCfg(["zk-old3"], (text) => `${text}\nserver.9=10.0.0.19:2888:3888:observer`);
     expect(await runPreview(buildMigrationArgs())).toContain(
-      "server.9=10.0.0.19:2888:3888:observer, a member that",
+      "server.9=10.0.0.19:2888:3888:observer is a member that",
     );
   });
 
@@ -121,7 +121,7 @@ describe("members", () => {
     const args = buildMigrationArgs();
     await expect(
       planRollback({ runtime: fake.runtime, args, history: buildHistoryAfterMove(args) }),
-    ).rejects.toThrow("server.4=10.0.0.24:2888:3888, a member that is not in target.hosts");
+    ).rejects.toThrow("server.4=10.0.0.24:2888:3888 is a member that is not in target.hosts");
   });
 });
 
@@ -131,7 +131,7 @@ describe("a source member that has lost its myid", () => {
   test("refuses a migration", async () => {
     deleteMyid();
     expect(await runPreview(buildMigrationArgs())).toContain(
-      `"zk-old2","found":"no ${EXISTING_ENSEMBLE.dataDir}/myid"`,
+      `"zk-old2","message":"there is no ${EXISTING_ENSEMBLE.dataDir}/myid.`,
     );
   });
 
@@ -142,7 +142,7 @@ describe("a source member that has lost its myid", () => {
     deleteMyid();
     await expect(
       planRollback({ runtime: fake.runtime, args, history: buildHistoryAfterMove(args) }),
-    ).rejects.toThrow(/zk-old2: found no \S+\/myid/);
+    ).rejects.toThrow(/zk-old2: there is no \S+\/myid/);
   });
 });
 

@@ -55,7 +55,13 @@ test("two ordinary ensembles can replicate each other", () => {
 test("a target with one server is refused", () => {
   expect(
     checkTargetNotStandalone(buildEnsembleArgs({ hosts: buildHostArgs(["zk-new1"], "10.0.0.21") })),
-  ).toEqual([expect.objectContaining({ where: "target", found: "one host", fix: "Use strategy snapshot." })]);
+  ).toEqual([
+    expect.objectContaining({
+      where: "target",
+      code: "live-takes-no-observer",
+      fix: "Use strategy snapshot.",
+    }),
+  ]);
 });
 
 test("a standalone source cannot replicate in a rollback", () => {

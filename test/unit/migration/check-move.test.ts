@@ -33,7 +33,7 @@ test.each([
   expect(checkSessionIdsFitExtendedTypes(extended, buildSourceFacts(version, config))).toEqual([
     expect.objectContaining({
       where: "target.zooCfg.extendedTypesEnabled",
-      found: expect.stringMatching(found),
+      message: expect.stringMatching(found),
     }),
   ]);
   expect(
@@ -62,7 +62,7 @@ test.each(["source", "target"] as const)(
       unnamed: new Map(),
     };
     const problems = checkForeignClients({ acceptForeignClients: false }, foreign, left);
-    expect(problems).toMatchObject([{ code: "foreign-clients", found: expect.stringContaining(left) }]);
+    expect(problems).toMatchObject([{ code: "foreign-clients", message: expect.stringContaining(left) }]);
     expect(checkForeignClients({ acceptForeignClients: true }, foreign, left)).toEqual([]);
   },
 );

@@ -38,7 +38,7 @@ test.each([
 ])("finds a server of the other ensemble %s", async (_, value) => {
   expect(await listCrossReferenceProblems({ "server.4": value })).toEqual([
     expect.stringMatching(
-      /^zk-old1:\/etc\/zookeeper\/zoo\.cfg: found server\.4=.*, a server of the other ensemble;/,
+      /^zk-old1:\/etc\/zookeeper\/zoo\.cfg: the line server\.4=.* names a server of the other ensemble\./,
     ),
   ]);
 });

@@ -42,7 +42,7 @@ test("cleanUpSource is refused where the source serves others, also if the argum
     args: buildMigrationArgs(CLEANING),
     history,
   });
-  expect(problem?.found).toContain("left running for other clients");
+  expect(problem?.message).toContain("left running for other clients");
   expect(problem?.fix).toContain("Keep the old data");
 });
 
@@ -52,7 +52,7 @@ test("cleanUpSource is refused where the source has taken writes", async () => {
     checkFinalize({ runtime: fake.runtime, args, history: buildHistoryAfterMove(args) });
   expect(await runFinalizeCheck()).toEqual([]);
   fake.writtenSince = ["create /others"];
-  expect(await runFinalizeCheck()).toMatchObject([{ found: expect.stringContaining("create /others") }]);
+  expect(await runFinalizeCheck()).toMatchObject([{ message: expect.stringContaining("create /others") }]);
 });
 
 describe("with forwardClientPort", () => {
@@ -97,7 +97,7 @@ describe("with forwardClientPort", () => {
 
   test("finalizing is refused while a client still uses an old address", async () => {
     expect(await checkFinalizeWithForwardedClient(5)).toMatchObject([
-      { code: "old-addresses-in-use", found: expect.stringContaining("192.0.2.7 through zk-old2") },
+      { code: "old-addresses-in-use", message: expect.stringContaining("192.0.2.7 through zk-old2") },
     ]);
   });
 

@@ -45,7 +45,7 @@ test("a refusal of other clients names the local sessions that rule out their fo
   setServerState(OLD, "serving", { client: true });
   const target = { ...buildEnsembleInput(), zooCfg: { localSessionsEnabled: "true" } };
   expect((await prepare("preview", { target })).problems).toMatchObject([
-    { code: "foreign-clients", expected: expect.stringContaining("localSessionsEnabled") },
+    { code: "foreign-clients", message: expect.stringContaining("localSessionsEnabled") },
   ]);
 });
 

@@ -86,64 +86,64 @@ test("the actions for every state and every goal", () => {
      source, destroy          nothing
      target, other arguments  move to the target
      source, other arguments  nothing
-     target, finalized        refuse: finalized: found true, while the data is still on the source
-     source, finalized        refuse: finalized: found true, while active: source is asked for
+     target, finalized        refuse: finalized: the migration cannot be finalized while the data is still on the source
+     source, finalized        refuse: finalized: the migration cannot be finalized while active: source is asked for
    on the source, the migration prepared:
      target                   move to the target
      source                   nothing
      source, destroy          undo the move to the target
      target, other arguments  undo the move to the target, then move to the target
      source, other arguments  nothing
-     target, finalized        refuse: finalized: found true, while the target is a standby
-     source, finalized        refuse: finalized: found true, while active: source is asked for
+     target, finalized        refuse: finalized: the migration cannot be finalized while the target is a standby
+     source, finalized        refuse: finalized: the migration cannot be finalized while active: source is asked for
    half way to the target:
      target                   resume the move to the target
      source                   undo the move to the target
      source, destroy          undo the move to the target
      target, other arguments  undo the move to the target, then move to the target
      source, other arguments  undo the move to the target
-     target, finalized        refuse: finalized: found true, while a move to the target is half done
-     source, finalized        refuse: finalized: found true, while active: source is asked for
+     target, finalized        refuse: finalized: the migration cannot be finalized while a move to the target is half done
+     source, finalized        refuse: finalized: the migration cannot be finalized while active: source is asked for
    half undone from there:
      target                   undo the move to the target, then move to the target
      source                   undo the move to the target
      source, destroy          undo the move to the target
      target, other arguments  undo the move to the target, then move to the target
      source, other arguments  undo the move to the target
-     target, finalized        refuse: finalized: found true, while a move to the target is half done
-     source, finalized        refuse: finalized: found true, while active: source is asked for
+     target, finalized        refuse: finalized: the migration cannot be finalized while a move to the target is half done
+     source, finalized        refuse: finalized: the migration cannot be finalized while active: source is asked for
    undone but for folders out of reach:
      target                   tidy the move to the target, then move to the target
      source                   tidy the move to the target
      source, destroy          tidy the move to the target
      target, other arguments  tidy the move to the target, then move to the target
      source, other arguments  tidy the move to the target
-     target, finalized        refuse: finalized: found true, while the data is still on the source
-     source, finalized        refuse: finalized: found true, while active: source is asked for
+     target, finalized        refuse: finalized: the migration cannot be finalized while the data is still on the source
+     source, finalized        refuse: finalized: the migration cannot be finalized while active: source is asked for
    undone:
      target                   move to the target
      source                   nothing
      source, destroy          nothing
      target, other arguments  move to the target
      source, other arguments  nothing
-     target, finalized        refuse: finalized: found true, while the data is still on the source
-     source, finalized        refuse: finalized: found true, while active: source is asked for
+     target, finalized        refuse: finalized: the migration cannot be finalized while the data is still on the source
+     source, finalized        refuse: finalized: the migration cannot be finalized while active: source is asked for
    on the target, ck still fenced:
      target                   nothing
      source                   move to the source
      source, destroy          move to the source
      target, other arguments  nothing
      source, other arguments  move to the source
-     target, finalized        refuse: finalized: found true, while ck not repointed yet
-     source, finalized        refuse: finalized: found true, while active: source is asked for
+     target, finalized        refuse: finalized: the migration cannot be finalized while ck is not repointed yet
+     source, finalized        refuse: finalized: the migration cannot be finalized while active: source is asked for
    on the target, ck half repointed:
      target                   nothing
      source                   move to the source
      source, destroy          move to the source
      target, other arguments  nothing
      source, other arguments  move to the source
-     target, finalized        refuse: finalized: found true, while ck not repointed yet
-     source, finalized        refuse: finalized: found true, while active: source is asked for
+     target, finalized        refuse: finalized: the migration cannot be finalized while ck is not repointed yet
+     source, finalized        refuse: finalized: the migration cannot be finalized while active: source is asked for
    on the target:
      target                   nothing
      source                   move to the source
@@ -151,7 +151,7 @@ test("the actions for every state and every goal", () => {
      target, other arguments  nothing
      source, other arguments  move to the source
      target, finalized        finalize
-     source, finalized        refuse: finalized: found true, while active: source is asked for
+     source, finalized        refuse: finalized: the migration cannot be finalized while active: source is asked for
    on the target, the rollback prepared:
      target                   nothing
      source                   move to the source
@@ -159,39 +159,39 @@ test("the actions for every state and every goal", () => {
      target, other arguments  nothing
      source, other arguments  undo the move to the source, then move to the source
      target, finalized        undo the move to the source, then finalize
-     source, finalized        refuse: finalized: found true, while active: source is asked for
+     source, finalized        refuse: finalized: the migration cannot be finalized while active: source is asked for
    half way to the source:
      target                   undo the move to the source
      source                   resume the move to the source
      source, destroy          resume the move to the source
      target, other arguments  undo the move to the source
      source, other arguments  undo the move to the source, then move to the source
-     target, finalized        refuse: finalized: found true, while a move to the source is half done
-     source, finalized        refuse: finalized: found true, while active: source is asked for
+     target, finalized        refuse: finalized: the migration cannot be finalized while a move to the source is half done
+     source, finalized        refuse: finalized: the migration cannot be finalized while active: source is asked for
    on the source again, ck still fenced:
      target                   move to the target
      source                   nothing
      source, destroy          nothing
      target, other arguments  move to the target
      source, other arguments  nothing
-     target, finalized        refuse: finalized: found true, while ck not repointed yet
-     source, finalized        refuse: finalized: found true, while active: source is asked for
+     target, finalized        refuse: finalized: the migration cannot be finalized while ck is not repointed yet
+     source, finalized        refuse: finalized: the migration cannot be finalized while active: source is asked for
    on the source again:
      target                   move to the target
      source                   nothing
      source, destroy          nothing
      target, other arguments  move to the target
      source, other arguments  nothing
-     target, finalized        refuse: finalized: found true, while the data is still on the source
-     source, finalized        refuse: finalized: found true, while active: source is asked for
+     target, finalized        refuse: finalized: the migration cannot be finalized while the data is still on the source
+     source, finalized        refuse: finalized: the migration cannot be finalized while active: source is asked for
    finalized:
-     target                   refuse: finalized: found false, in a migration that is finalized
-     source                   refuse: active: found source, in a migration that is finalized
-     source, destroy          refuse: active: found source, in a migration that is finalized
-     target, other arguments  refuse: finalized: found false, in a migration that is finalized
-     source, other arguments  refuse: active: found source, in a migration that is finalized
+     target                   refuse: finalized: the migration is finalized, and that cannot be taken back
+     source                   refuse: active: the migration is finalized, which has closed the rollback for good
+     source, destroy          refuse: active: the migration is finalized, which has closed the rollback for good
+     target, other arguments  refuse: finalized: the migration is finalized, and that cannot be taken back
+     source, other arguments  refuse: active: the migration is finalized, which has closed the rollback for good
      target, finalized        nothing
-     source, finalized        refuse: active: found source, in a migration that is finalized
+     source, finalized        refuse: active: the migration is finalized, which has closed the rollback for good
    "
   `);
 });
@@ -257,7 +257,7 @@ function describeDecision(specs: readonly RunSpec[], goal: Partial<Goal>): strin
         .join(", then ") || "nothing"
     );
   } catch (error) {
-    return `refuse: ${(error as Error).message.split("; ")[0]}`;
+    return `refuse: ${(error as Error).message.split(". ")[0]}`;
   }
 }
 

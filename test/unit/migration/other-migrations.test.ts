@@ -78,8 +78,8 @@ test("another migration's data on the target is refused, with its journal's loca
   expect(
     await getConflictRefusalMessage(createRuntimeWithJournal("migration-2", MIGRATED_JOURNAL, NEW)),
   ).toBe(
-    `${FOLDER}/migration-2 on zk-new1, zk-new2, zk-new3: found another migration of these hosts, whose data is on its target: ` +
-      "move to the target, begun 2026-01-02T03:04:05Z; expected the source and target of that migration, or one that is back on " +
+    `${FOLDER}/migration-2 on zk-new1, zk-new2, zk-new3: there is another migration of these hosts, whose data is on its target: ` +
+      "move to the target, begun 2026-01-02T03:04:05Z. A new one can begin only once that is back on " +
       "its source or finalized. Nothing was changed. Set the hosts and ports of source and target back to what they were, and run " +
       "the same command again. Or, if you no longer need the rollback, first finalize that migration: set finalized: true " +
       "with its hosts. [another-migration]",
@@ -111,7 +111,9 @@ test("another unfinished migration is refused in either direction, and an undone
 test("a single reachable target host is enough to find the other migration", async () => {
   const runtime = createRuntimeWithJournal("migration-2", MIGRATED_JOURNAL);
   for (const name of [...OLD, "zk-new1", "zk-new2"]) runtime.host(name).down = "no route";
-  expect(await getConflictRefusalMessage(runtime)).toContain("migration-2 on zk-new3: found");
+  expect(await getConflictRefusalMessage(runtime)).toContain(
+    "migration-2 on zk-new3: there is another migration",
+  );
   runtime.host("zk-new3").down = "no route";
   expect(await getConflictRefusalMessage(runtime)).toBe("");
 });

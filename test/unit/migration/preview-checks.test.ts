@@ -78,7 +78,7 @@ test("the target's quorum is checked unless the ensemble is still to be installe
     leftToUp: expect.arrayContaining([expect.stringContaining("quorum")]),
   });
   expect((await withFastClock(() => runChecks(false))).problems).toMatchObject([
-    { found: expect.stringContaining("zk-new1 refused") },
+    { message: expect.stringContaining("zk-new1 refused") },
   ]);
 });
 

@@ -16,7 +16,7 @@ test("writes on a target since its rollback are not deleted", async () => {
   fake.writtenSince = ["create /late"];
 
   expect(await checkTargetDataRemoval(rolledBack)).toMatchObject([
-    { found: expect.stringContaining("create /late") },
+    { message: expect.stringContaining("create /late") },
   ]);
   expect(await checkTargetDataRemoval()).toEqual([]);
 });

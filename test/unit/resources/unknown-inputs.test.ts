@@ -76,7 +76,7 @@ test("while dependsOn has yet to prepare the hosts, their problems are only warn
     preparedBy: [UNKNOWN_VALUE],
   });
   expect([refusal, inputs["plan"], inputs["preparedBy"]]).toEqual(["", UNKNOWN_VALUE, undefined]);
-  expect(shown).toMatch(/Not checked .*yet to prepare.*Warning +zk-new1: found no SSH connection/s);
+  expect(shown).toMatch(/Not checked .*yet to prepare.*Warning +zk-new1: there is no SSH connection/s);
   expect((await preview(ensembleLifecycle, { ...news, preparedBy: ["id"] })).refusal).toContain(
     "[install-host-unreachable]",
   );
@@ -87,7 +87,7 @@ test("a source that does not exist refuses a new migration, and is a warning for
   expect((await preview(migrationLifecycle, news)).refusal).toMatch(/zk-old1.*\[known-host-unreachable\]/s);
   const existing = await preview(migrationLifecycle, news, { ...news, target: buildEnsembleInput() });
   expect(existing.refusal).toBe("");
-  expect(existing.shown).toMatch(/Warning +zk-old1: found no SSH connection/);
+  expect(existing.shown).toMatch(/Warning +zk-old1: there is no SSH connection/);
 });
 
 test.each([
@@ -107,9 +107,7 @@ test.each([
     { source: EXISTING_ENSEMBLE, target: buildTarget(), ...after },
     olds,
   );
-  expect(refusal).toMatch(
-    new RegExp(`found ${operation} that the preview cannot check.*\\[cutover-unchecked\\]`),
-  );
+  expect(refusal).toMatch(new RegExp(`the preview cannot check ${operation}, .*\\[cutover-unchecked\\]`));
 });
 
 describe("with a second migration from the same source", () => {

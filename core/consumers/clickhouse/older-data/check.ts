@@ -1,6 +1,12 @@
 /** Refuses a restart on older data while ClickHouse has tables that `steps.ts` cannot rebuild safely. Changes nothing. */
 import { listHostNames } from "../../../arguments/hosts";
-import { defineProblem, formatTruncatedList, MigrationError, type Problem } from "../../../engine/errors";
+import {
+  defineProblem,
+  formatTruncatedList,
+  getFailureReason,
+  MigrationError,
+  type Problem,
+} from "../../../engine/errors";
 import { groupBy } from "../../../engine/group-by";
 import type { ConsumerContext, HostContext } from "../../driver";
 import type { ClickHouseArgs } from "../args";
@@ -23,7 +29,7 @@ export async function checkTablesRebuildable(context: ConsumerContext<ClickHouse
   const inspect = (name: string) =>
     inspectServer({ ...context, host: context.runtime.host(name) }).catch((error: unknown) => {
       if (!(error instanceof MigrationError)) throw error;
-      return { replicas: [], problems: [tablesUnknownProblem(name, error.text)] };
+      return { replicas: [], problems: [tablesUnknownProblem(name, getFailureReason(error))] };
     });
   const servers = await Promise.all(listHostNames(context.consumer.hosts).map(inspect));
   const problems = servers.flatMap((server) => server.problems);
@@ -138,8 +144,8 @@ async function checkParts(replicas: readonly [Replica, ...Replica[]]): Promise<P
 }
 
 const MAX_LISTED_TABLES = 5;
-const EXPECTED =
-  "tables whose metadata can be rebuilt, because ClickHouse loses acknowledged inserts on older metadata";
+const REBUILD_REASON =
+  "Without a rebuild of its tables, ClickHouse loses acknowledged inserts on older metadata.";
 const STOP_INSTEAD =
   "stop ClickHouse on every replica, remove it from consumers, and rebuild its metadata before it takes writes again";
 
@@ -147,8 +153,9 @@ const manualRebuildProblem = defineProblem(
   "clickhouse-rebuild-by-hand",
   (replicas: readonly Replica[], reason: string) => ({
     where: [...new Set(replicas.map(({ server }) => server.host.name))].join(", "),
-    found: `${formatTruncatedList([...new Set(replicas.map(formatTable))].sort(), MAX_LISTED_TABLES)}, where ${reason}`,
-    expected: EXPECTED,
+    message:
+      `${formatTruncatedList([...new Set(replicas.map(formatTable))].sort(), MAX_LISTED_TABLES)} must be ` +
+      `rebuilt by hand, because ${reason}. ${REBUILD_REASON}`,
     fix:
       "On every replica, save the output of SELECT database, table, zookeeper_path, replica_name FROM system.replicas, and run " +
       "DETACH TABLE … PERMANENTLY for these tables. Run the same command again. Afterwards, for each of them, run SYSTEM DROP REPLICA " +
@@ -161,8 +168,9 @@ const bufferAttachedProblem = defineProblem(
   "clickhouse-buffer-attached",
   (where: string, names: readonly string[]) => ({
     where,
-    found: `the Buffer tables ${formatTruncatedList(names, MAX_LISTED_TABLES)}, which would discard inserts while their destinations are detached`,
-    expected: EXPECTED,
+    message:
+      `the Buffer tables ${formatTruncatedList(names, MAX_LISTED_TABLES)} would discard inserts while their ` +
+      `destinations are detached. ${REBUILD_REASON}`,
     fix:
       "Stop their writers, and flush them with OPTIMIZE TABLE. If ZooKeeper is down, that fails, so copy their recent rows to a local table. " +
       "Then run DETACH TABLE … PERMANENTLY for each, run the same command again, and attach them afterwards.",
@@ -173,8 +181,7 @@ const grantsMissingProblem = defineProblem(
   "clickhouse-rebuild-not-granted",
   ({ host, user }: ClickHouseServer, { reason }: QueryFailed) => ({
     where: host.name,
-    found: `that ${user} may not rebuild the tables: ${reason}`,
-    expected: EXPECTED,
+    message: `${user} may not rebuild the tables: ${reason}. ${REBUILD_REASON}`,
     fix: `Run GRANT SELECT, INSERT, CREATE TABLE, DROP TABLE, ALTER DELETE, SYSTEM DROP REPLICA, SYSTEM RESTORE REPLICA, SYSTEM SYNC REPLICA, SYSTEM REPLICATION QUEUES, SYSTEM WAIT LOADING PARTS ON *.* TO ${user}, or name another query.user.`,
   }),
 );
@@ -183,8 +190,7 @@ const rebuildUnfinishedProblem = defineProblem(
   "clickhouse-rebuild-unfinished",
   (server: ClickHouseServer) => ({
     where: server.host.name,
-    found: "tables whose rebuild after an earlier restart on older data is unfinished",
-    expected: EXPECTED,
+    message: "the rebuild of tables after an earlier restart on older data is unfinished.",
     fix:
       `If ZooKeeper serves, run pulumi up without this change first. Otherwise detach the tables that ${getHeldTablesPath(server)} lists, ` +
       "delete that file, run the same command again, and rebuild them by hand (docs/guides/backup.md).",
@@ -195,16 +201,14 @@ const replicatedDatabaseProblem = defineProblem(
   "clickhouse-database-replicated",
   (where: string, databases: readonly string[]) => ({
     where,
-    found: `the Replicated databases ${databases.join(", ")}, which we know no safe way to rebuild`,
-    expected: EXPECTED,
+    message: `there is no safe way to rebuild the Replicated databases ${databases.join(", ")}. ${REBUILD_REASON}`,
     fix: `Bring back the newest ZooKeeper data if you can. Otherwise ${STOP_INSTEAD}.`,
   }),
 );
 
 const tablesUnknownProblem = defineProblem("clickhouse-tables-unknown", (where: string, reason: string) => ({
   where,
-  found: `that its tables cannot be listed: ${reason}`,
-  expected: EXPECTED,
+  message: `its tables cannot be listed: ${reason}. ${REBUILD_REASON}`,
   fix:
     "Start or repair that server, which needs no ZooKeeper to start, and run the same command again. " +
     `If it is gone for good, take it out of the consumer's hosts. Or ${STOP_INSTEAD}.`,

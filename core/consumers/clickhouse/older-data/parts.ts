@@ -231,8 +231,9 @@ const partNameTakenProblem = defineProblem(
   "clickhouse-part-name-taken",
   (replica: Replica, names: readonly string[]) => ({
     where: replica.server.host.name,
-    found: `detached parts of ${formatTable(replica)} that have the names of active ones: ${formatTruncatedList(names, MAX_LISTED_PARTS)}`,
-    expected: "other names, because SYSTEM RESTORE REPLICA would attach these in their place",
+    message:
+      `detached parts of ${formatTable(replica)} have the names of active ones: ` +
+      `${formatTruncatedList(names, MAX_LISTED_PARTS)}. SYSTEM RESTORE REPLICA would attach these in their place.`,
     fix: "Move them out of detached/, and run the same command again. system.detached_parts has their paths.",
   }),
 );

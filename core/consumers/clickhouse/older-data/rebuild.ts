@@ -275,8 +275,7 @@ const notRebuiltProblem = defineProblem(
   "clickhouse-table-not-rebuilt",
   (replica: Replica, reason: string) => ({
     where: replica.server.host.name,
-    found: `that ${formatTable(replica)} could not be rebuilt: ${reason}`,
-    expected: "a writable table with every part that its replicas had",
+    message: `${formatTable(replica)} could not be rebuilt: ${reason}.`,
     fix:
       "Fix the cause, and run the same command again. Or finish that table by hand (docs/guides/backup.md), and delete " +
       `${getHeldTablesPath(replica.server)} on every replica first.`,

@@ -128,8 +128,9 @@ function buildTooSlowRefusal({ behind }: RelayProgress): Refusal {
     {
       code: "live-relay-too-slow",
       where: "relay",
-      found: `${behind} transactions behind, and not fewer for ${STALL_TIMEOUT_MS / 1000} s: clients write faster than it can be relayed`,
-      expected: "an ensemble that catches up",
+      message:
+        `replication is ${behind} transactions behind, and has not caught up for ${STALL_TIMEOUT_MS / 1000} s. ` +
+        "Clients write faster than their writes can be relayed.",
       fix: "Run the same command again when the write load is lower, or use strategy snapshot.",
     },
   ]);
@@ -140,8 +141,9 @@ function buildNoLeaderRefusal(from: Ensemble): Refusal {
     {
       code: "live-origin-without-leader",
       where: formatServers(from),
-      found: `no leader that has answered within ${STALL_TIMEOUT_MS / 1000} s`,
-      expected: `a serving ${from.side} to replicate from`,
+      message:
+        `no leader of the ${from.side} has answered within ${STALL_TIMEOUT_MS / 1000} s, so there is nothing to ` +
+        "replicate from.",
       ...advise`Bring back the hosts and start the servers that are down, and run ${SAME_COMMAND} again.`,
     },
   ]);

@@ -85,8 +85,10 @@ const donorBehindProblem = defineProblem(
   "donor-log-behind",
   (donor: string, lastZxid: bigint, ahead: readonly (readonly [string, bigint])[]) => ({
     where: donor,
-    found: `a log that ends at ${formatZxid(lastZxid)}, while ${ahead.map(([name, zxid]) => `${name} logged up to ${formatZxid(zxid)}`).join(" and ")}`,
-    expected: "every transaction that the frozen servers logged, because clients may have seen them succeed",
+    message:
+      `its log ends at ${formatZxid(lastZxid)}, while ` +
+      `${ahead.map(([name, zxid]) => `${name} logged up to ${formatZxid(zxid)}`).join(" and ")}. ` +
+      "Clients may have seen those transactions succeed.",
     fix: `Check whether the log disk of ${donor} is slow or full, and run the same command again.`,
   }),
 );
@@ -95,8 +97,9 @@ const logsUnreadableProblem = defineProblem(
   "fenced-logs-unreadable",
   (servers: readonly string[], donor: string) => ({
     where: servers.join(", "),
-    found: "no readable transaction log on these servers, which form a quorum",
-    expected: `enough logs to prove that ${donor} has every acknowledged write`,
+    message:
+      "there is no readable transaction log on these servers, which form a quorum. " +
+      `Without one, it cannot be proved that ${donor} has every acknowledged write.`,
     fix: "Make these hosts reachable, check their dataLogDir, and run the same command again.",
   }),
 );

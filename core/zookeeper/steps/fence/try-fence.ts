@@ -1,6 +1,13 @@
 /** Arms and releases every server's fence before anything is changed, so that no host's problem first shows in the pause. */
 import { z } from "zod";
-import { defineProblem, ifReachable, MigrationError, Refusal, type Problem } from "../../../engine/errors";
+import {
+  defineProblem,
+  getFailureReason,
+  ifReachable,
+  MigrationError,
+  Refusal,
+  type Problem,
+} from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import type { Server } from "../../server/ensemble";
 import { releaseFence, type ArmedFence } from "../../server/fence/fence";
@@ -41,7 +48,7 @@ export const tryFence = defineEnsembleStep({
       ensemble.selectServers(params.servers).servers.map((server) =>
         ifReachable(tryServer(server)).catch((error: unknown) => {
           if (!(error instanceof MigrationError)) throw error;
-          problems.push(cannotFenceProblem(server.name, error.text));
+          problems.push(cannotFenceProblem(server.name, getFailureReason(error)));
         }),
       ),
     );
@@ -54,9 +61,10 @@ export const tryFence = defineEnsembleStep({
   },
 });
 
-const cannotFenceProblem = defineProblem("fence-trial-failed", (where: string, found: string) => ({
+const cannotFenceProblem = defineProblem("fence-trial-failed", (where: string, reason: string) => ({
   where,
-  found,
-  expected: "a login that can start a detached process and send signals to ZooKeeper",
+  message:
+    `the trial of the fence has failed: ${reason}. ` +
+    "The login must be able to start a detached process, and to send signals to ZooKeeper.",
   fix: "Log in as root or set sudo: true for this host, check that /run has free space, and run the same command again.",
 }));

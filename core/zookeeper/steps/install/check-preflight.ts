@@ -70,8 +70,7 @@ const versionChangeProblem = defineProblem(
   "version-change-unsupported",
   ({ from, to }: { readonly from: string; readonly to: string }, obstacle: string) => ({
     where: "version",
-    found: `${to}, for an ensemble that runs ${from}`,
-    expected: `a release to which the servers can change one at a time, but ${obstacle}`,
+    message: `the servers cannot change from ${from} to ${to} one at a time, because ${obstacle}.`,
     fix: `Keep version: ${from}, or choose another release.`,
   }),
 );
@@ -80,8 +79,7 @@ const directoryInReleaseProblem = defineProblem(
   "folder-inside-release",
   (args: EnsembleArgs, argument: "dataDir" | "dataLogDir" | "logDir") => ({
     where: argument,
-    found: args[argument],
-    expected: `a directory outside of ${getReleaseDirectory(args)}, which is replaced and removed with its release`,
+    message: `${args[argument]} is inside ${getReleaseDirectory(args)}, which is replaced and removed with its release.`,
     fix: `Choose another ${argument}.`,
   }),
 );
@@ -91,8 +89,7 @@ const unreachableHostProblem = defineProblem(
   ({ hosts }: EnsembleArgs, name: string, reason: string) => ({
     where: name,
     host: { name, address: hosts[name]?.connection.host },
-    found: `no SSH connection: ${reason}`,
-    expected: "every host of the ensemble reachable over SSH",
+    message: `there is no SSH connection: ${reason}.`,
     ...advise`Check hosts.${name}.connection for a typo, and ${repair([name], "the host itself")}. If it is gone for good,
       rebuild it at its address. The addresses in hosts can change only without a migration, or once that is finalized.`,
   }),
@@ -120,32 +117,28 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
   if (seen.missingTools.length > 0) {
     addProblem({
       code: "install-tools-missing",
-      found: `no ${seen.missingTools.join(", ")}`,
-      expected: "coreutils, tar and util-linux installed",
-      fix: "Install them.",
+      message: `the host has no ${seen.missingTools.join(", ")}.`,
+      fix: "Install coreutils, tar and util-linux.",
     });
   }
   if (args.service === "systemd" && seen.runsSystemd === false) {
     addProblem({
       code: "systemd-missing",
-      found: "a host that does not run systemd",
-      expected: "systemd, since service is systemd",
+      message: "service is systemd, but the host does not run systemd.",
       fix: "Set service: zkServer, and arrange for the servers to start after a reboot.",
     });
   }
   if (args.service === "systemd" && seen.otherUnit !== undefined) {
     addProblem({
       code: "unit-name-taken",
-      found: `another zookeeper.service, ${seen.otherUnit}`,
-      expected: "no unit of that name, since ours would replace it",
+      message: `there is another zookeeper.service, ${seen.otherUnit}, which the installation would replace.`,
       fix: "Set service: zkServer, or use another host. Only if no server runs from that unit, it may be disabled and renamed instead.",
     });
   }
   if (seen.javaError !== undefined) {
     addProblem({
       code: "java-broken",
-      found: `a Java that does not start: ${seen.javaError}`,
-      expected: "that java -version works",
+      message: `Java does not start: ${seen.javaError}.`,
       fix: "Repair it. Look at JAVA_HOME and JAVA_TOOL_OPTIONS of the login, too.",
     });
   } else if (!seen.java) {
@@ -168,24 +161,23 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
   if (seen.otherVersion !== undefined) {
     addProblem({
       code: "other-version-installed",
-      found: `ZooKeeper ${seen.otherVersion} installed, with this dataDir`,
-      expected: "none, because an ensemble that was installed in another way cannot be adopted",
+      message:
+        `ZooKeeper ${seen.otherVersion} is installed with this dataDir. ` +
+        "An ensemble that was installed in another way cannot be adopted.",
       fix: "Leave that server and its files as they are. Choose other directories or hosts, and migrate the data to them.",
     });
   }
   if (seen.java && seen.refusedFlags !== undefined) {
     addProblem({
       code: "jvm-flags-refused",
-      found: `jvm.flags with which Java ${seen.java.version} does not start: ${seen.refusedFlags}`,
-      expected: "flags that it knows",
-      fix: "Remove it from jvm.flags. Garbage collection is already logged without any flags.",
+      message: `Java ${seen.java.version} does not start with jvm.flags: ${seen.refusedFlags}.`,
+      fix: "Remove that flag from jvm.flags. Garbage collection is already logged without any flags.",
     });
   }
   for (const [path, owner] of seen.foreignFiles) {
     addProblem({
       code: "old-data-owner-differs",
-      found: `older data that belongs to ${owner}`,
-      expected: `${args.runAs}, as whom the server runs and reads it`,
+      message: `this older data belongs to ${owner}, but the server runs and reads it as ${args.runAs}.`,
       fix: `Choose other directories. Or, if no other server uses this data, run \`chown -R ${args.runAs}: ${path.replace(/(\/version-2)\/.*/, "$1")}\`.`,
       where: `${name}:${path}`,
     });
@@ -253,8 +245,7 @@ const hostServesAnotherProblem = defineProblem(
   "host-serves-another-ensemble",
   (name: string, port: number, { pid, znodes }: NonNullable<ObservedHost["otherServer"]>) => ({
     where: name,
-    found: `another ZooKeeper on port ${port} (pid ${pid}${znodes === undefined ? "" : `, ${znodes} znodes`})`,
-    expected: "a host for the new ensemble",
+    message: `another ZooKeeper runs on port ${port} (pid ${pid}${znodes === undefined ? "" : `, ${znodes} znodes`}).`,
     fix:
       "This host serves ZooKeeper with data: are the sides swapped? Then exchange source and target. " +
       "Leave that server running: others may work with it.",
@@ -263,15 +254,13 @@ const hostServesAnotherProblem = defineProblem(
 
 const dataInUseProblem = defineProblem("data-directory-in-use", (name: string, pid: number) => ({
   where: name,
-  found: `a running ZooKeeper (pid ${pid}) that keeps its data in dataDir or dataLogDir`,
-  expected: "directories that no other server uses, because an existing ensemble cannot be adopted",
+  message: `a running ZooKeeper (pid ${pid}) keeps its data in dataDir or dataLogDir. An existing ensemble cannot be adopted.`,
   fix: "Leave that server and its files as they are. Choose other directories or hosts, and migrate the data to them.",
 }));
 
 const leaderServesProblem = defineProblem("leader-serves-unsupported", () => ({
   where: "zooCfg",
-  found: "leaderServes=no, with which the leader reports neither its role nor its last zxid",
-  expected: "leaderServes=yes, which is ZooKeeper's default",
+  message: "with leaderServes=no, the leader reports neither its role nor its last zxid.",
   fix: "Leave that setting out of zooCfg and jvm.flags.",
 }));
 

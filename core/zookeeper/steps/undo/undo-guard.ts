@@ -67,7 +67,7 @@ export const undoGuard = defineEnsembleStep({
       const hosts = selectStartedServers(context).servers.map(({ name }) => name);
       throw new DecisionRequiredError(
         "writes-unknown",
-        `${where}: found too few servers that can be stopped and whose logs can be read; expected enough to know that no ` +
+        `${where}: too few servers can be stopped and have their logs read to know that no ` +
           "client has written there. Nothing was undone.",
         {
           advice: advise`Bring ${repair(hosts, "the hosts")} back, and run ${SAME_COMMAND} again.`,

@@ -40,7 +40,7 @@ test.each<[readonly string[], Partial<EnsembleInput>]>([
 test("names the argument to change for a directory inside the release", () => {
   const logDir = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/logs";
   expect(checkPreflight(buildEnsembleArgs({ logDir }), []).map(formatProblem)).toEqual([
-    "logDir: found /opt/zookeeper/apache-zookeeper-3.7.1-bin/logs; expected a directory outside of " +
+    "logDir: /opt/zookeeper/apache-zookeeper-3.7.1-bin/logs is inside " +
       "/opt/zookeeper/apache-zookeeper-3.7.1-bin, which is replaced and removed with its release. Choose another logDir. [folder-inside-release]",
   ]);
 });
@@ -55,7 +55,7 @@ test.each<[string, Partial<ObservedHost>]>([
     { isRoot: false, missingTools: ["runuser"] },
   ],
   [
-    "zk1: found no tar, flock; expected coreutils, tar and util-linux installed. Install them. [install-tools-missing]",
+    "zk1: the host has no tar, flock. Install coreutils, tar and util-linux. [install-tools-missing]",
     { missingTools: ["tar", "flock"] },
   ],
   [
@@ -95,7 +95,7 @@ test("reports an unreachable host together with every problem of the other hosts
     { name: "zk3", seen: bad },
   ]).map(formatProblem);
   expect(all[0]).toBe(
-    "zk1: found no SSH connection: connection refused; expected every host of the ensemble reachable over SSH. " +
+    "zk1: there is no SSH connection: connection refused. " +
       "Check hosts.zk1.connection for a typo, and the host itself. If it is gone for good, rebuild it at its address. The addresses in hosts can change only without a migration, or once that is finalized. [install-host-unreachable]",
   );
   expect(all.map((message) => message.slice(0, 3))).toEqual(["zk1", "zk2", "zk2", "zk3", "zk3"]);
@@ -117,7 +117,7 @@ test("does not advise stopping the server with the data if source and target are
   };
   const listeners = new Map([2181, 7000].map((port) => [port, listener]));
   expect(listProblems({ listeners, otherServer: { pid: 9, znodes: 4711 } })).toEqual([
-    "zk1: found another ZooKeeper on port 2181 (pid 9, 4711 znodes); expected a host for the new ensemble. This host serves " +
+    "zk1: another ZooKeeper runs on port 2181 (pid 9, 4711 znodes). This host serves " +
       "ZooKeeper with data: are the sides swapped? Then exchange source and target. Leave that server running: others may work with it. [host-serves-another-ensemble]",
   ]);
 });
@@ -150,7 +150,7 @@ test("a new ensemble may not have leaderServes=no", () => {
 test("refuses a release that somebody else has installed, without advising to stop its server", () => {
   const listeners = new Map([[2181, { pid: 9, args: ["java"] }]]);
   expect(listProblems({ otherVersion: "3.6.4", listeners })).toEqual([
-    "zk1: found ZooKeeper 3.6.4 installed, with this dataDir; expected none, because an ensemble that was installed in another way cannot be adopted. " +
+    "zk1: ZooKeeper 3.6.4 is installed with this dataDir. An ensemble that was installed in another way cannot be adopted. " +
       "Leave that server and its files as they are. Choose other directories or hosts, and migrate the data to them. [other-version-installed]",
   ]);
 });

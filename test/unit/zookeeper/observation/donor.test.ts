@@ -46,7 +46,7 @@ test("refuses an ensemble without a single leader or with an unreachable host, a
   });
   expect(formatProblems(chooseMigrationDonor(headless).problems)).toEqual([
     expect.stringMatching(
-      /^zk-old1, zk-old2, zk-old3: found no single leader: zk-old1 follower, zk-old2 leader, zk-old3 unanswered; /,
+      /^zk-old1, zk-old2, zk-old3: there is no single leader: zk-old1 follower, zk-old2 leader, zk-old3 unanswered\. /,
     ),
   ]);
   const alone = buildEnsembleFacts({
@@ -57,7 +57,7 @@ test("refuses an ensemble without a single leader or with an unreachable host, a
   });
   expect(formatProblems(chooseMigrationDonor(alone).problems)).toEqual([
     expect.stringMatching(
-      /^zk-old2, zk-old1, zk-old3: found no quorum: zk-old2 leader, zk-old1 unanswered, /,
+      /^zk-old2, zk-old1, zk-old3: there is no quorum: zk-old2 leader, zk-old1 unanswered, /,
     ),
   ]);
   const choice = chooseMigrationDonor(
@@ -65,7 +65,7 @@ test("refuses an ensemble without a single leader or with an unreachable host, a
   );
   expect(choice.chosen).toBeUndefined();
   expect(formatProblems(choice.problems)).toEqual([
-    expect.stringMatching(/^zk-old1: found that it cannot be asked over SSH: connection refused/),
+    expect.stringMatching(/^zk-old1: the server cannot be asked over SSH: connection refused/),
   ]);
 });
 
@@ -81,9 +81,9 @@ test("tolerates one unreachable host of an ensemble that keeps serving, and repo
     servers: [unreachable, ...buildEnsembleFacts().servers.slice(1, 2), another],
   });
   expect(formatProblems(checkQuorumServes(minority))).toEqual([
-    expect.stringMatching(/^zk-old1: found that it cannot be asked over SSH: connection refused/),
-    expect.stringMatching(/^zk-old3: found that it cannot be asked over SSH: no route/),
-    expect.stringMatching(/found no quorum: zk-old1 unreachable, zk-old2 leader, zk-old3 unreachable; /),
+    expect.stringMatching(/^zk-old1: the server cannot be asked over SSH: connection refused/),
+    expect.stringMatching(/^zk-old3: the server cannot be asked over SSH: no route/),
+    expect.stringMatching(/there is no quorum: zk-old1 unreachable, zk-old2 leader, zk-old3 unreachable\. /),
   ]);
 });
 
@@ -98,7 +98,7 @@ describe("the rollback", () => {
     });
     expect(choice.chosen).toBeUndefined();
     expect(formatProblems(choice.problems)).toContainEqual(
-      expect.stringContaining("found no snapshot and no log"),
+      expect.stringContaining("cannot be used: no snapshot and no log"),
     );
   });
 
@@ -135,9 +135,9 @@ describe("the rollback", () => {
     });
     expect(choice.chosen).toBeUndefined();
     expect(formatProblems(choice.problems)).toEqual([
-      expect.stringMatching(/^zk-old1: found no snapshot and no log; /),
-      expect.stringMatching(/^zk-old2: found that it cannot be asked over SSH: no route/),
-      expect.stringMatching(/^zk-old3: found that it cannot be asked over SSH: no route/),
+      expect.stringMatching(/^zk-old1: its snapshot and logs cannot be used: no snapshot and no log\. /),
+      expect.stringMatching(/^zk-old2: the server cannot be asked over SSH: no route/),
+      expect.stringMatching(/^zk-old3: the server cannot be asked over SSH: no route/),
     ]);
   });
 });

@@ -89,7 +89,7 @@ describe.each([
 
   test("is refused if the logs of a quorum are inconclusive", async () => {
     await expect(runBackUpDataStep([GAP, CORRUPT, INTACT])).rejects.toThrow(
-      /logs with a gap or damage.*\[writes-in-replaced-files\]/,
+      /logs have a gap or damage.*\[writes-in-replaced-files\]/,
     );
   });
 });

@@ -122,6 +122,6 @@ test("refuses znodes that the destination would delete at start, and leaves no f
     { hosts: [target], dataLogDir: "/logs", limits: { ...limits, containers: false } },
     { after: 0n, sessions: [], unknown: new Set(), now: 0 },
   );
-  await expectRefusal(copying, /zk-old1: found 1 container znode to load/);
+  await expectRefusal(copying, /zk-old1: the data has 1 container znode/);
   expect([...target.files.keys()]).toEqual([]);
 });
