@@ -1,4 +1,4 @@
-import { extractCodes, findCodes } from "../../../scripts/reference/codes";
+import { extractCodes, findCodes, listExplainedCodes } from "../../../scripts/reference/codes";
 
 const defined = findCodes();
 
@@ -9,6 +9,12 @@ test("every code is written in one place only", () => {
       defined.some((other) => other !== definition && other.code === definition.code),
     ),
   ).toEqual([]);
+});
+
+test("every code that is explained by hand exists", () => {
+  const explained = listExplainedCodes();
+  expect(explained).toContain("past-point-of-no-return");
+  expect(defined.map(({ code }) => code)).toEqual(expect.arrayContaining(explained));
 });
 
 test("codes are found in each form in which they are written, and other words are not", () => {
