@@ -180,7 +180,7 @@ export function testBackups(scene: SshFixture, version: Version): void {
     // Keep only the oldest snapshot and one that shows it to be complete.
     for (const { name } of snapshots.slice(1)) fs.rmSync(`${directory}/${name}`);
     fs.writeFileSync(`${directory}/snapshot.${parseFileZxid(logs[1]!.name).toString(16)}`, "ZKSN");
-    const range = new RegExp(`cover 0x100000002 \\(.*Z\\) to ${formatZxid(missing - 1n)} \\(.*Z\\);`);
+    const range = new RegExp(`cover 0x100000002 \\(.*Z\\) to ${formatZxid(missing - 1n)} \\(.*Z\\)\\. `);
     const listBackups = () => fs.readdirSync(scene.path("")).filter((name) => name.startsWith("backup-"));
     const earlier = listBackups();
 

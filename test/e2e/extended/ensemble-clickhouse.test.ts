@@ -17,7 +17,9 @@ test("an upgrade, more members and a stack without its source are refused until 
   configure();
   expectSuccess(await stage.pulumi.up());
   configure({ ...(await getReleaseArgs(NEWEST_VERSION)) });
-  expect(expectRefusal(await stage.pulumi.preview())).toMatch(/version: found.*\[change-before-finalize\]/s);
+  expect(expectRefusal(await stage.pulumi.preview())).toMatch(
+    /version: .* is refused.*\[change-before-finalize\]/s,
+  );
   configure({ hosts: buildHostsArg(stage.lab, [...members, "app1"]) });
   expect(expectRefusal(await stage.pulumi.preview())).toContain("[members-fixed-until-finalized]");
   const { ssh, target } = stage.buildConfig();

@@ -135,7 +135,7 @@ test("a reviewed plan is refused if metrika.xml, the leader's data directory or 
   const keys = "/etc/ssh/ssh_host_ed25519_key";
   const newKey = `cp -p ${keys} /root/kept; rm ${keys}; ssh-keygen -q -t ed25519 -N '' -f ${keys}`;
   await expectCommandSucceeds(target.exec(["bash", "-c", newKey]));
-  await expectPlanRefused(/zk-new3\.connection\.hostKey: found/);
+  await expectPlanRefused(/zk-new3\.connection\.hostKey: \S+ shows ssh-ed25519 /);
   await expectCommandSucceeds(target.exec(["cp", "-p", "/root/kept", keys]));
 
   const modes = await Promise.all(stage.old.map(queryServerMode));

@@ -57,7 +57,9 @@ test("a full migration succeeds after a subtree migration, unless another client
   await rollBackAndUninstall(buildArgs("tree"));
   await scene.installTarget(buildArgs("auto").target);
   await withZooKeeperSession(scene.lab.inventory.new, (client) => client.create("/pegasus/theirs", ""));
-  expect((await scene.up(buildArgs("auto"))).failed).toContain("did not put there: /pegasus/theirs;");
+  expect((await scene.up(buildArgs("auto"))).failed).toContain(
+    "did not put there: /pegasus/theirs. This strategy",
+  );
   await withZooKeeperSession(scene.lab.inventory.new, (client) => client.remove("/pegasus/theirs"));
   expect(await migrateAndListRootZnodes(buildArgs("auto"))).toContain("other-application");
 });

@@ -201,7 +201,7 @@ test("a target that others use is not overwritten, running or not, until its dat
     );
   });
   await createZnodes(getTargetConnectString(), "/theirs", 1);
-  const refusal = /znodes that this migration did not put there: \/theirs;.*kind: tree/;
+  const refusal = /znodes that this migration did not put there: \/theirs\. .*kind: tree/;
   expect((await scene.migrate(args)).failed).toMatch(refusal);
   expect(await readTree(getTargetConnectString())).toHaveProperty(["/theirs/n0"]);
 

@@ -314,7 +314,7 @@ describe("ClickHouse", () => {
         consumer["element"] = "zookeeper-server";
       }),
     );
-    expect(output).toContain(`ck1:${METRIKA}: found`);
+    expect(output).toMatch(new RegExp(`ck1:${METRIKA}: .*element <?zookeeper-server\\b`));
     expect(output).toContain("zookeeper-servers");
   });
 
@@ -326,7 +326,7 @@ describe("ClickHouse", () => {
     );
     const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
     await scene.runOnHost("ck2", `cat /run/m.xml > ${METRIKA}`);
-    expect(output).toContain(`ck2:${METRIKA}: found`);
+    expect(output).toMatch(new RegExp(`ck2:${METRIKA}: .*occurs more than once`));
     expect(output).not.toContain("ck1:");
   });
 });

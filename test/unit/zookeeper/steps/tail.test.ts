@@ -116,7 +116,7 @@ test.each<[string, Record<string, Buffer>]>([
   const source = await fenceSourceWithLastZxids(5, 5, 5);
   for (const [name, bytes] of Object.entries(files))
     source.runtime.host("old2").files.set(`${LOG_DIRECTORY}/${name}`, bytes);
-  await expect(applyTailStep(source)).rejects.toThrow("old2 logged up to 0x8;");
+  await expect(applyTailStep(source)).rejects.toThrow("old2 logged up to 0x8. ");
 });
 
 test("gives the same result and the same log when it is applied twice", async () => {
