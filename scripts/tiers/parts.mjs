@@ -53,6 +53,7 @@ const UNIT = toQuickPart("unit", "test:unit");
 const TYPES = toQuickPart("types");
 const FIXED_SEQUENCES = { ...toQuickPart("sequences", "explore -- --seed 1 --sequences 40"), runs: "beside" };
 const WORKLOAD = toLabPart("workload", "npm run workload -- --seed 1 --transactions 6000");
+const GRIDS = { ...toQuickPart("grids", "explore -- --grids --no-shrink"), minutes: 40, runs: "beside" };
 const DEMO = { ...toLabPart("demo", "npm run demo"), usesPulumi: true };
 
 /** The slowest come first, so that no slow check starts last. */
@@ -74,6 +75,7 @@ const CI_BASE = [
   { name: "contract", command: "npm run test:contract", minutes: 25, runs: "alone" },
   FIXED_SEQUENCES,
   WORKLOAD,
+  GRIDS,
 ];
 
 /** A fixed list, because every end-to-end file imports all of core/, so any change may affect any of them. */

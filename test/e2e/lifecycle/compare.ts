@@ -30,7 +30,7 @@ export function traceOnModel(args: readonly string[]): Trace[] {
   return stdout.split("\n").flatMap((line) => (line.startsWith("{") ? [JSON.parse(line) as Trace] : []));
 }
 
-export function canRunOnLab({ steps }: Trace): boolean {
+export function canRunOnLab({ topology, steps }: Trace): boolean {
   const events = steps.flatMap(({ command }) =>
     isEvent(command) ? [command] : (command.interruption?.event ?? []),
   );
@@ -39,6 +39,7 @@ export function canRunOnLab({ steps }: Trace): boolean {
   // The lab stops just after a journal entry and just before the next. The model also stops inside a step.
   const stopsInsideStep = steps.some(({ command }) => Number(command.interruption?.point.split("#")[1]) > 2);
   return (
+    topology.firewall === "true" &&
     events.every(canInject) &&
     !stopsInsideStep &&
     !steps.some(({ command }) => command.args.some(isModelOnly))

@@ -86,6 +86,8 @@ export interface ServerMachine extends Machine {
   forwarding?: Forwarding;
   /** Whether the kernel is unable to forward a port. */
   lacksTproxy?: boolean;
+  /** Whether the host has neither nftables nor iptables. */
+  lacksFirewall?: boolean;
 }
 
 export interface ServerProcess {

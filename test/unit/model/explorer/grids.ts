@@ -4,6 +4,7 @@
  */
 import { FINALIZED_MARKER_FILE } from "../../../../core/journal/state-directory";
 import { isDisabled, type Cluster } from "../cluster";
+import { hasFault } from "./events";
 import { parseCommand, parseSequence } from "./sequence";
 import { createSimulator, type Simulation } from "./simulation";
 
@@ -11,7 +12,7 @@ interface Grid {
   /** The sequence that precedes the killed command. */
   readonly opening: string;
   readonly command: string;
-  /** The alternatives of each later stage. An alternative is a list of commands, and may be empty. */
+  /** The alternatives of each later stage, each a list of commands. The last stage runs once for each distinct outcome of the others. */
   readonly stages: readonly (readonly string[])[];
 }
 
@@ -62,6 +63,11 @@ export const GRIDS: Readonly<Record<string, Grid>> = {
   standby: toGrid(INSTALLED, "standby", listStagesAfterChange(["discard-standby"], "finalize")),
   discard: toGrid(`${INSTALLED}; standby`, "discard-standby", listStagesAfterChange(["up"], "finalize")),
   migrate: toGrid(INSTALLED, "up active=target", listStagesAfterMove("old", "new")),
+  "migrate-without-firewall": toGrid("firewall=false; up", "up active=target", [
+    ["", "isolate zk-new2"],
+    ["up revert=1"],
+    listEndings("zk-new2", "zk-new1", "finalize"),
+  ]),
   "roll-back": toGrid(MIGRATED, "up active=source", listStagesAfterMove("new", "old")),
   recover: toGrid(
     `${INSTALLED}; up active=target @ intent commit#1 @ kill`,
@@ -95,7 +101,16 @@ export async function* runGrid({ opening, command, stages }: Grid): AsyncGenerat
     return undefined;
   });
   if (points.size === 0) throw new Error(`"${command}" has no crash point after "${opening}"`);
-  yield* runStages(start, [[...points.values()].map((point) => `${command} @ ${point} @ kill`), ...stages]);
+  const kills = [...points.values()].map((point) => `${command} @ ${point} @ kill`);
+  const continued = new Set<string>();
+  for await (const simulation of runStages(start, [kills, ...stages.slice(0, -1)])) {
+    // Most cells have converged by now, and the last stage costs the most.
+    const { driver, state, configuration, visits } = simulation;
+    const { previous: _previous, ...current } = configuration;
+    const outcome = JSON.stringify([describeHosts(driver.cluster), state, current, visits.at(-1)?.end]);
+    yield* runStages(simulation, continued.has(outcome) ? [] : stages.slice(-1));
+    continued.add(outcome);
+  }
 }
 
 async function* runStages(
@@ -110,7 +125,7 @@ async function* runStages(
   }
 }
 
-/** Describes what a kill leaves behind, apart from the journal. */
+/** Describes the state of the hosts, apart from the journal. */
 function describeHosts({ servers }: Cluster): string {
   return JSON.stringify(
     servers.map((server) => {
@@ -118,6 +133,7 @@ function describeHosts({ servers }: Cluster): string {
       const members = disk.listByAge(/zoo\.cfg$/).map((path) => String(disk.read(path)).match(/^server.*/gm));
       const copies = disk.listByAge(/version-2.*\/snapshot/).length;
       return [
+        hasFault(server),
         process && launch?.voterIds,
         portRule,
         fence?.state,

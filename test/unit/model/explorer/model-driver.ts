@@ -51,6 +51,7 @@ export class ModelDriver implements Driver {
       hasObservers: topology.observers === "true",
       targetHosts: Number(topology.target) + SPARE_HOSTS,
     });
+    for (const server of cluster.servers) server.lacksFirewall = topology.firewall === "false";
     const driver = new ModelDriver(topology, cluster, new Ledger(cluster));
     startExistingEnsemble(cluster, "source");
     driver.letTimePass();

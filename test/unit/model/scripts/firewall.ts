@@ -26,7 +26,10 @@ import { findMachineByAddress } from "../clients";
 import { areConnected, isServer } from "../cluster";
 import { modelHeldScript, modelScript } from "../script-models";
 
+const NO_FIREWALL = "neither nft nor iptables is installed";
+
 modelScript(applyRulesScript, ({ server }, { nftInput }) => {
+  if (server.lacksFirewall) return NO_FIREWALL;
   const peers = nftInput.match(/(?<=saddr )\S+/g);
   if (peers) server.rejectedPeers = [...peers];
   else server.portRule = "reject";
@@ -35,7 +38,7 @@ modelScript(applyRulesScript, ({ server }, { nftInput }) => {
 modelScript(removeRulesScript, ({ server }) => void (server.portRule = undefined));
 modelScript(checkRulesScript, ({ server }) => server.portRule !== undefined);
 modelScript(canSurviveReloadScript, () => true);
-modelScript(probeRulesScript, () => undefined);
+modelScript(probeRulesScript, ({ server }) => (server.lacksFirewall ? NO_FIREWALL : undefined));
 modelScript(resetConnectionsScript, () => undefined);
 
 modelScript(prepareForwardingScript, ({ server }) => {
@@ -80,6 +83,7 @@ modelScript(hasSystemdScript, () => true);
 modelScript(findBridgedPeersScript, () => []);
 modelScript(listRulesScript, () => "");
 modelHeldScript(tryForwardingScript, ({ cluster, server }, { port, toAddress }) => {
+  if (server.lacksFirewall) return { firstLine: NO_FIREWALL };
   if (server.lacksTproxy) return { firstLine: "Operation not supported" };
   const destination = findMachineByAddress(cluster, server, toAddress)!;
   if (destination.outage === "powered off" || !areConnected(server, destination))
