@@ -102,6 +102,7 @@ const E2E_LONGEST_FIRST = [
   "standby",
   "abandoned-ensemble",
   "ensemble-changes",
+  "returning-member",
   "chaos",
   "clickhouse-live-faults",
   "snapshot-faults",
@@ -116,7 +117,6 @@ const E2E_LONGEST_FIRST = [
   "up-and-destroy",
   "init-forwarding",
   "preflight",
-  "returning-member",
   "round-trip",
 ];
 

@@ -23,19 +23,6 @@ const SEQUENCES: Record<string, [command: string, end: string, writable: string]
     ["up finalized=true", "refused", "target"],
     ["up finalized=true sourceRetired=true", "succeeded", "target"],
   ],
-  "an undo leaves the target disabled beside a replica without a network, and a dead member takes a rollback":
-    [
-      ["up", "succeeded", "source"],
-      ["up active=target @ intent tail#1 @ kill", "killed", ""],
-      ["isolate zk-new2", "succeeded", ""],
-      ["up revert=1", "succeeded", "source"],
-      ["repair zk-new2", "succeeded", "source"],
-      ["reboot zk-new1", "succeeded", "source"],
-      ["up active=target", "succeeded", "target"],
-      ["power-off zk-new3", "succeeded", "target"],
-      ["up replace=zk-new3:zk-new4", "refused", "target"],
-      ["up active=source", "succeeded", "source"],
-    ],
   "a rollback does not copy the empty tree of two wiped servers, but the data of the third": [
     ["up active=target", "succeeded", "target"],
     ["break zk-new3", "succeeded", "target"],

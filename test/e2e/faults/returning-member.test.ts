@@ -1,47 +1,71 @@
-/** One of three members dies after the cutover. The migration is finalized, the member is replaced, and its host returns. */
+/**
+ * Members that are lost and return, at each stage of a migration: during an undo, before a rollback, and before finalizing.
+ * Afterwards the members are replaced under a client that keeps its session.
+ */
+import { observeEnsembleStatus } from "../../../core/migration/operations/ensemble-status";
 import { ensureEnsemble } from "../../../core/migration/operations/install";
-import { moveData } from "../../../core/migration/operations/move";
 import { observeStatus } from "../../../core/migration/operations/status";
+import { discoverEnsemble } from "../../../core/migration/session/discover";
+import { ensembleSchema, type WrittenEnsemble } from "../../../core/zookeeper/config/args";
 import { formatServiceCommand } from "../../../core/zookeeper/server/build-ensemble";
-import { formatLabConnectString } from "../../lab/layout";
+import { formatLabConnectString, ZK_DATA_DIR } from "../../lab/layout";
 import { SessionWriter } from "../../lab/load/session-writer";
 import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import { pollUntil } from "../../lab/wait";
-import { discoverMigrationArgs } from "../direct/discovered";
-import { captureRun, Scene } from "../direct/scene";
+import { simulateCrashAtPoint } from "../direct/faults";
+import { afterStep } from "../direct/run-points";
+import { captureRun, Scene, type CapturedRun, type StepListener } from "../direct/scene";
+import { createZnodes, readTree } from "../direct/tree";
 import { queryMembers } from "../harness/members";
 
 const SURVIVORS = ["zk-new1", "zk-new2"];
 const [FORMER, NEWCOMER] = ["zk-new3", "app1"] as const;
+const [INSTALLED, REPLACED] = [
+  [...SURVIVORS, FORMER],
+  [...SURVIVORS, NEWCOMER],
+];
 
 let scene: Scene;
 
 beforeAll(async () => {
   scene = await Scene.open("spares", { znodes: 10 });
-  expect((await scene.migrate()).failed).toBe("");
 });
 
 afterAll(() => scene.close());
 
-test("the dead member cannot be replaced until the migration is finalized, which needs only the others", async () => {
-  await scene.lab.host(FORMER).kill();
-  await waitForLabQuorum(getSpecs(SURVIVORS));
-  const { target } = await discoverReplaced();
-  const options = { previousHosts: scene.buildTargetArgs().hosts };
-  const { failed } = await captureRun((log) => ensureEnsemble(target, { log }, options));
-  expect(failed).toContain("[members-fixed-until-finalized]");
-  const args = await discoverMigrationArgs({ ...scene.buildRawArgs(), finalized: true });
-  expect((await captureRun((log) => moveData(args, "target", { log }))).failed).toBe("");
+test("after an undo, no member can start beside a replica that had no network", async () => {
+  const crash = simulateCrashAtPoint(afterStep("zk.awaitQuorum"));
+  expect((await scene.migrate(undefined, crash)).failed).toContain("dies here");
+  await scene.lab.host("zk-new2").partition();
+  expect((await scene.moveBack()).failed).toBe("");
+  await scene.lab.host("zk-new2").heal();
+
+  await scene.runOnHost("zk-new2", "pgrep -x java");
+  await scene.runOnHost("zk-new1", `${formatServiceCommand(scene.buildTargetArgs(), "start")} || true`);
+  await pollUntil(
+    "zk-new1 exits",
+    async () => (await scene.runOnHost("zk-new1", "pgrep -x java || true")) || undefined,
+  );
+  expect((await observeStatus(scene.buildArgs())).keptCopies).toContainEqual(
+    expect.objectContaining({ host: "zk-new1", path: expect.stringContaining(ZK_DATA_DIR) }),
+  );
+  expect((await scene.migrate()).failed).toBe("");
 });
 
-test("the replacement keeps every write and the session", async () => {
-  const { target } = await discoverReplaced();
-  const writer = await SessionWriter.start(formatLabConnectString(getSpecs(SURVIVORS)), { keep: 5000 });
-  const options = { previousHosts: scene.buildTargetArgs().hosts };
-  const { failed } = await captureRun((log) => ensureEnsemble(target, { log }, options));
-  const { longestGapMs, missing, lost } = await writer.end();
-  console.log(`replace a dead member of 3: longest wait ${longestGapMs} ms`);
-  expect({ failed, missing, lost }).toEqual({ failed: "", missing: [], lost: "" });
+test("a dead member cannot be replaced, but does not prevent the rollback", async () => {
+  await killFormerMember();
+  const written = await createZnodes(formatLabConnectString(getSpecs(SURVIVORS)), "/without-one", 3);
+  expect((await changeMembers(INSTALLED, REPLACED)).failed).toContain("[members-fixed-until-finalized]");
+  expect((await scene.moveBack()).failed).toBe("");
+  expect(Object.keys(await readTree(scene.lab.inventory.old))).toEqual(expect.arrayContaining(written));
+  await scene.lab.host(FORMER).start();
+  expect((await scene.migrate()).failed).toBe("");
+});
+
+test("a dead member does not prevent finalizing, and its replacement keeps every write and the session", async () => {
+  await killFormerMember();
+  expect((await scene.migrate({ ...scene.buildArgs(), finalized: true })).failed).toBe("");
+  await expectSessionKept("replace a dead member of 3", SURVIVORS, () => changeMembers(INSTALLED, REPLACED));
 });
 
 test("status is critical while the former member runs", async () => {
@@ -49,7 +73,7 @@ test("status is critical while the former member runs", async () => {
   const start = formatServiceCommand(scene.buildTargetArgs(), "start");
   await scene.runOnHost(FORMER, `find /opt/zookeeper -name '*.pid' -delete; ${start}`);
   await waitForLabQuorum(getSpecs([...SURVIVORS, FORMER]));
-  const { findings } = await observeStatus(await discoverReplaced());
+  const { findings } = await observeEnsembleStatus(await discoverEnsemble(buildTarget(REPLACED)));
   expect(findings).toContainEqual(
     expect.objectContaining({ level: "critical", text: expect.stringContaining("former member with id 3") }),
   );
@@ -58,9 +82,12 @@ test("status is critical while the former member runs", async () => {
 test("a leader that only the former member follows loses its quorum", async () => {
   const leader = (await queryMembers(scene.lab, SURVIVORS)).find(({ mode }) => mode === "leader")!.name;
   const others = [...SURVIVORS, NEWCOMER].filter((name) => name !== leader);
-  for (const name of [leader, FORMER])
-    for (const { address } of getSpecs(others))
-      await scene.runOnHost(name, `ip route add blackhole ${address}`);
+  const editRoutes = async (verb: "add" | "del") => {
+    for (const name of [leader, FORMER])
+      for (const { address } of getSpecs(others))
+        await scene.runOnHost(name, `ip route ${verb} blackhole ${address}`);
+  };
+  await editRoutes("add");
   const readModes = async (names: readonly string[]) =>
     (await queryMembers(scene.lab, names)).flatMap(({ mode }) => mode ?? []).sort();
   await pollUntil(
@@ -74,21 +101,67 @@ test("a leader that only the former member follows loses its quorum", async () =
     120_000,
   );
   expect(await readModes([leader, FORMER])).toEqual([]);
+  await editRoutes("del");
+  await scene.lab.host(FORMER).kill();
+  await waitForLabQuorum(getSpecs(REPLACED));
 });
+
+test("a running member is replaced, and the host of an abandoned replacement is added under an id of its own", async () => {
+  const staying = ["zk-new1", NEWCOMER];
+  const crash = simulateCrashAtPoint(afterStep("zk.start", { host: "app2" }));
+  expect((await changeMembers(REPLACED, [...staying, "app2"], crash)).failed).toContain("dies here");
+  const [three, four] = [
+    [...staying, "app3"],
+    [...staying, "app3", "app2"],
+  ];
+  await expectSessionKept("replace a running member", REPLACED, () => changeMembers(REPLACED, three));
+  await expectSessionKept("add the abandoned host", three, () => changeMembers(three, four));
+
+  await waitForLabQuorum(getSpecs(four));
+  const ids = await Promise.all(four.map((name) => scene.runOnHost(name, `cat ${ZK_DATA_DIR}/myid`)));
+  expect(ids).toEqual(["1", "4", "6", "5"]);
+  expect(await queryMembers(scene.lab, ["zk-new2"])).toMatchObject([{ mode: undefined }]);
+});
+
+async function killFormerMember(): Promise<void> {
+  await scene.lab.host(FORMER).kill();
+  await waitForLabQuorum(getSpecs(SURVIVORS));
+}
+
+function changeMembers(before: readonly string[], after: readonly string[], step?: StepListener) {
+  return captureRun(async (log) =>
+    ensureEnsemble(
+      await discoverEnsemble(buildTarget(after)),
+      { log, step },
+      { previousHosts: buildTarget(before).hosts },
+    ),
+  );
+}
+
+/** Runs a change under a client of these servers, and prints that client's longest wait. */
+async function expectSessionKept(
+  title: string,
+  servers: readonly string[],
+  change: () => Promise<CapturedRun>,
+) {
+  const writer = await SessionWriter.start(formatLabConnectString(getSpecs(servers)), { keep: 5000 });
+  const { failed } = await change();
+  const { longestGapMs, missing, lost } = await writer.end();
+  console.log(`${title}: longest wait ${longestGapMs} ms`);
+  expect({ failed, missing, lost }).toEqual({ failed: "", missing: [], lost: "" });
+}
 
 function getSpecs(names: readonly string[]) {
   return names.map((name) => scene.lab.host(name).spec);
 }
 
-function discoverReplaced() {
-  const hosts = [...SURVIVORS, NEWCOMER].map((name) => {
+function buildTarget(members: readonly string[]): WrittenEnsemble {
+  const hosts = members.map((name) => {
     const { address, sshPort, hostKey, user, keyPath } = scene.lab.inventory.hosts[name]!;
     return [
       name,
       { connection: { host: address, port: sshPort, hostKey, user, privateKeyFile: keyPath } },
     ] as const;
   });
-  return discoverMigrationArgs(
-    scene.buildRawArgs(({ target }) => Object.assign(target, { hosts: Object.fromEntries(hosts) })),
-  );
+  return ensembleSchema.parse({ ...scene.buildRawArgs().target, hosts: Object.fromEntries(hosts) });
 }

@@ -1,8 +1,8 @@
 /**
  * The life of an ensemble after its migration, with the old host switched off: a setting, an upgrade, more members, a
- * dead member, fewer members, a downgrade and a running member's replacement. One client keeps its session and an ephemeral znode throughout.
+ * dead member, fewer members and a downgrade. One client keeps its session and an ephemeral znode throughout.
  */
-import { formatLabConnectString, getLabJvmFlags, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
+import { formatLabConnectString, getLabJvmFlags } from "../../lab/layout";
 import { SessionWriter } from "../../lab/load/session-writer";
 import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import { expectSuccess } from "../harness/expect";
@@ -103,20 +103,6 @@ test("a downgrade works, and status then reports a healthy ensemble", async () =
     0,
     expect.stringMatching(/Quorum +3 of 3 members serve.*zk-new3 \w+, 3.7.1, lag \d+/s),
   ]);
-});
-
-test("a running member is replaced by adding a host with a new id, and then removing the old one", async () => {
-  // This host has been a member before, and has kept its files.
-  await stage.lab
-    .host("app3")
-    .exec(["sh", "-c", `rm -rf ${ZK_DATA_DIR}/version-2 ${ZK_DATA_LOG_DIR}/version-2`]);
-  const { output } = await measure("replace a running member", () =>
-    applyChanges([...members.slice(1), "app3"]),
-  );
-  await expectAllServe("3.7.1");
-  expect(output).not.toContain("together");
-  expect((await readServerIds())["app3"]).toBeGreaterThan(3);
-  expect(await queryMembers(stage.lab, ["zk-new1"])).toMatchObject([{ mode: undefined }]);
 });
 
 test("nothing was lost, and the session has survived", async () => {
