@@ -38,6 +38,14 @@ test.each([
   );
 });
 
+test("without a firewall, an undo keeps what clients have written to the destination", async () => {
+  const simulation = await simulate(parseSequence("firewall=false; up; break zk-new1"));
+  const { outcome } = await simulation.perform(parseCommand("up active=target"));
+  expect(outcome?.error).toContain("[clients-have-written]");
+  await simulation.run(parseCommand("recover roll-back"));
+  expect([simulation.failures, simulation.state]).toEqual([[], "rolled back"]);
+});
+
 describe("a sabotaged product", () => {
   const failure = new MigrationError("test-sabotage", "sabotaged");
   const replaceUpdate = (act: () => void) =>
