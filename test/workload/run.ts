@@ -111,7 +111,7 @@ function chooseSides({ seed, source, target, burst }: RunOptions): [Side, Side] 
     burst,
     containers: gte(version, "3.5.0"),
     // Neither a live nor a tree move can write an ACL that the other side rejects.
-    newerAcls: gte(source, "3.5.0"),
+    newerAcls: gte(source, "3.5.0") && gte(target, "3.5.0"),
     ttls: gte(version, "3.5.4") && hasUsualSessionIds,
     lateMultiFailures: gte(version, "3.4.6") || seed % 2 === 0,
   });

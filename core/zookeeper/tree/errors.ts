@@ -46,7 +46,6 @@ type Advice = Pick<Problem, "code" | "fix"> & { readonly explanation: string };
 
 export const UNKNOWN_SCHEME = {
   code: "tree-acl-scheme-unknown",
-
   fix: "Configure the authentication provider (sasl, x509) on both ensembles, or remove these entries from the ACLs. 3.4 also rejects an ip entry with a mask.",
 } as const;
 
