@@ -32,34 +32,6 @@ export function listAuthMethods(connection: Connection): AuthMethod[] {
   ];
 }
 
-/**
- * Selects a single set of credentials, for an SSH client that tries only one source of keys, reads no key files, and
- * rejects a passphrase for an unencrypted key. The order of preference is a key from the arguments, the agent, and the
- * default key files.
- */
-export function selectCredentials(
-  connection: Connection,
-): Pick<Connection, "password" | "privateKey" | "privateKeyPassword" | "agentSocketPath"> {
-  const { password, privateKeyFile, privateKeyPassword } = connection;
-  const prefersAgent = privateKeyFile === undefined && findAgentSocket(connection) !== undefined;
-  const privateKey = [
-    connection.privateKey,
-    ...(prefersAgent ? [] : listKeyFiles(connection).map(tryReadKeyFile)),
-  ].find((text) => text !== undefined && findPrivateKeyDefect(text, privateKeyPassword) === undefined);
-  const isLocked = privateKey !== undefined && findPrivateKeyDefect(privateKey, undefined) !== undefined;
-  return {
-    password,
-    privateKey,
-    privateKeyPassword: isLocked ? privateKeyPassword : undefined,
-    // Omit the socket of the operator's default agent: its path differs in each session, so the client must read
-    // SSH_AUTH_SOCK.
-    agentSocketPath:
-      connection.agentSocketPath === "SSH_AUTH_SOCK"
-        ? undefined
-        : connection.agentSocketPath && findAgentSocket(connection),
-  };
-}
-
 /** Socket of the agent to use. */
 export function findAgentSocket(connection: Connection): string | undefined {
   const { agentSocketPath } = connection;
