@@ -145,3 +145,22 @@ test.each([
   );
   expect(outcome?.end).toBe("succeeded");
 });
+
+test("the token that discards the writes on an open destination does not cover later ones", async () => {
+  const stack = await simulate(parseSequence("firewall=false; up"));
+  const { ledger } = stack.driver;
+  const killOnceWritten = () => (ledger.side === "target" ? { name: "kill" as const, args: [] } : undefined);
+  await stack.run(parseCommand("up active=target"), killOnceWritten);
+  await readError(stack, "power-off zk-new1 zk-new2");
+  const [token] = readLossTokens(await readError(stack, "up active=source"));
+  const undo = `up active=source options.acceptLoss=${token}`;
+
+  const accepted = stack.copy();
+  expect(await readError(accepted, undo)).toBe("");
+  expect(accepted.driver.ledger).toMatchObject({ side: "source", isWritable: true });
+
+  // The refused undo has stopped and disabled the third server.
+  for (const event of ["repair zk-new1 zk-new2", "enable zk-new3", "power-off zk-new1 zk-new2"])
+    await readError(stack, event);
+  expect(readLossTokens(await readError(stack, undo))).not.toContain(token);
+});
