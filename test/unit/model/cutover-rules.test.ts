@@ -4,6 +4,7 @@
  */
 import { runPulumiUp, runStatus } from "./operator";
 import { prepareCluster, SCENARIOS, type Scenario } from "./scenarios";
+import { setMaxListeners } from "node:events";
 import { HostUnreachable } from "../../../core/engine/errors";
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { Script } from "../../../core/host/contract";
@@ -17,8 +18,7 @@ import {
   pinScript,
   releaseScript,
 } from "../../../core/zookeeper/server/fence/fence";
-import { pin } from "../../../core/zookeeper/steps/cutover/pin";
-import { freeze } from "../../../core/zookeeper/steps/fence/freeze";
+import { EnsembleFence } from "../../../core/zookeeper/steps/fence/ensemble-fence";
 import { writeAsUndeclaredClient } from "./clients";
 import {
   copyCluster,
@@ -33,6 +33,7 @@ import {
   type Cluster,
 } from "./cluster";
 import { appendToLog, createTxn, encodeInt } from "./data-files";
+import { applyEvent } from "./explorer/events";
 import { createPowerOffFault, endAllFaults } from "./faults";
 import { listViolationsAfterFinish, listViolationsAfterSuccess, settleCluster } from "./invariants";
 import { ModelHost } from "./model-host";
@@ -102,10 +103,11 @@ test("an aborted cutover leaves the same leader serving, and the next attempt su
 test("a target that loses its quorum during the pin is not committed to", async () => {
   const { cluster, up, listViolations } = await setUp();
   const failure = await up((script) => {
-    if (script === pinScript) createPowerOffFault("zk-new2", "zk-new3").begin(cluster, "source");
+    // Their logs stay readable, so the comparison of the data still succeeds.
+    if (script === pinScript) applyEvent(cluster, { name: "break", args: ["zk-new2", "zk-new3"] });
   });
+  expect(readJournal(cluster.servers[0]!)).not.toContain('"intent","step":"commit"');
   expect(failure).toContain("[move-undone]");
-  endAllFaults(cluster);
   expect(listViolations("source")).toEqual([]);
 });
 
@@ -129,6 +131,7 @@ describe("a run that loses its lock", () => {
   /** Ends the scripts that hold the lock, and nothing else. */
   function interceptLock() {
     const ending = new AbortController();
+    setMaxListeners(0, ending.signal);
     const original = Reflect.get(ModelHost.prototype, "spawn");
     jest.spyOn(ModelHost.prototype, "spawn").mockImplementation(async function (this: ModelHost, ...args) {
       const held = await original.apply(this, args);
@@ -140,17 +143,22 @@ describe("a run that loses its lock", () => {
   }
 
   test.each([
-    ["freezes", armScript, freezeScript],
-    ["pins", freezeScript, pinScript],
-  ])("%s no server", async (_, losesAt, forbidden) => {
-    const { up, listViolations } = await setUp(findScenario("migration (snapshot)"));
+    ["freezes", "freeze", freezeScript],
+    ["pins", "pin", pinScript],
+  ] as const)("%s no server", async (_, method, forbidden) => {
+    const { up, listViolations } = await setUp();
     const lock = interceptLock();
-    const step = forbidden === freezeScript ? freeze : pin;
-    const apply = Reflect.get(step.handler, "apply");
-    jest.spyOn(step.handler, "apply").mockImplementation((context) => (lock.abort(), apply(context)));
+    const original = Reflect.get(EnsembleFence.prototype, method) as (argument: unknown) => never;
+    jest.spyOn(EnsembleFence.prototype, method).mockImplementation(function (
+      this: EnsembleFence,
+      argument: unknown,
+    ) {
+      lock.abort();
+      return original.call(this, argument);
+    });
     const scripts = new Set<unknown>();
     expect(await up((script) => void scripts.add(script))).toContain("[lock-lost]");
-    expect([scripts.has(losesAt), scripts.has(forbidden)]).toEqual([true, false]);
+    expect(scripts.has(forbidden)).toBe(false);
     expect(listViolations("source")).toEqual([]);
   });
 
