@@ -13,7 +13,7 @@ async function main(): Promise<void> {
   caller.log("recovery: Pulumi has exited during a move");
   try {
     const hasActed = await recoverUnattended(args, caller);
-    caller.log(hasActed ? "recovery: done" : "recovery: no server was frozen");
+    caller.log(hasActed ? "recovery: done" : "recovery: no server was left frozen");
   } catch (error) {
     caller.log(`recovery: failed: ${getErrorText(error)}`);
   }

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { getOppositeSide } from "../../engine/advice";
-import { MigrationError } from "../../engine/errors";
+import { ifObservable, MigrationError } from "../../engine/errors";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Move } from "../../engine/operation";
 import { advise, RECOVER, SAME_COMMAND, UP } from "../../engine/remedy";
@@ -15,10 +15,10 @@ import { arm } from "../../zookeeper/steps/fence/arm";
 import { closePinWindow } from "../../zookeeper/steps/fence/pin-window";
 import { requirePausedConsumersDeclared } from "../preflight/check-consumers";
 import { checkResume, requireHostNamesUnchanged } from "../session/check-run";
-import { withMigrationSession } from "../session/open";
+import { readMigrationHistory, withMigrationRuntime, withMigrationSession } from "../session/open";
 import type { Caller } from "../session/progress";
 import { mayLeavePin, withRecoveryProcess } from "../session/recovery-process";
-import { isOwnIdentity, shortenConnectTimeouts } from "../session/runtime";
+import { shortenConnectTimeouts } from "../session/runtime";
 import type { Session } from "../session/session";
 import { findWritePauseInJournal } from "../session/status";
 import { omitLossTokens, type MigrationArgs, type WrittenMigration } from "../state/args";
@@ -33,11 +33,9 @@ import { verifyMigration } from "./verification";
 
 const CONFIRM_TIMEOUT_MS = 30_000;
 
-/** How long an unattended recovery tries to get the lock. A host keeps that of a lost connection for 30 s. */
+/** How long an unattended recovery waits for hosts that are unreachable. */
 const RELOCK_TIMEOUT_MS = 120_000;
 const RELOCK_DELAY_MS = 1_000;
-/** Each attempt waits for three seconds. A standby that the stopped run had displaced may hold the lock for a moment. */
-const MAX_ATTEMPTS_AGAINST_OTHER_RUN = 3;
 
 /**
  * Accepts no loss. Its arguments are those of the last `up`, and may have a token that the user has removed since.
@@ -97,26 +95,42 @@ function createNotRecoveredError(cause: MigrationError): MigrationError {
 }
 
 /**
- * Ends the pause that a run has left, without an operator. Waits for hosts that are unreachable, and yields the lock, so that
- * an operator's own command is never refused for it.
- * @returns false if no cutover was interrupted
+ * Ends the pause that a run has left, without an operator. At first it yields the lock, so that an operator's own command is
+ * not refused for it. A host has one lock for all stacks, so another holder need not end this pause: the recovery waits for
+ * as long as the journal shows it, and then no longer yields, not even to a standby.
+ *
+ * @returns false if no cutover was interrupted, or another run has settled it
  */
-export async function recoverUnattended(configured: MigrationArgs, caller: Caller): Promise<boolean> {
-  const deadline = performance.now() + RELOCK_TIMEOUT_MS;
-  for (let refusals = 0; ; await sleep(RELOCK_DELAY_MS)) {
+export async function recoverUnattended(args: MigrationArgs, caller: Caller): Promise<boolean> {
+  let deadline = performance.now() + RELOCK_TIMEOUT_MS;
+  for (let yields = true; ; await sleep(RELOCK_DELAY_MS)) {
+    if (!yields && (await isCutoverSettled(args))) return false;
     try {
-      return await withRecoverySession(configured, { ...caller, yields: true }, async (session, args) => {
-        const hasActed = await settleInterruptedCutover(session, args);
-        if (hasActed) await requireWritesResumed(session, args, true);
+      return await withRecoverySession(args, { ...caller, yields }, async (session, valid) => {
+        const hasActed = await settleInterruptedCutover(session, valid);
+        if (hasActed) await requireWritesResumed(session, valid, true);
         return hasActed;
       });
     } catch (error) {
-      if (error instanceof LockHeld && !isOwnIdentity(error.owner)) refusals++;
-      const isAboutLock = [LockHeld, LockLost, LockUnavailable].some((type) => error instanceof type);
-      if (!isAboutLock || refusals === MAX_ATTEMPTS_AGAINST_OTHER_RUN || performance.now() > deadline)
+      if (error instanceof LockHeld) {
+        if (yields) caller.log(`waiting for the lock of ${error.owner}`);
+        [yields, deadline] = [false, performance.now() + RELOCK_TIMEOUT_MS];
+      } else if (
+        !(error instanceof LockLost || error instanceof LockUnavailable) ||
+        performance.now() > deadline
+      )
         throw error;
     }
   }
+}
+
+/** Reads the journal without the lock. One that cannot be read settles nothing. */
+async function isCutoverSettled(configured: MigrationArgs): Promise<boolean> {
+  const args = withShortConnectTimeouts(configured);
+  const history = await ifObservable(
+    withMigrationRuntime(args, (runtime) => readMigrationHistory(runtime, args)),
+  );
+  return history !== undefined && findInterruptedCutover(history) === undefined;
 }
 
 function withRecoverySession<T>(

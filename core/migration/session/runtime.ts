@@ -113,19 +113,7 @@ export function bindToLock(runtime: RuntimeContext, lock: Lock): RuntimeContext 
 
 /** Identifies this process in the lock and in the journal. */
 export function formatProcessIdentity(): string {
-  return `${formatProcessName(process.pid)}since ${new Date().toISOString()}`;
-}
-
-/** Read at the start, because a process gets another parent when its own has died. */
-const PARENT_PID = process.ppid;
-
-/** Whether a lock's owner is this process, or the one whose recovery process this is. */
-export function isOwnIdentity(owner: string): boolean {
-  return [process.pid, PARENT_PID].some((pid) => owner.startsWith(formatProcessName(pid)));
-}
-
-function formatProcessName(pid: number): string {
-  return `${userInfo().username}@${hostname()}, pid ${pid}, `;
+  return `${userInfo().username}@${hostname()}, pid ${process.pid}, since ${new Date().toISOString()}`;
 }
 
 async function runCommand(runtime: Pick<RuntimeContext, "host">, command: UserCommand): Promise<RunResult> {

@@ -9,6 +9,7 @@ import { HostUnreachable } from "../../../core/engine/errors";
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { Script } from "../../../core/host/contract";
 import { removeRulesScript } from "../../../core/host/firewall";
+import { RemoteJournal } from "../../../core/journal/remote-journal";
 import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
 import { LogTail, measureLogScript } from "../../../core/zookeeper/relay/log-tail";
 import {
@@ -36,7 +37,7 @@ import { appendToLog, createTxn, encodeInt } from "./data-files";
 import { applyEvent } from "./explorer/events";
 import { createPowerOffFault, endAllFaults } from "./faults";
 import { listViolationsAfterFinish, listViolationsAfterSuccess, settleCluster } from "./invariants";
-import { ModelHost } from "./model-host";
+import { ModelHost, type SharedHostState } from "./model-host";
 import { getReportedZxid, startServer } from "./zookeeper";
 
 afterEach(() => jest.restoreAllMocks());
@@ -159,6 +160,33 @@ describe("a run that loses its lock", () => {
     const scripts = new Set<unknown>();
     expect(await up((script) => void scripts.add(script))).toContain("[lock-lost]");
     expect(scripts.has(forbidden)).toBe(false);
+    expect(listViolations("source")).toEqual([]);
+  });
+
+  test.each([
+    ["a run that takes ten minutes", false],
+    ["a standby", true],
+  ])("resumes writes although another stack takes the lock for %s", async (_, yields) => {
+    const { cluster, up, listViolations } = await setUp();
+    const lock = interceptLock();
+    const original = Reflect.get(RemoteJournal.prototype, "append");
+    jest.spyOn(RemoteJournal.prototype, "append").mockImplementation(async function (
+      this: RemoteJournal,
+      ...args
+    ) {
+      if (lock.signal.aborted || !cluster.servers.some(isPinned)) return original.apply(this, args);
+      lock.abort();
+      const [host] = jest.spyOn(ModelHost.prototype, "spawn").mock.contexts;
+      const { lockHolders } = Reflect.get(host as ModelHost, "shared") as SharedHostState;
+      for (const server of cluster.servers) {
+        const ending = new AbortController();
+        ending.signal.addEventListener("abort", () => lockHolders.delete(server));
+        lockHolders.set(server, { owner: "another stack", yields, ending });
+      }
+      if (!yields) setTimeout(() => lockHolders.clear(), 600_000);
+      return loseMessage("zk-old1");
+    });
+    expect(await up()).toMatch(/\[lock-lost\]$/);
     expect(listViolations("source")).toEqual([]);
   });
 
