@@ -110,7 +110,7 @@ describe("a whole move after a tree", () => {
     ],
   ])("is refused for another client's data %s", async (_, writes, path) => {
     fakeLeftoverTargetData(buildJournalText(buildMigrationArgs(TREE)), writes);
-    expect(await runPreview(buildMigrationArgs(WHOLE))).toContain(`did not put there: ${path}"`);
+    expect(await runPreview(buildMigrationArgs(WHOLE))).toContain(`did not put there: ${path}. `);
   });
 
   test("is refused if these hosts were not the target of that move", async () => {

@@ -152,7 +152,9 @@ test("the token that discards the writes on an open destination does not cover l
   const killOnceWritten = () => (ledger.side === "target" ? { name: "kill" as const, args: [] } : undefined);
   await stack.run(parseCommand("up active=target"), killOnceWritten);
   await readError(stack, "power-off zk-new1 zk-new2");
-  const [token] = readLossTokens(await readError(stack, "up active=source"));
+  const refusal = await readError(stack, "up active=source");
+  expect(refusal).toContain("[undo-loses-data]");
+  const [token] = readLossTokens(refusal);
   const undo = `up active=source options.acceptLoss=${token}`;
 
   const accepted = stack.copy();
