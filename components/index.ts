@@ -1,15 +1,15 @@
 /** The package's public API. */
-import type { Host } from "../providers/arguments";
+import type { Host } from "./arguments";
 
 export { ZooKeeperMigration, type ZooKeeperMigrationArgs } from "./zookeeper-migration";
-export { ConsumerRepoint, type ConsumerRepointArgs } from "../providers/consumer-repoint";
-export { ZkDataMigration, type TimelineSpan, type ZkDataMigrationArgs } from "../providers/zk-data-migration";
-export { ZooKeeperMonitoring, type ZooKeeperMonitoringArgs } from "../providers/zookeeper-monitoring";
+export { ConsumerRepoint, type ConsumerRepointArgs } from "./consumer-repoint";
+export { ZkDataMigration, type TimelineSpan, type ZkDataMigrationArgs } from "./zk-data-migration";
+export { ZooKeeperMonitoring, type ZooKeeperMonitoringArgs } from "./zookeeper-monitoring";
 export {
   ZooKeeperEnsemble,
   type EnsembleServer,
   type ZooKeeperEnsembleArgs,
-} from "../providers/zookeeper-ensemble";
+} from "./zookeeper-ensemble";
 export type {
   ClickHouse,
   Command as UserCommand,
@@ -19,8 +19,8 @@ export type {
   Host,
   Kafka,
   Pegasus,
-} from "../providers/arguments";
-export type { Consumer as ConsumerInput } from "../providers/inputs";
+} from "./arguments";
+export type { Consumer as ConsumerInput } from "./wiring/inputs";
 
 /** Hosts by their short name. */
 export type Hosts = Readonly<Record<string, Host>>;

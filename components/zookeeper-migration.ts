@@ -1,16 +1,16 @@
 /** `ZooKeeperMigration` is the whole migration as one component: the new ensemble, the data, and every consumer. */
 import * as pulumi from "@pulumi/pulumi";
 import { COMPONENT_TYPE } from "../core/migration/session/component-type";
-import type { ZooKeeperMonitoringArgs } from "../providers/zookeeper-monitoring";
-import { ZooKeeperMonitoring } from "../providers/zookeeper-monitoring";
-import { ConsumerRepoint } from "../providers/consumer-repoint";
-import type { Migration } from "../providers/arguments";
-import type { Consumer, DeepInput } from "../providers/inputs";
-import { checkReplaceWith, throwIfProblems } from "../providers/wiring";
-import type { ZkDataMigrationArgs } from "../providers/zk-data-migration";
-import { ZkDataMigration } from "../providers/zk-data-migration";
-import type { ZooKeeperEnsembleArgs } from "../providers/zookeeper-ensemble";
-import { ZooKeeperEnsemble } from "../providers/zookeeper-ensemble";
+import type { ZooKeeperMonitoringArgs } from "./zookeeper-monitoring";
+import { ZooKeeperMonitoring } from "./zookeeper-monitoring";
+import { ConsumerRepoint } from "./consumer-repoint";
+import type { Migration } from "./arguments";
+import type { Consumer, DeepInput } from "./wiring/inputs";
+import { checkReplaceWith, throwIfProblems } from "./wiring/wiring";
+import type { ZkDataMigrationArgs } from "./zk-data-migration";
+import { ZkDataMigration } from "./zk-data-migration";
+import type { ZooKeeperEnsembleArgs } from "./zookeeper-ensemble";
+import { ZooKeeperEnsemble } from "./zookeeper-ensemble";
 
 export interface ZooKeeperMigrationArgs extends Omit<ZkDataMigrationArgs, "target" | "consumers" | "verify"> {
   /** The ensemble to install. */

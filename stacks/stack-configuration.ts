@@ -3,7 +3,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { MigrationError } from "../core/engine/errors";
 import type { StackConfiguration } from "../core/configuration/configuration";
 import { readConfiguration } from "../core/configuration/configuration";
-import { throwIfProblems } from "../providers/wiring";
+import { throwIfProblems } from "../components/wiring/wiring";
 import { checkStackFile } from "./stack-file";
 
 /** @throws RunError with all mistakes in the configuration */

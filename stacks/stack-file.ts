@@ -4,7 +4,7 @@ import { isMap } from "../core/arguments/schema-lookup";
 import { parseStackFile } from "../core/configuration/project";
 import { defineProblem, type Problem } from "../core/engine/errors";
 import { componentSchema } from "../core/resources/monitoring-args";
-import { listChildren, staysHidden } from "../providers/secrets";
+import { listChildren, staysHidden } from "../components/wiring/secrets";
 
 /** @param directory the directory of Pulumi.yaml. A stack file that is kept elsewhere is not checked. */
 export function checkStackFile(directory: string, stack: string, project: string): Problem[] {

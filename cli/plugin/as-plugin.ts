@@ -1,7 +1,7 @@
 /**
  * Marks this process as the plugin. Import this file first, so that the resource classes register as plugin resources
- * rather than dynamic resources (see providers/own-resource.ts).
+ * rather than dynamic resources (see components/wiring/own-resource.ts).
  */
-import { PLUGIN_MARKER } from "../../providers/plugin-mark";
+import { PLUGIN_MARKER } from "../../components/wiring/plugin-mark";
 
 Reflect.set(globalThis, PLUGIN_MARKER, true);

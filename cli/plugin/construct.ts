@@ -7,8 +7,8 @@ import { isMap } from "../../core/arguments/schema-lookup";
 import { resolveLocalPath } from "../../core/host/local-path";
 import { COMPONENT_TYPE } from "../../core/migration/session/component-type";
 import { componentSchema } from "../../core/resources/monitoring-args";
-import { checkSecretsStayHidden } from "../../providers/secrets";
-import { readOutput, throwIfProblems } from "../../providers/wiring";
+import { checkSecretsStayHidden } from "../../components/wiring/secrets";
+import { readOutput, throwIfProblems } from "../../components/wiring/wiring";
 import { checkStackFile } from "../../stacks/stack-file";
 
 /** The arguments whose keys the component must read, for example to create a resource for each consumer. */

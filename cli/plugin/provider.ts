@@ -16,7 +16,7 @@ import {
 import { migrationSchema, repointSchema } from "../../core/migration/state/schema";
 import { monitoringSchema } from "../../core/resources/monitoring-args";
 import { ensembleSchema } from "../../core/zookeeper/config/args";
-import { checkSecretsStayHidden, unwrapSecrets } from "../../providers/secrets";
+import { checkSecretsStayHidden, unwrapSecrets } from "../../components/wiring/secrets";
 import { construct } from "./construct";
 import type { SecretSources } from "./secrets";
 import { wrapSecrets } from "./secrets";

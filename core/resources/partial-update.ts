@@ -1,6 +1,6 @@
 /**
  * Keeps a move out of an update that may leave out its repointings. A preview notices that from Pulumi's answers
- * (`providers/repointings.ts`). Without a preview those come after the move, so only the CLI's flags can tell.
+ * (`components/wiring/repointings.ts`). Without a preview those come after the move, so only the CLI's flags can tell.
  */
 import { isMap } from "../arguments/schema-lookup";
 import { defineProblem, Refusal } from "../engine/errors";

@@ -12,7 +12,7 @@ export function generateReferenceFiles(): Readonly<Record<string, string>> {
   const model = new Model();
   const formatJson = (value: unknown) => `${JSON.stringify(value, null, 2)}\n`;
   return {
-    "providers/arguments.ts": renderArgumentTypes(model),
+    "components/arguments.ts": renderArgumentTypes(model),
     "cli/plugin/schema.json": formatJson(buildPackageSchema(model)),
     "core/monitoring/dashboard.json": formatJson(buildDashboard()),
     "docs/reference/resources.md": renderReferencePage(model),

@@ -1,4 +1,4 @@
-/** `providers/arguments.ts`: the argument types for TypeScript programs, with the texts that an editor shows. */
+/** `components/arguments.ts`: the argument types for TypeScript programs, with the texts that an editor shows. */
 import type { Field, Model, Shape } from "./model";
 import { formatFieldDescription } from "./format-field";
 

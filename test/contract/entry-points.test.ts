@@ -44,7 +44,7 @@ let __provider = "";
 beforeAll(async () => {
   await runOrThrow([process.execPath, "scripts/build.mjs"]);
   const print = `const { runtime } = require("@pulumi/pulumi");
-    const provider = require("./dist/providers/thin-provider").thinProvider("ensemble");
+    const provider = require("./dist/components/wiring/thin-provider").thinProvider("ensemble");
     runtime.serializeFunction(() => provider).then(({ text }) => console.log(text));`;
   __provider = await runOrThrow([process.execPath, "-e", print]);
   engine.addService(EngineService, {

@@ -3,7 +3,7 @@
  */
 import * as pulumi from "@pulumi/pulumi";
 import { migrationSchema } from "../../../core/migration/state/schema";
-import { markSecrets } from "../../../providers/secrets";
+import { markSecrets } from "../../../components/wiring/secrets";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
 const login = { host: "10.0.0.1", password: "planted", privateKey: "planted", privateKeyPassword: "planted" };

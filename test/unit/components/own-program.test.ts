@@ -7,8 +7,8 @@ import { ConsumerRepoint, ZkDataMigration, ZooKeeperEnsemble, ZooKeeperMigration
 import type { ZkDataMigrationArgs, ZooKeeperEnsembleArgs } from "../../../components";
 import type { Properties } from "../../../core/resources/lifecycle";
 import { migrationSchema } from "../../../core/migration/state/schema";
-import { checkAllRepointed } from "../../../providers/repointings";
-import { checkSecretsStayHidden } from "../../../providers/secrets";
+import { checkAllRepointed } from "../../../components/wiring/repointings";
+import { checkSecretsStayHidden } from "../../../components/wiring/secrets";
 import { buildEnsembleInput, buildHostArgs, EXISTING_ENSEMBLE, OLD_HOSTS } from "../zookeeper/samples";
 
 const TARGET = buildEnsembleInput() as ZooKeeperEnsembleArgs;

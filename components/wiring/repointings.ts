@@ -3,8 +3,8 @@
  * repointing may be missing from the update, or have to wait for another migration.
  */
 import * as pulumi from "@pulumi/pulumi";
-import { isMap } from "../core/arguments/schema-lookup";
-import { defineProblem, type Problem } from "../core/engine/errors";
+import { isMap } from "../../core/arguments/schema-lookup";
+import { defineProblem, type Problem } from "../../core/engine/errors";
 import type { Consumer, DeepInput } from "./inputs";
 import { isDeferred, mapInput, readOutput, throwIfProblems } from "./wiring";
 

@@ -1,7 +1,7 @@
 /** Turns the arguments of a resource into the properties of a dynamic resource. Every value may be an output. */
 import * as pulumi from "@pulumi/pulumi";
-import { REVIEWING_PROPERTY } from "../core/resources/lifecycle";
-import type { ConsumerRepoint } from "./arguments";
+import { REVIEWING_PROPERTY } from "../../core/resources/lifecycle";
+import type { ConsumerRepoint } from "../arguments";
 import { getTypeToken, isPlugin } from "./own-resource";
 import { checkSecretsStayHidden, markSecrets } from "./secrets";
 import { throwIfProblems } from "./wiring";

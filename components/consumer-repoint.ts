@@ -4,12 +4,12 @@ import { sortForRepointing } from "../core/consumers/order";
 import { repointSchema } from "../core/migration/state/schema";
 import { PREPARED_BY_PROPERTY } from "../core/resources/lifecycle";
 import type { ConsumerRepoint as Repoint, Migration } from "./arguments";
-import type { DeepInput } from "./inputs";
-import { buildResourceProperties } from "./inputs";
-import { getModuleName, OwnResource } from "./own-resource";
-import { findConsumer, type Consumers, type Repointing } from "./repointings";
-import { thinProvider } from "./thin-provider";
-import { checkIgnoredChanges, checkReplaceWith, throwIfProblems } from "./wiring";
+import type { DeepInput } from "./wiring/inputs";
+import { buildResourceProperties } from "./wiring/inputs";
+import { getModuleName, OwnResource } from "./wiring/own-resource";
+import { findConsumer, type Consumers, type Repointing } from "./wiring/repointings";
+import { thinProvider } from "./wiring/thin-provider";
+import { checkIgnoredChanges, checkReplaceWith, throwIfProblems } from "./wiring/wiring";
 import type { TimelineSpan } from "./zk-data-migration";
 import type { ZkDataMigration } from "./zk-data-migration";
 

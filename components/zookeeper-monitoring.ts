@@ -4,10 +4,10 @@
 import * as pulumi from "@pulumi/pulumi";
 import { monitoringSchema } from "../core/resources/monitoring-args";
 import type { Migration, Monitoring, ZooKeeperMonitoring as MonitoringInput } from "./arguments";
-import type { Arguments, DeepInput } from "./inputs";
-import { buildResourceProperties } from "./inputs";
-import { getModuleName, OwnResource } from "./own-resource";
-import { thinProvider } from "./thin-provider";
+import type { Arguments, DeepInput } from "./wiring/inputs";
+import { buildResourceProperties } from "./wiring/inputs";
+import { getModuleName, OwnResource } from "./wiring/own-resource";
+import { thinProvider } from "./wiring/thin-provider";
 import type { ZkDataMigration } from "./zk-data-migration";
 
 export interface ZooKeeperMonitoringArgs extends Arguments<Monitoring> {

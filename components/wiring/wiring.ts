@@ -3,7 +3,7 @@
  * migration its repointings, although Pulumi's outputs flow only the other way.
  */
 import * as pulumi from "@pulumi/pulumi";
-import { defineProblem, formatProblems, type Problem } from "../core/engine/errors";
+import { defineProblem, formatProblems, type Problem } from "../../core/engine/errors";
 
 /** The resources that refer to one resource, whose registration waits for them until the event loop's next turn. */
 export class Dependents<Dependent> {
