@@ -11,6 +11,7 @@ const TOP_LAYERS = [["cli"], ["stacks"], ["components"], ["providers"], ["core"]
 const CORE_LAYERS = [
   ["configuration"],
   ["resources"],
+  ["operations"],
   ["migration"],
   ["consumers"],
   ["zookeeper"],
@@ -19,9 +20,12 @@ const CORE_LAYERS = [
   ["engine", "editors"],
 ];
 
-/** The layers within core/migration/. */
+/** The layers within core/operations/, which has a directory for each resource. */
+const OPERATION_LAYERS = [["migration", "monitoring"], ["ensemble", "repoint"]];
+
+/** The layers within core/migration/, which the operations share. */
 const MIGRATION_LAYERS = [
-  ["operations"],
+  ["verification"],
   ["review"],
   ["session"],
   ["prepare"],
@@ -83,6 +87,7 @@ module.exports = {
     },
     ...buildLayerRules("", TOP_LAYERS),
     ...buildLayerRules("core/", CORE_LAYERS),
+    ...buildLayerRules("core/operations/", OPERATION_LAYERS),
     ...buildLayerRules("core/migration/", MIGRATION_LAYERS),
     ...buildLayerRules("core/zookeeper/", ZOOKEEPER_LAYERS),
     ...buildLayerRules("core/zookeeper/steps/", STEP_LAYERS),
@@ -96,7 +101,7 @@ module.exports = {
       name: "no-loose-files",
       severity: "error",
       from: {},
-      to: { path: "^core/((migration|zookeeper)/)?[^/]+$" },
+      to: { path: "^core/((operations|migration|zookeeper)/)?[^/]+$" },
     },
     {
       name: "data-directory-knows-no-server",
@@ -117,7 +122,7 @@ module.exports = {
       severity: "error",
       from: {
         path: "^(core|cli|components|providers|stacks|index)",
-        pathNot: "^core/(migration|host/ssh)/",
+        pathNot: "^core/(operations|migration|host/ssh)/",
       },
       // The exceptions validate connection settings without connecting, or fetch a host's key without logging in.
       to: { path: "^core/host/ssh/", pathNot: "/(login|auth-methods|host-key|fetch-host-key)\\.ts$" },

@@ -3,7 +3,7 @@ import { z } from "zod";
 import { MigrationError } from "../core/engine/errors";
 import type { ActiveSide } from "../core/engine/operation";
 import { formatMegabytes } from "../core/engine/progress";
-import { withEnsembleToBackUp } from "../core/migration/operations/backup";
+import { withEnsembleToBackUp } from "../core/operations/migration/backup";
 import { formatTimeOfDay } from "../core/migration/session/progress";
 import { closeConnectionPool } from "../core/migration/session/runtime";
 import type { Row } from "../core/report/model";

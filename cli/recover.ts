@@ -1,5 +1,5 @@
 /** Implements `pulumi-zookeeper recover`, which ends the write pause of an interrupted cutover. */
-import { recoverWrites } from "../core/migration/operations/recover";
+import { recoverWrites } from "../core/operations/migration/recover";
 import { createCaller, formatTimeOfDay, type Caller } from "../core/migration/session/progress";
 import { closeConnectionPool } from "../core/migration/session/runtime";
 import { loadInterruptedMigration, type StackSelection } from "./stack-state";

@@ -3,13 +3,13 @@ import { getErrorText, MigrationError } from "../core/engine/errors";
 import { advise, UP } from "../core/engine/remedy";
 import type { ActiveSide } from "../core/engine/operation";
 import { closeConnectionPool } from "../core/migration/session/runtime";
-import { observeEnsembleStatus } from "../core/migration/operations/ensemble-status";
+import { observeEnsembleStatus } from "../core/operations/ensemble/status";
 import {
   findWorstLevel,
   observeStatus,
   formatStatusRows,
   type MigrationStatus,
-} from "../core/migration/operations/status";
+} from "../core/operations/migration/status";
 import { createFinding, type Level } from "../core/zookeeper/observation/verify-serving";
 import type { Row } from "../core/report/model";
 import { formatFacts } from "../core/report/plan-text";

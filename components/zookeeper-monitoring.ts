@@ -2,7 +2,7 @@
  * `ZooKeeperMonitoring`: Prometheus rules, scrape configuration and a Grafana dashboard for both sides of a migration.
  */
 import * as pulumi from "@pulumi/pulumi";
-import { monitoringSchema } from "../core/resources/monitoring-args";
+import { monitoringSchema } from "../core/operations/monitoring/monitoring-args";
 import type { Migration, Monitoring, ZooKeeperMonitoring as MonitoringInput } from "./arguments";
 import type { Arguments, DeepInput } from "./wiring/inputs";
 import { buildResourceProperties } from "./wiring/inputs";

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { isMap } from "../core/arguments/schema-lookup";
 import { parseStackFile } from "../core/configuration/project";
 import { defineProblem, type Problem } from "../core/engine/errors";
-import { componentSchema } from "../core/resources/monitoring-args";
+import { componentSchema } from "../core/operations/monitoring/monitoring-args";
 import { listChildren, staysHidden } from "../components/wiring/secrets";
 
 /** @param directory the directory of Pulumi.yaml. A stack file that is kept elsewhere is not checked. */

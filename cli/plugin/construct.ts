@@ -6,7 +6,7 @@ import { ZooKeeperMigration } from "../../components/zookeeper-migration";
 import { isMap } from "../../core/arguments/schema-lookup";
 import { resolveLocalPath } from "../../core/host/local-path";
 import { COMPONENT_TYPE } from "../../core/migration/session/component-type";
-import { componentSchema } from "../../core/resources/monitoring-args";
+import { componentSchema } from "../../core/operations/monitoring/monitoring-args";
 import { checkSecretsStayHidden } from "../../components/wiring/secrets";
 import { readOutput, throwIfProblems } from "../../components/wiring/wiring";
 import { checkStackFile } from "../../stacks/stack-file";

@@ -14,7 +14,7 @@ import {
   REVIEWING_PROPERTY,
 } from "../../core/resources/lifecycle";
 import { migrationSchema, repointSchema } from "../../core/migration/state/schema";
-import { monitoringSchema } from "../../core/resources/monitoring-args";
+import { monitoringSchema } from "../../core/operations/monitoring/monitoring-args";
 import { ensembleSchema } from "../../core/zookeeper/config/args";
 import { checkSecretsStayHidden, unwrapSecrets } from "../../components/wiring/secrets";
 import { construct } from "./construct";

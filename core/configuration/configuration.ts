@@ -13,7 +13,7 @@ import { isMap, getChildSchema } from "../arguments/schema-lookup";
 import { readArguments } from "../arguments/read";
 import type { Problem } from "../engine/errors";
 import { consumerSecrets } from "../consumers/drivers";
-import { componentSchema } from "../resources/monitoring-args";
+import { componentSchema } from "../operations/monitoring/monitoring-args";
 import type { PlainObject } from "./connections";
 import { ConnectionResolver } from "./connections";
 import type { CompletedConnection } from "./logins";

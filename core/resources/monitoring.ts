@@ -6,8 +6,8 @@ import {
   getMonitoringId,
   resetMonitoringToSource,
   reviewMonitoring,
-} from "./deliver-monitoring";
-import { monitoringSchema } from "./monitoring-args";
+} from "../operations/monitoring/deliver-monitoring";
+import { monitoringSchema } from "../operations/monitoring/monitoring-args";
 import type { Caller } from "../migration/session/progress";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {

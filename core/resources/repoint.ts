@@ -1,17 +1,17 @@
-/** The Pulumi lifecycle of `ConsumerRepoint`, which delegates to `operations/repoint.ts`. */
+/** The Pulumi lifecycle of `ConsumerRepoint`, which delegates to `operations/repoint/repoint.ts`. */
 import { Refusal, MigrationError } from "../engine/errors";
 import { hasUnknownValue } from "../arguments/unknown-values";
 import { checkConsumerNames, checkConsumerDeclared } from "../migration/preflight/check-consumers";
 import type { RepointArgs } from "../migration/state/args";
 import { getMigrationId } from "../migration/state/args";
 import { repointSchema } from "../migration/state/schema";
-import { repointOrRollBack } from "../migration/operations/move";
+import { repointOrRollBack } from "../operations/migration/move";
 import { createCaller } from "../migration/session/progress";
 import { addProgressLog } from "../migration/review/progress-log";
 import { readReviewedChoices } from "../migration/review/reviewed-choices";
 import { withReport } from "../migration/review/report";
 import { formatFacts } from "../report/plan-text";
-import { reviewRepoint, readRepointStatus, toRepointRequest } from "../migration/operations/repoint";
+import { reviewRepoint, readRepointStatus, toRepointRequest } from "../operations/repoint/repoint";
 import { checkWasRepointed } from "../migration/session/finalized";
 import { toPortablePath } from "../host/local-path";
 import type { CheckResult, Lifecycle, Properties, Resource, Unchecked } from "./lifecycle";

@@ -22,7 +22,7 @@ import {
   checkKnownMembers,
   checkKnownSource,
   findMigrationsOnKnownHosts,
-} from "../migration/operations/known-hosts";
+} from "../operations/migration/known-hosts";
 import { createCaller } from "../migration/session/progress";
 import type { FoundMigration } from "../migration/preflight/found-migrations";
 import { getMigrationId, type WrittenMigration } from "../migration/state/args";

@@ -10,7 +10,7 @@ import {
   monitoringOptionsSchema,
   componentSchema,
   monitoringSchema,
-} from "../../core/resources/monitoring-args";
+} from "../../core/operations/monitoring/monitoring-args";
 import { ensembleSchema, existingEnsembleSchema } from "../../core/zookeeper/config/args";
 
 export type Shape =

@@ -6,8 +6,8 @@
  * the comparison of the logs.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { ensureEnsemble } from "../../core/migration/operations/install";
-import { moveData } from "../../core/migration/operations/move";
+import { ensureEnsemble } from "../../core/operations/ensemble/ensure";
+import { moveData } from "../../core/operations/migration/move";
 import { replicate } from "../../core/zookeeper/steps/cutover/replicate";
 import type { Lab } from "../lab/lab";
 import { parseMigration } from "../unit/inputs";

@@ -18,7 +18,7 @@ import { Command, Option } from "commander";
 import { mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { ensureEnsemble } from "../../core/migration/operations/install";
+import { ensureEnsemble } from "../../core/operations/ensemble/ensure";
 import { queryClickHouse, waitForWritableTables } from "../lab/clickhouse";
 import { CLICKHOUSE_VERSIONS } from "../lab/clickhouse-config";
 import { bootLab, type Lab } from "../lab/lab";

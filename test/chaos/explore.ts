@@ -11,7 +11,7 @@ import { appendFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { formatActivateCommand } from "../../core/engine/advice";
 import { STATE_DIRECTORY } from "../../core/journal/state-directory";
-import { UNDO_AFTER_FAILURE_MESSAGE } from "../../core/migration/operations/move-recovery";
+import { UNDO_AFTER_FAILURE_MESSAGE } from "../../core/operations/migration/move-recovery";
 import { collectNewCrashes } from "../lab/clickhouse-log";
 import { saveFailureLogs } from "../lab/failure-logs";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";

@@ -74,7 +74,7 @@ const LOCK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "lock: a run that has lost its lock leaves its pin",
-    file: "core/migration/operations/recover.ts",
+    file: "core/operations/migration/recover.ts",
     text: "!mayHavePinned) throw",
     instead: "mayHavePinned) throw",
     caughtBy: LOST_LOCK_TESTS,
@@ -200,7 +200,7 @@ const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the preview of an undo ignores lost data",
-    file: "core/migration/operations/preview.ts",
+    file: "core/operations/migration/preview.ts",
     text: "const notes = await warnOfFailure(context, () => listUndoOffers(context));",
     instead: "const notes: Row[] = [];",
     caughtBy: "test/unit/model/older-data.test.ts",
@@ -301,7 +301,7 @@ const TRUST_MUTANTS: readonly Mutant[] = [
 const DATA_LOSS_MUTANTS: readonly Mutant[] = [
   {
     name: "a move or a finalization does not check the active side's data",
-    file: "core/migration/operations/checks.ts",
+    file: "core/operations/migration/checks.ts",
     text: "checkDataIntact(ensemble, statuses,",
     instead: "checkDataIntact(ensemble, [],",
     caughtBy: "test/unit/model/emptied-ensemble.test.ts",
@@ -357,7 +357,7 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an installation starts an outdated copy that was enabled by hand",
-    file: "core/migration/operations/observe-ensemble.ts",
+    file: "core/operations/ensemble/observe.ts",
     text: "isTarget && migrations.some(",
     instead: "!isTarget && migrations.some(",
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
@@ -381,7 +381,7 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "recover accepts the losses of the last up",
-    file: "core/migration/operations/recover.ts",
+    file: "core/operations/migration/recover.ts",
     text: "omitLossTokens(withShortConnectTimeouts(args))",
     instead: "{ ...omitLossTokens(args), ...withShortConnectTimeouts(args) }",
     caughtBy: "test/unit/model/interrupted-commit.test.ts",
@@ -633,7 +633,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the preview of a change ignores a partition",
-    file: "core/migration/operations/install.ts",
+    file: "core/operations/ensemble/ensure.ts",
     text: "await listMemberFaults(runtime, change)",
     instead: "[]",
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
@@ -649,7 +649,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "settings change while a majority does not answer",
-    file: "core/migration/preflight/check-change.ts",
+    file: "core/operations/ensemble/check-change.ts",
     text: "needsSilent && !leftDown",
     instead: "needsSilent && leftDown",
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
@@ -657,7 +657,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the preview of a resumed move omits the next action",
-    file: "core/migration/operations/preview.ts",
+    file: "core/operations/migration/preview.ts",
     text: "previewResumption(context, first.run, then)",
     instead: "previewResumption(context, first.run)",
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
@@ -681,7 +681,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "members change while servers do not answer",
-    file: "core/migration/preflight/check-change.ts",
+    file: "core/operations/ensemble/check-change.ts",
     text: "silent.length > 0",
     instead: "silent.length < 0",
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
@@ -816,7 +816,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "standby restarts a rebooted replica as an open server",
-    file: "core/migration/operations/standby.ts",
+    file: "core/operations/migration/standby.ts",
     text: "start({ suspendsExpiry })",
     instead: "start({ opens: true, suspendsExpiry })",
     caughtBy: "test/unit/model/standby.test.ts",
@@ -994,7 +994,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "status of an ensemble ignores the journals on its hosts",
-    file: "core/migration/operations/ensemble-status.ts",
+    file: "core/operations/ensemble/status.ts",
     text: "      ...recorded.findings,\n",
     instead: "",
     caughtBy: "test/unit/model/status.test.ts",
@@ -1002,7 +1002,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "status counts closed servers as serving",
-    file: "core/migration/operations/ensemble-status.ts",
+    file: "core/operations/ensemble/status.ts",
     text: "({ isOpen }) => isOpen",
     instead: '({ answer }) => answer?.kind === "serving"',
     caughtBy: "test/unit/model/status.test.ts",

@@ -2,7 +2,7 @@
 import type { z } from "zod";
 import type { consumerSchema } from "../../core/consumers/drivers";
 import { migrationSchema, type repointSchema } from "../../core/migration/state/schema";
-import type { monitoringSchema } from "../../core/resources/monitoring-args";
+import type { monitoringSchema } from "../../core/operations/monitoring/monitoring-args";
 import { type ensembleSchema, existingEnsembleSchema } from "../../core/zookeeper/config/args";
 import { completeMigration } from "../../core/migration/state/args";
 import { completeExistingArgs } from "../../core/zookeeper/discovery/complete";

@@ -1,7 +1,7 @@
 /** Runs this package's own switchover on the lab, with the functions that its Pulumi resources call. */
 import { readFileSync } from "node:fs";
 import type { MigrationArgs } from "../../../core/migration/state/args";
-import { moveData, repointOrRollBack } from "../../../core/migration/operations/move";
+import { moveData, repointOrRollBack } from "../../../core/operations/migration/move";
 import type { ClickHouseVersion } from "../../lab/clickhouse-config";
 import type { Inventory } from "../../lab/inventory";
 import { buildStackConfig } from "../../lab/stack-config";

@@ -1,7 +1,7 @@
 /** Runs one case on its own lab, and drives the product's resources as Pulumi does. */
 import type { PhaseSpan } from "../../../core/engine/timeline";
-import { ensureEnsemble, removeEnsemble } from "../../../core/migration/operations/install";
-import { moveData, rollBack } from "../../../core/migration/operations/move";
+import { ensureEnsemble, removeEnsemble } from "../../../core/operations/ensemble/ensure";
+import { moveData, rollBack } from "../../../core/operations/migration/move";
 import type { HostSpec } from "../../lab/layout";
 import { ZK_CLIENT_PORT } from "../../lab/layout";
 import { Scene } from "../../e2e/direct/scene";

@@ -6,7 +6,7 @@ import {
   listScheduledJobsScript,
   warnOfScheduledJobs,
 } from "../../../core/migration/preflight/scheduled-jobs";
-import { previewMigration } from "../../../core/migration/operations/preview";
+import { previewMigration } from "../../../core/operations/migration/preview";
 import { fakeEnsemble } from "../../unit/runtime";
 import { createShellHost } from "../../unit/shell";
 

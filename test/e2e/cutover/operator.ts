@@ -5,7 +5,7 @@
  */
 import { readFileSync, readSync, writeSync } from "node:fs";
 import type { Script } from "../../../core/host/contract";
-import { moveData } from "../../../core/migration/operations/move";
+import { moveData } from "../../../core/operations/migration/move";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import {
   armScript,

@@ -2,8 +2,8 @@
 import { readArguments } from "../../../core/arguments/read";
 import { formatProblem, MigrationError, Refusal } from "../../../core/engine/errors";
 import type { MigrationArgs } from "../../../core/migration/state/args";
-import { reviewEnsemble } from "../../../core/migration/operations/install";
-import { previewMigration } from "../../../core/migration/operations/preview";
+import { reviewEnsemble } from "../../../core/operations/ensemble/ensure";
+import { previewMigration } from "../../../core/operations/migration/preview";
 import { migrationSchema } from "../../../core/migration/state/schema";
 import { discoverMigration } from "../../../core/migration/session/discover";
 import { formatFacts } from "../../../core/report/plan-text";

@@ -5,7 +5,7 @@
  */
 import { appendFileSync, readFileSync } from "node:fs";
 import type { StepEvent } from "../../../core/engine/progress";
-import { moveData, repointOrRollBack } from "../../../core/migration/operations/move";
+import { moveData, repointOrRollBack } from "../../../core/operations/migration/move";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 
 const [argsFile = "", pointsFile = ""] = process.argv.slice(2);

@@ -8,7 +8,7 @@ import { appendFileSync, readFileSync } from "node:fs";
 import type { Entry } from "../../../core/engine/journal";
 import { RemoteJournal } from "../../../core/journal/remote-journal";
 import type { MigrationArgs } from "../../../core/migration/state/args";
-import { moveData, repointOrRollBack } from "../../../core/migration/operations/move";
+import { moveData, repointOrRollBack } from "../../../core/operations/migration/move";
 
 const [argsFile = "", pointsFile = ""] = process.argv.slice(2);
 const tried = new Set(readFileSync(pointsFile, "utf8").split("\n"));

@@ -6,8 +6,8 @@
 import { copyFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { readArguments } from "../../../core/arguments/read";
-import { ensureMonitoring } from "../../../core/resources/deliver-monitoring";
-import { monitoringSchema } from "../../../core/resources/monitoring-args";
+import { ensureMonitoring } from "../../../core/operations/monitoring/deliver-monitoring";
+import { monitoringSchema } from "../../../core/operations/monitoring/monitoring-args";
 import { formatProblem } from "../../../core/engine/errors";
 import { TEXTFILE_DIRECTORY } from "../../../core/monitoring/textfile";
 import type { Arguments } from "../../lab/arguments";

@@ -8,8 +8,8 @@
  */
 import { migrationLifecycle } from "../../../core/resources/migration";
 import { repointLifecycle } from "../../../core/resources/repoint";
-import { ensureEnsemble } from "../../../core/migration/operations/install";
-import { repointOrRollBack } from "../../../core/migration/operations/move";
+import { ensureEnsemble } from "../../../core/operations/ensemble/ensure";
+import { repointOrRollBack } from "../../../core/operations/migration/move";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { formatServiceCommand } from "../../../core/zookeeper/server/build-ensemble";
 import { METRIKA_XML, waitForWritableTables } from "../../lab/clickhouse";

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { formatProblem } from "../../../core/engine/errors";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { getMigrationId } from "../../../core/migration/state/args";
-import { previewMigration } from "../../../core/migration/operations/preview";
+import { previewMigration } from "../../../core/operations/migration/preview";
 import type { Arguments } from "../../lab/arguments";
 import { CLICKHOUSE_SERVICE, queryClickHouse, waitForWritableTables } from "../../lab/clickhouse";
 import { ENSEMBLE_FILES, METRIKA_XML } from "../../lab/clickhouse-config";

@@ -7,7 +7,7 @@
  * These moves are by snapshot. clickhouse-live-faults.test.ts injects the same faults with the default strategy.
  */
 import type { MigrationArgs } from "../../../core/migration/state/args";
-import { previewMigration } from "../../../core/migration/operations/preview";
+import { previewMigration } from "../../../core/operations/migration/preview";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { NO_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
 import { CLICKHOUSE_SERVICE, METRIKA_XML, waitForWritableTables } from "../../lab/clickhouse";

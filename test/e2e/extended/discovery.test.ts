@@ -1,5 +1,5 @@
 /** Tests discovery of a source for which the arguments list only the hosts. The hosts run a real systemd. */
-import { observeStatus } from "../../../core/migration/operations/status";
+import { observeStatus } from "../../../core/operations/migration/status";
 import type { Arguments } from "../../lab/arguments";
 import { BRIDGE_ADDRESS, ZK_CLIENT_PORT, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
 import { sendLabFourLetterWord, queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";

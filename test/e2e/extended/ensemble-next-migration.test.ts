@@ -1,6 +1,6 @@
 /** A stack with only a target installs an ensemble, which later becomes the source of another migration. */
-import { ensureEnsemble } from "../../../core/migration/operations/install";
-import { moveData } from "../../../core/migration/operations/move";
+import { ensureEnsemble } from "../../../core/operations/ensemble/ensure";
+import { moveData } from "../../../core/operations/migration/move";
 import { buildLabArguments } from "../../lab/arguments";
 import { formatLabConnectString } from "../../lab/layout";
 import { discoverMigrationArgs } from "../direct/discovered";

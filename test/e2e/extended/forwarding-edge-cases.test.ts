@@ -2,7 +2,7 @@
  * Conditions that could break port forwarding. Each must work or be refused in the preview. The hosts have no systemd.
  */
 import { createDirectDialler } from "../../../core/host/direct";
-import { observeStatus } from "../../../core/migration/operations/status";
+import { observeStatus } from "../../../core/operations/migration/status";
 import { OPEN_ACL } from "../../../core/zookeeper/protocol/client";
 import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connect";
 import { formatServiceCommand } from "../../../core/zookeeper/server/build-ensemble";

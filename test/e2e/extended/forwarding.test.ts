@@ -2,7 +2,7 @@
  * Tests clients that know only the source's addresses and are never reconfigured: kazoo (also on a source host),
  * Curator, and two Kafka brokers. Each test continues from the state that the previous test left.
  */
-import { observeStatus } from "../../../core/migration/operations/status";
+import { observeStatus } from "../../../core/operations/migration/status";
 import { discoverFinalized } from "../../../core/migration/session/finalized";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import type { Arguments } from "../../lab/arguments";

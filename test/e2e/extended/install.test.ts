@@ -1,5 +1,5 @@
 /** Tests an installation in which the hosts download the release and systemd runs the servers. */
-import { ensureEnsemble, removeEnsemble } from "../../../core/migration/operations/install";
+import { ensureEnsemble, removeEnsemble } from "../../../core/operations/ensemble/ensure";
 import type { EnsembleArgs } from "../../../core/zookeeper/config/args";
 import { queryServerMode } from "../../lab/old-zookeeper";
 import { cutOffFromOperator, reconnectToOperator } from "../direct/faults";

@@ -7,9 +7,9 @@
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { PhaseSpan } from "../../../core/engine/timeline";
-import { ensureEnsemble } from "../../../core/migration/operations/install";
+import { ensureEnsemble } from "../../../core/operations/ensemble/ensure";
 import type { MigrationArgs } from "../../../core/migration/state/args";
-import { moveData, rollBack } from "../../../core/migration/operations/move";
+import { moveData, rollBack } from "../../../core/operations/migration/move";
 import { createDirectDialler } from "../../../core/host/direct";
 import { probeSessionId } from "../../../core/zookeeper/server/probe";
 import { createConnector } from "../../../core/zookeeper/protocol/client/connect";

@@ -1,7 +1,7 @@
 /** Tests that what a destroyed migration left on the target does not block the next, for each order of strategies. */
 import type { MigrationArgs } from "../../../core/migration/state/args";
-import { removeEnsemble } from "../../../core/migration/operations/install";
-import { previewMigration } from "../../../core/migration/operations/preview";
+import { removeEnsemble } from "../../../core/operations/ensemble/ensure";
+import { previewMigration } from "../../../core/operations/migration/preview";
 import { PegasusCluster } from "../direct/pegasus";
 import { Scene } from "../direct/scene";
 import { withZooKeeperSession } from "../direct/tree";

@@ -14,7 +14,7 @@ import { JOURNAL_FORMAT } from "../../../core/engine/stored-plan";
 import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { checkResume, isTrustedEntry } from "../../../core/migration/session/check-run";
 import { getMigrationId, type MigrationArgs } from "../../../core/migration/state/args";
-import { previewMigration } from "../../../core/migration/operations/preview";
+import { previewMigration } from "../../../core/operations/migration/preview";
 import { toHistory, readMigrationEntries, withMigrationRuntime } from "../../../core/migration/session/open";
 import { ensembleSchema } from "../../../core/zookeeper/config/args";
 import { METRIKA_XML } from "../../lab/clickhouse";

@@ -9,7 +9,7 @@
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { moveData } from "../../../core/migration/operations/move";
+import { moveData } from "../../../core/operations/migration/move";
 import { buildLabArguments } from "../../lab/arguments";
 import { readCommandLine, listSessionPids, readProcessStartTime } from "../../lab/processes";
 import { TerminalRun } from "../../lab/terminal";

@@ -4,7 +4,7 @@
  */
 import { formatProblem } from "../../../core/engine/errors";
 import type { MigrationArgs } from "../../../core/migration/state/args";
-import { previewMigration } from "../../../core/migration/operations/preview";
+import { previewMigration } from "../../../core/operations/migration/preview";
 import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connect";
 import { formatServiceCommand } from "../../../core/zookeeper/server/build-ensemble";
 import type { Arguments } from "../../lab/arguments";

@@ -1,7 +1,7 @@
 /**
  * Faults in which a host dies permanently. The error must say how to proceed, and that advice must keep every znode.
  */
-import { previewMigration } from "../../../core/migration/operations/preview";
+import { previewMigration } from "../../../core/operations/migration/preview";
 import { blockSsh, unblockSsh } from "../../chaos/outage";
 import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import { simulateCrashAtPoint, withCommandTimeout } from "../direct/faults";

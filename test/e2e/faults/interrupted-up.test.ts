@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { getOppositeSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { waitFor } from "../../../core/engine/wait";
-import type { MigrationStatus } from "../../../core/migration/operations/status";
+import type { MigrationStatus } from "../../../core/operations/migration/status";
 import type { Finding } from "../../../core/zookeeper/observation/verify-serving";
 import type { PulumiRun } from "../../lab/pulumi";
 import { pollUntil } from "../../lab/wait";

@@ -2,9 +2,9 @@
  * Members that are lost and return, at each stage of a migration: during an undo, before a rollback, and before finalizing.
  * Afterwards the members are replaced under a client that keeps its session.
  */
-import { observeEnsembleStatus } from "../../../core/migration/operations/ensemble-status";
-import { ensureEnsemble } from "../../../core/migration/operations/install";
-import { observeStatus } from "../../../core/migration/operations/status";
+import { observeEnsembleStatus } from "../../../core/operations/ensemble/status";
+import { ensureEnsemble } from "../../../core/operations/ensemble/ensure";
+import { observeStatus } from "../../../core/operations/migration/status";
 import { discoverEnsemble } from "../../../core/migration/session/discover";
 import { ensembleSchema, type WrittenEnsemble } from "../../../core/zookeeper/config/args";
 import { formatServiceCommand } from "../../../core/zookeeper/server/build-ensemble";

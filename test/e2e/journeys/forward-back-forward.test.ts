@@ -8,7 +8,7 @@
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { moveData } from "../../../core/migration/operations/move";
+import { moveData } from "../../../core/operations/migration/move";
 import { buildLabArguments } from "../../lab/arguments";
 import type { Load } from "../../lab/load/process";
 import { METRIKA_XML, waitForWritableTables } from "../../lab/clickhouse";

@@ -3,7 +3,7 @@
  * other runs, elections, purged logs and a kill. `live.test.ts` covers the standby for an ordinary rollback.
  */
 import { join } from "node:path";
-import type { MigrationStatus } from "../../../core/migration/operations/status";
+import type { MigrationStatus } from "../../../core/operations/migration/status";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
 import type { Load } from "../../lab/load/process";
 import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";

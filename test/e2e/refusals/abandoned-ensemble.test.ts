@@ -3,11 +3,11 @@
  * deleted. The tests follow the advice in each message. They share one lab, and each continues from the state that the
  * previous test left.
  */
-import { readEnsembleDrift, ensureEnsemble } from "../../../core/migration/operations/install";
+import { readEnsembleDrift, ensureEnsemble } from "../../../core/operations/ensemble/ensure";
 import type { MigrationArgs } from "../../../core/migration/state/args";
-import { moveData, repointOrRollBack } from "../../../core/migration/operations/move";
-import { previewMigration } from "../../../core/migration/operations/preview";
-import { runStandby } from "../../../core/migration/operations/standby";
+import { moveData, repointOrRollBack } from "../../../core/operations/migration/move";
+import { previewMigration } from "../../../core/operations/migration/preview";
+import { runStandby } from "../../../core/operations/migration/standby";
 import { formatProblem } from "../../../core/engine/errors";
 import { formatServiceCommand } from "../../../core/zookeeper/server/build-ensemble";
 import { undoGuard } from "../../../core/zookeeper/steps/undo/undo-guard";

@@ -5,7 +5,7 @@
 import { formatProblem } from "../../../core/engine/errors";
 import { readArguments } from "../../../core/arguments/read";
 import { migrationSchema } from "../../../core/migration/state/schema";
-import { reviewEnsemble } from "../../../core/migration/operations/install";
+import { reviewEnsemble } from "../../../core/operations/ensemble/ensure";
 import { readHistory } from "../../../core/migration/state/history";
 import { withMigrationRuntime } from "../../../core/migration/session/open";
 import { queryClickHouse } from "../../lab/clickhouse";
@@ -14,7 +14,7 @@ import { pollUntil } from "../../lab/wait";
 import type { Arguments, Ensemble } from "../../lab/arguments";
 import { withDownloadServer } from "../direct/download";
 import { Scene, captureRun } from "../direct/scene";
-import { ensureEnsemble } from "../../../core/migration/operations/install";
+import { ensureEnsemble } from "../../../core/operations/ensemble/ensure";
 import { withZooKeeperSession } from "../direct/tree";
 import { prepareMigration } from "../../../core/migration/prepare/migration";
 

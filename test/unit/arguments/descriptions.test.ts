@@ -4,7 +4,7 @@ import { z } from "zod";
 import { getFieldMetadata, listPublicFields, resolveSchema } from "../../../core/arguments/schema-lookup";
 import { consumerSchema } from "../../../core/consumers/drivers";
 import { repointSchema } from "../../../core/migration/state/schema";
-import { monitoringSchema } from "../../../core/resources/monitoring-args";
+import { monitoringSchema } from "../../../core/operations/monitoring/monitoring-args";
 import { ensembleSchema } from "../../../core/zookeeper/config/args";
 
 /** Lists every field of a schema with its path. Skips the jump host, whose schema repeats that of the connection. */

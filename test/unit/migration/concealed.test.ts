@@ -8,7 +8,7 @@ import { createMoveOperation } from "../../../core/engine/operation";
 import { listSteps, type Plan, type Step } from "../../../core/engine/step";
 import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { getMigrationId, type MigrationArgs } from "../../../core/migration/state/args";
-import { moveData } from "../../../core/migration/operations/move";
+import { moveData } from "../../../core/operations/migration/move";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { addProgressLog } from "../../../core/migration/review/progress-log";
 import { withMigrationSession } from "../../../core/migration/session/open";

@@ -2,7 +2,7 @@
 import { toStepArguments } from "../../../core/migration/state/args";
 import type { Operation } from "../../../core/engine/operation";
 import { getMigrationDirectory } from "../../../core/journal/state-directory";
-import { readConsumerDrift } from "../../../core/migration/operations/consumer-drift";
+import { readConsumerDrift } from "../../../core/operations/repoint/consumer-drift";
 import { readHistory } from "../../../core/migration/state/history";
 import { buildTestPlan, buildFakeRun } from "../engine/fake-execution";
 import { FakeRuntime } from "../runtime";

@@ -11,7 +11,7 @@ import { listSteps, type Step } from "../../../core/engine/step";
 import { readHistory } from "../../../core/migration/state/history";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { previewMigration } from "../../../core/migration/operations/preview";
+import { previewMigration } from "../../../core/operations/migration/preview";
 import {
   checkUnitsScript,
   compareConfigScript,

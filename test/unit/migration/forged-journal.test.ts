@@ -10,9 +10,9 @@ import { JOURNAL_FORMAT, toStoredPlan, type StoredPlan } from "../../../core/eng
 import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { attachArgumentFingerprint } from "../../../core/migration/plan/choices";
 import { getMigrationId, type MigrationArgs } from "../../../core/migration/state/args";
-import { moveData } from "../../../core/migration/operations/move";
+import { moveData } from "../../../core/operations/migration/move";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { previewMigration } from "../../../core/migration/operations/preview";
+import { previewMigration } from "../../../core/operations/migration/preview";
 import { parseJournalEntry } from "../../../core/engine/read-entry";
 import {
   findMigrationsOnHosts,

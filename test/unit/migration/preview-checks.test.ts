@@ -5,7 +5,7 @@ import { CommandFailed } from "../../../core/engine/errors";
 import { listSteps, type Plan } from "../../../core/engine/step";
 import { toStepArguments } from "../../../core/migration/state/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { previewMigration } from "../../../core/migration/operations/preview";
+import { previewMigration } from "../../../core/operations/migration/preview";
 import { runPreviewChecks } from "../../../core/migration/session/preview-checks";
 import { fakeSockets } from "../sockets";
 import { createFakeServerSocket } from "../zookeeper/fake-client-port";
@@ -110,7 +110,7 @@ describe("an unfinished run whose leader has changed", () => {
 
 test("up calls no check of its own: the preview calls each of them too", () => {
   const listChecksCalledInFile = (file: string) => {
-    const source = readFileSync(`core/migration/operations/${file}`, "utf8");
+    const source = readFileSync(`core/operations/migration/${file}`, "utf8");
     const imported = source.match(/^import \{[^}]*\}/gm)?.join() ?? "";
     const names = imported.match(/\b(check|refuse|try|plan)[A-Z]\w*/g) ?? [];
     return names.filter((name) => new RegExp(`\\b${name}\\(`).test(source.replace(/^import [^;]*;/gm, "")));

@@ -5,7 +5,7 @@
 import { caller, buildMigrationArgs, NEW, OLD, setServerState } from "./fake-migration";
 import { getOppositeSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
-import { moveData } from "../../../core/migration/operations/move";
+import { moveData } from "../../../core/operations/migration/move";
 import { handlers } from "../../../core/migration/session/handlers";
 import { createAlwaysApplyObserver } from "../../../core/zookeeper/steps/definition/define-step";
 import { expiredSessionError } from "../../../core/zookeeper/relay/diverged";

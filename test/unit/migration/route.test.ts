@@ -1,14 +1,14 @@
 /** Which route each operation takes, and what `auto` chooses. */
 import { HostUnreachable, Refusal } from "../../../core/engine/errors";
 import { StepFailed } from "../../../core/engine/execute";
-import { createMoveUndoneError, RollbackRefused } from "../../../core/migration/operations/move-recovery";
+import { createMoveUndoneError, RollbackRefused } from "../../../core/operations/migration/move-recovery";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { replicate } from "../../../core/zookeeper/steps/cutover/replicate";
 import { buildFakeRun, fakeStep } from "../engine/fake-execution";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { mustTargetStartWithData } from "../../../core/migration/state/args";
 import { readHistory } from "../../../core/migration/state/history";
-import { isReplicationRefusal } from "../../../core/migration/operations/fallback";
+import { isReplicationRefusal } from "../../../core/operations/migration/fallback";
 import {
   getRequestedRoute,
   checkRollbackRoute,

@@ -3,7 +3,7 @@ import { fake, buildMigrationArgs, buildHistoryAfterMove, NEW, OLD, setServerSta
 import { listSteps } from "../../../core/engine/step";
 import { readHistory, type History } from "../../../core/migration/state/history";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { requireOutcomeVerified, verifyMigration } from "../../../core/migration/operations/verification";
+import { requireOutcomeVerified, verifyMigration } from "../../../core/migration/verification/verification";
 import type { Session } from "../../../core/migration/session/session";
 import { DialFailed } from "../../../core/host/contract";
 import { readForwardingStateScript } from "../../../core/host/firewall/forwarding";

@@ -1,6 +1,6 @@
 /** Removes a consumer from the arguments after a killed `pulumi up` has paused its writers. */
 import { buildCommandArgs, runPulumiUp, runStatus } from "./operator";
-import { holdConsumers, rebuildConsumers } from "../../../core/migration/operations/follow-members";
+import { holdConsumers, rebuildConsumers } from "../../../core/operations/ensemble/follow-members";
 import { toPlainRoster } from "../../../core/zookeeper/steps/install/roster";
 import { runInVirtualTime } from "./operator-process";
 import { prepareCluster, SCENARIOS } from "./scenarios";

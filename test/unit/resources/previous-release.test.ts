@@ -3,8 +3,8 @@ import { buildMigrationArgs, caller, CLICKHOUSE, fake, NEW, OLD } from "../migra
 import { formatProblem } from "../../../core/engine/errors";
 import { RemoteJournal } from "../../../core/journal/remote-journal";
 import { getMigrationDirectory } from "../../../core/journal/state-directory";
-import { moveData, rollBack } from "../../../core/migration/operations/move";
-import { previewMigration } from "../../../core/migration/operations/preview";
+import { moveData, rollBack } from "../../../core/operations/migration/move";
+import { previewMigration } from "../../../core/operations/migration/preview";
 import {
   findMigrationsOnHosts,
   readJournalsScript,

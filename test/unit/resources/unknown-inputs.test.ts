@@ -5,7 +5,7 @@ import { createMoveOperation } from "../../../core/engine/operation";
 import { JOURNAL_FORMAT, toStoredPlan } from "../../../core/engine/stored-plan";
 import { pingScript } from "../../../core/host/reachable";
 import { getMigrationDirectory } from "../../../core/journal/state-directory";
-import { waitForSshd } from "../../../core/migration/operations/known-hosts";
+import { waitForSshd } from "../../../core/operations/migration/known-hosts";
 import { readJournalsScript } from "../../../core/migration/preflight/found-migrations";
 import { createCaller, setProgressSink } from "../../../core/migration/session/progress";
 import { getMigrationId } from "../../../core/migration/state/args";

@@ -5,7 +5,7 @@ import { z } from "zod";
 import { loginSchema } from "../../../core/arguments/hosts";
 import { getFieldMetadata, listPublicFields, resolveSchema } from "../../../core/arguments/schema-lookup";
 import { formatProblem } from "../../../core/engine/errors";
-import { componentSchema } from "../../../core/resources/monitoring-args";
+import { componentSchema } from "../../../core/operations/monitoring/monitoring-args";
 import { readConfiguration } from "../../../core/configuration/configuration";
 
 const KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIxk3uZ3H3J0eYk5oIhsfq0V2m7q5nE7Y1m4CFCvXcYa";

@@ -5,7 +5,7 @@ import { queryStatus } from "../../../../cli/status";
 import { getOppositeSide } from "../../../../core/engine/advice";
 import type { ActiveSide } from "../../../../core/engine/operation";
 import { FINALIZED_MARKER_FILE } from "../../../../core/journal/state-directory";
-import { discardStandby, runStandby } from "../../../../core/migration/operations/standby";
+import { discardStandby, runStandby } from "../../../../core/operations/migration/standby";
 import { createCaller, setProgressSink } from "../../../../core/migration/session/progress";
 import { EMPTY_STATE, FakeEngine, type Resource } from "../../../chaos/fake-engine";
 import { CONSUMER_CONFIG, startConsumer } from "../clients";

@@ -13,9 +13,9 @@ import { readIdRecords, type IdRecord } from "../../zookeeper/server/id-records"
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { inspectInstallation } from "../../zookeeper/steps/install/installation";
 import { retireMember, type MemberContext } from "../../zookeeper/steps/install/member-steps";
-import { listServersThatReach } from "../preflight/former-members";
-import { withEnsembleRuntime } from "../session/members";
-import { shortenConnectTimeouts } from "../session/runtime";
+import { listServersThatReach } from "../../migration/preflight/former-members";
+import { withEnsembleRuntime } from "./members";
+import { shortenConnectTimeouts } from "../../migration/session/runtime";
 
 /** Selects the hosts that have left without being disabled, and drops their logins. They are named by their addresses. */
 export async function selectLostHosts(args: EnsembleArgs, ...former: readonly Hosts[]): Promise<Hosts> {

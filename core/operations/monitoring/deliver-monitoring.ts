@@ -6,25 +6,25 @@
  */
 import { mkdir, writeFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
-import { listHostNames } from "../arguments/hosts";
-import { MigrationError } from "../engine/errors";
-import type { Progress } from "../engine/progress";
-import type { ActiveSide } from "../engine/operation";
-import { deliverMonitoring } from "../monitoring/deliver";
-import type { MetricsSource, MonitoredSide, MonitoringArgs, Role } from "../monitoring/args";
-import { listMonitoringGaps } from "../monitoring/args";
-import type { MonitoringFile } from "../monitoring/files";
-import { buildMonitoringFiles } from "../monitoring/files";
-import { getHostAddress, DEFAULT_CLIENT_PORT } from "../zookeeper/config/args";
-import type { WrittenMigration } from "../migration/state/args";
-import { isManaged, getMigrationId } from "../migration/state/args";
+import { listHostNames } from "../../arguments/hosts";
+import { MigrationError } from "../../engine/errors";
+import type { Progress } from "../../engine/progress";
+import type { ActiveSide } from "../../engine/operation";
+import { deliverMonitoring } from "../../monitoring/deliver";
+import type { MetricsSource, MonitoredSide, MonitoringArgs, Role } from "../../monitoring/args";
+import { listMonitoringGaps } from "../../monitoring/args";
+import type { MonitoringFile } from "../../monitoring/files";
+import { buildMonitoringFiles } from "../../monitoring/files";
+import { getHostAddress, DEFAULT_CLIENT_PORT } from "../../zookeeper/config/args";
+import type { WrittenMigration } from "../../migration/state/args";
+import { isManaged, getMigrationId } from "../../migration/state/args";
 import type { MonitoringArguments } from "./monitoring-args";
-import { readMigrationEntries, withMigrationSession, withMigrationRuntime } from "../migration/session/open";
-import { findOtherOwner, formatPreviousOwnerMessage } from "../migration/session/owner";
-import { requestsWholeEnsemble } from "../migration/state/route";
-import type { Caller } from "../migration/session/progress";
-import { withRuntime } from "../migration/session/runtime";
-import { discoverMigration } from "../migration/session/discover";
+import { readMigrationEntries, withMigrationSession, withMigrationRuntime } from "../../migration/session/open";
+import { findOtherOwner, formatPreviousOwnerMessage } from "../../migration/session/owner";
+import { requestsWholeEnsemble } from "../../migration/state/route";
+import type { Caller } from "../../migration/session/progress";
+import { withRuntime } from "../../migration/session/runtime";
+import { discoverMigration } from "../../migration/session/discover";
 
 export function getMonitoringId({ migration }: MonitoringArguments): string {
   return `${getMigrationId(migration)}-monitoring`;

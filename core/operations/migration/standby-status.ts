@@ -10,8 +10,8 @@ import { isDivergence } from "../../zookeeper/relay/diverged";
 import { measureLag } from "../../zookeeper/relay/status";
 import { replicate } from "../../zookeeper/steps/cutover/replicate";
 import { seed } from "../../zookeeper/steps/seed/seed";
-import type { MigrationContext } from "../state/context";
-import type { OperationRun } from "../state/history";
+import type { MigrationContext } from "../../migration/state/context";
+import type { OperationRun } from "../../migration/state/history";
 
 export interface StandbyStatus {
   /** The side that replicates. */

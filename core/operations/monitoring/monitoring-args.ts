@@ -1,9 +1,9 @@
 /** The arguments of `ZooKeeperMonitoring`. */
 import { z } from "zod";
-import { absolutePath, port } from "../arguments/fields";
-import { hostsSchema } from "../arguments/hosts";
-import { DEFAULT_THRESHOLDS } from "../monitoring/args";
-import { migrationSchema } from "../migration/state/schema";
+import { absolutePath, port } from "../../arguments/fields";
+import { hostsSchema } from "../../arguments/hosts";
+import { DEFAULT_THRESHOLDS } from "../../monitoring/args";
+import { migrationSchema } from "../../migration/state/schema";
 
 const nodeExporterSchema = z
   .union([port, z.literal(false)])

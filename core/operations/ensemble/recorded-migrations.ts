@@ -15,12 +15,12 @@ import {
   describeMissingWrites,
 } from "../../zookeeper/observation/data-intact";
 import { isCommitUnconfirmed } from "../../zookeeper/steps/cutover/commit";
-import { isOpeningDeferred } from "../preflight/abandoned-side";
-import { findMigrationsOnHosts, type FoundMigration } from "../preflight/found-migrations";
-import { readFinalizedIds } from "../session/finalized";
-import { findWritePauseInJournal } from "../session/status";
+import { isOpeningDeferred } from "../../migration/preflight/abandoned-side";
+import { findMigrationsOnHosts, type FoundMigration } from "../../migration/preflight/found-migrations";
+import { readFinalizedIds } from "../../migration/session/finalized";
+import { findWritePauseInJournal } from "../../migration/session/status";
 import { findEnsembleBaseline, hasMovedDataTo } from "./lost-data";
-import { findServingSide } from "../state/history";
+import { findServingSide } from "../../migration/state/history";
 
 interface RecordedMigrations {
   readonly findings: readonly Finding[];

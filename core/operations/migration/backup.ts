@@ -3,11 +3,11 @@ import { ifObservable, MigrationError } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
-import { withEnsembleRuntime } from "../session/members";
-import { readMigrationHistory, withMigrationRuntime } from "../session/open";
-import { shortenConnectTimeouts } from "../session/runtime";
-import type { MigrationArgs } from "../state/args";
-import { getRecordedEnsemble } from "../state/sides";
+import { withEnsembleRuntime } from "../ensemble/members";
+import { readMigrationHistory, withMigrationRuntime } from "../../migration/session/open";
+import { shortenConnectTimeouts } from "../../migration/session/runtime";
+import type { MigrationArgs } from "../../migration/state/args";
+import { getRecordedEnsemble } from "../../migration/state/sides";
 import { withShortConnectTimeouts } from "./recover";
 
 /**

@@ -13,12 +13,12 @@ import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { checkPreflight } from "../../zookeeper/steps/install/check-preflight";
 import { checkLocalArchive, checkRelease } from "../../zookeeper/steps/install/check-release";
 import { inspectHosts } from "../../zookeeper/steps/install/preflight";
-import { findMigrationsOnHosts, type FoundMigration } from "../preflight/found-migrations";
-import { tryHostPrerequisites } from "../preflight/try-hosts";
-import { discoverEnsemble } from "../session/discover";
-import { withEnsembleRuntime } from "../session/members";
-import type { Caller } from "../session/progress";
-import { shortenConnectTimeouts, withRuntime } from "../session/runtime";
+import { findMigrationsOnHosts, type FoundMigration } from "../../migration/preflight/found-migrations";
+import { tryHostPrerequisites } from "../../migration/preflight/try-hosts";
+import { discoverEnsemble } from "../../migration/session/discover";
+import { withEnsembleRuntime } from "../ensemble/members";
+import type { Caller } from "../../migration/session/progress";
+import { shortenConnectTimeouts, withRuntime } from "../../migration/session/runtime";
 
 /** How long a machine may take from its creation until its sshd answers. */
 const BOOT_TIMEOUT_MS = 300_000;

@@ -21,17 +21,17 @@ import { getEnsembleId } from "../../zookeeper/config/args";
 import { toEnsemble } from "../../zookeeper/server/build-ensemble";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
-import { listHostFaults } from "../preflight/host-faults";
-import { checkConsumersReadyForOlderData } from "../preflight/older-data";
-import { planConsumerHolds, planConsumerRebuilds } from "../prepare/older-data";
-import { selectReachable } from "../session/members";
-import { withMigrationRuntime } from "../session/open";
-import type { Caller } from "../session/progress";
-import { collectMigrationSecrets } from "../session/secrets";
-import { withSession, type Session } from "../session/session";
-import { commonSchema, type MigrationArgs } from "../state/args";
-import { buildConsumerMove, checkConsumer, listConsumerEndpoints, observeConsumer } from "../state/consumers";
-import { readHistory } from "../state/history";
+import { listHostFaults } from "../../migration/preflight/host-faults";
+import { checkConsumersReadyForOlderData } from "../../migration/preflight/older-data";
+import { planConsumerHolds, planConsumerRebuilds } from "../../migration/prepare/older-data";
+import { selectReachable } from "./members";
+import { withMigrationRuntime } from "../../migration/session/open";
+import type { Caller } from "../../migration/session/progress";
+import { collectMigrationSecrets } from "../../migration/session/secrets";
+import { withSession, type Session } from "../../migration/session/session";
+import { commonSchema, type MigrationArgs } from "../../migration/state/args";
+import { buildConsumerMove, checkConsumer, listConsumerEndpoints, observeConsumer } from "../../migration/state/consumers";
+import { readHistory } from "../../migration/state/history";
 
 export interface MemberChange {
   readonly roster: Roster;

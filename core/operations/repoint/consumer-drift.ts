@@ -6,11 +6,11 @@ import { findLastEdits } from "../../consumers/driver";
 import { MigrationError } from "../../engine/errors";
 import type { HandlerContext } from "../../engine/step";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import type { History } from "../state/history";
-import { planRepointStages } from "../plan/consumer-stages";
-import { handlers } from "../session/handlers";
-import type { RepointRequest } from "../prepare/repoint";
-import { chooseRepointRoute } from "../state/route";
+import type { History } from "../../migration/state/history";
+import { planRepointStages } from "../../migration/plan/consumer-stages";
+import { handlers } from "../../migration/session/handlers";
+import type { RepointRequest } from "../../migration/prepare/repoint";
+import { chooseRepointRoute } from "../../migration/state/route";
 
 export interface Drift {
   /** One line for each file that was modified after the repointing. */

@@ -39,10 +39,10 @@ import {
 } from "../../zookeeper/steps/older-data/steps";
 import { reviewSurvivors, type ReviewedOlderData } from "../../zookeeper/steps/older-data/survivors";
 import { checkTreeLoadable, getServerLimits } from "../../zookeeper/steps/seed/server-limits";
-import { findDataBaseline } from "../preflight/data-baseline";
-import type { FoundMigration } from "../preflight/found-migrations";
-import { readJournal } from "../session/session";
-import { checkOperation, restoreDuringMigration, type Situation } from "../state/allowed-operations";
+import { findDataBaseline } from "../../migration/preflight/data-baseline";
+import type { FoundMigration } from "../../migration/preflight/found-migrations";
+import { readJournal } from "../../migration/session/session";
+import { checkOperation, restoreDuringMigration, type Situation } from "../../migration/state/allowed-operations";
 import { hasMovedDataTo, type KnownInstallation } from "./lost-data";
 
 export interface EnsembleObservation {

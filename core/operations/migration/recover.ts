@@ -13,23 +13,23 @@ import { LockHeld, LockLost, LockUnavailable } from "../../journal/lock";
 import { awaitConfirmedWrite } from "../../zookeeper/server/probe";
 import { arm } from "../../zookeeper/steps/fence/arm";
 import { closePinWindow } from "../../zookeeper/steps/fence/pin-window";
-import { requirePausedConsumersDeclared } from "../preflight/check-consumers";
-import { checkResume, requireHostNamesUnchanged } from "../session/check-run";
-import { readMigrationHistory, withMigrationRuntime, withMigrationSession } from "../session/open";
-import type { Caller } from "../session/progress";
-import { mayLeavePin, withRecoveryProcess } from "../session/recovery-process";
-import { shortenConnectTimeouts } from "../session/runtime";
-import type { Session } from "../session/session";
-import { findWritePauseInJournal } from "../session/status";
-import { omitLossTokens, type MigrationArgs, type WrittenMigration } from "../state/args";
-import { hasArmed, hasFenced, readHistory, type History, type OperationRun } from "../state/history";
+import { requirePausedConsumersDeclared } from "../../migration/preflight/check-consumers";
+import { checkResume, requireHostNamesUnchanged } from "../../migration/session/check-run";
+import { readMigrationHistory, withMigrationRuntime, withMigrationSession } from "../../migration/session/open";
+import type { Caller } from "../../migration/session/progress";
+import { mayLeavePin, withRecoveryProcess } from "../../migration/session/recovery-process";
+import { shortenConnectTimeouts } from "../../migration/session/runtime";
+import type { Session } from "../../migration/session/session";
+import { findWritePauseInJournal } from "../../migration/session/status";
+import { omitLossTokens, type MigrationArgs, type WrittenMigration } from "../../migration/state/args";
+import { hasArmed, hasFenced, readHistory, type History, type OperationRun } from "../../migration/state/history";
 import {
   buildRecoveryOptions,
   undoToleratingDestinationFailures,
   withdrawUnsafeCommit,
   withMoveRecovery,
 } from "./move-recovery";
-import { verifyMigration } from "./verification";
+import { verifyMigration } from "../../migration/verification/verification";
 
 const CONFIRM_TIMEOUT_MS = 30_000;
 

@@ -3,8 +3,8 @@ import type { Problem } from "../../engine/errors";
 import type { Plan } from "../../engine/step";
 import { type Ensemble, formatServers } from "../../zookeeper/server/ensemble";
 import { listRetiredHosts } from "../../zookeeper/steps/service/stop";
-import { formatStrayWrites, findLastCopiedZxid } from "../preflight/abandoned-writes";
-import type { History } from "../state/history";
+import { formatStrayWrites, findLastCopiedZxid } from "../../migration/preflight/abandoned-writes";
+import type { History } from "../../migration/state/history";
 import { readWritesSince } from "../../zookeeper/server/writes-since";
 
 /**

@@ -24,21 +24,21 @@ import {
 } from "../../engine/timeline";
 import type { Row } from "../../report/model";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { matchesArgumentFingerprint } from "../plan/choices";
-import { findForwardingOutage } from "../preflight/forwarding";
-import type { MigrationArgs, RepointArgs } from "../state/args";
-import type { History } from "../state/history";
-import { readHistory } from "../state/history";
-import type { RepointAction } from "../state/next";
-import { decideRepointAction, listEarlierRepointings } from "../state/next";
-import { readMigrationHistory, withMigrationRuntime } from "../session/open";
-import { formatWritesResumed } from "../session/progress";
-import type { Session } from "../session/session";
+import { matchesArgumentFingerprint } from "../../migration/plan/choices";
+import { findForwardingOutage } from "../../migration/preflight/forwarding";
+import type { MigrationArgs, RepointArgs } from "../../migration/state/args";
+import type { History } from "../../migration/state/history";
+import { readHistory } from "../../migration/state/history";
+import type { RepointAction } from "../../migration/state/next";
+import { decideRepointAction, listEarlierRepointings } from "../../migration/state/next";
+import { readMigrationHistory, withMigrationRuntime } from "../../migration/session/open";
+import { formatWritesResumed } from "../../migration/session/progress";
+import type { Session } from "../../migration/session/session";
 import type { Drift } from "./consumer-drift";
 import { NO_DRIFT, readConsumerDrift } from "./consumer-drift";
-import type { RepointRequest } from "../prepare/repoint";
-import { planRepoint } from "../prepare/repoint";
-import type { ReviewedChoices } from "../state/route";
+import type { RepointRequest } from "../../migration/prepare/repoint";
+import { planRepoint } from "../../migration/prepare/repoint";
+import type { ReviewedChoices } from "../../migration/state/route";
 
 export interface RepointResult {
   readonly timeline: readonly PhaseSpan[];
