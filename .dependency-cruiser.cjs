@@ -10,7 +10,6 @@ const TOP_LAYERS = [["cli"], ["stacks"], ["components"], ["providers"], ["core"]
 
 const CORE_LAYERS = [
   ["configuration"],
-  ["resources"],
   ["operations"],
   ["migration"],
   ["consumers"],

@@ -2,7 +2,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { sortForRepointing } from "../core/consumers/order";
 import { repointSchema } from "../core/migration/state/schema";
-import { PREPARED_BY_PROPERTY } from "../core/resources/lifecycle";
+import { PREPARED_BY_PROPERTY } from "../providers/lifecycle/lifecycle";
 import type { ConsumerRepoint as Repoint, Migration } from "./arguments";
 import type { DeepInput } from "./wiring/inputs";
 import { buildResourceProperties } from "./wiring/inputs";

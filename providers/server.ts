@@ -3,28 +3,28 @@
  * engine, ends when the engine has ended, and keeps running when its output can no longer be written.
  */
 import { join } from "node:path";
-import * as ensembles from "../core/resources/ensemble";
-import { getSelfUrn, type Lifecycle, type Properties } from "../core/resources/lifecycle";
-import * as migrations from "../core/resources/migration";
-import * as monitorings from "../core/resources/monitoring";
-import * as repointings from "../core/resources/repoint";
+import * as ensembles from "./zookeeper-ensemble";
+import { getSelfUrn, type Lifecycle, type Properties } from "./lifecycle/lifecycle";
+import * as migrations from "./zk-data-migration";
+import * as monitorings from "./zookeeper-monitoring";
+import * as repointings from "./consumer-repoint";
 import { commandCancellation, setProgressSink } from "../core/migration/session/progress";
 import { enableRecoveryProcess } from "../core/migration/session/recovery-process";
 import { isBusy } from "../core/migration/session/session";
-import type { ResourceKind } from "../core/configuration/current-settings";
+import type { ResourceKind } from "./lifecycle/current-settings";
 import { runsPackagedProgram } from "../core/configuration/project";
 import { adviseForOwnProgram } from "../core/engine/remedy";
-import { keepIfDeclared, refuseOverlaps } from "../core/resources/declared";
-import { refusePartialUpdates } from "../core/resources/partial-update";
-import { findEngineProcess } from "./engine-process";
-import { logToEngineAndExit, logToTerminalAndExit } from "./exit-message";
-import { watchForEngineCancel } from "./engine-cancel";
-import { watchForEngineExit } from "./engine-watchdog";
-import { getEngineAddress, createEngineLog } from "./engine-log";
-import { PauseBanner } from "./pause-banner";
-import { createErrorDeduplicator, filterEchoedErrors } from "./report-once";
-import { createSshLookups, withCurrentSettings } from "./with-current-settings";
-import { getEngineTerminalColumns, wrapLines } from "./wrap";
+import { keepIfDeclared, refuseOverlaps } from "./lifecycle/declared";
+import { refusePartialUpdates } from "./lifecycle/partial-update";
+import { findEngineProcess } from "./process/engine-process";
+import { logToEngineAndExit, logToTerminalAndExit } from "./process/exit-message";
+import { watchForEngineCancel } from "./process/engine-cancel";
+import { watchForEngineExit } from "./process/engine-watchdog";
+import { getEngineAddress, createEngineLog } from "./process/engine-log";
+import { PauseBanner } from "./process/pause-banner";
+import { createErrorDeduplicator, filterEchoedErrors } from "./process/report-once";
+import { createSshLookups, withCurrentSettings } from "./lifecycle/with-current-settings";
+import { getEngineTerminalColumns, wrapLines } from "./process/wrap";
 import { MigrationError } from "../core/engine/errors";
 
 const CANCEL_NOTICE =

@@ -3,7 +3,7 @@
  * TypeScript program. Only the secrets in the properties are wrapped differently.
  */
 import type { Provider } from "@pulumi/pulumi/provider";
-import type { Lifecycle, Properties } from "../../core/resources/lifecycle";
+import type { Lifecycle, Properties } from "../../providers/lifecycle/lifecycle";
 import { MigrationError } from "../../core/engine/errors";
 import {
   extractArguments,
@@ -12,7 +12,7 @@ import {
   refuseInputs,
   stripStackTrace,
   REVIEWING_PROPERTY,
-} from "../../core/resources/lifecycle";
+} from "../../providers/lifecycle/lifecycle";
 import { migrationSchema, repointSchema } from "../../core/migration/state/schema";
 import { monitoringSchema } from "../../core/operations/monitoring/monitoring-args";
 import { ensembleSchema } from "../../core/zookeeper/config/args";

@@ -1,6 +1,6 @@
 /** Turns the arguments of a resource into the properties of a dynamic resource. Every value may be an output. */
 import * as pulumi from "@pulumi/pulumi";
-import { REVIEWING_PROPERTY } from "../../core/resources/lifecycle";
+import { REVIEWING_PROPERTY } from "../../providers/lifecycle/lifecycle";
 import type { ConsumerRepoint } from "../arguments";
 import { getTypeToken, isPlugin } from "./own-resource";
 import { checkSecretsStayHidden, markSecrets } from "./secrets";

@@ -5,10 +5,10 @@
  * So a killed run leaves the same state as a killed CLI. If a resource's create did not return, the resource is not in
  * the state, and destroy does not know about it.
  */
-import { ensembleLifecycle } from "../../core/resources/ensemble";
-import { REVIEWING_PROPERTY, type Properties } from "../../core/resources/lifecycle";
-import { migrationLifecycle } from "../../core/resources/migration";
-import { repointLifecycle } from "../../core/resources/repoint";
+import { ensembleLifecycle } from "../../providers/zookeeper-ensemble";
+import { REVIEWING_PROPERTY, type Properties } from "../../providers/lifecycle/lifecycle";
+import { migrationLifecycle } from "../../providers/zk-data-migration";
+import { repointLifecycle } from "../../providers/consumer-repoint";
 
 const LIFECYCLES = {
   ZooKeeperEnsemble: ensembleLifecycle,

@@ -290,7 +290,7 @@ const TRUST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a colleague's SSH configuration replaces the stored host and key",
-    file: "core/configuration/current-settings.ts",
+    file: "providers/lifecycle/current-settings.ts",
     text: "pinsHosts: true",
     instead: "pinsHosts: false",
     caughtBy: "test/unit/stacks/current-settings.test.ts",
@@ -601,7 +601,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a failed change of the target blocks the rollback",
-    file: "core/resources/ensemble.ts",
+    file: "providers/zookeeper-ensemble.ts",
     text: "wasInstalled(old) &&",
     instead: "!old.incomplete &&",
     caughtBy: "test/unit/resources/ensemble.test.ts",

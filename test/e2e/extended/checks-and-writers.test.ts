@@ -5,8 +5,8 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { migrationLifecycle } from "../../../core/resources/migration";
-import { repointLifecycle } from "../../../core/resources/repoint";
+import { migrationLifecycle } from "../../../providers/zk-data-migration";
+import { repointLifecycle } from "../../../providers/consumer-repoint";
 import type { Report } from "../../../core/report/model";
 import { setProgressSink } from "../../../core/migration/session/progress";
 import { waitForWritableTables } from "../../lab/clickhouse";

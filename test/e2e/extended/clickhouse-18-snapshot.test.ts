@@ -6,8 +6,8 @@
  * The moves are by snapshot, so ClickHouse stays fenced until it is repointed. For live moves, see
  * clickhouse-18-live.test.ts.
  */
-import { migrationLifecycle } from "../../../core/resources/migration";
-import { repointLifecycle } from "../../../core/resources/repoint";
+import { migrationLifecycle } from "../../../providers/zk-data-migration";
+import { repointLifecycle } from "../../../providers/consumer-repoint";
 import { ensureEnsemble } from "../../../core/operations/ensemble/ensure";
 import { repointOrRollBack } from "../../../core/operations/migration/move";
 import type { MigrationArgs } from "../../../core/migration/state/args";

@@ -6,7 +6,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { migrationLifecycle } from "../../../core/resources/migration";
+import { migrationLifecycle } from "../../../providers/zk-data-migration";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { isMigrationUpToDate, previewMigration } from "../../../core/operations/migration/preview";
 import { formatStatus, WRITES_NOT_PAUSED } from "../../../core/migration/session/status";

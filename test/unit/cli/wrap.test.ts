@@ -1,4 +1,4 @@
-import { wrapLines } from "../../../providers/wrap";
+import { wrapLines } from "../../../providers/process/wrap";
 
 test("lines break between words, and stay in their column", () => {
   expect(

@@ -7,7 +7,7 @@ import { ZooKeeperMigration, type ZooKeeperMigrationArgs } from "../../../compon
 import { checkConsumerDeclared } from "../../../core/migration/preflight/check-consumers";
 import { readArguments } from "../../../core/arguments/read";
 import { repointSchema } from "../../../core/migration/state/schema";
-import { extractArguments } from "../../../core/resources/lifecycle";
+import { extractArguments } from "../../../providers/lifecycle/lifecycle";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
 const createdResources: pulumi.runtime.MockResourceArgs[] = [];

@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse } from "yaml";
-import { monitoringLifecycle } from "../../../core/resources/monitoring";
+import { monitoringLifecycle } from "../../../providers/zookeeper-monitoring";
 
 const connection = { host: "10.0.0.1", insecureIgnoreHostKey: true };
 const migration = {

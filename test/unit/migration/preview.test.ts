@@ -6,7 +6,7 @@ import {
   runPreview,
   setServerState,
 } from "./fake-migration";
-import { migrationLifecycle } from "../../../core/resources/migration";
+import { migrationLifecycle } from "../../../providers/zk-data-migration";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
 test("a healthy source is accepted, and one with an unknown client only with forwarding", async () => {

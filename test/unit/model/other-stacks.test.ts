@@ -1,6 +1,6 @@
 /** Two stacks name the same hosts. */
 import "./operator";
-import type { Properties } from "../../../core/resources/lifecycle";
+import type { Properties } from "../../../providers/lifecycle/lifecycle";
 import { setProgressSink } from "../../../core/migration/session/progress";
 import { EMPTY_STATE, FakeEngine } from "../../chaos/fake-engine";
 import { copyCluster, createEmptyCluster, getMembers, type Cluster } from "./cluster";

@@ -7,7 +7,7 @@ import { JOURNAL_FORMAT, toStoredPlan } from "../../../core/engine/stored-plan";
 import { getEnsembleId } from "../../../core/zookeeper/config/args";
 import { getMigrationId } from "../../../core/migration/state/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { toResourceOutputs } from "../../../core/resources/lifecycle";
+import { toResourceOutputs } from "../../../providers/lifecycle/lifecycle";
 import { parseMigration } from "../inputs";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 

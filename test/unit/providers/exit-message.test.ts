@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { closePinWindow, openPinWindow } from "../../../core/zookeeper/steps/fence/pin-window";
-import { logToEngineAndExit, logToTerminalAndExit } from "../../../providers/exit-message";
+import { logToEngineAndExit, logToTerminalAndExit } from "../../../providers/process/exit-message";
 
 jest.mock("../../../core/migration/session/session", () => ({ isBusy: () => true }));
 jest.mock("node:fs", () => ({ ...jest.requireActual<object>("node:fs"), appendFileSync: () => undefined }));

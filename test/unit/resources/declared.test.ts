@@ -1,6 +1,6 @@
 /** The rules that depend on which resources a program declares, around a fake resource. */
-import { keepIfDeclared, refuseOverlaps } from "../../../core/resources/declared";
-import type { Lifecycle, Properties } from "../../../core/resources/lifecycle";
+import { keepIfDeclared, refuseOverlaps } from "../../../providers/lifecycle/declared";
+import type { Lifecycle, Properties } from "../../../providers/lifecycle/lifecycle";
 import { buildEnsembleInput, buildHostArgs, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
 function createFakeLifecycle() {

@@ -1,5 +1,5 @@
 /** Tests that the ensemble resource uses only the current operator's SSH login, and never blocks a rollback. */
-import { ensembleLifecycle } from "../../../core/resources/ensemble";
+import { ensembleLifecycle } from "../../../providers/zookeeper-ensemble";
 import type { HostArgs } from "../../../core/host/contract";
 import { buildEnsembleInput, NEW_HOSTS } from "../zookeeper/samples";
 import { FakeHost } from "../fake-host";

@@ -4,9 +4,9 @@ import { FINALIZED_MARKER_FILE } from "../../../core/journal/state-directory";
 import { getMigrationId } from "../../../core/migration/state/args";
 import { migrationSchema } from "../../../core/migration/state/schema";
 import { discoverFinalized } from "../../../core/migration/session/finalized";
-import type { CheckResult, Properties } from "../../../core/resources/lifecycle";
-import { migrationLifecycle } from "../../../core/resources/migration";
-import { repointLifecycle } from "../../../core/resources/repoint";
+import type { CheckResult, Properties } from "../../../providers/lifecycle/lifecycle";
+import { migrationLifecycle } from "../../../providers/zk-data-migration";
+import { repointLifecycle } from "../../../providers/consumer-repoint";
 import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs } from "../zookeeper/samples";
 
 const FINALIZED = { source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), finalized: true };

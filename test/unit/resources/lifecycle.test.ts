@@ -1,6 +1,6 @@
 /** The result of `check` must survive Pulumi's protobuf serialization, which cannot represent `undefined`. */
 import { Struct } from "google-protobuf/google/protobuf/struct_pb";
-import { acceptInputs, toResourceOutputs, refuseInputs } from "../../../core/resources/lifecycle";
+import { acceptInputs, toResourceOutputs, refuseInputs } from "../../../providers/lifecycle/lifecycle";
 
 const roundTripThroughProtobuf = (properties: Readonly<Record<string, unknown>>) =>
   Struct.fromJavaScript(properties as Parameters<typeof Struct.fromJavaScript>[0]).toJavaScript();

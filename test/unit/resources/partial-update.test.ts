@@ -1,6 +1,6 @@
 /** Which of Pulumi's flags keep a migration from moving, around a fake resource. */
-import type { Lifecycle } from "../../../core/resources/lifecycle";
-import { refusePartialUpdates } from "../../../core/resources/partial-update";
+import type { Lifecycle } from "../../../providers/lifecycle/lifecycle";
+import { refusePartialUpdates } from "../../../providers/lifecycle/partial-update";
 
 const MIGRATION = { consumers: { events: {} } };
 const REFUSED = "[partial-update-unreviewed]";

@@ -16,9 +16,9 @@ import {
 } from "../../../core/migration/session/open";
 import { getMigrationId } from "../../../core/migration/state/args";
 import { hasStoppedSource } from "../../../core/migration/state/route";
-import { migrationLifecycle } from "../../../core/resources/migration";
-import { monitoringLifecycle } from "../../../core/resources/monitoring";
-import { repointLifecycle } from "../../../core/resources/repoint";
+import { migrationLifecycle } from "../../../providers/zk-data-migration";
+import { monitoringLifecycle } from "../../../providers/zookeeper-monitoring";
+import { repointLifecycle } from "../../../providers/consumer-repoint";
 import { readConfiguration } from "../../../core/configuration/configuration";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 

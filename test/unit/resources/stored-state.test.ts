@@ -1,11 +1,11 @@
 /** Stack state from another release must still load its providers, and an incompatible state must get a clear error. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { ensembleLifecycle } from "../../../core/resources/ensemble";
-import { extractArguments, SCHEMA_VERSION } from "../../../core/resources/lifecycle";
-import { migrationLifecycle } from "../../../core/resources/migration";
-import { monitoringLifecycle } from "../../../core/resources/monitoring";
-import { repointLifecycle } from "../../../core/resources/repoint";
+import { ensembleLifecycle } from "../../../providers/zookeeper-ensemble";
+import { extractArguments, SCHEMA_VERSION } from "../../../providers/lifecycle/lifecycle";
+import { migrationLifecycle } from "../../../providers/zk-data-migration";
+import { monitoringLifecycle } from "../../../providers/zookeeper-monitoring";
+import { repointLifecycle } from "../../../providers/consumer-repoint";
 
 test("the package still exports the entry point and the names that stored providers refer to", () => {
   const { exports } = JSON.parse(readFileSync(join(__dirname, "../../../package.json"), "utf8")) as {

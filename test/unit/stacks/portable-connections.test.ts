@@ -1,7 +1,7 @@
 /** A resource's inputs are the same for every operator, and the provider logs in as whoever runs it. */
 import { MigrationError } from "../../../core/engine/errors";
-import { toPartialFailure, type Lifecycle, type Properties } from "../../../core/resources/lifecycle";
-import { withCurrentSettings } from "../../../providers/with-current-settings";
+import { toPartialFailure, type Lifecycle, type Properties } from "../../../providers/lifecycle/lifecycle";
+import { withCurrentSettings } from "../../../providers/lifecycle/with-current-settings";
 import { readConfiguration, toPortableArguments } from "../../../core/configuration/configuration";
 import { createSshConfigLookup, type SshEntry } from "../../../core/configuration/openssh";
 import { createLoginCompleter } from "../../../core/configuration/portable-connections";

@@ -1,6 +1,6 @@
 /** Tests that a token accepts the loss that its refusal has named, and no other. */
 import "../operator";
-import type { Properties } from "../../../../core/resources/lifecycle";
+import type { Properties } from "../../../../providers/lifecycle/lifecycle";
 import { listErrorCodes } from "./driver";
 import { parseCommand, parseSequence } from "./sequence";
 import { createSimulator, Simulation } from "./simulation";

@@ -4,7 +4,7 @@
  */
 import "../operator";
 import { MigrationError } from "../../../../core/engine/errors";
-import { migrationLifecycle } from "../../../../core/resources/migration";
+import { migrationLifecycle } from "../../../../providers/zk-data-migration";
 import { getMembers, type Cluster } from "../cluster";
 import { settleCluster } from "../invariants";
 import { applyEvent } from "./events";

@@ -2,8 +2,8 @@
  * Keeps a move out of an update that may leave out its repointings. A preview notices that from Pulumi's answers
  * (`components/wiring/repointings.ts`). Without a preview those come after the move, so only the CLI's flags can tell.
  */
-import { isMap } from "../arguments/schema-lookup";
-import { defineProblem, Refusal } from "../engine/errors";
+import { isMap } from "../../core/arguments/schema-lookup";
+import { defineProblem, Refusal } from "../../core/engine/errors";
 import { getResourceName, getSelfUrn, stripStackTrace, type Lifecycle, type Properties } from "./lifecycle";
 
 /** The command line and the environment of the Pulumi CLI. */

@@ -6,15 +6,15 @@
  * (`providers.Registry.Same`). So the stack's configuration is read here.
  */
 import { existsSync } from "node:fs";
-import { isMap } from "../arguments/schema-lookup";
-import type { ActiveSide } from "../engine/operation";
-import { getSelfUrn, omitRemovedArguments, type Properties } from "../resources/lifecycle";
-import { dropMissingKeyFiles, replaceOperatorSettings } from "../resources/operator-settings";
-import { resolveLocalPath } from "../host/local-path";
-import { readConfiguration, stackSchema, toPortableArguments } from "./configuration";
-import { createLoginCompleter } from "./portable-connections";
-import { parseStackFile } from "./project";
-import { runPulumi } from "./run-pulumi";
+import { isMap } from "../../core/arguments/schema-lookup";
+import type { ActiveSide } from "../../core/engine/operation";
+import { getSelfUrn, omitRemovedArguments, type Properties } from "./lifecycle";
+import { dropMissingKeyFiles, replaceOperatorSettings } from "./operator-settings";
+import { resolveLocalPath } from "../../core/host/local-path";
+import { readConfiguration, stackSchema, toPortableArguments } from "../../core/configuration/configuration";
+import { createLoginCompleter } from "../../core/configuration/portable-connections";
+import { parseStackFile } from "../../core/configuration/project";
+import { runPulumi } from "../../core/configuration/run-pulumi";
 
 export type ResourceKind = "ensemble" | "migration" | "monitoring" | "repoint";
 

@@ -7,9 +7,9 @@
  */
 import { appendFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { isBusy } from "../core/migration/session/session";
-import { formatStatus, WRITES_NOT_PAUSED } from "../core/migration/session/status";
-import { isInPinWindow } from "../core/zookeeper/steps/fence/pin-window";
+import { isBusy } from "../../core/migration/session/session";
+import { formatStatus, WRITES_NOT_PAUSED } from "../../core/migration/session/status";
+import { isInPinWindow } from "../../core/zookeeper/steps/fence/pin-window";
 import type { EngineLog } from "./engine-log";
 
 /** How long to wait for the last log line. Must be below the five seconds after which the engine kills this process. */

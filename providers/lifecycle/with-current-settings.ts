@@ -8,9 +8,9 @@ import {
   stripStackTrace,
   type Lifecycle,
   type Properties,
-} from "../core/resources/lifecycle";
-import type { ResourceKind } from "../core/configuration/current-settings";
-import { createConnectionPinner, createLoginCompleter } from "../core/configuration/portable-connections";
+} from "./lifecycle";
+import type { ResourceKind } from "./current-settings";
+import { createConnectionPinner, createLoginCompleter } from "../../core/configuration/portable-connections";
 
 /** Share the result between the resources, so that OpenSSH is not asked again during a write pause. */
 export function createSshLookups() {
@@ -25,7 +25,7 @@ export function withCurrentSettings(
   // `read` and `delete` get only stored properties, because `refresh` and `destroy` do not run the program.
   const applySettings = async (stored: Properties) => {
     // A preview and `up` do not need the stack's configuration reader, so it is loaded only here.
-    const { applyCurrentSettings } = await import("../core/configuration/current-settings");
+    const { applyCurrentSettings } = await import("./current-settings");
     try {
       return applyCurrentSettings(kind, stored);
     } catch (error) {

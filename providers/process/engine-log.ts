@@ -1,6 +1,6 @@
 /** Shows lines of progress in the resource's own row of Pulumi's display. */
 import * as grpc from "@grpc/grpc-js";
-import type { ProgressLine } from "../core/migration/session/progress";
+import type { ProgressLine } from "../../core/migration/session/progress";
 
 interface EngineClient {
   log(request: unknown, callback: (error: Error | null) => void): void;

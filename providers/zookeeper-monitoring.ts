@@ -1,15 +1,15 @@
 /** The Pulumi lifecycle of `ZooKeeperMonitoring`, which delegates to `deliver-monitoring.ts`. */
-import { hasUnknownValue } from "../arguments/unknown-values";
-import { Refusal } from "../engine/errors";
+import { hasUnknownValue } from "../core/arguments/unknown-values";
+import { Refusal } from "../core/engine/errors";
 import {
   ensureMonitoring,
   getMonitoringId,
   resetMonitoringToSource,
   reviewMonitoring,
-} from "../operations/monitoring/deliver-monitoring";
-import { monitoringSchema } from "../operations/monitoring/monitoring-args";
-import type { Caller } from "../migration/session/progress";
-import type { Lifecycle, Properties } from "./lifecycle";
+} from "../core/operations/monitoring/deliver-monitoring";
+import { monitoringSchema } from "../core/operations/monitoring/monitoring-args";
+import type { Caller } from "../core/migration/session/progress";
+import type { Lifecycle, Properties } from "./lifecycle/lifecycle";
 import {
   acceptInputs,
   areArgumentsEqual,
@@ -20,8 +20,8 @@ import {
   refuseInputs,
   toCaller,
   withStoredState,
-} from "./lifecycle";
-import { acceptKnownInputs } from "./unknown-inputs";
+} from "./lifecycle/lifecycle";
+import { acceptKnownInputs } from "./lifecycle/unknown-inputs";
 
 export const monitoringLifecycle: Lifecycle = withStoredState({
   async check(_olds, news) {

@@ -1,5 +1,5 @@
 /** Keeps Pulumi from printing the same error several times. */
-import { MigrationError } from "../core/engine/errors";
+import { MigrationError } from "../../core/engine/errors";
 
 /**
  * Returns a function that replaces an error's text with a reference if another resource has already reported it. The

@@ -3,33 +3,33 @@
  * update creates. It checks the values and hosts that are known, lists the rest, and refuses to pass a cutover.
  */
 import type { z } from "zod";
-import { connectionSchema, hostSchema } from "../arguments/hosts";
-import { readArguments } from "../arguments/read";
-import { isMap } from "../arguments/schema-lookup";
+import { connectionSchema, hostSchema } from "../../core/arguments/hosts";
+import { readArguments } from "../../core/arguments/read";
+import { isMap } from "../../core/arguments/schema-lookup";
 import {
   fillUnknownValues,
   hasUnknownValue,
   listUnknownPaths,
   UNKNOWN_VALUE,
   validateKnownValues,
-} from "../arguments/unknown-values";
-import { defineProblem, formatFinding, formatTruncatedList, type Problem } from "../engine/errors";
-import type { Hosts } from "../host/contract";
-import { checkConnection } from "../host/ssh/login";
-import { getMigrationDirectory } from "../journal/state-directory";
+} from "../../core/arguments/unknown-values";
+import { defineProblem, formatFinding, formatTruncatedList, type Problem } from "../../core/engine/errors";
+import type { Hosts } from "../../core/host/contract";
+import { checkConnection } from "../../core/host/ssh/login";
+import { getMigrationDirectory } from "../../core/journal/state-directory";
 import {
   checkKnownHosts,
   checkKnownMembers,
   checkKnownSource,
   findMigrationsOnKnownHosts,
-} from "../operations/migration/known-hosts";
-import { createCaller } from "../migration/session/progress";
-import type { FoundMigration } from "../migration/preflight/found-migrations";
-import { getMigrationId, type WrittenMigration } from "../migration/state/args";
-import { migrationSchema } from "../migration/state/schema";
-import type { Row } from "../report/model";
-import { formatFacts } from "../report/plan-text";
-import { ensembleSchema, existingEnsembleSchema } from "../zookeeper/config/args";
+} from "../../core/operations/migration/known-hosts";
+import { createCaller } from "../../core/migration/session/progress";
+import type { FoundMigration } from "../../core/migration/preflight/found-migrations";
+import { getMigrationId, type WrittenMigration } from "../../core/migration/state/args";
+import { migrationSchema } from "../../core/migration/state/schema";
+import type { Row } from "../../core/report/model";
+import { formatFacts } from "../../core/report/plan-text";
+import { ensembleSchema, existingEnsembleSchema } from "../../core/zookeeper/config/args";
 import type { CheckResult, Properties, Unchecked } from "./lifecycle";
 import { acceptInputs, extractArguments, getSelfUrn, refuseInputs } from "./lifecycle";
 import { commonStateSchema, parseState } from "./state";

@@ -1,6 +1,6 @@
 /** Adapts the advice of a refused change of an ensemble to the rollback that the same update asks for. Pure. */
-import type { Problem } from "../engine/errors";
-import { advise, OR, restore, UP } from "../engine/remedy";
+import type { Problem } from "../../core/engine/errors";
+import { advise, OR, restore, UP } from "../../core/engine/remedy";
 
 /** Adds to the refusal of a change that cannot be postponed that the rollback does not need that change. */
 export function offerRollback(problems: readonly Problem[], edited: string): readonly Problem[] {

@@ -6,17 +6,17 @@
  */
 import { randomUUID } from "node:crypto";
 import type { z } from "zod";
-import { requiresDecision } from "../engine/advice";
-import type { Problem } from "../engine/errors";
-import { type Advice } from "../engine/remedy";
-import { MigrationError, Refusal, formatProblems, listAdvice } from "../engine/errors";
-import { computeFingerprint } from "../engine/plan-text";
-import { unsupportedFormatProblem } from "../engine/unsupported-format";
-import { readArguments } from "../arguments/read";
-import { commandCancellation, createCaller, type Caller } from "../migration/session/progress";
-import { formatStatus } from "../migration/session/status";
+import { requiresDecision } from "../../core/engine/advice";
+import type { Problem } from "../../core/engine/errors";
+import { type Advice } from "../../core/engine/remedy";
+import { MigrationError, Refusal, formatProblems, listAdvice } from "../../core/engine/errors";
+import { computeFingerprint } from "../../core/engine/plan-text";
+import { unsupportedFormatProblem } from "../../core/engine/unsupported-format";
+import { readArguments } from "../../core/arguments/read";
+import { commandCancellation, createCaller, type Caller } from "../../core/migration/session/progress";
+import { formatStatus } from "../../core/migration/session/status";
 import { isDeepStrictEqual } from "node:util";
-import { isMap } from "../arguments/schema-lookup";
+import { isMap } from "../../core/arguments/schema-lookup";
 import { commonStateSchema, NON_ARGUMENT_PROPERTIES, parseState, type StateChanges } from "./state";
 
 export type Properties = Readonly<Record<string, unknown>>;

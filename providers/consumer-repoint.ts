@@ -1,20 +1,20 @@
 /** The Pulumi lifecycle of `ConsumerRepoint`, which delegates to `operations/repoint/repoint.ts`. */
-import { Refusal, MigrationError } from "../engine/errors";
-import { hasUnknownValue } from "../arguments/unknown-values";
-import { checkConsumerNames, checkConsumerDeclared } from "../migration/preflight/check-consumers";
-import type { RepointArgs } from "../migration/state/args";
-import { getMigrationId } from "../migration/state/args";
-import { repointSchema } from "../migration/state/schema";
-import { repointOrRollBack } from "../operations/migration/move";
-import { createCaller } from "../migration/session/progress";
-import { addProgressLog } from "../migration/review/progress-log";
-import { readReviewedChoices } from "../migration/review/reviewed-choices";
-import { withReport } from "../migration/review/report";
-import { formatFacts } from "../report/plan-text";
-import { reviewRepoint, readRepointStatus, toRepointRequest } from "../operations/repoint/repoint";
-import { checkWasRepointed } from "../migration/session/finalized";
-import { toPortablePath } from "../host/local-path";
-import type { CheckResult, Lifecycle, Properties, Resource, Unchecked } from "./lifecycle";
+import { Refusal, MigrationError } from "../core/engine/errors";
+import { hasUnknownValue } from "../core/arguments/unknown-values";
+import { checkConsumerNames, checkConsumerDeclared } from "../core/migration/preflight/check-consumers";
+import type { RepointArgs } from "../core/migration/state/args";
+import { getMigrationId } from "../core/migration/state/args";
+import { repointSchema } from "../core/migration/state/schema";
+import { repointOrRollBack } from "../core/operations/migration/move";
+import { createCaller } from "../core/migration/session/progress";
+import { addProgressLog } from "../core/migration/review/progress-log";
+import { readReviewedChoices } from "../core/migration/review/reviewed-choices";
+import { withReport } from "../core/migration/review/report";
+import { formatFacts } from "../core/report/plan-text";
+import { reviewRepoint, readRepointStatus, toRepointRequest } from "../core/operations/repoint/repoint";
+import { checkWasRepointed } from "../core/migration/session/finalized";
+import { toPortablePath } from "../core/host/local-path";
+import type { CheckResult, Lifecycle, Properties, Resource, Unchecked } from "./lifecycle/lifecycle";
 import {
   acceptInputs,
   areArgumentsEqual,
@@ -31,10 +31,10 @@ import {
   getSelfUrn,
   tolerateUnreadableJournal,
   withStoredState,
-} from "./lifecycle";
-import { commonStateSchema, parseState, repointStateSchema } from "./state";
-import { acceptKnownInputs, checkKnownInputs } from "./unknown-inputs";
-import { discoverMigration } from "../migration/session/discover";
+} from "./lifecycle/lifecycle";
+import { commonStateSchema, parseState, repointStateSchema } from "./lifecycle/state";
+import { acceptKnownInputs, checkKnownInputs } from "./lifecycle/unknown-inputs";
+import { discoverMigration } from "../core/migration/session/discover";
 import type { z } from "zod";
 
 export const repointLifecycle: Lifecycle = withStoredState({

@@ -2,12 +2,12 @@
  * Rules that need to know which resources the program declares. One provider process serves a whole update, and Pulumi
  * calls `check` for each resource of the program, but not in `pulumi destroy`.
  */
-import { readArguments } from "../arguments/read";
-import { isMap } from "../arguments/schema-lookup";
-import { checkOverlap } from "../migration/preflight/check-overlap";
-import { getMigrationId, type WrittenMigration } from "../migration/state/args";
-import { migrationSchema } from "../migration/state/schema";
-import { hasUnknownValue } from "../arguments/unknown-values";
+import { readArguments } from "../../core/arguments/read";
+import { isMap } from "../../core/arguments/schema-lookup";
+import { checkOverlap } from "../../core/migration/preflight/check-overlap";
+import { getMigrationId, type WrittenMigration } from "../../core/migration/state/args";
+import { migrationSchema } from "../../core/migration/state/schema";
+import { hasUnknownValue } from "../../core/arguments/unknown-values";
 import {
   extractArguments,
   getResourceName,

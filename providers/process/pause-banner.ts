@@ -6,7 +6,7 @@
  * and the provider must keep running during a pause. That shell also erases the line if the provider is killed.
  */
 import { spawn } from "node:child_process";
-import { formatTimeOfDay } from "../core/migration/session/progress";
+import { formatTimeOfDay } from "../../core/migration/session/progress";
 import { findEngineProcess } from "./engine-process";
 import { openEngineTerminal } from "./wrap";
 

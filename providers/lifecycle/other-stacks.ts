@@ -1,20 +1,20 @@
 /** Keeps a `ZooKeeperEnsemble` away from the installations of other stacks. See `preflight/other-stacks.ts`. */
-import { listHostNames } from "../arguments/hosts";
-import { readArguments } from "../arguments/read";
-import { hasUnknownValue } from "../arguments/unknown-values";
-import { ifObservable, ifReachable, Refusal, type Problem } from "../engine/errors";
+import { listHostNames } from "../../core/arguments/hosts";
+import { readArguments } from "../../core/arguments/read";
+import { hasUnknownValue } from "../../core/arguments/unknown-values";
+import { ifObservable, ifReachable, Refusal, type Problem } from "../../core/engine/errors";
 import {
   checkOtherInstallations,
   findOtherInstallations,
   getStackName,
-} from "../migration/preflight/other-stacks";
-import { shortenConnectTimeouts, withRuntime } from "../migration/session/runtime";
+} from "../../core/migration/preflight/other-stacks";
+import { shortenConnectTimeouts, withRuntime } from "../../core/migration/session/runtime";
 import {
   ensembleSchema,
   getEnsembleId,
   getHostAddress,
   type WrittenEnsemble,
-} from "../zookeeper/config/args";
+} from "../../core/zookeeper/config/args";
 import {
   extractArguments,
   INITIAL_INSTANCE,
