@@ -20,7 +20,10 @@ const CORE_LAYERS = [
 ];
 
 /** The layers within core/operations/, which has a directory for each resource. */
-const OPERATION_LAYERS = [["migration", "monitoring"], ["ensemble", "repoint"]];
+const OPERATION_LAYERS = [
+  ["migration", "monitoring"],
+  ["ensemble", "repoint"],
+];
 
 /** The layers within core/migration/, which the operations share. */
 const MIGRATION_LAYERS = [

@@ -1,6 +1,6 @@
 /** Reads a stack's state or configuration through the Pulumi CLI. */
-import { MigrationError } from "../core/engine/errors";
 import { runPulumi } from "../core/configuration/run-pulumi";
+import { MigrationError } from "../core/engine/errors";
 
 /**
  * @param stack the stack's name; defaults to the selected stack

@@ -1,7 +1,7 @@
 /** Implements `pulumi-zookeeper recover`, which ends the write pause of an interrupted cutover. */
-import { recoverWrites } from "../core/operations/migration/recover";
 import { createCaller, formatTimeOfDay, type Caller } from "../core/migration/session/progress";
 import { closeConnectionPool } from "../core/migration/session/runtime";
+import { recoverWrites } from "../core/operations/migration/recover";
 import { loadInterruptedMigration, type StackSelection } from "./stack-state";
 
 export async function runRecoverCommand(selection: StackSelection): Promise<void> {

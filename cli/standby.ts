@@ -1,7 +1,7 @@
 /** Implements `pulumi-zookeeper standby`, which keeps the next migration or rollback prepared. */
-import { discardStandby, runStandby, type StandbyOptions } from "../core/operations/migration/standby";
 import { createCaller, formatTimeOfDay } from "../core/migration/session/progress";
 import { closeConnectionPool } from "../core/migration/session/runtime";
+import { discardStandby, runStandby, type StandbyOptions } from "../core/operations/migration/standby";
 import { loadStackMigration, type StackSelection } from "./stack-state";
 
 export async function runStandbyCommand({

@@ -1,18 +1,18 @@
 /** Implements `pulumi-zookeeper status`, which checks the ensembles and consumers after a move, or a managed ensemble. */
 import { getErrorText, MigrationError } from "../core/engine/errors";
-import { advise, UP } from "../core/engine/remedy";
 import type { ActiveSide } from "../core/engine/operation";
+import { advise, UP } from "../core/engine/remedy";
 import { closeConnectionPool } from "../core/migration/session/runtime";
 import { observeEnsembleStatus } from "../core/operations/ensemble/status";
 import {
   findWorstLevel,
-  observeStatus,
   formatStatusRows,
+  observeStatus,
   type MigrationStatus,
 } from "../core/operations/migration/status";
-import { createFinding, type Level } from "../core/zookeeper/observation/verify-serving";
 import type { Row } from "../core/report/model";
 import { formatFacts } from "../core/report/plan-text";
+import { createFinding, type Level } from "../core/zookeeper/observation/verify-serving";
 import { loadStackSubject, type StackSelection } from "./stack-state";
 
 /** The exit codes that Nagios and Icinga expect from a check. */

@@ -3,15 +3,13 @@ import * as pulumi from "@pulumi/pulumi";
 import { sortForRepointing } from "../core/consumers/order";
 import { repointSchema } from "../core/migration/state/schema";
 import { PREPARED_BY_PROPERTY } from "../providers/lifecycle/lifecycle";
-import type { ConsumerRepoint as Repoint, Migration } from "./arguments";
-import type { DeepInput } from "./wiring/inputs";
-import { buildResourceProperties } from "./wiring/inputs";
+import type { Migration, ConsumerRepoint as Repoint } from "./arguments";
+import { buildResourceProperties, type DeepInput } from "./wiring/inputs";
 import { getModuleName, OwnResource } from "./wiring/own-resource";
 import { findConsumer, type Consumers, type Repointing } from "./wiring/repointings";
 import { thinProvider } from "./wiring/thin-provider";
 import { checkIgnoredChanges, checkReplaceWith, throwIfProblems } from "./wiring/wiring";
-import type { TimelineSpan } from "./zk-data-migration";
-import type { ZkDataMigration } from "./zk-data-migration";
+import type { TimelineSpan, ZkDataMigration } from "./zk-data-migration";
 
 export interface ConsumerRepointArgs {
   /** The name of one of the migration's consumers, or that consumer itself. */

@@ -5,11 +5,7 @@ export { ZooKeeperMigration, type ZooKeeperMigrationArgs } from "./zookeeper-mig
 export { ConsumerRepoint, type ConsumerRepointArgs } from "./consumer-repoint";
 export { ZkDataMigration, type TimelineSpan, type ZkDataMigrationArgs } from "./zk-data-migration";
 export { ZooKeeperMonitoring, type ZooKeeperMonitoringArgs } from "./zookeeper-monitoring";
-export {
-  ZooKeeperEnsemble,
-  type EnsembleServer,
-  type ZooKeeperEnsembleArgs,
-} from "./zookeeper-ensemble";
+export { ZooKeeperEnsemble, type EnsembleServer, type ZooKeeperEnsembleArgs } from "./zookeeper-ensemble";
 export type {
   ClickHouse,
   Command as UserCommand,

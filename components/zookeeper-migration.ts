@@ -1,16 +1,13 @@
 /** `ZooKeeperMigration` is the whole migration as one component: the new ensemble, the data, and every consumer. */
 import * as pulumi from "@pulumi/pulumi";
 import { COMPONENT_TYPE } from "../core/migration/session/component-type";
-import type { ZooKeeperMonitoringArgs } from "./zookeeper-monitoring";
-import { ZooKeeperMonitoring } from "./zookeeper-monitoring";
-import { ConsumerRepoint } from "./consumer-repoint";
 import type { Migration } from "./arguments";
+import { ConsumerRepoint } from "./consumer-repoint";
 import type { Consumer, DeepInput } from "./wiring/inputs";
 import { checkReplaceWith, throwIfProblems } from "./wiring/wiring";
-import type { ZkDataMigrationArgs } from "./zk-data-migration";
-import { ZkDataMigration } from "./zk-data-migration";
-import type { ZooKeeperEnsembleArgs } from "./zookeeper-ensemble";
-import { ZooKeeperEnsemble } from "./zookeeper-ensemble";
+import { ZkDataMigration, type ZkDataMigrationArgs } from "./zk-data-migration";
+import { ZooKeeperEnsemble, type ZooKeeperEnsembleArgs } from "./zookeeper-ensemble";
+import { ZooKeeperMonitoring, type ZooKeeperMonitoringArgs } from "./zookeeper-monitoring";
 
 export interface ZooKeeperMigrationArgs extends Omit<ZkDataMigrationArgs, "target" | "consumers" | "verify"> {
   /** The ensemble to install. */

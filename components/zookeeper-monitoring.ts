@@ -4,8 +4,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { monitoringSchema } from "../core/operations/monitoring/monitoring-args";
 import type { Migration, Monitoring, ZooKeeperMonitoring as MonitoringInput } from "./arguments";
-import type { Arguments, DeepInput } from "./wiring/inputs";
-import { buildResourceProperties } from "./wiring/inputs";
+import { buildResourceProperties, type Arguments, type DeepInput } from "./wiring/inputs";
 import { getModuleName, OwnResource } from "./wiring/own-resource";
 import { thinProvider } from "./wiring/thin-provider";
 import type { ZkDataMigration } from "./zk-data-migration";

@@ -1,41 +1,44 @@
 /** The Pulumi lifecycle of `ConsumerRepoint`, which delegates to `operations/repoint/repoint.ts`. */
-import { Refusal, MigrationError } from "../core/engine/errors";
+import type { z } from "zod";
 import { hasUnknownValue } from "../core/arguments/unknown-values";
-import { checkConsumerNames, checkConsumerDeclared } from "../core/migration/preflight/check-consumers";
-import type { RepointArgs } from "../core/migration/state/args";
-import { getMigrationId } from "../core/migration/state/args";
+import { MigrationError, Refusal } from "../core/engine/errors";
+import { toPortablePath } from "../core/host/local-path";
+import { checkConsumerDeclared, checkConsumerNames } from "../core/migration/preflight/check-consumers";
+import { addProgressLog } from "../core/migration/review/progress-log";
+import { withReport } from "../core/migration/review/report";
+import { readReviewedChoices } from "../core/migration/review/reviewed-choices";
+import { discoverMigration } from "../core/migration/session/discover";
+import { checkWasRepointed } from "../core/migration/session/finalized";
+import { createCaller } from "../core/migration/session/progress";
+import { getMigrationId, type RepointArgs } from "../core/migration/state/args";
 import { repointSchema } from "../core/migration/state/schema";
 import { repointOrRollBack } from "../core/operations/migration/move";
-import { createCaller } from "../core/migration/session/progress";
-import { addProgressLog } from "../core/migration/review/progress-log";
-import { readReviewedChoices } from "../core/migration/review/reviewed-choices";
-import { withReport } from "../core/migration/review/report";
+import { readRepointStatus, reviewRepoint, toRepointRequest } from "../core/operations/repoint/repoint";
 import { formatFacts } from "../core/report/plan-text";
-import { reviewRepoint, readRepointStatus, toRepointRequest } from "../core/operations/repoint/repoint";
-import { checkWasRepointed } from "../core/migration/session/finalized";
-import { toPortablePath } from "../core/host/local-path";
-import type { CheckResult, Lifecycle, Properties, Resource, Unchecked } from "./lifecycle/lifecycle";
 import {
   acceptInputs,
+  appendWritePauseStatus,
   areArgumentsEqual,
   extractArguments,
-  toPartialFailure,
-  toResourceOutputs,
   fingerprintPlanParts,
-  parseResourceArgs,
+  getSelfUrn,
+  logDrift,
   parseArgsForCheck,
+  parseResourceArgs,
   readResource,
   refuseInputs,
-  logDrift,
-  appendWritePauseStatus,
-  getSelfUrn,
   tolerateUnreadableJournal,
+  toPartialFailure,
+  toResourceOutputs,
   withStoredState,
+  type CheckResult,
+  type Lifecycle,
+  type Properties,
+  type Resource,
+  type Unchecked,
 } from "./lifecycle/lifecycle";
 import { commonStateSchema, parseState, repointStateSchema } from "./lifecycle/state";
 import { acceptKnownInputs, checkKnownInputs } from "./lifecycle/unknown-inputs";
-import { discoverMigration } from "../core/migration/session/discover";
-import type { z } from "zod";
 
 export const repointLifecycle: Lifecycle = withStoredState({
   async check(olds, news) {

@@ -1,9 +1,9 @@
 /** The program of the recovery process, see `core/migration/session/recovery-process.ts`. It reports to `progress.log`. */
 import { text } from "node:stream/consumers";
 import { getErrorText } from "../core/engine/errors";
-import { recoverUnattended } from "../core/operations/migration/recover";
 import { addProgressLog } from "../core/migration/review/progress-log";
 import { parseArguments } from "../core/migration/session/recovery-process";
+import { recoverUnattended } from "../core/operations/migration/recover";
 
 async function main(): Promise<void> {
   const input = await text(process.stdin);

@@ -3,29 +3,29 @@
  * engine, ends when the engine has ended, and keeps running when its output can no longer be written.
  */
 import { join } from "node:path";
-import * as ensembles from "./zookeeper-ensemble";
-import { getSelfUrn, type Lifecycle, type Properties } from "./lifecycle/lifecycle";
-import * as migrations from "./zk-data-migration";
-import * as monitorings from "./zookeeper-monitoring";
-import * as repointings from "./consumer-repoint";
+import { runsPackagedProgram } from "../core/configuration/project";
+import { MigrationError } from "../core/engine/errors";
+import { adviseForOwnProgram } from "../core/engine/remedy";
 import { commandCancellation, setProgressSink } from "../core/migration/session/progress";
 import { enableRecoveryProcess } from "../core/migration/session/recovery-process";
 import { isBusy } from "../core/migration/session/session";
+import * as repointings from "./consumer-repoint";
 import type { ResourceKind } from "./lifecycle/current-settings";
-import { runsPackagedProgram } from "../core/configuration/project";
-import { adviseForOwnProgram } from "../core/engine/remedy";
 import { keepIfDeclared, refuseOverlaps } from "./lifecycle/declared";
+import { getSelfUrn, type Lifecycle, type Properties } from "./lifecycle/lifecycle";
 import { refusePartialUpdates } from "./lifecycle/partial-update";
-import { findEngineProcess } from "./process/engine-process";
-import { logToEngineAndExit, logToTerminalAndExit } from "./process/exit-message";
+import { createSshLookups, withCurrentSettings } from "./lifecycle/with-current-settings";
 import { watchForEngineCancel } from "./process/engine-cancel";
+import { createEngineLog, getEngineAddress } from "./process/engine-log";
+import { findEngineProcess } from "./process/engine-process";
 import { watchForEngineExit } from "./process/engine-watchdog";
-import { getEngineAddress, createEngineLog } from "./process/engine-log";
+import { logToEngineAndExit, logToTerminalAndExit } from "./process/exit-message";
 import { PauseBanner } from "./process/pause-banner";
 import { createErrorDeduplicator, filterEchoedErrors } from "./process/report-once";
-import { createSshLookups, withCurrentSettings } from "./lifecycle/with-current-settings";
 import { getEngineTerminalColumns, wrapLines } from "./process/wrap";
-import { MigrationError } from "../core/engine/errors";
+import * as migrations from "./zk-data-migration";
+import * as ensembles from "./zookeeper-ensemble";
+import * as monitorings from "./zookeeper-monitoring";
 
 const CANCEL_NOTICE =
   "cancelling: a move that has not begun its cutover is undone after the current step, and other work is finished. " +

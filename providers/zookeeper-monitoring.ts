@@ -1,6 +1,7 @@
 /** The Pulumi lifecycle of `ZooKeeperMonitoring`, which delegates to `deliver-monitoring.ts`. */
 import { hasUnknownValue } from "../core/arguments/unknown-values";
 import { Refusal } from "../core/engine/errors";
+import type { Caller } from "../core/migration/session/progress";
 import {
   ensureMonitoring,
   getMonitoringId,
@@ -8,18 +9,18 @@ import {
   reviewMonitoring,
 } from "../core/operations/monitoring/deliver-monitoring";
 import { monitoringSchema } from "../core/operations/monitoring/monitoring-args";
-import type { Caller } from "../core/migration/session/progress";
-import type { Lifecycle, Properties } from "./lifecycle/lifecycle";
 import {
   acceptInputs,
   areArgumentsEqual,
   extractArguments,
-  toResourceOutputs,
-  parseResourceArgs,
   parseArgsForCheck,
+  parseResourceArgs,
   refuseInputs,
   toCaller,
+  toResourceOutputs,
   withStoredState,
+  type Lifecycle,
+  type Properties,
 } from "./lifecycle/lifecycle";
 import { acceptKnownInputs } from "./lifecycle/unknown-inputs";
 

@@ -5,11 +5,11 @@
  */
 import { connectionSchema } from "../core/arguments/hosts";
 import { readArguments } from "../core/arguments/read";
+import type { CompletedConnection } from "../core/configuration/logins";
 import { formatProblem, type Problem } from "../core/engine/errors";
 import type { Connection } from "../core/host/contract";
-import { formatFingerprint, parseHostKey } from "../core/host/ssh/host-key";
 import { fetchPresentedHostKey } from "../core/host/ssh/fetch-host-key";
-import type { CompletedConnection } from "../core/configuration/logins";
+import { formatFingerprint, parseHostKey } from "../core/host/ssh/host-key";
 
 const HEADER = `# Compare each fingerprint with what the host's own console prints:
 #   ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub

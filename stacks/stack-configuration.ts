@@ -1,9 +1,8 @@
 /** Reads the configuration of the stack that Pulumi runs, and ends the program if it has mistakes. */
 import * as pulumi from "@pulumi/pulumi";
-import { MigrationError } from "../core/engine/errors";
-import type { StackConfiguration } from "../core/configuration/configuration";
-import { readConfiguration } from "../core/configuration/configuration";
 import { throwIfProblems } from "../components/wiring/wiring";
+import { readConfiguration, type StackConfiguration } from "../core/configuration/configuration";
+import { MigrationError } from "../core/engine/errors";
 import { checkStackFile } from "./stack-file";
 
 /** @throws RunError with all mistakes in the configuration */

@@ -1,10 +1,10 @@
 /** Checks what only the stack's file shows, because Pulumi hands the program its settings already selected and decrypted. */
 import { join } from "node:path";
+import { listChildren, staysHidden } from "../components/wiring/secrets";
 import { isMap } from "../core/arguments/schema-lookup";
 import { parseStackFile } from "../core/configuration/project";
 import { defineProblem, type Problem } from "../core/engine/errors";
 import { componentSchema } from "../core/operations/monitoring/monitoring-args";
-import { listChildren, staysHidden } from "../components/wiring/secrets";
 
 /** @param directory the directory of Pulumi.yaml. A stack file that is kept elsewhere is not checked. */
 export function checkStackFile(directory: string, stack: string, project: string): Problem[] {

@@ -1,12 +1,13 @@
 /** `pulumi-zookeeper init`: creates the Pulumi project, and a stack from what runs on the hosts. Changes no host. */
-import { formatProblems, Refusal } from "../../core/engine/errors";
-import { closeConnectionPool } from "../../core/migration/session/runtime";
-import { toPortablePath } from "../../core/host/local-path";
-import { listQuorumHosts } from "../../core/migration/preflight/quorum-network";
-import { mergeEqualCommands } from "../../core/zookeeper/discovery/complete";
-import { formatSupervisor } from "../../core/zookeeper/discovery/supervisor";
 import { setDefaultAtPath } from "../../core/configuration/configuration";
 import type { PlainObject } from "../../core/configuration/connections";
+import { runPulumi } from "../../core/configuration/run-pulumi";
+import { formatProblems, Refusal } from "../../core/engine/errors";
+import { toPortablePath } from "../../core/host/local-path";
+import { listQuorumHosts } from "../../core/migration/preflight/quorum-network";
+import { closeConnectionPool } from "../../core/migration/session/runtime";
+import { mergeEqualCommands } from "../../core/zookeeper/discovery/complete";
+import { formatSupervisor } from "../../core/zookeeper/discovery/supervisor";
 import { findForwardingObstacle, proposeStrategyWithoutForwarding } from "./choose-strategy";
 import { groupConsumers, nameConsumerGroups } from "./group-consumers";
 import { MachineRegistry, requireTcpForwarding, withListenableAddress, type Machine } from "./machines";
@@ -16,7 +17,6 @@ import { chooseVersion, findRelease, verifyLocalArchive } from "./release";
 import { findSource, type Source } from "./source";
 import { openStackFile, writeStackFile } from "./stack-file";
 import { chooseTargetSettings } from "./target-settings";
-import { runPulumi } from "../../core/configuration/run-pulumi";
 
 /** The command-line options, which are documented in `cli/pulumi-zookeeper.ts`. */
 export interface InitOptions {

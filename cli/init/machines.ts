@@ -2,9 +2,9 @@
 import { isIPv6 } from "node:net";
 import { hostSchema } from "../../core/arguments/hosts";
 import { readArguments } from "../../core/arguments/read";
-import { defineProblem, MigrationError, Refusal, getErrorText, type Problem } from "../../core/engine/errors";
-import { withRuntime } from "../../core/migration/session/runtime";
-import { DialFailed, type Connection, type Host, type Hosts } from "../../core/host/contract";
+import { ConnectionResolver, type PlainObject } from "../../core/configuration/connections";
+import { createSshConfigLookup } from "../../core/configuration/openssh";
+import { defineProblem, getErrorText, MigrationError, Refusal, type Problem } from "../../core/engine/errors";
 import {
   findAddressesNear,
   isLoopback,
@@ -12,9 +12,9 @@ import {
   readOwnAddresses,
   resolveNames,
 } from "../../core/host/addresses";
-import { ConnectionResolver, type PlainObject } from "../../core/configuration/connections";
+import { DialFailed, type Connection, type Host, type Hosts } from "../../core/host/contract";
+import { withRuntime } from "../../core/migration/session/runtime";
 import { fetchHostKey, formatKeyFingerprint } from "../../stacks/host-keys";
-import { createSshConfigLookup } from "../../core/configuration/openssh";
 import type { OperatorPrompt } from "./operator";
 
 export interface Machine {

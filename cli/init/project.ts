@@ -3,8 +3,8 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse, stringify } from "yaml";
 import { isMap } from "../../core/arguments/schema-lookup";
-import { defineProblem, getErrorText, Refusal } from "../../core/engine/errors";
 import type { PlainObject } from "../../core/configuration/connections";
+import { defineProblem, getErrorText, Refusal } from "../../core/engine/errors";
 
 export interface Project {
   /** The prefix of the keys in a stack's configuration. */

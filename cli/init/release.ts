@@ -8,7 +8,7 @@ import { promisify } from "node:util";
 import { gt, valid } from "semver";
 import { z } from "zod";
 import { readArguments } from "../../core/arguments/read";
-import { defineProblem, Refusal, getErrorText } from "../../core/engine/errors";
+import { defineProblem, getErrorText, Refusal } from "../../core/engine/errors";
 import { resolveLocalPath, toPortablePath } from "../../core/host/local-path";
 import { ensembleSchema } from "../../core/zookeeper/config/args";
 

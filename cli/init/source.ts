@@ -5,22 +5,21 @@ import type { RecognizedConsumer } from "../../core/consumers/driver";
 import { recognizeConsumer } from "../../core/consumers/drivers";
 import { defineProblem, MigrationError, Refusal } from "../../core/engine/errors";
 import { getKnownValue } from "../../core/engine/fact";
+import { isLoopback, resolveNames } from "../../core/host/addresses";
 import type { Host } from "../../core/host/contract";
-import { formatClient, observeClients, type Client } from "../../core/zookeeper/observation/clients";
+import { normalizeServerId, parseMembers } from "../../core/zookeeper/config/members";
+import type { EnsembleSettings } from "../../core/zookeeper/config/settings";
 import type { DiscoveredExisting } from "../../core/zookeeper/discovery/complete";
+import { formatClient, observeClients, type Client } from "../../core/zookeeper/observation/clients";
 import {
+  buildReadOnlyEnsemble,
   discoverExistingEnsemble,
   findServer,
-  buildReadOnlyEnsemble,
   type RunningServer,
 } from "../../core/zookeeper/observation/discover";
-import { parseMembers, normalizeServerId } from "../../core/zookeeper/config/members";
-import { isLoopback, resolveNames } from "../../core/host/addresses";
 import { observeEnsemble, type EnsembleFacts } from "../../core/zookeeper/observation/observe";
 import { observeSettings } from "../../core/zookeeper/observation/observe-settings";
-import type { EnsembleSettings } from "../../core/zookeeper/config/settings";
 import { isSilentHostError, offerLostMembers, type SilentMember } from "./lost-members";
-import type { OperatorPrompt } from "./operator";
 import {
   toHostsArgument,
   withHosts,
@@ -28,6 +27,7 @@ import {
   type Machine,
   type MachineRegistry,
 } from "./machines";
+import type { OperatorPrompt } from "./operator";
 
 export interface Source {
   readonly machines: readonly Machine[];

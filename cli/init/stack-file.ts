@@ -2,8 +2,8 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Document, isMap, isScalar, visit } from "yaml";
-import { defineProblem, Refusal } from "../../core/engine/errors";
 import type { PlainObject } from "../../core/configuration/connections";
+import { defineProblem, Refusal } from "../../core/engine/errors";
 import { readYamlMap, type Project } from "./project";
 
 export interface StackFile {

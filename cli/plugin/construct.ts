@@ -1,14 +1,13 @@
 /** Creates the component for a program in another language. */
 import * as pulumi from "@pulumi/pulumi";
 import type { ConstructResult } from "@pulumi/pulumi/provider";
-import type { ZooKeeperMigrationArgs } from "../../components/zookeeper-migration";
-import { ZooKeeperMigration } from "../../components/zookeeper-migration";
+import { checkSecretsStayHidden } from "../../components/wiring/secrets";
+import { readOutput, throwIfProblems } from "../../components/wiring/wiring";
+import { ZooKeeperMigration, type ZooKeeperMigrationArgs } from "../../components/zookeeper-migration";
 import { isMap } from "../../core/arguments/schema-lookup";
 import { resolveLocalPath } from "../../core/host/local-path";
 import { COMPONENT_TYPE } from "../../core/migration/session/component-type";
 import { componentSchema } from "../../core/operations/monitoring/monitoring-args";
-import { checkSecretsStayHidden } from "../../components/wiring/secrets";
-import { readOutput, throwIfProblems } from "../../components/wiring/wiring";
 import { checkStackFile } from "../../stacks/stack-file";
 
 /** The arguments whose keys the component must read, for example to create a resource for each consumer. */

@@ -3,23 +3,23 @@
  * TypeScript program. Only the secrets in the properties are wrapped differently.
  */
 import type { Provider } from "@pulumi/pulumi/provider";
-import type { Lifecycle, Properties } from "../../providers/lifecycle/lifecycle";
+import { checkSecretsStayHidden, unwrapSecrets } from "../../components/wiring/secrets";
 import { MigrationError } from "../../core/engine/errors";
+import { migrationSchema, repointSchema } from "../../core/migration/state/schema";
+import { monitoringSchema } from "../../core/operations/monitoring/monitoring-args";
+import { ensembleSchema } from "../../core/zookeeper/config/args";
 import {
   extractArguments,
   getResourceName,
   mapResultProperties,
   refuseInputs,
-  stripStackTrace,
   REVIEWING_PROPERTY,
+  stripStackTrace,
+  type Lifecycle,
+  type Properties,
 } from "../../providers/lifecycle/lifecycle";
-import { migrationSchema, repointSchema } from "../../core/migration/state/schema";
-import { monitoringSchema } from "../../core/operations/monitoring/monitoring-args";
-import { ensembleSchema } from "../../core/zookeeper/config/args";
-import { checkSecretsStayHidden, unwrapSecrets } from "../../components/wiring/secrets";
 import { construct } from "./construct";
-import type { SecretSources } from "./secrets";
-import { wrapSecrets } from "./secrets";
+import { wrapSecrets, type SecretSources } from "./secrets";
 
 const IMPORT_UNSUPPORTED_MESSAGE =
   "import: found no arguments, and the SSH logins cannot be read from the hosts. Nothing was changed. Write the resource " +

@@ -5,7 +5,7 @@
  * that it is one.
  */
 import { runtime } from "@pulumi/pulumi";
-import { getFieldMetadata, isMap, getChildSchema } from "../../core/arguments/schema-lookup";
+import { getChildSchema, getFieldMetadata, isMap } from "../../core/arguments/schema-lookup";
 
 export interface SecretSources {
   /** Schema of the arguments. */

@@ -6,7 +6,7 @@
  * config set --secret --path` encrypts it only in the configuration file.)
  */
 import * as pulumi from "@pulumi/pulumi";
-import { getFieldMetadata, isMap, getChildSchema, resolveSchema } from "../../core/arguments/schema-lookup";
+import { getChildSchema, getFieldMetadata, isMap, resolveSchema } from "../../core/arguments/schema-lookup";
 import { defineProblem, type Problem } from "../../core/engine/errors";
 import { collectSecrets } from "../../core/report/conceal";
 import { readOutput } from "./wiring";

@@ -1,7 +1,6 @@
 /** Describes values and schemas briefly, for the `found` and `expected` parts of a problem. */
 import { z } from "zod";
-import type { FieldMetadata } from "./schema-lookup";
-import { isMap } from "./schema-lookup";
+import { isMap, type FieldMetadata } from "./schema-lookup";
 
 const MAX_SHOWN_LENGTH = 80;
 

@@ -1,8 +1,7 @@
 /** Arguments that every resource has: hosts, their SSH connections, and the user's own commands. */
 import { z } from "zod";
-import type { CustomProblem } from "./problems";
-import { createCustomIssue } from "./problems";
 import { command, port, secretText, shortName } from "./fields";
+import { createCustomIssue, type CustomProblem } from "./problems";
 
 /** Only a name or an address. User and port have their own arguments. */
 const hostAddressSchema = z

@@ -4,14 +4,14 @@
  */
 import { z } from "zod";
 import { defineProblem, formatDiagnosis, type Problem, type UnlocatedProblem } from "../engine/errors";
-import { formatExpectedValue, formatFoundValue, formatAlternatives } from "./describe";
+import { formatAlternatives, formatExpectedValue, formatFoundValue } from "./describe";
 import {
-  getFieldMetadata,
-  listPublicFields,
-  isMap,
-  resolveSchema,
   findClosestOption,
   getChildSchema,
+  getFieldMetadata,
+  isMap,
+  listPublicFields,
+  resolveSchema,
 } from "./schema-lookup";
 import { findClosestName } from "./suggest";
 

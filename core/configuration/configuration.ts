@@ -9,17 +9,14 @@ import { z } from "zod";
 import { secretText } from "../arguments/fields";
 import { hostSchema, loginSchema } from "../arguments/hosts";
 import { moveOptionsSchema } from "../arguments/move-options";
-import { isMap, getChildSchema } from "../arguments/schema-lookup";
 import { readArguments } from "../arguments/read";
-import type { Problem } from "../engine/errors";
+import { getChildSchema, isMap } from "../arguments/schema-lookup";
 import { consumerSecrets } from "../consumers/drivers";
+import type { Problem } from "../engine/errors";
 import { componentSchema } from "../operations/monitoring/monitoring-args";
-import type { PlainObject } from "./connections";
-import { ConnectionResolver } from "./connections";
-import type { CompletedConnection } from "./logins";
-import { checkLogins } from "./logins";
-import type { SshConfigLookup } from "./openssh";
-import { createSshConfigLookup } from "./openssh";
+import { ConnectionResolver, type PlainObject } from "./connections";
+import { checkLogins, type CompletedConnection } from "./logins";
+import { createSshConfigLookup, type SshConfigLookup } from "./openssh";
 import { toPortableConnection } from "./portable-connections";
 
 /** Accepts any value for now. The value is validated with the other arguments once the connections are complete. */

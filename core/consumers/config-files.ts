@@ -4,11 +4,11 @@ import { formatUnifiedDiff, type FindSecrets } from "../editors/edit";
 import { EditError } from "../editors/errors";
 import { decodeText } from "../editors/text";
 import { defineProblem, type Problem } from "../engine/errors";
+import type { Host } from "../host/contract";
 import { readInterruptedWriteContent } from "../journal/in-place";
 import { checkReplaceable } from "../journal/replaceable";
-import type { Host } from "../host/contract";
-import type { RuntimeContext } from "../zookeeper/steps/definition/runtime";
 import type { Ensemble, EnsemblePair } from "../zookeeper/server/ensemble";
+import type { RuntimeContext } from "../zookeeper/steps/definition/runtime";
 import { createServerClassifier } from "./connections";
 
 /** Describes how to read and write one file. Servers are `host:port`, or just `host` if the file omits ports. */

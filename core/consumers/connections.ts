@@ -1,11 +1,11 @@
 /** Determines which ensemble a list of servers refers to, and which ensemble a host is connected to. */
 import type { Observation } from "../engine/step";
-import type { NamedSides } from "../journal/originals";
+import { isLoopback, readOwnAddresses, resolveServers, splitHostAndPort } from "../host/addresses";
 import type { Host } from "../host/contract";
 import { findConnectedPrograms, type Program } from "../host/programs";
 import { listTcpConnections } from "../host/sockets";
+import type { NamedSides } from "../journal/originals";
 import type { Ensemble } from "../zookeeper/server/ensemble";
-import { isLoopback, readOwnAddresses, resolveServers, splitHostAndPort } from "../host/addresses";
 
 /** The addresses of the ensemble that a consumer leaves (`from`) and of its destination (`to`). */
 export type Sides = Readonly<Record<"from" | "to", Pick<Ensemble, "addresses">>>;

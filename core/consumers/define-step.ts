@@ -2,13 +2,13 @@
 import { z } from "zod";
 import { MigrationError, UnknownHost } from "../engine/errors";
 import {
+  createStepDefiner,
   nameParam,
   sideParam,
-  createStepDefiner,
   type StepContext,
 } from "../zookeeper/steps/definition/define-step";
 import { extractConsumerDeclaration } from "./declared";
-import type { ConsumerEndpoints, ConsumerArgs, ConsumerSchema } from "./driver";
+import type { ConsumerArgs, ConsumerEndpoints, ConsumerSchema } from "./driver";
 import { selectPlainOrTlsEnsembles } from "./secure";
 
 export interface Subject<Args> extends ConsumerEndpoints<Args> {

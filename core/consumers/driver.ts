@@ -15,12 +15,12 @@ import type { ActiveSide } from "../engine/operation";
 import type { Route } from "../engine/route";
 import { listSteps, type JsonObject, type Plan, type Stage, type Step } from "../engine/step";
 import type { Host } from "../host/contract";
-import type { RuntimeContext } from "../zookeeper/steps/definition/runtime";
-import type { DefinedHandler } from "../zookeeper/steps/definition/define-step";
-import type { ConfigFile, LoadedConfigFile } from "./config-files";
-import type { Writers } from "./writers";
 import type { Program } from "../host/programs";
 import type { EnsemblePair } from "../zookeeper/server/ensemble";
+import type { DefinedHandler } from "../zookeeper/steps/definition/define-step";
+import type { RuntimeContext } from "../zookeeper/steps/definition/runtime";
+import type { ConfigFile, LoadedConfigFile } from "./config-files";
+import type { Writers } from "./writers";
 
 /** The arguments that every consumer has. */
 export interface ConsumerArgs {

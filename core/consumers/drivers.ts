@@ -1,15 +1,15 @@
 /** All kinds of consumers. To add one, create a directory that exports a `ConsumerDriver`, and add it to this list. */
 import { z } from "zod";
+import type { Host } from "../host/contract";
+import type { Program } from "../host/programs";
 import { indexHandlersByKind } from "../zookeeper/steps/definition/define-step";
 import { clickhouse } from "./clickhouse/driver";
 import { extractConsumerDeclaration, listStackSecrets, type ConsumerDeclaration } from "./declared";
 import type { ConsumerArgs, ConsumerDriver, RecognizedConsumer } from "./driver";
 import { generic } from "./generic/driver";
+import { kafka } from "./kafka/driver";
 import { pegasus } from "./pegasus/driver";
 import { userCommand } from "./steps/command";
-import type { Host } from "../host/contract";
-import type { Program } from "../host/programs";
-import { kafka } from "./kafka/driver";
 
 const DRIVERS = [clickhouse, pegasus, kafka, generic] as const;
 

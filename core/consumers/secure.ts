@@ -2,8 +2,8 @@
 import { z } from "zod";
 import type { Problem } from "../engine/errors";
 import { formatClientPorts, usesTls, type ClientPorts } from "../zookeeper/config/client-ports";
-import type { ConsumerEndpoints, ConsumerArgs } from "./driver";
 import type { EnsemblePair } from "../zookeeper/server/ensemble";
+import type { ConsumerArgs, ConsumerEndpoints } from "./driver";
 
 export const secureSchema = z
   .boolean()

@@ -8,7 +8,7 @@
  * or GBK. The exception is `[ \ ] ^` in GBK; there the products read byte by byte too. A byte order mark stays the
  * first character.
  */
-import { type Edit, applyEdits } from "./edit";
+import { applyEdits, type Edit } from "./edit";
 import { notEncodableError } from "./errors";
 
 export type Encoding = "utf8" | "latin1";

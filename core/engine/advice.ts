@@ -3,8 +3,8 @@
  * RunFailedError} names the command to run. docs/internals/recovery-advice.md lists each piece of advice with the test that follows it.
  */
 import { MigrationError, type ErrorCode } from "./errors";
-import { activate, type Advice } from "./remedy";
 import type { ActiveSide } from "./operation";
+import { activate, type Advice } from "./remedy";
 
 /** The outermost error of a failed run. Its message gives the cause, the current state and what to do next. */
 export class RunFailedError extends MigrationError {

@@ -1,8 +1,7 @@
 /** The state and helpers shared by executing a plan (`execute.ts`) and undoing a run (`undo.ts`). */
 import type { Journal, Run } from "./journal";
-import type { Progress } from "./progress";
-import { showProgress } from "./progress";
-import type { Handlers, JsonObject, Plan, Step, HandlerContext } from "./step";
+import { showProgress, type Progress } from "./progress";
+import type { HandlerContext, Handlers, JsonObject, Plan, Step } from "./step";
 
 export interface Execution<Runtime> {
   readonly plan: Plan;

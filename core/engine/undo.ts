@@ -1,10 +1,9 @@
 /** Undoes a run: first its guards, then every other step that it has begun. */
 import { getFailureReason, HostUnreachable, MigrationError } from "./errors";
-import { advise, OR, repair, SAME_COMMAND } from "./remedy";
-import type { Execution } from "./execution";
-import { toError, createHandlerContext, getHandler, getSecondsSince } from "./execution";
+import { createHandlerContext, getHandler, getSecondsSince, toError, type Execution } from "./execution";
 import type { JournalEvent, Run } from "./journal";
 import { emitStepEvent } from "./progress";
+import { advise, OR, repair, SAME_COMMAND } from "./remedy";
 import type { Stage, Step } from "./step";
 
 /**

@@ -1,6 +1,6 @@
 /** Polls a condition on a host until it holds or the timeout expires. */
 import { setTimeout as pause } from "node:timers/promises";
-import { MigrationError, getErrorText } from "./errors";
+import { getErrorText, MigrationError } from "./errors";
 import type { Observation } from "./step";
 
 export interface WaitOptions {

@@ -2,8 +2,8 @@
 import { spawn } from "node:child_process";
 import type { Readable } from "node:stream";
 import type { RunResult } from "./contract";
-import { MarkedStream, createOutputMark } from "./output";
-import { STDIN_SHELL_ARGV, renderUserCommand } from "./user-command";
+import { createOutputMark, MarkedStream } from "./output";
+import { renderUserCommand, STDIN_SHELL_ARGV } from "./user-command";
 
 /** Resolves with any exit code. 124 means that the command took too long. */
 export function runLocally(text: string, seconds: number, args: readonly string[] = []): Promise<RunResult> {

@@ -9,7 +9,7 @@ import type { z } from "zod";
 import { CommandFailed, ifReachable } from "../engine/errors";
 import type { Host } from "../host/contract";
 import { removePath } from "../host/safe-paths";
-import { getMigrationDirectory, createMigrationDirectory } from "./state-directory";
+import { createMigrationDirectory, getMigrationDirectory } from "./state-directory";
 
 const getDiscoveredPath = (id: string) => `${getMigrationDirectory(id)}/discovered.json`;
 

@@ -7,8 +7,8 @@
  */
 import { posix } from "node:path";
 import type { Host } from "../host/contract";
-import { getMigrationDirectory, makePrivateDirectoryScript } from "./state-directory";
 import { defineScript } from "../host/script";
+import { getMigrationDirectory, makePrivateDirectoryScript } from "./state-directory";
 
 export const checkMountPointScript = defineScript<{ path: string }>(
   __dirname,

@@ -1,6 +1,6 @@
 /** Caches the journal after the first read. This is safe because only the run that holds the lock can write. */
-import { createSerialQueue } from "../engine/serial-queue";
 import type { Entry, JournalStore } from "../engine/journal";
+import { createSerialQueue } from "../engine/serial-queue";
 
 /** Drops undefined fields, so that cached entries equal entries that were read from the hosts. */
 const normalizeEntries = (entries: readonly Entry[]) => JSON.parse(JSON.stringify(entries)) as Entry[];

@@ -5,17 +5,17 @@
  * bytes that the user had. A file that already names the target is not copied.
  */
 import { Refusal } from "../engine/errors";
-import { getMigrationDirectory } from "./state-directory";
+import { resolveServers } from "../host/addresses";
+import type { FileOptions, Host } from "../host/contract";
+import { defineScript } from "../host/script";
 import {
+  getSavedContentPath,
   isMountPoint,
   readInterruptedWriteContent,
-  getSavedContentPath,
   writeInPlace,
   type EditedFile,
 } from "./in-place";
-import { defineScript } from "../host/script";
-import type { FileOptions, Host } from "../host/contract";
-import { resolveServers } from "../host/addresses";
+import { getMigrationDirectory } from "./state-directory";
 
 export const copyOriginalScript = defineScript<{ path: string; original: string; savedContent: string }>(
   __dirname,

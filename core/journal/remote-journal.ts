@@ -13,16 +13,15 @@
  */
 import { runUntilEnough } from "../engine/enough";
 import { MigrationError } from "../engine/errors";
-import { advise, moveOption, OR, repair, SAME_COMMAND, setting, UP, type Advice } from "../engine/remedy";
 import type { AppendOptions, Entry, JournalStore } from "../engine/journal";
 import { parseJournalEntry } from "../engine/read-entry";
+import { advise, moveOption, OR, repair, SAME_COMMAND, setting, UP, type Advice } from "../engine/remedy";
 import type { Host } from "../host/contract";
 import { pingScript } from "../host/reachable";
-import type { IsTrusted, JournalLine } from "./copy-policy";
-import { canCopyLine, TRUSTS_NO_PLAN } from "./copy-policy";
-import { getMigrationDirectory } from "./state-directory";
-import { isQuorum } from "./quorum";
+import { canCopyLine, TRUSTS_NO_PLAN, type IsTrusted, type JournalLine } from "./copy-policy";
 import { requireSupportedMoves } from "./previous-format";
+import { isQuorum } from "./quorum";
+import { getMigrationDirectory } from "./state-directory";
 
 /** How long an urgent append waits for the other hosts once a majority has synced it. They still get it, in order. */
 const URGENT_GRACE_MS = 5;

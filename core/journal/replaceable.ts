@@ -4,8 +4,8 @@
  */
 import type { Problem, UnlocatedProblem } from "../engine/errors";
 import type { Host } from "../host/contract";
-import { defineScript } from "../host/script";
 import { checkForUnsafeSymlinks } from "../host/safe-paths";
+import { defineScript } from "../host/script";
 
 export const findObstaclesScript = defineScript<{ path: string }>(
   __dirname,

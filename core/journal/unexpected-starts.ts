@@ -8,7 +8,7 @@
  */
 import { z } from "zod";
 import type { Connections } from "../host/contract";
-import { getMigrationDirectory, createMigrationDirectory } from "./state-directory";
+import { createMigrationDirectory, getMigrationDirectory } from "./state-directory";
 
 const unexpectedStartsSchema = z.object({
   /** The move that first stopped the server. A record from an earlier move is no longer valid. */

@@ -7,10 +7,10 @@
  * stopped before it checked its files. The previous files are kept in memory during this call.
  */
 import { posix } from "node:path";
-import { getErrorText, Refusal, MigrationError } from "../engine/errors";
+import { getErrorText, MigrationError, Refusal } from "../engine/errors";
 import type { Host, RunResult } from "../host/contract";
-import { type MonitoringFile, RULES_PATH } from "./files";
 import { makeDirectories, removePath } from "../host/safe-paths";
+import { RULES_PATH, type MonitoringFile } from "./files";
 
 export interface PrometheusHost {
   /**

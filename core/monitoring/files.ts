@@ -15,11 +15,11 @@ import { applyMonitoringDefaults, listMonitoredSides, type Monitoring, type Moni
 import dashboard from "./dashboard.json";
 import { RECORDING_RULES } from "./recording";
 import {
-  HOST_TARGETS,
   buildHostTargets,
   buildScrapeJobs,
-  SERVER_TARGETS,
   buildServerTargets,
+  HOST_TARGETS,
+  SERVER_TARGETS,
 } from "./scrape";
 import { renderTextfileCronLine, renderTextfileScript } from "./textfile";
 

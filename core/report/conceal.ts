@@ -2,7 +2,7 @@
  * Replaces the values of all secret arguments wherever they appear, also in the output of the user's own commands. Reports
  * and plan pages use it, and `session/conceal-secrets.ts` does for the journal, the progress and errors.
  */
-import { getFieldMetadata, getChildSchema } from "../arguments/schema-lookup";
+import { getChildSchema, getFieldMetadata } from "../arguments/schema-lookup";
 
 const REDACTED = "•••";
 

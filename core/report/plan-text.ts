@@ -1,8 +1,8 @@
 /** The plan as text for the terminal. It says the same as the HTML page. Pure. */
 import { formatProblems } from "../engine/errors";
 import type { PlanRow } from "../engine/plan-text";
-import { INSTALLATION_TITLE, numberChapterRows, type PlanReview } from "./page/plan-page";
 import type { Row } from "./model";
+import { INSTALLATION_TITLE, numberChapterRows, type PlanReview } from "./page/plan-page";
 
 export function formatPlanReview(review: PlanReview): string {
   const formatChapter = (title: string, rows: readonly PlanRow[], numbers: readonly number[]) => {

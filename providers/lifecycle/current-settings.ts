@@ -7,14 +7,14 @@
  */
 import { existsSync } from "node:fs";
 import { isMap } from "../../core/arguments/schema-lookup";
-import type { ActiveSide } from "../../core/engine/operation";
-import { getSelfUrn, omitRemovedArguments, type Properties } from "./lifecycle";
-import { dropMissingKeyFiles, replaceOperatorSettings } from "./operator-settings";
-import { resolveLocalPath } from "../../core/host/local-path";
 import { readConfiguration, stackSchema, toPortableArguments } from "../../core/configuration/configuration";
 import { createLoginCompleter } from "../../core/configuration/portable-connections";
 import { parseStackFile } from "../../core/configuration/project";
 import { runPulumi } from "../../core/configuration/run-pulumi";
+import type { ActiveSide } from "../../core/engine/operation";
+import { resolveLocalPath } from "../../core/host/local-path";
+import { getSelfUrn, omitRemovedArguments, type Properties } from "./lifecycle";
+import { dropMissingKeyFiles, replaceOperatorSettings } from "./operator-settings";
 
 export type ResourceKind = "ensemble" | "migration" | "monitoring" | "repoint";
 

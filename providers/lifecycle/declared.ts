@@ -4,10 +4,10 @@
  */
 import { readArguments } from "../../core/arguments/read";
 import { isMap } from "../../core/arguments/schema-lookup";
+import { hasUnknownValue } from "../../core/arguments/unknown-values";
 import { checkOverlap } from "../../core/migration/preflight/check-overlap";
 import { getMigrationId, type WrittenMigration } from "../../core/migration/state/args";
 import { migrationSchema } from "../../core/migration/state/schema";
-import { hasUnknownValue } from "../../core/arguments/unknown-values";
 import {
   extractArguments,
   getResourceName,

@@ -5,18 +5,17 @@
  * This code does not import Pulumi. The providers in `providers/` call it with plain JSON.
  */
 import { randomUUID } from "node:crypto";
+import { isDeepStrictEqual } from "node:util";
 import type { z } from "zod";
-import { requiresDecision } from "../../core/engine/advice";
-import type { Problem } from "../../core/engine/errors";
-import { type Advice } from "../../core/engine/remedy";
-import { MigrationError, Refusal, formatProblems, listAdvice } from "../../core/engine/errors";
-import { computeFingerprint } from "../../core/engine/plan-text";
-import { unsupportedFormatProblem } from "../../core/engine/unsupported-format";
 import { readArguments } from "../../core/arguments/read";
+import { isMap } from "../../core/arguments/schema-lookup";
+import { requiresDecision } from "../../core/engine/advice";
+import { formatProblems, listAdvice, MigrationError, Refusal, type Problem } from "../../core/engine/errors";
+import { computeFingerprint } from "../../core/engine/plan-text";
+import { type Advice } from "../../core/engine/remedy";
+import { unsupportedFormatProblem } from "../../core/engine/unsupported-format";
 import { commandCancellation, createCaller, type Caller } from "../../core/migration/session/progress";
 import { formatStatus } from "../../core/migration/session/status";
-import { isDeepStrictEqual } from "node:util";
-import { isMap } from "../../core/arguments/schema-lookup";
 import { commonStateSchema, NON_ARGUMENT_PROPERTIES, parseState, type StateChanges } from "./state";
 
 export type Properties = Readonly<Record<string, unknown>>;

@@ -17,21 +17,28 @@ import { defineProblem, formatFinding, formatTruncatedList, type Problem } from 
 import type { Hosts } from "../../core/host/contract";
 import { checkConnection } from "../../core/host/ssh/login";
 import { getMigrationDirectory } from "../../core/journal/state-directory";
+import type { FoundMigration } from "../../core/migration/preflight/found-migrations";
+import { createCaller } from "../../core/migration/session/progress";
+import { getMigrationId, type WrittenMigration } from "../../core/migration/state/args";
+import { migrationSchema } from "../../core/migration/state/schema";
 import {
   checkKnownHosts,
   checkKnownMembers,
   checkKnownSource,
   findMigrationsOnKnownHosts,
 } from "../../core/operations/migration/known-hosts";
-import { createCaller } from "../../core/migration/session/progress";
-import type { FoundMigration } from "../../core/migration/preflight/found-migrations";
-import { getMigrationId, type WrittenMigration } from "../../core/migration/state/args";
-import { migrationSchema } from "../../core/migration/state/schema";
 import type { Row } from "../../core/report/model";
 import { formatFacts } from "../../core/report/plan-text";
 import { ensembleSchema, existingEnsembleSchema } from "../../core/zookeeper/config/args";
-import type { CheckResult, Properties, Unchecked } from "./lifecycle";
-import { acceptInputs, extractArguments, getSelfUrn, refuseInputs } from "./lifecycle";
+import {
+  acceptInputs,
+  extractArguments,
+  getSelfUrn,
+  refuseInputs,
+  type CheckResult,
+  type Properties,
+  type Unchecked,
+} from "./lifecycle";
 import { commonStateSchema, parseState } from "./state";
 
 const MAX_LISTED_PATHS = 9;

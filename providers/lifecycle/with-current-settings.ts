@@ -2,6 +2,8 @@
  * Lets every method log in as the operator who runs Pulumi. Each method returns the arguments as it received them, so
  * that this operator's login reaches neither the state nor a saved plan, and a password is not saved unencrypted.
  */
+import { createConnectionPinner, createLoginCompleter } from "../../core/configuration/portable-connections";
+import type { ResourceKind } from "./current-settings";
 import {
   extractArguments,
   mapResultProperties,
@@ -9,8 +11,6 @@ import {
   type Lifecycle,
   type Properties,
 } from "./lifecycle";
-import type { ResourceKind } from "./current-settings";
-import { createConnectionPinner, createLoginCompleter } from "../../core/configuration/portable-connections";
 
 /** Share the result between the resources, so that OpenSSH is not asked again during a write pause. */
 export function createSshLookups() {

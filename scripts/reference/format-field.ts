@@ -1,6 +1,5 @@
 /** Formats an argument's description for editor tooltips and the reference page. */
-import type { Field } from "./model";
-import { capitalizeFirst } from "./model";
+import { capitalizeFirst, type Field } from "./model";
 
 /**
  * Returns a sentence such as `The port that clients dial.` The first word is not capitalized if it is one of the

@@ -7,8 +7,8 @@ import { connectionSchema, hostsSchema, userCommandSchema } from "../../core/arg
 import { getFieldMetadata, listPublicFields } from "../../core/arguments/schema-lookup";
 import { migrationSchema, repointSchema } from "../../core/migration/state/schema";
 import {
-  monitoringOptionsSchema,
   componentSchema,
+  monitoringOptionsSchema,
   monitoringSchema,
 } from "../../core/operations/monitoring/monitoring-args";
 import { ensembleSchema, existingEnsembleSchema } from "../../core/zookeeper/config/args";

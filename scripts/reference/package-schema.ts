@@ -1,10 +1,8 @@
 /** `cli/plugin/schema.json`: the package for Pulumi's other languages. Pulumi generates typed SDKs from it. */
 import { readPackageVersion } from "../../core/report/package-version";
-import type { Field, Model, Shape } from "./model";
-import type { Output, Resource } from "./resources";
-import { OUTPUT_TYPES, RESOURCES } from "./resources";
-import { capitalizeFirst } from "./model";
 import { formatFieldDescription } from "./format-field";
+import { capitalizeFirst, type Field, type Model, type Shape } from "./model";
+import { OUTPUT_TYPES, RESOURCES, type Output, type Resource } from "./resources";
 
 type Json = Readonly<Record<string, unknown>>;
 

@@ -1,9 +1,7 @@
 /** `docs/reference/resources.md`: every resource with its arguments and outputs. */
-import type { Field, Model, Shape } from "./model";
-import { capitalizeFirst } from "./model";
-import type { Resource } from "./resources";
-import { RESOURCES } from "./resources";
 import { formatFieldDescription } from "./format-field";
+import { capitalizeFirst, type Field, type Model, type Shape } from "./model";
+import { RESOURCES, type Resource } from "./resources";
 
 const PAGE_HEADER = `# Resources
 

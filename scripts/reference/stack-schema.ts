@@ -1,7 +1,7 @@
 /** `docs/stack.schema.json`: the JSON Schema with which an editor completes and validates `Pulumi.*.yaml`. */
 import { stackSchema } from "../../core/configuration/configuration";
-import type { Field, Model, Shape } from "./model";
 import { formatFieldDescription } from "./format-field";
+import type { Field, Model, Shape } from "./model";
 
 type Json = Readonly<Record<string, unknown>>;
 

@@ -1,6 +1,6 @@
 /** `components/arguments.ts`: the argument types for TypeScript programs, with the texts that an editor shows. */
-import type { Field, Model, Shape } from "./model";
 import { formatFieldDescription } from "./format-field";
+import type { Field, Model, Shape } from "./model";
 
 const FILE_HEADER = `/**
  * The arguments of the resources, with the texts that an editor shows. Generated from their schemas by \`npm run reference\`: do

@@ -11,7 +11,7 @@ import { HostUnreachable, MigrationError } from "../../engine/errors";
 import type { JsonObject } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { MAIN_ENSEMBLE } from "./loaded-config";
-import { quoteSqlString, query, type ClickHouseServer } from "./query";
+import { query, quoteSqlString, type ClickHouseServer } from "./query";
 
 const STATEMENT_TIMEOUT_MS = 60_000;
 const TABLE_PREFIX = "pulumi_zookeeper_canary_";

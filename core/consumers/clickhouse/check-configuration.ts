@@ -5,9 +5,9 @@
  */
 import { EditError } from "../../editors/errors";
 import { defineProblem, Refusal, type Problem } from "../../engine/errors";
-import { formatNodes, toServerAddresses, writeNodes, type ConfigLocation, type Node } from "./config-file";
-import type { ParsedFile, Configuration } from "./configuration";
 import type { ClickHouseArgs } from "./args";
+import { formatNodes, toServerAddresses, writeNodes, type ConfigLocation, type Node } from "./config-file";
+import type { Configuration, ParsedFile } from "./configuration";
 import { toElementPath, toEnsembleName } from "./loaded-config";
 import type { Preflight } from "./observe";
 

@@ -1,7 +1,10 @@
 /** Preflight checks for a ClickHouse replica set. Pure. */
 import { isDeepStrictEqual } from "node:util";
-import { isRollback, type ConsumerEndpoints } from "../driver";
 import type { Problem } from "../../engine/errors";
+import type { EnsemblePair } from "../../zookeeper/server/ensemble";
+import { isRollback, type ConsumerEndpoints } from "../driver";
+import { checkSingleRoot } from "../single-root";
+import type { ClickHouseArgs } from "./args";
 import {
   checkDeclaredLocation,
   checkFilesEditable,
@@ -11,12 +14,9 @@ import {
 } from "./check-configuration";
 import { toServerAddresses } from "./config-file";
 import type { Configuration } from "./configuration";
-import type { ClickHouseArgs } from "./args";
 import { findReplicaProblems } from "./health";
-import { isServerHealthy, type ClickHouseFacts, type Preflight, type ReplicaServerFacts } from "./observe";
 import { toElementPath } from "./loaded-config";
-import { checkSingleRoot } from "../single-root";
-import type { EnsemblePair } from "../../zookeeper/server/ensemble";
+import { isServerHealthy, type ClickHouseFacts, type Preflight, type ReplicaServerFacts } from "./observe";
 
 export function checkClickHouse(
   move: ConsumerEndpoints<ClickHouseArgs> & { readonly facts: ClickHouseFacts },

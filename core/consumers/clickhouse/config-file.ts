@@ -10,9 +10,9 @@ import { readZooKeeperNodes } from "../../editors/xml/read-zookeeper-nodes";
 import { setZooKeeperNodes } from "../../editors/xml/set-zookeeper-nodes";
 import { findYamlEnsemble, listYamlEnsembles } from "../../editors/yaml/find-ensemble";
 import { setYamlNodes } from "../../editors/yaml/set-zookeeper-nodes";
-import type { NamedSides } from "../../journal/originals";
-import type { Host } from "../../host/contract";
 import { splitHostAndPort } from "../../host/addresses";
+import type { Host } from "../../host/contract";
+import type { NamedSides } from "../../journal/originals";
 import type { ConfigFile } from "../config-files";
 import { createServerClassifier, type Sides } from "../connections";
 

@@ -8,23 +8,23 @@
 import { z } from "zod";
 import { EditError } from "../../editors/errors";
 import { MigrationError } from "../../engine/errors";
-import { getMigrationDirectory, createMigrationDirectory } from "../../journal/state-directory";
+import type { Host } from "../../host/contract";
 import { readInterruptedWriteContent } from "../../journal/in-place";
 import { readOriginal } from "../../journal/originals";
-import type { Host } from "../../host/contract";
+import { createMigrationDirectory, getMigrationDirectory } from "../../journal/state-directory";
+import type { HostContext } from "../driver";
+import type { ClickHouseArgs } from "./args";
 import {
-  listNodesByElement,
   createNodeClassifier,
+  listNodesByElement,
   type ConfigLocation,
   type EditedConfig,
   type Node,
   type NodeClassifier,
 } from "./config-file";
-import type { HostContext } from "../driver";
-import { toClickHouseServer } from "./server";
-import type { ClickHouseArgs } from "./args";
 import { readLoadedConfig, type LoadedConfig } from "./loaded-config";
 import type { ClickHouseServer } from "./query";
+import { toClickHouseServer } from "./server";
 
 export interface ParsedFile {
   readonly path: string;

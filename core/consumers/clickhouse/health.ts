@@ -1,11 +1,10 @@
 /** Reads the state of a server's replicated tables, and explains their problems. */
+import { HostUnreachable, type MigrationError, type Problem } from "../../engine/errors";
 import { chooseWording } from "../../engine/remedy";
-import type { Problem, MigrationError } from "../../engine/errors";
-import { HostUnreachable } from "../../engine/errors";
 import { DialFailed } from "../../host/contract";
 import { TlsFailed } from "../../host/http";
 import { matchCanaryTable } from "./canary";
-import { ignoreUnknownIdentifier, quoteSqlString, query, QueryFailed, type ClickHouseServer } from "./query";
+import { ignoreUnknownIdentifier, query, QueryFailed, quoteSqlString, type ClickHouseServer } from "./query";
 
 export interface ReplicaFacts {
   /** As `database.table`. */

@@ -1,8 +1,8 @@
 /** Finds out which cluster a ClickHouse server belongs to, for `init`, which has no password yet. */
 import { posix } from "node:path";
 import { MigrationError } from "../../engine/errors";
-import { defineScript } from "../../host/script";
 import { isLoopback } from "../../host/addresses";
+import { defineScript } from "../../host/script";
 import type { ClusterIdentity } from "../driver";
 import { MAIN_ENSEMBLE, readLoadedConfig } from "./loaded-config";
 import { query, type ClickHouseServer } from "./query";

@@ -7,7 +7,7 @@
  */
 import { EditError } from "../../editors/errors";
 import { decodeText } from "../../editors/text";
-import { listEnsembles, listChroots } from "../../editors/xml/list-ensembles";
+import { listChroots, listEnsembles } from "../../editors/xml/list-ensembles";
 import { formatFinding, Refusal } from "../../engine/errors";
 import { waitFor } from "../../engine/wait";
 import { defineScript } from "../../host/script";

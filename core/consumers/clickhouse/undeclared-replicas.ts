@@ -4,7 +4,7 @@
  */
 import { MigrationError } from "../../engine/errors";
 import type { ReplicaFacts } from "./health";
-import { quoteSqlString, query, type ClickHouseServer } from "./query";
+import { query, quoteSqlString, type ClickHouseServer } from "./query";
 
 export interface UndeclaredReplica {
   readonly table: string;

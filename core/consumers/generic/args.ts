@@ -4,8 +4,8 @@ import { absolutePath, serviceCommand, shortName } from "../../arguments/fields"
 import { hostsSchema } from "../../arguments/hosts";
 import { FORMATS } from "../../editors/connect-string/find-setting";
 import { afterSchema } from "../order";
-import { writersSchema } from "../writers";
 import { secureSchema } from "../secure";
+import { writersSchema } from "../writers";
 
 const fileSchema = z.strictObject({
   path: absolutePath

@@ -7,8 +7,8 @@ import { readProperties } from "../../editors/properties/parse-properties";
 import { MigrationError } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import type { ZooKeeperClient } from "../../zookeeper/protocol/client";
-import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { hasLeader } from "../../zookeeper/protocol/srvr";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
 
 export interface Broker {
   readonly id: string;

@@ -12,9 +12,9 @@ import type { ConsumerContext, ConsumerDriver, RecognizedConsumer } from "../dri
 import { defineGenericDriver, type Facts } from "../generic/driver";
 import { listDeclaredFiles } from "../generic/files";
 import { discoverServiceCommands } from "../generic/service-commands";
-import { kafkaSchema, MAIN_CLASS, type KafkaArgs } from "./args";
-import { readBrokerIdAndChroot, readCluster, explainUnhealthy } from "./cluster";
 import { checkSingleRoot } from "../single-root";
+import { kafkaSchema, MAIN_CLASS, type KafkaArgs } from "./args";
+import { explainUnhealthy, readBrokerIdAndChroot, readCluster } from "./cluster";
 
 export const kafka: ConsumerDriver<KafkaArgs, Facts> & { readonly schema: typeof kafkaSchema } = {
   ...defineGenericDriver<KafkaArgs, typeof kafkaSchema>(kafkaSchema, {

@@ -1,6 +1,7 @@
 /** Preflight checks for a Pegasus cluster, and its description in the preview. Pure. */
 import { defineProblem, type Problem } from "../../engine/errors";
 import { formatStrategy, movesWholeEnsemble, type Route } from "../../engine/route";
+import type { PegasusArgs } from "./args";
 import {
   checkConfigEditable,
   isRecoveryEnabled,
@@ -9,8 +10,7 @@ import {
   readLockPath,
   readZooKeeperSettings,
 } from "./config";
-import type { PegasusArgs } from "./args";
-import type { ClusterState, MetaFacts, PegasusMove, PegasusFacts } from "./observe";
+import type { ClusterState, MetaFacts, PegasusFacts, PegasusMove } from "./observe";
 import { findUnhealthyTables } from "./read/findings";
 import { AUTO_RESTART_TIMEOUT_SECONDS } from "./restart-command";
 

@@ -1,7 +1,7 @@
 /** Reads and writes settings in a meta's config.ini, following the rules of Pegasus's own parser. */
 import { EditError } from "../../editors/errors";
-import { setIniValues } from "../../editors/ini/set-ini-values";
 import { getIniValue, type IniChange } from "../../editors/ini/parse-ini";
+import { setIniValues } from "../../editors/ini/set-ini-values";
 import { decodeText, editBytes } from "../../editors/text";
 import type { Problem } from "../../engine/errors";
 

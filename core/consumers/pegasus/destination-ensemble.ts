@@ -2,13 +2,13 @@
  * Determines which ensemble a meta server uses. Files may name the same ensemble differently: the migration writes
  * addresses, while users may write host names or list only some of the servers.
  */
-import { isRollback, type ConsumerEndpoints } from "../driver";
 import { ifReachable } from "../../engine/errors";
-import { readUnexpectedStarts } from "../../journal/unexpected-starts";
 import type { Host } from "../../host/contract";
+import { readUnexpectedStarts } from "../../journal/unexpected-starts";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { readZooKeeperSettings } from "./config";
+import { isRollback, type ConsumerEndpoints } from "../driver";
 import type { PegasusArgs } from "./args";
+import { readZooKeeperSettings } from "./config";
 import { observeLoadedConfig } from "./loaded-config";
 import { hasPendingRestart, readAutoRestartHostsList } from "./meta-service";
 import { hasSameServers, isSameHostsList } from "./read/findings";

@@ -3,40 +3,41 @@ import type { Route } from "../../engine/route";
 import { listSteps, type Step } from "../../engine/step";
 import {
   type ConsumerDriver,
+  type ConsumerHistory,
   type ConsumerMove,
   type ConsumerPlacement,
   type ConsumerState,
-  type ConsumerHistory,
 } from "../driver";
 import { pegasusSchema, type PegasusArgs } from "./args";
 import {
   checkPegasus,
   describeImpact,
   describePegasus,
-  listLockQueuePaths,
   formatCrashImpact,
   formatRecoveryImpact,
+  listLockQueuePaths,
 } from "./check";
 import {
-  findMetasUsingEnsemble,
   findMetasOnAbandonedEnsemble,
+  findMetasUsingEnsemble,
   toDestinationEnsemble,
 } from "./destination-ensemble";
 import {
+  buildOfflineFacts,
   observeMetas,
   observePegasus,
-  buildOfflineFacts,
-  type PegasusMove,
   type PegasusFacts,
+  type PegasusMove,
 } from "./observe";
 import { planFence, planPreflight, planRepoint } from "./plan";
+import { isMeta, recognizeMetaServer } from "./recognize";
 import type { ClusterRecord } from "./record";
 import { checkNoMetaOnDestination } from "./steps/check-no-meta-on-destination";
 import { clearRoot } from "./steps/clear-root";
 import { copyAgain } from "./steps/copy-again";
 import { editConfig, listConfigFiles, trialWrite } from "./steps/edit-config";
 import { ensureMetaIsDown } from "./steps/ensure-meta-is-down";
-import { recordCluster, getRecordStepId } from "./steps/record-cluster";
+import { getRecordStepId, recordCluster } from "./steps/record-cluster";
 import { recordTablesAgain } from "./steps/record-tables-again";
 import { recoverMetadata } from "./steps/recover-metadata";
 import { restartMeta } from "./steps/restart-meta";
@@ -51,7 +52,6 @@ import { tryCanary } from "./steps/try-canary";
 import { unlockBackups } from "./steps/unlock-backups";
 import { verifyHealthy, verifyServing } from "./steps/verify-healthy";
 import { waitForLeases } from "./steps/wait-for-leases";
-import { isMeta, recognizeMetaServer } from "./recognize";
 
 export const pegasus = {
   schema: pegasusSchema,

@@ -6,16 +6,16 @@
 import { isDeepStrictEqual } from "node:util";
 import { EditError } from "../../editors/errors";
 import { Refusal } from "../../engine/errors";
-import { shouldSaveOriginal, readOriginal } from "../../journal/originals";
 import type { Host } from "../../host/contract";
+import { readOriginal, shouldSaveOriginal } from "../../journal/originals";
 import {
-  replaceHostsListServers,
-  readZooKeeperSettings,
   applyZooKeeperSettings,
+  readZooKeeperSettings,
+  replaceHostsListServers,
   type ZooKeeperSettings,
 } from "./config";
 import type { DestinationEnsemble } from "./destination-ensemble";
-import { readOriginalUserConfig, classifyHostsList } from "./user-config";
+import { classifyHostsList, readOriginalUserConfig } from "./user-config";
 
 export interface ConfigEdit extends DestinationEnsemble {
   readonly host: Host;

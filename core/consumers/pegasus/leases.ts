@@ -12,9 +12,9 @@
  * and lost them after 12.7 s.
  */
 import { z } from "zod";
-import type { Host } from "../../host/contract";
 import { getIniValue } from "../../editors/ini/parse-ini";
 import { decodeText } from "../../editors/text";
+import type { Host } from "../../host/contract";
 import { queryConfigOption } from "./query-config";
 import type { ReplicaServer } from "./read/nodes";
 

@@ -7,7 +7,7 @@
  */
 import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
-import { listProcessConnections, findListeners } from "../../host/sockets";
+import { findListeners, listProcessConnections } from "../../host/sockets";
 import { isRecoveryEnabled, readZooKeeperSettings } from "./config";
 import { classifyHostsList } from "./user-config";
 

@@ -6,13 +6,13 @@
  * which waits between stop and start for as long as this process keeps sending `hold`.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { MigrationError, type Problem, formatOutputTail } from "../../engine/errors";
+import { formatOutputTail, MigrationError, type Problem } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
-import { getMigrationDirectory } from "../../journal/state-directory";
 import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
-import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { getMigrationDirectory } from "../../journal/state-directory";
 import { observePortFree, stopServer } from "../../zookeeper/server/stop-server";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { readZooKeeperSettings } from "./config";
 import * as restart from "./restart-command";
 

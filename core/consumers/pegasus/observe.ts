@@ -4,20 +4,19 @@
  * Metas are queried only through the shell, because an HTTP request would crash a meta that is starting.
  */
 import { listHostNames } from "../../arguments/hosts";
-import type { Problem } from "../../engine/errors";
-import { MigrationError } from "../../engine/errors";
+import { MigrationError, type Problem } from "../../engine/errors";
 import type { Route } from "../../engine/route";
+import { defineScript } from "../../host/script";
 import { checkReplaceable } from "../../journal/replaceable";
-import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { getHostAddress } from "../../zookeeper/config/args";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { ConsumerMove } from "../driver";
-import { defineScript } from "../../host/script";
-import { readExplicitHostAddress, readLockPath, readMetaPort, DEFAULT_META_PORT } from "./config";
 import type { PegasusArgs } from "./args";
-import { readLeaseSettings, observeLeases, computeLeaseWindow, type LeaseWindow } from "./leases";
-import { findResurrectedTables, isDropped, observeMetadata } from "./metadata";
+import { DEFAULT_META_PORT, readExplicitHostAddress, readLockPath, readMetaPort } from "./config";
+import { computeLeaseWindow, observeLeases, readLeaseSettings, type LeaseWindow } from "./leases";
 import { checkRequiredTools, hasPendingRestart } from "./meta-service";
+import { findResurrectedTables, isDropped, observeMetadata } from "./metadata";
 import { formatShellFailure } from "./read/answer";
 import { CLUSTER_STATE_QUERY, type Cluster } from "./read/cluster";
 import type { ClusterRecord } from "./record";

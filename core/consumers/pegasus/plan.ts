@@ -27,13 +27,12 @@
 import { movesWholeEnsemble } from "../../engine/route";
 import { buildStages, type Stage, type Step } from "../../engine/step";
 import { getClusterZnodes, isRolling } from "./check";
-import type { MetaFacts, PegasusMove, PegasusFacts } from "./observe";
+import type { MetaFacts, PegasusFacts, PegasusMove } from "./observe";
 import { checkNoMetaOnDestinationSteps } from "./steps/check-no-meta-on-destination";
 import { clearRootStep } from "./steps/clear-root";
 import { copyAgainStep } from "./steps/copy-again";
-import { editConfigSteps, disableRecoveryFlagSteps, trialWrite } from "./steps/edit-config";
+import { disableRecoveryFlagSteps, editConfigSteps, trialWrite } from "./steps/edit-config";
 import { ensureMetaIsDownStep } from "./steps/ensure-meta-is-down";
-import { verifyHealthyStep, verifyServingStep } from "./steps/verify-healthy";
 import { recordClusterStep } from "./steps/record-cluster";
 import { recordTablesAgainStep } from "./steps/record-tables-again";
 import { recoverMetadataStep } from "./steps/recover-metadata";
@@ -43,16 +42,17 @@ import { restoreTableSettingsStep } from "./steps/restore-settings";
 import { saveTableSettingsStep } from "./steps/save-settings";
 import { setBlindStep } from "./steps/set-blind";
 import {
-  startBackupStep,
   getStartForRecoveryStepId,
-  startForRecoveryStep,
   getStartStepId,
+  startBackupStep,
+  startForRecoveryStep,
   startPrimaryStep,
 } from "./steps/start-meta";
 import { stayedDownStep } from "./steps/stayed-down";
-import { stopMetaStep, getStopRecoveredMetaStepId, stopRecoveredMetaStep } from "./steps/stop-meta";
+import { getStopRecoveredMetaStepId, stopMetaStep, stopRecoveredMetaStep } from "./steps/stop-meta";
 import { tryCanarySteps } from "./steps/try-canary";
 import { unlockBackupsSteps } from "./steps/unlock-backups";
+import { verifyHealthyStep, verifyServingStep } from "./steps/verify-healthy";
 import { waitForLeasesStep } from "./steps/wait-for-leases";
 
 /**

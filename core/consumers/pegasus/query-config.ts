@@ -2,7 +2,7 @@
 import { MigrationError } from "../../engine/errors";
 import { DialFailed, type Endpoint } from "../../host/contract";
 import { requestText } from "../../host/http";
-import { readConfigOption, parseMetaHttpReply } from "./read/http";
+import { parseMetaHttpReply, readConfigOption } from "./read/http";
 
 /**
  * Returns undefined if the server does not report the option because it is stopped, is older than 2.5, or has HTTP

@@ -3,11 +3,11 @@
  * a timeout.
  */
 import { HostUnreachable, ifDeclared, UnknownHost } from "../../engine/errors";
+import { splitHostAndPort } from "../../host/addresses";
 import type { Host } from "../../host/contract";
-import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { isAcceptingConnections } from "../../host/sockets";
 import { observePortFree } from "../../zookeeper/server/stop-server";
-import { splitHostAndPort } from "../../host/addresses";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 
 export interface MetaPort {
   /** The name of the meta's host. */

@@ -9,11 +9,11 @@
  */
 import { z } from "zod";
 import { MigrationError } from "../../engine/errors";
-import { getMigrationDirectory, createMigrationDirectory } from "../../journal/state-directory";
+import { createMigrationDirectory, getMigrationDirectory } from "../../journal/state-directory";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { formatShellFailure, type ShellFailure } from "./read/answer";
 import type { App } from "./read/apps";
-import { envsSchema, buildAppEnvsQuery, parseJson, type Envs } from "./read/envs";
+import { buildAppEnvsQuery, envsSchema, parseJson, type Envs } from "./read/envs";
 import { isCanary } from "./read/findings";
 import { queryShell, type ShellLocation } from "./shell";
 

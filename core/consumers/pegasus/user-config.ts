@@ -1,6 +1,6 @@
 /** Finds the user's original config.ini for the source, which may use host names or list only some of the servers. */
-import { readOriginal, type NamedSides, findSidesInServerList } from "../../journal/originals";
 import type { Host } from "../../host/contract";
+import { findSidesInServerList, readOriginal, type NamedSides } from "../../journal/originals";
 import { isRecoveryEnabled, readZooKeeperSettings } from "./config";
 
 /**

@@ -26,9 +26,9 @@ import type { MetaPort } from "./running-metas";
 import type { ShellLocation } from "./shell";
 import {
   findChangedSettings,
+  getSettingsPath,
   loadSettings,
   observeSettings,
-  getSettingsPath,
   type TableSettings,
 } from "./table-settings";
 

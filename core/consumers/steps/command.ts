@@ -9,9 +9,9 @@ import { isRemovedHostError, MigrationError } from "../../engine/errors";
 import { LOCAL_HOST, type Step } from "../../engine/step";
 import type { UserCommand } from "../../host/contract";
 import {
-  nameParam,
   createAlwaysApplyObserver,
   createStepDefiner,
+  nameParam,
 } from "../../zookeeper/steps/definition/define-step";
 import type { ConsumerArgs } from "../driver";
 

@@ -10,28 +10,31 @@ import { editResultSchema, type EditResult } from "../../engine/file-edit";
 import type { Observation } from "../../engine/step";
 import { readInterruptedWriteContent, type EditedFile } from "../../journal/in-place";
 import {
-  shouldSaveOriginal,
-  saveOriginal,
   readOriginal,
   replaceContent,
   rewriteFile,
+  saveOriginal,
+  shouldSaveOriginal,
 } from "../../journal/originals";
+import type { EnsemblePair } from "../../zookeeper/server/ensemble";
 import { createAlwaysApplyObserver } from "../../zookeeper/steps/definition/define-step";
 import {
   diffConfigFile,
+  formatFileLocation,
+  ignoreEditError,
   loadConfigFiles,
   missingConfigFileProblem,
-  toServerLists,
-  formatFileLocation,
   readServerLists,
-  ignoreEditError,
+  toServerLists,
   writeServerLists,
+  type ConfigFile,
+  type HostScope,
+  type LoadedConfigFile,
+  type ServerLists,
 } from "../config-files";
-import type { ConfigFile, LoadedConfigFile, HostScope, ServerLists } from "../config-files";
 import { createServerClassifier } from "../connections";
 import { createConsumerStepDefiner } from "../define-step";
 import { isRollback, type ConsumerArgs, type ConsumerSchema, type HostContext } from "../driver";
-import type { EnsemblePair } from "../../zookeeper/server/ensemble";
 
 interface Files<Args> {
   readonly schema: ConsumerSchema<Args>;

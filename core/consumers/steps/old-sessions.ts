@@ -10,9 +10,9 @@ import { waitFor } from "../../engine/wait";
 import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
 import { SessionExpired } from "../../zookeeper/protocol/client/errors";
-import { zxidParam } from "../../zookeeper/steps/definition/define-step";
-import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { formatZxid } from "../../zookeeper/protocol/files/file-name";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
+import { zxidParam } from "../../zookeeper/steps/definition/define-step";
 
 /** Sessions in decimal, each with the process that held it before the cutover. */
 export const oldSessionsParam = z.array(z.object({ session: zxidParam, pid: z.int().positive() })).readonly();

@@ -6,8 +6,8 @@ import { readProperties } from "../properties/parse-properties";
 import { readElementText } from "../xml/character-data";
 import {
   findAttribute,
-  listChildren,
   iterateDescendants,
+  listChildren,
   parseXml,
   type Element,
   type TextRange,

@@ -14,7 +14,7 @@
  */
 import { decode } from "ini";
 import { editNotVerifiedError } from "../errors";
-import { type IniChange, getIniValue } from "./parse-ini";
+import { getIniValue, type IniChange } from "./parse-ini";
 
 /** @throws `edit-not-verified` */
 export function crossCheckWithIni(before: string, after: string, changes: readonly IniChange[]): void {

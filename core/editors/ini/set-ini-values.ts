@@ -6,17 +6,17 @@
  * reads that one. A missing key is added after the last key of its section, in the same style.
  */
 import { isDeepStrictEqual } from "node:util";
-import { type Edit, applyEdits } from "../edit";
+import { applyEdits, type Edit } from "../edit";
 import { editNotVerifiedError, notExpressibleError, sectionNotFoundError } from "../errors";
 import { detectLineEnding } from "../text";
 import { crossCheckWithIni } from "./cross-check";
 import {
-  type IniChange,
-  type IniEntry,
-  type IniSection,
   evaluateIniValue,
   parseIni,
   trimIniWhitespace,
+  type IniChange,
+  type IniEntry,
+  type IniSection,
 } from "./parse-ini";
 
 export interface IniEdits {

@@ -8,7 +8,7 @@
 import type { Edit } from "../edit";
 import { MalformedNode, notExpressibleError } from "../errors";
 import { getLineNumber } from "../text";
-import { type Element, type TextPiece, type TextRange, isElement } from "./tree";
+import { isElement, type Element, type TextPiece, type TextRange } from "./tree";
 
 /** @throws MalformedNode when the element holds other elements or a reference that only a DTD could resolve. */
 export function readElementText(text: string, element: Element): string {

@@ -9,8 +9,8 @@ import { isDeepStrictEqual } from "node:util";
 import { Parser } from "xml2js";
 import type { TextChange } from "../edit";
 import { editNotVerifiedError } from "../errors";
-import { type Element, listChildren } from "./tree";
-import { type WantedNode, findEnsemble, isZooKeeperNode } from "./find-ensemble";
+import { findEnsemble, isZooKeeperNode, type WantedNode } from "./find-ensemble";
+import { listChildren, type Element } from "./tree";
 
 /** @throws `edit-not-verified` unless only the nodes of `path` have changed, and they are the wanted ones. */
 export function crossCheckNodes(

@@ -10,12 +10,12 @@ import {
   duplicateElementError,
   elementNotFoundError,
   MalformedNode,
-  noNodesError,
   nodesElsewhereError,
+  noNodesError,
 } from "../errors";
 import { getLineNumber } from "../text";
 import { readElementText } from "./character-data";
-import { type Element, findAttribute, listChildren, iterateDescendants, parseXml } from "./tree";
+import { findAttribute, iterateDescendants, listChildren, parseXml, type Element } from "./tree";
 
 /** ClickHouse's default for a node without a `<port>`. */
 export const DEFAULT_PORT = 2181;

@@ -2,7 +2,7 @@
 import { MalformedNode } from "../errors";
 import { readElementText } from "./character-data";
 import { isZooKeeperNode, readNode } from "./find-ensemble";
-import { listChildren, iterateDescendants, parseXml, type Element } from "./tree";
+import { iterateDescendants, listChildren, parseXml, type Element } from "./tree";
 
 /**
  * Returns the servers of each ensemble, keyed by the element's path below the root. Malformed nodes are skipped here

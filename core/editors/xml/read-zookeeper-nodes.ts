@@ -1,6 +1,6 @@
 /** Reads the settings of one ZooKeeper ensemble from a ClickHouse configuration file. */
-import { type FoundEnsemble, findEnsemble } from "./find-ensemble";
 import { readElementText } from "./character-data";
+import { findEnsemble, type FoundEnsemble } from "./find-ensemble";
 import { listChildren } from "./tree";
 
 export interface ZooKeeperNode {

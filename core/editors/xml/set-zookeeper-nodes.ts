@@ -8,11 +8,11 @@
  * Setting the original nodes again restores the original bytes, provided that no node was removed in between and that
  * the original values were plain: no character references, no missing `<port>`, no `<secure>` that was removed.
  */
-import { type Edit, applyEdits } from "../edit";
+import { applyEdits, type Edit } from "../edit";
 import { notExpressibleError } from "../errors";
-import { replaceElementText, findWhitespaceStart } from "./character-data";
+import { findWhitespaceStart, replaceElementText } from "./character-data";
 import { crossCheckNodes } from "./cross-check";
-import { DEFAULT_PORT, type FoundNode, type WantedNode, findEnsemble } from "./find-ensemble";
+import { DEFAULT_PORT, findEnsemble, type FoundNode, type WantedNode } from "./find-ensemble";
 import { findAttributeRange, isElement } from "./tree";
 
 /**

@@ -7,8 +7,8 @@
  *
  * One kind of well-formed file is refused: the library ends a `<!DOCTYPE` at its first `]>`, even in a comment.
  */
-import { XmlCdata, XmlElement, XmlError, type XmlNode, XmlText, parseXml as parse } from "@rgrove/parse-xml";
-import { type EditError, malformedXmlError } from "../errors";
+import { parseXml as parse, XmlCdata, XmlElement, XmlError, XmlText, type XmlNode } from "@rgrove/parse-xml";
+import { malformedXmlError, type EditError } from "../errors";
 import { getLineNumber } from "../text";
 
 export interface TextRange {

@@ -19,8 +19,8 @@ import {
   elementNotFoundError,
   MalformedNode,
   malformedYamlError,
-  noNodesError,
   nodesElsewhereError,
+  noNodesError,
   notExpressibleError,
 } from "../errors";
 import { getLineNumber } from "../text";

@@ -6,7 +6,7 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { isMap, type Scalar } from "yaml";
-import { applyEdits, type TextChange, type Edit } from "../edit";
+import { applyEdits, type Edit, type TextChange } from "../edit";
 import { editNotVerifiedError, notExpressibleError } from "../errors";
 import { findYamlEnsemble, readYaml, type FoundYamlNode } from "./find-ensemble";
 

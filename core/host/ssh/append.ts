@@ -4,8 +4,8 @@
  */
 import { join } from "node:path";
 import { readShellText } from "../script";
-import type { ExecContext } from "./program";
 import { Coprocess } from "./coprocess";
+import type { ExecContext } from "./program";
 
 /** Appends to one file on one host. */
 export class Appender extends Coprocess {

@@ -10,9 +10,9 @@
  */
 import { HostUnreachable } from "../../engine/errors";
 import type { Connection } from "../contract";
+import { returnToPool, takeFromPool } from "./connection-pool";
 import { dialSsh } from "./dial";
 import { SshLink } from "./link";
-import { returnToPool, takeFromPool } from "./connection-pool";
 import type { DialContext } from "./transport";
 
 const UNREACHABLE_BACKOFF_MS = 30_000;

@@ -4,7 +4,7 @@
  * A new program for each request would cost one more round trip, and three times the work on the host.
  */
 import { Deadline } from "../deadline";
-import { startProgram, type RemoteProgram, type ExecContext } from "./program";
+import { startProgram, type ExecContext, type RemoteProgram } from "./program";
 
 /** A coprocess of this age is replaced, so that its last request ends before `lifeSeconds` is over. */
 const MAX_REUSE_AGE_MS = 25_000;

@@ -4,15 +4,15 @@
  * If the host does not answer, we try again, up to `dialErrorLimit` times in all, as @pulumi/command does. The host may
  * still be booting. We do not try again after a wrong host key or a refused login, because that could lock the account.
  */
-import { setTimeout as delay } from "node:timers/promises";
 import type { Duplex } from "node:stream";
+import { setTimeout as delay } from "node:timers/promises";
 import { Client } from "ssh2";
 import { HostUnreachable, LoginFailed } from "../../engine/errors";
 import type { Connection } from "../contract";
-import { hostKeyMismatchProblem, parseHostKey } from "./host-key";
-import { buildLoginConfig } from "./login";
 import { findAgentSocket, listAuthMethods } from "./auth-methods";
 import { useSuitableClient } from "./choose-client";
+import { hostKeyMismatchProblem, parseHostKey } from "./host-key";
+import { buildLoginConfig } from "./login";
 import { logInWithOpenSsh } from "./openssh/login";
 import { toSsh2Transport, type Ssh2Connection } from "./ssh2-transport";
 import {

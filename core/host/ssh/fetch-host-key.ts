@@ -7,7 +7,7 @@ import { Client } from "ssh2";
 import type { Connection } from "../contract";
 import { useSuitableClient } from "./choose-client";
 import { dialWithSsh2, openTunnel } from "./dial";
-import { listHostKeyAlgorithms, formatHostKey } from "./host-key";
+import { formatHostKey, listHostKeyAlgorithms } from "./host-key";
 import { fetchHostKeyWithOpenSsh } from "./openssh/login";
 import type { DialContext } from "./transport";
 

@@ -6,9 +6,9 @@
  */
 import { join } from "node:path";
 import { createOutputMark } from "../output";
+import { abbreviateCommand, quote } from "../quote";
 import { readShellText, toArgv } from "../script";
 import { renderUserCommand } from "../user-command";
-import { quote, abbreviateCommand } from "../quote";
 
 export interface FramedCommand {
   readonly argv: readonly string[];

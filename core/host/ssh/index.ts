@@ -7,25 +7,25 @@
  */
 import { isIP } from "node:net";
 import { CommandFailed, Refusal } from "../../engine/errors";
-import type { CommandOptions, HostArgs, Host, HostLockOptions, RunOptions, ShellText } from "../contract";
+import type { CommandOptions, Host, HostArgs, HostLockOptions, RunOptions, ShellText } from "../contract";
 import { Deadline } from "../deadline";
 import { dialWhileLocked } from "../lock-rules";
-import { Appender } from "./append";
-import { ChannelSocket } from "./channel-socket";
-import { HostConnection } from "./connection";
-import { checkConnection } from "./login";
-import type { ExecContext } from "./program";
-import { readFile, readStream } from "./read";
-import { spawnHeldProcess, runProgram, runUserCommand } from "./run";
-import { SshHostLock } from "./host-lock";
-import { findSudoPassword } from "./sudo-password";
-import { writeFileAtomically } from "./write";
-import { RangeReader } from "./read-range";
-import { MAX_TIMEOUT_MS, WarmShell } from "./warm-shell";
 import { quote } from "../quote";
 import { toFileError } from "../safe-paths";
 import { toArgv } from "../script";
 import { STDIN_SHELL_ARGV } from "../user-command";
+import { Appender } from "./append";
+import { ChannelSocket } from "./channel-socket";
+import { HostConnection } from "./connection";
+import { SshHostLock } from "./host-lock";
+import { checkConnection } from "./login";
+import type { ExecContext } from "./program";
+import { readFile, readStream } from "./read";
+import { RangeReader } from "./read-range";
+import { runProgram, runUserCommand, spawnHeldProcess } from "./run";
+import { findSudoPassword } from "./sudo-password";
+import { MAX_TIMEOUT_MS, WarmShell } from "./warm-shell";
+import { writeFileAtomically } from "./write";
 
 export interface OpenHostOptions {
   /** The argument's path for messages. @default `hosts.${name}` */

@@ -8,8 +8,8 @@ import type { AuthenticationType, ConnectConfig } from "ssh2";
 import type { Problem } from "../../engine/errors";
 import type { Connection } from "../contract";
 import { resolveLocalPath } from "../local-path";
+import { findAgentSocket, findPrivateKeyDefect, listAuthMethods, tryReadKeyFile } from "./auth-methods";
 import { checkHostKey, listHostKeyAlgorithms } from "./host-key";
-import { findAgentSocket, findPrivateKeyDefect, tryReadKeyFile, listAuthMethods } from "./auth-methods";
 
 /** All problems about a connection and its jump hosts; `where` is for example `hosts.zk1.connection`. */
 export function checkConnection(connection: Connection, where: string): Problem[] {

@@ -11,13 +11,13 @@ import { StringDecoder } from "node:string_decoder";
 import { CommandFailed, HostUnreachable } from "../../engine/errors";
 import { Deadline, formatMs } from "../deadline";
 import { MarkedStream } from "../output";
+import { buildCommandLine } from "../quote";
 import type { HostConnection } from "./connection";
 import { wrapWithMarksAndLock, type FramedCommand } from "./frame";
-import type { SshLink, ProgramChannel } from "./link";
+import type { ProgramChannel, SshLink } from "./link";
 import { explainStartFailure, type Login } from "./start-failure";
 import type { StartedCommand, SudoPassword } from "./sudo-password";
 import type { SshChannel } from "./transport";
-import { buildCommandLine } from "../quote";
 
 const FINISH_TIMEOUT_MS = 10_000;
 

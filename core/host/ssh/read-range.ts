@@ -6,8 +6,8 @@ import { join } from "node:path";
 import type { ByteRange } from "../contract";
 import { createOutputMark } from "../output";
 import { readShellText } from "../script";
-import type { ExecContext } from "./program";
 import { Coprocess } from "./coprocess";
+import type { ExecContext } from "./program";
 
 export class RangeReader extends Coprocess {
   constructor(

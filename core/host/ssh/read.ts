@@ -9,11 +9,11 @@ import { Readable } from "node:stream";
 import { HostUnreachable, Refusal } from "../../engine/errors";
 import type { ReadOptions } from "../contract";
 import { Deadline } from "../deadline";
-import { wrapWithMarksAndLock } from "./frame";
-import { startFramedProgram, type RemoteProgram, type ExecContext } from "./program";
-import { collectOutput } from "./run";
 import { toFileError } from "../safe-paths";
 import { defineScript, toArgv } from "../script";
+import { wrapWithMarksAndLock } from "./frame";
+import { startFramedProgram, type ExecContext, type RemoteProgram } from "./program";
+import { collectOutput } from "./run";
 
 const MIB = 1024 * 1024;
 const MAX_FILE_BYTES = 64 * MIB;

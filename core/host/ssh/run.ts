@@ -1,12 +1,12 @@
 /**
  * Runs programs to their end and returns their output, and starts programs that run until they are released.
  */
-import { HostUnreachable, CommandFailed } from "../../engine/errors";
+import { CommandFailed, HostUnreachable } from "../../engine/errors";
 import type { CommandOptions, HeldProcess, RunOptions, RunResult } from "../contract";
 import { Deadline } from "../deadline";
 import { KILL_GRACE_SECONDS } from "../user-command";
-import { wrapWithMarksAndLock, frameUserCommand, type FramedCommand } from "./frame";
-import { startFramedProgram, startProgram, type RemoteProgram, type ExecContext } from "./program";
+import { frameUserCommand, wrapWithMarksAndLock, type FramedCommand } from "./frame";
+import { startFramedProgram, startProgram, type ExecContext, type RemoteProgram } from "./program";
 
 /** More output than this must be a mistake in the command, and would fill our memory. */
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;

@@ -7,9 +7,9 @@ import { CommandFailed } from "../../engine/errors";
 import type { RunResult } from "../contract";
 import { createOutputMark } from "../output";
 import { abbreviateCommand, quote } from "../quote";
+import { Coprocess } from "./coprocess";
 import { renderHostLockCheck } from "./frame";
 import type { ExecContext, HostLock } from "./program";
-import { Coprocess } from "./coprocess";
 
 interface Request {
   readonly argv: readonly string[];

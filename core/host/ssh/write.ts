@@ -16,9 +16,9 @@ import { createHash, randomBytes } from "node:crypto";
 import { Refusal } from "../../engine/errors";
 import type { FileOptions, WrittenFile } from "../contract";
 import { Deadline } from "../deadline";
-import { startProgram, type RemoteProgram, type ExecContext } from "./program";
 import { toFileError } from "../safe-paths";
 import { defineScript, toArgv } from "../script";
+import { startProgram, type ExecContext, type RemoteProgram } from "./program";
 
 const receiveFileScript = defineScript<{
   path: string;

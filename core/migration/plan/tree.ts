@@ -10,11 +10,11 @@
  */
 import type { Move } from "../../engine/operation";
 import type { Plan, Stage, Step } from "../../engine/step";
-import { listServerNames, formatServers, type Server, type Ensemble } from "../../zookeeper/server/ensemble";
+import { formatServers, listServerNames, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
 import { awaitQuorumStep } from "../../zookeeper/steps/service/await-quorum";
+import { backUpDataStep } from "../../zookeeper/steps/tree/back-up-data";
 import { copyBulkStep } from "../../zookeeper/steps/tree/copy-bulk";
 import { verifyCopyStep } from "../../zookeeper/steps/tree/verify-copy";
-import { backUpDataStep } from "../../zookeeper/steps/tree/back-up-data";
 import { getMemberAddresses, getSourceTraits } from "../state/sides";
 
 export interface TreeMoveArgs {

@@ -4,14 +4,14 @@
  * A check that fails before the move stops the run before anything is fenced. Without that baseline, a later failure
  * could not be attributed to the move.
  */
-import { commandSteps } from "../../consumers/steps/command";
 import type { ConsumerArgs, ConsumerState } from "../../consumers/driver";
 import { getConsumerDriver } from "../../consumers/drivers";
+import { commandSteps } from "../../consumers/steps/command";
 import type { Route } from "../../engine/route";
-import { isClosingPhase, buildStages, listSteps, type Stage } from "../../engine/step";
+import { buildStages, isClosingPhase, listSteps, type Stage } from "../../engine/step";
+import { tryLoginSteps } from "../../zookeeper/steps/install/try-login";
 import { toStepArguments, type MigrationArgs } from "../state/args";
 import { buildConsumerMove } from "../state/consumers";
-import { tryLoginSteps } from "../../zookeeper/steps/install/try-login";
 
 /** Runs the user's commands one at a time, in the declared order. */
 function planVerifyCommands(

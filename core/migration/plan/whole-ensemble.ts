@@ -1,21 +1,21 @@
 /** Plans a move that copies the whole ensemble. A live rollback may have fallen back to a snapshot. */
+import type { ConsumerArgs } from "../../consumers/driver";
 import type { Plan } from "../../engine/step";
+import { chooseMigrationDonor, type Donor } from "../../zookeeper/observation/donor";
+import { listServerNames, type Ensemble } from "../../zookeeper/server/ensemble";
 import {
+  getTarget,
   isLiveMove,
   type EarlierMoveFacts,
   type MoveArgs,
   type MoveFacts,
-  getTarget,
 } from "../../zookeeper/steps/definition/move";
-import { planLiveMove } from "./live";
-import { planSnapshotMove } from "./snapshot";
-import type { ConsumerArgs } from "../../consumers/driver";
-import { chooseMigrationDonor, type Donor } from "../../zookeeper/observation/donor";
-import { listServerNames, type Ensemble } from "../../zookeeper/server/ensemble";
 import type { ClosableSides } from "../preflight/closable";
 import type { MigrationFacts } from "../preflight/facts";
 import type { DataMove } from "./data-move";
+import { planLiveMove } from "./live";
 import { computeSnapshotLeaseSeconds } from "./pause-limit";
+import { planSnapshotMove } from "./snapshot";
 
 export function planMove(move: MoveArgs, facts: MoveFacts): Plan {
   return isLiveMove(move) ? planLiveMove(move, facts) : planSnapshotMove(move, facts);

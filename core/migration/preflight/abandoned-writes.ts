@@ -5,22 +5,15 @@
 import { getOppositeSide } from "../../engine/advice";
 import type { Loss } from "../../engine/consent";
 import type { Problem } from "../../engine/errors";
-import { advise, OR, repair, type Remedy } from "../../engine/remedy";
+import { ABSENT } from "../../engine/fact";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
-import { type Ensemble, type Server, formatServers, listServerNames } from "../../zookeeper/server/ensemble";
-import { hasLeader } from "../../zookeeper/protocol/srvr";
+import { advise, OR, repair, type Remedy } from "../../engine/remedy";
 import { getEpoch } from "../../zookeeper/protocol/files/zxid-order";
-import { cutover } from "../../zookeeper/steps/cutover/cutover";
-import { pin } from "../../zookeeper/steps/cutover/pin";
-import { replicate } from "../../zookeeper/steps/cutover/replicate";
+import { hasLeader } from "../../zookeeper/protocol/srvr";
 import { hasBackup } from "../../zookeeper/server/data/backup";
 import type { WriteBaseline } from "../../zookeeper/server/data/changes-after";
-import { getRecordedEnsemble } from "../state/sides";
-import { seed } from "../../zookeeper/steps/seed/seed";
-import { tail } from "../../zookeeper/steps/tail/tail";
-import type { MigrationContext } from "../state/context";
-import type { History } from "../state/history";
+import { formatServers, listServerNames, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
 import {
   collectWrites,
   describeDiscardedWrites,
@@ -29,7 +22,14 @@ import {
   readServerWrites,
   type Writes,
 } from "../../zookeeper/server/writes-since";
-import { ABSENT } from "../../engine/fact";
+import { cutover } from "../../zookeeper/steps/cutover/cutover";
+import { pin } from "../../zookeeper/steps/cutover/pin";
+import { replicate } from "../../zookeeper/steps/cutover/replicate";
+import { seed } from "../../zookeeper/steps/seed/seed";
+import { tail } from "../../zookeeper/steps/tail/tail";
+import type { MigrationContext } from "../state/context";
+import type { History } from "../state/history";
+import { getRecordedEnsemble } from "../state/sides";
 
 /**
  * Returns the side's last transaction that was copied to the other side, or undefined if no move has copied the whole

@@ -5,10 +5,10 @@
 import { defineProblem, ifReachable, type Problem } from "../../engine/errors";
 import { getKnownValue } from "../../engine/fact";
 import { waitFor } from "../../engine/wait";
-import { listTcpConnections } from "../../host/sockets";
-import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
 import { isLoopback, readOwnAddresses, resolveNames } from "../../host/addresses";
+import { listTcpConnections } from "../../host/sockets";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
+import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
 
 /** Refuses addresses that do not lead to their server. Skips unreachable hosts, which other checks report. */
 export async function checkAddresses(ensemble: Ensemble, facts: EnsembleFacts): Promise<Problem[]> {

@@ -2,19 +2,18 @@
  * Finds user commands that cannot run on their hosts. Most commands run while writes are paused, so they are checked
  * before anything is changed, with the login that will run them.
  */
-import { toEnsemble } from "../../zookeeper/server/build-ensemble";
+import { getConsumerDeclaration } from "../../consumers/drivers";
 import { CommandFailed, MigrationError, UnknownHost, type Problem } from "../../engine/errors";
 import type { UserCommand } from "../../host/contract";
-import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { quote } from "../../host/quote";
 import { runLocally } from "../../host/local";
+import { quote } from "../../host/quote";
 import { defineScript } from "../../host/script";
 import { getWrittenCommand, type ExistingArgs } from "../../zookeeper/config/args";
 import type { Supervisor } from "../../zookeeper/config/supervisor-schema";
 import { buildRegistrationCheck, formatSupervisor } from "../../zookeeper/discovery/supervisor";
-import { getConsumerDeclaration } from "../../consumers/drivers";
-import type { MigrationArgs } from "../state/args";
-import { isManaged } from "../state/args";
+import { toEnsemble } from "../../zookeeper/server/build-ensemble";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { isManaged, type MigrationArgs } from "../state/args";
 import { areLiteralArgs, parseShellCommands, type CommandWords } from "./parse-shell-commands";
 
 const CHECK_TIMEOUT_SECONDS = 60;

@@ -4,10 +4,10 @@
  */
 import { defineProblem, type Problem } from "../../engine/errors";
 import { getKnownValue } from "../../engine/fact";
-import type { EnsembleFacts } from "../../zookeeper/observation/observe";
 import { formatClient, type Client } from "../../zookeeper/observation/clients";
-import { listPortPairs } from "../../zookeeper/server/forwarding-pairs";
+import type { EnsembleFacts } from "../../zookeeper/observation/observe";
 import type { Ensemble, EnsemblePair } from "../../zookeeper/server/ensemble";
+import { listPortPairs } from "../../zookeeper/server/forwarding-pairs";
 
 /** @param limit the new servers' `maxClientCnxns`, where 0 means unlimited */
 export function checkConnectionLimit(clients: readonly Client[], limit: number): Problem[] {

@@ -8,14 +8,14 @@ import type { Problem } from "../../engine/errors";
 import { getKnownValue } from "../../engine/fact";
 import { setting } from "../../engine/remedy";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
-import { formatClient, type Client } from "../../zookeeper/observation/clients";
 import { getCustomSettings } from "../../zookeeper/config/config-files";
-import type { TreeSummary } from "../../zookeeper/protocol/files/tree-summary";
-import { getConfigEntries, type EnsembleFacts } from "../../zookeeper/observation/observe";
-import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { hasReleaseTrait } from "../../zookeeper/config/releases";
 import { isEnabled } from "../../zookeeper/config/setting-values";
 import { isAuthProviderKey } from "../../zookeeper/config/settings";
+import { formatClient, type Client } from "../../zookeeper/observation/clients";
+import { getConfigEntries, type EnsembleFacts } from "../../zookeeper/observation/observe";
+import type { TreeSummary } from "../../zookeeper/protocol/files/tree-summary";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
 
 type Target = Pick<EnsembleArgs, "hosts" | "zooCfg" | "jvm">;
 

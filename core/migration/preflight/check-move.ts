@@ -1,13 +1,13 @@
 /** Checks that apply to a move as a whole, rather than to one ensemble or consumer. Pure. */
 import { gt } from "semver";
-import { hasReleaseTrait } from "../../zookeeper/config/releases";
 import type { Problem } from "../../engine/errors";
+import { getCustomSettings } from "../../zookeeper/config/config-files";
+import { hasReleaseTrait } from "../../zookeeper/config/releases";
+import { isEnabled } from "../../zookeeper/config/setting-values";
 import { getConfigEntries, type EnsembleFacts } from "../../zookeeper/observation/observe";
-import type { MigrationArgs } from "../state/args";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { parseHeapKiB } from "../../zookeeper/steps/install/check-preflight";
-import { getCustomSettings } from "../../zookeeper/config/config-files";
-import { isEnabled } from "../../zookeeper/config/setting-values";
+import type { MigrationArgs } from "../state/args";
 
 export function checkTargetVersion(
   args: Pick<MigrationArgs, "target">,

@@ -4,11 +4,11 @@
  */
 import { ifReachable, type Problem } from "../../engine/errors";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
-import { RESERVED_ADDRESS } from "../../zookeeper/protocol/srvr";
-import type { Ensemble } from "../../zookeeper/server/ensemble";
-import { findContainerAddress } from "../../zookeeper/discovery/process";
 import { usesTls } from "../../zookeeper/config/client-ports";
+import { findContainerAddress } from "../../zookeeper/discovery/process";
+import { RESERVED_ADDRESS } from "../../zookeeper/protocol/srvr";
 import { getClientPorts } from "../../zookeeper/server/build-ensemble";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
 
 export async function checkReservedAddress(source: Ensemble, target: EnsembleArgs): Promise<Problem[]> {
   const unreached = await Promise.all(

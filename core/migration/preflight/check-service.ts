@@ -6,12 +6,12 @@ import { posix } from "node:path";
 import { defineProblem, ifReachable, type Problem } from "../../engine/errors";
 import { getKnownValue } from "../../engine/fact";
 import { defineScript } from "../../host/script";
-import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
-import type { EnsembleFacts, ObservedServer } from "../../zookeeper/observation/observe";
+import type { Supervisor } from "../../zookeeper/config/supervisor-schema";
 import { resolveProcessPath } from "../../zookeeper/discovery/running-config";
 import { buildSupervisorCommands, formatSupervisor } from "../../zookeeper/discovery/supervisor";
+import type { EnsembleFacts, ObservedServer } from "../../zookeeper/observation/observe";
+import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
 import { areLiteralArgs, parseShellCommands, type CommandWords } from "./parse-shell-commands";
-import type { Supervisor } from "../../zookeeper/config/supervisor-schema";
 
 export const checkUnitsScript = defineScript<{ pid: number; args: readonly string[] }>(
   __dirname,

@@ -6,20 +6,20 @@ import { defineProblem, formatTruncatedList, ifReachable, type Problem } from ".
 import { advise, SAME_COMMAND } from "../../engine/remedy";
 import type { Host } from "../../host/contract";
 import { countConnectionsByClient, type Client } from "../../zookeeper/observation/clients";
-import { type Ensemble, formatServers } from "../../zookeeper/server/ensemble";
+import type { EnsembleFacts } from "../../zookeeper/observation/observe";
 import { parseFileZxid } from "../../zookeeper/protocol/files/file-name";
 import { validateSnapshot, type SnapshotVisitor } from "../../zookeeper/protocol/files/snapshot";
 import { listTxnChanges } from "../../zookeeper/protocol/files/txn";
 import { OpCode } from "../../zookeeper/protocol/files/txn-types";
 import { decompressSnapshot } from "../../zookeeper/protocol/files/unpack";
-import type { EnsembleFacts } from "../../zookeeper/observation/observe";
 import {
-  listServerFiles,
-  type DataDirectories,
   getDataFilePath,
+  listServerFiles,
   listVersionDirs,
+  type DataDirectories,
 } from "../../zookeeper/server/data/data-directory";
 import { walkLogs } from "../../zookeeper/server/data/walk-logs";
+import { formatServers, type Ensemble } from "../../zookeeper/server/ensemble";
 
 const REPLACES_DATA_NOTE = "This strategy replaces all its data.";
 const USE_TREE_ADVICE = "To add to what is there, use strategy { kind: tree, roots: [/path] }.";

@@ -5,9 +5,9 @@
  */
 import { ifReachable, type Problem } from "../../engine/errors";
 import { getUnknownReason } from "../../engine/fact";
-import type { Ensemble } from "../../zookeeper/server/ensemble";
-import type { EnsembleFacts, ServerFacts } from "../../zookeeper/observation/observe";
 import { findServerProcesses } from "../../zookeeper/discovery/process";
+import type { EnsembleFacts, ServerFacts } from "../../zookeeper/observation/observe";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { STOP_PROBE_TIMEOUT_MS } from "../../zookeeper/server/stopped";
 
 /** Refuses servers whose process cannot be seen on their host. Skips unreachable hosts, which other checks report. */

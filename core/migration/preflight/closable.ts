@@ -2,11 +2,11 @@
  * Finds out whether a move by snapshot can keep clients out of its destination until the commit. If it cannot, `from` has
  * to be pinned before the destination starts, and the end of the pause then depends on the operator's machine.
  */
-import { probePort } from "../../zookeeper/protocol/try-port";
+import type { EnsembleArgs } from "../../zookeeper/config/args";
 import { RESERVED_ADDRESS } from "../../zookeeper/protocol/srvr";
+import { probePort } from "../../zookeeper/protocol/try-port";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { checkFirewalls } from "../../zookeeper/server/port-rule";
-import type { EnsembleArgs } from "../../zookeeper/config/args";
 import { checkReservedAddress } from "./check-reserved-address";
 
 /** Whether each side can be closed: the target for the migration, and the source for its rollback. */

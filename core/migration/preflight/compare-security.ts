@@ -5,31 +5,31 @@
 import { isDeepStrictEqual } from "node:util";
 import { defineProblem, Refusal, type Problem } from "../../engine/errors";
 import { getKnownValue } from "../../engine/fact";
-import type { EnsembleArgs } from "../../zookeeper/config/args";
-import { parseClientPorts, formatClientPorts, usesTls } from "../../zookeeper/config/client-ports";
-import type { Ensemble, EnsemblePair } from "../../zookeeper/server/ensemble";
-import { getForwardingDestination } from "../../zookeeper/server/forwarding-pairs";
 import { isLoopback } from "../../host/addresses";
-import type { EnsembleFacts } from "../../zookeeper/observation/observe";
+import type { EnsembleArgs } from "../../zookeeper/config/args";
+import { formatClientPorts, parseClientPorts, usesTls } from "../../zookeeper/config/client-ports";
 import { JAAS } from "../../zookeeper/config/settings";
+import type { EnsembleFacts } from "../../zookeeper/observation/observe";
 import {
-  isCertificateForAddress,
-  isTrusted,
   allowsClientAuth,
+  collectRefusalProblems,
+  getPrincipal,
+  isCertificateForAddress,
+  isPrincipalForHost,
+  isTrusted,
   listCertificateNames,
   requiresClientCertificate,
-  getPrincipal,
-  collectRefusalProblems,
-  isPrincipalForHost,
 } from "../../zookeeper/security/check-security";
 import {
-  toRunningServerConfig,
-  toPlannedServerConfig,
   readCredentials,
+  toPlannedServerConfig,
+  toRunningServerConfig,
   type Credentials,
 } from "../../zookeeper/security/credentials";
 import { isKerberos, listDigestUsers, type LoginModule } from "../../zookeeper/security/jaas";
 import { splitPrincipal } from "../../zookeeper/security/keytab";
+import type { Ensemble, EnsemblePair } from "../../zookeeper/server/ensemble";
+import { getForwardingDestination } from "../../zookeeper/server/forwarding-pairs";
 
 interface SecurityComparison extends EnsemblePair {
   /** The observed facts of the source. */

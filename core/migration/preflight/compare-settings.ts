@@ -8,22 +8,24 @@ import {
   pinCloseSessionTxn,
   pinDefaultTlsProtocol,
 } from "../../zookeeper/config/releases";
-import type { EnsembleSettings, SettingKind, Settings } from "../../zookeeper/config/settings";
+import { isSameValue } from "../../zookeeper/config/setting-values";
 import {
-  selectInheritedSettings,
-  isJvmFlag,
-  isInherited,
-  isAuthProviderKey,
   classifySetting,
   CLIENT_LIMITS,
+  isAuthProviderKey,
+  isInherited,
+  isJvmFlag,
   isPathOrPortSetting,
   isSecretKey,
   MAX_HEAP,
+  parseWhitelist,
+  selectInheritedSettings,
   TICK_SETTINGS,
   WHITELIST_KEY,
-  parseWhitelist,
+  type EnsembleSettings,
+  type SettingKind,
+  type Settings,
 } from "../../zookeeper/config/settings";
-import { isSameValue } from "../../zookeeper/config/setting-values";
 
 export interface SettingsComparison {
   /** Missing settings that would lock clients out, weaken access control or risk an outage, and that `notInherited` does not list. */

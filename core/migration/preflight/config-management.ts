@@ -3,7 +3,7 @@
  * addresses back into a consumer's file, and try to start the old servers.
  */
 import { ifReachable } from "../../engine/errors";
-import { tryObserve, getKnownValue, knownFact } from "../../engine/fact";
+import { getKnownValue, knownFact, tryObserve } from "../../engine/fact";
 import { defineScript, type ScriptOutput } from "../../host/script";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { MigrationFacts } from "./facts";

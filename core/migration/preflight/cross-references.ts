@@ -4,11 +4,11 @@
  */
 import type { Problem } from "../../engine/errors";
 import { getKnownValue } from "../../engine/fact";
-import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import type { Ensemble } from "../../zookeeper/server/ensemble";
-import { parseMembers } from "../../zookeeper/config/members";
 import { resolveNames } from "../../host/addresses";
+import { parseMembers } from "../../zookeeper/config/members";
 import { getConfigEntries, type EnsembleFacts, type ServerFacts } from "../../zookeeper/observation/observe";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 
 /** Reports each `server.N` line that names a server of `other`. Names are resolved on the host that has the line. */
 export async function findCrossReferences(

@@ -1,19 +1,19 @@
 /** Reads from the journal which data an ensemble must have, for `checkDataIntact` and for a rollback by `tree`. */
 import type { Loss } from "../../engine/consent";
 import { defineProblem, type Problem } from "../../engine/errors";
-import { advise, OR, setting, type Advice } from "../../engine/remedy";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
+import { advise, OR, setting, type Advice } from "../../engine/remedy";
 import type { Route } from "../../engine/route";
 import { areWritesMissing, describeMissingWrites } from "../../zookeeper/observation/data-intact";
 import type { DataBaseline } from "../../zookeeper/server/lineage";
 import { stageOlderData } from "../../zookeeper/steps/older-data/steps";
 import { seed } from "../../zookeeper/steps/seed/seed";
 import { tail } from "../../zookeeper/steps/tail/tail";
-import { dataGuard, findFenceZxid } from "../../zookeeper/steps/undo/data-guard";
 import { createDigestCredentialsReader } from "../../zookeeper/steps/tree/tree-args";
 import { verifyCopy } from "../../zookeeper/steps/tree/verify-copy";
+import { dataGuard, findFenceZxid } from "../../zookeeper/steps/undo/data-guard";
 import { createNamespace } from "../../zookeeper/tree/namespace";
 import { listReplacedRoots, readRootStamps } from "../../zookeeper/tree/root-stamps";
 import type { MigrationContext } from "../state/context";

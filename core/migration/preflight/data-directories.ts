@@ -8,11 +8,11 @@ import { getKnownValue } from "../../engine/fact";
 import type { Host } from "../../host/contract";
 import { checkForUnsafeSymlinks } from "../../host/safe-paths";
 import { defineScript } from "../../host/script";
-import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { containsPath } from "../../zookeeper/config/own-directories";
-import type { EnsembleFacts, ObservedServer } from "../../zookeeper/observation/observe";
 import { resolveProcessPath } from "../../zookeeper/discovery/running-config";
+import type { EnsembleFacts, ObservedServer } from "../../zookeeper/observation/observe";
 import { getVersionDir } from "../../zookeeper/server/data/data-directory";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
 
 const UNIT_HOOKS = ["ExecStartPre", "ExecStop", "ExecStopPost"];
 

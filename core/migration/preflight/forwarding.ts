@@ -1,30 +1,30 @@
 /** The checks of `forwardClientPort`. */
-import { defineProblem, ifObservable, ifReachable, Refusal, type Problem } from "../../engine/errors";
-import { advise, SAME_COMMAND } from "../../engine/remedy";
+import { getConsumerDriver } from "../../consumers/drivers";
 import { isSecure } from "../../consumers/secure";
+import { getOppositeSide } from "../../engine/advice";
+import { defineProblem, ifObservable, ifReachable, Refusal, type Problem } from "../../engine/errors";
 import { isPastPointOfNoReturn } from "../../engine/execute";
+import { advise, SAME_COMMAND } from "../../engine/remedy";
 import type { Route } from "../../engine/route";
 import { isLoopback, readOwnAddresses } from "../../host/addresses";
+import { isPortFiltered } from "../../host/firewall/port-filter";
+import { findReachable } from "../../host/reachable";
 import {
   formatForwardedClient,
   observeForwardedClients,
   type ForwardedClient,
 } from "../../zookeeper/observation/forwarded-clients";
-import { getOppositeSide } from "../../engine/advice";
-import { probePort } from "../../zookeeper/protocol/try-port";
-import { findReachable } from "../../host/reachable";
-import { isPortFiltered } from "../../host/firewall/port-filter";
 import { hasLeader } from "../../zookeeper/protocol/srvr";
+import { probePort } from "../../zookeeper/protocol/try-port";
 import { readAclSchemes } from "../../zookeeper/server/acl-schemes";
 import { formatServers, listServerNames, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
 import { getForwardingDestination } from "../../zookeeper/server/forwarding-pairs";
 import { forwardsElsewhere, readForwardingState } from "../../zookeeper/server/forwarding-rules";
 import { formatSessionLossWarnings } from "../../zookeeper/steps/cutover/keep-sessions";
 import { type MigrationArgs } from "../state/args";
+import { buildConsumerMove, isForwardedDuringMove, listClientHosts } from "../state/consumers";
 import type { MigrationContext } from "../state/context";
 import type { History } from "../state/history";
-import { getConsumerDriver } from "../../consumers/drivers";
-import { buildConsumerMove, isForwardedDuringMove, listClientHosts } from "../state/consumers";
 import { findMigrationRoute } from "../state/route";
 import type { ObservedMigration, ObservedTarget } from "./facts";
 import { checkUnitsDoNotFilter } from "./unit-address-filter";

@@ -5,8 +5,8 @@
 import { gatherOrRefuse, ifReachable } from "../../engine/errors";
 import { reconstructRuns } from "../../engine/journal";
 import { defineScript } from "../../host/script";
-import { STATE_DIRECTORY } from "../../journal/state-directory";
 import { parseJournals } from "../../journal/remote-journal";
+import { STATE_DIRECTORY } from "../../journal/state-directory";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { readHistory, type History } from "../state/history";
 

@@ -9,6 +9,7 @@ import type { Run } from "../../engine/journal";
 import { advise, OR, repair, SAME_COMMAND, type Advice } from "../../engine/remedy";
 import type { Step } from "../../engine/step";
 import { observeServer } from "../../zookeeper/observation/client-access";
+import { checkDataIntact } from "../../zookeeper/observation/data-intact";
 import { parseFileZxid } from "../../zookeeper/protocol/files/file-name";
 import { hasLeader, isProcessUp } from "../../zookeeper/protocol/srvr";
 import { isRecordedAsClosed } from "../../zookeeper/server/closed";
@@ -38,7 +39,6 @@ import type { MigrationContext } from "../state/context";
 import { getRecordedEnsemble } from "../state/sides";
 import { checkAbandonedSide, checkUnconfirmedPinAccepted } from "./abandoned-side";
 import { formatStrayWrites, readWritesSincePinned } from "./abandoned-writes";
-import { checkDataIntact } from "../../zookeeper/observation/data-intact";
 import { readCopiedBaseline } from "./data-baseline";
 
 /**

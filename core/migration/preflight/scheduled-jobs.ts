@@ -3,10 +3,10 @@
  * still has to read, the files that keep a stopped server disabled, and the data that an undo would restart it on.
  */
 import { ifReachable } from "../../engine/errors";
-import { tryObserve, getKnownValue, knownFact } from "../../engine/fact";
+import { getKnownValue, knownFact, tryObserve } from "../../engine/fact";
 import { defineScript } from "../../host/script";
-import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
 import { getVersionDir } from "../../zookeeper/server/data/data-directory";
+import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
 
 /** A line of a crontab, unit, script or tmpfiles.d file, and the file that schedules it. */
 interface JobLine {

@@ -1,5 +1,6 @@
 /** Warns of znodes whose data contains an old server's address, which no repointing changes. */
 import { isLoopback, resolveNames } from "../../host/addresses";
+import type { Host } from "../../host/contract";
 import { parseMembers } from "../../zookeeper/config/members";
 import { getConfigEntries } from "../../zookeeper/observation/observe";
 import { AddressSearch } from "../../zookeeper/protocol/files/address-search";
@@ -11,7 +12,6 @@ import {
   listServerFiles,
   selectLogsToReplay,
 } from "../../zookeeper/server/data/data-directory";
-import type { Host } from "../../host/contract";
 import type { MigrationFacts } from "./facts";
 
 const MAX_LISTED_PATHS = 20;

@@ -5,8 +5,8 @@
  * election (`FastLeaderElection`), and the other members would drop every later write to match it.
  */
 import { defineProblem, type Problem } from "../../engine/errors";
-import { mayHostBeUp } from "../../zookeeper/server/stopped";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
+import { mayHostBeUp } from "../../zookeeper/server/stopped";
 import { start } from "../../zookeeper/steps/service/start";
 import type { History } from "../state/history";
 import { toCurrentHosts } from "../state/recorded-members";

@@ -9,22 +9,22 @@ import type { Run } from "../../engine/journal";
 import { movesWholeEnsemble } from "../../engine/route";
 import { listSteps } from "../../engine/step";
 import { getMigrationDirectory } from "../../journal/state-directory";
-import { toCurrentHosts } from "../state/recorded-members";
-import { listServerNames } from "../../zookeeper/server/ensemble";
-import { parseFileZxid } from "../../zookeeper/protocol/files/file-name";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
+import { parseFileZxid } from "../../zookeeper/protocol/files/file-name";
+import { listServerNames } from "../../zookeeper/server/ensemble";
+import { seed } from "../../zookeeper/steps/seed/seed";
 import { awaitQuorum } from "../../zookeeper/steps/service/await-quorum";
 import { start } from "../../zookeeper/steps/service/start";
-import { checkNoClients, checkNoZnodes, type CopiedTree } from "./check-unused";
-import { seed } from "../../zookeeper/steps/seed/seed";
 import { copyBulk } from "../../zookeeper/steps/tree/copy-bulk";
 import { retireData, type StoppedTarget } from "../../zookeeper/steps/tree/start-target";
 import { verifyCopy } from "../../zookeeper/steps/tree/verify-copy";
 import type { MigrationContext } from "../state/context";
 import type { History } from "../state/history";
+import { toCurrentHosts } from "../state/recorded-members";
+import { checkOverwrittenWrites } from "./abandoned-writes";
+import { checkNoClients, checkNoZnodes, type CopiedTree } from "./check-unused";
 import { classifyClients } from "./clients";
 import { findMigrationsOnHosts } from "./found-migrations";
-import { checkOverwrittenWrites } from "./abandoned-writes";
 
 /** Returns the problems that forbid replacing all the target's data. */
 export async function checkTargetReplaceable(

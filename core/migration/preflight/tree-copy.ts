@@ -4,6 +4,7 @@ import type { Route } from "../../engine/route";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import { getConfiguredSettings } from "../../zookeeper/config/config-files";
 import { isEnabled } from "../../zookeeper/config/setting-values";
+import { listServerNames } from "../../zookeeper/server/ensemble";
 import { copyBulk } from "../../zookeeper/steps/tree/copy-bulk";
 import { checkNoExpiringZnodes } from "../../zookeeper/steps/tree/expiring-znodes";
 import { buildTreeCopySpec } from "../../zookeeper/steps/tree/tree-args";
@@ -14,7 +15,6 @@ import {
   type AclSubject,
   type Namespace,
 } from "../../zookeeper/tree";
-import { listServerNames } from "../../zookeeper/server/ensemble";
 import type { MigrationContext } from "../state/context";
 import { hasAuthProvider } from "./check-live";
 import type { ObservedMigration } from "./facts";

@@ -2,11 +2,11 @@
  * Rehearses on every host, with temporary files, the operations that a move runs right after the fence. The preview can
  * then report a login without root privileges, or outdated tools.
  */
-import { defineProblem, CommandFailed, HostUnreachable, Refusal, type Problem } from "../../engine/errors";
+import { CommandFailed, defineProblem, HostUnreachable, Refusal, type Problem } from "../../engine/errors";
 import { advise, repair } from "../../engine/remedy";
 import type { Host } from "../../host/contract";
-import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { defineScript } from "../../host/script";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 
 export const beginTrialScript = defineScript(__dirname, "scripts/begin-trial.sh").returning(({ stdout }) => {
   const [uid, user, folder = ""] = stdout.split("\n");

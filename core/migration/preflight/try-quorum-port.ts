@@ -3,10 +3,10 @@
  * forwarding only to some ports.
  */
 import { HostUnreachable, Refusal, type Problem } from "../../engine/errors";
-import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { parseMembers } from "../../zookeeper/config/members";
 import { getConfigEntries, type EnsembleFacts } from "../../zookeeper/observation/observe";
 import { findQuorumAddress } from "../../zookeeper/relay/served-tree";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
 
 /** Connects to the leader's quorum port, logs in and disconnects. The leader logs this as a follower that has left. */
 export async function tryQuorumPort(

@@ -3,18 +3,18 @@
  * it. Maintenance runs are never resumed: what is due is derived from the hosts each time.
  */
 import { BEST_EFFORT, buildStages, tolerateBrokenMinority, type Plan, type Step } from "../../engine/step";
+import { findReachable } from "../../host/reachable";
 import { hasContainerSupport, listServerNames } from "../../zookeeper/server/ensemble";
+import { listServersWithExpiryMode } from "../../zookeeper/server/expiry";
 import {
   forwardStep,
   keepForwardingStep,
   removeForwardingStep,
 } from "../../zookeeper/steps/forwarding/steps";
-import { listServersWithExpiryMode } from "../../zookeeper/server/expiry";
-import { findReachable } from "../../host/reachable";
-import type { MigrationContext } from "../state/context";
-import { findForwardingDrift, isForwarding } from "../preflight/forwarding";
-import { planConsumerRebuilds } from "./older-data";
 import { resumeExpiry, resumeExpiryStep } from "../../zookeeper/steps/service/resume-expiry";
+import { findForwardingDrift, isForwarding } from "../preflight/forwarding";
+import type { MigrationContext } from "../state/context";
+import { planConsumerRebuilds } from "./older-data";
 
 /** @returns undefined if there is nothing to do, or not yet */
 export async function planMaintenance(context: MigrationContext): Promise<Plan | undefined> {

@@ -1,19 +1,18 @@
 /** Plans the work of a consumer's resource: repointing the consumer and resuming its writers. */
 import type { ConsumerState } from "../../consumers/driver";
+import type { Consumer } from "../../consumers/drivers";
 import { Refusal } from "../../engine/errors";
-import type { ActiveSide, Repointing } from "../../engine/operation";
-import { formatOperation } from "../../engine/operation";
+import { formatOperation, type ActiveSide, type Repointing } from "../../engine/operation";
 import type { Plan } from "../../engine/step";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { checkFenced } from "../../zookeeper/steps/fence/check-fenced";
 import { attachArgumentFingerprint } from "../plan/choices";
-import type { MigrationArgs } from "../state/args";
-import type { History } from "../state/history";
 import { planRepointStages } from "../plan/consumer-stages";
-import { type ReviewedChoices, checkRouteAfterMove, chooseRepointRoute } from "../state/route";
 import { insertVerifyStages } from "../plan/verify";
-import type { Consumer } from "../../consumers/drivers";
-import { checkConsumer, buildConsumerMove, observeConsumer } from "../state/consumers";
+import type { MigrationArgs } from "../state/args";
+import { buildConsumerMove, checkConsumer, observeConsumer } from "../state/consumers";
+import type { History } from "../state/history";
+import { checkRouteAfterMove, chooseRepointRoute, type ReviewedChoices } from "../state/route";
 
 export interface RepointRequest {
   readonly consumer: Consumer;

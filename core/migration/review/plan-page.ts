@@ -5,32 +5,30 @@
 import { diffConfigFiles } from "../../consumers/config-files";
 import type { ConsumerMove, ConsumerState } from "../../consumers/driver";
 import type { Problem } from "../../engine/errors";
-import type { Progress } from "../../engine/progress";
 import { toPlanRows } from "../../engine/plan-text";
+import type { Progress } from "../../engine/progress";
+import type { Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
+import { isConsumerForwarded } from "../../engine/timeline";
 import { concealSecrets } from "../../report/conceal";
 import type { Diff, Row } from "../../report/model";
-import type { PlanReview } from "../../report/page/plan-page";
-import { renderPlanPage } from "../../report/page/plan-page";
-import {
-  predictStateAfterMove,
-  describeConsumer,
-  buildConsumerMove,
-  listOfflineConsumers,
-} from "../state/consumers";
-import { isConsumerForwarded } from "../../engine/timeline";
+import { renderPlanPage, type PlanReview } from "../../report/page/plan-page";
 import { planRepointStages } from "../plan/consumer-stages";
-import type { MigrationArgs } from "../state/args";
-import { getMigrationId } from "../state/args";
-import type { ReviewBrief, Review } from "./review";
-import { listAcceptedRisks, formatMigrationFacts, formatOnCallRows, describeRollback } from "./report-facts";
-import { writePage } from "./report-files";
-import { findPauseStepRange, buildSummary } from "./summary";
-import type { EnsembleReview } from "./ensemble-review";
-import type { Route } from "../../engine/route";
-import { collectMigrationSecrets } from "../session/secrets";
 import { collectEnsembleWarnings } from "../preflight/ensemble-warnings";
+import { collectMigrationSecrets } from "../session/secrets";
+import { getMigrationId, type MigrationArgs } from "../state/args";
+import {
+  buildConsumerMove,
+  describeConsumer,
+  listOfflineConsumers,
+  predictStateAfterMove,
+} from "../state/consumers";
 import type { ReviewedChoices } from "../state/route";
+import type { EnsembleReview } from "./ensemble-review";
+import { describeRollback, formatMigrationFacts, formatOnCallRows, listAcceptedRisks } from "./report-facts";
+import { writePage } from "./report-files";
+import type { Review, ReviewBrief } from "./review";
+import { buildSummary, findPauseStepRange } from "./summary";
 
 export interface PlanToShow {
   readonly args: MigrationArgs;

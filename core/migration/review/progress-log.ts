@@ -4,8 +4,7 @@
  */
 import { appendFileSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
-import type { Caller } from "../session/progress";
-import { beginsPause, formatPhase, formatTimeOfDay, markPause } from "../session/progress";
+import { beginsPause, formatPhase, formatTimeOfDay, markPause, type Caller } from "../session/progress";
 import { resolveReportsDirectory } from "./report-files";
 
 /**

@@ -5,25 +5,23 @@
  * same journal.
  */
 import { MigrationError } from "../../engine/errors";
-import type { Progress } from "../../engine/progress";
 import type { Run } from "../../engine/journal";
+import type { Progress } from "../../engine/progress";
 import { concealSecrets } from "../../report/conceal";
-import { groupRunsByReport, findMoveRun } from "../../report/run-groups";
-import type { Report } from "../../report/model";
-import { buildReport } from "../../report/model";
+import { buildReport, type Report } from "../../report/model";
 import { readPackageVersion } from "../../report/package-version";
 import { renderReportPage } from "../../report/page/report-page";
-import { listOfflineConsumers } from "../state/consumers";
-import { getRequestedRoute, findMigrationRoute } from "../state/route";
-import type { MigrationArgs } from "../state/args";
-import { getMigrationId } from "../state/args";
-import { readHistory } from "../state/history";
+import { formatFacts } from "../../report/plan-text";
+import { findMoveRun, groupRunsByReport } from "../../report/run-groups";
 import { readMigrationHistory, withMigrationRuntime } from "../session/open";
-import { listAcceptedRisks, formatMigrationFacts, formatOnCallRows, describeRollback } from "./report-facts";
+import { collectMigrationSecrets } from "../session/secrets";
+import { getMigrationId, type MigrationArgs } from "../state/args";
+import { listOfflineConsumers } from "../state/consumers";
+import { readHistory } from "../state/history";
+import { findMigrationRoute, getRequestedRoute } from "../state/route";
+import { describeRollback, formatMigrationFacts, formatOnCallRows, listAcceptedRisks } from "./report-facts";
 import { writePage } from "./report-files";
 import { formatOutcomeRows, formatOutlookRows } from "./summary";
-import { formatFacts } from "../../report/plan-text";
-import { collectMigrationSecrets } from "../session/secrets";
 
 export interface ReportOptions {
   readonly args: MigrationArgs;

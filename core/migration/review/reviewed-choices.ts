@@ -8,8 +8,8 @@ import { join } from "node:path";
 import { z } from "zod";
 import { MigrationError } from "../../engine/errors";
 import { getMigrationId, type MigrationArgs } from "../state/args";
-import { resolveReportsDirectory } from "./report-files";
 import type { ReviewedChoices } from "../state/route";
+import { resolveReportsDirectory } from "./report-files";
 
 const fileSchema = z.strictObject({
   active: z.string(),

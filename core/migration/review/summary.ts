@@ -2,29 +2,27 @@
  * What a reviewer reads first, in the terminal and on the plan's page, in the order in which a reviewer asks: what
  * moves, how long writes pause, who is affected, what is changed, and how to roll back. Pure.
  */
-import { formatActivateCommand, getOppositeSide } from "../../engine/advice";
-import { applySetting } from "../../engine/remedy";
-import { userCommand } from "../../consumers/steps/command";
 import { findLastEdits, type ConsumerState } from "../../consumers/driver";
+import { userCommand } from "../../consumers/steps/command";
+import { formatActivateCommand, getOppositeSide } from "../../engine/advice";
 import type { Run } from "../../engine/journal";
-import type { PlanRow } from "../../engine/plan-text";
-import { numberRows, toPlanRows } from "../../engine/plan-text";
 import type { ActiveSide } from "../../engine/operation";
-import type { Plan, Stage, Step } from "../../engine/step";
-import { listSteps } from "../../engine/step";
-import type { Row, Report } from "../../report/model";
-import type { PlanReview } from "../../report/page/plan-page";
-import { describeConsumer, buildConsumerMove } from "../state/consumers";
-import { describePauseLimit } from "../plan/pause-limit";
-import { planRepointStages } from "../plan/consumer-stages";
-import type { MigrationArgs } from "../state/args";
-import type { ReviewBrief, Review } from "./review";
+import { numberRows, toPlanRows, type PlanRow } from "../../engine/plan-text";
+import { applySetting } from "../../engine/remedy";
 import type { Route } from "../../engine/route";
-import { formatSkippedChecks, SKIPPED_CHECKS_LABEL } from "../session/preview-checks";
+import { listSteps, type Plan, type Stage, type Step } from "../../engine/step";
+import type { Report, Row } from "../../report/model";
+import type { PlanReview } from "../../report/page/plan-page";
+import { planRepointStages } from "../plan/consumer-stages";
+import { describePauseLimit } from "../plan/pause-limit";
+import { isForwarding } from "../preflight/forwarding";
 import { collectPlanNotes, collectPlanWarnings } from "../preflight/warnings";
+import { formatSkippedChecks, SKIPPED_CHECKS_LABEL } from "../session/preview-checks";
+import type { MigrationArgs } from "../state/args";
+import { buildConsumerMove, describeConsumer } from "../state/consumers";
 import type { History } from "../state/history";
 import type { ReviewedChoices } from "../state/route";
-import { isForwarding } from "../preflight/forwarding";
+import type { Review, ReviewBrief } from "./review";
 
 export interface SummaryInput {
   readonly args: MigrationArgs;

@@ -9,8 +9,8 @@ import { z } from "zod";
 import { listHostNames } from "../../arguments/hosts";
 import { gatherOrRefuse, ifReachable, ifWorking, MigrationError, Refusal } from "../../engine/errors";
 import { reconstructRuns } from "../../engine/journal";
-import { readDiscovered, removeDiscovered, writeDiscovered } from "../../journal/discovered";
 import type { Connections, Host, Hosts } from "../../host/contract";
+import { readDiscovered, removeDiscovered, writeDiscovered } from "../../journal/discovered";
 import {
   formatEnsembleConnectString,
   getEnsembleId,
@@ -18,27 +18,34 @@ import {
   type EnsembleArgs,
   type WrittenEnsemble,
 } from "../../zookeeper/config/args";
-import type { DiscoveredEnsemble } from "../../zookeeper/discovery/complete";
+import { selectInheritedSettings } from "../../zookeeper/config/settings";
 import {
   completeEnsembleArgs,
   discoveredEnsembleSchema,
   discoveredExistingSchema,
+  type DiscoveredEnsemble,
 } from "../../zookeeper/discovery/complete";
-import { findServerId, inspectInstallation } from "../../zookeeper/steps/install/installation";
 import {
+  buildReadOnlyEnsemble,
   discoverExistingEnsemble,
   discoverMissingSupervisors,
-  buildReadOnlyEnsemble,
 } from "../../zookeeper/observation/discover";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { observeSettings } from "../../zookeeper/observation/observe-settings";
-import { selectInheritedSettings } from "../../zookeeper/config/settings";
-import type { EitherEnsemble, MigrationArgs, WrittenMigration } from "../state/args";
-import { completeMigration, getLostMembers, isManaged, getMigrationId } from "../state/args";
+import { findServerId, inspectInstallation } from "../../zookeeper/steps/install/installation";
+import { tryHostPrerequisites } from "../preflight/try-hosts";
+import {
+  completeMigration,
+  getLostMembers,
+  getMigrationId,
+  isManaged,
+  type EitherEnsemble,
+  type MigrationArgs,
+  type WrittenMigration,
+} from "../state/args";
 import { readHistory } from "../state/history";
 import { readMigrationEntries } from "./open";
 import { shortenConnectTimeouts, withRuntime } from "./runtime";
-import { tryHostPrerequisites } from "../preflight/try-hosts";
 
 const foundSchema = z.object({
   source: discoveredExistingSchema.extend(discoveredEnsembleSchema.shape),

@@ -13,16 +13,15 @@ import {
   type Problem,
 } from "../../engine/errors";
 import { advise, restore, UP } from "../../engine/remedy";
-import { FINALIZED_MARKER_FILE } from "../../journal/state-directory";
 import type { Host } from "../../host/contract";
-import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { checkOperation, FINALIZED } from "../state/allowed-operations";
-import type { MigrationArgs, WrittenMigration } from "../state/args";
-import { hasSource, getMigrationId } from "../state/args";
+import { FINALIZED_MARKER_FILE } from "../../journal/state-directory";
 import { DEFAULT_CLIENT_PORT } from "../../zookeeper/config/args";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { writeFinalizedMark } from "../../zookeeper/steps/finalize/mark-finalized";
-import { discoverEnsemble } from "./discover";
 import { findMigrationsOnHosts } from "../preflight/found-migrations";
+import { checkOperation, FINALIZED } from "../state/allowed-operations";
+import { getMigrationId, hasSource, type MigrationArgs, type WrittenMigration } from "../state/args";
+import { discoverEnsemble } from "./discover";
 import { withRuntime } from "./runtime";
 
 /**

@@ -1,29 +1,28 @@
 /** The registry of step handlers, and the step kinds that each operation may contain. */
-import type { Operation } from "../../engine/operation";
-import type { DefinedHandler } from "../../zookeeper/steps/definition/define-step";
-import { indexHandlersByKind } from "../../zookeeper/steps/definition/define-step";
-import { ensembleHandlers } from "../../zookeeper/steps/install/kinds";
-import { awaitQuorum } from "../../zookeeper/steps/service/await-quorum";
-import { serviceHandlers } from "../../zookeeper/steps/service/kinds";
-import { snapshotHandlers } from "../../zookeeper/steps/kinds";
-import { checkFenced } from "../../zookeeper/steps/fence/check-fenced";
-import { treeHandlers } from "../../zookeeper/steps/tree/kinds";
 import { consumerHandlers } from "../../consumers/drivers";
+import type { Operation } from "../../engine/operation";
+import { checkReconnected } from "../../zookeeper/steps/cutover/check-reconnected";
+import { openPort } from "../../zookeeper/steps/cutover/open-port";
+import { indexHandlersByKind, type DefinedHandler } from "../../zookeeper/steps/definition/define-step";
+import { checkFenced } from "../../zookeeper/steps/fence/check-fenced";
 import { cleanSource } from "../../zookeeper/steps/finalize/clean-source";
 import { disableSource } from "../../zookeeper/steps/finalize/disable-source";
 import { markFinalized } from "../../zookeeper/steps/finalize/mark-finalized";
 import { forwardingHandlers } from "../../zookeeper/steps/forwarding/steps";
-import { openPort } from "../../zookeeper/steps/cutover/open-port";
-import { start } from "../../zookeeper/steps/service/start";
-import { stop } from "../../zookeeper/steps/service/stop";
-import { cleanStaging } from "../../zookeeper/steps/seed/clean-staging";
-import { checkReconnected } from "../../zookeeper/steps/cutover/check-reconnected";
-import { rejoin } from "../../zookeeper/steps/undo/rejoin";
+import { ensembleHandlers } from "../../zookeeper/steps/install/kinds";
 import { tryLogin } from "../../zookeeper/steps/install/try-login";
+import { snapshotHandlers } from "../../zookeeper/steps/kinds";
 import { activateOlderData, stageOlderData } from "../../zookeeper/steps/older-data/steps";
-import { resumeExpiry } from "../../zookeeper/steps/service/resume-expiry";
 import { checkFileAccess } from "../../zookeeper/steps/rehearsal/check-file-access";
 import { restartFollower, selectFollower } from "../../zookeeper/steps/rehearsal/restart-follower";
+import { cleanStaging } from "../../zookeeper/steps/seed/clean-staging";
+import { awaitQuorum } from "../../zookeeper/steps/service/await-quorum";
+import { serviceHandlers } from "../../zookeeper/steps/service/kinds";
+import { resumeExpiry } from "../../zookeeper/steps/service/resume-expiry";
+import { start } from "../../zookeeper/steps/service/start";
+import { stop } from "../../zookeeper/steps/service/stop";
+import { treeHandlers } from "../../zookeeper/steps/tree/kinds";
+import { rejoin } from "../../zookeeper/steps/undo/rejoin";
 
 type Handlers = Readonly<Record<string, DefinedHandler>>;
 

@@ -1,29 +1,27 @@
 /** Opens what an operation on a migration needs: its hosts, its lock and its journal. */
 import { listHostNames } from "../../arguments/hosts";
-import type { Entry, JournalStore } from "../../engine/journal";
-import { reconstructRuns } from "../../engine/journal";
+import { reconstructRuns, type Entry, type JournalStore } from "../../engine/journal";
 import { listMissingFromQuorum } from "../../journal/quorum";
 import { RemoteJournal } from "../../journal/remote-journal";
 import { getHostAddress, listMemberNames } from "../../zookeeper/config/args";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import type { MigrationArgs, WrittenMigration } from "../state/args";
+import { DIGESTS_SECRET } from "../../zookeeper/steps/tree/tree-args";
 import {
-  toStepArguments,
   formatDigestLogins,
   getLostMembers,
-  listHostMaps,
   getMigrationId,
+  listHostMaps,
+  toStepArguments,
+  type MigrationArgs,
+  type WrittenMigration,
 } from "../state/args";
-import type { History } from "../state/history";
-import { readHistory } from "../state/history";
+import { readHistory, type History } from "../state/history";
 import { checkResume, checkUndo, createStepDescriber, isTrustedEntry } from "./check-run";
 import type { Caller } from "./progress";
-import type { Session, RunValidator } from "./session";
-import { readJournal, withSession } from "./session";
-import { trackJournal } from "./status";
 import { withRuntime } from "./runtime";
 import { collectMigrationSecrets } from "./secrets";
-import { DIGESTS_SECRET } from "../../zookeeper/steps/tree/tree-args";
+import { readJournal, withSession, type RunValidator, type Session } from "./session";
+import { trackJournal } from "./status";
 
 export function withMigrationRuntime<T>(
   args: MigrationArgs,

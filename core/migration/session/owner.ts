@@ -5,8 +5,7 @@
  * the migration. Every create or update therefore records its resource as the owner in the journal, and deleting a previous
  * owner changes nothing on the hosts. A replacement has the same URN, so each create also draws a random instance token.
  */
-import type { Entry } from "../../engine/journal";
-import { findOwningResource } from "../../engine/journal";
+import { findOwningResource, type Entry } from "../../engine/journal";
 import type { Caller } from "./progress";
 
 /** Names the owner, unless the caller is the owner. A journal without an owner belongs to the caller. */

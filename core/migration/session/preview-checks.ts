@@ -5,8 +5,8 @@
  * apart. Each kind of step declares whether it is safe to run: see {@link PreviewCheck}.
  */
 import { defineProblem, HostUnreachable, MigrationError, type Problem } from "../../engine/errors";
-import type { Advice } from "../../engine/remedy";
 import type { Run } from "../../engine/journal";
+import type { Advice } from "../../engine/remedy";
 import type { HandlerContext, Plan, Stage, Step } from "../../engine/step";
 import type { Row } from "../../report/model";
 import type { PreviewCheck } from "../../zookeeper/steps/definition/define-step";

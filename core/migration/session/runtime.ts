@@ -1,18 +1,18 @@
 /** Opens the hosts for an operation, and always closes them afterwards. */
-import { LOCAL_HOST } from "../../engine/step";
 import { hostname, userInfo } from "node:os";
+import { hostsSchema } from "../../arguments/hosts";
 import { CommandFailed, gatherOrRefuse, Refusal, UnknownHost } from "../../engine/errors";
-import type { Lock } from "../../journal/lock";
-import { collectSecrets } from "../../report/conceal";
+import { LOCAL_HOST } from "../../engine/step";
 import type { Hosts, RunResult, UserCommand } from "../../host/contract";
 import { runLocally } from "../../host/local";
 import { createLostHost } from "../../host/lost-host";
 import { openHost } from "../../host/ssh";
-import type { Arguments, RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import type { Lock } from "../../journal/lock";
+import { collectSecrets } from "../../report/conceal";
 import { bindArgumentsToHosts, NO_ARGUMENTS } from "../../zookeeper/steps/definition/arguments";
+import type { Arguments, RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { mergeHostMaps } from "../state/args";
 import { concealError } from "./conceal-secrets";
-import { hostsSchema } from "../../arguments/hosts";
 
 export { closeConnectionPool } from "../../host/ssh/connection-pool";
 

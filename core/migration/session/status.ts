@@ -4,15 +4,19 @@
  * journal.
  */
 import { formatActivateCommand, getOppositeSide } from "../../engine/advice";
-import type { Entry, JournalStore } from "../../engine/journal";
-import { reconstructRuns } from "../../engine/journal";
-import type { ActiveSide, Move } from "../../engine/operation";
-import { formatOperation } from "../../engine/operation";
+import { reconstructRuns, type Entry, type JournalStore } from "../../engine/journal";
+import { formatOperation, type ActiveSide, type Move } from "../../engine/operation";
 import { isConsumerForwarded } from "../../engine/timeline";
 import { commit } from "../../zookeeper/steps/cutover/commit";
 import { arm } from "../../zookeeper/steps/fence/arm";
-import type { History, OperationRun } from "../state/history";
-import { hasArmed, hasFenced, listFencedConsumers, readHistory } from "../state/history";
+import {
+  hasArmed,
+  hasFenced,
+  listFencedConsumers,
+  readHistory,
+  type History,
+  type OperationRun,
+} from "../state/history";
 
 /** The state that the current command requests. */
 interface RequestedState {

@@ -1,20 +1,18 @@
 /** Observes, checks and describes a migration's consumers through their drivers. */
 import { listHostNames } from "../../arguments/hosts";
 import { loadConfigFiles } from "../../consumers/config-files";
-import type { ConsumerContext, ConsumerMove, ConsumerState, ConsumerHistory } from "../../consumers/driver";
-import type { Problem } from "../../engine/errors";
-import { MigrationError } from "../../engine/errors";
+import type { ConsumerContext, ConsumerHistory, ConsumerMove, ConsumerState } from "../../consumers/driver";
+import { getConsumerDeclaration, getConsumerDriver, type Consumer } from "../../consumers/drivers";
+import { checkConsumerPortAvailable, selectPlainOrTlsEnsembles } from "../../consumers/secure";
+import { MigrationError, type Problem } from "../../engine/errors";
 import type { ActiveSide, Move, Repointing } from "../../engine/operation";
 import type { Route } from "../../engine/route";
-import { getHostAddress } from "../../zookeeper/config/args";
-import type { MigrationContext } from "./context";
-import type { MigrationArgs } from "./args";
-import { getMoveEnsembles } from "./sides";
-import type { History } from "./history";
-import type { Consumer } from "../../consumers/drivers";
-import { getConsumerDeclaration, getConsumerDriver } from "../../consumers/drivers";
 import type { Endpoint, Host } from "../../host/contract";
-import { checkConsumerPortAvailable, selectPlainOrTlsEnsembles } from "../../consumers/secure";
+import { getHostAddress } from "../../zookeeper/config/args";
+import type { MigrationArgs } from "./args";
+import type { MigrationContext } from "./context";
+import type { History } from "./history";
+import { getMoveEnsembles } from "./sides";
 
 /** Observes all consumers concurrently, before a move to the given side. */
 export function observeConsumers(context: MigrationContext, to: ActiveSide): Promise<ConsumerState[]> {

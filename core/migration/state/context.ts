@@ -1,7 +1,7 @@
 /** The inputs to every decision about a migration. */
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import type { History } from "./history";
 import type { MigrationArgs } from "./args";
+import type { History } from "./history";
 
 export interface MigrationContext {
   readonly runtime: RuntimeContext;

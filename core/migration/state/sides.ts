@@ -1,19 +1,18 @@
 /** Builds a migration's two ensembles for planning, from the arguments and from what their servers report. */
+import { getOppositeSide } from "../../engine/advice";
 import { getKnownValue } from "../../engine/fact";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { sourceTraitsSchema } from "../../engine/read-entry";
 import type { SourceTraits } from "../../engine/step";
-import { applySourceTraits } from "../../zookeeper/steps/definition/arguments";
-import type { Arguments } from "../../zookeeper/steps/definition/runtime";
-import type { Ensemble, EnsemblePair } from "../../zookeeper/server/ensemble";
-import { listObserverNames } from "../../zookeeper/server/ensemble";
-import { getOppositeSide } from "../../engine/advice";
-import type { EnsembleFacts } from "../../zookeeper/observation/observe";
 import { parseMembers } from "../../zookeeper/config/members";
 import { isEnabled, readInteger } from "../../zookeeper/config/setting-values";
-import { toStepArguments, type MigrationArgs } from "./args";
 import { mergeSettings } from "../../zookeeper/config/settings";
+import type { EnsembleFacts } from "../../zookeeper/observation/observe";
+import { listObserverNames, type Ensemble, type EnsemblePair } from "../../zookeeper/server/ensemble";
+import { applySourceTraits } from "../../zookeeper/steps/definition/arguments";
+import type { Arguments } from "../../zookeeper/steps/definition/runtime";
+import { toStepArguments, type MigrationArgs } from "./args";
 
 /** Returns the `from` and `to` ensembles of a move, for planning only: they are not connected to hosts. */
 export function getMoveEnsembles(args: MigrationArgs, to: ActiveSide): EnsemblePair {

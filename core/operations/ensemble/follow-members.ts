@@ -17,21 +17,26 @@ import { defineProblem, Refusal, type Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { Route } from "../../engine/route";
 import { listSteps, type Plan } from "../../engine/step";
-import { getEnsembleId } from "../../zookeeper/config/args";
-import { toEnsemble } from "../../zookeeper/server/build-ensemble";
-import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
 import { listHostFaults } from "../../migration/preflight/host-faults";
 import { checkConsumersReadyForOlderData } from "../../migration/preflight/older-data";
 import { planConsumerHolds, planConsumerRebuilds } from "../../migration/prepare/older-data";
-import { selectReachable } from "./members";
 import { withMigrationRuntime } from "../../migration/session/open";
 import type { Caller } from "../../migration/session/progress";
 import { collectMigrationSecrets } from "../../migration/session/secrets";
 import { withSession, type Session } from "../../migration/session/session";
 import { commonSchema, type MigrationArgs } from "../../migration/state/args";
-import { buildConsumerMove, checkConsumer, listConsumerEndpoints, observeConsumer } from "../../migration/state/consumers";
+import {
+  buildConsumerMove,
+  checkConsumer,
+  listConsumerEndpoints,
+  observeConsumer,
+} from "../../migration/state/consumers";
 import { readHistory } from "../../migration/state/history";
+import { getEnsembleId } from "../../zookeeper/config/args";
+import { toEnsemble } from "../../zookeeper/server/build-ensemble";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
+import { selectReachable } from "./members";
 
 export interface MemberChange {
   readonly roster: Roster;

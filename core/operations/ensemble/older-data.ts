@@ -8,6 +8,14 @@ import { defineProblem, ifReachable, Refusal, type Problem } from "../../engine/
 import { reconstructRuns, type Run } from "../../engine/journal";
 import { advise, OR, repair, restore, SAME_COMMAND, unset, UP, type Advice } from "../../engine/remedy";
 import { resolveLocalPath } from "../../host/local-path";
+import { findDataBaseline } from "../../migration/preflight/data-baseline";
+import type { FoundMigration } from "../../migration/preflight/found-migrations";
+import { readJournal } from "../../migration/session/session";
+import {
+  checkOperation,
+  restoreDuringMigration,
+  type Situation,
+} from "../../migration/state/allowed-operations";
 import { inspectBackup } from "../../zookeeper/backup/backup-file";
 import { formatTxnPoint } from "../../zookeeper/backup/unbroken-logs";
 import {
@@ -39,10 +47,6 @@ import {
 } from "../../zookeeper/steps/older-data/steps";
 import { reviewSurvivors, type ReviewedOlderData } from "../../zookeeper/steps/older-data/survivors";
 import { checkTreeLoadable, getServerLimits } from "../../zookeeper/steps/seed/server-limits";
-import { findDataBaseline } from "../../migration/preflight/data-baseline";
-import type { FoundMigration } from "../../migration/preflight/found-migrations";
-import { readJournal } from "../../migration/session/session";
-import { checkOperation, restoreDuringMigration, type Situation } from "../../migration/state/allowed-operations";
 import { hasMovedDataTo, type KnownInstallation } from "./lost-data";
 
 export interface EnsembleObservation {

@@ -6,21 +6,21 @@ import type { Loss } from "../../engine/consent";
 import { MigrationError } from "../../engine/errors";
 import { advise, OR, UP } from "../../engine/remedy";
 import { getMigrationDirectory } from "../../journal/state-directory";
-import { createFinding, toFinding, type Finding } from "../../zookeeper/observation/verify-serving";
-import type { ServerStatus } from "../../zookeeper/server/ensemble";
-import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { isOpeningDeferred } from "../../migration/preflight/abandoned-side";
+import { findMigrationsOnHosts, type FoundMigration } from "../../migration/preflight/found-migrations";
+import { readFinalizedIds } from "../../migration/session/finalized";
+import { findWritePauseInJournal } from "../../migration/session/status";
+import { findServingSide } from "../../migration/state/history";
 import {
   areWritesMissing,
   checkDataIntact,
   describeMissingWrites,
 } from "../../zookeeper/observation/data-intact";
+import { createFinding, toFinding, type Finding } from "../../zookeeper/observation/verify-serving";
+import type { ServerStatus } from "../../zookeeper/server/ensemble";
 import { isCommitUnconfirmed } from "../../zookeeper/steps/cutover/commit";
-import { isOpeningDeferred } from "../../migration/preflight/abandoned-side";
-import { findMigrationsOnHosts, type FoundMigration } from "../../migration/preflight/found-migrations";
-import { readFinalizedIds } from "../../migration/session/finalized";
-import { findWritePauseInJournal } from "../../migration/session/status";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { findEnsembleBaseline, hasMovedDataTo } from "./lost-data";
-import { findServingSide } from "../../migration/state/history";
 
 interface RecordedMigrations {
   readonly findings: readonly Finding[];

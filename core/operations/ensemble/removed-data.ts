@@ -1,11 +1,11 @@
 /** Prevents `removeData` from deleting what clients wrote to an ensemble after a move abandoned it. */
 import type { Problem } from "../../engine/errors";
 import type { Plan } from "../../engine/step";
-import { type Ensemble, formatServers } from "../../zookeeper/server/ensemble";
-import { listRetiredHosts } from "../../zookeeper/steps/service/stop";
-import { formatStrayWrites, findLastCopiedZxid } from "../../migration/preflight/abandoned-writes";
+import { findLastCopiedZxid, formatStrayWrites } from "../../migration/preflight/abandoned-writes";
 import type { History } from "../../migration/state/history";
+import { formatServers, type Ensemble } from "../../zookeeper/server/ensemble";
 import { readWritesSince } from "../../zookeeper/server/writes-since";
+import { listRetiredHosts } from "../../zookeeper/steps/service/stop";
 
 /**
  * Only an abandoned ensemble is checked. For any other, deleting the data is the purpose of `removeData`.

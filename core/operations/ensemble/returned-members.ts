@@ -8,14 +8,14 @@
 import { listHostNames } from "../../arguments/hosts";
 import { ifObservable } from "../../engine/errors";
 import type { Hosts } from "../../host/contract";
+import { listServersThatReach } from "../../migration/preflight/former-members";
+import { shortenConnectTimeouts } from "../../migration/session/runtime";
 import { getEnsembleId, getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
 import { readIdRecords, type IdRecord } from "../../zookeeper/server/id-records";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { inspectInstallation } from "../../zookeeper/steps/install/installation";
 import { retireMember, type MemberContext } from "../../zookeeper/steps/install/member-steps";
-import { listServersThatReach } from "../../migration/preflight/former-members";
 import { withEnsembleRuntime } from "./members";
-import { shortenConnectTimeouts } from "../../migration/session/runtime";
 
 /** Selects the hosts that have left without being disabled, and drops their logins. They are named by their addresses. */
 export async function selectLostHosts(args: EnsembleArgs, ...former: readonly Hosts[]): Promise<Hosts> {

@@ -1,13 +1,13 @@
 /** `pulumi-zookeeper backup`: chooses the ensemble to read. Changes no host, and takes no lock. */
 import { ifObservable, MigrationError } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
-import type { EnsembleArgs } from "../../zookeeper/config/args";
-import type { Ensemble } from "../../zookeeper/server/ensemble";
-import { withEnsembleRuntime } from "../ensemble/members";
 import { readMigrationHistory, withMigrationRuntime } from "../../migration/session/open";
 import { shortenConnectTimeouts } from "../../migration/session/runtime";
 import type { MigrationArgs } from "../../migration/state/args";
 import { getRecordedEnsemble } from "../../migration/state/sides";
+import type { EnsembleArgs } from "../../zookeeper/config/args";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
+import { withEnsembleRuntime } from "../ensemble/members";
 import { withShortConnectTimeouts } from "./recover";
 
 /**

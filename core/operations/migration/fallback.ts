@@ -2,10 +2,10 @@
 import { RunFailedError } from "../../engine/advice";
 import { StepFailed } from "../../engine/execute";
 import { isDivergence } from "../../zookeeper/relay/diverged";
-import { closePort } from "../../zookeeper/steps/fence/close-port";
-import { replicate } from "../../zookeeper/steps/cutover/replicate";
 import { keepSessions } from "../../zookeeper/steps/cutover/keep-sessions";
+import { replicate } from "../../zookeeper/steps/cutover/replicate";
 import { restoreTimeouts } from "../../zookeeper/steps/cutover/timeout-steps";
+import { closePort } from "../../zookeeper/steps/fence/close-port";
 import { start } from "../../zookeeper/steps/service/start";
 import { isRefusal, RollbackRefused } from "./move-recovery";
 

@@ -4,6 +4,11 @@ import { defineProblem, HostUnreachable, ifObservable, Refusal, type Problem } f
 import { waitFor } from "../../engine/wait";
 import type { Host, Hosts } from "../../host/contract";
 import { pingScript } from "../../host/reachable";
+import { findMigrationsOnHosts, type FoundMigration } from "../../migration/preflight/found-migrations";
+import { tryHostPrerequisites } from "../../migration/preflight/try-hosts";
+import { discoverEnsemble } from "../../migration/session/discover";
+import type { Caller } from "../../migration/session/progress";
+import { shortenConnectTimeouts, withRuntime } from "../../migration/session/runtime";
 import type { WrittenEnsemble, WrittenExisting } from "../../zookeeper/config/args";
 import { completeExistingArgs } from "../../zookeeper/discovery/complete";
 import { buildReadOnlyEnsemble, discoverExistingEnsemble } from "../../zookeeper/observation/discover";
@@ -13,12 +18,7 @@ import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { checkPreflight } from "../../zookeeper/steps/install/check-preflight";
 import { checkLocalArchive, checkRelease } from "../../zookeeper/steps/install/check-release";
 import { inspectHosts } from "../../zookeeper/steps/install/preflight";
-import { findMigrationsOnHosts, type FoundMigration } from "../../migration/preflight/found-migrations";
-import { tryHostPrerequisites } from "../../migration/preflight/try-hosts";
-import { discoverEnsemble } from "../../migration/session/discover";
 import { withEnsembleRuntime } from "../ensemble/members";
-import type { Caller } from "../../migration/session/progress";
-import { shortenConnectTimeouts, withRuntime } from "../../migration/session/runtime";
 
 /** How long a machine may take from its creation until its sshd answers. */
 const BOOT_TIMEOUT_MS = 300_000;

@@ -10,26 +10,36 @@ import type { Move } from "../../engine/operation";
 import { advise, RECOVER, SAME_COMMAND, UP } from "../../engine/remedy";
 import { CannotUndo } from "../../engine/undo";
 import { LockHeld, LockLost, LockUnavailable } from "../../journal/lock";
-import { awaitConfirmedWrite } from "../../zookeeper/server/probe";
-import { arm } from "../../zookeeper/steps/fence/arm";
-import { closePinWindow } from "../../zookeeper/steps/fence/pin-window";
 import { requirePausedConsumersDeclared } from "../../migration/preflight/check-consumers";
 import { checkResume, requireHostNamesUnchanged } from "../../migration/session/check-run";
-import { readMigrationHistory, withMigrationRuntime, withMigrationSession } from "../../migration/session/open";
+import {
+  readMigrationHistory,
+  withMigrationRuntime,
+  withMigrationSession,
+} from "../../migration/session/open";
 import type { Caller } from "../../migration/session/progress";
 import { mayLeavePin, withRecoveryProcess } from "../../migration/session/recovery-process";
 import { shortenConnectTimeouts } from "../../migration/session/runtime";
 import type { Session } from "../../migration/session/session";
 import { findWritePauseInJournal } from "../../migration/session/status";
 import { omitLossTokens, type MigrationArgs, type WrittenMigration } from "../../migration/state/args";
-import { hasArmed, hasFenced, readHistory, type History, type OperationRun } from "../../migration/state/history";
+import {
+  hasArmed,
+  hasFenced,
+  readHistory,
+  type History,
+  type OperationRun,
+} from "../../migration/state/history";
+import { verifyMigration } from "../../migration/verification/verification";
+import { awaitConfirmedWrite } from "../../zookeeper/server/probe";
+import { arm } from "../../zookeeper/steps/fence/arm";
+import { closePinWindow } from "../../zookeeper/steps/fence/pin-window";
 import {
   buildRecoveryOptions,
   undoToleratingDestinationFailures,
   withdrawUnsafeCommit,
   withMoveRecovery,
 } from "./move-recovery";
-import { verifyMigration } from "../../migration/verification/verification";
 
 const CONFIRM_TIMEOUT_MS = 30_000;
 

@@ -1,17 +1,17 @@
 /** Observes a standby from outside its process, for `status` and the preview. Changes nothing, and takes no lock. */
 import { getOppositeSide } from "../../engine/advice";
 import { defineProblem, getErrorText, MigrationError } from "../../engine/errors";
-import { advise, DISCARD_STANDBY, OR, SAME_COMMAND, STANDBY } from "../../engine/remedy";
 import type { ActiveSide, Move } from "../../engine/operation";
+import { advise, DISCARD_STANDBY, OR, SAME_COMMAND, STANDBY } from "../../engine/remedy";
 import { hasYieldingOwner } from "../../journal/lock";
+import type { MigrationContext } from "../../migration/state/context";
+import type { OperationRun } from "../../migration/state/history";
 import type { Row } from "../../report/model";
 import { createFinding, type Finding } from "../../zookeeper/observation/verify-serving";
 import { isDivergence } from "../../zookeeper/relay/diverged";
 import { measureLag } from "../../zookeeper/relay/status";
 import { replicate } from "../../zookeeper/steps/cutover/replicate";
 import { seed } from "../../zookeeper/steps/seed/seed";
-import type { MigrationContext } from "../../migration/state/context";
-import type { OperationRun } from "../../migration/state/history";
 
 export interface StandbyStatus {
   /** The side that replicates. */

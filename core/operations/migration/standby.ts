@@ -9,13 +9,32 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { formatActivateCommand, getOppositeSide } from "../../engine/advice";
 import { defineProblem, HostUnreachable, MigrationError, Refusal } from "../../engine/errors";
-import { activate, advise, SAME_COMMAND, UP } from "../../engine/remedy";
 import type { ActiveSide, Move } from "../../engine/operation";
-import type { Progress } from "../../engine/progress";
-import { showProgress } from "../../engine/progress";
+import { showProgress, type Progress } from "../../engine/progress";
+import { activate, advise, SAME_COMMAND, UP } from "../../engine/remedy";
 import type { Plan } from "../../engine/step";
-import { isDivergence } from "../../zookeeper/relay/diverged";
 import { LockLost } from "../../journal/lock";
+import { attachArgumentFingerprint } from "../../migration/plan/choices";
+import { selectStandbyStages } from "../../migration/plan/standby";
+import { planDeferred } from "../../migration/prepare/deferred";
+import { prepareMigration } from "../../migration/prepare/migration";
+import { planRollback } from "../../migration/prepare/rollback";
+import { dropCachedDiscovery, saveMigrationDiscovery } from "../../migration/session/discover";
+import { toGoal } from "../../migration/session/goal";
+import {
+  readMigrationHistory,
+  withMigrationRuntime,
+  withMigrationSession,
+} from "../../migration/session/open";
+import type { Caller } from "../../migration/session/progress";
+import type { Session } from "../../migration/session/session";
+import { readSituation, requireAllowed } from "../../migration/state/allowed-operations";
+import { getMigrationId, type MigrationArgs } from "../../migration/state/args";
+import type { MigrationContext } from "../../migration/state/context";
+import { findStandbyRun, readHistory, type History, type OperationRun } from "../../migration/state/history";
+import { getRequestedRoute } from "../../migration/state/route";
+import { requireOutcomeVerified } from "../../migration/verification/verification";
+import { isDivergence } from "../../zookeeper/relay/diverged";
 import { VERIFY_INTERVAL_MS, type Relay } from "../../zookeeper/relay/relay";
 import { closeServer } from "../../zookeeper/server/closed";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
@@ -24,27 +43,11 @@ import { formatProgress, replicate } from "../../zookeeper/steps/cutover/replica
 import { getRunningRelay } from "../../zookeeper/steps/cutover/running-relay";
 import { restartFollower } from "../../zookeeper/steps/rehearsal/restart-follower";
 import { seed } from "../../zookeeper/steps/seed/seed";
-import { attachArgumentFingerprint } from "../../migration/plan/choices";
-import { planDeferred } from "../../migration/prepare/deferred";
-import { planRollback } from "../../migration/prepare/rollback";
-import { selectStandbyStages } from "../../migration/plan/standby";
-import { dropCachedDiscovery, saveMigrationDiscovery } from "../../migration/session/discover";
-import { toGoal } from "../../migration/session/goal";
-import { readMigrationHistory, withMigrationRuntime, withMigrationSession } from "../../migration/session/open";
-import type { Caller } from "../../migration/session/progress";
-import type { Session } from "../../migration/session/session";
-import { getMigrationId, type MigrationArgs } from "../../migration/state/args";
-import type { MigrationContext } from "../../migration/state/context";
-import { readSituation, requireAllowed } from "../../migration/state/allowed-operations";
-import { findStandbyRun, readHistory, type History, type OperationRun } from "../../migration/state/history";
-import { getRequestedRoute } from "../../migration/state/route";
-import { checkBeforeActions, checkMigration } from "./checks";
 import { isChangeUnfinished } from "../ensemble/ensure";
+import { checkBeforeActions, checkMigration } from "./checks";
 import { runPlanIfDue } from "./move";
 import { buildRecoveryOptions, undoToleratingDestinationFailures, withMoveRecovery } from "./move-recovery";
 import { previewMigration } from "./preview";
-import { requireOutcomeVerified } from "../../migration/verification/verification";
-import { prepareMigration } from "../../migration/prepare/migration";
 
 const LOG_INTERVAL_MS = 60_000;
 /** The time between two attempts. It is well below the two minutes for which a 3.4 replica keeps its sessions. */

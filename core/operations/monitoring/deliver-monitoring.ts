@@ -8,23 +8,30 @@ import { mkdir, writeFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { listHostNames } from "../../arguments/hosts";
 import { MigrationError } from "../../engine/errors";
-import type { Progress } from "../../engine/progress";
 import type { ActiveSide } from "../../engine/operation";
-import { deliverMonitoring } from "../../monitoring/deliver";
-import type { MetricsSource, MonitoredSide, MonitoringArgs, Role } from "../../monitoring/args";
-import { listMonitoringGaps } from "../../monitoring/args";
-import type { MonitoringFile } from "../../monitoring/files";
-import { buildMonitoringFiles } from "../../monitoring/files";
-import { getHostAddress, DEFAULT_CLIENT_PORT } from "../../zookeeper/config/args";
-import type { WrittenMigration } from "../../migration/state/args";
-import { isManaged, getMigrationId } from "../../migration/state/args";
-import type { MonitoringArguments } from "./monitoring-args";
-import { readMigrationEntries, withMigrationSession, withMigrationRuntime } from "../../migration/session/open";
+import type { Progress } from "../../engine/progress";
+import { discoverMigration } from "../../migration/session/discover";
+import {
+  readMigrationEntries,
+  withMigrationRuntime,
+  withMigrationSession,
+} from "../../migration/session/open";
 import { findOtherOwner, formatPreviousOwnerMessage } from "../../migration/session/owner";
-import { requestsWholeEnsemble } from "../../migration/state/route";
 import type { Caller } from "../../migration/session/progress";
 import { withRuntime } from "../../migration/session/runtime";
-import { discoverMigration } from "../../migration/session/discover";
+import { getMigrationId, isManaged, type WrittenMigration } from "../../migration/state/args";
+import { requestsWholeEnsemble } from "../../migration/state/route";
+import {
+  listMonitoringGaps,
+  type MetricsSource,
+  type MonitoredSide,
+  type MonitoringArgs,
+  type Role,
+} from "../../monitoring/args";
+import { deliverMonitoring } from "../../monitoring/deliver";
+import { buildMonitoringFiles, type MonitoringFile } from "../../monitoring/files";
+import { DEFAULT_CLIENT_PORT, getHostAddress } from "../../zookeeper/config/args";
+import type { MonitoringArguments } from "./monitoring-args";
 
 export function getMonitoringId({ migration }: MonitoringArguments): string {
   return `${getMigrationId(migration)}-monitoring`;

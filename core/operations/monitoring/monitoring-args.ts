@@ -2,8 +2,8 @@
 import { z } from "zod";
 import { absolutePath, port } from "../../arguments/fields";
 import { hostsSchema } from "../../arguments/hosts";
-import { DEFAULT_THRESHOLDS } from "../../monitoring/args";
 import { migrationSchema } from "../../migration/state/schema";
+import { DEFAULT_THRESHOLDS } from "../../monitoring/args";
 
 const nodeExporterSchema = z
   .union([port, z.literal(false)])

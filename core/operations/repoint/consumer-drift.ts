@@ -5,12 +5,12 @@
 import { findLastEdits } from "../../consumers/driver";
 import { MigrationError } from "../../engine/errors";
 import type { HandlerContext } from "../../engine/step";
-import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import type { History } from "../../migration/state/history";
 import { planRepointStages } from "../../migration/plan/consumer-stages";
-import { handlers } from "../../migration/session/handlers";
 import type { RepointRequest } from "../../migration/prepare/repoint";
+import { handlers } from "../../migration/session/handlers";
+import type { History } from "../../migration/state/history";
 import { chooseRepointRoute } from "../../migration/state/route";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 
 export interface Drift {
   /** One line for each file that was modified after the repointing. */

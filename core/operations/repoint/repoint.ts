@@ -3,42 +3,37 @@
  * refuses to run before the move has finished.
  */
 import { diffConfigFiles } from "../../consumers/config-files";
-import { RunFailedError, requiresDecision } from "../../engine/advice";
+import { requiresDecision, RunFailedError } from "../../engine/advice";
 import { ifObservable, MigrationError } from "../../engine/errors";
-import { advise, DESTROY, OR, repair, SAME_COMMAND, setting, UP, type Advice } from "../../engine/remedy";
-import { showProgress } from "../../engine/progress";
 import type { Run } from "../../engine/journal";
-import type { ActiveSide } from "../../engine/operation";
-import { formatOperation } from "../../engine/operation";
+import { formatOperation, type ActiveSide } from "../../engine/operation";
 import { describeSteps } from "../../engine/plan-text";
+import { showProgress } from "../../engine/progress";
+import { advise, DESTROY, OR, repair, SAME_COMMAND, setting, UP, type Advice } from "../../engine/remedy";
 import { listSteps } from "../../engine/step";
-import type { PhaseSpan } from "../../engine/timeline";
 import {
-  formatTimeline,
-  isConsumerForwarded,
   buildTimeline,
+  findForwardedResumeTime,
   findWritesPausedTime,
   findWritesResumedTime,
-  findForwardedResumeTime,
+  formatTimeline,
+  isConsumerForwarded,
   measureRollingPause,
+  type PhaseSpan,
 } from "../../engine/timeline";
-import type { Row } from "../../report/model";
-import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { matchesArgumentFingerprint } from "../../migration/plan/choices";
 import { findForwardingOutage } from "../../migration/preflight/forwarding";
-import type { MigrationArgs, RepointArgs } from "../../migration/state/args";
-import type { History } from "../../migration/state/history";
-import { readHistory } from "../../migration/state/history";
-import type { RepointAction } from "../../migration/state/next";
-import { decideRepointAction, listEarlierRepointings } from "../../migration/state/next";
+import { planRepoint, type RepointRequest } from "../../migration/prepare/repoint";
 import { readMigrationHistory, withMigrationRuntime } from "../../migration/session/open";
 import { formatWritesResumed } from "../../migration/session/progress";
 import type { Session } from "../../migration/session/session";
-import type { Drift } from "./consumer-drift";
-import { NO_DRIFT, readConsumerDrift } from "./consumer-drift";
-import type { RepointRequest } from "../../migration/prepare/repoint";
-import { planRepoint } from "../../migration/prepare/repoint";
+import type { MigrationArgs, RepointArgs } from "../../migration/state/args";
+import { readHistory, type History } from "../../migration/state/history";
+import { decideRepointAction, listEarlierRepointings, type RepointAction } from "../../migration/state/next";
 import type { ReviewedChoices } from "../../migration/state/route";
+import type { Row } from "../../report/model";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { NO_DRIFT, readConsumerDrift, type Drift } from "./consumer-drift";
 
 export interface RepointResult {
   readonly timeline: readonly PhaseSpan[];

@@ -3,7 +3,7 @@ import { formatDiagnosis, type Problem } from "../../engine/errors";
 import { numberRows, type PlanRow } from "../../engine/plan-text";
 import type { Diff, Row } from "../model";
 import { renderDocument } from "./document";
-import { Diffs, Facts, Lines, OnCall, formatTime, Section } from "./parts";
+import { Diffs, Facts, formatTime, Lines, OnCall, Section } from "./parts";
 
 /** The content of the plan page, which is also written as JSON next to the page. */
 export interface PlanReview {

@@ -2,14 +2,14 @@
 import type { Report, ReportedRun, Row, StepState } from "../model";
 import { renderDocument } from "./document";
 import {
+  CollapsibleSection,
   Diffs,
   Facts,
   Figures,
-  CollapsibleSection,
-  Lines,
-  OnCall,
   formatDuration,
   formatTime,
+  Lines,
+  OnCall,
 } from "./parts";
 import { Timeline } from "./timeline";
 

@@ -1,8 +1,8 @@
 /** The ports on which a server accepts clients: `clientPort`, `secureClientPort`, or both. */
 import { z } from "zod";
 import { port } from "../../arguments/fields";
-import { parseMembers, normalizeServerId } from "./members";
 import { isLoopback } from "../../host/addresses";
+import { normalizeServerId, parseMembers } from "./members";
 
 /** The `clientPort` value for a server that has only a TLS port. In zoo.cfg, the line is then omitted. */
 export const NO_PORT = "none";

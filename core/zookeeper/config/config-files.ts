@@ -7,13 +7,12 @@
  * purged, JMX is off, and an empty server cannot form an ensemble of its own during a migration.
  */
 import { quote } from "../../host/quote";
-import type { EnsembleArgs } from "./args";
-import { getReleaseDirectory, assignServerIds } from "./args";
-import { hasReleaseTrait } from "./releases";
-import { buildServerEntries } from "./membership";
-import { type Settings, parseJvmProperties, mergeSettings } from "./settings";
+import { assignServerIds, getReleaseDirectory, type EnsembleArgs } from "./args";
 import { NO_PORT } from "./client-ports";
+import { buildServerEntries } from "./membership";
+import { hasReleaseTrait } from "./releases";
 import { listFilesForHost } from "./security-files";
+import { mergeSettings, parseJvmProperties, type Settings } from "./settings";
 
 export interface ConfigFile {
   readonly path: string;

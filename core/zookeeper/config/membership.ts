@@ -2,7 +2,7 @@
  * The members of an ensemble, as its servers store them: in zoo.cfg and, from 3.5 on, in the znode /zookeeper/config.
  * Clients may watch that znode (Curator does).
  */
-import { getHostAddress, assignServerIds, type EnsembleArgs } from "./args";
+import { assignServerIds, getHostAddress, type EnsembleArgs } from "./args";
 
 type Members = Pick<EnsembleArgs, "hosts" | "myIds" | "installedIds" | "peerPort" | "electionPort">;
 

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { z } from "zod";
 import { secretText, shortName } from "../../arguments/fields";
 import { createCustomIssue } from "../../arguments/problems";
-import { Refusal, getErrorText } from "../../engine/errors";
+import { getErrorText, Refusal } from "../../engine/errors";
 import { resolveLocalPath } from "../../host/local-path";
 
 export const fileSchema = z

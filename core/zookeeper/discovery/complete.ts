@@ -3,21 +3,27 @@ import { z } from "zod";
 import { absolutePath, port } from "../../arguments/fields";
 import { listHostNames } from "../../arguments/hosts";
 import { defineProblem, Refusal } from "../../engine/errors";
-import type { EnsembleArgs, ExistingArgs, WrittenEnsemble, WrittenExisting } from "../config/args";
-import { DEFAULT_CLIENT_PORT, getWrittenCommand } from "../config/args";
-import { getCustomSettings, REQUIRED_FOUR_LETTER_WORDS } from "../config/config-files";
 import {
-  isJvmFlag,
-  isInherited,
+  DEFAULT_CLIENT_PORT,
+  getWrittenCommand,
+  type EnsembleArgs,
+  type ExistingArgs,
+  type WrittenEnsemble,
+  type WrittenExisting,
+} from "../config/args";
+import { tlsPortsSchema } from "../config/client-ports";
+import { getCustomSettings, REQUIRED_FOUR_LETTER_WORDS } from "../config/config-files";
+import { getPreservedDefaults } from "../config/releases";
+import {
   classifySetting,
+  isInherited,
+  isJvmFlag,
+  mergeSettings,
+  parseJvmProperties,
+  parseWhitelist,
   TICK_SETTINGS,
   WHITELIST_KEY,
-  parseWhitelist,
-  parseJvmProperties,
-  mergeSettings,
 } from "../config/settings";
-import { getPreservedDefaults } from "../config/releases";
-import { tlsPortsSchema } from "../config/client-ports";
 import { supervisorSchema, type Commands } from "../config/supervisor-schema";
 
 /**

@@ -1,8 +1,8 @@
 /** Finds a server's process on its host, including in a container with its own network namespace. */
+import { isLoopback, readOwnAddresses } from "../../host/addresses";
 import type { Endpoint, Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
 import { findListeners, parseListeners, type Listener } from "../../host/sockets";
-import { isLoopback, readOwnAddresses } from "../../host/addresses";
 
 /** A server's client port on its host. */
 export interface ServerPort extends Endpoint<Host> {

@@ -6,12 +6,12 @@ import { posix } from "node:path";
 import { EditError } from "../../editors/errors";
 import { readProperties } from "../../editors/properties/parse-properties";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
-import { ABSENT, tryObserve, knownFact, unknownFact, type Fact } from "../../engine/fact";
+import { ABSENT, knownFact, tryObserve, unknownFact, type Fact } from "../../engine/fact";
 import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
 import type { Listener } from "../../host/sockets";
-import { MAIN_CLASS } from "./process";
 import { parseJvmProperties } from "../config/settings";
+import { MAIN_CLASS } from "./process";
 
 export interface RunningConfig {
   /** The path of zoo.cfg as given on the command line. Absent if the server was started without a file. */

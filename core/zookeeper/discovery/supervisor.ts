@@ -4,12 +4,12 @@
  *
  * A supervisor counts only if it reports the process itself, and if its `stop` would end no other service.
  */
-import { ABSENT, tryObserve, knownFact, unknownFact, type Fact } from "../../engine/fact";
+import { ABSENT, knownFact, tryObserve, unknownFact, type Fact } from "../../engine/fact";
 import type { Host } from "../../host/contract";
 import { quote } from "../../host/quote";
 import { defineScript } from "../../host/script";
+import { supervisorSchema, type Commands, type Supervisor } from "../config/supervisor-schema";
 import { quoteCommandAs } from "./process-owner";
-import { supervisorSchema, type Supervisor, type Commands } from "../config/supervisor-schema";
 
 /** The unvalidated fields of a {@link Supervisor}. `kind` is absent if the process has no usable supervisor. */
 interface SupervisorReport extends Partial<Omit<Supervisor, "kind">> {

@@ -10,9 +10,9 @@
 import { HostUnreachable, ifReachable } from "../../engine/errors";
 import { DialFailed, type Host } from "../../host/contract";
 import { findReachable } from "../../host/reachable";
+import { hasLeader, type SrvrAnswer } from "../protocol/srvr";
 import type { Server, ServerStatus } from "../server/ensemble";
 import { isPortClosed } from "../server/port-rule";
-import { hasLeader, type SrvrAnswer } from "../protocol/srvr";
 
 export interface ClientAccess extends ServerStatus {
   /** Whether the server belongs to a quorum and answers at its client address. */

@@ -6,12 +6,12 @@
  * A forwarded connection is matched as the proxy has accepted it.
  */
 import { ifReachable } from "../../engine/errors";
-import { tryObserve, getKnownValue, knownFact, type Fact } from "../../engine/fact";
+import { getKnownValue, knownFact, tryObserve, type Fact } from "../../engine/fact";
+import { isLoopback, readOwnAddresses } from "../../host/addresses";
 import type { Host, HostsByName } from "../../host/contract";
 import { findConnectedPrograms, type Program } from "../../host/programs";
 import type { SocketAddress } from "../../host/sockets";
 import type { EnsemblePair } from "../server/ensemble";
-import { isLoopback, readOwnAddresses } from "../../host/addresses";
 
 /** A client's connection as its server sees it. */
 export interface ServerConnection {

@@ -5,23 +5,23 @@
  * only one port. The server's own connection count then shows whether the list is complete.
  */
 import { ifReachable, ifWorking } from "../../engine/errors";
-import { ABSENT, tryObserve, getKnownValue, knownFact, unknownFact, type Fact } from "../../engine/fact";
+import { ABSENT, getKnownValue, knownFact, tryObserve, unknownFact, type Fact } from "../../engine/fact";
+import { isLoopback } from "../../host/addresses";
 import type { Host } from "../../host/contract";
 import { listTcpConnections, type TcpConnection } from "../../host/sockets";
+import { listClientPorts, parseClientPorts } from "../config/client-ports";
+import { formatAnswer, RESERVED_ADDRESS } from "../protocol/srvr";
+import type { Ensemble, Server } from "../server/ensemble";
+import { readForwardedClients } from "../server/forwarding-rules";
 import {
   matchConnectionsToProcesses,
   scanHostsForClients,
-  type HostScan,
   type ClientIdentity,
+  type HostScan,
   type ServerConnection,
 } from "./client-processes";
 import { traceForwardedConnections } from "./forwarded-clients";
-import type { Ensemble, Server } from "../server/ensemble";
-import { readForwardedClients } from "../server/forwarding-rules";
-import { isLoopback } from "../../host/addresses";
 import type { EnsembleFacts, ObservedServer } from "./observe";
-import { formatAnswer, RESERVED_ADDRESS } from "../protocol/srvr";
-import { listClientPorts, parseClientPorts } from "../config/client-ports";
 
 /** A client's connection. `own` is the server's end. */
 export interface Client

@@ -3,20 +3,20 @@
  * `complete.ts` merges the result into the arguments.
  */
 import { ifReachable } from "../../engine/errors";
-import { tryObserve, getKnownValue, knownFact } from "../../engine/fact";
+import { getKnownValue, knownFact, tryObserve } from "../../engine/fact";
 import type { Host } from "../../host/contract";
 import { findListeners, type Listener } from "../../host/sockets";
 import { DEFAULT_CLIENT_PORT, getWrittenCommand, type WrittenExisting } from "../config/args";
-import { completeExistingArgs, type DiscoveredExisting, type Unsupervised } from "../discovery/complete";
-import { readMyid } from "../server/disable";
-import { findAllServerProcesses, canBeZooKeeper } from "../discovery/process";
-import { readRunningConfig, trimTrailingSlash, type RunningConfig } from "../discovery/running-config";
-import { proposeScriptCommands } from "../discovery/launch-script";
-import { findSupervision } from "../discovery/supervisor";
-import type { Ensemble } from "../server/ensemble";
-import { toEnsemble } from "../server/build-ensemble";
 import { listClientPorts, parseClientPorts, type ClientPorts } from "../config/client-ports";
 import type { Supervisor } from "../config/supervisor-schema";
+import { completeExistingArgs, type DiscoveredExisting, type Unsupervised } from "../discovery/complete";
+import { proposeScriptCommands } from "../discovery/launch-script";
+import { canBeZooKeeper, findAllServerProcesses } from "../discovery/process";
+import { readRunningConfig, trimTrailingSlash, type RunningConfig } from "../discovery/running-config";
+import { findSupervision } from "../discovery/supervisor";
+import { toEnsemble } from "../server/build-ensemble";
+import { readMyid } from "../server/disable";
+import type { Ensemble } from "../server/ensemble";
 
 /** Arguments that select one server if a host runs several, and the commands that need not be discovered. */
 export type DiscoveryHints = Pick<WrittenExisting, "clientPort" | "dataDir" | "start" | "stop">;

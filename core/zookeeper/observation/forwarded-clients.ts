@@ -3,15 +3,15 @@
  * and the new servers know their sessions.
  */
 import { ifReachable, ifWorking } from "../../engine/errors";
-import { listTcpConnections, type SocketAddress } from "../../host/sockets";
-import type { ServerConnection } from "./client-processes";
-import { parseCons } from "../protocol/four-letter-words";
-import type { Server, EnsemblePair } from "../server/ensemble";
-import { formatZxid } from "../protocol/files/file-name";
 import { isLoopback, readOwnAddresses, resolveNames } from "../../host/addresses";
+import { listTcpConnections, type SocketAddress } from "../../host/sockets";
+import { listClientPorts } from "../config/client-ports";
+import { formatZxid } from "../protocol/files/file-name";
+import { parseCons } from "../protocol/four-letter-words";
+import type { EnsemblePair, Server } from "../server/ensemble";
 import { getForwardingDestination } from "../server/forwarding-pairs";
 import { readForwardedClients } from "../server/forwarding-rules";
-import { listClientPorts } from "../config/client-ports";
+import type { ServerConnection } from "./client-processes";
 
 export interface ForwardedClient {
   /** Name of the old host that forwards the client. */

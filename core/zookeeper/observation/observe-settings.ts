@@ -1,20 +1,20 @@
 /** Reads the effective settings of an ensemble's running servers. */
-import { hasReleaseTrait, pinCloseSessionTxn, pinDefaultTlsProtocol } from "../config/releases";
+import { Refusal } from "../../engine/errors";
 import { getKnownValue } from "../../engine/fact";
-import type { Ensemble, Server } from "../server/ensemble";
-import type { EnsembleFacts, ObservedServer } from "./observe";
+import { NO_PORT, parseClientPorts } from "../config/client-ports";
+import { hasReleaseTrait, pinCloseSessionTxn, pinDefaultTlsProtocol } from "../config/releases";
 import {
-  JAAS,
   CLIENT_LIMITS,
+  JAAS,
   MAX_HEAP,
+  mergeSettings,
   WHITELIST_KEY,
   type EnsembleSettings,
   type Settings,
-  mergeSettings,
 } from "../config/settings";
-import { Refusal } from "../../engine/errors";
-import { parseClientPorts, NO_PORT } from "../config/client-ports";
-import { toRunningServerConfig, readJaas, getJaasSectionName } from "../security/credentials";
+import { getJaasSectionName, readJaas, toRunningServerConfig } from "../security/credentials";
+import type { Ensemble, Server } from "../server/ensemble";
+import type { EnsembleFacts, ObservedServer } from "./observe";
 
 /**
  * Reads each server's settings, omitting servers whose configuration is unknown. `check-visible.ts` refuses such a

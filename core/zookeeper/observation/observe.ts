@@ -8,15 +8,14 @@ import { ABSENT, getKnownValue, knownFact, unknownFact, type Fact } from "../../
 import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
 import { listTcpConnections, type Listener } from "../../host/sockets";
-import type { SrvrAnswer } from "../protocol/srvr";
-import { isLeaderMode } from "../protocol/srvr";
-import { readMyid } from "../server/disable";
-import { parseMembers, normalizeServerId } from "../config/members";
+import { normalizeServerId, parseMembers } from "../config/members";
+import type { Supervisor } from "../config/supervisor-schema";
 import { canBeZooKeeper, findServerProcesses } from "../discovery/process";
 import { readRunningConfig, type RunningConfig } from "../discovery/running-config";
-import type { Server, Ensemble, Member } from "../server/ensemble";
 import { findSupervisor } from "../discovery/supervisor";
-import type { Supervisor } from "../config/supervisor-schema";
+import { isLeaderMode, type SrvrAnswer } from "../protocol/srvr";
+import { readMyid } from "../server/disable";
+import type { Ensemble, Member, Server } from "../server/ensemble";
 
 /** A file in a `version-2` directory. */
 export interface StoredFile {

@@ -3,9 +3,9 @@ import { formatProblem, type Problem } from "../../engine/errors";
 import { advise, repair, UP_WITH_REFRESH, type Advice, type Remedy } from "../../engine/remedy";
 import { waitFor } from "../../engine/wait";
 import type { Host } from "../../host/contract";
-import { observeClientAccess, type ClientAccess } from "./client-access";
+import { formatAnswer, hasLeader, isLeaderMode, isProcessUp } from "../protocol/srvr";
 import { formatServers, getQuorumSize, type Ensemble, type ServerStatus } from "../server/ensemble";
-import { formatAnswer, isLeaderMode, hasLeader, isProcessUp } from "../protocol/srvr";
+import { observeClientAccess, type ClientAccess } from "./client-access";
 
 /** Severity levels as in Nagios-style monitoring plugins, from best to worst. */
 export const LEVELS = ["ok", "unknown", "warning", "critical"] as const;

@@ -11,7 +11,7 @@ import { randomInt } from "node:crypto";
 import { Code } from "./client/errors";
 import { findTxnErrorCode, parseTxn, type Txn } from "./files/txn";
 import { OpCode } from "./files/txn-types";
-import { getZxidCounter, getEpoch } from "./files/zxid-order";
+import { getEpoch, getZxidCounter } from "./files/zxid-order";
 
 const COUNTER_BITS = 24n;
 const COUNTER_MASK = (1n << COUNTER_BITS) - 1n;

@@ -1,8 +1,8 @@
 /** Converts a transaction into the form in which the relay replays it on the destination. */
 import { downgradeTxn } from "./files/downgrade-txn";
+import { TXN_HEADER_BYTES } from "./files/log-end";
 import { decodeTxn, parseTxn, type Txn } from "./files/txn";
 import { collectTxnTypes, OpCode, UNKNOWN_TO_34 } from "./files/txn-types";
-import { TXN_HEADER_BYTES } from "./files/log-end";
 import { RELAY_SESSION_ID } from "./mark";
 import { extendSessionTimeout, RELAYED_SESSION_EXTENSION_MS } from "./timeouts";
 

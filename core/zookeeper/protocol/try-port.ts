@@ -1,7 +1,6 @@
 /** Tests whether a host can open a TCP connection to a server's port. No data is sent. */
 import { HostUnreachable } from "../../engine/errors";
-import type { DialFailure, Endpoint, Host } from "../../host/contract";
-import { DialFailed } from "../../host/contract";
+import { DialFailed, type DialFailure, type Endpoint, type Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
 
 /**

@@ -12,18 +12,18 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { defineProblem, Refusal } from "../../engine/errors";
-import type { Server } from "../server/ensemble";
 import { formatZxid, parseFileZxid } from "../protocol/files/file-name";
 import type { LogEnd } from "../protocol/files/log-end";
 import { readTxnZxid } from "../protocol/files/txn";
-import { getZxidCounter, findZxidGap, classifyZxidOrder } from "../protocol/files/zxid-order";
+import { classifyZxidOrder, findZxidGap, getZxidCounter } from "../protocol/files/zxid-order";
 import {
+  getVersionDir,
   listServerFiles,
   selectLogsToReplay,
-  getVersionDir,
   type DataFiles,
 } from "../server/data/data-directory";
 import type { LogPosition } from "../server/data/walk-logs";
+import type { Server } from "../server/ensemble";
 import { READ_WINDOW_BYTES, readLogRecords } from "./log-records";
 
 /**

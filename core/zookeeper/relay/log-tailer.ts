@@ -9,11 +9,11 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { HostUnreachable, ifReachable, Refusal } from "../../engine/errors";
 import { Deadline } from "../../host/deadline";
-import type { Server } from "../server/ensemble";
 import { BrokenFileError } from "../protocol/files/broken-file";
 import { getEpoch } from "../protocol/files/zxid-order";
-import type { LogPosition } from "../server/data/walk-logs";
 import { isLeaderMode } from "../protocol/srvr";
+import type { LogPosition } from "../server/data/walk-logs";
+import type { Server } from "../server/ensemble";
 import { LogReader } from "./log-reader";
 import { LeaderBehindError } from "./observer";
 import { LEADER_SILENCE_TIMEOUT_MS, leaderSilentProblem } from "./peers";

@@ -2,17 +2,17 @@
  * Measures the source's write rate and the speed of the link to the hosts, since all relayed data passes through this
  * process.
  */
+import { Readable } from "node:stream";
 import { setTimeout as pause } from "node:timers/promises";
 import type { Problem } from "../../engine/errors";
 import type { Host } from "../../host/contract";
-import { getDataFilePath } from "../server/data/data-directory";
-import type { Server } from "../server/ensemble";
+import type { ObservedServer } from "../observation/observe";
 import { parseFileZxid } from "../protocol/files/file-name";
 import { validateLog } from "../protocol/files/log";
 import { getEpoch } from "../protocol/files/zxid-order";
-import type { ObservedServer } from "../observation/observe";
+import { getDataFilePath } from "../server/data/data-directory";
+import type { Server } from "../server/ensemble";
 import { MAX_PENDING_REQUESTS } from "./txn-applier";
-import { Readable } from "node:stream";
 
 /** Transactions and bytes per second. */
 export interface WriteRate {

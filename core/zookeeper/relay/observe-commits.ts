@@ -7,7 +7,7 @@ import { HostUnreachable } from "../../engine/errors";
 import { BrokenFileError } from "../protocol/files/broken-file";
 import { readTxnZxid } from "../protocol/files/txn";
 import { LogReader } from "./log-reader";
-import { LeaderBehindError, TransactionGapError, Observer, type ObserverOptions } from "./observer";
+import { LeaderBehindError, Observer, TransactionGapError, type ObserverOptions } from "./observer";
 import { findLeaderPeer, type Leader, type Peer } from "./peers";
 
 export interface ObserveCommitsOptions extends ObserverOptions {

@@ -14,8 +14,7 @@ import { Refusal } from "../../engine/errors";
 import { JuteWriter } from "../protocol/client/jute";
 import { formatZxid } from "../protocol/files/file-name";
 import { JuteStream } from "../protocol/files/jute-stream";
-import { getZxidCounter, classifyZxidOrder } from "../protocol/files/zxid-order";
-import type { Peer } from "./peers";
+import { classifyZxidOrder, getZxidCounter } from "../protocol/files/zxid-order";
 import {
   encodePacket,
   PacketType,
@@ -23,6 +22,7 @@ import {
   toUnframedBytes,
   type QuorumPacket,
 } from "../protocol/quorum-packet";
+import type { Peer } from "./peers";
 
 export interface ObserverOptions {
   /** The last zxid that the observer already has. */

@@ -8,17 +8,17 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Deadline } from "../../host/deadline";
-import type { Server } from "../server/ensemble";
-import { getEpoch, maxZxid } from "../protocol/files/zxid-order";
 import { readTxnZxid } from "../protocol/files/txn";
+import { getEpoch, maxZxid } from "../protocol/files/zxid-order";
 import type { VerifiedPosition } from "../protocol/mark";
+import { createsExpiringZnode } from "../protocol/transaction";
+import type { Server } from "../server/ensemble";
 import { droppedTailError, isDivergence } from "./diverged";
 import { LogComparison, type ComparisonResult } from "./log-comparison";
 import { LogTailer, type Bookmark, type Checkpoint } from "./log-tailer";
 import type { Peer } from "./peers";
 import { countTxnsBetween, findVerifiedPosition, readReplicationStatus } from "./status";
 import { TxnApplier, type EndedSessions } from "./txn-applier";
-import { createsExpiringZnode } from "../protocol/transaction";
 
 export interface RelayOptions {
   readonly from: readonly Server[];

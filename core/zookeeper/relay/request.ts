@@ -11,7 +11,7 @@
  */
 import { JuteWriter } from "../protocol/client/jute";
 import { decodeTxn, type TxnPart } from "../protocol/files/txn";
-import { OpCode, getTxnTypeName } from "../protocol/files/txn-types";
+import { getTxnTypeName, OpCode } from "../protocol/files/txn-types";
 import { toUnframedBytes } from "../protocol/quorum-packet";
 import { RELAYED_TXN_LOCATION } from "../protocol/transaction";
 

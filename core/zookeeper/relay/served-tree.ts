@@ -11,17 +11,17 @@
 import { MigrationError, Refusal } from "../../engine/errors";
 import { getKnownValue, getUnknownReason } from "../../engine/fact";
 import { DialFailed } from "../../host/contract";
-import { readMyid } from "../server/disable";
-import type { Ensemble, QuorumAddress, Server } from "../server/ensemble";
+import { normalizeServerId, parseMembers } from "../config/members";
+import { isEnabled } from "../config/setting-values";
+import { getConfigEntries, observeEnsemble, type ServerFacts } from "../observation/observe";
 import { drainGenerator } from "../protocol/files/drain";
 import { walkTree, type SnapshotVisitor } from "../protocol/files/snapshot";
 import { TreeSummarizer, type TreeSummary } from "../protocol/files/tree-summary";
+import { PacketType } from "../protocol/quorum-packet";
+import { readMyid } from "../server/disable";
+import type { Ensemble, QuorumAddress, Server } from "../server/ensemble";
 import { connectAsObserver } from "./observer";
 import type { Peer } from "./peers";
-import { PacketType } from "../protocol/quorum-packet";
-import { parseMembers, normalizeServerId } from "../config/members";
-import { getConfigEntries, observeEnsemble, type ServerFacts } from "../observation/observe";
-import { isEnabled } from "../config/setting-values";
 
 const SIGNATURE = "BenWasHere";
 

@@ -16,33 +16,32 @@ import { Deadline } from "../../host/deadline";
 import { Code } from "../protocol/client/errors";
 import { JuteWriter } from "../protocol/client/jute";
 import { compareTxns } from "../protocol/compare-txns";
-import type { Txn } from "../protocol/files/txn";
-import { encodeCloseSession, findTxnErrorCode, parseTxn, readTxnZxid } from "../protocol/files/txn";
+import { encodeCloseSession, findTxnErrorCode, parseTxn, readTxnZxid, type Txn } from "../protocol/files/txn";
 import { OpCode } from "../protocol/files/txn-types";
-import { expiredSessionError, failedRequestError, foreignWriteError, mismatchError } from "./diverged";
-import { MiscountedParents } from "./miscounted-parents";
-import { observeCommits, RECONNECT_DELAY_MS, type ObserveCommitsOptions } from "./observe-commits";
 import {
   createBarrierRequest,
+  createMilestoneRequest,
   createVerifiedPositionRequests,
-  parseTxnHeader,
+  encodeZxidAsCxid,
   isForeignWrite,
   isRelayed,
   isResultOfRequest,
-  encodeZxidAsCxid,
-  createMilestoneRequest,
+  parseTxnHeader,
   RELAY_SESSION_ID,
   RESTORED_AT_CUTOVER_CXID,
   type FailingRequest,
   type TxnHeader,
   type VerifiedPosition,
 } from "../protocol/mark";
-import type { Observer } from "./observer";
-import { findLeaderPeer, LEADER_SILENCE_TIMEOUT_MS, leaderSilentProblem, type Peer } from "./peers";
 import { encodePacket, PacketType, toUnframedBytes, type QuorumPacket } from "../protocol/quorum-packet";
-import { encodeRequestBody } from "./request";
 import { RELAYED_SESSION_EXTENSION_MS } from "../protocol/timeouts";
 import { normalizeTxn, RELAYED_TXN_LOCATION } from "../protocol/transaction";
+import { expiredSessionError, failedRequestError, foreignWriteError, mismatchError } from "./diverged";
+import { MiscountedParents } from "./miscounted-parents";
+import { observeCommits, RECONNECT_DELAY_MS, type ObserveCommitsOptions } from "./observe-commits";
+import type { Observer } from "./observer";
+import { findLeaderPeer, LEADER_SILENCE_TIMEOUT_MS, leaderSilentProblem, type Peer } from "./peers";
+import { encodeRequestBody } from "./request";
 import { END_AT_CUTOVER_TIMEOUT_MS, isBrokerRegistration, type SessionTable } from "./sessions";
 
 /** The state of the destination when the relay starts or resumes. */

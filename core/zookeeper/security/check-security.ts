@@ -3,26 +3,26 @@ import type { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { listHostNames } from "../../arguments/hosts";
 import { defineProblem, Refusal, type Problem } from "../../engine/errors";
+import { resolveNames } from "../../host/addresses";
 import type { Host, HostsByName } from "../../host/contract";
 import { defineScript } from "../../host/script";
 import { getHostAddress, type EnsembleArgs } from "../config/args";
 import { parseClientPorts, usesTls } from "../config/client-ports";
 import { getConfiguredSettings } from "../config/config-files";
 import { hasReleaseTrait } from "../config/releases";
+import { listFilesForHost } from "../config/security-files";
+import { isEnabled } from "../config/setting-values";
 import { KRB5_CONF, type Settings } from "../config/settings";
 import {
-  toPlannedServerConfig,
-  readCredentials,
   getJaasSectionName,
+  readCredentials,
+  toPlannedServerConfig,
   type Certificates,
   type Credentials,
 } from "./credentials";
-import { listFilesForHost } from "../config/security-files";
 import { isKerberos, type LoginModule } from "./jaas";
 import { listKeytabPrincipals, splitPrincipal } from "./keytab";
 import type { TlsPrefix } from "./stores";
-import { isEnabled } from "../config/setting-values";
-import { resolveNames } from "../../host/addresses";
 
 export async function checkSecurity(hosts: HostsByName, args: EnsembleArgs): Promise<Problem[]> {
   const settingProblems = checkSettings(getConfiguredSettings(args), args.version);

@@ -1,15 +1,15 @@
 /** The logins and certificates of one server, from the files that its settings name. */
 import type { X509Certificate } from "node:crypto";
-import { listTlsPrefixes } from "../config/releases";
 import { defineProblem, Refusal } from "../../engine/errors";
 import { getKnownValue } from "../../engine/fact";
 import type { Host } from "../../host/contract";
 import type { EnsembleArgs } from "../config/args";
 import { getConfiguredSettings } from "../config/config-files";
-import { canBeZooKeeper, findServerProcesses, type ServerPort } from "../discovery/process";
-import { resolveProcessPath, readRunningConfig, type RunningConfig } from "../discovery/running-config";
-import { JAAS, type Settings, mergeSettings } from "../config/settings";
+import { listTlsPrefixes } from "../config/releases";
 import { listFilesForHost } from "../config/security-files";
+import { JAAS, mergeSettings, type Settings } from "../config/settings";
+import { canBeZooKeeper, findServerProcesses, type ServerPort } from "../discovery/process";
+import { readRunningConfig, resolveProcessPath, type RunningConfig } from "../discovery/running-config";
 import { parseJaas, type LoginModule } from "./jaas";
 import { readCertificateChain, readTrustedCertificates, type ServerConfig, type TlsPrefix } from "./stores";
 

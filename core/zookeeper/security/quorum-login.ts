@@ -11,13 +11,13 @@ import { text } from "node:stream/consumers";
 import { Refusal } from "../../engine/errors";
 import { DialFailed } from "../../host/contract";
 import { defineScript } from "../../host/script";
-import type { ServerPort } from "../discovery/process";
+import { isEnabled } from "../config/setting-values";
 import { isJvmFlag, type Settings } from "../config/settings";
-import { readServerConfig, getJaasSectionName } from "./credentials";
+import type { ServerPort } from "../discovery/process";
+import { getJaasSectionName, readServerConfig } from "./credentials";
 import { QUORUM_LOGIN } from "./quorum-login-class";
 import type { ServerConfig } from "./stores";
 import { startTls } from "./tls";
-import { isEnabled } from "../config/setting-values";
 
 const runQuorumLoginScript = defineScript<{ pid?: number; class: string; args: readonly string[] }>(
   __dirname,

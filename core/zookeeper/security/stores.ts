@@ -4,7 +4,7 @@
  */
 import { createHash, createPrivateKey, X509Certificate } from "node:crypto";
 import type { SecureContextOptions } from "node:tls";
-import { Refusal, getErrorText } from "../../engine/errors";
+import { getErrorText, Refusal } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
 import type { Settings } from "../config/settings";

@@ -7,7 +7,7 @@
  */
 import type { Duplex } from "node:stream";
 import { connect, createSecureContext, type SecureContext } from "node:tls";
-import { Refusal, getErrorText } from "../../engine/errors";
+import { getErrorText, Refusal } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import type { ServerPort } from "../discovery/process";
 import { readServerConfig } from "./credentials";

@@ -1,18 +1,23 @@
 /** Builds an {@link Ensemble} from its arguments. */
 import { listHostNames } from "../../arguments/hosts";
 import type { ActiveSide } from "../../engine/operation";
-import type { EnsembleArgs, ExistingArgs } from "../config/args";
-import { getEnsembleId, getHostAddress, getReleaseDirectory, getWrittenCommand } from "../config/args";
-import { createRemoteServer } from "./remote-server";
-import { getConfiguredSettings } from "../config/config-files";
-import type { ServerFactory, EnsembleSpec } from "./ensemble";
-import { Ensemble } from "./ensemble";
-import { hasReleaseTrait } from "../config/releases";
-import { formatMembership } from "../config/membership";
-import { DEFAULT_JUTE_MAX_BUFFER, isEnabled, readInteger } from "../config/setting-values";
-import { buildSupervisorCommands } from "../discovery/supervisor";
+import {
+  getEnsembleId,
+  getHostAddress,
+  getReleaseDirectory,
+  getWrittenCommand,
+  type EnsembleArgs,
+  type ExistingArgs,
+} from "../config/args";
 import { parseClientPorts, type ClientPorts } from "../config/client-ports";
+import { getConfiguredSettings } from "../config/config-files";
+import { formatMembership } from "../config/membership";
+import { hasReleaseTrait } from "../config/releases";
+import { DEFAULT_JUTE_MAX_BUFFER, isEnabled, readInteger } from "../config/setting-values";
 import type { Commands } from "../config/supervisor-schema";
+import { buildSupervisorCommands } from "../discovery/supervisor";
+import { Ensemble, type EnsembleSpec, type ServerFactory } from "./ensemble";
+import { createRemoteServer } from "./remote-server";
 
 /**
  * Builds an ensemble that is not connected to any hosts, which is enough for planning. Steps get a connected ensemble

@@ -4,10 +4,10 @@
  * it writes.
  */
 import { waitFor } from "../../engine/wait";
-import type { Server } from "./ensemble";
-import { probeSessionId } from "./probe";
 import { listServerFiles } from "./data/data-directory";
+import type { Server } from "./ensemble";
 import { readLastLoggedZxid } from "./last-logged";
+import { probeSessionId } from "./probe";
 
 /**
  * The node count that `srvr` reports for an empty 3.4 tree: the root (twice), /zookeeper and /zookeeper/quota. Later

@@ -9,13 +9,13 @@ import { ifReachable, UnknownHost } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
 import type { Observation } from "../../engine/step";
 import type { Host, HostsByName } from "../../host/contract";
-import type { LateAnswer, SrvrAnswer } from "../protocol/srvr";
-import type { Answer, FourLetterWord } from "../protocol/four-letter-words";
-import type { ConnectOptions, ZooKeeperClient } from "../protocol/client";
-import type { ServerPort } from "../discovery/process";
-import { hasReleaseTrait } from "../config/releases";
 import type { ClientPorts } from "../config/client-ports";
+import { hasReleaseTrait } from "../config/releases";
 import type { Commands } from "../config/supervisor-schema";
+import type { ServerPort } from "../discovery/process";
+import type { ConnectOptions, ZooKeeperClient } from "../protocol/client";
+import type { Answer, FourLetterWord } from "../protocol/four-letter-words";
+import type { LateAnswer, SrvrAnswer } from "../protocol/srvr";
 
 export interface Server {
   /** Short name of the server's host. */

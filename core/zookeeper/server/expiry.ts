@@ -8,8 +8,8 @@
  */
 import { ifReachable, Refusal } from "../../engine/errors";
 import { defineScript } from "../../host/script";
+import { hasLeader, isLeaderMode, isProcessUp } from "../protocol/srvr";
 import { listServerNames, type Ensemble, type Server } from "./ensemble";
-import { isLeaderMode, hasLeader, isProcessUp } from "../protocol/srvr";
 import { awaitAllServersJoined } from "./quorum";
 
 export type Expiry = "suspended" | "normal";

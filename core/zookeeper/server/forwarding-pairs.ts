@@ -3,9 +3,9 @@
  * their next address.
  */
 import { UnknownHost } from "../../engine/errors";
-import type { Server, EnsemblePair } from "./ensemble";
-import type { Forwarding } from "./forwarding-rules";
 import { getExternalClientPorts } from "../config/client-ports";
+import type { EnsemblePair, Server } from "./ensemble";
+import type { Forwarding } from "./forwarding-rules";
 
 /** @throws UnknownHost if `from` has no such server, or `to` has no servers, like the source of a finalized migration */
 export function getForwardingDestination({ from, to }: EnsemblePair, name: string): Server {

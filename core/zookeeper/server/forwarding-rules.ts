@@ -4,7 +4,7 @@
  *
  * This tool reaches the host's own server at {@link RESERVED_ADDRESS}, which is not forwarded.
  */
-import { STATE_DIRECTORY } from "../../journal/state-directory";
+import { resolveNames } from "../../host/addresses";
 import type { Endpoint, HeldProcess, Host } from "../../host/contract";
 import {
   beginForwardingScript,
@@ -22,8 +22,8 @@ import {
   type ForwardingState,
   type ProxyClients,
 } from "../../host/firewall/forwarding";
-import { resolveNames } from "../../host/addresses";
 import { findPortListeners, readSockets } from "../../host/sockets";
+import { STATE_DIRECTORY } from "../../journal/state-directory";
 import { canBeZooKeeper } from "../discovery/process";
 import { RESERVED_ADDRESS } from "../protocol/srvr";
 

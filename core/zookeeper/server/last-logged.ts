@@ -1,14 +1,14 @@
 /** Finds the last transaction on the disk of a stopped server, without reading its logs from the beginning. */
 import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
-import type { Server } from "./ensemble";
 import { drainGenerator } from "../protocol/files/drain";
 import { parseFileZxid } from "../protocol/files/file-name";
-import { LOG_HEADER_BYTES, createEmptyVerdict, walkLog, type LogVerdict } from "../protocol/files/log";
+import { createEmptyVerdict, LOG_HEADER_BYTES, walkLog, type LogVerdict } from "../protocol/files/log";
 import { findValidRecordOffset } from "../protocol/files/log-end";
 import { readTxnZxid } from "../protocol/files/txn";
 import { getZxidCounter } from "../protocol/files/zxid-order";
-import { listServerFiles, getDataFilePath } from "./data/data-directory";
+import { getDataFilePath, listServerFiles } from "./data/data-directory";
+import type { Server } from "./ensemble";
 
 /** How much of the end of a log is read to find its last record. If that record is larger, the whole log is read. */
 const WINDOW_BYTES = 16 * 1024;

@@ -9,11 +9,11 @@
  */
 import { defineProblem, type Problem } from "../../engine/errors";
 import { advise, OR, repair, SAME_COMMAND, type Advice } from "../../engine/remedy";
-import { listServerNames, type Ensemble, type Server } from "./ensemble";
-import { parseFileName, formatZxid } from "../protocol/files/file-name";
+import { formatZxid, parseFileName } from "../protocol/files/file-name";
 import { getZxidCounter } from "../protocol/files/zxid-order";
-import { listServerFiles, type NamedFile, listVersionDirs } from "./data/data-directory";
 import { hasLeader, isProcessUp, type SrvrAnswer } from "../protocol/srvr";
+import { listServerFiles, listVersionDirs, type NamedFile } from "./data/data-directory";
+import { listServerNames, type Ensemble, type Server } from "./ensemble";
 
 export interface MemberData {
   readonly name: string;

@@ -21,9 +21,9 @@ import {
 } from "../../host/firewall";
 import type { Rule, Ruleset } from "../../host/firewall/ruleset";
 import { renderCommand } from "../../host/script";
+import { listClientPorts } from "../config/client-ports";
 import { RESERVED_ADDRESS } from "../protocol/srvr";
 import { formatServers, type Ensemble, type Server } from "./ensemble";
-import { listClientPorts } from "../config/client-ports";
 
 export interface PortRule {
   readonly port: number;

@@ -1,13 +1,11 @@
 /** Sends four-letter words to a server, even while it is starting or replicating behind the firewall rule. */
 import { setTimeout as pause } from "node:timers/promises";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
-import type { Dialler, Endpoint, Host } from "../../host/contract";
-import { DialFailed, formatEndpoint } from "../../host/contract";
+import { DialFailed, formatEndpoint, type Dialler, type Endpoint, type Host } from "../../host/contract";
 import { isListening } from "../../host/sockets";
-import { RESERVED_ADDRESS, type LateAnswer, type SrvrAnswer } from "../protocol/srvr";
-import type { Answer, FourLetterWord } from "../protocol/four-letter-words";
-import { parseSrvr } from "../protocol/four-letter-words";
+import { parseSrvr, type Answer, type FourLetterWord } from "../protocol/four-letter-words";
 import { sendFourLetterWord, type AskOptions } from "../protocol/four-letter-words/ask";
+import { RESERVED_ADDRESS, type LateAnswer, type SrvrAnswer } from "../protocol/srvr";
 
 /**
  * A 3.7 server that is queried before its database is open accepts the connection but never answers

@@ -3,9 +3,9 @@ import { MigrationError } from "../../engine/errors";
 import { repair } from "../../engine/remedy";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import { hasLeader, isProcessUp, formatServerAnswers, type NamedSrvrAnswer } from "../protocol/srvr";
+import { parseMntr, type Mode } from "../protocol/four-letter-words";
+import { formatServerAnswers, hasLeader, isProcessUp, type NamedSrvrAnswer } from "../protocol/srvr";
 import { listServerNames, type Ensemble } from "./ensemble";
-import { type Mode, parseMntr } from "../protocol/four-letter-words";
 
 /**
  * How long to wait for a leader. Two 3.4.14 servers have been seen to need 42 s to elect a leader while the third was

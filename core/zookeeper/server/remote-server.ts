@@ -2,33 +2,32 @@
 import type { Duplex } from "node:stream";
 import type { Observation } from "../../engine/step";
 import { DialFailed, type Endpoint, type Host, type HostsByName } from "../../host/contract";
-import { RESERVED_ADDRESS, type LateAnswer, type SrvrAnswer } from "../protocol/srvr";
-import { querySrvr, querySrvrQuickly, queryFourLetterWord } from "./query-server";
-import type { Answer, FourLetterWord } from "../protocol/four-letter-words";
+import { listClientPorts } from "../config/client-ports";
+import { findContainerAddress, type ServerPort } from "../discovery/process";
 import type { ZooKeeperClient } from "../protocol/client";
 import { connectZooKeeper } from "../protocol/client/connect";
-import type { StoppedServer } from "./disable";
-import { disableServer, isDisabled } from "./disable";
+import type { Answer, FourLetterWord } from "../protocol/four-letter-words";
+import { RESERVED_ADDRESS, type LateAnswer, type SrvrAnswer } from "../protocol/srvr";
+import { joinSecuredQuorum } from "../security/quorum-login";
+import { startClientTls } from "../security/tls";
+import { disableServer, isDisabled, type StoppedServer } from "./disable";
 import type {
   Ensemble,
-  ServerFactory,
   Member,
   QuorumAddress,
   Server,
+  ServerConnectOptions,
+  ServerFactory,
   StartOptions,
   StatusOptions,
-  ServerConnectOptions,
   StopOptions,
 } from "./ensemble";
-import { findContainerAddress, type ServerPort } from "../discovery/process";
 import { removeFence } from "./fence/fence";
 import { isPortClosed } from "./port-rule";
+import { queryFourLetterWord, querySrvr, querySrvrQuickly } from "./query-server";
 import { startServer } from "./start-server";
 import { ServerStillRuns, stopServer } from "./stop-server";
 import { observeStopped } from "./stopped";
-import { listClientPorts } from "../config/client-ports";
-import { joinSecuredQuorum } from "../security/quorum-login";
-import { startClientTls } from "../security/tls";
 
 export const createRemoteServer: ServerFactory = (member, ensemble, hosts) =>
   new RemoteServer(member, ensemble, hosts);

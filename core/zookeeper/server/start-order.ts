@@ -8,11 +8,11 @@ import type { Host } from "../../host/contract";
 import { formatEnableCommand } from "./disable";
 import type { Ensemble, Server } from "./ensemble";
 import {
+  computeStartOrder,
   findEmptyMajority,
   hasData,
   hasTransactions,
   observeMemberData,
-  computeStartOrder,
   type MemberData,
   type StartOrder,
 } from "./member-data";

@@ -10,11 +10,11 @@ import { defineScript } from "../../host/script";
 import { isListening } from "../../host/sockets";
 import { formatAnswer, isProcessUp } from "../protocol/srvr";
 import { enableForStart, openToClients } from "./closed";
-import { releaseFence } from "./fence/fence";
-import type { Server, StartOptions } from "./ensemble";
-import { awaitStopCommand } from "./stop-server";
-import { requireExpirySuspended } from "./expiry";
 import { listServerFiles } from "./data/data-directory";
+import type { Server, StartOptions } from "./ensemble";
+import { requireExpirySuspended } from "./expiry";
+import { releaseFence } from "./fence/fence";
+import { awaitStopCommand } from "./stop-server";
 
 const START_TIMEOUT_MS = 60_000;
 

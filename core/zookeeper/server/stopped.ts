@@ -8,14 +8,14 @@ import { setTimeout as pause } from "node:timers/promises";
 import { ifReachable } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import type { Endpoint, Host, HostsByName } from "../../host/contract";
-import { probeEndpoint, type ProbeReply } from "./query-server";
 import { isLoopback } from "../../host/addresses";
+import type { Endpoint, Host, HostsByName } from "../../host/contract";
 import { findReachable } from "../../host/reachable";
 import { findServerProcesses, type ServerPort } from "../discovery/process";
-import { readForwardingState, isForwardingActive } from "./forwarding-rules";
 import { RESERVED_ADDRESS } from "../protocol/srvr";
 import { probePort } from "../protocol/try-port";
+import { isForwardingActive, readForwardingState } from "./forwarding-rules";
+import { probeEndpoint, type ProbeReply } from "./query-server";
 
 /**
  * How long to wait for connections that are neither accepted nor refused, as behind a firewall that drops packets. The

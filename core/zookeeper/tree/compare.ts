@@ -5,21 +5,21 @@
  * has is one difference, and its descendants are not visited. Ephemerals are ignored on both sides. A sequence counter
  * that is ahead on the target does not count as a difference: it cannot be set back, and never gives a number twice.
  */
-import { hasMaskedDigest, isSameAcl, formatAcl } from "./acl";
+import { formatAcl, hasMaskedDigest, isSameAcl } from "./acl";
+import { Frontier, type ChildGroup, type Directory, type TreeVisitor } from "./frontier";
 import { joinChildPath, type Namespace } from "./namespace";
-import { Frontier, type Directory, type ChildGroup, type TreeVisitor } from "./frontier";
 import {
   addRootsToFrontier,
-  validateRootPaths,
-  READER_SESSIONS,
   filterVisitedChildren,
+  READER_SESSIONS,
+  validateRootPaths,
   WALK_OPTIONS,
   type TreeOptions,
 } from "./options";
 import { ProgressMeter } from "./progress";
 import { countChildrenEverCreated, TreeReader, type ZnodeMetadata } from "./read";
-import { maskedAclError } from "./znode-errors";
 import { BATCH_LIMITS, splitIntoBatches } from "./write";
+import { maskedAclError } from "./znode-errors";
 
 /** `sequence`: the target would give out numbers that the source has already given out. */
 export type DifferenceKind = "missing" | "extra" | "data" | "acl" | "sequence";

@@ -5,22 +5,22 @@
  * A directory that this run created is empty on the target, so a first copy reads nothing there.
  */
 import type { Acl, MultiOp } from "../protocol/client";
-import { hasMaskedDigest, canManageChildren, buildTemporaryAcl, isRestricted, isSameAcl } from "./acl";
-import { CounterAdvancer, checkTemporaryNameIsFree } from "./sequence-counters";
+import { buildTemporaryAcl, canManageChildren, hasMaskedDigest, isRestricted, isSameAcl } from "./acl";
 import { NO_COUNTS, type CopyCounts } from "./copy-counts";
-import { joinChildPath, isReservedPath, type Identity } from "./namespace";
+import { Frontier, type ChildGroup, type Directory, type TreeVisitor } from "./frontier";
+import { isReservedPath, joinChildPath, type Identity } from "./namespace";
+import { filterVisitedChildren, WALK_OPTIONS, type CopyOptions } from "./options";
+import { ProgressMeter } from "./progress";
+import { countChildrenEverCreated, type TreeReader, type ZnodeMetadata } from "./read";
+import { removeSubtrees } from "./remove";
+import { checkTemporaryNameIsFree, CounterAdvancer } from "./sequence-counters";
+import { splitIntoBatches, type TreeWriter } from "./write";
 import {
   ephemeralConflictError,
   maskedAclError,
   reservedPathError,
   restrictedAclError,
 } from "./znode-errors";
-import { Frontier, type Directory, type ChildGroup, type TreeVisitor } from "./frontier";
-import { filterVisitedChildren, WALK_OPTIONS, type CopyOptions } from "./options";
-import { ProgressMeter } from "./progress";
-import { countChildrenEverCreated, type ZnodeMetadata, type TreeReader } from "./read";
-import { removeSubtrees } from "./remove";
-import { splitIntoBatches, type TreeWriter } from "./write";
 
 export interface CopyDirectory extends Directory {
   /** Whether this run created the znode, in which case it has no children on the target yet. */

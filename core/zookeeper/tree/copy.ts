@@ -13,13 +13,13 @@
  * again and checks that.
  */
 import { Refusal, type Problem } from "../../engine/errors";
-import { TreeCopy } from "./copy-visitor";
 import type { CopyCounts } from "./copy-counts";
+import { TreeCopy } from "./copy-visitor";
 import type { Namespace } from "./namespace";
 import {
   addRootsToFrontier,
-  validateRootPaths,
   READER_SESSIONS,
+  validateRootPaths,
   WRITER_SESSIONS,
   type CopyOptions,
 } from "./options";

@@ -7,20 +7,20 @@ import { createHash } from "node:crypto";
 import { createGzip } from "node:zlib";
 import { hasMaskedDigest } from "./acl";
 import { DUMP_FORMAT, DUMP_VERSION, formatDumpLine } from "./dump-format";
+import { Frontier, type ChildGroup, type Directory, type TreeVisitor } from "./frontier";
 import { joinChildPath, type Namespace } from "./namespace";
-import { Frontier, type Directory, type ChildGroup, type TreeVisitor } from "./frontier";
 import {
   addRootsToFrontier,
-  validateRootPaths,
-  READER_SESSIONS,
   filterVisitedChildren,
+  READER_SESSIONS,
+  validateRootPaths,
   WALK_OPTIONS,
   type TreeOptions,
 } from "./options";
 import { ProgressMeter } from "./progress";
 import { countChildrenEverCreated, TreeReader, type ZnodeMetadata } from "./read";
-import { maskedAclError } from "./znode-errors";
 import { BATCH_LIMITS, splitIntoBatches } from "./write";
+import { maskedAclError } from "./znode-errors";
 
 /**
  * Returns the bytes of the dump while the tree is read. Fails if the walk fails. Roots that do not exist are left out.

@@ -10,12 +10,12 @@ import { Readable } from "node:stream";
 import { createGunzip } from "node:zlib";
 import { Refusal, type Problem } from "../../engine/errors";
 import type { Acl, MultiOp } from "../protocol/client";
-import { canManageChildren, buildTemporaryAcl } from "./acl";
-import { CounterAdvancer } from "./sequence-counters";
+import { buildTemporaryAcl, canManageChildren } from "./acl";
 import { parseDumpLine, type DumpEnd, type DumpHeader, type DumpLine, type DumpZnode } from "./dump-format";
-import { toServerPath, type Namespace, type Identity } from "./namespace";
+import { toServerPath, type Identity, type Namespace } from "./namespace";
 import { createEmptyParents } from "./parents";
 import { countChildrenEverCreated } from "./read";
+import { CounterAdvancer } from "./sequence-counters";
 import { TreeWriter } from "./write";
 
 export interface DumpContents {

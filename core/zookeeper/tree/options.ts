@@ -1,7 +1,7 @@
 /** Options of every walk over a tree. */
 import { MigrationError } from "../../engine/errors";
-import { isValidZnodePath, isReservedPath, splitPath, type Namespace } from "./namespace";
 import type { Directory, Frontier, WalkOptions } from "./frontier";
+import { isReservedPath, isValidZnodePath, splitPath, type Namespace } from "./namespace";
 import type { OnProgress } from "./progress";
 
 export interface TreeOptions {

@@ -3,8 +3,8 @@
  */
 import { OPEN_ACL } from "../protocol/client";
 import { hasMaskedDigest } from "./acl";
-import { toServerPath, splitPath } from "./namespace";
 import { ADD_DIGEST_FIX, TreeAclError } from "./errors";
+import { splitPath, toServerPath } from "./namespace";
 import type { TreeReader } from "./read";
 import type { TreeWriter } from "./write";
 

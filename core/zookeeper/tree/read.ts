@@ -13,8 +13,8 @@ import {
   type Stat,
   type ZooKeeperClient,
 } from "../protocol/client";
-import { toServerPath, type Namespace } from "./namespace";
 import { explainKeeperError } from "./errors";
+import { toServerPath, type Namespace } from "./namespace";
 import { SessionPool } from "./session-pool";
 
 export interface ZnodeMetadata {

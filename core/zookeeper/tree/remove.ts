@@ -5,11 +5,11 @@
  */
 import { Refusal } from "../../engine/errors";
 import { joinChildPath, type Namespace } from "./namespace";
-import { validateRootPaths, READER_SESSIONS } from "./options";
+import { READER_SESSIONS, validateRootPaths } from "./options";
 import { TreeReader } from "./read";
-import { ephemeralConflictError } from "./znode-errors";
 import { surveyTree } from "./survey";
 import { BATCH_LIMITS, splitIntoBatches, TreeWriter } from "./write";
+import { ephemeralConflictError } from "./znode-errors";
 
 /**
  * Deletes the roots and everything below. Roots that do not exist count as done.

@@ -5,10 +5,10 @@
 import { randomUUID } from "node:crypto";
 import { OPEN_ACL, type Acl } from "../protocol/client";
 import { Code, MultiFailed } from "../protocol/client/errors";
+import type { TreeAclError } from "./errors";
 import type { Namespace } from "./namespace";
 import type { TreeSurvey } from "./survey";
 import { maskedAclError, restrictedAclError, unknownSchemeError } from "./znode-errors";
-import type { TreeAclError } from "./errors";
 
 /** How an ensemble treats ACLs. */
 export interface AclSubject {

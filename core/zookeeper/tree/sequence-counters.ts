@@ -8,8 +8,8 @@
  * creates.
  */
 import type { Acl, MultiOp } from "../protocol/client";
-import { joinChildPath } from "./namespace";
 import { TreeStoppedError } from "./errors";
+import { joinChildPath } from "./namespace";
 import type { TreeWriter } from "./write";
 
 export interface CounterAdjustment {

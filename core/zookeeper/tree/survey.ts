@@ -4,13 +4,13 @@
  */
 import type { Acl } from "../protocol/client";
 import { hasMaskedDigest, isRestricted } from "./acl";
+import { Frontier, type ChildGroup, type Directory, type TreeVisitor } from "./frontier";
 import { joinChildPath, type Identity, type Namespace } from "./namespace";
-import { Frontier, type Directory, type ChildGroup, type TreeVisitor } from "./frontier";
 import {
   addRootsToFrontier,
-  validateRootPaths,
-  READER_SESSIONS,
   filterVisitedChildren,
+  READER_SESSIONS,
+  validateRootPaths,
   WALK_OPTIONS,
   type TreeOptions,
 } from "./options";

@@ -5,8 +5,8 @@
  * still exist before their children.
  */
 import type { Acl, MultiOp, Stat, ZooKeeperClient } from "../protocol/client";
-import { toServerPath, type Namespace } from "./namespace";
 import { explainKeeperError } from "./errors";
+import { toServerPath, type Namespace } from "./namespace";
 import { SessionPool } from "./session-pool";
 
 export interface BatchLimits {

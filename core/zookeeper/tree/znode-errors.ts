@@ -1,6 +1,6 @@
 /** Errors for znodes at which a copy stops, because continuing would lose data or write something irreparable. */
-import { toServerPath, type Namespace } from "./namespace";
 import { ADD_DIGEST_FIX, TreeAclError, TreeStoppedError, UNKNOWN_SCHEME } from "./errors";
+import { toServerPath, type Namespace } from "./namespace";
 
 export function maskedAclError(namespace: Namespace, path: string): TreeAclError {
   return new TreeAclError({

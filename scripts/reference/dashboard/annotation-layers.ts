@@ -1,6 +1,6 @@
 /** Marks on the charts when an ensemble comes into service, from Prometheus data. */
 import type { Builder } from "@grafana/grafana-foundation-sdk/cog";
-import { type AnnotationQuery, AnnotationQueryBuilder } from "@grafana/grafana-foundation-sdk/dashboard";
+import { AnnotationQueryBuilder, type AnnotationQuery } from "@grafana/grafana-foundation-sdk/dashboard";
 
 /** True for two minutes after the targets of an ensemble have got the role `serving`. */
 const STARTED_SERVING_QUERY =

@@ -8,20 +8,20 @@
 import type { Builder } from "@grafana/grafana-foundation-sdk/cog";
 import { BigValueColorMode } from "@grafana/grafana-foundation-sdk/common";
 import {
-  type Dashboard,
   DashboardBuilder,
   DashboardCursorSync,
   DatasourceVariableBuilder,
-  type Panel,
   QueryVariableBuilder,
   RowBuilder,
   VariableRefresh,
+  type Dashboard,
+  type Panel,
 } from "@grafana/grafana-foundation-sdk/dashboard";
 import { DataqueryBuilder } from "@grafana/grafana-foundation-sdk/prometheus";
 import { PanelBuilder as Stat } from "@grafana/grafana-foundation-sdk/stat";
 import { PanelBuilder as Line } from "@grafana/grafana-foundation-sdk/timeseries";
 import { buildStartedServingAnnotation } from "./annotation-layers";
-import { type Chart, DASHBOARD_ROWS } from "./panels";
+import { DASHBOARD_ROWS, type Chart } from "./panels";
 
 export const DASHBOARD_UID = "pulumi-zookeeper";
 

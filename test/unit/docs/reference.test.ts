@@ -1,7 +1,12 @@
 /** The files that are generated from the arguments' schemas are up to date. If not, run `npm run reference`. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { ConsumerRepoint, Ensemble, Migration, ZooKeeperMonitoring } from "../../../components/arguments";
+import type {
+  ConsumerRepoint,
+  Ensemble,
+  Migration,
+  ZooKeeperMonitoring,
+} from "../../../components/arguments";
 import { generateReferenceFiles } from "../../../scripts/reference/generate";
 import type { EnsembleInput, MigrationInput, MonitoringInput, RepointInput } from "../inputs";
 

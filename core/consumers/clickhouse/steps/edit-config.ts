@@ -5,12 +5,12 @@ import type { ConfigFile } from "../../config-files";
 import type { HostContext } from "../../driver";
 import { defineEditStep } from "../../steps/config-file";
 import { clickhouseSchema, type ClickHouseArgs } from "../args";
-import { toClickHouseServer } from "../server";
 import { checkFilesEditable, nodesNotFoundProblem } from "../check-configuration";
 import { toConfigFile } from "../config-file";
 import { readConfiguration } from "../configuration";
 import type { ClickHouseFacts, ReplicaServerFacts } from "../observe";
 import { reloadConfig } from "../query";
+import { toClickHouseServer } from "../server";
 import { canReloadZooKeeperConfig } from "../version";
 import type { Subject } from "./define";
 

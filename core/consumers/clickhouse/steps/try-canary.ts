@@ -3,10 +3,10 @@ import { z } from "zod";
 import { listHostNames } from "../../../arguments/hosts";
 import type { Step } from "../../../engine/step";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
-import { toClickHouseServer } from "../server";
 import { runClickHouseCanary } from "../canary";
 import { MAIN_ENSEMBLE } from "../loaded-config";
 import type { ReplicaServerFacts } from "../observe";
+import { toClickHouseServer } from "../server";
 import { defineClickHouseStep, type Subject } from "./define";
 
 /** Returns no steps if the canary is disabled. */

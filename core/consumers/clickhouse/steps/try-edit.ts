@@ -11,8 +11,8 @@ import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/d
 import { nodesNotFoundProblem } from "../check-configuration";
 import { readConfiguration, saveConfigLocations } from "../configuration";
 import type { ReplicaServerFacts } from "../observe";
-import { formatFiles, addDisplayedConfigPaths } from "./edit-config";
 import { defineClickHouseStep, type Subject } from "./define";
+import { addDisplayedConfigPaths, formatFiles } from "./edit-config";
 
 /** `first` is the trial in the preflight, and `again` is the trial just before the fence. */
 export type TrialTime = "first" | "again";

@@ -3,14 +3,14 @@
  * that no file is broken. A broken file can go unnoticed, because the server keeps its previous configuration.
  */
 import { z } from "zod";
-import { Refusal, getErrorText, type MigrationError } from "../../../engine/errors";
+import { getErrorText, Refusal, type MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { isRollback } from "../../driver";
-import { toClickHouseServer } from "../server";
 import type { ReplicaServerFacts } from "../observe";
 import { QueryFailed, reloadConfig } from "../query";
-import type { TrialTime } from "./try-edit";
+import { toClickHouseServer } from "../server";
 import { defineClickHouseStep, type Context, type Subject } from "./define";
+import type { TrialTime } from "./try-edit";
 
 export function tryReloadStep(subject: Subject, { name }: ReplicaServerFacts, when: TrialTime): Step {
   return tryReload.step(subject, {

@@ -8,13 +8,13 @@ import { MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { writableSchema } from "../../../engine/timeline";
 import { Deadline } from "../../../host/deadline";
-import { toClickHouseServer } from "../server";
-import { readReplicas, findReplicaProblems } from "../health";
-import type { ReplicaServerFacts } from "../observe";
-import { defineClickHouseStep, type Subject } from "./define";
 import type { ConsumerStepContext } from "../../define-step";
 import { isRollback } from "../../driver";
 import type { ClickHouseArgs } from "../args";
+import { findReplicaProblems, readReplicas } from "../health";
+import type { ReplicaServerFacts } from "../observe";
+import { toClickHouseServer } from "../server";
+import { defineClickHouseStep, type Subject } from "./define";
 
 export function verifyHealthyStep(subject: Subject, { name, staying }: ReplicaServerFacts): Step {
   return verifyHealthy.step(subject, { id: `healthy ${name}`, host: name, params: { staying } });

@@ -13,8 +13,8 @@ import {
   readEditableServers,
   readHadoopProperty,
   type JavaProcess,
-  type RecipeResult,
   type Recipe,
+  type RecipeResult,
   type TextFile,
 } from "./java-process";
 

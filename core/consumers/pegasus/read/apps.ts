@@ -6,8 +6,7 @@
 import { z } from "zod";
 import { UnreadableAnswer } from "./answer";
 import { readCount, readFlag, readOptionalText, readText } from "./fields";
-import type { Row } from "./sections";
-import { getSectionPairs, readSections, getSectionRows } from "./sections";
+import { getSectionPairs, getSectionRows, readSections, type Row } from "./sections";
 
 export interface App {
   readonly id: number;

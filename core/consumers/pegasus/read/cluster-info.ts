@@ -6,10 +6,8 @@
  */
 import { UnreadableAnswer } from "./answer";
 import { readAddress, readCount, readDecimal, readOptionalText, readText } from "./fields";
-import type { MetaLevel } from "./meta-level";
-import { readLevelName } from "./meta-level";
-import type { Row } from "./sections";
-import { isObject, getSectionPairs, parseJsonObject, readSections, toRow } from "./sections";
+import { readLevelName, type MetaLevel } from "./meta-level";
+import { getSectionPairs, isObject, parseJsonObject, readSections, toRow, type Row } from "./sections";
 
 export interface ClusterInfo {
   readonly metaServers: readonly string[];

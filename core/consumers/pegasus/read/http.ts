@@ -9,7 +9,7 @@
  * Warning: `/meta/*` crashes a meta that has not finished its ZooKeeper start-up (segmentation fault). Only use it for
  * a meta that is known to lead or to follow. `/version` and `/config` are safe at any time.
  */
-import { UnreadableAnswer, shortenToLine } from "./answer";
+import { shortenToLine, UnreadableAnswer } from "./answer";
 import { readText } from "./fields";
 import { parseJsonObject, toRow } from "./sections";
 import type { Reader } from "./shell";

@@ -6,8 +6,7 @@
  */
 import { UnreadableAnswer } from "./answer";
 import { readCount, readOptionalCount, readText } from "./fields";
-import type { Row } from "./sections";
-import { getSectionPairs, readSections, getSectionRows } from "./sections";
+import { getSectionPairs, getSectionRows, readSections, type Row } from "./sections";
 
 export interface ReplicaServer {
   /** `host:port`, or `ip:port` from servers before 2.6. */

@@ -4,7 +4,7 @@
  * Always check the hints, even after ERR_OK: a partition with only two of three replicas is just a warning, but may
  * have lost writes. If the shell gave up waiting, the result is unknown and the meta may still be recovering.
  */
-import { UnreadableAnswer, shortenToLine } from "./answer";
+import { shortenToLine, UnreadableAnswer } from "./answer";
 
 export interface Recovery {
   readonly waitSeconds: number;

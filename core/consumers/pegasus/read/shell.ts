@@ -5,8 +5,13 @@
  * command's reader called. Otherwise a reader would mistake `list nodes failed, error=ERR_UNDER_RECOVERY` for an empty
  * table, and report that there are no nodes.
  */
-import type { Preamble, ShellAnswer, ShellFailure } from "./answer";
-import { UnreadableAnswer, shortenToLine } from "./answer";
+import {
+  shortenToLine,
+  UnreadableAnswer,
+  type Preamble,
+  type ShellAnswer,
+  type ShellFailure,
+} from "./answer";
 
 /** The exit code and output of the shell. The user's command may have merged both streams into `stdout`. */
 export interface ShellRun {

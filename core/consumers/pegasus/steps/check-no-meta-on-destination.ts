@@ -5,8 +5,8 @@
 import type { Step } from "../../../engine/step";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import type { PegasusMove } from "../observe";
-import { toOverwritingParams, overwritingParams, refuseOverwriting } from "../overwriting";
-import { definePegasusStep, toClusterParams, clusterParams, listDeclaredMetas } from "./define";
+import { overwritingParams, refuseOverwriting, toOverwritingParams } from "../overwriting";
+import { clusterParams, definePegasusStep, listDeclaredMetas, toClusterParams } from "./define";
 
 /** Returns no steps if nothing is overwritten, or if the user accepts the loss. */
 export function checkNoMetaOnDestinationSteps(pegasus: PegasusMove): Step[] {

@@ -2,24 +2,24 @@
  * Empties the root in which the metadata is rebuilt, because a meta that finds tables does not wait for a recovery. The
  * old contents are backed up as a dump, and the root then gets the {@link RECOVERY_MARKER}.
  */
-import { Refusal, MigrationError } from "../../../engine/errors";
+import { MigrationError, Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import { dumpTree, createNamespace, removeTree, surveyTree, type Namespace } from "../../../zookeeper/tree";
 import { listServerNames } from "../../../zookeeper/server/ensemble";
+import { saveDump } from "../../../zookeeper/steps/tree/save-dump";
+import { createDigestCredentialsReader } from "../../../zookeeper/steps/tree/tree-args";
+import { createNamespace, dumpTree, removeTree, surveyTree, type Namespace } from "../../../zookeeper/tree";
 import { getClusterRoot } from "../check";
 import { parseChroot, readLockPath, readZooKeeperSettings } from "../config";
 import { RECOVERY_MARKER, withEnsembleClient } from "../metadata";
 import type { PegasusMove } from "../observe";
 import {
   definePegasusStep,
-  toParamsWithClusterRecord,
-  recordedParams,
   getMetadataRoot,
+  recordedParams,
+  toParamsWithClusterRecord,
   type Context,
 } from "./define";
-import { createDigestCredentialsReader } from "../../../zookeeper/steps/tree/tree-args";
-import { saveDump } from "../../../zookeeper/steps/tree/save-dump";
 
 /** How long to wait for ephemeral znodes to disappear. A killed meta's lock node remains until its session expires. */
 const SESSION_EXPIRY_TIMEOUT_MS = 120_000;

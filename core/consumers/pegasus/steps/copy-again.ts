@@ -8,12 +8,12 @@ import { DecisionRequiredError } from "../../../engine/advice";
 import type { Step } from "../../../engine/step";
 import { settleUnexpectedStarts } from "../../../journal/unexpected-starts";
 import { nameParam } from "../../../zookeeper/steps/definition/define-step";
+import { buildTreeCopySpec } from "../../../zookeeper/steps/tree/tree-args";
+import { copyAndVerify } from "../../../zookeeper/steps/tree/verify-copy";
 import type { PegasusMove } from "../observe";
 import { hasSameServers } from "../read/findings";
-import { getMetaDownStepId, ensureMetaIsDown } from "./ensure-meta-is-down";
 import { definePegasusStep, type Context } from "./define";
-import { copyAndVerify } from "../../../zookeeper/steps/tree/verify-copy";
-import { buildTreeCopySpec } from "../../../zookeeper/steps/tree/tree-args";
+import { ensureMetaIsDown, getMetaDownStepId } from "./ensure-meta-is-down";
 
 const znode = z.string().startsWith("/");
 

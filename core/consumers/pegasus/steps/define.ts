@@ -6,7 +6,7 @@ import { createConsumerStepDefiner, type ConsumerStepContext } from "../../defin
 import { pegasusSchema, type PegasusArgs } from "../args";
 import type { Meta } from "../meta-service";
 import type { PegasusMove } from "../observe";
-import { requireRecord, recordSchema } from "../record";
+import { recordSchema, requireRecord } from "../record";
 import { toShellLocation, type MetaEndpoint, type ShellLocation } from "../shell";
 import type { SettingsLocation } from "../table-settings";
 

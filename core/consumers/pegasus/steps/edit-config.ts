@@ -10,16 +10,16 @@ import { isRemovedHostError } from "../../../engine/errors";
 import { editResultSchema } from "../../../engine/file-edit";
 import type { Step } from "../../../engine/step";
 import { readInterruptedWriteContent } from "../../../journal/in-place";
-import { saveOriginal, readEditedFile, readOriginal, replaceContent } from "../../../journal/originals";
+import { readEditedFile, readOriginal, replaceContent, saveOriginal } from "../../../journal/originals";
 import type { ConfigFile } from "../../config-files";
 import { isRollback, type HostContext } from "../../driver";
 import { defineTrialWriteStep } from "../../steps/config-file";
 import { pegasusSchema, type PegasusArgs } from "../args";
-import { replaceHostsListServers, readZooKeeperSettings, applyZooKeeperSettings } from "../config";
-import { parseHostsList } from "../user-config";
-import { computeEditedConfig, mustSaveAsOriginal, type ConfigEdit } from "../edited-config";
+import { applyZooKeeperSettings, readZooKeeperSettings, replaceHostsListServers } from "../config";
 import { toDestinationEnsemble } from "../destination-ensemble";
-import type { PegasusMove, PegasusFacts } from "../observe";
+import { computeEditedConfig, mustSaveAsOriginal, type ConfigEdit } from "../edited-config";
+import type { PegasusFacts, PegasusMove } from "../observe";
+import { parseHostsList } from "../user-config";
 import { definePegasusStep, type Context } from "./define";
 
 /**

@@ -11,7 +11,7 @@ import {
 } from "../../../journal/unexpected-starts";
 import { nameParam } from "../../../zookeeper/steps/definition/define-step";
 import { readZooKeeperSettings } from "../config";
-import { toDestinationEnsemble, isHostsListOfEnsemble } from "../destination-ensemble";
+import { isHostsListOfEnsemble, toDestinationEnsemble } from "../destination-ensemble";
 import { observeLoadedConfig } from "../loaded-config";
 import {
   AUTO_RESTART_NOTE,
@@ -20,7 +20,7 @@ import {
   stopService,
 } from "../meta-service";
 import type { MetaFacts, PegasusMove } from "../observe";
-import { definePegasusStep, toClusterParams, getStepMetaServer, metaParams, type Context } from "./define";
+import { definePegasusStep, getStepMetaServer, metaParams, toClusterParams, type Context } from "./define";
 
 /** `since` is the id of the move that stopped the meta. */
 const params = metaParams.extend({ since: nameParam.optional() });

@@ -6,26 +6,26 @@ import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import { getMigrationDirectory, createMigrationDirectory } from "../../../journal/state-directory";
-import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import type { Host } from "../../../host/contract";
+import { createMigrationDirectory, getMigrationDirectory } from "../../../journal/state-directory";
+import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import { findHealthProblems } from "../check";
-import { readLeaseSettings, leaseSchema, observeLeases, computeLeaseWindow } from "../leases";
+import { computeLeaseWindow, leaseSchema, observeLeases, readLeaseSettings } from "../leases";
 import { readConfiguredLevel } from "../level";
 import { observeCluster, type ClusterState, type PegasusMove } from "../observe";
-import { toOverwritingParams, overwritingParams, refuseOverwriting } from "../overwriting";
+import { overwritingParams, refuseOverwriting, toOverwritingParams } from "../overwriting";
 import { findMissingNodes, isSameHostsList } from "../read/findings";
 import { listAliveAddresses } from "../read/nodes";
 import { recordSchema, type ClusterRecord } from "../record";
 import { areAllMetasDown } from "../running-metas";
 import { loadSettings, observeSettings, saveSettings } from "../table-settings";
 import {
-  definePegasusStep,
-  toClusterParams,
   clusterParams,
-  listDeclaredMetas,
+  definePegasusStep,
   getSettingsLocation,
   getShellLocation,
+  listDeclaredMetas,
+  toClusterParams,
   type Context,
 } from "./define";
 

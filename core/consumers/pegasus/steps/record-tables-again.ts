@@ -13,14 +13,14 @@ import type { PegasusMove } from "../observe";
 import { tableLayoutSchema, type TableLayout } from "../read/apps";
 import { saveSettings } from "../table-settings";
 import {
-  toClusterParams,
   clusterParams,
   definePegasusStep,
-  listDeclaredMetas,
   getSettingsLocation,
+  listDeclaredMetas,
+  toClusterParams,
   type Context,
 } from "./define";
-import { getMetaDownStepId, ensureMetaIsDown } from "./ensure-meta-is-down";
+import { ensureMetaIsDown, getMetaDownStepId } from "./ensure-meta-is-down";
 
 export function recordTablesAgainStep(pegasus: PegasusMove): Step {
   const { consumer, facts } = pegasus;

@@ -5,23 +5,23 @@
 import { DecisionRequiredError } from "../../../engine/advice";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import { observePortFree } from "../../../zookeeper/server/stop-server";
+import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import type { PegasusArgs } from "../args";
 import type { MetaFacts, PegasusMove } from "../observe";
 import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
-import { CANARY_PREFIX, isCanary, classifyRecovery, type RecoveryVerdict } from "../read/findings";
+import { CANARY_PREFIX, classifyRecovery, isCanary, type RecoveryVerdict } from "../read/findings";
 import { formatRecoverNodeList } from "../read/nodes";
 import { parseRecoverOutput, type RecoveryHint } from "../read/recover";
 import { requireRecord, type ClusterRecord } from "../record";
 import { queryShell, queryShellOnce } from "../shell";
 import {
   definePegasusStep,
-  getStepMetaServer,
-  toParamsWithClusterRecord,
-  recordedParams,
   getShellLocation,
+  getStepMetaServer,
+  recordedParams,
+  toParamsWithClusterRecord,
   type Context,
 } from "./define";
 

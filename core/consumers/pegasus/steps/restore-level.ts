@@ -3,7 +3,7 @@ import type { Step } from "../../../engine/step";
 import { observeMetaLevel, restoreMetaLevel } from "../level";
 import type { PegasusMove } from "../observe";
 import { requireRecord } from "../record";
-import { definePegasusStep, toParamsWithClusterRecord, recordedParams, getShellLocation } from "./define";
+import { definePegasusStep, getShellLocation, recordedParams, toParamsWithClusterRecord } from "./define";
 
 export function restoreLevelStep(pegasus: PegasusMove): Step {
   const { consumer, facts } = pegasus;

@@ -11,14 +11,14 @@ import type { PegasusMove } from "../observe";
 import { CLUSTER_INFO } from "../read/cluster-info";
 import { isCanary } from "../read/findings";
 import { queryShell } from "../shell";
-import { loadSettings, getSettingsPath, type TableSettings } from "../table-settings";
+import { getSettingsPath, loadSettings, type TableSettings } from "../table-settings";
 import {
   definePegasusStep,
-  toParamsWithClusterRecord,
-  recordedParams,
   getMetadataRoot,
   getSettingsLocation,
   getShellLocation,
+  recordedParams,
+  toParamsWithClusterRecord,
 } from "./define";
 
 export function restoreTableSettingsStep(pegasus: PegasusMove): Step {

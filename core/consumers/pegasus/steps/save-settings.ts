@@ -6,18 +6,18 @@
 import { DecisionRequiredError } from "../../../engine/advice";
 import type { Step } from "../../../engine/step";
 import { readEditedFile } from "../../../journal/originals";
-import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import { listServerNames } from "../../../zookeeper/server/ensemble";
+import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import { readLockPath } from "../config";
 import { findResurrectedTables, observeMetadata } from "../metadata";
 import type { PegasusMove } from "../observe";
 import { loadSettings, saveSettings, type SavedSettings, type TableSettings } from "../table-settings";
 import {
   definePegasusStep,
-  toParamsWithClusterRecord,
-  recordedParams,
   getMetadataRoot,
   getSettingsLocation,
+  recordedParams,
+  toParamsWithClusterRecord,
 } from "./define";
 
 export function saveTableSettingsStep(pegasus: PegasusMove): Step {

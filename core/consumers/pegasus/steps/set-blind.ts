@@ -6,16 +6,16 @@ import { ifReachable } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { observeMetaLevel, restoreMetaLevel, setMetaLevel } from "../level";
 import type { PegasusMove } from "../observe";
-import { toOverwritingParams, overwritingParams, refuseOverwriting } from "../overwriting";
+import { overwritingParams, refuseOverwriting, toOverwritingParams } from "../overwriting";
 import { areAllMetasDown } from "../running-metas";
-import { recordCluster, getRecordStepId } from "./record-cluster";
 import {
-  definePegasusStep,
-  toClusterParams,
   clusterParams,
-  listDeclaredMetas,
+  definePegasusStep,
   getShellLocation,
+  listDeclaredMetas,
+  toClusterParams,
 } from "./define";
+import { getRecordStepId, recordCluster } from "./record-cluster";
 
 export function setBlindStep(pegasus: PegasusMove): Step {
   const params = { ...toClusterParams(pegasus), ...toOverwritingParams(pegasus) };

@@ -12,12 +12,12 @@ import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import { nameParam } from "../../../zookeeper/steps/definition/define-step";
 import { isAcceptingConnections } from "../../../host/sockets";
 import { formatAnswer } from "../../../zookeeper/protocol/srvr";
 import type { Ensemble } from "../../../zookeeper/server/ensemble";
 import { observePortFree } from "../../../zookeeper/server/stop-server";
-import { toDestinationEnsemble, isHostsListOfEnsemble } from "../destination-ensemble";
+import { nameParam } from "../../../zookeeper/steps/definition/define-step";
+import { isHostsListOfEnsemble, toDestinationEnsemble } from "../destination-ensemble";
 import { observeLoadedConfig, type LoadedMetaConfig } from "../loaded-config";
 import { LEAD_TIMEOUT_MS, restartService, startService, stopService } from "../meta-service";
 import type { MetaFacts, PegasusMove } from "../observe";
@@ -25,11 +25,11 @@ import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
 import { queryShell } from "../shell";
 import {
-  definePegasusStep,
-  toClusterParams,
   clusterParams,
-  getStepMetaServer,
+  definePegasusStep,
   getShellLocation,
+  getStepMetaServer,
+  toClusterParams,
   type Context,
 } from "./define";
 

@@ -8,7 +8,7 @@ import type { Step } from "../../../engine/step";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import { observeStoppedAndBlockRestart, readAutoRestartHostsList } from "../meta-service";
 import type { MetaFacts, PegasusMove } from "../observe";
-import { definePegasusStep, toClusterParams, getStepMetaServer, metaParams } from "./define";
+import { definePegasusStep, getStepMetaServer, metaParams, toClusterParams } from "./define";
 
 /**
  * @param options `edited`: whether the meta's file was edited before this step; `comesBack`: see {@link MetaService}

@@ -12,24 +12,24 @@ import { toDestinationEnsemble } from "../destination-ensemble";
 import { observeLoadedConfig } from "../loaded-config";
 import {
   AUTO_RESTART_NOTE,
-  observeStoppedAndBlockRestart,
   LEAD_TIMEOUT_MS,
+  observeStoppedAndBlockRestart,
   restartService,
   startService,
   stopService,
 } from "../meta-service";
 import type { MetaFacts, PegasusMove } from "../observe";
-import { toOverwritingParams, overwritingParams, refuseOverwriting } from "../overwriting";
+import { overwritingParams, refuseOverwriting, toOverwritingParams } from "../overwriting";
 import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
 import { hasSameServers } from "../read/findings";
 import { queryShell, type ShellLocation } from "../shell";
 import {
   definePegasusStep,
-  toClusterParams,
+  getShellLocation,
   getStepMetaServer,
   metaParams,
-  getShellLocation,
+  toClusterParams,
 } from "./define";
 
 /** @param options `comesBack`: see {@link MetaService} */

@@ -3,7 +3,7 @@ import type { Step } from "../../../engine/step";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import { runPegasusCanary } from "../canary";
 import type { PegasusMove } from "../observe";
-import { definePegasusStep, toClusterParams, clusterParams, getShellLocation } from "./define";
+import { clusterParams, definePegasusStep, getShellLocation, toClusterParams } from "./define";
 
 /** Returns no steps if the canary is disabled. */
 export function tryCanarySteps(pegasus: PegasusMove, id: string): Step[] {

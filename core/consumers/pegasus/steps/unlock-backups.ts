@@ -6,13 +6,13 @@
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { nameParam, createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
-import type { Server } from "../../../zookeeper/server/ensemble";
 import { KeeperError } from "../../../zookeeper/protocol/client";
+import type { Server } from "../../../zookeeper/server/ensemble";
 import { observePortFree } from "../../../zookeeper/server/stop-server";
+import { createAlwaysApplyObserver, nameParam } from "../../../zookeeper/steps/definition/define-step";
 import { getClusterZnodes } from "../check";
 import type { MetaFacts, PegasusMove } from "../observe";
-import { definePegasusStep, toClusterParams, clusterParams, listDeclaredMetas, type Context } from "./define";
+import { clusterParams, definePegasusStep, listDeclaredMetas, toClusterParams, type Context } from "./define";
 
 const params = clusterParams.extend({
   /** The znode of the queue, with the chroot. Absent if it is not known. */

@@ -11,23 +11,23 @@ import type { PegasusMove } from "../observe";
 import {
   verifyCluster,
   verifyServingCluster,
-  type ExpectedClusterState,
   type ClusterObservation,
   type ClusterVerification,
+  type ExpectedClusterState,
 } from "../verify";
-import { getRecordStepId, recordCluster } from "./record-cluster";
-import { hasMetaRunSinceFence, recordTablesAgain, getRecordTablesAgainStepId } from "./record-tables-again";
-import { getLeasesStepId, waitForLeases } from "./wait-for-leases";
 import {
   clusterParams,
   definePegasusStep,
-  toClusterParams,
-  listDeclaredMetas,
-  toParamsWithClusterRecord,
-  recordedParams,
   getShellLocation,
+  listDeclaredMetas,
+  recordedParams,
+  toClusterParams,
+  toParamsWithClusterRecord,
   type Context,
 } from "./define";
+import { getRecordStepId, recordCluster } from "./record-cluster";
+import { getRecordTablesAgainStepId, hasMetaRunSinceFence, recordTablesAgain } from "./record-tables-again";
+import { getLeasesStepId, waitForLeases } from "./wait-for-leases";
 
 const VERIFIED =
   "every meta with the new hosts_list, one leads, level, nodes, tables and envs as before, every partition fully healthy";

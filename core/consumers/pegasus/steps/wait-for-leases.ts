@@ -2,16 +2,16 @@
  * Waits until every replica server has stopped serving, because a server that still serves from the old metadata
  * ignores the new metadata, or exits. No meta may start meanwhile, since that would renew the leases.
  */
-import { z } from "zod";
 import { setTimeout as pause } from "node:timers/promises";
+import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
+import { observePortFree } from "../../../zookeeper/server/stop-server";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import type { RuntimeContext } from "../../../zookeeper/steps/definition/runtime";
-import { observePortFree } from "../../../zookeeper/server/stop-server";
 import type { PegasusMove } from "../observe";
 import type { MetaPort } from "../running-metas";
-import { definePegasusStep, toClusterParams, clusterParams, listDeclaredMetas } from "./define";
+import { clusterParams, definePegasusStep, listDeclaredMetas, toClusterParams } from "./define";
 
 export function waitForLeasesStep(pegasus: PegasusMove): Step {
   const { consumer, facts } = pegasus;

@@ -9,9 +9,8 @@ import { Code, KeeperError, MultiFailed } from "./errors";
 import type { JuteReader, JuteWriter } from "./jute";
 import {
   AclReader,
-  OpCode,
   getCreateOpCode,
-  writeMultiTerminator,
+  OpCode,
   readAcl,
   readBriefStat,
   readMultiReadResults,
@@ -21,6 +20,7 @@ import {
   writeCreateRequest,
   writeMultiOperation,
   writeMultiRead,
+  writeMultiTerminator,
   type Acl,
   type BriefStat,
   type CreateOptions,

@@ -14,8 +14,8 @@ import { ConnectionLost, RequestTimedOut, RequestTooLarge } from "./errors";
 import { Framer } from "./framer";
 import {
   MAX_REPLY_BYTES,
-  SLOW_SERVER_FIX,
   performHandshake,
+  SLOW_SERVER_FIX,
   type GrantedSession,
   type HandshakeOptions,
 } from "./handshake";

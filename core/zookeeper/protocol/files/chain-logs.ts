@@ -7,10 +7,10 @@
  * log is accepted only if the next log continues with exactly the next zxid, because then nothing can be missing.
  */
 import type { Problem } from "../../../engine/errors";
-import { findSequenceBreaks } from "./sequence-breaks";
 import { formatZxid, parseFileZxid } from "./file-name";
 import type { LogVerdict } from "./log";
-import { getZxidCounter, classifyZxidOrder } from "./zxid-order";
+import { findSequenceBreaks } from "./sequence-breaks";
+import { classifyZxidOrder, getZxidCounter } from "./zxid-order";
 
 export interface LogFacts {
   readonly name: string;

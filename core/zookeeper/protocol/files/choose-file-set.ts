@@ -13,7 +13,7 @@
 import type { Problem } from "../../../engine/errors";
 import type { BrokenFileError } from "./broken-file";
 import { buildLogChain, type ChainedLog, type LogFacts, type TornTail } from "./chain-logs";
-import { parseFileName, formatZxid, parseFileZxid } from "./file-name";
+import { formatZxid, parseFileName, parseFileZxid } from "./file-name";
 import { getZxidCounter } from "./zxid-order";
 
 /** The result of validating a snapshot. */

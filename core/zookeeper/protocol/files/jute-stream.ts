@@ -10,8 +10,8 @@
  * We allocate memory for bytes that have arrived, never for a length that was read. So a length of 2 GB in a damaged
  * file is an error, not an allocation.
  */
-import { ADLER32_START, adler32 } from "./adler32";
-import { BrokenFileError, type DamageKind, type DamageDetails } from "./broken-file";
+import { adler32, ADLER32_START } from "./adler32";
+import { BrokenFileError, type DamageDetails, type DamageKind } from "./broken-file";
 
 /** The bytes of one file, in order, for example a `Readable`. */
 export type Bytes = AsyncIterable<Buffer>;

@@ -5,7 +5,7 @@
  * except zeros, follows the damaged bytes, the log holds acknowledged writes that the server would silently skip. A
  * torn end is therefore accepted only after the whole rest of the file has been inspected.
  */
-import { ADLER32_START, adler32 } from "./adler32";
+import { adler32, ADLER32_START } from "./adler32";
 import type { BrokenFileError } from "./broken-file";
 import type { JuteStream } from "./jute-stream";
 

@@ -12,13 +12,13 @@
  * A later read can continue from a verdict ({@link continueLogValidation}). If a log was validated while the server was still
  * writing it, we need to read only its tail once the server has stopped.
  */
-import { ADLER32_START, adler32 } from "./adler32";
+import { adler32, ADLER32_START } from "./adler32";
 import { drainGenerator } from "./drain";
 import { JuteStream, MAX_FIELD_BYTES, type Bytes } from "./jute-stream";
 import {
+  classifyLogEnd,
   createCorruptLogEnd,
   END_OF_RECORD,
-  classifyLogEnd,
   FRAME_BYTES,
   TXN_HEADER_BYTES,
   type LogEnd,

@@ -10,7 +10,7 @@ import { encodeInt, type Bytes } from "./jute-stream";
 import { CannotMergeError, type LogChanges, type ZnodeChanges } from "./log-changes";
 import { getParentPath } from "./replayed-tree";
 import { walkSnapshot, type SnapshotVisitor } from "./snapshot";
-import { ZnodeView, ZNODE_TAIL_BYTES, type StatPersisted } from "./znode";
+import { ZNODE_TAIL_BYTES, ZnodeView, type StatPersisted } from "./znode";
 
 /**
  * A session that the logs close owned ephemerals in the snapshot. Their deletion changes the pzxid of their parents,

@@ -7,7 +7,6 @@
  * grows with the log and not with the tree. The snapshot must hold exactly one state, as a seed does. Every later
  * transaction must then apply cleanly, or else it is an error.
  */
-import { formatZxid } from "./file-name";
 import { crc32 } from "node:zlib";
 import { BrokenFileError } from "./broken-file";
 import {
@@ -15,9 +14,10 @@ import {
   copyDigestStat,
   DIGEST_STAT_BYTES,
   DIGEST_STAT_OFFSETS,
-  isInternalZnode,
   ENCODED_OPEN_ACL,
+  isInternalZnode,
 } from "./digest-parts";
+import { formatZxid } from "./file-name";
 import type { SnapshotVisitor } from "./snapshot";
 import { Sum64 } from "./sum64";
 import { listTxnChanges, type TreeChange, type Txn } from "./txn";

@@ -5,10 +5,10 @@
  * with it ends the sessions (`tail-writer.ts`), except in a live move. We seal the output only after the input's own
  * seals have been verified, so a truncated copy can never become a snapshot that loads.
  */
-import { SnapshotRewriter, type RewriteResult, type RewriteOptions } from "./snapshot-rewriter";
-import { walkSnapshot, readSnapshot, type SnapshotSeal, type SnapshotVisitor } from "./snapshot";
-import { TreeSummarizer, type TreeSummary } from "./tree-summary";
 import type { Bytes } from "./jute-stream";
+import { readSnapshot, walkSnapshot, type SnapshotSeal, type SnapshotVisitor } from "./snapshot";
+import { SnapshotRewriter, type RewriteOptions, type RewriteResult } from "./snapshot-rewriter";
+import { TreeSummarizer, type TreeSummary } from "./tree-summary";
 
 /** A snapshot that is being rewritten. Consume `bytes` to the end, then ask for the result. */
 export interface SnapshotRewrite {

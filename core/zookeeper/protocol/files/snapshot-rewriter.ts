@@ -6,12 +6,12 @@
  * versions add data after the tree, and it depends on a server's settings whether the server reads that data
  * (`snapshot.ts`).
  */
-import { ADLER32_START, adler32 } from "./adler32";
+import { adler32, ADLER32_START } from "./adler32";
 import { BrokenFileError } from "./broken-file";
 import { encodeInt } from "./jute-stream";
 import type { SnapshotVisitor } from "./snapshot";
 import { TreeSummarizer, type TreeSummary } from "./tree-summary";
-import { type ZnodeKind, ZnodeView } from "./znode";
+import { ZnodeView, type ZnodeKind } from "./znode";
 
 export interface RewriteOptions {
   /**

@@ -5,12 +5,12 @@
  * look alive on the new servers until the sessions time out, and a client could reconnect with its old id. A server
  * that replays the log deletes the ephemerals as usual (`DataTree.killSession`).
  */
-import { ADLER32_START, adler32 } from "./adler32";
-import { END_OF_RECORD, FRAME_BYTES } from "./log-end";
+import { adler32, ADLER32_START } from "./adler32";
 import { downgradeTxn } from "./downgrade-txn";
-import { listTxnChanges, encodeCloseSession, parseTxn, type Txn } from "./txn";
-import { OpCode } from "./txn-types";
+import { END_OF_RECORD, FRAME_BYTES } from "./log-end";
 import type { Sample } from "./tree-summary";
+import { encodeCloseSession, listTxnChanges, parseTxn, type Txn } from "./txn";
+import { OpCode } from "./txn-types";
 import { classifyEphemeralOwner } from "./znode";
 
 export interface TailOptions {

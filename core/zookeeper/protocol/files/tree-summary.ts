@@ -9,10 +9,10 @@
 import { crc32 } from "node:zlib";
 import { JuteReader } from "../client/jute";
 import { continueCrc32 } from "./crc32";
-import { computeZnodeCrc, isInternalZnode, ENCODED_OPEN_ACL } from "./digest-parts";
+import { computeZnodeCrc, ENCODED_OPEN_ACL, isInternalZnode } from "./digest-parts";
 import type { SnapshotVisitor } from "./snapshot";
 import { Sum64 } from "./sum64";
-import type { ZnodeView, ZnodeKind } from "./znode";
+import type { ZnodeKind, ZnodeView } from "./znode";
 
 /** A number of znodes, and the paths of the first few. */
 export interface Sample {

@@ -9,7 +9,7 @@
 import { JuteReader } from "../client/jute";
 import { BrokenFileError } from "./broken-file";
 import { TXN_HEADER_BYTES } from "./log-end";
-import { OpCode, TXN_LAYOUTS, getTxnTypeName } from "./txn-types";
+import { getTxnTypeName, OpCode, TXN_LAYOUTS } from "./txn-types";
 
 export interface Txn {
   readonly clientId: bigint;

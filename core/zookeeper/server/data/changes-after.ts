@@ -4,7 +4,7 @@ import { parseFileZxid } from "../../protocol/files/file-name";
 import { listTxnChanges, type Txn } from "../../protocol/files/txn";
 import { OpCode } from "../../protocol/files/txn-types";
 import { findZxidGap } from "../../protocol/files/zxid-order";
-import { parseTxnHeader, isRelayed } from "../../protocol/mark";
+import { isRelayed, parseTxnHeader } from "../../protocol/mark";
 import { listServerFiles, type DataDirectories } from "./data-directory";
 import { walkLogs, type LogPosition } from "./walk-logs";
 

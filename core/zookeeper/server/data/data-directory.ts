@@ -6,7 +6,7 @@
  */
 import type { Host } from "../../../host/contract";
 import { defineScript } from "../../../host/script";
-import { parseFileName, VERSION_DIR, parseFileZxid, type FileName } from "../../protocol/files/file-name";
+import { parseFileName, parseFileZxid, VERSION_DIR, type FileName } from "../../protocol/files/file-name";
 
 export interface DataDirectories {
   readonly dataDir: string;

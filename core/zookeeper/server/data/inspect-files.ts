@@ -6,23 +6,25 @@ import { Refusal } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
 import { BrokenFileError } from "../../protocol/files/broken-file";
 import type { LogFacts } from "../../protocol/files/chain-logs";
-import type { FileSet, DataFileListing, SnapshotFacts } from "../../protocol/files/choose-file-set";
-import { chooseFileSet } from "../../protocol/files/choose-file-set";
+import {
+  chooseFileSet,
+  type DataFileListing,
+  type FileSet,
+  type SnapshotFacts,
+} from "../../protocol/files/choose-file-set";
 import { parseFileZxid } from "../../protocol/files/file-name";
-import type { LogVerdict } from "../../protocol/files/log";
-import { validateLog } from "../../protocol/files/log";
+import { validateLog, type LogVerdict } from "../../protocol/files/log";
 import { validateSnapshot } from "../../protocol/files/snapshot";
-import type { TreeSummary } from "../../protocol/files/tree-summary";
-import { TreeSummarizer } from "../../protocol/files/tree-summary";
+import { TreeSummarizer, type TreeSummary } from "../../protocol/files/tree-summary";
 import { decompressSnapshot } from "../../protocol/files/unpack";
-import { tee } from "./tee";
 import {
   getDataFilePath,
   listServerFiles,
   selectLogsToReplay,
-  type DataFiles,
   type DataDirectories,
+  type DataFiles,
 } from "./data-directory";
+import { tee } from "./tee";
 
 /**
  * Receives the content of every file that is validated, with snapshots decompressed. `total` is the file's size in

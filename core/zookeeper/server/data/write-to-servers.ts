@@ -2,8 +2,8 @@
 import type { Host } from "../../../host/contract";
 import { defineScript } from "../../../host/script";
 import { NO_LOG_PATTERN, type FileName } from "../../protocol/files/file-name";
-import { tee } from "./tee";
 import { getDataFilePath, getVersionDir } from "./data-directory";
+import { tee } from "./tee";
 
 /**
  * @param file `folder` is the dataDir or dataLogDir in whose `version-2` the file is created

@@ -9,26 +9,26 @@ import { MigrationError } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import {
-  defineEnsembleStep,
-  nameParam,
-  createAlwaysApplyObserver,
-  zxidParam,
-} from "../definition/define-step";
-import type { Ensemble } from "../../server/ensemble";
 import { formatZxid } from "../../protocol/files/file-name";
 import { OpCode } from "../../protocol/files/txn-types";
+import { parseTxnHeader } from "../../protocol/mark";
 import { isLeaderMode } from "../../protocol/srvr";
+import { LogReader } from "../../relay/log-reader";
+import type { Ensemble } from "../../server/ensemble";
+import {
+  createAlwaysApplyObserver,
+  defineEnsembleStep,
+  nameParam,
+  zxidParam,
+} from "../definition/define-step";
 import { commit } from "./commit";
 import { cutover } from "./cutover";
 import {
+  buildKeptSessionFilter,
   collectSessionQueryResults,
   keepSessions,
-  buildKeptSessionFilter,
   listSessions,
 } from "./keep-sessions";
-import { LogReader } from "../../relay/log-reader";
-import { parseTxnHeader } from "../../protocol/mark";
 import { detachSessions } from "./timeout-steps";
 
 /**

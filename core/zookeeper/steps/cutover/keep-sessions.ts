@@ -18,6 +18,7 @@ import { z } from "zod";
 import { ifReachable, MigrationError } from "../../../engine/errors";
 import { getUnknownReason } from "../../../engine/fact";
 import type { JsonObject, Step } from "../../../engine/step";
+import { isLoopback } from "../../../host/addresses";
 import { listClientPorts } from "../../config/client-ports";
 import {
   matchConnectionsToProcesses,
@@ -28,18 +29,17 @@ import {
 } from "../../observation/client-processes";
 import { traceForwardedConnections } from "../../observation/forwarded-clients";
 import { parseCons } from "../../protocol/four-letter-words";
+import { hasContainerSupport, type Ensemble, type EnsembleTraits, type Server } from "../../server/ensemble";
 import {
+  createAlwaysApplyObserver,
   defineServerStep,
   nameParam,
-  createAlwaysApplyObserver,
   zxidParam,
-  type StepContextFor,
   type StepContext,
+  type StepContextFor,
 } from "../definition/define-step";
-import { hasContainerSupport, type Ensemble, type EnsembleTraits, type Server } from "../../server/ensemble";
-import { isLoopback } from "../../../host/addresses";
-import type { RuntimeContext } from "../definition/runtime";
 import type { MoveArgs, MoveFacts } from "../definition/move";
+import type { RuntimeContext } from "../definition/runtime";
 
 const queryTimeParam = z.enum(["before replication", "before the pause", "before the fence"]);
 

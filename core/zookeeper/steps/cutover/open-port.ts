@@ -4,12 +4,12 @@
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
-import { defineServerStep } from "../definition/define-step";
+import { formatClientPorts } from "../../config/client-ports";
 import { isRecordedAsClosed, openToClients } from "../../server/closed";
 import type { Server } from "../../server/ensemble";
-import { toPortObservation, isPortClosed } from "../../server/port-rule";
+import { isPortClosed, toPortObservation } from "../../server/port-rule";
 import { observeStarted } from "../../server/start-server";
-import { formatClientPorts } from "../../config/client-ports";
+import { defineServerStep } from "../definition/define-step";
 
 export function openPortStep(server: Server): Step {
   return openPort.step({ server }, { id: `open ${server.name}`, params: {} });

@@ -7,11 +7,11 @@ import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import { advise, SAME_COMMAND } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
-import { defineMoveStep } from "../definition/define-step";
-import { formatServers, type Ensemble } from "../../server/ensemble";
-import type { MoveArgs, MoveFacts } from "../definition/move";
 import type { Relay, RelayProgress } from "../../relay/relay";
-import { endRelay, ensureRelay, relayParams, getRunningRelay } from "./running-relay";
+import { formatServers, type Ensemble } from "../../server/ensemble";
+import { defineMoveStep } from "../definition/define-step";
+import type { MoveArgs, MoveFacts } from "../definition/move";
+import { endRelay, ensureRelay, getRunningRelay, relayParams } from "./running-relay";
 
 export function replicateStep(move: MoveArgs, facts: MoveFacts): Step {
   return replicate.step(move, {

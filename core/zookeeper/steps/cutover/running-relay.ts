@@ -5,17 +5,17 @@
  */
 import { z } from "zod";
 import { getErrorText, Refusal } from "../../../engine/errors";
-import type { RuntimeContext } from "../definition/runtime";
-import { nameParam, type StepContextFor } from "../definition/define-step";
-import { readMyid } from "../../server/disable";
 import { observeEnsemble } from "../../observation/observe";
 import { isDivergence } from "../../relay/diverged";
-import { findQuorumAddress } from "../../relay/served-tree";
-import { seed } from "../seed/seed";
 import type { Peer } from "../../relay/peers";
 import { Relay } from "../../relay/relay";
+import { findQuorumAddress } from "../../relay/served-tree";
+import { readMyid } from "../../server/disable";
 import { hasContainerSupport, type Ensemble, type EnsemblePair } from "../../server/ensemble";
 import { restartWithExpiryMode } from "../../server/expiry";
+import { nameParam, type StepContextFor } from "../definition/define-step";
+import type { RuntimeContext } from "../definition/runtime";
+import { seed } from "../seed/seed";
 
 /** The params that all steps of the relay share. */
 export const relayParams = z.object({

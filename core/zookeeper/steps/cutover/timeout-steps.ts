@@ -6,10 +6,10 @@
 import { z } from "zod";
 import { defineProblem, Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { defineMoveStep, createAlwaysApplyObserver, zxidParam } from "../definition/define-step";
 import { formatServers, type EnsemblePair } from "../../server/ensemble";
+import { createAlwaysApplyObserver, defineMoveStep, zxidParam } from "../definition/define-step";
 import { buildKeptSessionFilter } from "./keep-sessions";
-import { releaseSessions, getRunningRelay } from "./running-relay";
+import { getRunningRelay, releaseSessions } from "./running-relay";
 
 const RESTORE_TIMEOUT_MS = 60_000;
 

@@ -3,11 +3,11 @@ import { listLossTokens } from "../../../arguments/loss-tokens";
 import { moveOptionsSchema } from "../../../arguments/move-options";
 import { Consent } from "../../../engine/consent";
 import type { SourceTraits } from "../../../engine/step";
-import { getEnsembleId, type EnsembleArgs } from "../../config/args";
-import type { Ensemble } from "../../server/ensemble";
-import { toEnsemble } from "../../server/build-ensemble";
-import type { Arguments } from "./runtime";
 import type { HostsByName } from "../../../host/contract";
+import { getEnsembleId, type EnsembleArgs } from "../../config/args";
+import { toEnsemble } from "../../server/build-ensemble";
+import type { Ensemble } from "../../server/ensemble";
+import type { Arguments } from "./runtime";
 
 export const NO_ARGUMENTS: Arguments = {
   ensemble: throwMissingArgument,

@@ -8,22 +8,23 @@
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
-import type {
-  Observation,
-  Handler,
-  Json,
-  JsonObject,
-  Plan,
-  Role,
-  Step,
-  HandlerContext,
-  StepTexts,
+import {
+  listSteps,
+  LOCAL_HOST,
+  type Handler,
+  type HandlerContext,
+  type Json,
+  type JsonObject,
+  type Observation,
+  type Plan,
+  type Role,
+  type Step,
+  type StepTexts,
 } from "../../../engine/step";
-import { listSteps, LOCAL_HOST } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
+import type { Ensemble, EnsemblePair, Server } from "../../server/ensemble";
 import { applySourceTraits } from "./arguments";
 import type { Arguments, RuntimeContext } from "./runtime";
-import type { Ensemble, Server, EnsemblePair } from "../../server/ensemble";
 
 /** An object that can be stored as JSON. For example, a zxid must be a string rather than a bigint. */
 type Storable<T> = { readonly [Key in keyof T]: StorableValue<T[Key]> };

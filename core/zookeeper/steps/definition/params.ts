@@ -1,7 +1,7 @@
 /** Schemas that several steps of a move share in their params and results. */
 import { z } from "zod";
-import { nameParam } from "./define-step";
 import { parseFileName } from "../../protocol/files/file-name";
+import { nameParam } from "./define-step";
 
 export const namesParam = z.array(nameParam).readonly();
 

@@ -4,8 +4,8 @@ import type { Consent } from "../../../engine/consent";
 import type { ActiveSide } from "../../../engine/operation";
 import type { Connections, UserCommand } from "../../../host/contract";
 import type { EnsembleArgs } from "../../config/args";
-import type { Ensemble } from "../../server/ensemble";
 import type { ConsumerHost } from "../../observation/client-processes";
+import type { Ensemble } from "../../server/ensemble";
 
 export interface Arguments {
   /** Returns the ensemble of one side. During an installation or removal, the only ensemble is the target. */

@@ -7,10 +7,10 @@ import { ifReachable } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { listTcpConnections } from "../../../host/sockets";
-import { nameParam, sideParam, createStepDefiner } from "../definition/define-step";
-import type { Ensemble, Server } from "../../server/ensemble";
-import { canBeZooKeeper, findServerProcesses } from "../../discovery/process";
 import { listClientPorts } from "../../config/client-ports";
+import { canBeZooKeeper, findServerProcesses } from "../../discovery/process";
+import type { Ensemble, Server } from "../../server/ensemble";
+import { createStepDefiner, nameParam, sideParam } from "../definition/define-step";
 
 interface Writers {
   /** The ensemble that the writers must disconnect from. */

@@ -4,19 +4,19 @@
  */
 import { z } from "zod";
 import { DecisionRequiredError } from "../../../engine/advice";
-import type { Step } from "../../../engine/step";
-import { findHighestZxid } from "../../protocol/srvr";
-import { defineEnsembleStep } from "../definition/define-step";
-import { formatDisableCommand } from "../../server/disable";
-import { type Ensemble, type Server, formatServers } from "../../server/ensemble";
-import { formatZxid } from "../../protocol/files/file-name";
-import { isFullyClosed } from "../../server/closed";
-import type { RuntimeContext } from "../definition/runtime";
-import { probeAllAddresses } from "../../server/stopped";
-import { buildSupervisorCommands, formatSupervisor, findSupervisor } from "../../discovery/supervisor";
 import { ifReachable } from "../../../engine/errors";
 import { getKnownValue } from "../../../engine/fact";
+import type { Step } from "../../../engine/step";
 import { canBeZooKeeper, findServerProcesses } from "../../discovery/process";
+import { buildSupervisorCommands, findSupervisor, formatSupervisor } from "../../discovery/supervisor";
+import { formatZxid } from "../../protocol/files/file-name";
+import { findHighestZxid } from "../../protocol/srvr";
+import { isFullyClosed } from "../../server/closed";
+import { formatDisableCommand } from "../../server/disable";
+import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
+import { probeAllAddresses } from "../../server/stopped";
+import { defineEnsembleStep } from "../definition/define-step";
+import type { RuntimeContext } from "../definition/runtime";
 
 /**
  * Plans the check that `from` stays stopped.

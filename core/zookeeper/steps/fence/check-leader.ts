@@ -11,13 +11,13 @@ import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import {
   formatServerAnswers,
-  isLeaderMode,
   hasLeader,
+  isLeaderMode,
   isProcessUp,
   type NamedSrvrAnswer,
 } from "../../protocol/srvr";
-import { defineServerStep, type StepContextFor } from "../definition/define-step";
 import type { Server } from "../../server/ensemble";
+import { defineServerStep, type StepContextFor } from "../definition/define-step";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import { namesParam } from "../definition/params";
 

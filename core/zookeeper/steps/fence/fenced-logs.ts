@@ -7,10 +7,10 @@
 import { z } from "zod";
 import { runUntilEnough } from "../../../engine/enough";
 import { defineProblem, Refusal } from "../../../engine/errors";
-import type { StepContextFor } from "../definition/define-step";
-import { listServerNames, type EnsemblePair } from "../../server/ensemble";
 import { formatZxid } from "../../protocol/files/file-name";
+import { listServerNames, type EnsemblePair } from "../../server/ensemble";
 import { readLastLoggedZxid } from "../../server/last-logged";
+import type { StepContextFor } from "../definition/define-step";
 import type { MoveFacts } from "../definition/move";
 import { getArmedFence } from "./arm";
 import { freeze } from "./freeze";

@@ -3,15 +3,15 @@ import { z } from "zod";
 import { CommandFailed, defineProblem, MigrationError, Refusal } from "../../../engine/errors";
 import { advise, OR, repair, SAME_COMMAND, unset, UP } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
-import { defineServerStep, zxidParam, type StepContextFor } from "../definition/define-step";
+import { defineScript } from "../../../host/script";
 import { checkDataIntact } from "../../observation/data-intact";
+import { BACKUP_PREFIX } from "../../protocol/files/file-name";
 import { hasLeader } from "../../protocol/srvr";
+import type { DataDirectories } from "../../server/data/data-directory";
 import { formatServers, listServerNames, type Ensemble, type Server } from "../../server/ensemble";
 import type { DataBaseline } from "../../server/lineage";
-import { BACKUP_PREFIX } from "../../protocol/files/file-name";
 import { STOP_PROBE_TIMEOUT_MS } from "../../server/stopped";
-import { defineScript } from "../../../host/script";
-import type { DataDirectories } from "../../server/data/data-directory";
+import { defineServerStep, zxidParam, type StepContextFor } from "../definition/define-step";
 
 /** The `DataBaseline` of the target. Empty if the migration has copied nothing. */
 const params = z.object({

@@ -2,8 +2,8 @@
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { defineServerStep, createAlwaysApplyObserver } from "../definition/define-step";
 import type { Server } from "../../server/ensemble";
+import { createAlwaysApplyObserver, defineServerStep } from "../definition/define-step";
 
 export function disableSourceStep(server: Server): Step {
   return disableSource.step({ server }, { id: `disable ${server.name}`, params: {} });

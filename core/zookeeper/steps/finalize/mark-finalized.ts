@@ -4,10 +4,10 @@
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
-import { FINALIZED_MARKER_FILE, createMigrationDirectory } from "../../../journal/state-directory";
 import type { Host } from "../../../host/contract";
-import { defineServerStep } from "../definition/define-step";
+import { createMigrationDirectory, FINALIZED_MARKER_FILE } from "../../../journal/state-directory";
 import type { Server } from "../../server/ensemble";
+import { defineServerStep } from "../definition/define-step";
 
 export function markFinalizedStep(server: Server): Step {
   return markFinalized.step({ server }, { id: `mark ${server.name}`, params: {}, pointOfNoReturn: true });

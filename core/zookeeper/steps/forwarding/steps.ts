@@ -2,23 +2,23 @@
 import { z } from "zod";
 import { ifWorking, Refusal } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
-import {
-  defineMoveStep,
-  defineServerStep,
-  indexHandlersByKind,
-  createAlwaysApplyObserver,
-} from "../definition/define-step";
-import { formatServers, type Server, type EnsemblePair } from "../../server/ensemble";
+import type { ForwardingState } from "../../../host/firewall/forwarding";
+import { formatServers, type EnsemblePair, type Server } from "../../server/ensemble";
 import { buildForwardingSpec, getForwardingDestination, listPortPairs } from "../../server/forwarding-pairs";
 import {
   prepareForwarding,
   readForwardingState,
   redirectForwarding,
-  startForwardingKeeper,
   removeForwarding,
+  startForwardingKeeper,
   stopForwarding,
 } from "../../server/forwarding-rules";
-import type { ForwardingState } from "../../../host/firewall/forwarding";
+import {
+  createAlwaysApplyObserver,
+  defineMoveStep,
+  defineServerStep,
+  indexHandlersByKind,
+} from "../definition/define-step";
 import { testPortForwarding } from "./try-forwarding";
 
 const params = z.object({});

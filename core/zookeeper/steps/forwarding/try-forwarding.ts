@@ -3,19 +3,19 @@
  * because the host's firewall need not admit anyone to the spare port.
  */
 import { defineProblem, ifReachable, type Problem } from "../../../engine/errors";
-import { openTemporaryListeners } from "../../../host/listen";
-import { splitFirstWord } from "../../../host/script";
-import { findFreePort } from "../../../host/sockets";
-import type { Client } from "../../observation/clients";
-import { probePort } from "../../protocol/try-port";
-import { formatServers, type Ensemble, type Server, type EnsemblePair } from "../../server/ensemble";
 import { findBridgedPeersScript, hasSystemdScript } from "../../../host/firewall/forwarding";
 import { findMarkSensitiveRule, listRulesScript } from "../../../host/firewall/port-filter";
 import { PROXIED_MARK } from "../../../host/firewall/ruleset";
+import { openTemporaryListeners } from "../../../host/listen";
+import { splitFirstWord } from "../../../host/script";
+import { findFreePort } from "../../../host/sockets";
+import { listClientPorts } from "../../config/client-ports";
+import type { Client } from "../../observation/clients";
+import { probePort } from "../../protocol/try-port";
+import { formatServers, type Ensemble, type EnsemblePair, type Server } from "../../server/ensemble";
 import { buildForwardingSpec, getForwardingDestination, listPortPairs } from "../../server/forwarding-pairs";
 import { forwardTemporarily } from "../../server/forwarding-rules";
 import { isPortClosed } from "../../server/port-rule";
-import { listClientPorts } from "../../config/client-ports";
 
 const SPARE_PORT = 21810;
 

@@ -7,14 +7,13 @@ import { defineProblem, type Problem } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
 import { quote } from "../../../host/quote";
 import { defineScript } from "../../../host/script";
-import type { EnsembleArgs } from "../../config/args";
-import { getReleaseDirectory } from "../../config/args";
-import type { DirectoryArgument } from "../../config/own-directories";
+import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
 import {
-  DIRECTORY_ARGUMENTS,
   containsPath,
+  DIRECTORY_ARGUMENTS,
   isSystemDirectory,
   OWN_NAME_PATTERNS,
+  type DirectoryArgument,
 } from "../../config/own-directories";
 
 export const resolveDirectoriesScript = defineScript<{

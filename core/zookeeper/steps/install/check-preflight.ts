@@ -2,13 +2,12 @@
 import { defineProblem, type Problem, type UnlocatedProblem } from "../../../engine/errors";
 import { advise, repair } from "../../../engine/remedy";
 import type { Listener } from "../../../host/sockets";
-import type { EnsembleArgs } from "../../config/args";
-import { findDirectoriesInRelease, getReleaseDirectory } from "../../config/args";
-import { isManagedServer, listRequiredPorts, type HostFacts, type ObservedHost } from "./preflight";
+import { findDirectoriesInRelease, getReleaseDirectory, type EnsembleArgs } from "../../config/args";
 import { getConfiguredSettings } from "../../config/config-files";
-import { MAIN_CLASS } from "../../discovery/process";
 import { findVersionChangeObstacle } from "../../config/releases";
 import { findMalformedIntegers, isEnabled } from "../../config/setting-values";
+import { MAIN_CLASS } from "../../discovery/process";
+import { isManagedServer, listRequiredPorts, type HostFacts, type ObservedHost } from "./preflight";
 
 /** Free disk space for the release and some snapshots and logs. With less, the installation would fail later anyway. */
 const MIN_FREE_DISK_KIB = 1024 * 1024;

@@ -5,11 +5,11 @@ import { Refusal } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
 import { resolveLocalPath } from "../../../host/local-path";
+import { makeDirectories, removePath } from "../../../host/safe-paths";
+import { defineScript } from "../../../host/script";
 import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
 import { defineInstallStep } from "./define";
 import { getArchivePath, isUnpacked } from "./release";
-import { makeDirectories, removePath } from "../../../host/safe-paths";
-import { defineScript } from "../../../host/script";
 
 const FETCH_TIMEOUT_MS = 600_000;
 

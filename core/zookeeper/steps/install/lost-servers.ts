@@ -5,8 +5,7 @@
  * A host is not gone just because SSH cannot reach it. If other hosts still see its server, that server may have
  * clients that no check has counted.
  */
-import { defineProblem } from "../../../engine/errors";
-import { ifReachable, Refusal } from "../../../engine/errors";
+import { defineProblem, ifReachable, Refusal } from "../../../engine/errors";
 import { findReachable } from "../../../host/reachable";
 import { isProcessUp } from "../../protocol/srvr";
 import type { Ensemble, Server } from "../../server/ensemble";

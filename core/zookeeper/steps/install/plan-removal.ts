@@ -4,8 +4,8 @@
  */
 import type { Plan, Stage } from "../../../engine/step";
 import type { EnsembleArgs } from "../../config/args";
-import { type Ensemble, formatServers } from "../../server/ensemble";
 import type { EnsembleFacts } from "../../observation/observe";
+import { formatServers, type Ensemble } from "../../server/ensemble";
 import { stopMemberStep } from "./member-steps";
 import { removeStep } from "./remove";
 

@@ -1,24 +1,22 @@
 /** Inspects every host before ZooKeeper is installed on any. `check-preflight.ts` evaluates the facts. */
 import { listHostNames } from "../../../arguments/hosts";
-import type { Problem } from "../../../engine/errors";
-import { CommandFailed, HostUnreachable, Refusal } from "../../../engine/errors";
+import { CommandFailed, HostUnreachable, Refusal, type Problem } from "../../../engine/errors";
+import { getKnownValue } from "../../../engine/fact";
 import type { Host } from "../../../host/contract";
-import type { RuntimeContext } from "../definition/runtime";
+import { defineScript, splitFirstWord, type ScriptOutput } from "../../../host/script";
 import { findPortListeners, type Listener } from "../../../host/sockets";
-import type { Server } from "../../server/ensemble";
-import type { EnsembleArgs } from "../../config/args";
-import { getReleaseDirectory } from "../../config/args";
+import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
+import { listClientPorts } from "../../config/client-ports";
+import { findAllServerProcesses } from "../../discovery/process";
+import { readRunningConfig } from "../../discovery/running-config";
 import { NO_LOG_PATTERN } from "../../protocol/files/file-name";
+import { getClientPorts } from "../../server/build-ensemble";
+import type { Server } from "../../server/ensemble";
+import type { RuntimeContext } from "../definition/runtime";
 import { checkInstallDirectories } from "./check-directories";
 import { inspectInstallation, type HostInstallation } from "./installation";
 import { inspectJava, type JavaFacts } from "./java";
-import { defineScript, splitFirstWord, type ScriptOutput } from "../../../host/script";
-import { listClientPorts } from "../../config/client-ports";
-import { getClientPorts } from "../../server/build-ensemble";
 import { toObstacleProblems } from "./obstacles";
-import { getKnownValue } from "../../../engine/fact";
-import { findAllServerProcesses } from "../../discovery/process";
-import { readRunningConfig } from "../../discovery/running-config";
 
 export interface HostFacts {
   readonly name: string;

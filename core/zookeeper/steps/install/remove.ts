@@ -5,16 +5,16 @@
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
+import { defineScript } from "../../../host/script";
+import { isListening } from "../../../host/sockets";
 import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
 import { UNIT_PATH } from "../../config/config-files";
-import { defineInstallStep } from "./define";
 import { DIRECTORY_ARGUMENTS, REMOVABLE_NAME_REGEXES } from "../../config/own-directories";
 import { listFilesForHost } from "../../config/security-files";
 import { findForeignFiles } from "../../security/check-security";
+import { defineInstallStep } from "./define";
 import { inspectInstallation } from "./installation";
 import { getPreviousPath } from "./previous-files";
-import { defineScript } from "../../../host/script";
-import { isListening } from "../../../host/sockets";
 
 const findMatchingScript = defineScript<{ args: readonly string[] }>(
   __dirname,

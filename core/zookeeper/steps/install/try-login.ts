@@ -7,7 +7,6 @@
  * own client logs in with the host's certificate and either a password from the JAAS file or the host's keytab.
  */
 import { z } from "zod";
-import { listTlsPrefixes } from "../../config/releases";
 import { listHostNames } from "../../../arguments/hosts";
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
@@ -15,19 +14,20 @@ import { defineScript } from "../../../host/script";
 import { findFreePort } from "../../../host/sockets";
 import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
 import { formatJavaProperties, getConfiguredSettings } from "../../config/config-files";
-import { createAlwaysApplyObserver } from "../definition/define-step";
-import { defineInstallStep } from "./define";
+import { listTlsPrefixes } from "../../config/releases";
 import { isJvmFlag, JAAS } from "../../config/settings";
 import {
-  isTrusted,
   allowsClientAuth,
-  requiresClientCertificate,
   getPrincipal,
   isPrincipalForHost,
+  isTrusted,
+  requiresClientCertificate,
 } from "../../security/check-security";
-import { toPlannedServerConfig, readCredentials, type Credentials } from "../../security/credentials";
+import { readCredentials, toPlannedServerConfig, type Credentials } from "../../security/credentials";
 import { formatJaas, isKerberos, listDigestUsers, type LoginModule } from "../../security/jaas";
 import { splitPrincipal } from "../../security/keytab";
+import { createAlwaysApplyObserver } from "../definition/define-step";
+import { defineInstallStep } from "./define";
 
 /** Plans a trial login on each host. Returns no steps if the ensemble's clients need neither a login nor TLS. */
 export function tryLoginSteps(installed: EnsembleArgs): Step[] {

@@ -6,11 +6,11 @@ import { defineProblem, type Problem } from "../../../engine/errors";
 import { DialFailed, formatEndpoint, type Endpoint, type Host } from "../../../host/contract";
 import { openTemporaryListeners } from "../../../host/listen";
 import type { EnsembleArgs } from "../../config/args";
+import { listClientPorts } from "../../config/client-ports";
 import { probePort, type PortProbeResult } from "../../protocol/try-port";
 import { isRecordedAsClosed } from "../../server/closed";
 import type { Ensemble, Server } from "../../server/ensemble";
 import { listRequiredPorts } from "./preflight";
-import { listClientPorts } from "../../config/client-ports";
 
 export interface TriedPorts {
   readonly problems: readonly Problem[];

@@ -4,10 +4,10 @@
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
+import { defineScript } from "../../../host/script";
 import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
 import { defineInstallStep } from "./define";
 import { getArchivePath, isUnpacked } from "./release";
-import { defineScript } from "../../../host/script";
 
 export const unpackScript = defineScript<{
   archive: string;

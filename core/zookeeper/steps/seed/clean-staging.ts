@@ -1,9 +1,9 @@
 /** Removes the staged files that an undo had to leave on an unreachable host. */
 import { z } from "zod";
-import { defineMoveStep } from "../definition/define-step";
 import { pathExists } from "../../../host/exists";
-import { locateStagingDirectory } from "../definition/move";
 import { removePath } from "../../../host/safe-paths";
+import { defineMoveStep } from "../definition/define-step";
+import { locateStagingDirectory } from "../definition/move";
 
 export const cleanStaging = defineMoveStep({
   kind: "zk.cleanStaging",

@@ -4,21 +4,19 @@
  * copies the rest later.
  */
 import { Refusal } from "../../../engine/errors";
+import { reportThroughput } from "../../../engine/progress";
 import type { Host } from "../../../host/contract";
+import { removePath } from "../../../host/safe-paths";
+import { defineScript } from "../../../host/script";
 import type { LogFacts } from "../../protocol/files/chain-logs";
 import type { FileSet } from "../../protocol/files/choose-file-set";
 import type { TreeSummary } from "../../protocol/files/tree-summary";
 import { OpCode } from "../../protocol/files/txn-types";
 import { maxZxid } from "../../protocol/files/zxid-order";
-import { type DataDirectories, getDataFilePath } from "../../server/data/data-directory";
-import type { InspectedFiles } from "../../server/data/inspect-files";
-import { inspectDataFiles, requireUsableFileSet } from "../../server/data/inspect-files";
+import { getDataFilePath, type DataDirectories } from "../../server/data/data-directory";
+import { inspectDataFiles, requireUsableFileSet, type InspectedFiles } from "../../server/data/inspect-files";
 import { stopOfflineScript } from "./offline-start";
-import type { ServerLimits } from "./server-limits";
-import { checkTreeLoadable } from "./server-limits";
-import { reportThroughput } from "../../../engine/progress";
-import { removePath } from "../../../host/safe-paths";
-import { defineScript } from "../../../host/script";
+import { checkTreeLoadable, type ServerLimits } from "./server-limits";
 
 export interface Staging {
   /** The donor's host. */

@@ -10,9 +10,9 @@
  */
 import { MigrationError } from "../../../engine/errors";
 import type { Host, Script } from "../../../host/contract";
-import { findFreePort } from "../../../host/sockets";
-import { parseFileName, formatZxid, parseFileZxid } from "../../protocol/files/file-name";
 import { defineScript } from "../../../host/script";
+import { findFreePort } from "../../../host/sockets";
+import { formatZxid, parseFileName, parseFileZxid } from "../../protocol/files/file-name";
 import { getDataFilePath } from "../../server/data/data-directory";
 
 export interface OfflineStart {

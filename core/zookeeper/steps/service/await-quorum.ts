@@ -1,12 +1,12 @@
 /** Waits until the started servers form one ensemble, with one leader and every other server synced. */
 import { z } from "zod";
-import type { Step, Stage } from "../../../engine/step";
+import type { Stage, Step } from "../../../engine/step";
+import { listServerNames, type Ensemble, type Server } from "../../server/ensemble";
+import type { StartOrder } from "../../server/member-data";
+import { awaitAllServersJoined, observeAllServersJoined } from "../../server/quorum";
+import { listLateJoiners } from "../../server/start-order";
 import { defineEnsembleStep, nameParam } from "../definition/define-step";
 import { getLeaseRemainingMs } from "../fence/freeze";
-import { listServerNames, type Ensemble, type Server } from "../../server/ensemble";
-import { awaitAllServersJoined, observeAllServersJoined } from "../../server/quorum";
-import type { StartOrder } from "../../server/member-data";
-import { listLateJoiners } from "../../server/start-order";
 
 /**
  * Plans the wait for one leader and synced followers.

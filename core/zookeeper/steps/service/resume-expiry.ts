@@ -1,10 +1,10 @@
 /** The step that restarts servers after a live cutover, so that they delete containers and TTL znodes again. */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
-import { defineEnsembleStep, nameParam } from "../definition/define-step";
 import { formatServers, type Ensemble } from "../../server/ensemble";
+import { canRestartOneAndKeepQuorum, readZnodeExpiryMode, restartWithExpiryMode } from "../../server/expiry";
 import { restartMember } from "../../server/start-order";
-import { readZnodeExpiryMode, restartWithExpiryMode, canRestartOneAndKeepQuorum } from "../../server/expiry";
+import { defineEnsembleStep, nameParam } from "../definition/define-step";
 
 /** @param servers names of the servers whose expiry is suspended, or was when an earlier run began */
 export function resumeExpiryStep(ensemble: Ensemble, servers: readonly string[]): Step {

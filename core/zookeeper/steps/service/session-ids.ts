@@ -10,21 +10,21 @@
  * again.
  */
 import { z } from "zod";
-import { hasReleaseTrait } from "../../config/releases";
 import { MigrationError } from "../../../engine/errors";
 import { versionSchema } from "../../../engine/read-entry";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import {
-  defineEnsembleStep,
-  nameParam,
-  createAlwaysApplyObserver,
-  type StepContextFor,
-} from "../definition/define-step";
-import { isLeaderMode, hasLeader, isProcessUp, formatAnswer, formatServerAnswers } from "../../protocol/srvr";
+import { hasReleaseTrait } from "../../config/releases";
+import { formatAnswer, formatServerAnswers, hasLeader, isLeaderMode, isProcessUp } from "../../protocol/srvr";
 import { listServerNames, type Ensemble, type Server, type ServerStatus } from "../../server/ensemble";
 import { probeSessionId } from "../../server/probe";
 import { hasServingQuorum } from "../../server/quorum";
+import {
+  createAlwaysApplyObserver,
+  defineEnsembleStep,
+  nameParam,
+  type StepContextFor,
+} from "../definition/define-step";
 
 const params = z.object({
   servers: z.array(nameParam),

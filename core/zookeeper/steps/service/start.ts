@@ -4,9 +4,9 @@
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
-import { defineServerStep } from "../definition/define-step";
-import type { Server, Ensemble } from "../../server/ensemble";
+import type { Ensemble, Server } from "../../server/ensemble";
 import { observeStarted } from "../../server/start-server";
+import { defineServerStep } from "../definition/define-step";
 import { getLeaseRemainingMs } from "../fence/freeze";
 import { hasSnapshotSince, seed } from "../seed/seed";
 

@@ -5,17 +5,21 @@
 import { z } from "zod";
 import { HostUnreachable } from "../../../engine/errors";
 import { listSteps, type Observation, type Plan, type Step } from "../../../engine/step";
-import type { StepContextFor } from "../definition/define-step";
-import { defineServerStep, isAboutToApply, NOT_APPLIED_YET } from "../definition/define-step";
-import type { Server, Ensemble } from "../../server/ensemble";
-import { hasBackup } from "../../server/data/backup";
 import { pathExists } from "../../../host/exists";
-import { getStartBlockingTxnLogPath } from "../../server/disable";
-import { seed } from "../seed/seed";
 import { discardClosedState } from "../../server/closed";
+import { hasBackup } from "../../server/data/backup";
+import { getStartBlockingTxnLogPath } from "../../server/disable";
+import type { Ensemble, Server } from "../../server/ensemble";
 import { hasServingQuorum, waitForLeader } from "../../server/quorum";
 import { restartMember, toManualStartError } from "../../server/start-order";
 import { STOP_PROBE_TIMEOUT_MS } from "../../server/stopped";
+import {
+  defineServerStep,
+  isAboutToApply,
+  NOT_APPLIED_YET,
+  type StepContextFor,
+} from "../definition/define-step";
+import { seed } from "../seed/seed";
 
 const params = z.object({
   /** A remark about the server that is shown in the step's description. */

@@ -11,14 +11,14 @@ import type { Host } from "../../../host/contract";
 import { buildLogChain, type LogChain } from "../../protocol/files/chain-logs";
 import { checkLogsReachServerZxid } from "../../protocol/files/choose-file-set";
 import { formatZxid, parseFileZxid } from "../../protocol/files/file-name";
-import { TailWriter, type WrittenTail, type TailOptions } from "../../protocol/files/tail-writer";
+import { TailWriter, type TailOptions, type WrittenTail } from "../../protocol/files/tail-writer";
 import { readTxnZxid } from "../../protocol/files/txn";
-import { findZxidGap, classifyZxidOrder } from "../../protocol/files/zxid-order";
-import type { CopiedSet } from "../seed/copy-file-set";
-import { type DataDirectories, listServerFiles, selectLogsToReplay } from "../../server/data/data-directory";
-import { checkTailLoadable, type ServerLimits } from "../seed/server-limits";
+import { classifyZxidOrder, findZxidGap } from "../../protocol/files/zxid-order";
+import { listServerFiles, selectLogsToReplay, type DataDirectories } from "../../server/data/data-directory";
 import { streamLogs } from "../../server/data/walk-logs";
 import { removeEarlierCopy, writeToServers } from "../../server/data/write-to-servers";
+import type { CopiedSet } from "../seed/copy-file-set";
+import { checkTailLoadable, type ServerLimits } from "../seed/server-limits";
 
 export interface TailSource {
   readonly from: Host;

@@ -2,8 +2,8 @@
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { dumpTree } from "../../tree/dump";
-import { hasSavedDump, saveDump } from "./save-dump";
 import { surveyTree } from "../../tree/survey";
+import { hasSavedDump, saveDump } from "./save-dump";
 import { defineTreeStep, resolveStepTreeCopySpec, treeParams, type TreePart } from "./tree-args";
 
 export function backUpDataStep({ excluded, ...part }: TreePart): Step {

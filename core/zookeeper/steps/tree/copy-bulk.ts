@@ -1,13 +1,13 @@
 /** Copies the whole tree while the clients are still running, so that little is left to copy once they are stopped. */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
-import { createAlwaysApplyObserver } from "../definition/define-step";
 import { copyTree } from "../../tree/copy";
 import { TreeAclError, TreeStoppedError } from "../../tree/errors";
+import type { Namespace } from "../../tree/namespace";
 import { formatTreeProgress } from "../../tree/progress";
 import { listAclObstacles, toAclSubject } from "../../tree/rights";
 import { surveyTree } from "../../tree/survey";
-import type { Namespace } from "../../tree/namespace";
+import { createAlwaysApplyObserver } from "../definition/define-step";
 import { requireNoExpiringZnodes } from "./expiring-znodes";
 import {
   defineTreeStep,

@@ -1,8 +1,8 @@
 /** Saves a dump of the znodes that are about to be overwritten, next to the journal. */
-import { getMigrationDirectory, createMigrationDirectory } from "../../../journal/state-directory";
 import type { Host, WrittenFile } from "../../../host/contract";
-import type { RuntimeContext } from "../definition/runtime";
 import { pathExists } from "../../../host/exists";
+import { createMigrationDirectory, getMigrationDirectory } from "../../../journal/state-directory";
+import type { RuntimeContext } from "../definition/runtime";
 
 export interface SavedDump extends WrittenFile {
   readonly path: string;

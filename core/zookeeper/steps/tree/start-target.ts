@@ -7,12 +7,12 @@
  */
 import { z } from "zod";
 import { buildStages, type Stage } from "../../../engine/step";
-import { defineServerStep, type StepContextFor } from "../definition/define-step";
+import { backUpVersionDirs, observeBackup, type Backup } from "../../server/data/backup";
 import type { Ensemble, Server } from "../../server/ensemble";
+import { defineServerStep, type StepContextFor } from "../definition/define-step";
 import { startStep } from "../service/start";
 import { stopStep } from "../service/stop";
 import { requireServerStopped } from "../undo/back-up-data";
-import { backUpVersionDirs, observeBackup, type Backup } from "../../server/data/backup";
 
 export interface StoppedTarget {
   /** Names of the servers whose data is outdated. */

@@ -2,11 +2,10 @@
 import { z } from "zod";
 import type { MoveOptions } from "../../../arguments/move-options";
 import { MigrationError } from "../../../engine/errors";
-import type { RuntimeContext } from "../definition/runtime";
-import type { StepContextFor } from "../definition/define-step";
-import { nameParam, sideParam, createStepDefiner } from "../definition/define-step";
 import { listServerNames, type Ensemble, type EnsemblePair } from "../../server/ensemble";
 import { createNamespace, type Namespace } from "../../tree/namespace";
+import { createStepDefiner, nameParam, sideParam, type StepContextFor } from "../definition/define-step";
+import type { RuntimeContext } from "../definition/runtime";
 
 /** `from` and `to` are views with only the servers that the copy uses. */
 export interface TreePart extends EnsemblePair {

@@ -5,11 +5,11 @@
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { createAlwaysApplyObserver, zxidParam } from "../definition/define-step";
 import { compareTrees, type TreeComparison } from "../../tree/compare";
 import { copyTree } from "../../tree/copy";
 import { formatTreeProgress } from "../../tree/progress";
 import { readRootStamps, rootStampSchema } from "../../tree/root-stamps";
+import { createAlwaysApplyObserver, zxidParam } from "../definition/define-step";
 import { copyBulk } from "./copy-bulk";
 import { requireNoExpiringZnodes } from "./expiring-znodes";
 import {

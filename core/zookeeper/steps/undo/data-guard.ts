@@ -9,26 +9,26 @@
 import { z } from "zod";
 import { DecisionRequiredError } from "../../../engine/advice";
 import { HostUnreachable, MigrationError } from "../../../engine/errors";
-import { advise, SAME_COMMAND } from "../../../engine/remedy";
 import type { Run } from "../../../engine/journal";
+import { advise, SAME_COMMAND } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
 import { CannotUndo } from "../../../engine/undo";
+import { formatZxid } from "../../protocol/files/file-name";
+import { getZxidCounter, maxZxid } from "../../protocol/files/zxid-order";
+import { findHighestZxid } from "../../protocol/srvr";
+import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
+import { readLastLoggedZxid } from "../../server/last-logged";
 import {
-  defineMoveStep,
   createAlwaysApplyObserver,
+  defineMoveStep,
   zxidParam,
   type StepContext,
 } from "../definition/define-step";
-import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
-import { formatZxid } from "../../protocol/files/file-name";
-import { getZxidCounter, maxZxid } from "../../protocol/files/zxid-order";
-import { freeze } from "../fence/freeze";
-import { findHighestZxid } from "../../protocol/srvr";
-import { readLastLoggedZxid } from "../../server/last-logged";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import { namesParam } from "../definition/params";
-import { undoGuard } from "./undo-guard";
+import { freeze } from "../fence/freeze";
 import { seed } from "../seed/seed";
+import { undoGuard } from "./undo-guard";
 
 /**
  * Plans the step that records the last acknowledged zxid. Must be planned in a stage before `from` is frozen.

@@ -10,11 +10,11 @@ import { defineProblem, Refusal } from "../../../engine/errors";
 import { advise, repair, SAME_COMMAND } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import { defineServerStep, createAlwaysApplyObserver } from "../definition/define-step";
-import { openToClients } from "../../server/closed";
-import { listServerNames, type Ensemble, type Server } from "../../server/ensemble";
 import { formatServerAnswers, hasLeader } from "../../protocol/srvr";
+import { openToClients } from "../../server/closed";
 import { backUpVersionDirs } from "../../server/data/backup";
+import { listServerNames, type Ensemble, type Server } from "../../server/ensemble";
+import { createAlwaysApplyObserver, defineServerStep } from "../definition/define-step";
 import { namesParam } from "../definition/params";
 
 /** How long the server may take to join, which covers an election and the transfer of a large snapshot. */

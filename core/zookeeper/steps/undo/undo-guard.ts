@@ -9,25 +9,25 @@ import { z } from "zod";
 import { DecisionRequiredError, getOppositeSide } from "../../../engine/advice";
 import type { Loss } from "../../../engine/consent";
 import { MigrationError, Refusal } from "../../../engine/errors";
+import { unknownFact } from "../../../engine/fact";
 import type { Run } from "../../../engine/journal";
 import { advise, repair, SAME_COMMAND } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
 import { CannotUndo } from "../../../engine/undo";
-import { defineEnsembleStep, type StepContextFor } from "../definition/define-step";
-import { type Ensemble, type Server, formatServers } from "../../server/ensemble";
+import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
 import { waitForLeader } from "../../server/quorum";
 import { restartMember } from "../../server/start-order";
-import type { MoveArgs, MoveFacts } from "../definition/move";
-import { namesParam } from "../definition/params";
-import { checkNoUnfencedQuorum } from "../fence/unfenced-quorum";
-import { tail } from "../tail/tail";
 import {
   describeDiscardedWrites,
   formatWriteList,
   readWritesSince,
   type Writes,
 } from "../../server/writes-since";
-import { unknownFact } from "../../../engine/fact";
+import { defineEnsembleStep, type StepContextFor } from "../definition/define-step";
+import type { MoveArgs, MoveFacts } from "../definition/move";
+import { namesParam } from "../definition/params";
+import { checkNoUnfencedQuorum } from "../fence/unfenced-quorum";
+import { tail } from "../tail/tail";
 
 const params = z.object({
   /** Names of the destination servers that the move starts. */

@@ -4,13 +4,13 @@
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
-import { defineServerStep, createAlwaysApplyObserver, zxidParam } from "../definition/define-step";
 import { computeExpectedTree } from "../../protocol/files/expected-tree";
-import { seed } from "../seed/seed";
+import { getDataFilePath } from "../../server/data/data-directory";
+import { createAlwaysApplyObserver, defineServerStep, zxidParam } from "../definition/define-step";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import { treeSumsSchema } from "../definition/params";
+import { seed } from "../seed/seed";
 import { tail } from "../tail/tail";
-import { getDataFilePath } from "../../server/data/data-directory";
 
 export const expectedTreeSchema = treeSumsSchema.extend({ zxid: zxidParam });
 

@@ -9,15 +9,15 @@
  */
 import { defineProblem, type Problem } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
-import type { Ensemble, Server } from "../../server/ensemble";
-import { formatZxid, parseFileZxid } from "../../protocol/files/file-name";
-import { summarizeSnapshot } from "../../protocol/files/rewrite-snapshot";
-import type { TreeSums } from "../../protocol/files/replayed-tree";
-import { decompressSnapshot } from "../../protocol/files/unpack";
-import type { ExpectedTree } from "./compute-expected-tree";
-import { listServerFiles, getDataFilePath } from "../../server/data/data-directory";
-import { readLeaderTree } from "../../relay/served-tree";
 import { defineScript } from "../../../host/script";
+import { formatZxid, parseFileZxid } from "../../protocol/files/file-name";
+import type { TreeSums } from "../../protocol/files/replayed-tree";
+import { summarizeSnapshot } from "../../protocol/files/rewrite-snapshot";
+import { decompressSnapshot } from "../../protocol/files/unpack";
+import { readLeaderTree } from "../../relay/served-tree";
+import { getDataFilePath, listServerFiles } from "../../server/data/data-directory";
+import type { Ensemble, Server } from "../../server/ensemble";
+import type { ExpectedTree } from "./compute-expected-tree";
 
 /** A server may create this many znodes for itself when it starts, such as /zookeeper/config in 3.5 and later. */
 const MAX_INTERNAL_ZNODES = 2;

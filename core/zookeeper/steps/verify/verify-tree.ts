@@ -8,24 +8,24 @@
 import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import {
-  defineEnsembleStep,
-  createAlwaysApplyObserver,
-  type StepContextFor,
-} from "../definition/define-step";
 import { flushSnapshots } from "../../server/data/flush-snapshots";
 import type { Ensemble } from "../../server/ensemble";
 import { probeWrite } from "../../server/probe";
-import { seed } from "../seed/seed";
+import { readServerWrites } from "../../server/writes-since";
 import {
-  expectedTreeSchema,
-  computeExpectedTreeDefinition,
-  type ExpectedTree,
-} from "./compute-expected-tree";
-import { compareSrvrAnswer, compareLoadedTree, compareServedTree, type TreeExpectation } from "./loaded-tree";
+  createAlwaysApplyObserver,
+  defineEnsembleStep,
+  type StepContextFor,
+} from "../definition/define-step";
 import { isLiveMove, type MoveArgs, type MoveFacts } from "../definition/move";
 import { namesParam } from "../definition/params";
-import { readServerWrites } from "../../server/writes-since";
+import { seed } from "../seed/seed";
+import {
+  computeExpectedTreeDefinition,
+  expectedTreeSchema,
+  type ExpectedTree,
+} from "./compute-expected-tree";
+import { compareLoadedTree, compareServedTree, compareSrvrAnswer, type TreeExpectation } from "./loaded-tree";
 
 const params = z.object({
   servers: namesParam,
