@@ -28,7 +28,7 @@ public class Judge {
   private static final PrintStream OUT = new PrintStream(System.out, false, StandardCharsets.UTF_8);
 
   public static void main(String[] args) throws Exception {
-    System.setProperty("zookeeper.extendedTypesEnabled", "true");
+    // TTL znodes load without extendedTypesEnabled, which would reject the session ids of 3.4.5 (ZOOKEEPER-1622).
     System.setProperty("zookeeper.snapshot.trust.empty", "true");
     System.setProperty("zookeeper.digest.enabled", "false");
     System.setProperty("zookeeper.sasl.client", "false");
