@@ -84,7 +84,11 @@ export const GRIDS: Readonly<Record<string, Grid>> = {
   upgrade: toGrid(FINALIZED, "up version=3.9.4", listStagesAfterChange(RESUME_OR_REVERT, "finalize")),
   restore: toGrid(FINALIZED, "up restoreFrom=1", listStagesAfterChange(RESUME_OR_REVERT, "finalize")),
   add: toGrid(FINALIZED, "up add=zk-new6", listStagesAfterChange(RESUME_OR_REVERT, "finalize")),
-  remove: toGrid(FINALIZED, "up remove=zk-new3", listStagesAfterChange(RESUME_OR_REVERT, "finalize")),
+  remove: toGrid(
+    FINALIZED.replace("default", "target=5"),
+    "up remove=zk-new5",
+    listStagesAfterChange(RESUME_OR_REVERT, "finalize"),
+  ),
   "replace-running": toReplacementGrid(FINALIZED),
   "replace-broken": toReplacementGrid(`${FINALIZED}; break zk-new2`),
   "replace-dead": toReplacementGrid(`${FINALIZED}; power-off zk-new2`),
