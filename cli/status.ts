@@ -74,11 +74,15 @@ export async function queryStatus(selection: StackSelection): Promise<StatusResu
     if ("migration" in subject)
       return { ...(await observeStatus(subject.migration)), configured: subject.configured };
     const { lacksMigration } = subject;
-    const { ensemble, findings: observed } = await observeEnsembleStatus(subject.ensemble, {
+    const {
+      ensemble,
+      keptCopies,
+      findings: observed,
+    } = await observeEnsembleStatus(subject.ensemble, {
       isTarget: lacksMigration,
     });
     const findings = lacksMigration ? [...observed, MIGRATION_UNKNOWN] : observed;
-    return { level: findWorstLevel(findings), servers: {}, ensemble, findings };
+    return { level: findWorstLevel(findings), servers: {}, ensemble, keptCopies, findings };
   } catch (error) {
     // A bug is reported as unknown too. Node would exit with 1, which monitoring takes for a mere warning.
     if (!(error instanceof MigrationError)) console.error(error);

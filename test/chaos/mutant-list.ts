@@ -613,7 +613,7 @@ export const MUTANTS: readonly Mutant[] = [
     text: " || repairsFirst)",
     instead: ")",
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
-    title: "a member could not be added while another was down",
+    title: "a member could not be added while another was stopped",
   },
   {
     name: "a newcomer keeps the list of an abandoned change until the others count its vote",
@@ -684,8 +684,8 @@ export const MUTANTS: readonly Mutant[] = [
     file: "core/operations/ensemble/check-change.ts",
     text: "silent.length > 0",
     instead: "silent.length < 0",
-    caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
-    title: "the members of a hung ensemble were changed",
+    caughtBy: "test/unit/migration/check-change.test.ts",
+    title: "a server that does not answer",
   },
   {
     name: "a hung member counts as serving",

@@ -53,6 +53,11 @@ test.each<[string, ChangeFacts, string[]]>([
     ["members-change-while-stopped"],
   ],
   [
+    "other members beside a server that does not answer",
+    { ...REPLACEMENT, servers: buildServers({ mode: "no answer" }) },
+    ["members-change-without-answer"],
+  ],
+  [
     "other members with 3.6",
     buildFacts(["zk-new3"], [], { version: "3.6.4" }),
     ["members-change-needs-upgrade"],

@@ -62,6 +62,11 @@ test("an undo keeps the copy on each target host, and status lists them", async 
     ),
   );
   expect(formatStatusRows(status)).toContainEqual(["Kept copies", expect.stringMatching(/^zk-new1:.* MB\n/)]);
+  driver.stack = {
+    ...driver.stack,
+    resources: driver.stack.resources.filter(({ name }) => name === "ensemble"),
+  };
+  expect((await driver.status()).keptCopies).toEqual(status.keptCopies);
 });
 
 test("status reports a paused consumer that a killed up has added", async () => {

@@ -64,7 +64,7 @@ export async function* runJob(
   }
 }
 
-async function* runGrids(names: readonly string[]): AsyncGenerator<SequenceResult> {
+async function* runGrids(names: readonly string[]): AsyncGenerator<SequenceResult, void> {
   let number = 0;
   for (const name of names)
     for await (const { visits, failures } of runGrid(GRIDS[name]!))

@@ -452,6 +452,8 @@ export const PAST_BUGS = {
     "default; up; up active=target @ intent tail#1 @ kill; isolate zk-new2; up revert=1; repair zk-new2; reboot zk-new1; recover finalize",
   "the host of an abandoned replacement was added with a member's id, so a partition could elect two leaders":
     "default; up active=target; up finalized=true; up readdress=zk-new2:zk-new6 @ intent start zk-new2#2 @ kill; up readdress=zk-new6:zk-new5; up add=zk-new6; recover finalize",
+  "a member could not be added while another was stopped":
+    "default; up active=target; up finalized=true; disable zk-new1; up add=zk-new4",
   // Most changes of members above are refused now. These make the same changes once the migration is finalized.
   "finalized: a replaced member could form a second quorum":
     "default; up active=target; up finalized=true; power-off zk-new3; up replace=zk-new3:zk-new4; repair zk-new3; recover finalize",
