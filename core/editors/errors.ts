@@ -98,7 +98,7 @@ export function duplicateElementError(element: string, lines: readonly number[])
 export function noNodesError(element: string, line: number): EditError {
   return new EditError("element-without-nodes", {
     message: `<${element}> on line ${line} has no <node>.`,
-    fix: "Check that this is the file in use.",
+    fix: "Check that this is the configuration file that ClickHouse uses, and correct the path if it is not.",
   });
 }
 
@@ -146,6 +146,6 @@ export function sectionNotFoundError(section: string): EditError {
 export function malformedPropertiesError(line: number, found: string): EditError {
   return new EditError("properties-malformed", {
     message: `java.util.Properties would not load the file: line ${line}: ${found}.`,
-    fix: "Repair it first.",
+    fix: "Correct that line, and run the same command again.",
   });
 }

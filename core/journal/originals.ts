@@ -74,7 +74,7 @@ export async function readEditedFile(file: EditedFile, what: string): Promise<Bu
       code: "edited-file-missing",
       where,
       message: `this file does not exist. It is ${what}.`,
-      fix: "Restore it.",
+      fix: "Restore it. Then run the same command again.",
     },
   ]);
 }

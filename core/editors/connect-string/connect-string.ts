@@ -53,7 +53,7 @@ function findConnectString(
   if (!setting)
     throw new EditError("setting-not-found", {
       message: `the file, read as ${format}, has no setting ${key}.`,
-      fix: "Correct key or format.",
+      fix: "Correct the consumer's argument key or format.",
     });
   const lines = [setting, ...others].map(({ whole }) => getLineNumber(text, whole.start)).join(" and ");
   if (others.length > 0)

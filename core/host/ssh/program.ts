@@ -222,7 +222,7 @@ function waitForExit({
           new HostUnreachable(login.name, {
             code: "ssh-channel-closed",
             reason: `the SSH server closed the channel of \`${description}\``,
-            fix: "Check on the host whether it has run.",
+            fix: "Check on the host whether that command has run, and then retry.",
           }),
         );
     });

@@ -154,6 +154,6 @@ function createOutputLimitError(name: string, program: RemoteProgram, limit: num
   return new HostUnreachable(name, {
     code: "command-output-too-large",
     reason: `\`${program.description}\` printed more than ${limit / 1024 / 1024} MiB`,
-    fix: "That is more than such a command should print, so it was stopped.",
+    fix: "That is more than such a command should print, so it was stopped. Run it on the host by hand to see what it prints.",
   });
 }

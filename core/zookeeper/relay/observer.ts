@@ -66,7 +66,7 @@ export class LeaderBehindError extends Refusal {
         code: "live-leader-behind",
         where: leader,
         message: `this leader continues after ${formatZxid(leaderAt)}, although the ensemble had already reached ${formatZxid(after)}.`,
-        fix: "Its data was replaced or restored. Begin again with a new snapshot of it.",
+        fix: "Its data was replaced or restored. Find out why, and then run the same command again.",
       },
     ]);
   }

@@ -35,7 +35,10 @@ export async function readLeaderTree(ensemble: Ensemble): Promise<ServedTree> {
   const found = await observeEnsemble(ensemble);
   const facts = found.servers.find(({ server }) => server.name === found.leader?.name);
   if (!facts)
-    throw new MigrationError("served-tree-without-leader", "there is no single leader to read the tree from");
+    throw new MigrationError(
+      "served-tree-without-leader",
+      "there is no single leader to read the tree from. Check the servers' logs, and run the same command again once the ensemble has a leader.",
+    );
   const leader = ensemble.server(facts.server.name);
   const quorum = findQuorumAddress(facts, await readMyid(leader.host, leader.directories.data));
   if (!quorum) return { leader, tree: undefined };
@@ -69,7 +72,7 @@ export function findQuorumAddress(
     const found = getUnknownReason(seen?.config) ?? ownMember?.line ?? `no line server.${id}`;
     throw new MigrationError(
       "quorum-address-invalid",
-      `${server.name}:${getKnownValue(seen?.config)?.path}: found ${found}, expected address:port:port`,
+      `${server.name}:${getKnownValue(seen?.config)?.path}: found ${found}, expected address:port:port. The leader's quorum address is read from its own server.N line. Correct that line, and run the same command again.`,
     );
   }
   const isSecured =
@@ -88,7 +91,7 @@ export async function readServedTree(leader: Peer, visitor: SnapshotVisitor): Pr
     if (how.type !== PacketType.snap) {
       throw new MigrationError(
         "served-tree-not-sent",
-        `${reader.file}: found a packet of type ${how.type} for an observer, expected ${PacketType.snap}`,
+        `${reader.file}: found a packet of type ${how.type} for an observer, expected ${PacketType.snap}. The leader did not send a snapshot of its tree. Check its log, and run the same command again.`,
       );
     }
     await drainGenerator(walkTree(reader, visitor));

@@ -238,7 +238,7 @@ function checkCertificates({ server, tls }: Credentials, all: readonly Credentia
 const unfitCertificateProblem = defineProblem("certificate-unfit", (where: string, fault: string) => ({
   where,
   message: `clients or the other servers would reject a certificate ${fault}.`,
-  fix: "Have a new one made. If it names the host in another way, set the host's address to that.",
+  fix: "Have a new certificate issued. If this one has another name for the host, set the host's address to that name instead.",
 }));
 
 /** Whether clients on the TLS port must present a certificate, which is ZooKeeper's default. */

@@ -102,7 +102,7 @@ const fileGoneProblem = defineProblem(
     message:
       `the server was started with ${path} (${setting}), which no longer exists. ` +
       "It is compared with the other side, and a rollback needs it.",
-    fix: "Put it back.",
+    fix: "Restore the file at that path, and run the same command again.",
   }),
 );
 

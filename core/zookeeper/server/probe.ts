@@ -141,7 +141,7 @@ async function awaitZxidApplied(server: Server, zxid: bigint): Promise<void> {
   if (done) return;
   throw new MigrationError(
     "probe-write-not-seen",
-    `${server.name}: a write acknowledged by the ensemble was not there ${APPLY_TIMEOUT_MS / 1000} s later`,
+    `${server.name}: a write acknowledged by the ensemble was not there ${APPLY_TIMEOUT_MS / 1000} s later. This server may be lagging behind its leader. Check its log and its disk.`,
   );
 }
 

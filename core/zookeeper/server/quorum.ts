@@ -34,7 +34,7 @@ export async function waitForLeader(ensemble: Ensemble): Promise<void> {
   if (!observation.done) {
     throw new MigrationError(
       "leader-not-elected",
-      `there is no leader ${LEADER_TIMEOUT_MS / 1000} s after the start (${observation.found}). Check the servers' logs for the reason.`,
+      `there is no leader ${LEADER_TIMEOUT_MS / 1000} s after the start (${observation.found}). Check the servers' logs for the reason. Fix it, and run the same command again.`,
     );
   }
 }
@@ -63,9 +63,16 @@ function isPossiblyRunning(status: NamedSrvrAnswer): boolean {
 export async function awaitAllServersJoined(ensemble: Ensemble, timeoutMs: number): Promise<void> {
   const { done, found } = await waitFor(() => observeAllServersJoined(ensemble), { timeoutMs });
   if (!done)
-    throw new MigrationError("server-not-joined", `${found}.`, {
-      advice: repair(listServerNames(ensemble), "Check the servers' logs for the reason."),
-    });
+    throw new MigrationError(
+      "server-not-joined",
+      `not every ZooKeeper server has joined the ensemble in time. Their states are: ${found}.`,
+      {
+        advice: repair(
+          listServerNames(ensemble),
+          "Check the servers' logs for the reason. Fix it, and run the same command again.",
+        ),
+      },
+    );
 }
 
 /**

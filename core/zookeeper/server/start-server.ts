@@ -70,7 +70,7 @@ export async function startServer(
   if (!observation.done) {
     throw new MigrationError(
       "server-start-timeout",
-      `${host.name}: ${observation.found} ${Math.round((startMs + loadMs) / 1000)} s after "${commands.start}". Check the server's log, and with systemd its journalctl. The command printed: ${formatOutputTail(output ?? "")}`,
+      `${host.name}: ZooKeeper has not come up on its client port: ${observation.found} ${Math.round((startMs + loadMs) / 1000)} s after "${commands.start}". Check the server's log, and with systemd its journalctl. Fix the cause, and run the same command again. The command printed: ${formatOutputTail(output ?? "")}`,
     );
   }
   if (suspendsExpiry) await requireExpirySuspended(server);

@@ -73,7 +73,8 @@ export async function stopServer(
   if (survivors === undefined) return;
   throw new ServerStillRuns(
     "server-still-runs",
-    `${host.name}: still runs ${seconds} s after "${command}": ${survivors.replaceAll("\n", "; ")}`,
+    `${host.name}: still runs ${seconds} s after "${command}": ${survivors.replaceAll("\n", "; ")}. ` +
+      "That stop command did not end the server's process. Correct the command, or stop the process by hand, and then retry.",
   );
 }
 

@@ -56,7 +56,7 @@ async function verifyDumpIntegrity(name: string, open: OpenDump): Promise<DumpCo
       code: "dump-broken",
       where: name,
       message: `this is not a whole tree dump (${found}).`,
-      fix: "Take another copy of it; nothing was written.",
+      fix: "Use an intact copy of the dump file; nothing was written.",
     },
   ]);
 }

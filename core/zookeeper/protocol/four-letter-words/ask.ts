@@ -99,7 +99,7 @@ async function sendAndReadAnswer(socket: Duplex, word: FourLetterWord, place: st
       socket.destroy(
         new MigrationError(
           "four-letter-word-answer-too-large",
-          `${place}: more than ${MAX_ANSWER_BYTES} bytes in answer to ${word}`,
+          `${place}: the server sent more than ${MAX_ANSWER_BYTES} bytes in answer to ${word}. Check that this is the client port of a ZooKeeper server.`,
         ),
       );
     chunks.push(chunk);

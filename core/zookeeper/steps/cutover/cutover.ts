@@ -190,7 +190,11 @@ async function freezeDrainAndPin(attempt: PreparedAttempt, deadline: Deadline) {
   const withinLimit = <Result>(what: string, work: Promise<Result>) =>
     deadline.race(
       work,
-      () => new MigrationError("cutover-timeout", `${formatMs(deadline.ms)} passed while ${what}.`),
+      () =>
+        new MigrationError(
+          "cutover-timeout",
+          `the write pause reached its limit: ${formatMs(deadline.ms)} passed while ${what}.`,
+        ),
     );
 
   const drained = await withinLimit(
@@ -240,7 +244,11 @@ async function drainServer({ checkpoint, tails }: PreparedAttempt, server: Serve
       `${server.name}: found epoch ${files.epoch ?? "none"}; expected ${expected}, which is being replicated.`,
     );
   const logTail = tails.get(server.name);
-  if (!logTail) throw new MigrationError("drain-not-prepared", `${server.name}: its log could not be read.`);
+  if (!logTail)
+    throw new MigrationError(
+      "drain-not-prepared",
+      `${server.name}: its transaction log could not be read before the write pause. Check SSH access to this host, and its dataLogDir.`,
+    );
   return logTail.drain(files);
 }
 

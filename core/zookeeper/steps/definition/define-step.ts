@@ -265,8 +265,8 @@ function parseJournalValue<Value>(schema: z.ZodType<Value>, stored: unknown, wha
   );
   throw new MigrationError(
     "journal-entry-invalid",
-    `the journal has ${what} with ${JSON.stringify(fields)} unlike what this release writes. ` +
-      "Compare the journal on all hosts, and remove the forged lines (SECURITY.md).",
+    `the journal has an entry that this release would not write, so it may have been tampered with. In ${what}, these fields are invalid: ${JSON.stringify(fields)}. ` +
+      "Compare journal.jsonl below /var/lib/pulumi-zookeeper on all hosts, and remove the forged lines (SECURITY.md). Then run the same command again.",
   );
 }
 

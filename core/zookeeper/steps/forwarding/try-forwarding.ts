@@ -70,9 +70,9 @@ async function checkMarkIgnored({ name, host }: Server): Promise<Problem[]> {
       code: "forwarding-mark-compared",
       where: name,
       message:
-        `the firewall rule \`${rule}\` tells the mark ${PROXIED_MARK} from none. ` +
-        "With forwardClientPort, it could admit clients that it keeps out now.",
-      fix: "Compare only the bits that the host uses, with a mask. Or repoint every client as a consumer.",
+        `the firewall rule \`${rule}\` treats packets with the firewall mark ${PROXIED_MARK} differently from unmarked ones. ` +
+        "forwardClientPort sets that mark on forwarded connections, so the rule could admit clients that it keeps out now.",
+      fix: `Add a mask to the rule, so that it ignores the bits of ${PROXIED_MARK}, and run the same command again. Or set forwardClientPort: false, and repoint every client as a consumer.`,
     },
   ];
 }

@@ -62,7 +62,7 @@ export async function compactOffline(host: Host, options: OfflineStart): Promise
   const errors = await host.query(showOfflineErrorsScript, { user, folder });
   throw new MigrationError(
     "compaction-failed",
-    `${host.name}: the offline start did not compact the files up to zxid ${formatZxid(lastZxid)}: ${errors}`,
+    `${host.name}: a temporary ZooKeeper server did not compact the copied files into a snapshot at zxid ${formatZxid(lastZxid)}. Check the host's free memory and disk space, and run the same command again. The server reported: ${errors}`,
   );
 }
 

@@ -114,7 +114,7 @@ async function restartFollowers(context: Context): Promise<void> {
     if (!done)
       throw new MigrationError(
         "follower-not-rejoined",
-        `${name}: ${found} ${JOIN_TIMEOUT_MS / 1000} s after its restart. Check its log.`,
+        `${name}: this follower has not rejoined the ensemble ${JOIN_TIMEOUT_MS / 1000} s after its restart (${found}). Check its log, fix the cause, and run the same command again.`,
       );
   }
 }

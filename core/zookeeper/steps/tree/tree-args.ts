@@ -47,7 +47,7 @@ function requireTreeRoots({ strategy }: MoveOptions): readonly string[] {
   if (typeof strategy !== "string" && strategy.kind === "tree") return strategy.roots;
   throw new MigrationError(
     "strategy-not-tree",
-    "strategy: found no roots, but the run copies a part of the tree. Set the strategy back, and run the same command.",
+    "strategy: the unfinished run copies a part of the tree, but this argument no longer names any roots. Restore the strategy with which the run began, and run the same command again.",
   );
 }
 
