@@ -1,6 +1,6 @@
 /**
- * Reads and edits the ZooKeeper nodes in a ClickHouse configuration file. Like ClickHouse, this module tells XML from
- * YAML by the file extension.
+ * Reads and edits the ZooKeeper nodes in a ClickHouse configuration file, such as metrika.xml. Like ClickHouse, this
+ * module tells XML from YAML by the file extension.
  */
 import type { Edit } from "../../editors/edit";
 import { findLineSecrets, findXmlSecrets } from "../../editors/secrets";
