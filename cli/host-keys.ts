@@ -33,7 +33,7 @@ function selectConnections(stack: string | undefined, hosts: readonly string[]):
   if (stored.length > 0) return stored;
   throw new MigrationError(
     "stack-without-hosts",
-    "the stack's state has no hosts. It has those of your own program only after pulumi up. " +
+    "the stack's state has no hosts. With your own Pulumi program, it has them only after pulumi up. " +
       "Name them instead: pulumi-zookeeper host-keys HOST…",
   );
 }

@@ -16,6 +16,10 @@ export function queryPulumi(command: readonly string[], stack: string | undefine
       `pulumi: ${error.message}. Install the Pulumi CLI, and run this in the project's directory.`,
     );
   if (status !== 0)
-    throw new MigrationError("stack-export-failed", `pulumi ${args.join(" ")}: ${stderr.trim()}`);
+    throw new MigrationError(
+      "stack-export-failed",
+      `pulumi ${args.join(" ")}: ${stderr.trim()}\nThe stack cannot be read. Check that you are in the project's directory, ` +
+        "are logged in to Pulumi, and have selected a stack or named it with --stack.",
+    );
   return stdout;
 }

@@ -185,7 +185,7 @@ async function logInToClients(
 const serverNotFoundProblem = defineProblem("init-server-not-found", (where: string) => ({
   where: `--source ${where}`,
   message:
-    "no ZooKeeper server can be seen on this host, or several. Seeing one needs a login as root or with sudo.",
+    "init found either no ZooKeeper server on this host, or several. It can find a server only with a login as root or with sudo.",
   fix:
     "Name another host of the old ensemble. If the host runs several, add the client port: --source " +
     "HOST:2181. A server that HBase manages (HQuorumPeer) must first be restarted from a zoo.cfg of its own.",

@@ -34,7 +34,7 @@ export function createConsumerStepDefiner<Args extends ConsumerArgs>(schema: Con
       const consumer = args.consumer(name);
       const { value: kind } = schema.shape.kind;
       if (consumer.kind !== kind) {
-        const text = `consumers.${name}: found the kind ${consumer.kind}; expected ${kind}, as in the journal. Set it back.`;
+        const text = `consumers.${name}: found the kind ${consumer.kind}; expected ${kind}, as in the journal. Set kind: ${kind} again, and run the same command again.`;
         throw new MigrationError("consumer-kind-changed", text);
       }
       const from = args.ensemble(to === "target" ? "source" : "target");

@@ -195,8 +195,8 @@ async function findShards(servers: readonly ClickHouseServer[], { database, name
   if (done) return shards;
   throw new MigrationError(
     "clickhouse-canary-without-leader",
-    `${formatHostNames(servers)}: none of them leads the canary table after ${STATEMENT_TIMEOUT_MS / 1000} s: look for errors of ZooKeeper ` +
-      "in ClickHouse's log.",
+    `${formatHostNames(servers)}: none of these ClickHouse servers leads the canary table after ${STATEMENT_TIMEOUT_MS / 1000} s. Look for errors of ZooKeeper ` +
+      "in ClickHouse's log, fix the cause, and run the same command again.",
   );
 }
 

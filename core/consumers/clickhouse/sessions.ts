@@ -51,7 +51,11 @@ async function listIsActivePaths(server: ClickHouseServer, chroots: readonly str
 async function readEphemeralOwners(ensemble: Ensemble, paths: readonly string[]): Promise<bigint[]> {
   const serving = (await ensemble.status({ quick: true })).find(hasLeader);
   if (!serving)
-    throw new MigrationError("clickhouse-sessions-unknown", `no server of the ${ensemble.side} serves`);
+    throw new MigrationError(
+      "clickhouse-sessions-unknown",
+      `no server of the ${ensemble.side} serves, so ClickHouse's ZooKeeper sessions cannot be identified. ` +
+        "Restore that ensemble's quorum, and run the same command again.",
+    );
   const client = await serving.server.connect();
   try {
     await client.sync();

@@ -41,7 +41,7 @@ export async function readBrokerIdAndChroot(host: Host, configPath: string): Pro
   if (id === undefined)
     throw new MigrationError(
       "kafka-broker-id-missing",
-      `${host.name}: there is no broker.id in ${configPath}, nor in ${directory}`,
+      `${host.name}: there is no broker.id in ${configPath}, nor in ${directory}. Check that configPath is the file that this Kafka broker runs with.`,
     );
   return { id, chroot: /\/.*/.exec(config.get("zookeeper.connect") ?? "")?.[0].trim() ?? "" };
 }
@@ -50,7 +50,10 @@ export async function readBrokerIdAndChroot(host: Host, configPath: string): Pro
 export async function readCluster(ensemble: Ensemble, chroot: string): Promise<Cluster> {
   const serving = (await ensemble.status({ quick: true })).find(hasLeader);
   if (!serving)
-    throw new MigrationError("kafka-without-zookeeper", `no server of the ${ensemble.side} serves`);
+    throw new MigrationError(
+      "kafka-without-zookeeper",
+      `no server of the ${ensemble.side} serves, so Kafka's state cannot be read from ZooKeeper. Restore that ensemble's quorum first.`,
+    );
   const client = await serving.server.connect({ chroot });
   try {
     await client.sync();
@@ -106,7 +109,7 @@ async function readJsonZnodes<Value>(
     } catch (cause) {
       throw new MigrationError(
         "kafka-znode-unreadable",
-        `${paths[index]}: this znode has data that Kafka does not write`,
+        `${paths[index]}: this znode has data that Kafka does not write. Check the chroot in the brokers' zookeeper.connect, and what else writes to this znode.`,
         { cause },
       );
     }

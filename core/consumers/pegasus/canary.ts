@@ -87,14 +87,18 @@ class CanaryClient {
     if (!observation.done)
       throw new MigrationError(
         "pegasus-canary-not-dropped",
-        `the canary table was not dropped: ${observation.found}. Check the primary meta's log.`,
+        `the canary table was not dropped: ${observation.found}. Check the primary meta's log, fix the cause, and run the same command again.`,
       );
   }
 
   async countAliveNodes(): Promise<number> {
     const answer = await queryShell(this.runtime, this.shell, { command: "nodes -d", read: readNodes });
     if (!answer.ok)
-      throw new MigrationError("pegasus-nodes-unreadable", `nodes -d: ${formatShellFailure(answer.failure)}`);
+      throw new MigrationError(
+        "pegasus-nodes-unreadable",
+        `Pegasus's replica servers cannot be listed with nodes -d: ${formatShellFailure(answer.failure)}. ` +
+          "Check that a meta server leads, and run the same command again.",
+      );
     return answer.value.filter(({ alive }) => alive).length;
   }
 
@@ -113,7 +117,8 @@ class CanaryClient {
     const commandLine = command.replaceAll("\n", "; ");
     throw new MigrationError(
       "pegasus-canary-refused",
-      `${commandLine}: ${formatShellFailure(answer.failure)}. Check the primary meta's log.`,
+      `a command on Pegasus's canary table has failed: ${commandLine}: ${formatShellFailure(answer.failure)}. ` +
+        "Check the primary meta's log, fix the cause, and run the same command again.",
     );
   }
 
@@ -133,14 +138,18 @@ class CanaryClient {
     throw new MigrationError(
       "pegasus-canary-timeout",
       `the canary table ${name}: found ${observation.found} after ${HEALTH_TIMEOUT_MS / 1000} s; expected ${expected}. ` +
-        "Check the primary meta's log.",
+        "Check the primary meta's log, fix the cause, and run the same command again.",
     );
   }
 
   private async listTables(): Promise<readonly App[]> {
     const answer = await queryShell(this.runtime, this.shell, { command: "ls -a -d", read: readApps });
     if (answer.ok) return answer.value;
-    throw new MigrationError("pegasus-tables-unreadable", `ls -a -d: ${formatShellFailure(answer.failure)}`);
+    throw new MigrationError(
+      "pegasus-tables-unreadable",
+      `Pegasus's tables cannot be listed with ls -a -d: ${formatShellFailure(answer.failure)}. ` +
+        "Check that a meta server leads, and run the same command again.",
+    );
   }
 }
 

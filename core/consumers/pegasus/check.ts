@@ -222,7 +222,7 @@ function checkMeta(consumer: PegasusArgs, meta: MetaFacts): Problem[] {
         code: "pegasus-config-missing",
         where,
         message: "the meta server's config.ini is not at this path.",
-        fix: "Set configPath.",
+        fix: "Set the consumer's configPath to the file that the meta server runs with.",
       },
     ];
   }
@@ -294,7 +294,7 @@ function checkHealth(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
         code: "pegasus-not-answering",
         where: consumer.name,
         message: `Pegasus's shell did not reach a meta server that leads: ${facts.silent ?? facts.envsUnread ?? "no answer"}.`,
-        fix: "Fix the cluster, or the argument shell: it is the command as you type it, --cluster included.",
+        fix: "Repair the cluster, or correct the argument shell. It must be the full command that opens Pegasus's shell, including --cluster.",
       },
     ];
   }
@@ -358,7 +358,7 @@ function checkRecoveryLosses(consumer: PegasusArgs, facts: PegasusFacts): Proble
     code: "pegasus-recovery-would-lose",
     where: consumer.name,
     message: `a recovery would lose ${what}.`,
-    fix: "Use method copy. Or note it down to set it up again, and set acceptLost: true.",
+    fix: "Use method copy. Or set acceptLost: true, after noting what would be lost so that you can set it up again.",
   }));
 }
 

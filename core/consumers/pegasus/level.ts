@@ -57,7 +57,8 @@ export async function setMetaLevel(
   if (!answer.ok)
     throw new MigrationError(
       "pegasus-level-not-set",
-      `set_meta_level ${level}: ${formatShellFailure(answer.failure)}`,
+      `set_meta_level ${level}: ${formatShellFailure(answer.failure)}. Pegasus has not confirmed the new meta level. ` +
+        "Check that a meta server leads, and run the same command again.",
     );
 }
 
@@ -76,7 +77,8 @@ export async function readConfiguredLevel(
   if (!answer.ok)
     throw new MigrationError(
       "pegasus-level-unknown",
-      `get_meta_level: ${formatShellFailure(answer.failure)}`,
+      `Pegasus's meta level cannot be read with get_meta_level: ${formatShellFailure(answer.failure)}. ` +
+        "Check that a meta server leads, and run the same command again.",
     );
   return answer.value;
 }

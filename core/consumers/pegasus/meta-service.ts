@@ -156,10 +156,10 @@ function throwIfFailed({ host, args }: Meta, output: string): void {
   const details = rest.join("; ");
   const formatPrinted = (lines: readonly string[]) => `It printed: ${formatOutputTail(lines.join("\n"))}`;
   const failures: Readonly<Record<string, string>> = {
-    "not stopped": `still runs ${restart.STOP_TIMEOUT_SECONDS} s after "${args.stop}": ${details}`,
-    "not started": `"${args.start}" ended with exit code ${rest[0]}, expected 0. ${formatPrinted(rest.slice(1))}`,
-    "too slow": `"${args.start}" did not end within ${restart.START_TIMEOUT_SECONDS} s. It must leave the server in the background. ${formatPrinted(rest)}`,
-    "not listening": `nothing listens on ${args.port} ${restart.START_TIMEOUT_SECONDS} s after "${args.start}". Check its log. ${formatPrinted(rest)}`,
+    "not stopped": `still runs ${restart.STOP_TIMEOUT_SECONDS} s after "${args.stop}": ${details}. That command must stop the Pegasus meta server. Correct it, or stop the meta server by hand, and run the same command again.`,
+    "not started": `"${args.start}" ended with exit code ${rest[0]}, expected 0. ${formatPrinted(rest.slice(1))}\nThat command must start the Pegasus meta server. Fix the cause, and run the same command again.`,
+    "too slow": `"${args.start}" did not end within ${restart.START_TIMEOUT_SECONDS} s. It must leave the meta server running in the background. Correct it, and run the same command again. ${formatPrinted(rest)}`,
+    "not listening": `the meta server does not listen on port ${args.port}, ${restart.START_TIMEOUT_SECONDS} s after "${args.start}". Fix the cause that its log shows, and run the same command again. ${formatPrinted(rest)}`,
   };
   if (what === "waits" || what === "done") return;
   const lost = `the command that stops and starts the meta server has ended without a result (${output}). Something may have killed it. Run the same command again.`;

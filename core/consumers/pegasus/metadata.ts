@@ -31,7 +31,7 @@ export async function withEnsembleClient<T>(
 ): Promise<T> {
   let failure = new MigrationError(
     "pegasus-without-ensemble",
-    "there is no ZooKeeper server to ask for Pegasus's metadata",
+    "there is no ZooKeeper server to ask for Pegasus's metadata. Check the ensemble's hosts in the arguments, and run the same command again.",
   );
   for (const server of servers) {
     try {

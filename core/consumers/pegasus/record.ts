@@ -56,6 +56,6 @@ export function requireRecord({ record }: { readonly record?: ClusterRecord }): 
   if (record) return record;
   throw new MigrationError(
     "pegasus-record-missing",
-    "the journal holds no record of the cluster from before its metas stopped: run the move first",
+    "the journal holds no record of the Pegasus cluster from before its meta servers stopped. The move makes that record, so run it first with pulumi up.",
   );
 }

@@ -94,7 +94,8 @@ export async function verifyCluster(
   if (!before)
     throw new MigrationError(
       "pegasus-nothing-to-compare",
-      "nothing was recorded before the metas stopped, so nothing can be compared",
+      "the Pegasus cluster cannot be verified, because its tables were not recorded before the meta servers stopped. " +
+        "Check it by hand with `ls -d` and `nodes -d` in Pegasus's shell.",
     );
   // Expect the tables of both records. Pegasus keeps even a dropped table's znode, so a table missing from the second
   // record was lost.

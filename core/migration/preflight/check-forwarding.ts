@@ -39,8 +39,9 @@ export function checkTopologyAllowsForwarding(source: EnsembleFacts, target: Ens
 const cannotForwardProblem = defineProblem("forwarding-unsupported", (where: string, found: string) => ({
   where,
   found,
-  expected: "for forwardClientPort, old servers in their hosts' own network, apart from the new ones",
-  fix: "Change that, or repoint every client as a consumer.",
+  expected:
+    "for forwardClientPort, an old server that uses its host's network and shares no host with the target",
+  fix: "Run the container in the host's network, or give the target separate hosts. Or do without forwarding, and repoint every client as a consumer.",
 }));
 
 /** A plain or TLS port is forwarded only if both ensembles offer that kind of port to other hosts. */

@@ -37,7 +37,7 @@ export async function checkReservedAddress(source: Ensemble, target: EnsembleArg
   return [...unreached.flat(), ...ofTarget].map((finding) => ({
     code: "live-reserved-address-closed",
     ...finding,
-    fix: "Use strategy snapshot. Or let it listen on all addresses (no clientPortAddress), and allow that one in the host's firewall and in sshd's PermitOpen.",
+    fix: "Use strategy snapshot. Or let the server listen on all addresses (no clientPortAddress), and allow the address above in the host's firewall and in sshd's PermitOpen.",
   }));
 }
 

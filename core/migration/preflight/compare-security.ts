@@ -148,7 +148,7 @@ const loginsDifferProblem = defineProblem(
     where,
     found,
     expected,
-    fix: `Correct this host's JAAS file: a failed login ends a Java client for good. If it is meant, name the file in target.jvm.flags, and set target.notInherited: [${JAAS}].`,
+    fix: `Correct this host's JAAS file: a failed login ends a Java client for good. If the difference is intended, name the file in target.jvm.flags, and set target.notInherited: [${JAAS}].`,
   }),
 );
 
@@ -250,7 +250,7 @@ const oldNamesProblem = defineProblem(
   "forwarding-certificate",
   (where: string, old: string, names: readonly string[]) => ({
     where,
-    message: `its certificate is not for ${names.join(", ")}. Forwarded clients of ${old} would check these names.`,
-    fix: "Have one made with these names. Or repoint every client as a consumer.",
+    message: `this server's certificate is not valid for ${names.join(", ")}. Forwarded clients of ${old} would check these names.`,
+    fix: "Issue a certificate that includes these names. Or repoint every client as a consumer.",
   }),
 );

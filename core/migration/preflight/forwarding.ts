@@ -47,7 +47,7 @@ const unknownCertificatesProblem = defineProblem("rollback-forwarding-tls", (con
   message:
     "this consumer uses TLS, and would reach the old servers under the new hosts' names. " +
     "The old certificates are not known to have those names.",
-  fix: "If they have them, or the consumer checks no names, set forwardClientPort: true.",
+  fix: "If the old certificates include the new hosts' names, or the consumer does not verify host names, set forwardClientPort: true.",
 }));
 
 /** A unit that cannot be read only rules out the forwarding, because it must not fail a rollback. */

@@ -38,7 +38,7 @@ const announcesLoopbackProblem = defineProblem(
   (where: string, address: string) => ({
     where,
     message:
-      `its own name in zoo.cfg resolves to ${address} there. ` +
+      `this server's own name in zoo.cfg resolves to ${address} on its host. ` +
       "The other members cannot reach that address, so the server could not rejoin them after a restart.",
     fix: "Remove that name from the loopback line of its /etc/hosts. The server need not be restarted.",
   }),

@@ -73,7 +73,7 @@ const tooFewChannelsProblem = defineProblem("ssh-sessions-too-few", (where: stri
   where,
   message:
     `the SSH server does not run ${REQUIRED_SSH_CHANNELS} programs at the same time, even on several ` +
-    "connections. A move would wait for itself.",
+    "connections. A move needs that many, and would hang.",
   fix: "Set MaxSessions 10 in its sshd_config, which is the default, or let the user log in several times.",
 }));
 

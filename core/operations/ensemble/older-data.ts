@@ -348,9 +348,11 @@ async function reviewBackup(
 
 const deadMajorityProblem = defineProblem("dead-majority", (lost: readonly string[], offer: Advice) => ({
   where: lost.join(", "),
-  message: "too many members are gone for a quorum, and they alone may have the last acknowledged writes.",
-  ...advise`Set ${restore("hosts")} back, bring ${repair(lost, "one of them")} back, and run ${SAME_COMMAND} again. ${OR}If they are gone
-      for good, they can be given up. ${offer}`,
+  message:
+    "these members are unreachable, and the others are too few for a quorum. " +
+    "The last acknowledged writes may exist only on the unreachable members.",
+  ...advise`Undo your change to ${restore("hosts")}, bring ${repair(lost, "one of these members")} back, and run ${SAME_COMMAND} again. ${OR}If they are gone
+      for good, you can restart the ensemble without them, and lose any writes that only they have. ${offer}`,
 }));
 
 const noSurvivorProblem = defineProblem("no-surviving-data", (lost: readonly string[]) => ({
@@ -366,7 +368,7 @@ const interruptedProblem = defineProblem(
     message:
       `an interrupted ${restores ? "restore" : "restart on older data"} has stopped and disabled these servers, ` +
       "and the setting that asked for it is gone.",
-    ...advise`${restores ? advise`Put ${restore("restoreFrom")} back, and run ${UP}. ${OR}Or finish` : "Finish"} it with the data that is left. ${offer}`,
+    ...advise`${restores ? advise`Put ${restore("restoreFrom")} back, and run ${UP}. ${OR}Or finish` : "Finish"} the interrupted operation with the data that is left. ${offer}`,
   }),
 );
 

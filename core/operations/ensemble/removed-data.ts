@@ -34,7 +34,7 @@ export async function checkRemovalLosesNoWrites(
       message:
         `there are ${formatStrayWrites(writes, side)}. ` +
         "The other ensemble lacks any such writes, and removeData leaves no copy.",
-      fix: "Nothing was removed. Set removeData: false, and after a rollback active: source. Run pulumi up, and then pulumi destroy: the data stays.",
+      fix: "Nothing was removed. Set removeData: false. If you have rolled back, also set active: source. Run pulumi up, and then pulumi destroy, which now leaves the data on the hosts.",
     },
   ];
 }

@@ -240,7 +240,11 @@ async function planLiveRollback(context: MigrationContext): Promise<Plan> {
 async function keepReplicating(session: Session, replica: Ensemble): Promise<never> {
   const { runtime, progress } = session;
   const relay = getRunningRelay(runtime);
-  if (!relay) throw new MigrationError("standby-stopped", `the ${replica.side} no longer replicates.`);
+  if (!relay)
+    throw new MigrationError(
+      "standby-stopped",
+      `the ${replica.side} no longer replicates. To resume the standby, run the same command again.`,
+    );
   const ended = relay.waitUntilEnded();
   ended.catch(() => undefined);
   for (;;) {

@@ -73,7 +73,8 @@ export async function awaitWritablePeers(context: Context<ServerParams>): Promis
     if (!done)
       throw new MigrationError(
         "clickhouse-peer-unhealthy",
-        `not repointed, because ${name} could not serve in the meantime: ${found}. Repair ${name}, or take it out of the consumer's hosts.`,
+        `${context.host.name} was not repointed, because the ClickHouse replica ${name} could not serve in the meantime: ${found}. ` +
+          `Repair ${name}, or take it out of the consumer's hosts. Then run the same command again.`,
       );
   }
 }

@@ -101,7 +101,10 @@ async function resolveRootsToClear(context: Recorded): Promise<{ namespace: Name
   const { consumer, host, runtime, to } = context;
   const config = await host.readFile(consumer.configPath);
   if (!config)
-    throw new MigrationError("pegasus-config-gone", `${host.name}:${consumer.configPath}: no such file`);
+    throw new MigrationError(
+      "pegasus-config-gone",
+      `${host.name}:${consumer.configPath}: the meta server's configuration file does not exist. Put it back, and run the same command again.`,
+    );
   const root = getMetadataRoot(context);
   const lock = readLockPath(config, root);
   const namespace = createNamespace({

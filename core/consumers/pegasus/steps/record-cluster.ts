@@ -102,7 +102,8 @@ export const recordCluster = definePegasusStep({
       if (!strict && last) return reuseRecord(last);
       throw new MigrationError(
         "pegasus-no-meta-leads",
-        typeof cluster === "string" ? cluster : "no meta server leads",
+        `${typeof cluster === "string" ? cluster : "no meta server leads"}. The Pegasus cluster's state cannot be recorded without a ` +
+          "leading meta server. Check the metas' logs, and run the same command again once one leads.",
       );
     }
     const made = await buildClusterRecord(context, cluster);
@@ -139,7 +140,7 @@ async function recordTableSettings(context: Recording, cluster: ClusterState | u
   if (tables !== undefined && strict)
     throw new MigrationError(
       "pegasus-envs-unknown",
-      `${tables}. The envs must be known before the metas stop.`,
+      `${tables}. The envs must be known before the metas stop. Check that Pegasus's shell can read the tables' envs, and run the same command again.`,
     );
   const saved = await loadSettings(runtime, place);
   if (saved) await saveSettings(runtime, place, { ...saved, isCurrent: false });
@@ -202,7 +203,7 @@ async function buildClusterRecord(context: Recording, cluster: ClusterState): Pr
   if (problems.length > 0) {
     throw new MigrationError(
       "pegasus-unhealthy-at-fence",
-      `${problems.join("; ")}. Every node must be ALIVE and every partition healthy before the metas stop.`,
+      `${problems.join("; ")}. Every node must be ALIVE and every partition healthy before the metas stop. Repair the Pegasus cluster, and run the same command again.`,
     );
   }
   const leases = await observeLeases(runtime.host(names[0] ?? ""), cluster.nodes, lease);

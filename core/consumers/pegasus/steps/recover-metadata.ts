@@ -136,7 +136,11 @@ async function runRecoverCommand(context: Recovering): Promise<RecoveryVerdict> 
     timeoutSeconds: RECOVER_WAIT_SECONDS + 30,
   });
   if (answer.ok) return classifyRecovery(answer.value);
-  throw new MigrationError("pegasus-recovery-unanswered", `recover: ${formatShellFailure(answer.failure)}`);
+  throw new MigrationError(
+    "pegasus-recovery-unanswered",
+    `recover: ${formatShellFailure(answer.failure)}. It is unknown whether Pegasus has recovered its metadata. ` +
+      "Check the meta server's log, and run the same command again.",
+  );
 }
 
 async function assertMetaRunning(context: Recovering): Promise<void> {

@@ -148,7 +148,8 @@ export async function startAndWaitUntilReady(context: Starting, processState: Pr
   if (observation.done) return;
   throw new MigrationError(
     "pegasus-meta-not-ready",
-    `${host.name}: ${observation.found} ${LEAD_TIMEOUT_MS / 1000} s after its start. Check its log.`,
+    `${host.name}: the meta server is not ready ${LEAD_TIMEOUT_MS / 1000} s after its start (last seen: ${observation.found}). ` +
+      "Check its log, fix the cause, and run the same command again.",
   );
 }
 
@@ -222,7 +223,7 @@ function metaExitedError(host: string, found: string, ensemble: string): Migrati
     "pegasus-meta-ended",
     `${host}: the meta server ended by itself after it was started (last seen: ${found}). The last lines of its log say why: ` +
       `ERR_TIMEOUT means an ensemble that it cannot reach${ensemble}; \`find apps from remote storage\` means a root that ` +
-      "somebody filled after it was emptied. The rollback and another run empty it again.",
+      "somebody filled after it was emptied. The rollback and another run empty it again. Fix the cause, and run the same command again.",
   );
 }
 

@@ -117,6 +117,6 @@ async function waitForLeader(runtime: RuntimeContext, host: Host, shell: ShellLo
   if (observation.done) return;
   throw new MigrationError(
     "pegasus-no-leader-after-undo",
-    `${host.name}: no meta server leads ${LEAD_TIMEOUT_MS / 1000} s after its start (${observation.found}). Check its log.`,
+    `${host.name}: no meta server leads ${LEAD_TIMEOUT_MS / 1000} s after its start (${observation.found}). Check this meta server's log, fix the cause, and run the same command again.`,
   );
 }
