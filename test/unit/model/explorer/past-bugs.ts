@@ -571,4 +571,6 @@ export const PAST_BUGS = {
     "default; up active=target; up finalized=true; power-off zk-new2; up readdress=zk-new2:zk-new6 @ intent start zk-new3#2 @ power-off zk-new3; repair zk-new3; break zk-new6; up revert=1 readdress=zk-new6:zk-new5; repair zk-new2; lose-state; recover finalize",
   "finalized: a new installation reused the id of a member whose host had failed during the removal":
     "default; up active=target; up finalized=true; up remove=zk-new1; up readdress=zk-new3:zk-new4; wipe zk-new4; wipe zk-new3; recover finalize",
+  "a member that had missed an addition could have led beside the others while it was removed":
+    "target=5; up active=target; up finalized=true; elect zk-new1; up replace=zk-new5:zk-new6 @ intent stop zk-new1#2 @ isolate zk-new4; up remove=zk-new4",
 };
