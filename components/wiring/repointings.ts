@@ -122,7 +122,7 @@ export async function checkMovedTogether(
 const repointLeftOutProblem = defineProblem("repoint-left-out", (where: string, side: string) => ({
   where,
   message:
-    `this update leaves the data on the ${side}, and this consumer on the other side. ` +
+    `this update leaves the data on the ${side}, and this consumer on the other side, because it leaves out the consumer's ConsumerRepoint. ` +
     "It may stay paused unless the migration and its repointings are updated together.",
   fix: "Run pulumi up without --target and --exclude, or add --target-dependents to the migration's --target.",
 }));

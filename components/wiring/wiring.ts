@@ -49,7 +49,7 @@ const ignoredChangesProblem = defineProblem(
     where,
     message:
       `ignoreChanges for ${ignored.join(", ")} is not supported until the migration is finalized. ` +
-      "Its resources would disagree.",
+      "The ensemble, the migration and its ConsumerRepoint resources share these values, and would disagree about them.",
     fix: "Remove that option, and keep the old values in the arguments instead.",
   }),
 );

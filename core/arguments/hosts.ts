@@ -159,6 +159,11 @@ function checkAddress(written: string): CustomProblem | undefined {
       fix: `Write ${parts.join(", ")}.`,
     };
   return /[\s/]/.test(written)
-    ? { code: "address-invalid", found, expected, fix: "Remove everything else." }
+    ? {
+        code: "address-invalid",
+        found,
+        expected,
+        fix: "Write only the host name or IP address, without spaces, a scheme or a path.",
+      }
     : undefined;
 }

@@ -133,7 +133,7 @@ export function ignoreEditError<Value>(edit: () => Value): Value | undefined {
 export const missingConfigFileProblem = defineProblem("config-file-missing", (file: LoadedConfigFile) => ({
   where: formatFileLocation(file),
   message: "this file, which should name ZooKeeper's servers, does not exist.",
-  fix: "Correct the path, or put the file back.",
+  fix: "Correct the path in the consumer's settings, or put the file back. Then run the same command again.",
 }));
 
 export interface FileProblems {
@@ -176,6 +176,6 @@ const otherServersProblem = defineProblem(
     where,
     found,
     expected: `only servers of the ${from.side}: ${from.connectString}`,
-    fix: "Is this the file that the program uses? If these are the same servers, write them with these addresses.",
+    fix: "If the program uses another file, correct the path in the consumer's settings. If the file names the same servers by other addresses, write the expected addresses into it. Then run the same command again.",
   }),
 );

@@ -195,7 +195,7 @@ async function findShards(servers: readonly ClickHouseServer[], { database, name
   if (done) return shards;
   throw new MigrationError(
     "clickhouse-canary-without-leader",
-    `${formatHostNames(servers)}: none of these ClickHouse servers leads the canary table after ${STATEMENT_TIMEOUT_MS / 1000} s. Look for errors of ZooKeeper ` +
+    `${formatHostNames(servers)}: none of these ClickHouse servers leads the canary table (a temporary table that tests replication) after ${STATEMENT_TIMEOUT_MS / 1000} s. Look for errors of ZooKeeper ` +
       "in ClickHouse's log, fix the cause, and run the same command again.",
   );
 }
@@ -222,7 +222,7 @@ async function testDistributedDdl(
       throw new MigrationError(
         "clickhouse-distributed-ddl-broken",
         `${server.host.name}: no ${table} after CREATE TABLE … ON CLUSTER '${cluster}' on ${first.server.host.name}: distributed DDL does ` +
-          "not reach it. Compare the cluster's hosts in remote_servers with the consumer's.",
+          "not reach it. Compare the cluster's hosts in remote_servers with the hosts of the ClickHouse consumer, correct them or its query.cluster, and run the same command again.",
       );
     }
   } finally {

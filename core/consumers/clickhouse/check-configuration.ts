@@ -39,7 +39,7 @@ export function nodesNotFoundProblem(
         "the file with the ZooKeeper nodes cannot be found. " +
         `ClickHouse does not report its configuration, and there is no server of the ${side} in ` +
         `${files.map(({ path }) => path).join(", ")}.`,
-      fix: "Start ClickHouse, or set configPath and element.",
+      fix: "Start ClickHouse, or set configPath and element. These settings of the ClickHouse consumer name the file and the XML element that list the ZooKeeper nodes.",
     };
   }
   const used = formatNodes([...loaded.ensembles.values()].flat());
@@ -193,7 +193,7 @@ export function checkDeclaredLocation(
       code: "clickhouse-config-path-wrong",
       where: `${name}:${path}`,
       message: `${what}; it takes its ZooKeeper nodes from ${actual}.`,
-      fix: "Leave out configPath and element: they are found from the loaded configuration.",
+      fix: "Leave out configPath and element: they are found from the loaded configuration. Both are settings of the ClickHouse consumer.",
     },
   ];
   if (configPath !== undefined && claimed === undefined)

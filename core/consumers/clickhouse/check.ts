@@ -118,8 +118,8 @@ function checkCanaryDatabaseExists(
     {
       code: "clickhouse-database-missing",
       where,
-      message: `there is no database ${query.database}. The canary needs it on every replica.`,
-      fix: "Name another one in query.database, or set canary: false.",
+      message: `there is no database ${query.database}. ClickHouse needs it on every replica for the canary, a temporary table that tests replication after the move.`,
+      fix: "Name another one in query.database of the ClickHouse consumer, or set canary: false there to skip that test.",
     },
   ];
 }
@@ -135,7 +135,7 @@ function checkQueryClusterExists(
       code: "clickhouse-cluster-missing",
       where,
       message: `remote_servers has no cluster ${query.cluster}${clusters.length > 0 ? `, only ${clusters.join(", ")}` : ""}.`,
-      fix: "Name another one in query.cluster, or leave that out.",
+      fix: "Name another one in query.cluster of the ClickHouse consumer, or remove that setting.",
     },
   ];
 }
@@ -147,7 +147,7 @@ function checkHealth({ name: where, replicas, queryProblem }: ReplicaServerFacts
         queryProblem ?? {
           code: "clickhouse-not-answering" as const,
           found: "ClickHouse does not answer",
-          fix: "Start it.",
+          fix: "Start ClickHouse on this host, and run the same command again.",
         },
       ];
   return problems.map(({ code, found, fix }) => ({

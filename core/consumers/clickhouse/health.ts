@@ -174,7 +174,7 @@ export function explainQueryFailure(
   return {
     code: "clickhouse-answer-unexpected",
     found: error.text,
-    fix: "Correct query.port and query.user.",
+    fix: "Check that query.port of the ClickHouse consumer is the server's HTTP port, and that query.user may read the system tables. Then run the same command again.",
     mayPass: false,
   };
 }

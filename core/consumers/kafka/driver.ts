@@ -67,7 +67,7 @@ const unhealthyClusterProblem = defineProblem("kafka-unhealthy", (name: string, 
   message:
     `the cluster is not known to be healthy: ${reason}. ` +
     "Every broker must be registered and every replica in sync before a broker is restarted.",
-  fix: "Repair the cluster first: see kafka-topics.sh --describe --under-replicated-partitions. Or correct hosts and configPath.",
+  fix: "Repair the cluster first: see kafka-topics.sh --describe --under-replicated-partitions. Or correct the Kafka consumer's hosts (all brokers) and configPath (their server.properties).",
 }));
 
 /** Recognizes `java … kafka.Kafka server.properties`, unless `--override` replaces the connect string in that file. */

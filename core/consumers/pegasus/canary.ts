@@ -87,7 +87,7 @@ class CanaryClient {
     if (!observation.done)
       throw new MigrationError(
         "pegasus-canary-not-dropped",
-        `the canary table was not dropped: ${observation.found}. Check the primary meta's log, fix the cause, and run the same command again.`,
+        `the canary table was not dropped: ${observation.found}. It is a temporary table that tests Pegasus after the move. Check the primary meta's log, fix the cause, and run the same command again.`,
       );
   }
 

@@ -68,9 +68,11 @@ function checkNotLeftBehind({ consumer, facts, route }: PegasusMove): Problem[] 
       code: "pegasus-declared-after-move",
       where: `consumers.${consumer.name}`,
       message:
-        `this cluster took no part in the move to the ${route.to}, and has kept working on the other ensemble. ` +
+        `this Pegasus cluster was added to consumers only after the move to the ${route.to}, and has kept working on the other ensemble. ` +
         "The copy of its metadata may be out of date.",
-      fix: "Remove the consumer again and reverse the move. Then declare the consumer, and move again.",
+      fix:
+        `Remove ${consumer.name} from consumers, set active: ${route.to === "target" ? "source" : "target"}, and run pulumi up to reverse the move. ` +
+        `Then add ${consumer.name} again, set active: ${route.to}, and run pulumi up.`,
     },
   ];
 }
@@ -88,8 +90,8 @@ function checkNoStrayMetas({ consumer, facts, route, staleHosts }: PegasusMove):
       `a meta server runs on the abandoned ensemble instead of the ${route.to}, and may have accepted changes ` +
       "to tables there.",
     fix:
-      "Note the tables that its shell lists, stop it, and run the same command again. Changes made through it are not " +
-      "copied; acceptLost: true restarts it without this check.",
+      "Note the tables that Pegasus's shell lists through that meta server, stop the server, and run the same command again. Changes made through it are not " +
+      "copied; acceptLost: true on the Pegasus consumer restarts it without this check.",
   }));
 }
 
@@ -212,7 +214,7 @@ function checkMeta(consumer: PegasusArgs, meta: MetaFacts): Problem[] {
         code: "pegasus-host-unreachable",
         where: meta.name,
         message: `there is no SSH connection: ${meta.unreachable}.`,
-        fix: "A meta that is left behind would lead on the old ensemble. Fix the host, or take it out of metas and server_list.",
+        fix: "A Pegasus meta server that is left behind would lead on the old ensemble. Fix the host, or take it out of the consumer's metas and out of server_list in Pegasus's config.ini.",
       },
     ];
   }
@@ -242,7 +244,7 @@ function checkStrategyFitsMethod(consumer: PegasusArgs, facts: PegasusFacts, rou
           message:
             `\`method: recover\` does not work while hosts_list ends with the chroot ${chroot}. ` +
             "Nothing would create that znode on the other ensemble.",
-          fix: "Use method copy.",
+          fix: "Set method: copy on the Pegasus consumer, with a strategy that copies its znodes, such as auto.",
         },
       ];
     }
@@ -283,8 +285,9 @@ const halfRecoveredProblem = defineProblem("pegasus-recovery-half-done", (where:
   where,
   message: "the method cannot change to `copy` while a recovery is half done.",
   fix:
+    "An earlier run with `method: recover` has not finished rebuilding Pegasus's metadata. " +
     "Set method: recover and strategy: { kind: none } again, and run pulumi up. It finishes the recovery, or rolls back if " +
-    "active says so. After that you can change the method.",
+    "you have set active back to the previous side. After that you can change the method.",
 }));
 
 function checkHealth(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
@@ -304,7 +307,7 @@ function checkHealth(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
     message:
       `the cluster is not healthy: ${found}. Every node must be ALIVE and every partition fully healthy before ` +
       "the move begins.",
-    fix: "Fix it first: after the move its cause would be unclear, and a recovery would lose what only that node has.",
+    fix: "Repair the Pegasus cluster (nodes -d and ls -d in its shell show the state), and run the same command again. After the move the cause would be unclear, and `method: recover` would lose what only a dead node has.",
   }));
 }
 
@@ -358,7 +361,7 @@ function checkRecoveryLosses(consumer: PegasusArgs, facts: PegasusFacts): Proble
     code: "pegasus-recovery-would-lose",
     where: consumer.name,
     message: `a recovery would lose ${what}.`,
-    fix: "Use method copy. Or set acceptLost: true, after noting what would be lost so that you can set it up again.",
+    fix: "`method: recover` rebuilds Pegasus's metadata from its replica servers. To copy the metadata instead, set method: copy on the Pegasus consumer, with a strategy such as auto. Or set acceptLost: true there, after noting what would be lost so that you can set it up again.",
   }));
 }
 

@@ -145,7 +145,7 @@ async function checkParts(replicas: readonly [Replica, ...Replica[]]): Promise<P
 
 const MAX_LISTED_TABLES = 5;
 const REBUILD_REASON =
-  "Without a rebuild of its tables, ClickHouse loses acknowledged inserts on older metadata.";
+  "This update puts ZooKeeper back on older data. Without a rebuild of its tables, ClickHouse loses acknowledged inserts on older metadata.";
 const STOP_INSTEAD =
   "stop ClickHouse on every replica, remove it from consumers, and rebuild its metadata before it takes writes again";
 
@@ -190,9 +190,12 @@ const rebuildUnfinishedProblem = defineProblem(
   "clickhouse-rebuild-unfinished",
   (server: ClickHouseServer) => ({
     where: server.host.name,
-    message: "the rebuild of tables after an earlier restart on older data is unfinished.",
+    message:
+      "an earlier run put ZooKeeper back on older data, and has not finished rebuilding the replicated tables of this ClickHouse server. " +
+      "This update would put ZooKeeper on older data again (a restore, or a recovery or rollback that loses writes), which is unsafe until then.",
     fix:
-      `If ZooKeeper serves, run pulumi up without this change first. Otherwise detach the tables that ${getHeldTablesPath(server)} lists, ` +
+      "If ZooKeeper has a quorum, set the settings back to those of that earlier run, run pulumi up to finish the rebuild, and then repeat this update. " +
+      `If it has none, run DETACH TABLE … PERMANENTLY for the tables that ${getHeldTablesPath(server)} lists, ` +
       "delete that file, run the same command again, and rebuild them by hand (docs/guides/backup.md).",
   }),
 );
@@ -208,7 +211,7 @@ const replicatedDatabaseProblem = defineProblem(
 
 const tablesUnknownProblem = defineProblem("clickhouse-tables-unknown", (where: string, reason: string) => ({
   where,
-  message: `its tables cannot be listed: ${reason}. ${REBUILD_REASON}`,
+  message: `this ClickHouse server's tables cannot be listed: ${reason}. ${REBUILD_REASON}`,
   fix:
     "Start or repair that server, which needs no ZooKeeper to start, and run the same command again. " +
     `If it is gone for good, take it out of the consumer's hosts. Or ${STOP_INSTEAD}.`,
