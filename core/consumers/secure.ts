@@ -35,7 +35,7 @@ export function checkConsumerPortAvailable(move: ConsumerEndpoints<ConsumerArgs>
       message:
         `this consumer needs ${needsTls ? "a TLS port" : "a plain port that other hosts can dial"} on both sides, ` +
         `but the ${lacking.side} has client port ${formatClientPorts(lacking)}. Repointing changes only its addresses.`,
-      fix: "Give the target the same kinds of ports as the source, or correct the consumer's argument secure.",
+      fix: `Give the target the same kinds of client ports (plain, TLS) as the source. Or correct consumers.${move.consumer.name}.secure, which must be true only if this client connects to ZooKeeper over TLS.`,
     },
   ];
 }

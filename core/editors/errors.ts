@@ -113,7 +113,7 @@ export function nodesElsewhereError(
     fix:
       name === "incl"
         ? `Name the file of <include_from> (default /etc/metrika.xml) and the element "${value}".`
-        : "Change the nodes at the place that it names.",
+        : "Only ZooKeeper servers that are written in the file can be edited. Replace that attribute with the values themselves, or change the servers by hand at the place that it names.",
   });
 }
 

@@ -8,7 +8,7 @@ export function createLostHost(name: string, address: string): Host {
     Promise.reject(
       new HostUnreachable(name, {
         code: "host-declared-lost",
-        reason: "it is in source.lost",
+        reason: "it is in source.lost, the list of hosts that are gone for good, so it is never contacted",
         fix: "If it is back, move it to source.hosts.",
       }),
     );

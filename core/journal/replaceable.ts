@@ -35,7 +35,7 @@ const OBSTACLES: Readonly<Record<string, (detail: string) => UnlocatedProblem>> 
   folder: (folder) => ({
     code: "folder-not-writable",
     message: `the login has no permission to create a file in ${folder}.`,
-    fix: "The new file is written there and then renamed. Allow it, or set sudo: true for this host.",
+    fix: "The new file is written there and then renamed. Give the SSH user write permission on that directory, or set sudo: true for this host.",
   }),
   owner: (owner) => ({
     code: "file-owner-differs",

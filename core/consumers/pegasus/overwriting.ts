@@ -56,8 +56,9 @@ export async function refuseOverwriting(
         `a meta server was started on ${to.connectString}, which this move overwrites. ` +
         `What it wrote is not on ${from.connectString}, and would be lost.`,
       fix:
-        "Run pulumi up once with active as it was before: that also copies what it wrote. Then move again. If it wrote nothing " +
-        "important, acceptLost: true copies over it; a dump of it is kept.",
+        `Run pulumi up once with active as it was before (active: ${from.side}): that also copies what the meta server wrote. ` +
+        `Then set active: ${to.side} and run pulumi up again. If it wrote nothing important, set acceptLost: true on ` +
+        `the consumer ${consumer.name} instead: its writes are then overwritten, and a dump of them is kept.`,
     },
   ]);
 }

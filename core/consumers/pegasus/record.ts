@@ -56,6 +56,8 @@ export function requireRecord({ record }: { readonly record?: ClusterRecord }): 
   if (record) return record;
   throw new MigrationError(
     "pegasus-record-missing",
-    "the journal holds no record of the Pegasus cluster from before its meta servers stopped. The move makes that record, so run it first with pulumi up.",
+    "the Pegasus meta servers cannot be repointed yet: the list of tables and replica servers that this step needs was never saved. " +
+      "ZkDataMigration saves it just before it stops the meta servers. Set active to the ensemble that Pegasus should use " +
+      "(source or target), and run pulumi up on the whole stack, so that ZkDataMigration runs first.",
   );
 }

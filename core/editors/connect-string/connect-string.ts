@@ -53,7 +53,7 @@ function findConnectString(
   if (!setting)
     throw new EditError("setting-not-found", {
       message: `the file, read as ${format}, has no setting ${key}.`,
-      fix: "Correct the consumer's argument key or format.",
+      fix: "In the consumer's arguments, set key to the name of the setting that holds the ZooKeeper connect string, or correct format (properties, xml, yaml or env).",
     });
   const lines = [setting, ...others].map(({ whole }) => getLineNumber(text, whole.start)).join(" and ");
   if (others.length > 0)
@@ -68,6 +68,6 @@ function findConnectString(
     return { ...setting, servers, chroot };
   throw new EditError("setting-not-connect-string", {
     message: `the value of ${key} on line ${lines} is not a connect string such as zk1:2181,zk2:2181/chroot.`,
-    fix: "Name the setting that holds the servers themselves. Lists, URLs and variables cannot be edited.",
+    fix: "In the consumer's arguments, set key to the setting that holds the servers themselves. Lists, URLs and variables cannot be edited.",
   });
 }

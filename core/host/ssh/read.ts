@@ -48,7 +48,7 @@ export async function readFile(
   if (code !== 0) throw toFileError(createExitError(code));
   if (stdout.length <= MAX_FILE_BYTES) return stdout;
   const where = `${host.connection.name}:${path}`;
-  const fix = "Check the path.";
+  const fix = "Check that the path in the arguments names the configuration file, and correct it.";
   throw new Refusal([
     {
       code: "file-too-large",

@@ -59,6 +59,6 @@ const addressLeadsElsewhereProblem = defineProblem(
     where: `${ensemble.side}.hosts.${name}.address`,
     found: `${address}, ${why}`,
     expected: `an address of the server on ${name} alone`,
-    fix: "Set the host's own address. Clients that dial a proxy or a load balancer must be repointed there.",
+    fix: "Set it to the host's own address, not that of a proxy or a load balancer. If clients connect through one, change its list of servers to repoint them.",
   }),
 );

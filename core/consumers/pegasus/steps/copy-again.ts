@@ -79,7 +79,8 @@ export const copyAgain = definePegasusStep({
       "pegasus-two-clusters",
       `${elsewhere.join(", ")} ran on ${from.connectString} and ${joined.join(", ")} on ${to.connectString} at the same time: ` +
         "there are now two versions of the cluster's metadata. Compare " +
-        "the tables of both. acceptLost: true keeps the destination's tables, and discards the others. Leave " +
+        `the tables of both. To keep the tables on ${to.connectString} and discard the others, set acceptLost: true ` +
+        `on the consumer ${consumer.name} and run pulumi up. Leave ` +
         "active as it is: with acceptLost, a move to the other side copies over its tables.",
     );
   },

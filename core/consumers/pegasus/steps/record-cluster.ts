@@ -93,7 +93,8 @@ export const recordCluster = definePegasusStep({
       if (last) return reuseRecord(last);
       throw new MigrationError(
         "pegasus-no-meta-runs",
-        "no meta server runs, and nothing was recorded before. Start the metas, and run the same command again.",
+        "no meta server runs, so the tables and replica servers of the Pegasus cluster cannot be listed, and no earlier run has saved them. " +
+          "Start the meta servers, and run the same command again.",
       );
     }
     const cluster = await waitForNodeReports(context);

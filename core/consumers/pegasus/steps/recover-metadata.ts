@@ -161,7 +161,7 @@ async function isAwaitingRecovery(context: Recovering): Promise<boolean> {
 function recoveredWithLossesError(hints: readonly RecoveryHint[]): DecisionRequiredError {
   return new DecisionRequiredError(
     "pegasus-recovered-with-losses",
-    `recover: ERR_OK, but ${hints.map(formatHint).join("; ")}. The tables are there, but what was not collected is missing. ` +
+    `recover: ERR_OK, but ${hints.map(formatHint).join("; ")}. Pegasus has rebuilt its tables from the replica servers, but without what those did not report. ` +
       `To continue without it, ${ACCEPT_LOSS_ADVICE} The other side would not have it either: going there recovers from the same replica servers.`,
   );
 }

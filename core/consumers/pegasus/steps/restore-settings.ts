@@ -54,7 +54,7 @@ export const restoreTableSettings = definePegasusStep({
       throw new MigrationError(
         "pegasus-saved-envs-missing",
         `no meta's host has ${getSettingsPath(runtime, getSettingsLocation(context))}, the file with the saved envs. ` +
-          "Put it back and run the same command again, or run pulumi up with the other side active.",
+          `Put it back and run the same command again, or go back: set active: ${context.from.side} and run pulumi up.`,
       );
     }
     const root = getMetadataRoot(context);
@@ -82,7 +82,8 @@ export const restoreTableSettings = definePegasusStep({
 });
 
 const MISSING_ENVS_ADVICE =
-  "expected those of every table. To continue with the envs with which their replicas were created, set acceptLost: true and run pulumi up.";
+  "expected those of every table. The envs (Pegasus's per-table settings) of these tables cannot be restored. " +
+  "To continue with the envs with which their replicas were created, set acceptLost: true on the Pegasus consumer and run pulumi up.";
 
 /**
  * Applies the saved settings to the rebuilt tables. If two tables share a name, a recovery prefers the newer table even
@@ -100,7 +101,7 @@ function computeRestoredTables(rebuilt: readonly TableZnode[], saved: readonly T
     if (!app)
       throw new MigrationError(
         "pegasus-table-unreadable",
-        `${znode.path}: this znode should be a table that recover has written, but has other data. Run pulumi up with the other side active.`,
+        `${znode.path}: this znode should describe a table that Pegasus's recover command has written, but has other data. To go back, switch active (source or target) to its previous value and run pulumi up.`,
       );
     if (isDropped(app)) continue;
     const wanted = byId.get(id);

@@ -223,7 +223,8 @@ function metaExitedError(host: string, found: string, ensemble: string): Migrati
     "pegasus-meta-ended",
     `${host}: the meta server ended by itself after it was started (last seen: ${found}). The last lines of its log say why: ` +
       `ERR_TIMEOUT means an ensemble that it cannot reach${ensemble}; \`find apps from remote storage\` means a root that ` +
-      "somebody filled after it was emptied. The rollback and another run empty it again. Fix the cause, and run the same command again.",
+      "somebody filled after it was emptied (the root is the znode that holds Pegasus's metadata, and must be empty for a recovery). " +
+      "You need not empty it yourself: the next run or a rollback does. Fix the cause, and run the same command again.",
   );
 }
 

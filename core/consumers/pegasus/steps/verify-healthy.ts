@@ -130,10 +130,10 @@ async function waitUntilVerified(
   if (result) return result;
   const summary = isPermanent
     ? "the cluster differs from what was expected, and waiting would not change that"
-    : `not healthy ${consumer.healthTimeoutSeconds} s after the metas started`;
+    : `the Pegasus cluster is not healthy ${consumer.healthTimeoutSeconds} s after the metas started`;
   throw new MigrationError(
     "pegasus-not-verified",
-    `${summary}: ${found}. Check the metas' logs, and \`ls -d\`, \`nodes -d\`, \`ddd_diagnose\`.${advice}`,
+    `${summary}: ${found}. Check the metas' logs, and \`ls -d\`, \`nodes -d\`, \`ddd_diagnose\` in Pegasus's shell. Fix the cause, and run the same command again.${advice}`,
   );
 }
 

@@ -56,7 +56,7 @@ async function assertAllMetasDown(runtime: RuntimeContext, metas: readonly MetaP
     if (!observation.done)
       throw new MigrationError(
         "pegasus-meta-started-in-lease-wait",
-        `${name}: ${observation.found}: somebody started a meta server while the leases had to run out. Stop it, and run the same command again.`,
+        `${name}: ${observation.found}: somebody started a meta server too early. All meta servers must stay down until the replica servers' leases expire, and this one ran while the leases had to run out. Stop it, and run the same command again.`,
       );
   }
 }
