@@ -213,8 +213,8 @@ function checkContacts(onCall: readonly OnCall[]): Problem[] {
             code: "monitoring-contact-invalid",
             where: `monitoring.onCall[${index}]`,
             found: JSON.stringify({ name, contact }),
-            expected: "a name, one line, without {{",
-            fix: "Correct the contact.",
+            expected: "a name that is not empty, and no line break or {{ in the name or the contact",
+            fix: "Correct this entry. Both values go into an alert label, where Prometheus reads {{ as a template.",
           },
         ]
       : [],

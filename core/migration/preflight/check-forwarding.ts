@@ -41,7 +41,7 @@ const cannotForwardProblem = defineProblem("forwarding-unsupported", (where: str
   found,
   expected:
     "for forwardClientPort, an old server that uses its host's network and shares no host with the target",
-  fix: "Run the container in the host's network, or give the target separate hosts. Or do without forwarding, and repoint every client as a consumer.",
+  fix: "Run the container in the host's network, or give the target separate hosts. Or set forwardClientPort: false, and declare every client under consumers, so that it is given the new addresses.",
 }));
 
 /** A plain or TLS port is forwarded only if both ensembles offer that kind of port to other hosts. */
@@ -54,7 +54,7 @@ export function checkPortsForwarded(move: EnsemblePair, clients: readonly Client
     where,
     message:
       `a client uses port ${port}, which would not be forwarded. ` +
-      "Both sides need a port of that kind that other hosts can dial.",
-    fix: "Give the target such a port, or let the client use the other one.",
+      "A plaintext or TLS client port is forwarded only if both source and target offer that kind of port to other hosts.",
+    fix: "Give the target a client port of the same kind (plaintext or TLS), or switch this client to the kind that both ensembles offer. Then run the same command again.",
   }));
 }

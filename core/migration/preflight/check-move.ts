@@ -90,7 +90,7 @@ export function checkQuorumReachable(ensemble: Ensemble, reachable: readonly str
       where: voters.map((server) => server.name).join(", "),
       found: `${reached.length} of ${voters.length} hosts reachable`,
       expected: `at least ${ensemble.quorum}, a quorum`,
-      fix: "Bring hosts back: an ensemble without a quorum cannot take the data.",
+      fix: "Start the unreachable hosts or restore SSH access to them, and run the same command again. An ensemble without a quorum cannot take the data.",
     },
   ];
 }

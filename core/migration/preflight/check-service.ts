@@ -130,7 +130,7 @@ const supervisorRestartsProblem = defineProblem(
   (where: string, by: Supervisor, stop: string) => ({
     where,
     message: `${formatSupervisor(by)} would start the server again after "${stop}".`,
-    fix: `Leave out source.stop and source.start. They are then ${buildSupervisorCommands(by).stop} and ${buildSupervisorCommands(by).start}.`,
+    fix: `Remove source.stop and source.start from the configuration. They then default to ${buildSupervisorCommands(by).stop} and ${buildSupervisorCommands(by).start}.`,
   }),
 );
 
@@ -158,7 +158,7 @@ const wrongServerProblem = defineProblem(
     found: `"${server.ensemble.getCommands(server.name)[verb]}", ${why}`,
     expected: `a command that ${verb}s this server`,
     fix: supervisor
-      ? `Leave it out. It is then ${buildSupervisorCommands(supervisor)[verb]}.`
-      : "Correct it, or start the server by the command that you name. Leave it out to see whether a command can be derived from the running server.",
+      ? `Remove source.${verb} from the configuration. It then defaults to ${buildSupervisorCommands(supervisor)[verb]}.`
+      : `Correct source.${verb}, or restart the server with the command in source.start. Or remove source.${verb}, and the preview tries to derive the command from the running server.`,
   }),
 );

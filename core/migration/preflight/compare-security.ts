@@ -93,8 +93,8 @@ export function checkClientPorts(ensemble: Ensemble, { servers }: EnsembleFacts)
       code: "client-ports-differ",
       where: server.name,
       found: `client ports ${formatClientPorts(ports)}`,
-      expected: `${formatClientPorts(ensemble)} on every old server, as first discovered`,
-      fix: "Give all old servers the same ports. If they have changed since an earlier move, run pulumi destroy first.",
+      expected: `${formatClientPorts(ensemble)} on every old server, which are the ports that this stack has discovered for the source`,
+      fix: "Set the expected ports in this server's zoo.cfg (clientPort, secureClientPort), restart it, and run the same command again. If you have changed the ports of all old servers since an earlier move, start over with pulumi destroy and pulumi up: destroy rolls back a migration that is not finalized, and uninstalls the target.",
     };
   });
 }
@@ -242,7 +242,8 @@ const oldPrincipalProblem = defineProblem("forwarding-kerberos", (where: string)
     "this server takes Kerberos logins under a principal of its own. " +
     "A forwarded client would ask for a ticket in the old host's name, and the failed login would end it.",
   fix:
-    "Repoint every client as a consumer, or give each both ensembles. By hand, old names also work if the KDC gives the old " +
+    "Set forwardClientPort: false, and declare every client under consumers or list both ensembles in its connect string. " +
+    "If you redirect the old host names yourself, they work only if the KDC gives the old " +
     "and the new principal the same key, or if names and principals move to the new hosts.",
 }));
 
@@ -251,6 +252,6 @@ const oldNamesProblem = defineProblem(
   (where: string, old: string, names: readonly string[]) => ({
     where,
     message: `this server's certificate is not valid for ${names.join(", ")}. Forwarded clients of ${old} would check these names.`,
-    fix: "Issue a certificate that includes these names. Or repoint every client as a consumer.",
+    fix: "Issue a certificate that includes these names. Or set forwardClientPort: false, and declare every client under consumers, so that it is given the new addresses.",
   }),
 );

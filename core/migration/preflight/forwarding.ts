@@ -82,13 +82,13 @@ const IP_ACL_PROBLEM: Problem = {
   message:
     "there is an ip: ACL in the leader's newest snapshot or in the logs after it. " +
     "With forwardClientPort, every forwarded client would have the address of a new host.",
-  fix: "Roll back without forwarding. Or replace these ACLs by digest ones, and wait for the leader's next snapshot.",
+  fix: "Set forwardClientPort: false to roll back without forwarding. Or replace these ACLs by digest ones, and wait for the leader's next snapshot.",
 };
 
 const uncheckedProblem = defineProblem("rollback-forwarding-unchecked", (unreadable: string) => ({
   where: "target",
   message: `${unreadable} cannot be read. Forwarding needs evidence that the servers do not admit clients by their address.`,
-  fix: "Roll back without forwarding. Or repair the host, and run the preview again.",
+  fix: "Set forwardClientPort: false to roll back without forwarding. Or repair the host, and run the preview again.",
 }));
 
 /** Whether a consumer is stopped for the move and cannot report its sessions, which the cutover must end. */
@@ -119,7 +119,7 @@ export function checkForwardingRoute({ forwardClientPort }: MigrationArgs, route
       message:
         `forwarding needs a live move, but this is a move by ${route.strategy}. ` +
         "No other strategy keeps the clients' sessions.",
-      fix: "Set strategy: live. If that cannot be, the preview then says why.",
+      fix: "Set strategy: live, and run pulumi preview, which says why if a live move is impossible. Or set forwardClientPort: false.",
     },
   ];
 }
@@ -144,9 +144,9 @@ export function refuseChangedForwarding(args: MigrationArgs, history: History): 
       code: "forwarding-changed",
       where: "forwardClientPort",
       message:
-        `this cannot become ${forwardClientPort} after a move to the target ` +
+        `this setting cannot be changed to ${forwardClientPort} after a move to the target ` +
         `${forwardClientPort ? "without" : "with"} forwarding.`,
-      fix: "Set it back, or to auto. It can be changed for a rollback. finalized removes the forwarding.",
+      fix: "Set forwardClientPort: auto, and run the same command again. Any value is accepted for a rollback (active: source). To end forwarding from the old hosts, finalize the migration with finalized: true.",
     },
   ]);
 }

@@ -31,6 +31,6 @@ async function findFilteringUnit(host: Host, unit: string): Promise<string | und
 
 const unitFiltersProblem = defineProblem("forwarding-past-unit-filter", (where: string, unit: string) => ({
   where,
-  message: `IPAddressDeny in ${unit} would not apply to forwarded clients.`,
-  fix: "Move that list into the firewall and remove IPAddressDeny, or repoint every client as a consumer.",
+  message: `IPAddressDeny in ${unit} would not apply to forwarded clients, so addresses that it blocks could reach ZooKeeper.`,
+  fix: "Block those addresses in the host's firewall instead, and remove IPAddressDeny from the unit. Or set forwardClientPort: false, and declare every client under consumers.",
 }));

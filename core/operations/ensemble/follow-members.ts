@@ -230,6 +230,6 @@ const otherEnsembleProblem = defineProblem(
     message:
       `this consumer uses ${servers.join(", ")}, none of which is a member of this ensemble. ` +
       "It would be repointed when the members change.",
-    fix: "Remove the consumer from consumers, or correct its files.",
+    fix: "If it uses another ensemble, remove it from consumers. Otherwise correct the ZooKeeper addresses in its configuration files. Then run the same command again.",
   }),
 );
