@@ -217,6 +217,6 @@ async function requireWritesResumed(session: Session, args: MigrationArgs, confi
   if (pause && !pause.isUncertain) problems.push(`${pause.headline}.`);
   if (problems.length === 0) return;
   throw new MigrationError("writes-not-recovered", problems.join("\n"), {
-    advice: advise`${"\n"}recover only ends a cutover. For the rest, run ${UP}.`,
+    advice: advise`${"\n"}The recover command only ends an interrupted cutover, and does not switch consumers to another ensemble. Fix what is listed above, and run ${UP} to finish the rest.`,
   });
 }

@@ -293,7 +293,7 @@ const FINALIZED_MESSAGE = "the migration is finalized: there is nothing to prepa
 const changeUnfinishedProblem = defineProblem("standby-during-change", () => ({
   where: "standby",
   message:
-    "a change of the target has failed or was interrupted. A standby would keep it from being finished.",
+    "an earlier pulumi up that changed the target ensemble has failed or was interrupted. A standby would keep it from being finished.",
   ...advise`Finish the change with ${UP}, and run ${SAME_COMMAND} again. A rollback needs neither the change nor a standby.`,
 }));
 
@@ -301,7 +301,7 @@ const notLiveProblem = defineProblem("standby-not-possible", (to: ActiveSide) =>
   where: "standby",
   message:
     to === "target"
-      ? "a standby needs a live migration, which the strategy rules out."
+      ? "a standby (continuous replication to the target before the cutover) needs the migration's strategy argument to be auto or live."
       : "a standby needs a live rollback. That is impossible after a migration by snapshot, if the target has no leader, " +
         "if a host cannot be reached, or if the source is standalone or has a quorum login.",
   ...advise`The move also works without a standby, and then copies the data first: ${activate(to)}`,

@@ -104,5 +104,5 @@ function toProblems(name: string, error: unknown): readonly Problem[] {
 const unreadableProblem = defineProblem("backup-server-unreadable", (name: string, reason: string) => ({
   where: name,
   message: `its files cannot be read: ${reason}. A backup needs one server with intact files.`,
-  fix: "Repair one of the hosts, and run the same command again.",
+  fix: "Restore SSH access to one server of the ensemble, or the readability of its snapshots and logs, and run the same command again.",
 }));

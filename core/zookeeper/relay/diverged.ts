@@ -63,7 +63,7 @@ function divergedError(evidence: string): Refusal {
       code: "live-diverged",
       where: "the replicating ensemble",
       message: `its data differs from that of the active ensemble, so it must not serve clients. ${evidence}`,
-      ...advise`Run ${SAME_COMMAND} again, which copies the data again. If this keeps happening, use strategy snapshot.`,
+      ...advise`Run ${SAME_COMMAND} again, which copies the data again. If this keeps happening, set strategy: snapshot on the migration, which pauses writes while it copies the data.`,
     },
   ]);
 }

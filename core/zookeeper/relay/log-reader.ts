@@ -197,7 +197,7 @@ export class LogReader {
         where: `${this.server.name}:${this.logDirectory}`,
         found: `a log that ends at ${formatZxid(this.last)}`,
         expected: `${formatZxid(upTo)}, which the server has committed`,
-        fix: "Check whether its disk is full or hangs, and whether dataLogDir is right.",
+        fix: "Check whether its disk is full or hangs, and whether the dataLogDir argument names the directory that this server logs to. Then run the same command again.",
       },
     ]);
   }

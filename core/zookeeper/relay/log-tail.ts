@@ -111,7 +111,7 @@ export class LogTail {
   private createMissingLogError(log: string): MigrationError {
     return new MigrationError(
       "drain-log-missing",
-      `${this.server.name}: ${log} was deleted while it was read.`,
+      `${this.server.name}: ${log} was deleted while it was read. The cutover needs this transaction log. Check whether autopurge or a cleanup job deletes logs on this host, and run the same command again.`,
     );
   }
 }
@@ -133,7 +133,7 @@ export function mergeLogTails(tails: Iterable<readonly Buffer[]>, epoch: bigint,
     if (payload) return payload;
     throw new MigrationError(
       "drain-log-gap",
-      `the frozen servers' logs lack ${formatZxid(first + BigInt(index))}, but hold later transactions.`,
+      `the frozen servers' logs lack ${formatZxid(first + BigInt(index))}, but hold later transactions. The cutover cannot copy the last writes across this gap. Check the ensemble being left for deleted or damaged transaction logs, and run the same command again.`,
     );
   });
 }

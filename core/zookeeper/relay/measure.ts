@@ -102,7 +102,7 @@ export function checkRelayCanCatchUp(where: string, writes: WriteRate, link: Lin
       where,
       message:
         "clients write more than the link between this machine and the hosts carries. A live move would never catch up.",
-      fix: "Run Pulumi on a machine near the hosts, or at a time when clients write less. Or use strategy snapshot.",
+      fix: "Run Pulumi on a machine near the hosts, or at a time when clients write less. Or set strategy: snapshot on the migration, which pauses writes while it copies the data.",
     },
   ];
 }

@@ -112,7 +112,7 @@ async function checkNoForeignFiles(host: Host, args: EnsembleArgs): Promise<Prob
     message:
       `this path exists, and is not a file of ${args.runAs}. ` +
       "A path in `files` is replaced, closed to other users, and removed with the ensemble.",
-    fix: "Take it out of files to use it as it is, or choose another path.",
+    fix: "To use the host's file as it is, remove its entry from the ensemble's files argument. Otherwise give that entry another path.",
   }));
 }
 
@@ -192,7 +192,7 @@ const notInKeytabProblem = defineProblem(
     where,
     found: principals ? `keys of ${principals.join(", ") || "nobody"}` : "a file that is no keytab",
     expected: `a key of ${principal || "a principal"}, which the JAAS file names`,
-    fix: "Give this host its own keytab and JAAS file.",
+    fix: "In the ensemble's files argument, give this host a keytab with that key, or a JAAS file that names this host's own principal.",
   }),
 );
 

@@ -115,7 +115,7 @@ const fileMissingProblem = defineProblem(
       "Each new host needs its own, which only you can provide.",
     fix:
       path === ""
-        ? "Set it in zooCfg, and give the file in files."
+        ? "Set that setting to the file's path on the hosts, in the ensemble's zooCfg argument, and add the file to its files argument."
         : `Add to the ensemble: files: { NAME: { path: ${path}, localPath: "secrets/{host}.NAME" } }. docs/guides/secured-ensembles.md also says how to go without it.`,
   }),
 );

@@ -118,7 +118,7 @@ function loginRefusedError(where: string, reason: string): Refusal {
       code: "quorum-login-failed",
       where,
       message: `the login at the leader with its own JAAS file has failed: ${reason}. A live move logs in there as the followers do.`,
-      fix: "Check that host's keytab, its clock and the KDC. A server in a container needs strategy snapshot.",
+      fix: "Check that host's keytab, its clock and the KDC. If the server runs in a container, set strategy: snapshot on the migration, which pauses writes while it copies the data.",
     },
   ]);
 }

@@ -39,7 +39,7 @@ export async function requireExpirySuspended(server: Server): Promise<void> {
       message:
         "this server would delete container or TTL znodes by its own clock while it replicates. " +
         "Preventing that needs a start command that passes the variable _JAVA_OPTIONS on to the JVM.",
-      fix: "Use strategy snapshot.",
+      fix: "Set strategy: snapshot on the migration, which pauses writes while it copies the data.",
     },
   ]);
 }

@@ -94,7 +94,11 @@ async function retryOnConnectionLoss<Result>(probe: () => Promise<Result>): Prom
       }, ConnectionLost),
     { timeoutMs: SETTLE_TIMEOUT_MS, everyMs: 500 },
   );
-  if (!done) throw new MigrationError("probe-write-failed", found);
+  if (!done)
+    throw new MigrationError(
+      "probe-write-failed",
+      `a test request to the ensemble kept losing its connection. Check that the ensemble has a leader, read its servers' logs, and run the same command again. The last failure: ${found}`,
+    );
   return result as Result;
 }
 
@@ -151,6 +155,6 @@ async function readLastZxid(server: Server): Promise<bigint> {
   throw new ConnectionLost(server.name, {
     code: "probe-server-not-serving",
     reason: formatAnswer(answer),
-    fix: "Check its log.",
+    fix: "This ZooKeeper server is not serving, so a test write cannot be verified on it. Check its log, fix the cause, and run the same command again.",
   });
 }

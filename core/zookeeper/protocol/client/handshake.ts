@@ -117,6 +117,6 @@ function sessionRefusedError(host: string, reason: string): ConnectionLost {
   return new ConnectionLost(host, {
     code: "session-refused",
     reason: `no session: ${reason}`,
-    fix: "The server has no quorum, has too many connections from one address, or has older data than another server. Ask it for `srvr`.",
+    fix: "The server has no quorum, has too many connections from one address, or has older data than another server. Send `srvr` to its client port and read its log to find out which. Fix that, and run the same command again.",
   });
 }

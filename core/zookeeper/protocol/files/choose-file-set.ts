@@ -201,7 +201,8 @@ function checkFileNames(listing: DataFileListing): readonly Problem[] {
   const checkName = (name: string, kind: "snapshot" | "log"): void => {
     const where = `${listing.where}/${name}`;
     if (parseFileName(name)?.kind !== kind) {
-      const fix = "Leave other files out of the listing.";
+      const fix =
+        "If ZooKeeper did not write this file, move it out of the version-2 directory, and run the same command again.";
       problems.push({
         code: "data-file-name-invalid",
         where,

@@ -230,7 +230,10 @@ export function needsEveryMember({ entries, properties }: RunningConfig): boolea
 }
 
 function createRefusedError({ name }: Host, reason: string): MigrationError {
-  return new MigrationError("fence-refused", `${name}: cannot fence ZooKeeper, because ${reason}.`);
+  return new MigrationError(
+    "fence-refused",
+    `${name}: cannot fence ZooKeeper, because ${reason}. The cutover must suspend this server's process (the fence), so that it accepts no more writes. Fix the cause on that host, and run the same command again.`,
+  );
 }
 
 interface FenceParams {

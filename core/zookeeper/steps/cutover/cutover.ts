@@ -193,7 +193,7 @@ async function freezeDrainAndPin(attempt: PreparedAttempt, deadline: Deadline) {
       () =>
         new MigrationError(
           "cutover-timeout",
-          `the write pause reached its limit: ${formatMs(deadline.ms)} passed while ${what}.`,
+          `the write pause reached its limit: ${formatMs(deadline.ms)} passed while ${what}. This cutover attempt is aborted. If every attempt ends this way, raise maxPauseSeconds.`,
         ),
     );
 
@@ -241,7 +241,7 @@ async function drainServer({ checkpoint, tails }: PreparedAttempt, server: Serve
   if (server.ensemble.quorum > 1 && files.epoch !== expected)
     throw new MigrationError(
       "drain-epoch-differs",
-      `${server.name}: found epoch ${files.epoch ?? "none"}; expected ${expected}, which is being replicated.`,
+      `${server.name}: found epoch ${files.epoch ?? "none"}; expected ${expected}, which is being replicated. A leader election has probably interrupted this cutover attempt. If that recurs, look for the cause in the servers' logs.`,
     );
   const logTail = tails.get(server.name);
   if (!logTail)
@@ -261,7 +261,7 @@ function requireCheckpointLogged(
     return;
   throw new MigrationError(
     "drain-log-behind",
-    `${drained.join(", ")}: found logs that end before ${formatZxid(zxid)}, which is committed. Check dataLogDir.`,
+    `${drained.join(", ")}: found logs that end before ${formatZxid(zxid)}, which is committed. Check that the dataLogDir argument names the directory where these servers write their transaction logs, and run the same command again.`,
   );
 }
 
@@ -274,7 +274,7 @@ function formatEarlierPauses(abortedMs: readonly number[]): string {
 function createNotResumedError(cause: MigrationError, from: Ensemble, waitedMs: number): MigrationError {
   return new MigrationError(
     "cutover-not-resumed",
-    `the cutover was aborted, and the ${from.side} had confirmed no write ${formatMs(waitedMs)} after the freeze. The attempt: ${cause.text}`,
+    `the cutover was aborted, and the ${from.side} had confirmed no write ${formatMs(waitedMs)} after the freeze. The attempt: ${cause.text}\nThe ${from.side} may be electing a leader. Run pulumi-zookeeper status, and pulumi-zookeeper recover if writes are still paused.`,
     { cause },
   );
 }
@@ -282,7 +282,7 @@ function createNotResumedError(cause: MigrationError, from: Ensemble, waitedMs: 
 function createNotReadyError(found: string, abortedMs: readonly number[]): MigrationError {
   return new MigrationError(
     "cutover-not-ready",
-    `the cutover did not begin, because ${found}. Waited ${formatMs(READY_TIMEOUT_MS)}. Check that the hosts are up, and the servers' logs.${formatEarlierPauses(abortedMs)}`,
+    `the cutover did not begin, because ${found}. Waited ${formatMs(READY_TIMEOUT_MS)}. Check that the hosts are up, and the servers' logs. Then run the same command again.${formatEarlierPauses(abortedMs)}`,
   );
 }
 

@@ -131,7 +131,7 @@ function buildTooSlowRefusal({ behind }: RelayProgress): Refusal {
       message:
         `replication is ${behind} transactions behind, and has not caught up for ${STALL_TIMEOUT_MS / 1000} s. ` +
         "Clients write faster than their writes can be relayed.",
-      fix: "Run the same command again when the write load is lower, or use strategy snapshot.",
+      fix: "Run the same command again when the write load is lower, or set strategy: snapshot on the migration, which pauses writes while it copies the data.",
     },
   ]);
 }
