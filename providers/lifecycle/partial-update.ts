@@ -53,6 +53,6 @@ const partialUpdateProblem = defineProblem("partial-update-unreviewed", (where: 
   where,
   message:
     "with --skip-preview and --target or --exclude, it is unknown whether the update includes the " +
-    "repointings. Their consumers might stay paused.",
+    "repointings, the resources that give each client application the new servers' addresses. Those applications might stay paused.",
   fix: "Run pulumi up without --skip-preview or without those flags, or add --target-dependents to --target. In the Automation API, set targetDependents, and no exclude.",
 }));

@@ -90,7 +90,7 @@ async function checkRootsExist(from: TreeReader, roots: readonly string[]): Prom
       code: "tree-root-missing",
       where: `${from.namespace.name}: ${root}`,
       message: `this root of the tree to copy ${stat ? "is an ephemeral znode" : "does not exist"}.`,
-      fix: "Look for the right path with `ls` in zkCli.sh, and mind the chroot.",
+      fix: "Look for the right path with `ls` in zkCli.sh, and mind the chroot. Correct strategy.roots, and run the same command again.",
     };
   });
   if (problems.length > 0) throw new Refusal(problems);

@@ -58,22 +58,22 @@ const ADVICE: Readonly<Record<number, Advice>> = {
   [Code.nodeExists]: {
     code: "tree-znode-created",
     explanation: "Somebody else writes into the copied tree.",
-    fix: "Stop what writes there, and run it again: it copies only what differs.",
+    fix: "Stop the client that writes there (`cons` lists the clients), and run the same command again: it copies only what differs.",
   },
   [Code.noNode]: {
     code: "tree-znode-deleted",
     explanation: "Somebody else deletes from the copied tree.",
-    fix: "Stop what writes there, and run it again: it copies only what differs.",
+    fix: "Stop the client that writes there (`cons` lists the clients), and run the same command again: it copies only what differs.",
   },
   [Code.notEmpty]: {
     code: "tree-child-created",
     explanation: "Somebody creates children below what is being removed.",
-    fix: "Stop what writes there (a live client's ephemerals count too), and run it again.",
+    fix: "Stop the clients that write or own ephemeral znodes there (`cons` lists the clients), and run the same command again.",
   },
   [Code.invalidAcl]: { ...UNKNOWN_SCHEME, explanation: "It does not know a scheme of the copied ACLs." },
   [Code.noChildrenForEphemerals]: {
     code: "tree-parent-ephemeral",
     explanation: "The parent is an ephemeral znode.",
-    fix: "It belongs to a live client of the target: end that client, and run it again.",
+    fix: "It belongs to a live client of the target: stop that client (`dump` on the leader shows its session), and run the same command again.",
   },
 };

@@ -25,7 +25,7 @@ export async function removeTree(namespace: Namespace, roots: readonly string[])
         code: "tree-has-ephemerals",
         where: `${namespace.name}: ${roots.join(", ")}`,
         message: `the tree that is to be removed has ${ephemerals} ephemeral znodes of live clients.`,
-        fix: "Stop those clients (`cons` lists them), and run it again.",
+        fix: "Stop those clients (`cons` lists them), and run the same command again.",
       },
     ]);
   }

@@ -47,7 +47,7 @@ export function ephemeralConflictError(namespace: Namespace, path: string): Tree
     code: "tree-ephemeral-in-the-way",
     where: `${namespace.name}: ${toServerPath(namespace, path)}`,
     message: "an ephemeral znode of a live client is in the way of the copy.",
-    fix: "Stop that client, and run it again.",
+    fix: "Stop that client (`dump` on the leader shows its session), and run the same command again.",
   });
 }
 
@@ -56,6 +56,6 @@ export function reservedPathError(namespace: Namespace, path: string): TreeStopp
     code: "tree-path-reserved",
     where: `${namespace.name}: ${toServerPath(namespace, path)}`,
     message: "copied data would have to go to /zookeeper, which is the server's own part of the tree.",
-    fix: "Choose another chroot for the target, or exclude it.",
+    fix: "Choose another chroot for the target, or set strategy.roots to paths that do not contain this znode. Then run the same command again.",
   });
 }

@@ -37,8 +37,8 @@ export const restoreTimeouts = defineMoveStep({
 
 const timeoutsNotRestoredProblem = defineProblem("live-timeouts-not-restored", (servers: string) => ({
   where: servers,
-  message: `no leader has confirmed the sessions' timeouts within ${RESTORE_TIMEOUT_MS / 1000} s.`,
-  fix: "Look at `srvr` and the log of each of these servers, and run the same command again.",
+  message: `no leader has confirmed that the migrated client sessions have their original timeouts back within ${RESTORE_TIMEOUT_MS / 1000} s.`,
+  fix: "Check with `srvr` that these servers have a leader. If they have none, fix the cause that their logs show. Then run the same command again.",
 }));
 
 export function detachSessionsStep(move: EnsemblePair): Step {

@@ -150,6 +150,12 @@ export class EnsembleFence {
       : "a majority of the voters";
     const shortfall = `${formatServers(this.ensemble)}: found ${[...results.keys()].join(", ") || "none"} ${state}; expected ${expected}.`;
     const reasons = [...failures.values()].map(({ text }) => text);
-    throw new MigrationError("fence-incomplete", [shortfall, ...reasons].join("\n"));
+    throw new MigrationError(
+      "fence-incomplete",
+      [
+        `${shortfall} Too few servers responded to stop this ensemble safely for the cutover. Check SSH access and ZooKeeper on the remaining hosts, and run the same command again.`,
+        ...reasons,
+      ].join("\n"),
+    );
   }
 }

@@ -64,7 +64,7 @@ export const tryFence = defineEnsembleStep({
 const cannotFenceProblem = defineProblem("fence-trial-failed", (where: string, reason: string) => ({
   where,
   message:
-    `the trial of the fence has failed: ${reason}. ` +
+    `a trial of the watchdog process, which stops ZooKeeper on this host at the cutover, has failed: ${reason}. ` +
     "The login must be able to start a detached process, and to send signals to ZooKeeper.",
   fix: "Log in as root or set sudo: true for this host, check that /run has free space, and run the same command again.",
 }));

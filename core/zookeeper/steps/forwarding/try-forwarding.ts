@@ -72,7 +72,7 @@ async function checkMarkIgnored({ name, host }: Server): Promise<Problem[]> {
       message:
         `the firewall rule \`${rule}\` treats packets with the firewall mark ${PROXIED_MARK} differently from unmarked ones. ` +
         "forwardClientPort sets that mark on forwarded connections, so the rule could admit clients that it keeps out now.",
-      fix: `Add a mask to the rule, so that it ignores the bits of ${PROXIED_MARK}, and run the same command again. Or set forwardClientPort: false, and repoint every client as a consumer.`,
+      fix: `Add a mask to the rule, so that it ignores the bits of ${PROXIED_MARK}, and run the same command again. Or set forwardClientPort: false, and list every client application under consumers, so that the migration gives it the target's addresses.`,
     },
   ];
 }
@@ -137,7 +137,7 @@ const cannotForwardProblem = defineProblem("forwarding-not-possible", (where: st
     `this host cannot forward a port: ${reason}. ` +
     "Forwarding needs Python or Perl, nftables or iptables, a kernel with TPROXY, and a firewall that accepts " +
     "loopback connections.",
-  fix: "Provide what is missing. Or repoint every client as a consumer.",
+  fix: "Provide what is missing, and run the same command again. Or set forwardClientPort: false, and list every client application under consumers, so that the migration gives it the target's addresses.",
 }));
 
 const cannotListenProblem = defineProblem("forwarding-not-testable", (where: string) => ({
@@ -145,7 +145,7 @@ const cannotListenProblem = defineProblem("forwarding-not-testable", (where: str
   message:
     "this host has neither perl nor python. Forwarding needs one of them to accept a trial connection while " +
     "ZooKeeper is stopped.",
-  fix: "Install one. Or set forwardClientPort: false, and repoint every client as a consumer.",
+  fix: "Install Perl or Python there, and run the same command again. Or set forwardClientPort: false, and list every client application under consumers, so that the migration gives it the target's addresses.",
 }));
 
 /** Warns about hosts without systemd, where nothing restores the forwarding after a reboot. */

@@ -138,7 +138,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
     addProblem({
       code: "java-broken",
       message: `Java does not start: ${seen.javaError}.`,
-      fix: "Repair it. Look at JAVA_HOME and JAVA_TOOL_OPTIONS of the login, too.",
+      fix: "Make `java -version` work for the SSH user on this host (check its JAVA_HOME and JAVA_TOOL_OPTIONS), and run the same command again.",
     });
   } else if (!seen.java) {
     addProblem({

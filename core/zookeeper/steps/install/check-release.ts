@@ -90,5 +90,5 @@ const wrongReleaseProblem = defineProblem("release-differs", (found: string, ver
   where: "distribution",
   found,
   expected: `the binary release of version ${version}`,
-  fix: "Correct version, or distribution.",
+  fix: "Set version to the release that the archive contains, or point distribution.url or distribution.path at the -bin.tar.gz archive of the wanted version. Then run the same command again.",
 }));

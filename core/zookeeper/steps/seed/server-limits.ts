@@ -119,7 +119,9 @@ function checkUnsupportedKinds(
         `the data has ${count} ${name} znode${count === 1 ? "" : "s"}, for example ${paths.join(", ")}. ` +
         "These servers would delete such znodes as they start.",
       fix:
-        (limits.containers ? "Set extendedTypesEnabled=true there, or " : "") +
+        (limits.containers
+          ? "Set extendedTypesEnabled=true in the zoo.cfg of these servers (for the target, in target.zooCfg), or "
+          : "") +
         "stop the applications that own these znodes and let them clean up, or accept that they become persistent and are never deleted automatically: makeZnodesPersistent: true, then pulumi up.",
     }));
 }
@@ -138,7 +140,7 @@ export function checkNoIpAcls(where: string, { aclSchemes }: TreeSummary): Probl
       message:
         `there are ${found.count} znodes with an ip: ACL, for example ${found.paths[0] || "/"}. ` +
         "With forwardClientPort, every forwarded client would have the address of an old host.",
-      fix: "Replace these ACLs by digest ones. Or set forwardClientPort: false, and repoint every client as a consumer.",
+      fix: "Replace these ACLs by digest ones. Or set forwardClientPort: false, and list every client application under consumers, so that the migration gives it the target's addresses.",
     },
   ];
 }

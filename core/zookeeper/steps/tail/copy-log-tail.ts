@@ -120,7 +120,7 @@ const tailIncompleteProblem = defineProblem(
   (where: string, last: bigint, found: string) => ({
     where,
     found: `logs up to ${formatZxid(last)}, and then ${found}`,
-    expected: "a log of every transaction since staging",
+    expected: "a log of every transaction since the initial copy of its data files",
     fix: "The server received a snapshot from another leader since. Run the same command again: it copies that snapshot.",
   }),
 );

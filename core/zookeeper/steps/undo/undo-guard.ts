@@ -68,7 +68,7 @@ export const undoGuard = defineEnsembleStep({
       throw new DecisionRequiredError(
         "writes-unknown",
         `${where}: too few servers can be stopped and have their logs read to know that no ` +
-          "client has written there. Nothing was undone.",
+          "client has written there. Undoing the interrupted run would discard such writes. Nothing was undone.",
         {
           advice: advise`Bring ${repair(hosts, "the hosts")} back, and run ${SAME_COMMAND} again.`,
         },

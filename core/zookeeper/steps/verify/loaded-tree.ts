@@ -127,6 +127,6 @@ const treeDiffersProblem = defineProblem(
     where,
     found,
     expected,
-    fix: "The loaded tree differs from the distributed one, and must not be used. Check this host's disk and memory before you try again.",
+    fix: "The znodes that this server loaded differ from the snapshot that was copied to it, and must not be used. Check this host's disk and memory for faults, and run the same command again.",
   }),
 );
