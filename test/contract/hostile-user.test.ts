@@ -157,7 +157,7 @@ test("a process's name cannot add another process to those that a timeout kills"
 });
 
 test("the user can hold neither the host lock nor the lock of a forwarding", async () => {
-  const turn = { file: "/var/lib/turn", owner: "run", timeoutSeconds: 1 };
+  const turn = { file: "/var/lib/turn", token: 1, owner: "run", timeoutSeconds: 1, isClaimed: false };
   run("mkdir -p /var/lib/pulumi-zookeeper/forward-2181");
   await machine.host.exec(defineScript<typeof turn>(CORE, "host/ssh/scripts/take-turn.sh"), turn);
   await stopForwarding({ host: machine.host, port: 2181 });
