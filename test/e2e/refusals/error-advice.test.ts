@@ -250,7 +250,7 @@ test("if a target server is started during an undo, the same command restores it
 
   const { output } = await scene.up(back).finally(() => meddling.mockRestore());
 
-  expect(output).toMatch(/zk-new1.*a server that runs.*stop it, and run the same command again/s);
+  expect(output).toMatch(/zk-new1.*the server runs.*stop it, and run the same command again/s);
   expect(output).not.toContain("zk-new1  restore version-2");
   await scene.runOnHost("zk-new1", buildTargetServiceCommand("stop"));
   await waitForSrvrReply("zk-new1", "ECONNREFUSED");
