@@ -19,7 +19,7 @@ const runners: [string, (text: string, seconds: number) => Promise<RunResult>][]
 
 async function runOnHost(text: string, seconds: number, sudo: boolean): Promise<RunResult> {
   const host = (await scene.open({}, {}, sudo)).withHostLock({
-    token: 1,
+    token: sudo ? 2 : 1,
     file: scene.path("turn"),
     owner: `sudo ${sudo}`,
   });
