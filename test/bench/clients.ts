@@ -11,7 +11,7 @@ import { MigrationError } from "../../core/engine/errors";
 import { createDirectDialler } from "../../core/host/direct";
 import type { ConnectOptions, ZooKeeperClient } from "../../core/zookeeper/protocol/client";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
-import { SessionExpired } from "../../core/zookeeper/protocol/client/errors";
+import { Code, KeeperError, SessionExpired } from "../../core/zookeeper/protocol/client/errors";
 import { ZK_CLIENT_PORT, type HostSpec } from "../lab/layout";
 
 interface Report {
@@ -141,13 +141,23 @@ async function registerAndLeave(addresses: readonly string[]): Promise<Report> {
         await member.create(`${service}/member`, PART, { mode: "ephemeral" });
         await member.close();
       }
-      await janitor.delete(service);
+      await deleteOnceEmpty(janitor, service);
     }
   };
   process.send?.("writing");
   await Promise.all(Array.from({ length: SERVICES }, runServices));
   await janitor.close();
   return { acknowledged, longestGapMs: NaN, resumedAt: NaN };
+}
+
+/** The source's leader also miscounts the children for a moment after a session has ended. */
+async function deleteOnceEmpty(client: ZooKeeperClient, path: string): Promise<void> {
+  try {
+    await client.delete(path);
+  } catch (error) {
+    if (!(error instanceof KeeperError) || error.keeperCode !== Code.notEmpty) throw error;
+    await deleteOnceEmpty(client, path);
+  }
 }
 
 if (require.main === module) {
