@@ -6,7 +6,7 @@
  * Later requests inherit the wrong count, so deleting such a parent fails until all of them have been applied.
  */
 import { getParentPath } from "../protocol/files/replayed-tree";
-import { listTxnChanges, type Txn } from "../protocol/files/txn";
+import { decodeTxn, type Txn, type TxnFields } from "../protocol/files/txn";
 import { OpCode } from "../protocol/files/txn-types";
 import { RELAYED_TXN_LOCATION } from "../protocol/transaction";
 
@@ -18,7 +18,7 @@ export class MiscountedParents {
   private readonly parentsBySession = new Map<bigint, Set<string>>();
   private miscounted: Set<string> | "any" = new Set();
 
-  /** Call this for each transaction that is sent to the leader. */
+  /** Call this for each transaction that is sent to the leader, in its normalized form. */
   add(txn: Txn): void {
     const parents = this.parentsBySession.get(txn.clientId);
     if (txn.type === OpCode.createSession) {
@@ -29,9 +29,8 @@ export class MiscountedParents {
         this.miscounted = "any";
       else for (const path of parents) this.miscounted.add(path);
     } else if (parents) {
-      for (const change of listTxnChanges(RELAYED_TXN_LOCATION, txn))
-        if (change.kind === "create" && change.ephemeralOwner === txn.clientId)
-          parents.add(getParentPath(change.path));
+      for (const { ephemeral, path } of decodeParts(txn, OpCode.create))
+        if (ephemeral) parents.add(getParentPath(String(path)));
       if (parents.size > MAX_PARENTS) this.parentsBySession.delete(txn.clientId);
     }
   }
@@ -40,8 +39,8 @@ export class MiscountedParents {
   isAnyDeletedBy(txn: Txn): boolean {
     const { miscounted } = this;
     if (miscounted !== "any" && miscounted.size === 0) return false;
-    return listTxnChanges(RELAYED_TXN_LOCATION, txn).some(
-      ({ kind, path }) => kind === "delete" && (miscounted === "any" || miscounted.has(path)),
+    return decodeParts(txn, OpCode.delete).some(
+      ({ path }) => miscounted === "any" || miscounted.has(String(path)),
     );
   }
 
@@ -49,4 +48,10 @@ export class MiscountedParents {
   clear(): void {
     this.miscounted = new Set();
   }
+}
+
+/** Decodes only the parts of one type, which is several times as fast as listing all changes. */
+function decodeParts(txn: Txn, type: number): TxnFields[] {
+  const parts = txn.type === OpCode.multi ? decodeTxn(RELAYED_TXN_LOCATION, txn).parts : [txn];
+  return parts.filter((part) => part.type === type).map((part) => decodeTxn(RELAYED_TXN_LOCATION, part));
 }
