@@ -66,7 +66,9 @@ export function toDigestId(login: string): string {
 }
 
 export function* generateRounds(seed: string, features: Features): Generator<Round, never, void> {
-  const generator = new RequestGenerator(new Random(seed), features);
+  const acls = buildAclPool(features);
+  const generator = new RequestGenerator(new Random(seed), features, acls);
+  yield createAclHolders(acls);
   yield [{ client: SUPER_CLIENT, requests: [{ kind: "create", path: ROOT, data: null }] }];
   for (;;) yield* generator.createRounds();
 }
@@ -77,6 +79,7 @@ class RequestGenerator {
   constructor(
     private readonly random: Random,
     private readonly features: Features,
+    private readonly acls: AclPool,
   ) {}
 
   createRounds(): Round[] {
@@ -125,7 +128,7 @@ class RequestGenerator {
     const path = this.random.pick(["/", ROOT]);
     return this.random.callWeighted<Request[]>([
       [2, () => [{ kind: "setData", path, data: this.pickData() }]],
-      [2, () => [{ kind: "setACL", path, acl: [...OPEN_ACL, this.pickAclEntry()], version: -1 }]],
+      [2, () => [{ kind: "setACL", path, acl: this.random.pick(this.acls.open), version: -1 }]],
       [
         1,
         () => [
@@ -241,37 +244,71 @@ class RequestGenerator {
   }
 
   private pickAcl(): readonly Acl[] {
-    const { random } = this;
-    const pickEntries = () => Array.from({ length: 1 + random.below(3) }, () => this.pickAclEntry());
-    // A leader drops repeated entries before it expands `auth`, so it stores this identity twice for alice.
-    const repeated = [
-      { perms: ALL, scheme: "auth", id: "" },
-      { perms: ALL, scheme: "digest", id: toDigestId("alice:secret") },
-    ];
+    const { random, acls } = this;
     return random.callWeighted([
       [20, () => OPEN_ACL],
-      [16, () => [...pickEntries(), ...OPEN_ACL]],
-      [2, pickEntries],
-      [1, () => repeated],
+      [16, () => random.pick(acls.open)],
+      [3, () => random.pick(acls.restricted)],
       [0.2, () => []],
     ]);
-  }
-
-  private pickAclEntry(): Acl {
-    const { random } = this;
-    const [scheme, id] = random.callWeighted<readonly [string, string]>([
-      [2, () => ["world", "anyone"]],
-      [2, () => ["auth", ""]],
-      [3, () => ["digest", toDigestId(random.pick(["alice:secret", "bob:secret", "用户:secret"]))]],
-      [2, () => ["digest", `user${random.below(500)}:unknown`]],
-      [2, () => ["ip", random.pick(["127.0.0.1", this.features.newerAcls ? "192.0.2.0/24" : "192.0.2.1"])]],
-      [2, () => ["sasl", "app@EXAMPLE.COM"]],
-      [this.features.newerAcls ? 2 : 0, () => ["x509", "CN=app,O=example"]],
-    ]);
-    return { perms: random.pick([ALL, ALL, 1, random.below(ALL + 1)]), scheme, id };
   }
 
   private pickEnd(client: number): Turn["end"] {
     return this.random.chance(0.3) && CLIENTS[client]?.isBrief ? "abandon" : "close";
   }
+}
+
+interface AclPool {
+  /** Lists that include the open ACL. */
+  readonly open: readonly (readonly Acl[])[];
+  readonly restricted: readonly (readonly Acl[])[];
+}
+
+/** Returns the same lists for every seed, with entries of every scheme. */
+function buildAclPool({ newerAcls }: Features): AclPool {
+  const random = new Random("ACLs");
+  const identities = [
+    ["world", "anyone"],
+    ...["alice:secret", "bob:secret", "用户:secret"].map((login) => ["digest", toDigestId(login)] as const),
+    ["ip", "127.0.0.1"],
+    ["sasl", "app@EXAMPLE.COM"],
+    ...(newerAcls
+      ? ([
+          ["ip", "192.0.2.0/24"],
+          ["x509", "CN=app,O=example"],
+        ] as const)
+      : []),
+  ] as const;
+  const toEntry = ([scheme, id]: readonly [string, string]) => ({
+    perms: random.pick([ALL, ALL, 1, random.below(ALL + 1)]),
+    scheme,
+    id,
+  });
+  const buildLists = () =>
+    identities.map((first) =>
+      [first, ...Array.from({ length: random.below(3) }, () => random.pick(identities))].map(toEntry),
+    );
+  const creator = { perms: ALL, scheme: "auth", id: "" };
+  // A leader drops repeated entries before it expands `auth`, so it stores this identity twice for alice.
+  const repeated = [creator, { perms: ALL, scheme: "digest", id: toDigestId("alice:secret") }];
+  return {
+    open: [[creator], ...buildLists(), ...buildLists()].map((entries) => [...entries, ...OPEN_ACL]),
+    restricted: [[creator], repeated, ...buildLists()],
+  };
+}
+
+/**
+ * Gives every ACL a znode that is never deleted. A server that loads a snapshot during which an ACL was first used can
+ * lose that ACL, or fail to start (ZOOKEEPER-3306, 4689 and 4846). That would break any ensemble, with or without a move.
+ */
+function createAclHolders({ open, restricted }: AclPool): Round {
+  return CLIENTS.map((_, client) => ({
+    client,
+    requests: [...open, ...restricted].map((acl, index) => ({
+      kind: "create",
+      path: `/acl-${client}-${index}`,
+      data: null,
+      acl,
+    })),
+  }));
 }
