@@ -52,10 +52,7 @@ export class LoopDisks {
     this.root = getHostDir(name);
     const ofRole = role.endsWith("zookeeper") ? [ZK_DATA_DIR, ZK_DATA_LOG_DIR] : [];
     this.separate = [STATE_DIRECTORY, ...ofRole, ...(role === "clickhouse" ? ["/var/lib/clickhouse"] : [])];
-    const mountPoints = [
-      this.root,
-      ...this.separate.map((path) => join(this.root, "upper", path)),
-    ];
+    const mountPoints = [this.root, ...this.separate.map((path) => join(this.root, "upper", path))];
     this.disks = mountPoints.map((mountPoint, index) => ({
       mountPoint,
       image: join(getLabStatePath("images"), `${name}-${index}`),

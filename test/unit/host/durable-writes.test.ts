@@ -4,7 +4,8 @@ import { basename, join } from "node:path";
 
 const CORE = join(__dirname, "../../../core");
 
-const WRITES = /(^|[\s;&|({])(mv|cp|tee|sed -i)\s+[^|\s]|\sof=|(^|[\s\d<])>>? ?(?!"?\/dev\/|\/proc\/|&)["$a-z./]/;
+const WRITES =
+  /(^|[\s;&|({])(mv|cp|tee|sed -i)\s+[^|\s]|\sof=|(^|[\s\d<])>>? ?(?!"?\/dev\/|\/proc\/|&)["$a-z./]/;
 
 /** Their files are locks, trials, or state that must end with a reboot. */
 const TEMPORARY = `
@@ -39,6 +40,8 @@ test.each([
   [STAGED, /move_durably /],
   [SELF_FLUSHING, /flush_paths |conv=\S*fsync/],
 ])("%s call %s", (names, call) => {
-  const lacking = writers.filter(({ name, lines }) => split(names).includes(name) && !lines.some((line) => call.test(line)));
+  const lacking = writers.filter(
+    ({ name, lines }) => split(names).includes(name) && !lines.some((line) => call.test(line)),
+  );
   expect(lacking.map(({ name }) => name)).toEqual([]);
 });

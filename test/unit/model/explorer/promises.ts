@@ -4,7 +4,12 @@ import { isEvent, type Command, type Event } from "./sequence";
 
 const MAX_FAULTS_FOR_CONVENIENCE = 2;
 
-const CONVENIENCE: readonly Violation["property"][] = ["a way out", "idempotence", "true status", "true preview"];
+const CONVENIENCE: readonly Violation["property"][] = [
+  "a way out",
+  "idempotence",
+  "true status",
+  "true preview",
+];
 const HARMLESS_EVENTS: readonly Event["name"][] = ["repair", "disable", "lead"];
 
 /** Safety holds after any number of faults. */
