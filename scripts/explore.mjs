@@ -15,6 +15,6 @@ await runMain(async () => {
 function compareWithLab() {
   const args = process.argv.slice(2).filter((arg) => arg !== "--lab");
   const env = { ...process.env, PULUMI_ZOOKEEPER_EXPLORE: JSON.stringify(args) };
-  const argv = ["scripts/test.mjs", "journeys", "random-sequences"];
+  const argv = ["scripts/test.mjs", "journeys", "lifecycle"];
   process.exitCode = spawnSync(process.execPath, argv, { cwd: CHECKOUT, env, stdio: "inherit" }).status ?? 1;
 }

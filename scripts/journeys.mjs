@@ -10,9 +10,10 @@ const TEST_SUFFIX = ".test.ts";
 /** Memory needed by one lab and its Pulumi CLI, including headroom. */
 const LAB_MEMORY_BYTES = 4 * 2 ** 30;
 
-/** The directories of test/e2e/ that the release gate runs. */
-export const GATE_GROUPS = ["journeys", "faults", "refusals"];
-export const E2E_GROUPS = [...GATE_GROUPS, "extended"];
+/** The directories of test/e2e/ that have test files. The others hold only helpers. */
+export const E2E_GROUPS = readdirSync(join(CHECKOUT, E2E_DIR)).filter(
+  (group) => listGroupFiles(group).length > 0,
+);
 
 /**
  * @param {string[]} words names or paths of files, or names of groups. An empty list selects every file.

@@ -11,7 +11,7 @@
  * @property {boolean} [prepares] later parts need what it leaves on the machine, so every shard runs it
  */
 import { randomInt } from "node:crypto";
-import { GATE_GROUPS, selectE2eFiles } from "../journeys.mjs";
+import { selectE2eFiles } from "../journeys.mjs";
 import { SetupError } from "../setup/steps.mjs";
 
 /** @returns {Part[]} */
@@ -44,7 +44,7 @@ const TIERS = {
   check: () => [UNIT, ...STATIC_CHECKS],
   test: () => [UNIT, TYPES, FIXED_SEQUENCES, ...toE2eParts(["round-trip"]), WORKLOAD],
   ci: () => [...CI_BASE, toModelPart(1), ...toE2eParts(CI_E2E)],
-  release: () => [...CI_BASE, toModelPart(5), toExplorerPart(3), ...toE2eParts(GATE_GROUPS)],
+  release: () => [...CI_BASE, toModelPart(5), toExplorerPart(3), ...toE2eParts([])],
   nightly: () => [...CI_BASE, toModelPart(40), toExplorerPart(30), ...NIGHTLY_SUITES, ...toE2eParts([])],
 };
 

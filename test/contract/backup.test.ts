@@ -1,4 +1,3 @@
-/** `test/e2e/extended/backup-newest.test.ts` repeats these tests with 3.9, which has to be downloaded. */
 import { testBackups } from "./backup-suite";
 import { setUpSshFixture } from "./ssh-fixture";
 

@@ -1,7 +1,7 @@
 /** The program behind `npm test` and `.ci/run`. The parts that it runs here are fakes: shell commands that boot no lab. */
 import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { availableParallelism } from "node:os";
-import { basename, dirname, join } from "node:path";
+import { basename, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { parse } from "yaml";
 import { getCheckoutDir } from "../lab/layout";
@@ -12,7 +12,7 @@ import { pollUntil } from "../lab/wait";
 const directories: string[] = [];
 afterAll(() => directories.forEach((directory) => rmSync(directory, { recursive: true, force: true })));
 
-test("each tier includes the one before, and only the extended files are outside the release gate", async () => {
+test("each tier includes the one before, and the release gate has every end-to-end file", async () => {
   const { stdout } = await evaluateModule(`
     const { listTierParts } = await import("${toScriptUrl("tiers/parts.mjs")}");
     const tiers = ["check", "test", "ci", "release", "nightly"];
@@ -27,7 +27,7 @@ test("each tier includes the one before, and only the extended files are outside
   const listMissingFrom = (tier: readonly string[]) =>
     files.filter((file) => file.endsWith(".test.ts") && !tier.includes(basename(file, ".test.ts")));
   expect(listMissingFrom(nightly)).toEqual([]);
-  expect(new Set(listMissingFrom(release).map((file) => dirname(file)))).toEqual(new Set(["extended"]));
+  expect(listMissingFrom(release)).toEqual([]);
 });
 
 test("the nightly shards run every part once, and each sets up and builds", async () => {

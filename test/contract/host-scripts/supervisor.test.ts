@@ -1,5 +1,5 @@
 /**
- * Tests which systemd units count as the supervisor of a process. test/e2e/extended/supervisors.test.ts covers the real
+ * Tests which systemd units count as the supervisor of a process. test/e2e/hosts/supervisors.test.ts covers the real
  * supervisors.
  */
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";

@@ -1,5 +1,8 @@
-/** Sequences of operations that lost data or ended in a dead end in 0.4.0, on real servers and through the Pulumi CLI. */
-import { traceOnModel, useLabComparison } from "../lifecycle/compare";
+/**
+ * Compares real servers with the model, through the Pulumi CLI. By default it runs sequences that once lost data or
+ * ended in a dead end, and for `npm run explore -- --lab` those of the explorer.
+ */
+import { canRunOnLab, traceOnModel, useLabComparison } from "../lifecycle/compare";
 
 const expectLabAgrees = useLabComparison();
 
@@ -34,15 +37,23 @@ const SEQUENCES: Record<string, [command: string, end: string, writable: string]
   ],
 };
 
-test.each(Object.entries(SEQUENCES))("%s", async (_title, rows) => {
-  const trace = traceOnModel(["--replay", ["default", ...rows.map(([command]) => command)].join("; ")])[0]!;
-  const effects = trace.steps.map(({ end, clients, status }) => ({
-    end,
-    writable: (["source", "target"] as const).filter((side) => clients[side] === "has every write").join(),
-    status,
-  }));
-  expect(effects).toMatchObject(
-    rows.map(([, end, writable]) => ({ end, writable, ...(!writable && { status: "critical" }) })),
-  );
-  await expectLabAgrees(trace);
-});
+const explorerOptions = process.env["PULUMI_ZOOKEEPER_EXPLORE"];
+
+if (explorerOptions) {
+  for (const trace of traceOnModel(JSON.parse(explorerOptions) as string[])) {
+    if (canRunOnLab(trace)) test(trace.text, () => expectLabAgrees(trace));
+    else test.todo(`the lab cannot run: ${trace.text}`);
+  }
+} else
+  test.each(Object.entries(SEQUENCES))("%s", async (_title, rows) => {
+    const trace = traceOnModel(["--replay", ["default", ...rows.map(([command]) => command)].join("; ")])[0]!;
+    const effects = trace.steps.map(({ end, clients, status }) => ({
+      end,
+      writable: (["source", "target"] as const).filter((side) => clients[side] === "has every write").join(),
+      status,
+    }));
+    expect(effects).toMatchObject(
+      rows.map(([, end, writable]) => ({ end, writable, ...(!writable && { status: "critical" }) })),
+    );
+    await expectLabAgrees(trace);
+  });

@@ -1,4 +1,4 @@
-/** Checks that every argument has a test of what happens if it is wrong, in `e2e/extended/wrong-arguments.test.ts`. */
+/** Checks that every argument has a test of what happens if it is wrong, in `e2e/refusals/wrong-arguments.test.ts`. */
 import { z } from "zod";
 import { migrationSchema } from "../../../core/migration/state/schema";
 import { existingEnsembleSchema } from "../../../core/zookeeper/config/args";
