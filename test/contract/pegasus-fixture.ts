@@ -27,7 +27,6 @@ export interface PegasusFixture {
 export async function openPegasusFixture(): Promise<PegasusFixture> {
   const zookeeper = await startZooKeeper("3.7.1", { settings: ["minSessionTimeout=400"] });
   const hosts = `127.0.0.1:${zookeeper.port}`;
-  // The C client is unsafe here, because esbuild's service process would inherit its socket: see `openNativeSession`.
   const client = await connectZooKeeper({ host: createLoopbackDialler(), port: zookeeper.port });
   const readZnode = async (path: string) => (await client.getData(path)).data?.toString() ?? "";
   const listChildren = async (path: string) => (await client.getChildren(path)).children.sort();

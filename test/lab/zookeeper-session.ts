@@ -4,7 +4,9 @@
  * We do not use the product's own client here, because the check of a migration must not share its code. The C client
  * has hardly any types, so the lab's clients use it only through this file. Failures are thrown as {@link ZkFailure}.
  */
-import type ZooKeeper from "zookeeper";
+import { fork, type ChildProcess } from "node:child_process";
+import { join } from "node:path";
+import { getCheckoutDir } from "./layout";
 
 export interface ZooKeeperSession {
   /**
@@ -48,6 +50,7 @@ export class ZkFailure extends Error {
   }
 }
 export const ZK_NODE_EXISTS = -110;
+const ZK_CLOSING = -116;
 
 const FLAGS: Readonly<Record<ZnodeKind, number>> = { persistent: 0, ephemeral: 1, sequential: 2 };
 const LOG_LEVEL_ERROR = 1;
@@ -57,7 +60,7 @@ export interface SessionOptions {
   readonly timeoutMs?: number;
   /** @default 60 000, because a dead server uses up all of `timeoutMs` before the next server is tried */
   readonly connectWithinMs?: number;
-  /** Whether all clients of this process try the servers in the given order. @default false: each in a random order */
+  /** Whether the client tries the servers in the given order. @default false: in a random order */
   readonly inOrder?: boolean;
   /** `user:password` for the digest scheme. */
   readonly digest?: string;
@@ -73,11 +76,7 @@ function padToOddServerCount(connectString: string): string {
 }
 
 /**
- * Opens a session.
- *
- * A child process that is started during the session must not outlive it. The child inherits the socket, so epoll keeps
- * reporting it after `close`, which starves the next session that gets the same file descriptor.
- *
+ * Opens a session. The client runs in a process of its own, so that the caller's other children cannot inherit its socket.
  * @throws Error if no server accepts it in time
  */
 export async function openNativeSession(
@@ -85,9 +84,7 @@ export async function openNativeSession(
   options: SessionOptions = {},
 ): Promise<ZooKeeperSession> {
   const { timeoutMs = 30_000, connectWithinMs = 60_000, inOrder = false, digest } = options;
-  // Loaded only now, because the demo opens no such session and therefore does not build the library.
-  const { default: NativeClient } = await import("zookeeper");
-  const client = new NativeClient({
+  const settings = {
     connect: padToOddServerCount(connectString),
     timeout: timeoutMs,
     debug_level: LOG_LEVEL_ERROR,
@@ -95,84 +92,102 @@ export async function openNativeSession(
     // Disable this limit. By default, the library ends the session after ten polls without a response, as during a
     // reconnect.
     response_counter_limit: 2 ** 31 - 1,
-  });
-  await new Promise<void>((resolve, reject) => {
-    const timer = setTimeout(() => {
-      client.close();
-      reject(new Error(`no server of ${connectString} took a session within ${connectWithinMs} ms`));
-    }, connectWithinMs);
-    client.once("connect", () => {
-      clearTimeout(timer);
-      setImmediate(resolve);
-    });
-    client.init({});
-  });
-  const session = new NativeSession(client);
+  };
+  const child = fork(
+    join(getCheckoutDir(), "test/lab/native-client-process.cjs"),
+    [JSON.stringify(settings)],
+    {
+      execArgv: [],
+      // Without preloads and extra certificates, Node starts several times faster.
+      env: { ...process.env, NODE_OPTIONS: "", NODE_EXTRA_CA_CERTS: "" },
+      serialization: "advanced",
+    },
+  );
+  const session = new NativeSession(child);
+  const timer = setTimeout(() => child.kill("SIGKILL"), connectWithinMs);
+  const isConnected = await session.connected.finally(() => clearTimeout(timer));
+  if (!isConnected)
+    throw new Error(`no server of ${connectString} took a session within ${connectWithinMs} ms`);
   if (digest !== undefined) await session.authenticate(digest);
   return session;
 }
 
-/**
- * Wraps the C client. Results are delivered in a later turn of the event loop, because the library calls back from
- * inside its C code, and must not be called or closed from there.
- */
+/** The arguments of the C client's callback: its error code, and the values that follow the error's text. */
+interface Reply {
+  readonly code: number;
+  readonly results: readonly unknown[];
+}
+
+type Message = { readonly event: "connect" | "close" } | ({ readonly id: number } & Reply);
+
+interface Stat {
+  readonly version: number;
+  readonly ephemeralOwner: string;
+}
+
 class NativeSession implements ZooKeeperSession {
   isOver = false;
+  /** Resolves to false if the client's process has exited before it connected. */
+  readonly connected: Promise<boolean>;
+  private readonly exited: Promise<void>;
+  private readonly pending = new Map<number, (reply: Reply) => void>();
+  private lastId = 0;
 
-  constructor(private readonly client: ZooKeeper) {
-    client.on("close", () => (this.isOver = true));
+  constructor(private readonly child: ChildProcess) {
+    this.exited = new Promise((resolve) => child.once("close", () => resolve()));
+    this.connected = new Promise((resolve) => {
+      child.on("message", (message: Message) => {
+        if ("id" in message) this.pending.get(message.id)?.(message);
+        else if (message.event === "connect") resolve(true);
+        else void this.close();
+      });
+      child.once("close", () => {
+        this.isOver = true;
+        resolve(false);
+        for (const settle of this.pending.values()) settle({ code: ZK_CLOSING, results: [] });
+      });
+    });
   }
 
-  create(path: string, data: string | Buffer, kind: ZnodeKind = "persistent"): Promise<string> {
-    return this.call("create", path, (done) => this.client.a_create(path, data, FLAGS[kind], done));
+  async create(path: string, data: string | Buffer, kind: ZnodeKind = "persistent"): Promise<string> {
+    const [created] = await this.call<[string]>("a_create", path, data, FLAGS[kind]);
+    return created;
   }
 
-  get(path: string): Promise<{ data: Buffer; ephemeral: boolean; version: number }> {
-    return this.call("get", path, (done) =>
-      this.client.a_get(path, false, (code, error, stat, data) => {
-        if (code !== 0) return done(code, error, { data: Buffer.alloc(0), ephemeral: false, version: -1 });
-        const bytes = Buffer.isBuffer(data) ? data : Buffer.from(data ?? "");
-        done(code, error, {
-          data: bytes,
-          ephemeral: !/^0*$/.test(stat.ephemeralOwner),
-          version: stat.version,
-        });
-      }),
-    );
+  async get(path: string): Promise<{ data: Buffer; ephemeral: boolean; version: number }> {
+    const [stat, data] = await this.call<[Stat, Buffer | null]>("a_get", path, false);
+    return {
+      data: Buffer.from(data ?? ""),
+      ephemeral: !/^0*$/.test(stat.ephemeralOwner),
+      version: stat.version,
+    };
   }
 
-  set(path: string, data: string, expectedVersion = -1): Promise<number> {
-    return this.call("set", path, (done) =>
-      this.client.a_set(path, data, expectedVersion, (code, error, stat) =>
-        done(code, error, code === 0 ? stat.version : -1),
-      ),
-    );
+  async set(path: string, data: string, expectedVersion = -1): Promise<number> {
+    const [stat] = await this.call<[Stat]>("a_set", path, data, expectedVersion);
+    return stat.version;
   }
 
-  children(path: string): Promise<string[]> {
-    return this.call("children", path, (done) => this.client.a_get_children(path, false, done));
+  async children(path: string): Promise<string[]> {
+    const [names] = await this.call<[string[]]>("a_get_children", path, false);
+    return names;
   }
 
   async setAcl(path: string, acl: readonly AclEntry[]): Promise<void> {
-    await this.call("setACL", path, (done) =>
-      this.client.a_set_acl(path, -1, [...acl], (code, error) => done(code, error, undefined)),
-    );
+    await this.call("a_set_acl", path, -1, acl);
   }
 
-  getAcl(path: string): Promise<AclEntry[]> {
-    return this.call("getACL", path, (done) =>
-      this.client.a_get_acl(path, (code, error, acl) => done(code, error, acl as AclEntry[])),
-    );
+  async getAcl(path: string): Promise<AclEntry[]> {
+    const [acl] = await this.call<[AclEntry[]]>("a_get_acl", path);
+    return acl;
   }
 
   async remove(path: string): Promise<void> {
-    await this.call("delete", path, (done) =>
-      this.client.a_delete_(path, -1, (code, error) => done(code, error, undefined)),
-    );
+    await this.call("a_delete_", path, -1);
   }
 
   async sync(path: string): Promise<void> {
-    await this.call("sync", path, (done) => this.client.a_sync(path, done));
+    await this.call("a_sync", path);
   }
 
   /**
@@ -180,31 +195,30 @@ class NativeSession implements ZooKeeperSession {
    * sync flushes them.
    */
   async authenticate(digest: string): Promise<void> {
-    const added = this.call("addAuth", "digest", (done) =>
-      this.client.add_auth("digest", digest, (code, error) => done(code, error, undefined)),
-    );
-    await Promise.all([added, this.sync("/")]);
+    await Promise.all([this.call("add_auth", "digest", digest), this.sync("/")]);
   }
 
   async close(): Promise<void> {
+    if (!this.isOver) this.send({ method: "close" });
     this.isOver = true;
-    this.client.close();
+    await this.exited;
   }
 
-  /**
-   * Wraps a call in a promise. Also rejects if the C client returns an error code at once, because it then never calls
-   * back.
-   */
-  private call<T>(
-    operation: string,
-    path: string,
-    send: (done: (code: number, error: unknown, value: T) => void) => unknown,
-  ): Promise<T> {
-    return new Promise((resolve, reject) => {
-      const sent = send((code, _error, value) =>
-        setImmediate(() => (code === 0 ? resolve(value) : reject(new ZkFailure(code, path, operation)))),
-      );
-      if (typeof sent === "number" && sent !== 0) reject(new ZkFailure(sent, path, operation));
+  /** Calls a method of the C client, whose first argument is a path. */
+  private async call<Results>(method: string, path: string, ...args: unknown[]): Promise<Results> {
+    if (this.isOver) throw new ZkFailure(ZK_CLOSING, path, method);
+    const id = ++this.lastId;
+    const { code, results } = await new Promise<Reply>((resolve) => {
+      this.pending.set(id, resolve);
+      this.send({ id, method, args: [path, ...args] });
     });
+    this.pending.delete(id);
+    if (code !== 0) throw new ZkFailure(code, path, method);
+    return results as Results;
+  }
+
+  /** Sending fails only if the process has exited, and its `close` event then settles the calls. */
+  private send(request: object): void {
+    this.child.send(request, () => undefined);
   }
 }

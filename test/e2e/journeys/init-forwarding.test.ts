@@ -15,6 +15,7 @@ import { expectSuccess } from "../harness/expect";
 import { useStage } from "../harness/stage";
 
 const LOCK = "/lock";
+const RECONNECTED = "1 of 1 clients whose sessions were kept have reconnected";
 
 const stage = useStage({ scenario: "zookeeper", znodes: 50 });
 
@@ -41,8 +42,10 @@ test("init finds the ensemble, and lists the client that it cannot identify", as
 test("after pulumi up, the client's session writes to the target through the old addresses", async () => {
   expectSuccess(await stage.pulumi.run(["config", "set", "reports", stage.pulumi.reports]));
 
-  expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
+  const output = expectSuccess(await stage.pulumi.up());
 
+  expect(output).toMatch(/DONE +the target is active/);
+  expect(output).toContain(RECONNECTED);
   await expectSessionSurvived("new", "/written-while-forwarded");
   expect(await stage.runCli("status")).toMatchObject({
     code: 0,
@@ -96,7 +99,7 @@ test("a second stack on the same hosts is refused, and init chooses other ports 
 });
 
 test("after pulumi destroy, the same session is back on the source with its writes, and no forwarding is left", async () => {
-  expectSuccess(await stage.pulumi.destroy());
+  expect(expectSuccess(await stage.pulumi.destroy())).toContain(RECONNECTED);
 
   await expectSessionSurvived("old", "/written-after-rollback");
   expect(await client.get("/written-while-forwarded")).toMatchObject({ ephemeral: true });
