@@ -170,9 +170,13 @@ export interface EnsembleJvm {
    */
   readonly maxHeap?: string;
   /**
-   * Further flags of the JVM.
+   * Further flags of the JVM. `-Xms` and `-Xmx` replace the heap sizes. Garbage collection is already logged to gc.log in `logDir`, unless `-Xloggc` or `-Xlog:gc` names another file. Java 8's flags for that log also work on later versions.
    */
   readonly flags?: (string)[];
+  /**
+   * The directory of the Java to use (if it is left out, the one on the PATH, or else that of /etc/profile). Example: `/usr/local/jdk`.
+   */
+  readonly javaHome?: string;
 }
 
 export interface EnsembleLog4j {
@@ -304,7 +308,7 @@ export interface Ensemble {
    */
   readonly metrics?: false | EnsembleMetrics;
   /**
-   * The memory and the flags of the JVM.
+   * The Java, its memory and its flags.
    */
   readonly jvm?: EnsembleJvm;
   /**

@@ -82,7 +82,7 @@ export async function chooseTargetSettings(
     ports,
     isMoved ? otherDirectories : NO_CHOICE,
     chooseService(facts),
-    chooseHeap(source, defaults, facts),
+    addJavaHome(chooseHeap(source, defaults, facts), facts),
     chooseZooCfg(source, defaults),
   ]);
   const args = toArgs(choice);
@@ -236,6 +236,16 @@ export function chooseHeap(
     notes: [
       `a heap of ${heapMiB} MiB, for a tree of about ${treeMiB} MiB and ${Math.floor(memoryMiB)} MiB of memory`,
     ],
+  };
+}
+
+/** Pins the Java of the hosts' profiles, so that the servers keep it if another is installed later. */
+function addJavaHome(heap: TargetChoice, hosts: readonly HostFacts[]): TargetChoice {
+  const [javaHome, ...others] = new Set(hosts.map(({ seen }) => seen?.profileJavaHome));
+  if (javaHome === undefined || others.length > 0) return heap;
+  return {
+    settings: { jvm: { ...(heap.settings["jvm"] as PlainObject | undefined), javaHome } },
+    notes: [...heap.notes, `javaHome ${javaHome}, as in a login shell`],
   };
 }
 

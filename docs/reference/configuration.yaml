@@ -79,7 +79,11 @@ config:
       jaas: { path: /etc/zookeeper/jaas.conf, text: "", hosts: [zk-new1] } # set text with --secret --path; default: all hosts
       trust: { path: /etc/zookeeper/trust.jks, base64: "" } # likewise
     metrics: { port: 7000, exportJvmInfo: true } # for Prometheus; `false` turns it off
-    jvm: { initialHeap: 4096m, maxHeap: 5120m, flags: ["-Djute.maxbuffer=4194304"] } # the flag is an example
+    jvm:
+      initialHeap: 4096m
+      maxHeap: 5120m
+      flags: ["-Djute.maxbuffer=4194304"] # none by default. GC is logged to gc.log in logDir, unless a flag names another file
+      javaHome: /usr/local/jdk # by default, the Java on the PATH, or else that of /etc/profile
     log4j: { level: INFO, maxFileSize: 256MB, maxBackupIndex: 20 } # also for logback, which ZooKeeper uses from 3.8 on
     runAs: zookeeper # the user; created if it does not exist
     service: systemd # if all hosts run it; or else `zkServer`, with which nothing starts ZooKeeper after a reboot

@@ -9,6 +9,7 @@
 import { quote } from "../../host/quote";
 import { assignServerIds, getReleaseDirectory, type EnsembleArgs } from "./args";
 import { NO_PORT } from "./client-ports";
+import { buildGcLogFlags, listUnmergedFlags } from "./jvm-flags";
 import { buildServerEntries } from "./membership";
 import { hasReleaseTrait } from "./releases";
 import { listFilesForHost } from "./security-files";
@@ -35,8 +36,9 @@ export const SECRET_MODE = "0400";
 /**
  * @param name short name of the server
  * @param javaMajor major version of the Java on the host: 8, 11, 17 …; the flags for GC logs changed in 9
+ * @param profileJavaHome the host's Java, if only a login shell finds it
  */
-export function renderConfigFiles(args: EnsembleArgs, name: string, javaMajor: number): ConfigFile[] {
+export function renderConfigFiles(args: EnsembleArgs, name: string, javaMajor: number, profileJavaHome?: string): ConfigFile[] {
   const conf = `${getReleaseDirectory(args)}/conf`;
   const owner = `${args.runAs}:`;
   const readable = { mode: "0644", owner };
@@ -48,7 +50,7 @@ export function renderConfigFiles(args: EnsembleArgs, name: string, javaMajor: n
       ...readable,
       ...(hasSecrets && { mode: SECRET_MODE }),
     },
-    { path: `${conf}/java.env`, content: renderJavaEnv(args, javaMajor), ...readable },
+    { path: `${conf}/java.env`, content: renderJavaEnv(args, javaMajor, args.jvm.javaHome ?? profileJavaHome), ...readable },
     renderLoggingConfig(args, conf, readable),
     { path: `${args.dataDir}/myid`, content: `${assignServerIds(args).get(name)}\n`, mode: "0640", owner },
     ...listFilesForHost(args.files, name).map((file) => ({
@@ -137,19 +139,20 @@ function buildMetricsEntries(args: EnsembleArgs): Record<string, string> {
  * Renders java.env. zkEnv.sh sources this file. The variables are exported so that zkServer.sh passes them on to the
  * JVM.
  */
-function renderJavaEnv(args: EnsembleArgs, javaMajor: number): string {
+function renderJavaEnv(args: EnsembleArgs, javaMajor: number, javaHome: string | undefined): string {
   const flags = [
     `-Xms${args.jvm.initialHeap}`,
     `-Xmx${args.jvm.maxHeap}`,
-    ...buildGcLogFlags(`${args.logDir}/gc.log`, javaMajor),
+    ...buildGcLogFlags(args, javaMajor),
     // Write heap dumps to `logDir`, because the default (the working directory) may not be writable.
     `-XX:HeapDumpPath=${args.logDir}`,
     EPOCH_TIMEOUT_FLAG,
     // The user's flags follow ours and so override them: the JVM uses the last occurrence of a flag.
-    ...args.jvm.flags,
+    ...listUnmergedFlags(args.jvm.flags),
     UTF_8_FLAG,
   ];
   return joinLines([
+    ...(javaHome === undefined ? [] : [`export JAVA_HOME=${quote(javaHome)}`]),
     `export ZOO_LOG_DIR=${quote(args.logDir)}`,
     `export ZOO_LOG4J_PROP=${quote(`${args.log4j.level},ROLLINGFILE`)}`,
     "export JMXDISABLE=true",
@@ -177,19 +180,6 @@ const DNS_TIMEOUT_EXPORT = 'export RES_OPTIONS="timeout:1 $RES_OPTIONS"';
  * the charset of the locale, and a server that is started over SSH has no locale.
  */
 const UTF_8_FLAG = "-Dfile.encoding=UTF-8";
-
-/** Returns the GC logging flags for this Java version. JDK 9 and later reject Java 8's flags (JEP 158, JEP 271). */
-function buildGcLogFlags(path: string, javaMajor: number): string[] {
-  if (javaMajor >= 9) return [`-Xlog:gc*:file=${path}:time,uptime:filecount=5,filesize=20M`];
-  return [
-    "-XX:+PrintGCDetails",
-    "-XX:+PrintGCDateStamps",
-    `-Xloggc:${path}`,
-    "-XX:+UseGCLogFileRotation",
-    "-XX:NumberOfGCLogFiles=5",
-    "-XX:GCLogFileSize=20M",
-  ];
-}
 
 /** Renders logback.xml for ZooKeeper 3.8 and later, which ignore log4j's file, and log4j.properties otherwise. */
 function renderLoggingConfig(

@@ -13,6 +13,7 @@ import {
 } from "../config/args";
 import { tlsPortsSchema } from "../config/client-ports";
 import { getCustomSettings, REQUIRED_FOUR_LETTER_WORDS } from "../config/config-files";
+import { readHeapFlags } from "../config/jvm-flags";
 import { getPreservedDefaults } from "../config/releases";
 import {
   classifySetting,
@@ -158,7 +159,7 @@ export function completeEnsembleArgs(written: WrittenEnsemble, found: Discovered
   const entries = [...applied].filter(([key]) => !isJvmFlag(key) && !TICK_SETTINGS.includes(key));
   const flags = [...applied].filter(([key]) => isJvmFlag(key)).map(([key, value]) => `${key}=${value}`);
   const zooCfg = { ...Object.fromEntries(entries), ...written.zooCfg };
-  const jvm = { ...written.jvm, flags: [...flags, ...written.jvm.flags] };
+  const jvm = { ...written.jvm, ...readHeapFlags(written.jvm.flags), flags: [...flags, ...written.jvm.flags] };
   const { installedIds, origin } = found;
   const versions = { firstVersion: origin?.version ?? written.version, version: written.version };
   return {

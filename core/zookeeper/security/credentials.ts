@@ -92,7 +92,7 @@ export function toPlannedServerConfig(host: Host, args: EnsembleArgs): ServerCon
     if (content === undefined) throw new Refusal([fileMissingProblem(host.name, path, setting)]);
     return content;
   };
-  return { host, settings: getConfiguredSettings(args), readFile };
+  return { host, settings: getConfiguredSettings(args), javaHome: args.jvm.javaHome, readFile };
 }
 
 const fileGoneProblem = defineProblem(

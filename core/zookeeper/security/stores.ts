@@ -15,6 +15,8 @@ export interface ServerConfig {
   readonly settings: Settings;
   /** Set if the server is running. */
   readonly pid?: number;
+  /** The `jvm.javaHome` of a planned server. */
+  readonly javaHome?: string;
   /**
    * @param setting the setting that names the file, for error messages
    * @throws Refusal if the file does not exist
@@ -137,7 +139,7 @@ function unreadableStoreError(
 /** keytool requires a password for an exported store. The value is no secret, because SSH protects the transfer. */
 const EXPORT_PASSWORD = "in-transit";
 
-const runKeytoolScript = defineScript<{ storeType: string; pid?: number; exportPassword?: string }>(
+const runKeytoolScript = defineScript<{ storeType: string; pid?: number; javaHome?: string; exportPassword?: string }>(
   __dirname,
   "scripts/run-keytool.sh",
 ).returning((output) => output);
@@ -154,7 +156,7 @@ async function runKeytool(server: ServerConfig, store: Store, exportPassword = "
   const hash = createHash("sha256").update(`${exportPassword} ${store.type}`).update(stdin).digest("hex");
   const known = keytoolOutputCache.get(hash);
   if (known !== undefined) return known;
-  const params = { storeType: store.type, pid: server.pid, exportPassword };
+  const params = { storeType: store.type, pid: server.pid, javaHome: server.javaHome, exportPassword };
   const { code, stdout, stderr } = await server.host.exec(runKeytoolScript, params, { stdin, accept: "any" });
   if (code !== 0) throw unreadableStoreError(server, store, (stdout || stderr).trim().split("\n")[0] ?? "");
   keytoolOutputCache.set(hash, stdout);

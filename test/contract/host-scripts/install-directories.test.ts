@@ -18,6 +18,7 @@ import { dirname, join } from "node:path";
 import { listSteps } from "../../../core/engine/step";
 import { ensembleSchema } from "../../../core/zookeeper/config/args";
 import { checkInstallDirectories } from "../../../core/zookeeper/steps/install/check-directories";
+import { createDirectories, createDirectoriesStep } from "../../../core/zookeeper/steps/install/configure";
 import { planRemoval } from "../../../core/zookeeper/steps/install/plan-removal";
 import { inspectHostScript } from "../../../core/zookeeper/steps/install/preflight";
 import { remove, removeStep } from "../../../core/zookeeper/steps/install/remove";
@@ -28,6 +29,8 @@ import { buildEnsembleArgs, buildEnsembleInput } from "../../unit/zookeeper/samp
 import { RENAMED_MYID } from "../../../core/zookeeper/server/disable";
 
 const SCRIPTS = [
+  "create-directories.sh",
+  "create-log-directory.sh",
   "find-matching.sh",
   "find-remaining.sh",
   "inspect-host.sh",
@@ -177,6 +180,20 @@ test("removeData leaves the operator's copies of ZooKeeper's files", async () =>
   await remove.handler.apply(createTestContext(step, runtime));
   const left = readdirSync(top, { recursive: true, encoding: "utf8" });
   expect(left.sort()).toEqual([...copies, "data", "logs", "txn", "txn/version-2.bak"].sort());
+});
+
+test("the directory of a GC log below logDir is created, accepted again, and removed with the data", async () => {
+  const defaults = buildArgsWithTempDirectories();
+  const jvm = { ...defaults.jvm, flags: [`-Xloggc:${top}/logs/out/gc-%t.log`] };
+  const args = { ...defaults, jvm, runAs: userInfo().username, removeData: true };
+  const host = createShellHost("zk-new1", SCRIPTS);
+  const runtime = new FakeRuntime([]).withArguments({ installed: () => args });
+  runtime.hosts.set(host.name, host);
+  await createDirectories.handler.apply(createTestContext(createDirectoriesStep(args, host.name), runtime));
+  writeFileSync(join(top, "logs/out/gc-2026-01-01_00-00-00.log.0.current"), "");
+  expect(await checkInstallDirectories(host, args)).toEqual([]);
+  await remove.handler.apply(createTestContext(removeStep(args, host.name), runtime));
+  expect(readdirSync(top)).toEqual([]);
 });
 
 describe("a log directory that another ZooKeeper uses", () => {

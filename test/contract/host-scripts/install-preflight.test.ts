@@ -1,12 +1,13 @@
 /** Runs the installation's preflight scripts on real directories. */
 import { execFileSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
 import { formatProblem } from "../../../core/engine/errors";
 import { checkPreflight } from "../../../core/zookeeper/steps/install/check-preflight";
 import type { HostFacts, ObservedHost } from "../../../core/zookeeper/steps/install/preflight";
 import { inspectHosts } from "../../../core/zookeeper/steps/install/preflight";
+import { inspectJava } from "../../../core/zookeeper/steps/install/java";
 import { isDisabled, disableServer } from "../../../core/zookeeper/server/disable";
 import { buildInstallArguments } from "../../../core/zookeeper/steps/definition/arguments";
 import { type EnsembleArgs } from "../../../core/zookeeper/config/args";
@@ -136,6 +137,42 @@ test("finds the version of a JVM that prints other lines first", async () => {
     buildEnsembleArgs({ hosts: { zk1: { connection: { host: "10.0.0.21" } } } }),
   );
   expect(facts?.seen?.java?.major).toBe(17);
+});
+
+describe("a JDK that is unpacked by hand", () => {
+  let top: string;
+  beforeEach(() => {
+    top = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-jdk-"));
+    chmodSync(top, 0o755);
+    mkdirSync(join(top, "jdk/bin"), { recursive: true });
+    writeFileSync(join(top, "jdk/bin/java"), `#!/bin/sh\necho 'fake version "1.8.0_1"'\n`, { mode: 0o755 });
+    writeFileSync(join(top, ".profile"), `printf Welcome; export JAVA_HOME=${top}/jdk\n`);
+  });
+  afterEach(() => rmSync(top, { recursive: true }));
+
+  function inspect(jvm: Partial<EnsembleArgs["jvm"]>) {
+    const hideJava = `export HOME=${top}; command() { [ "$2" != java ] && which "$2"; }`;
+    const args = buildEnsembleArgs({ jvm, service: "systemd", runAs: "daemon" });
+    return inspectJava(createShellHost("zk1", SCRIPTS, hideJava), args);
+  }
+
+  test("is found through a login shell, or through jvm.javaHome", async () => {
+    const java = { version: "1.8.0_1", major: 8 };
+    expect(await inspect({})).toMatchObject({ java, profileJavaHome: `${top}/jdk` });
+    expect(await inspect({ javaHome: `${top}/jdk` })).toMatchObject({ java, profileJavaHome: undefined });
+    expect(await inspect({ javaHome: top })).toEqual({ javaError: `there is no ${top}/bin/java` });
+  });
+
+  test("is refused if the servers' user may not run it", async () => {
+    chmodSync(top, 0o700);
+    expect(await inspect({})).toEqual({ javaError: `daemon may not run ${top}/jdk/bin/java` });
+  });
+
+  test("must be able to write its logs outside logDir", async () => {
+    const files = ["/var/log/zookeeper/out/gc.log", "/tmp/gc.log", "/nowhere/gc.log", `${top}/gc.log`, "gc.log"];
+    const flags = [...files.map((file) => `-Xloggc:${file}`), "-Xlog:gc*:file=/missing/gc.log:time", "-Xlog:gc:stdout"];
+    expect((await inspect({ flags })).unwritableLogDirectories).toEqual(["/nowhere", top, ".", "/missing"]);
+  });
 });
 
 function observeHosts(runtime: FakeRuntime, args: EnsembleArgs) {

@@ -26,6 +26,41 @@ test.each([
   expect(renderFilesByName({}, java).get(file)).toBe(readGoldenFile(name));
 });
 
+describe("the flags of the published ClickHouse procedure", () => {
+  const PUBLISHED =
+    "-Xms4096m -Xmx5120m  -XX:+PrintGCDetails -XX:+PrintGCDateStamps -Xloggc:/var/log/zookeeper/out/gc.log " +
+    "-XX:+UseGCLogFileRotation -XX:NumberOfGCLogFiles=5 -XX:GCLogFileSize=20M $JVMFLAGS";
+
+  test.each([8, 17])("replace the heap and the GC log on Java %i", (java) => {
+    const jvm = { initialHeap: "1g", maxHeap: "1g", flags: [PUBLISHED] };
+    expect(renderFilesByName({ jvm }, java).get("java.env")).toBe(
+      readGoldenFile(`java-${java}.env`).replace("/gc.log", "/out/gc.log"),
+    );
+  });
+
+  test("set the heap that the checks use", () => {
+    expect(buildEnsembleArgs({ jvm: { flags: [PUBLISHED, "-Xmx9g"] } }).jvm.maxHeap).toBe("9g");
+  });
+});
+
+test.each([
+  [8, "-XX:+PrintGCDetails", true],
+  [8, "-Xloggc:/logs/own.log", false],
+  [17, "-Xlog:safepoint:file=/logs/own.log", true],
+  [17, "-Xlog:safepoint,gc*:file=/logs/own.log", false],
+])("on Java %i, %s is passed once, and the default GC log is kept: %s", (java, flag, isKept) => {
+  const env = renderFilesByName({ jvm: { flags: [flag] } }, java).get("java.env")!;
+  expect([env.split(flag).length - 1, env.includes("/zookeeper/gc.log")]).toEqual([1, isKept]);
+});
+
+test("java.env names jvm.javaHome, or else the Java of a login shell", () => {
+  const findJavaHome = (javaHome?: string) =>
+    renderConfigFiles(buildEnsembleArgs({ jvm: { javaHome } }), "zk-new2", 17, "/profile")
+      .map(({ content }) => /^export JAVA_HOME='?([\w/]+)/m.exec(content)?.[1])
+      .join("");
+  expect([findJavaHome("/jdk"), findJavaHome()]).toEqual(["/jdk", "/profile"]);
+});
+
 test("only a server that looks up 0.0.0.0 as it starts waits less for DNS", () => {
   const hasShortDnsTimeout = (change: Partial<EnsembleInput>) =>
     renderFilesByName(change).get("java.env")?.includes("timeout:1");

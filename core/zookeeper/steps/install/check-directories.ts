@@ -8,6 +8,7 @@ import type { Host } from "../../../host/contract";
 import { quote } from "../../../host/quote";
 import { defineScript } from "../../../host/script";
 import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
+import { listJvmLogFiles } from "../../config/jvm-flags";
 import {
   containsPath,
   DIRECTORY_ARGUMENTS,
@@ -58,11 +59,13 @@ export async function checkInstallDirectories(host: Host, args: EnsembleArgs): P
     real: real[index] ?? args[argument],
   }));
   const fresh = directories.filter((_, index) => !installedLines.includes(lines[index] ?? ""));
+  const realLogDir = directories.find(({ argument }) => argument === "logDir")?.real ?? logDir;
+  const jvmLogs = listJvmLogFiles(args).inLogDir.map((file) => posix.join(realLogDir, `${file.replace(/%[pt]/g, "*")}*`));
   const found = await Promise.all(
     fresh.map(async (directory): Promise<Problem[]> => {
       const reason =
         describeMisplacement(directory, home, directories) ??
-        (await describeForeignFiles(host, directory, { home, directories }));
+        (await describeForeignFiles(host, directory, { home, directories, jvmLogs }));
       if (reason === undefined) return [];
       const { argument } = directory;
       return [
@@ -121,15 +124,15 @@ function describeMisplacement(
 }
 
 /**
- * Describes the unrelated files in a directory. Another of the ensemble's directories, or the release, may be nested in
- * it, and the directories in between are accepted if they hold nothing else.
+ * Describes the unrelated files in a directory. The ensemble's other directories, the release and the JVM's logs may be
+ * nested in it, and the directories in between are accepted if they hold nothing else.
  */
 async function describeForeignFiles(
   host: Host,
   { real }: ResolvedDirectory,
-  { home, directories }: { readonly home: string; readonly directories: readonly ResolvedDirectory[] },
+  { home, directories, jvmLogs }: { readonly home: string; readonly directories: readonly ResolvedDirectory[]; readonly jvmLogs: readonly string[] },
 ): Promise<string | undefined> {
-  const inside = [home, ...directories.map((other) => other.real)].filter((path) => path !== real);
+  const inside = [home, ...jvmLogs, ...directories.map((other) => other.real)].filter((path) => path !== real);
   const names = directories
     .filter((other) => other.real === real)
     .flatMap(({ argument }) => OWN_NAME_PATTERNS[argument]);

@@ -52,7 +52,7 @@ const initialHeapProblem = defineProblem("initial-heap-too-large", (initial: str
   where: "jvm.initialHeap",
   found: initial,
   expected: `at most jvm.maxHeap, which is ${max}, or Java does not start`,
-  fix: "Lower it, or raise jvm.maxHeap.",
+  fix: "Lower it, or raise jvm.maxHeap. -Xms and -Xmx in jvm.flags take precedence over both.",
 }));
 
 function checkVersionChange(args: EnsembleArgs, facts: readonly HostFacts[]): Problem[] {
@@ -138,15 +138,15 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
     addProblem({
       code: "java-broken",
       message: `Java does not start: ${seen.javaError}.`,
-      fix: "Make `java -version` work for the SSH user on this host (check its JAVA_HOME and JAVA_TOOL_OPTIONS), and run the same command again.",
+      fix: "Make `java -version` work for the SSH user on this host (check its JAVA_HOME and JAVA_TOOL_OPTIONS), or set jvm.javaHome to a Java that every user may run.",
     });
   } else if (!seen.java) {
     addProblem({
       code: "java-missing",
-      found: `no java on the PATH${args.service === "systemd" ? " of systemd's units" : ""}`,
+      found: "no java on the PATH or in /etc/profile",
       expected: "a Java 8, 11 or 17 runtime",
       fix:
-        "Install one, for example openjdk-17-jre-headless. If a resource of the same stack does that, put it into the " +
+        "Set jvm.javaHome to its directory, or install one, for example openjdk-17-jre-headless. If a resource of the same stack does that, put it into the " +
         "ensemble's dependsOn, as examples/new-machines does, or apply it first with pulumi up --target.",
     });
   } else if (seen.java.major < 8) {
@@ -154,7 +154,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
       code: "java-too-old",
       found: `Java ${seen.java.version}`,
       expected: "Java 8 or newer",
-      fix: "Install one.",
+      fix: "Install one. If the host has several, choose it with jvm.javaHome.",
     });
   }
   if (seen.otherVersion !== undefined) {
@@ -171,6 +171,13 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
       code: "jvm-flags-refused",
       message: `Java ${seen.java.version} does not start with jvm.flags: ${seen.refusedFlags}.`,
       fix: "Remove that flag from jvm.flags. Garbage collection is already logged without any flags.",
+    });
+  }
+  for (const directory of seen.unwritableLogDirectories ?? []) {
+    addProblem({
+      code: "jvm-log-directory-unwritable",
+      message: `jvm.flags names a log in "${directory}", which is not an absolute directory that ${args.runAs} can write to.`,
+      fix: `Name a file below ${args.logDir}, where the directory is created for you. Or create that directory for ${args.runAs}.`,
     });
   }
   for (const [path, owner] of seen.foreignFiles) {
@@ -214,7 +221,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
       code: "heap-too-large",
       found: `${Math.floor(seen.memoryKiB / 1024)} MiB of memory`,
       expected: `more than jvm.maxHeap, which is ${args.jvm.maxHeap}`,
-      fix: "Set jvm: { initialHeap: …, maxHeap: … } to less, or take a larger host.",
+      fix: "Set jvm: { initialHeap: …, maxHeap: … } to less, or take a larger host. -Xms and -Xmx in jvm.flags take precedence.",
     });
   }
   if (Math.abs(seen.clockOffsetMs) > CLOCK_TOLERANCE_MS) {

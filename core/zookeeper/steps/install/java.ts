@@ -3,40 +3,60 @@
  * Java 17 has dropped many flags of Java 8. Flags that would allocate memory, open a port or write a file are not
  * tested.
  */
+import { posix } from "node:path";
 import type { Host } from "../../../host/contract";
 import { defineScript } from "../../../host/script";
 import type { EnsembleArgs } from "../../config/args";
+import { listJvmLogFiles, listUnmergedFlags } from "../../config/jvm-flags";
 
 export interface JavaFacts {
-  /** The version, such as `17.0.15`, and its major number (8 for 1.8). Absent if there is no Java on the PATH. */
+  /** The version, such as `17.0.15`, and its major number (8 for 1.8). Absent if there is no Java. */
   readonly java?: { readonly version: string; readonly major: number };
+  /** The directory of that Java, if only a login shell finds it. java.env must then name it. */
+  readonly profileJavaHome?: string;
+  /** The directories outside `logDir` that the flags log to, but the servers' user cannot write to. */
+  readonly unwritableLogDirectories?: readonly string[];
   /** The error message with which this Java rejected the flags. */
   readonly refusedFlags?: string;
   /** The error message of a Java that does not start at all. */
   readonly javaError?: string;
 }
 
-export const inspectJavaScript = defineScript<{ service: string; args: readonly string[] }>(
-  __dirname,
-  "scripts/inspect-java.sh",
-).returning((output): JavaFacts => {
+export const inspectJavaScript = defineScript<{
+  service: string;
+  javaHome?: string;
+  user: string;
+  logDirectories: string;
+  args: readonly string[];
+}>(__dirname, "scripts/inspect-java.sh").returning((output): JavaFacts => {
   const java = readJavaVersion(output.stdout);
-  return java ? { java, refusedFlags: output.first("refused") } : { javaError: output.first("failed") };
+  if (!java) return { javaError: output.first("failed") };
+  return {
+    java,
+    profileJavaHome: output.first("profileHome"),
+    refusedFlags: output.first("refused"),
+    unwritableLogDirectories: output.all("unwritable"),
+  };
 });
 
-export async function inspectJava(
-  host: Host,
-  { jvm: { flags }, service }: Pick<EnsembleArgs, "jvm" | "service">,
-): Promise<JavaFacts> {
-  // Split the flags at spaces, as the shell does with the single string that zkServer.sh passes.
-  const words = flags
-    .flatMap((flag) => flag.split(/\s+/))
-    .filter((word) => word !== "" && !FLAGS_WITH_SIDE_EFFECTS.test(word));
-  return host.query(inspectJavaScript, { service, args: words }, { timeoutMs: 20_000 });
+export async function inspectJava(host: Host, args: EnsembleArgs): Promise<JavaFacts> {
+  const flags = listUnmergedFlags(args.jvm.flags);
+  const directories = new Set(listJvmLogFiles(args).elsewhere.map((file) => posix.dirname(file)));
+  const params = {
+    service: args.service,
+    javaHome: args.jvm.javaHome,
+    user: args.runAs,
+    logDirectories: [...directories].join(" "),
+    // Unlike the user's own -Xlog, this one writes no file. Java 8 rejects both.
+    args: flags
+      .map((flag) => (flag.startsWith("-Xlog:") ? "-Xlog:disable" : flag))
+      .filter((flag) => !FLAGS_WITH_SIDE_EFFECTS.test(flag)),
+  };
+  return host.query(inspectJavaScript, params, { timeoutMs: 20_000 });
 }
 
 const FLAGS_WITH_SIDE_EFFECTS =
-  /^(-D|-X(ms|mx|mn|log|share)|-(javaagent|agentlib|agentpath):|@|-XX:(StartFlightRecording|Flags=|VMOptionsFile=|ArchiveClassesAtExit=|\+(AlwaysPreTouch|UseLargePages)))/;
+  /^(-D|-X(ms|mx|mn|share)|-(javaagent|agentlib|agentpath):|@|-XX:(StartFlightRecording|Flags=|VMOptionsFile=|ArchiveClassesAtExit=|\+(AlwaysPreTouch|UseLargePages)))/;
 
 /** Parses the output of `java -version`. The major version of `1.8.0_352` is 8; that of `17.0.15` is 17. */
 export function readJavaVersion(text: string): JavaFacts["java"] {

@@ -2,6 +2,7 @@
  * Removes the installed files from a host after its server is stopped. With `removeData`, the server's data is removed
  * too.
  */
+import { posix } from "node:path";
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
@@ -9,6 +10,7 @@ import { defineScript } from "../../../host/script";
 import { isListening } from "../../../host/sockets";
 import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
 import { UNIT_PATH } from "../../config/config-files";
+import { listJvmLogFiles } from "../../config/jvm-flags";
 import { DIRECTORY_ARGUMENTS, REMOVABLE_NAME_REGEXES } from "../../config/own-directories";
 import { listFilesForHost } from "../../config/security-files";
 import { findForeignFiles } from "../../security/check-security";
@@ -59,8 +61,19 @@ function listRemovals(installed: EnsembleArgs, name: string): Removal {
       ...listFilesForHost(installed.files, name).map(({ path }) => path),
       ...(installed.service === "systemd" ? [UNIT_PATH] : []),
     ],
-    directories: installed.removeData ? directories : [],
+    directories: installed.removeData ? [...directories, ...listJvmLogRemovals(installed)] : [],
   };
+}
+
+/** Matches the logs that `jvm.flags` name below `logDir`, including their rotated files. */
+function listJvmLogRemovals(installed: EnsembleArgs): Removal["directories"] {
+  return listJvmLogFiles(installed).inLogDir.map((file) => {
+    const name = posix
+      .basename(file)
+      .replace(/[^\w%-]/g, "\\$&")
+      .replace(/%[pt]/g, "(pid)?[0-9_-]+");
+    return { path: posix.join(installed.logDir, file, ".."), names: [`${name}([.][0-9]+([.]current)?)?`] };
+  });
 }
 
 export function removeStep(installed: EnsembleArgs, name: string): Step {

@@ -44,6 +44,7 @@ const tryLoginScript = defineScript<{
   home: string;
   user: string;
   service: string;
+  javaHome?: string;
   endpoint: string;
   args: readonly string[];
 }>(__dirname, "scripts/try-login.sh").returning((output) => ({
@@ -79,6 +80,7 @@ export const tryLogin = defineInstallStep({
       home: getReleaseDirectory(installed),
       user: installed.runAs,
       service: installed.service,
+      javaHome: installed.jvm.javaHome,
       endpoint: `${host.address}:${port}`,
       args: flags,
     };

@@ -59,11 +59,11 @@ test.each<[string, Partial<ObservedHost>]>([
     { missingTools: ["tar", "flock"] },
   ],
   [
-    "zk1: found no java on the PATH; expected a Java 8, 11 or 17 runtime. Install one, for example openjdk-17-jre-headless. If a resource of the same stack does that, put it into the ensemble's dependsOn, as examples/new-machines does, or apply it first with pulumi up --target. [java-missing]",
+    "zk1: found no java on the PATH or in /etc/profile; expected a Java 8, 11 or 17 runtime. Set jvm.javaHome to its directory, or install one, for example openjdk-17-jre-headless. If a resource of the same stack does that, put it into the ensemble's dependsOn, as examples/new-machines does, or apply it first with pulumi up --target. [java-missing]",
     { java: undefined },
   ],
   [
-    "zk1: found Java 1.7.0_80; expected Java 8 or newer. Install one. [java-too-old]",
+    "zk1: found Java 1.7.0_80; expected Java 8 or newer. Install one. If the host has several, choose it with jvm.javaHome. [java-too-old]",
     buildJavaFacts('java version "1.7.0_80"'),
   ],
   [
@@ -76,7 +76,7 @@ test.each<[string, Partial<ObservedHost>]>([
   ],
   [
     "zk1: found 3921 MiB of memory; expected more than jvm.maxHeap, which is 5120m. " +
-      "Set jvm: { initialHeap: …, maxHeap: … } to less, or take a larger host. [heap-too-large]",
+      "Set jvm: { initialHeap: …, maxHeap: … } to less, or take a larger host. -Xms and -Xmx in jvm.flags take precedence. [heap-too-large]",
     { memoryKiB: 4_015_104 },
   ],
   [

@@ -1,9 +1,22 @@
 # shellcheck shell=sh
-# `select_java SERVICE` sets `java` to the program that the server will run. zkEnv.sh prefers JAVA_HOME to the PATH, and
-# a systemd unit inherits neither from a login.
+# `select_java SERVICE JAVA_HOME` sets `java` to the program that the server will run. zkEnv.sh prefers JAVA_HOME to the
+# PATH, and a systemd unit inherits neither from a login. If that leaves no Java, it takes the one of a login shell, which
+# reads /etc/profile, and also sets `profile_home`.
 
+# shellcheck disable=SC2034 # the caller reads `java`
 select_java() {
+  set -- "$1" "$2" "${JAVA_HOME-}" "$PATH"
   [ "$1" != systemd ] || { unset JAVA_HOME; PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin; }
-  # shellcheck disable=SC2034 # the caller reads `java`
-  java=${JAVA_HOME:+$JAVA_HOME/bin/}java
+  java=${2:-${JAVA_HOME-}} profile_home=
+  [ -n "$java" ] || command -v java >/dev/null || { profile_home=$(find_login_java "$3" "$4"); java=$profile_home; }
+  java=${java:+$java/bin/}java
+}
+
+# find_login_java JAVA_HOME PATH. A profile may print text of its own, or wait for input.
+find_login_java() {
+  # shellcheck disable=SC2016 # the login shell expands it
+  JAVA_HOME=$1 PATH=$2 timeout 10 "$(command -v bash || echo sh)" -l -c '
+    java=$(command -v "${JAVA_HOME:+$JAVA_HOME/bin/}java" || command -v java)
+    case $java in */bin/java) ;; *) java=$(readlink -f "$java") ;; esac
+    printf "\njava=%s\n" "$java"' </dev/null 2>/dev/null | sed -n 's,^java=\(/.*\)/bin/java$,\1,p' | tail -n 1
 }

@@ -6,7 +6,7 @@
 # file, each as one line of Base64.
 . ../../../server/log-to-console.sh
 . ./server-java.sh
-: "${home?}" "${user?}" "${service?}" "${endpoint?}"
+: "${home?}" "${user?}" "${service?}" "${java_home?}" "${endpoint?}"
 
 end_server() { [ ! -s pid ] || runuser -u "$user" -- sh -c 'kill "$(cat pid)"' 2>/dev/null; wait; }
 run_jvm() {
@@ -18,7 +18,7 @@ print_errors() {
     head -n 3 | sed 's/^/error=/'
 }
 
-select_java "$service"
+select_java "$service" "$java_home"
 scratch=$(mktemp -d) && cd "$scratch" || exit 1
 trap 'end_server; rm -rf "$scratch"' EXIT
 trap 'exit 1' HUP PIPE TERM
