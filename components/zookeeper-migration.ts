@@ -1,6 +1,7 @@
 /** `ZooKeeperMigration` is the whole migration as one component: the new ensemble, the data, and every consumer. */
 import * as pulumi from "@pulumi/pulumi";
 import { COMPONENT_TYPE } from "../core/migration/session/component-type";
+import { ON_DESTROY } from "../providers/lifecycle/on-destroy";
 import type { Migration } from "./arguments";
 import { ConsumerRepoint } from "./consumer-repoint";
 import type { Consumer, DeepInput } from "./wiring/inputs";
@@ -22,10 +23,6 @@ export interface ZooKeeperMigrationArgs extends Omit<ZkDataMigrationArgs, "targe
   /** Your own checks, by consumer. */
   readonly verify?: Readonly<Record<string, DeepInput<NonNullable<Migration["verify"]>[string]>>>;
 }
-
-/** Does not depend on the active side, because an interrupted `up` does not update the stack's outputs. */
-const ON_DESTROY = "ROLLS BACK and PAUSES WRITES if the target is active; then uninstalls it";
-const ON_DESTROY_FINALIZED = "touches no host: the migration is finalized";
 
 /**
  * A whole move: it installs the new ensemble, moves the data, and repoints every consumer. To roll back, set `active` to
@@ -94,12 +91,9 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
           .sort()
           .at(-1),
       );
-    // Waiting for `activeSide` keeps the warning in the stack's outputs if finalizing fails.
-    this.onDestroy = pulumi
-      .output(move.finalized)
-      .apply((finalized) =>
-        finalized ? this.migration.activeSide.apply(() => ON_DESTROY_FINALIZED) : pulumi.output(ON_DESTROY),
-      );
+    this.onDestroy = this.migration.onDestroy.apply((effect) =>
+      effect === ON_DESTROY ? `${effect}; then uninstalls it` : effect,
+    );
     this.registerOutputs({
       onDestroy: this.onDestroy,
       connectString: this.ensemble.connectString,

@@ -1,7 +1,7 @@
 /**
  * The provider that Pulumi stores as text in its state. All that it does is to call the installed package.
  *
- * If the whole code were stored, `pulumi destroy` could run code that is years old. This text never changes, and always
+ * If the whole code were stored, `pulumi destroy` could run code that is years old. This text rarely changes, and always
  * runs the installed version.
  *
  * The text is evaluated without a file name. So the package is searched for from the directory of the Pulumi program:
@@ -37,7 +37,15 @@ function installed(): Readonly<Record<Name, Methods>> {
   const program = createRequire(`${process.cwd()}/`);
   const folders = (program.resolve.paths("pulumi-zookeeper") ?? []).map((folder) => `${folder}/.pnpm`);
   const server = "pulumi-zookeeper/dist/providers/server";
-  return program(program.resolve(server, { paths: [process.cwd(), ...folders] })) as Readonly<
-    Record<Name, Methods>
-  >;
+  let path: string;
+  try {
+    path = program.resolve(server, { paths: [process.cwd(), ...folders] });
+  } catch {
+    // A revert of the whole program may have removed the package too. Pulumi prints an error's stack, so it has none.
+    const message =
+      `pulumi-zookeeper is not installed in ${process.cwd()}, so this resource was not changed. ` +
+      "Deleting it, which may roll back, needs the package. Install it again, and run the same command.";
+    throw Object.assign(new Error(message), { stack: "" });
+  }
+  return program(path) as Readonly<Record<Name, Methods>>;
 }

@@ -217,6 +217,8 @@ export interface ConsumerDescription {
   readonly details?: readonly string[];
   /** How much longer than ZooKeeper the consumer pauses, such as `about 9 s more`. It may change between previews. */
   readonly pause?: string;
+  /** How long a server needs to get ready after each new session, beyond its restart. @default 0 */
+  readonly activationSeconds?: number;
 }
 
 /** What the journal records about one consumer. */

@@ -51,3 +51,4 @@ const migration = new ZkDataMigration("data", {
 
 export const connectString = ensemble.connectString;
 export const activeSide = migration.activeSide;
+export const onDestroy = migration.onDestroy; // shown in the preview of pulumi destroy

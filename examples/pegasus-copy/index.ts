@@ -40,3 +40,4 @@ new ConsumerRepoint("pegasus", { migration, consumer: "pegasus" });
 
 export const connectString = ensemble.connectString;
 export const activeSide = migration.activeSide;
+export const onDestroy = migration.onDestroy; // shown in the preview of pulumi destroy

@@ -25,6 +25,11 @@ const timeline: Output = {
   shape: { kind: "list", of: { kind: "object", name: "TimelineSpan" } },
 };
 
+const onDestroy = {
+  text: "what destroy would do, in one line; export it, so that destroy's preview shows it",
+  shape: text,
+};
+
 export const RESOURCES: readonly Resource[] = [
   {
     name: "ZooKeeperMigration",
@@ -35,10 +40,7 @@ export const RESOURCES: readonly Resource[] = [
       connectString: { text: "the servers of the new ensemble, as clients dial them", shape: text },
       activeSide: { text: "the side with the current data: target or source", shape: text },
       rollbackPlan: { text: "what destroy would do, step by step", shape: texts },
-      onDestroy: {
-        text: "what destroy would do, in one line; export it, so that destroy's preview shows it",
-        shape: text,
-      },
+      onDestroy,
       planPage: { text: "the page of the plan that was reviewed last", shape: text, isOptional: true },
       report,
     },
@@ -65,6 +67,7 @@ export const RESOURCES: readonly Resource[] = [
     outputs: {
       activeSide: { text: "the side with the current data: target or source", shape: text },
       rollbackPlan: { text: "what destroy would do, step by step", shape: texts },
+      onDestroy,
       planPage: { text: "the page of the plan that was reviewed last", shape: text, isOptional: true },
       timeline,
       report,

@@ -23,6 +23,12 @@ import { buildConsumerMove, describeConsumer } from "../state/consumers";
 import type { History } from "../state/history";
 import type { ReviewedChoices } from "../state/route";
 import type { Review, ReviewBrief } from "./review";
+import {
+  formatRollbackTime,
+  formatSlowRollbackRows,
+  measureRollbackTime,
+  type RollbackTime,
+} from "./rollback-time";
 
 export interface SummaryInput {
   readonly args: MigrationArgs;
@@ -98,7 +104,7 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
     ...formatSkippedChecks(reviewed.leftToUp),
     ...notes.map((note): Row => ["Note", note]),
     ...warnings.map((warning): Row => ["Warning", warning]),
-    formatRollbackRow(active),
+    ...formatRollbackRows(active, brief?.rollbackTime),
   ];
   return facts.filter(([, value]) => value !== "");
 }
@@ -232,7 +238,7 @@ export function formatUpToDateRows(
     ["PREVIEW", `nothing to do: the ${active} is active`],
     ...found,
     ...(takesOver === undefined ? [] : [["Takes over", takesOver] as const]),
-    ...(finalized ? [] : [formatRollbackRow(active)]),
+    ...(finalized ? [] : formatRollbackRows(active)),
   ];
 }
 
@@ -256,7 +262,7 @@ export function formatOutcomeRows(
   if (repointed < consumers.length) return [["Report", page]];
   return [
     ["DONE", `the ${active} is active${formatMeasuredPause(report)}`],
-    ...(finalized || destroys ? [] : [formatRollbackRow(active)]),
+    ...(finalized || destroys ? [] : formatRollbackRows(active, measureRollbackTime(moveRuns))),
     ["Report", page],
     ...(active === "target" && !finalized ? [["Next", formatFinalizeHint()] as const] : []),
   ];
@@ -272,7 +278,7 @@ export function formatOutlookRows(history: History, hasFailed: boolean): Row[] {
   if (hasFailed) return [forwarding, ["Next", "follow the advice in the error above"]];
   if (finalized) return [forwarding, ["Next", "switch off the old hosts, unless they serve other clients"]];
   const next = active === "target" ? formatFinalizeHint() : "pulumi-zookeeper status";
-  return [forwarding, ["Next", next], formatRollbackRow(active)];
+  return [forwarding, ["Next", next], ...formatRollbackRows(active, measureRollbackTime(history.runs))];
 }
 
 /** Formats the pause as `; writes were paused for 4.1 s (ZooKeeper: 0.2 s)`, where consumers waited longer than it. */
@@ -294,6 +300,9 @@ function formatFinalizeHint(): string {
 }
 
 /** Once the source is active, the row shows how to migrate again instead. */
-function formatRollbackRow(active: ActiveSide): Row {
-  return [active === "target" ? "Rollback" : "Move again", formatActivateCommand(getOppositeSide(active))];
+function formatRollbackRows(active: ActiveSide, time?: RollbackTime): Row[] {
+  const command = formatActivateCommand(getOppositeSide(active));
+  if (active === "source") return [["Move again", command]];
+  const duration = time ? `\ntakes ${formatRollbackTime(time)}` : "";
+  return [...formatSlowRollbackRows(time), ["Rollback", command + duration]];
 }

@@ -38,7 +38,12 @@ export const SECRET_MODE = "0400";
  * @param javaMajor major version of the Java on the host: 8, 11, 17 …; the flags for GC logs changed in 9
  * @param profileJavaHome the host's Java, if only a login shell finds it
  */
-export function renderConfigFiles(args: EnsembleArgs, name: string, javaMajor: number, profileJavaHome?: string): ConfigFile[] {
+export function renderConfigFiles(
+  args: EnsembleArgs,
+  name: string,
+  javaMajor: number,
+  profileJavaHome?: string,
+): ConfigFile[] {
   const conf = `${getReleaseDirectory(args)}/conf`;
   const owner = `${args.runAs}:`;
   const readable = { mode: "0644", owner };
@@ -50,7 +55,11 @@ export function renderConfigFiles(args: EnsembleArgs, name: string, javaMajor: n
       ...readable,
       ...(hasSecrets && { mode: SECRET_MODE }),
     },
-    { path: `${conf}/java.env`, content: renderJavaEnv(args, javaMajor, args.jvm.javaHome ?? profileJavaHome), ...readable },
+    {
+      path: `${conf}/java.env`,
+      content: renderJavaEnv(args, javaMajor, args.jvm.javaHome ?? profileJavaHome),
+      ...readable,
+    },
     renderLoggingConfig(args, conf, readable),
     { path: `${args.dataDir}/myid`, content: `${assignServerIds(args).get(name)}\n`, mode: "0640", owner },
     ...listFilesForHost(args.files, name).map((file) => ({

@@ -36,7 +36,8 @@ export function listUnmergedFlags(flags: readonly string[]): string[] {
 export function buildGcLogFlags({ logDir, jvm }: JvmArgs, javaMajor: number): string[] {
   const words = splitFlags(jvm.flags);
   const given = words.filter((word) => JAVA_8_GC_LOG_FLAG.test(word));
-  const findValue = (prefix: string) => given.findLast((word) => word.startsWith(prefix))?.slice(prefix.length);
+  const findValue = (prefix: string) =>
+    given.findLast((word) => word.startsWith(prefix))?.slice(prefix.length);
   const givenPath = findValue("-Xloggc:");
   const path = givenPath ?? `${logDir}/gc.log`;
   const count = findValue("-XX:NumberOfGCLogFiles=") ?? "5";

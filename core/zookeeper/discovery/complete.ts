@@ -159,7 +159,11 @@ export function completeEnsembleArgs(written: WrittenEnsemble, found: Discovered
   const entries = [...applied].filter(([key]) => !isJvmFlag(key) && !TICK_SETTINGS.includes(key));
   const flags = [...applied].filter(([key]) => isJvmFlag(key)).map(([key, value]) => `${key}=${value}`);
   const zooCfg = { ...Object.fromEntries(entries), ...written.zooCfg };
-  const jvm = { ...written.jvm, ...readHeapFlags(written.jvm.flags), flags: [...flags, ...written.jvm.flags] };
+  const jvm = {
+    ...written.jvm,
+    ...readHeapFlags(written.jvm.flags),
+    flags: [...flags, ...written.jvm.flags],
+  };
   const { installedIds, origin } = found;
   const versions = { firstVersion: origin?.version ?? written.version, version: written.version };
   return {

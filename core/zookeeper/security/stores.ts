@@ -139,10 +139,12 @@ function unreadableStoreError(
 /** keytool requires a password for an exported store. The value is no secret, because SSH protects the transfer. */
 const EXPORT_PASSWORD = "in-transit";
 
-const runKeytoolScript = defineScript<{ storeType: string; pid?: number; javaHome?: string; exportPassword?: string }>(
-  __dirname,
-  "scripts/run-keytool.sh",
-).returning((output) => output);
+const runKeytoolScript = defineScript<{
+  storeType: string;
+  pid?: number;
+  javaHome?: string;
+  exportPassword?: string;
+}>(__dirname, "scripts/run-keytool.sh").returning((output) => output);
 
 /**
  * Caches keytool's output by a hash of its input, because keytool takes a second to start, while clients may be

@@ -169,8 +169,18 @@ describe("a JDK that is unpacked by hand", () => {
   });
 
   test("must be able to write its logs outside logDir", async () => {
-    const files = ["/var/log/zookeeper/out/gc.log", "/tmp/gc.log", "/nowhere/gc.log", `${top}/gc.log`, "gc.log"];
-    const flags = [...files.map((file) => `-Xloggc:${file}`), "-Xlog:gc*:file=/missing/gc.log:time", "-Xlog:gc:stdout"];
+    const files = [
+      "/var/log/zookeeper/out/gc.log",
+      "/tmp/gc.log",
+      "/nowhere/gc.log",
+      `${top}/gc.log`,
+      "gc.log",
+    ];
+    const flags = [
+      ...files.map((file) => `-Xloggc:${file}`),
+      "-Xlog:gc*:file=/missing/gc.log:time",
+      "-Xlog:gc:stdout",
+    ];
     expect((await inspect({ flags })).unwritableLogDirectories).toEqual(["/nowhere", top, ".", "/missing"]);
   });
 });

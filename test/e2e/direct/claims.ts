@@ -142,7 +142,10 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
     // Otherwise the small heap would be refused for being less than `initialHeap`, before the tree is measured.
     given: (all) => Object.assign(all.target["jvm"] as object, { initialHeap: "1k" }),
   },
-  "target.jvm.flags": defineWrongValues({ "one that Java does not know": ["-XX:+Nonsense"], "a log in a missing directory": ["-Xloggc:/nowhere/gc.log"] }),
+  "target.jvm.flags": defineWrongValues({
+    "one that Java does not know": ["-XX:+Nonsense"],
+    "a log in a missing directory": ["-Xloggc:/nowhere/gc.log"],
+  }),
   "target.jvm.javaHome": defineWrongValues({ "a directory without Java": "/nowhere" }),
   "target.files": defineWrongValues({
     "a local file that does not exist": { one: { path: "/etc/zookeeper/one", localPath: "/nowhere" } },

@@ -6,6 +6,7 @@ import {
   runPreview,
   setServerState,
 } from "./fake-migration";
+import { setProgressSink } from "../../../core/migration/session/progress";
 import { migrationLifecycle } from "../../../providers/zk-data-migration";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
@@ -41,4 +42,14 @@ test.each([
     },
   );
   expect(failures.map(({ reason }) => /\[([\w-]+)\]$/.exec(reason)?.[1])).toEqual(codes);
+});
+
+test("the preview says how long a rollback takes, and stores the warning for destroy", async () => {
+  const lines: string[] = [];
+  setProgressSink(({ text }) => lines.push(text));
+  const target = buildEnsembleInput({ zooCfg: INHERITED_FROM_3_4 });
+  const news = { source: EXISTING_ENSEMBLE, target, reports: fake.folder, reviewing: true };
+  const { inputs } = await migrationLifecycle.check({}, news);
+  expect(lines.join("\n")).toMatch(/^Rollback .*\n +takes about 2 min$/m);
+  expect(inputs["onDestroy"]).toContain("ROLLS BACK");
 });

@@ -1,6 +1,7 @@
 /** Tests that the ensemble resource uses only the current operator's SSH login, and never blocks a rollback. */
 import { ensembleLifecycle } from "../../../providers/zookeeper-ensemble";
 import type { HostArgs } from "../../../core/host/contract";
+import { setProgressSink } from "../../../core/migration/session/progress";
 import { buildEnsembleInput, NEW_HOSTS } from "../zookeeper/samples";
 import { FakeHost } from "../fake-host";
 
@@ -84,6 +85,18 @@ test("the source of a migration cannot be removed unless a host shows it as fina
   const { failures } = await ensembleLifecycle.check({ ...STATE, activeSide: "target" }, inputs);
   expect(failures).toEqual([{ property: "", reason: expect.stringContaining("[source-removed-early]") }]);
   expect((await ensembleLifecycle.check(STATE, inputs)).failures).toEqual([]);
+});
+
+test.each([
+  ["target", undefined, true],
+  ["target", "source", false],
+  [undefined, undefined, false],
+])("a preview from activeSide %s to %s warns of the deleted migration: %s", async (before, after, warns) => {
+  const lines: string[] = [];
+  setProgressSink(({ text }) => lines.push(text));
+  const inputs = buildEnsembleInputsForOperator("alice", { activeSide: after, reviewing: true });
+  const { failures } = await ensembleLifecycle.check({ ...STATE, activeSide: before }, inputs);
+  expect([failures, lines.join().includes("ROLLS BACK")]).toEqual([[], warns]);
 });
 
 test("a new ensemble leaves its problems to its migration only if the program allows that", async () => {

@@ -60,7 +60,9 @@ export async function checkInstallDirectories(host: Host, args: EnsembleArgs): P
   }));
   const fresh = directories.filter((_, index) => !installedLines.includes(lines[index] ?? ""));
   const realLogDir = directories.find(({ argument }) => argument === "logDir")?.real ?? logDir;
-  const jvmLogs = listJvmLogFiles(args).inLogDir.map((file) => posix.join(realLogDir, `${file.replace(/%[pt]/g, "*")}*`));
+  const jvmLogs = listJvmLogFiles(args).inLogDir.map((file) =>
+    posix.join(realLogDir, `${file.replace(/%[pt]/g, "*")}*`),
+  );
   const found = await Promise.all(
     fresh.map(async (directory): Promise<Problem[]> => {
       const reason =
@@ -130,9 +132,19 @@ function describeMisplacement(
 async function describeForeignFiles(
   host: Host,
   { real }: ResolvedDirectory,
-  { home, directories, jvmLogs }: { readonly home: string; readonly directories: readonly ResolvedDirectory[]; readonly jvmLogs: readonly string[] },
+  {
+    home,
+    directories,
+    jvmLogs,
+  }: {
+    readonly home: string;
+    readonly directories: readonly ResolvedDirectory[];
+    readonly jvmLogs: readonly string[];
+  },
 ): Promise<string | undefined> {
-  const inside = [home, ...jvmLogs, ...directories.map((other) => other.real)].filter((path) => path !== real);
+  const inside = [home, ...jvmLogs, ...directories.map((other) => other.real)].filter(
+    (path) => path !== real,
+  );
   const names = directories
     .filter((other) => other.real === real)
     .flatMap(({ argument }) => OWN_NAME_PATTERNS[argument]);

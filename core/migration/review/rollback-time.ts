@@ -1,0 +1,62 @@
+/** Says how long a rollback is expected to take, and warns above the published procedure's ten minutes. Pure. */
+import { createInterval } from "../../engine/interval";
+import type { Run } from "../../engine/journal";
+import type { Route } from "../../engine/route";
+import type { Row } from "../../report/model";
+import { findMoveRun, groupRunsByReport } from "../../report/run-groups";
+
+export interface RollbackTime {
+  /** The duration of the steps alone. */
+  readonly seconds: number;
+  readonly strategy: Route["strategy"] | undefined;
+}
+
+const LIMIT_MINUTES = 10;
+/** Starting Pulumi, the preview, and the checks before the first step. */
+const STARTUP_SECONDS = 45;
+
+/**
+ * Measures the last finished migration with its repointings, because a rollback runs the same steps in the other direction.
+ * @returns undefined if there is none
+ */
+export function measureRollbackTime(runs: readonly Run[]): RollbackTime | undefined {
+  const group = groupRunsByReport(runs).findLast((candidate) => {
+    const { plan, outcome } = findMoveRun(candidate);
+    return plan.operation.kind === "move" && plan.operation.to === "target" && outcome === "done";
+  });
+  if (!group) return undefined;
+  const repeated = group.filter(
+    ({ plan, outcome }) => outcome === "done" && plan.operation.kind !== "maintenance",
+  );
+  const seconds = repeated.flatMap(listWorkingSeconds).reduce((sum, part) => sum + part, 0);
+  return { seconds, strategy: findMoveRun(group).plan.route?.strategy };
+}
+
+/** Leaves out attempts that were started over, the time until an interrupted run was resumed, and a standby's waiting. */
+function listWorkingSeconds({ entries }: Run): number[] {
+  const attempt = entries.slice(entries.findLastIndex(({ event }) => event === "restarted") + 1);
+  return attempt.flatMap(({ event, writer, at }, index) => {
+    const previous = attempt[index - 1];
+    return event === "done" && previous && previous.writer?.id === writer?.id
+      ? createInterval(previous.at, at).seconds
+      : [];
+  });
+}
+
+/** Formats the time as `about 2 min`. */
+export function formatRollbackTime(time: RollbackTime): string {
+  return `about ${toMinutes(time)} min`;
+}
+
+export function formatSlowRollbackRows(time: RollbackTime | undefined): Row[] {
+  if (!time || toMinutes(time) <= LIMIT_MINUTES) return [];
+  const remedy =
+    time.strategy === "live"
+      ? "To copy the data in advance, keep pulumi-zookeeper standby running after the migration"
+      : "pulumi-zookeeper standby copies the data in advance, but only with the strategy live";
+  return [["Warning", `a rollback would take more than ${LIMIT_MINUTES} minutes. ${remedy}`]];
+}
+
+function toMinutes({ seconds }: RollbackTime): number {
+  return Math.ceil((STARTUP_SECONDS + seconds) / 60);
+}
