@@ -212,7 +212,8 @@ export async function reviewOlderData(
   if (!hasSurvivor && cause.kind !== "empty majority") throw new Refusal([noSurvivorProblem(roster.lost)]);
   const reviewed = hasSurvivor ? await reviewSurvivors(survivors, knownZxids) : undefined;
   const loss = await describeMajorityLoss(observation, reviewed, earlier);
-  if (runtime.consent.accepts(loss)) return reviewed;
+  if (runtime.consent.accepts(loss))
+    return reviewed && { ...reviewed, data: { ...reviewed.data, lost: loss.hosts } };
   const offer = runtime.consent.offer(loss);
   if (cause.kind === "empty majority") throw new Refusal([offerEmptyMajority(cause.problem, offer)]);
   if (earlier)
@@ -234,13 +235,13 @@ async function describeMajorityLoss(
   const run = (await readRuns(runtime)).findLast(
     ({ plan, outcome }) => plan.operation.kind === "install" && outcome === "done",
   )?.id;
-  const vouched = roster.lost.length > 0 ? `, and you vouch that ${roster.lost.join(", ")} stay off` : "";
+  const vouched =
+    roster.lost.length > 0 ? `, and you vouch that ${roster.lost.join(", ")} are switched off, and stay off` : "";
   return {
     kind: "lost-majority",
     continues: "target",
     run,
-    // The survivors stand for the hosts that are given up, which an interrupted restart may have dropped from zoo.cfg.
-    hosts: [],
+    hosts: [...new Set([...roster.lost, ...(earlier?.lost ?? [])])],
     zxid: BigInt(zxid),
     evidence: [donors, run === undefined ? known.storedTokens : undefined],
     outcome: `with ${reviewed?.description ?? "an EMPTY tree"}${vouched}`,
@@ -366,8 +367,8 @@ const interruptedProblem = defineProblem(
   ({ hosts }: EnsembleArgs, { restores }: OlderData, offer: Advice) => ({
     where: listHostNames(hosts).join(", "),
     message:
-      `an interrupted ${restores ? "restore" : "restart on older data"} has stopped and disabled these servers, ` +
-      "and the setting that asked for it is gone.",
+      `an interrupted ${restores ? "restore" : "recovery from a lost majority"} has stopped and disabled these servers, ` +
+      "and the setting that asked for it (restoreFrom or acceptLoss) is gone.",
     ...advise`${restores ? advise`Put ${restore("restoreFrom")} back, and run ${UP}. ${OR}Or finish` : "Finish"} the interrupted operation with the data that is left. ${offer}`,
   }),
 );

@@ -151,6 +151,14 @@ describe("the accepted loss of a majority", () => {
 
   const REPLACE = "up replace=zk-new1:zk-new4 replace=zk-new2:zk-new5";
 
+  test("the token of an empty majority does not vouch for those hosts once they are switched off", async () => {
+    const stack = await simulate(parseSequence(STANDING_ALONE));
+    await run(stack, "break zk-new1 zk-new2", "wipe zk-new1 zk-new2");
+    await stack.run(parseCommand(`${CONSENT} @ intent stage older data#1 @ kill`));
+    await run(stack, "power-off zk-new1 zk-new2");
+    expect(await listRefusals(stack, REPLACE)).toEqual(["dead-majority"]);
+  });
+
   test.each([`${MIGRATED}; up finalized=true`, STANDING_ALONE])(
     "replaces a dead majority, whose ids are never used again: %s",
     async (opening) => {

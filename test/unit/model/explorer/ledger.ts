@@ -42,7 +42,7 @@ export class Ledger {
   tokens: readonly string[] = [];
   /** What each token that was printed has named. */
   private offers: ReadonlyMap<string, NamedLoss> = new Map();
-  /** Whether an event has ever destroyed data. */
+  /** Whether any disk has been wiped in this sequence. */
   hasWiped = false;
   /** Whether events have left the last write on less than a majority, which ZooKeeper itself does not survive. */
   hasLostMajority = false;
@@ -197,10 +197,13 @@ export class Ledger {
     if (hazard) this.violation ??= { property: "one writer", summary: hazard };
   }
 
-  /** A quorum that is switched off cannot be fenced. The user has accepted that, so its return counts as a start by hand. */
+  /**
+   * A quorum that nothing can reach cannot be fenced, and hosts without a network look as if they were off. The user has
+   * vouched that they are, so their return counts as a start by hand.
+   */
   private excuseUnfencedTarget(): void {
     const off = getMembers(this.cluster, "target").filter(
-      ({ launch, outage }) => launch && outage === "powered off",
+      ({ launch, outage }) => launch && outage,
     );
     if (!off.some((server) => isMajorityFor(server, off))) return;
     for (const server of off) server.isEnabledByHand = true;
