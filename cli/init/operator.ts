@@ -81,13 +81,13 @@ async function promptUser(question: string, { isSecret = false } = {}): Promise<
 
 const sudoPasswordMissingProblem = defineProblem("init-sudo-password-missing", (where: string) => ({
   where,
-  message: "sudo asks for a password.",
+  message: "sudo asks for a password on this host, and init has no terminal in which to ask you for it.",
   fix: "Run init again in a terminal, or with the password in the environment variable PULUMI_ZOOKEEPER_SUDO_PASSWORD.",
 }));
 
 const answerMissingProblem = defineProblem("init-answer-missing", (where: string, question: string) => ({
   where,
-  message: `this cannot be detected on the hosts. It is ${question}.`,
+  message: `init cannot detect this setting on the hosts, and has no terminal in which to ask for it. It is ${question}.`,
   fix: `Run init again in a terminal, or with --set '${where}=…'.`,
 }));
 

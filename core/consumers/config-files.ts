@@ -174,8 +174,8 @@ const otherServersProblem = defineProblem(
   "config-names-other-servers",
   (where: string, found: string, from: Ensemble) => ({
     where,
-    found,
-    expected: `only servers of the ${from.side}: ${from.connectString}`,
-    fix: "If the program uses another file, correct the path in the consumer's settings. If the file names the same servers by other addresses, write the expected addresses into it. Then run the same command again.",
+    message: `this file names ${found}, but a consumer is repointed only if it uses nothing but the ${from.side}: ${from.connectString}.`,
+    fix: "If the program uses another file, correct the path in the consumer's settings. " +
+"If the file names the same servers by other addresses, write the addresses above into it. Then run the same command again.",
   }),
 );

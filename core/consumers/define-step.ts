@@ -34,7 +34,7 @@ export function createConsumerStepDefiner<Args extends ConsumerArgs>(schema: Con
       const consumer = args.consumer(name);
       const { value: kind } = schema.shape.kind;
       if (consumer.kind !== kind) {
-        const text = `consumers.${name}: found the kind ${consumer.kind}; expected ${kind}, as in the journal. Set kind: ${kind} again, and run the same command again.`;
+        const text = `consumers.${name}: its kind is now ${consumer.kind}, but an unfinished run began while it was ${kind}. Set kind: ${kind} again, and run the same command again.`;
         throw new MigrationError("consumer-kind-changed", text);
       }
       const from = args.ensemble(to === "target" ? "source" : "target");

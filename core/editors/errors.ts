@@ -32,8 +32,8 @@ export class EditError extends Error {
 /** Two edits change the same characters, or an edit lies outside the text. */
 export function editsCollideError(offset: number, found: string): EditError {
   return new EditError("edits-collide", {
-    message: `two edits overlap, or one lies outside the text: ${found} at offset ${offset}.`,
-    fix: "Ask for one change at a time.",
+    message: `the file was not edited, because two of the changes overlap, or one lies outside the text: ${found} at offset ${offset}.`,
+    fix: "Check that the consumer's arguments name each setting or element of this file only once.",
   });
 }
 
@@ -50,8 +50,8 @@ export function notEncodableError(codePoint: number): EditError {
 /** The file format cannot represent this value, so the program would read a different value. */
 export function notExpressibleError(what: string, expected: string): EditError {
   return new EditError("value-not-expressible", {
-    message: `the edit cannot be made with ${what}. It needs ${expected}.`,
-    fix: "Correct the argument.",
+    message: `the configuration file cannot be edited with ${what}. It needs ${expected}.`,
+    fix: "Correct the argument that this value comes from, and run the same command again.",
   });
 }
 
@@ -79,11 +79,11 @@ export function malformedYamlError(line: number, found: string): EditError {
 
 export function elementNotFoundError(element: string, ensembles: readonly string[]): EditError {
   return new EditError("element-not-found", {
-    message: `there is no element <${element}>.`,
+    message: `there is no element <${element}>, which should list ClickHouse's ZooKeeper servers.`,
     fix:
       ensembles.length > 0
         ? `Elements with ZooKeeper nodes in this file: ${ensembles.join(", ")}.`
-        : "No element of this file holds ZooKeeper nodes: name the file that <include_from> or config.d points at.",
+        : "No element of this file holds ZooKeeper nodes: set the consumer's configPath to the file in <include_from> or config.d that does.",
   });
 }
 
@@ -91,13 +91,13 @@ export function elementNotFoundError(element: string, ensembles: readonly string
 export function duplicateElementError(element: string, lines: readonly number[]): EditError {
   return new EditError("element-found-twice", {
     message: `<${element}> occurs more than once, on lines ${lines.join(" and ")}.`,
-    fix: "Remove the one that is not used, or name its path, as in auxiliary_zookeepers/zookeeper2.",
+    fix: "Remove the one that is not used, or set the consumer's element to the full path of the right one, as in auxiliary_zookeepers/zookeeper2.",
   });
 }
 
 export function noNodesError(element: string, line: number): EditError {
   return new EditError("element-without-nodes", {
-    message: `<${element}> on line ${line} has no <node>.`,
+    message: `<${element}> on line ${line} has no <node>, so it names no ZooKeeper server that could be replaced.`,
     fix: "Check that this is the configuration file that ClickHouse uses, and correct the path if it is not.",
   });
 }
@@ -137,8 +137,8 @@ export function malformedIniError(line: number, found: string): EditError {
 
 export function sectionNotFoundError(section: string): EditError {
   return new EditError("section-not-found", {
-    message: `there is no section [${section}].`,
-    fix: "Check that this is the server's own config.ini.",
+    message: `there is no section [${section}], in which a Pegasus setting must be changed.`,
+    fix: "Check that the consumer's configPath is the meta server's own config.ini.",
   });
 }
 

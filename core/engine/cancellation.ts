@@ -4,7 +4,7 @@ import type { Plan, Stage } from "./step";
 
 export class Cancelled extends MigrationError {
   constructor() {
-    super("move-cancelled", "cancelled before the cutover.");
+    super("move-cancelled", "the move was cancelled before the cutover.");
   }
 }
 

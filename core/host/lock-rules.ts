@@ -7,8 +7,8 @@ export class HostClaimed extends MigrationError {
   constructor(host: string, owner: string, file: string) {
     super(
       "host-claimed",
-      `${host}: a later run has started on this host: ${owner}. Wait for it to end, and run the same command again. ` +
-        `If that time is in the future, its machine's clock was wrong: delete ${file} on this host first.`,
+      `${host}: this run may no longer change the host, because a later run of pulumi-zookeeper has taken its lock: ${owner}. Wait for it to end, and run the same command again. ` +
+        `If its start time is in the future, the clock of the machine that ran it was wrong: delete ${file} on this host first.`,
     );
   }
 }

@@ -144,8 +144,8 @@ export async function isAcceptingConnections(server: Endpoint, timeoutMs: number
     const createTimeoutError = () =>
       new HostUnreachable(server.host.name, {
         code: "port-accepts-too-late",
-        reason: "no answer",
-        fix: "",
+        reason: `port ${server.port} did not accept a connection within ${timeoutMs} ms`,
+        fix: "Check that the server runs, and that no firewall drops connections to that port.",
       });
     (await dialWithDeadline(server, new Deadline(timeoutMs), createTimeoutError))
       .on("error", () => {})

@@ -167,8 +167,8 @@ function checkSides(args: MonitoringArgs): Problem[] {
       problems.push({
         code: "monitoring-without-servers",
         where: `${where}.servers`,
-        message: "there is no server to monitor.",
-        fix: "Name the ensemble's servers.",
+        message: "this list is empty, so there is no ZooKeeper server to monitor.",
+        fix: "List the ensemble's servers there, each with its address.",
       });
     for (const [host, address] of Object.entries(side.servers))
       if (!/^[\w.:-]+$/.test(address))
@@ -183,8 +183,8 @@ function checkSides(args: MonitoringArgs): Problem[] {
       problems.push({
         code: "monitoring-without-node-exporter",
         where,
-        message: "metrics by textfile need a node exporter, which serves the text file.",
-        fix: "Set nodeExporter to its port, or metrics to none.",
+        message: "this ensemble's metrics are written to a text file (metrics: textfile), but no Prometheus node exporter is declared to serve that file.",
+        fix: "Set nodeExporter to the port of the node exporter on these hosts, or set metrics: none.",
       });
   }
   if (args.old?.ensemble === args.new.ensemble)

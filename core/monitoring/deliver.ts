@@ -132,7 +132,7 @@ function refuseIfConfigInvalid(where: string, { code, stdout, stderr }: RunResul
     {
       code: "prometheus-config-invalid",
       where,
-      message: `promtool refuses it: ${`${stdout}\n${stderr}`.trim()}.`,
+      message: `promtool rejects this Prometheus configuration: ${`${stdout}\n${stderr}`.trim()}.`,
       fix,
     },
   ]);

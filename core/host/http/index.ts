@@ -41,7 +41,8 @@ export class TlsFailed extends MigrationError {
     endpoint: Endpoint,
     readonly reason: string,
   ) {
-    super("tls-failed", `${endpoint.host.name}: https://${formatEndpoint(endpoint)}: ${reason}`);
+    super("tls-failed", `${endpoint.host.name}: the TLS connection to https://${formatEndpoint(endpoint)} has failed: ${reason}. ` +
+"Check that this port uses TLS, and that its certificate is valid for that name.");
   }
 }
 

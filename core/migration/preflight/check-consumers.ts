@@ -47,7 +47,7 @@ export function checkConsumerDeclared({
     {
       code: "consumer-differs",
       where: `consumer ${consumer.name}`,
-      message: `the migration has other values for the same consumer: ${differing.join(", ")}.`,
+      message: `this consumer is declared twice, in ZkDataMigration and in ConsumerRepoint, with different values for ${differing.join(", ")}.`,
       fix: "Give ZkDataMigration and ConsumerRepoint one and the same object.",
     },
   ];

@@ -28,7 +28,7 @@ export function checkTargetNotStandalone(target: Target): Problem[] {
     {
       code: "live-takes-no-observer",
       where: "target",
-      message: "the target has only one host. A live move needs an ensemble whose leader takes observers.",
+      message: "the target has only one host. A live move, which copies the data while clients keep writing, does not work with a standalone server.",
       because: "the target has only one host",
       fix: USE_SNAPSHOT_ADVICE,
       remedies: setting("strategy", "snapshot").remedies,
@@ -64,7 +64,7 @@ export function checkContainersCanBlockClients(source: EnsembleFacts, clients: r
         where: server.name,
         message:
           `${direct ? `a client is in the network of the server's container: ${formatClient(direct)}` : "the server's container lacks the host's /run/pulumi-zookeeper"}. ` +
-          "A live move could not keep that container closed to clients while it replicates.",
+          "A live move must keep clients away from this server until the cutover, and could not do that.",
         fix: direct
           ? USE_SNAPSHOT_ADVICE
           : `${USE_SNAPSHOT_ADVICE} Or mount that directory into it, at the same path.`,

@@ -74,7 +74,7 @@ export function checkHeapFitsTree(
     {
       code: "heap-too-small",
       where: "target.jvm.maxHeap",
-      message: `${maxHeap} is too little for ${znodes} znodes that take about ${mebibytes} MiB.`,
+      message: `${maxHeap} is too small a Java heap for the source's ${znodes} znodes that take about ${mebibytes} MiB.`,
       fix: `Set it to ${mebibytes * 2}m or more.`,
     },
   ];
@@ -88,9 +88,9 @@ export function checkQuorumReachable(ensemble: Ensemble, reachable: readonly str
     {
       code: "hosts-without-quorum",
       where: voters.map((server) => server.name).join(", "),
-      found: `${reached.length} of ${voters.length} hosts reachable`,
-      expected: `at least ${ensemble.quorum}, a quorum`,
-      fix: "Start the unreachable hosts or restore SSH access to them, and run the same command again. An ensemble without a quorum cannot take the data.",
+      message: `only ${reached.length} of ${voters.length} hosts are reachable. ` +
+`The ensemble that receives the data needs at least ${ensemble.quorum}, a quorum.`,
+      fix: "Start the unreachable hosts or restore SSH access to them, and run the same command again.",
     },
   ];
 }

@@ -24,7 +24,7 @@ export async function checkServerProcessesVisible(
     return {
       code: "server-not-visible",
       where: server.name,
-      message: `the server's process cannot be seen on this host (${found}). Its clients and files would not be found either.`,
+      message: `the ZooKeeper server's process cannot be seen on this host (${found}). Its clients and files would not be found either.`,
       fix:
         "If it runs on another machine, correct this host's connection and address. If it runs in a container, publish its " +
         "client port under the same number, keep its data in a volume, and name that directory of the host as dataDir.",
@@ -56,8 +56,11 @@ export function checkConfigsKnown({ servers }: EnsembleFacts): Problem[] {
     return {
       code: "server-config-unknown",
       where: server.name,
-      message: `the configuration that the server runs on is unknown: the check found ${found}.`,
-      fix: "Put that configuration back. Or, if its data is safe on a disk of the host, restart the server with its file as the argument after the main class.",
+      message: `the settings of the running ZooKeeper server cannot be determined: the check found ${found}. ` +
+"They are needed to locate its data and the other members.",
+      fix: "If its zoo.cfg was moved or deleted, put it back at the path on the server's command line. " +
+"If the server was started without one, make sure that its data is on a disk of the host, and restart it with the path of zoo.cfg as its argument. " +
+"Then run the same command again.",
     };
   });
 }

@@ -158,8 +158,8 @@ const writesAfterPinProblem = defineProblem(
     where: formatServers(from),
     message:
       `there are ${formatStrayWrites(writes, from.side)}. ` +
-      `The interrupted commit may already have opened the ${to.side}, which lacks any such writes.`,
+      `An interrupted cutover may already have opened the ${to.side} to clients, and that lacks any such writes.`,
     ...advise`If a host of the ${to.side} is down, ${repair(listServerNames(to), "bring it back")} and run ${SAME_COMMAND}
-      again: a move whose destination never opened is undone. ${OR}Otherwise give up these writes. ${offer}`,
+      again: if the ${to.side} turns out never to have opened, the move is undone and nothing is lost. ${OR}Otherwise give up these writes. ${offer}`,
   }),
 );

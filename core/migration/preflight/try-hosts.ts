@@ -79,8 +79,8 @@ const tooFewChannelsProblem = defineProblem("ssh-sessions-too-few", (where: stri
 
 const notRootProblem = defineProblem("login-not-root", (where: string, user: string) => ({
   where,
-  found: `a login as ${user}, who is not root`,
-  expected: "root, or a user with sudo",
+  message: `the SSH login is ${user}, who is not root. ` +
+"Stopping ZooKeeper and reading its files needs root, or a user with sudo.",
   fix: `Set hosts.${where}.sudo: true, or connection.user: root.`,
 }));
 
@@ -91,7 +91,7 @@ const toolFailedProblem = defineProblem(
     return {
       where: host,
       message:
-        `its tools fail: ${lastLine || `exit code ${code}`}. ` +
+        `a trial of the shell tools that a move uses has failed on this host: ${lastLine || `exit code ${code}`}. ` +
         "It needs GNU coreutils 8.20 or newer, diffutils, findutils, procps and util-linux.",
       ...advise`Install or update ${repair([host], "them")}, or free some space if a disk is full.`,
     };

@@ -121,7 +121,7 @@ async function readFinalizedMark(host: Host): Promise<{ readonly id?: string }> 
 const sourceStillNeededProblem = defineProblem("source-still-needed", (unreachable: readonly string[]) => ({
   where: "source",
   message:
-    "this is not set, but no host of the target shows a finalized " +
+    "this argument is missing, but no host of the target shows a finalized " +
     `migration${unreachable.length > 0 ? ` (${unreachable.join(", ")} cannot be reached)` : ""}. ` +
     "The source is needed until pulumi up has finalized the migration.",
   ...advise`Put ${restore("source")} back and run ${UP}. It can be removed afterwards.`,

@@ -243,7 +243,7 @@ async function keepReplicating(session: Session, replica: Ensemble): Promise<nev
   if (!relay)
     throw new MigrationError(
       "standby-stopped",
-      `the ${replica.side} no longer replicates. To resume the standby, run the same command again.`,
+      `the standby has ended: new writes are no longer replicated to the ${replica.side}. To resume the standby, run the same command again.`,
     );
   const ended = relay.waitUntilEnded();
   ended.catch(() => undefined);

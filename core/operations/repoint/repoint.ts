@@ -177,8 +177,7 @@ function decideAction({ consumer, migration, to }: RepointRequest, history: Hist
 function createDataNotMovedError(to: string, history: History): MigrationError {
   return new MigrationError(
     "migration-not-there",
-    `the migration's active side is ${history.active}${history.pendingMove ? `, with a ${formatOperation(history.pendingMove.plan.operation)} left half done` : ""}; ` +
-      `expected ${to}.`,
+    `a consumer cannot be repointed to the ${to} yet, because the migration's active side is ${history.active}${history.pendingMove ? `, with a ${formatOperation(history.pendingMove.plan.operation)} left half done` : ""}.`,
     { advice: advise`Run ${UP} to finish the move first. No consumer was touched.` },
   );
 }

@@ -35,7 +35,7 @@ export const fileSchema = z
     context.addIssue(
       createCustomIssue([], {
         code: "file-content-unclear",
-        message: `this file has ${count} of localPath, text and base64.`,
+        message: `this entry of files has ${count} of localPath, text and base64, so its content is unclear.`,
         fix: "Set exactly one of localPath, text and base64.",
       }),
     );

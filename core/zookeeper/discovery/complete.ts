@@ -129,7 +129,7 @@ const commandsUnknownProblem = defineProblem(
     return {
       where: verbs.map((verb) => `source.${verb}`).join(", "),
       message:
-        `this is not set, and no unit, supervisor or container runs only the server on ${hosts.join(", ")}` +
+        `the command is not set, and cannot be derived, because no systemd unit, supervisor or container runs only ZooKeeper on ${hosts.join(", ")}` +
         (obstacles.length > 0 ? ` (${obstacles.join("; ")})` : "") +
         ". The commands must start and stop a server on its own host, and no other service.",
       fix:

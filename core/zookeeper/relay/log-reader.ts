@@ -195,8 +195,7 @@ export class LogReader {
       {
         code: "live-log-late",
         where: `${this.server.name}:${this.logDirectory}`,
-        found: `a log that ends at ${formatZxid(this.last)}`,
-        expected: `${formatZxid(upTo)}, which the server has committed`,
+        message: `replication reads the transaction log in this directory, which ends at ${formatZxid(this.last)}, although the server has committed ${formatZxid(upTo)}.`,
         fix: "Check whether its disk is full or hangs, and whether the dataLogDir argument names the directory that this server logs to. Then run the same command again.",
       },
     ]);
@@ -213,6 +212,6 @@ const EMPTY_READ: ReadResult = { transactions: [], end: { kind: "clean" } };
 
 const logGapProblem = defineProblem("live-log-gap", (where: string, last: bigint, found: string) => ({
   where,
-  message: `the log has a gap: after ${formatZxid(last)} it has ${found}.`,
+  message: `replication cannot continue, because this server's transaction log has a gap: after ${formatZxid(last)} it has ${found}.`,
   fix: "The server has deleted older logs, or never had them. Run the same command again: it begins with a new snapshot.",
 }));

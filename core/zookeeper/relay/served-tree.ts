@@ -37,7 +37,7 @@ export async function readLeaderTree(ensemble: Ensemble): Promise<ServedTree> {
   if (!facts)
     throw new MigrationError(
       "served-tree-without-leader",
-      "there is no single leader to read the tree from. Check the servers' logs, and run the same command again once the ensemble has a leader.",
+      "the ensemble's znodes cannot be read, because it has no single leader. Check the servers' logs, and run the same command again once the ensemble has a leader.",
     );
   const leader = ensemble.server(facts.server.name);
   const quorum = findQuorumAddress(facts, await readMyid(leader.host, leader.directories.data));
@@ -91,7 +91,8 @@ export async function readServedTree(leader: Peer, visitor: SnapshotVisitor): Pr
     if (how.type !== PacketType.snap) {
       throw new MigrationError(
         "served-tree-not-sent",
-        `${reader.file}: found a packet of type ${how.type} for an observer, expected ${PacketType.snap}. The leader did not send a snapshot of its tree. Check its log, and run the same command again.`,
+        `${reader.file}: the leader was asked for a snapshot of its data, but sent a packet of type ${how.type} instead of ${PacketType.snap}. ` +
+"Check its log, and run the same command again.",
       );
     }
     await drainGenerator(walkTree(reader, visitor));

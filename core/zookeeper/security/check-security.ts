@@ -182,7 +182,7 @@ const missingSectionsProblem = defineProblem(
   (where: string, sections: readonly string[]) => ({
     where,
     message: `there is no JAAS section ${sections.join(" or ")}, which quorum.auth.enableSasl needs.`,
-    fix: "Add them to the JAAS file, as the old servers have them.",
+    fix: "Add that to the new servers' JAAS file, as the old servers have it.",
   }),
 );
 

@@ -101,7 +101,7 @@ const fileGoneProblem = defineProblem(
     where,
     message:
       `the server was started with ${path} (${setting}), which no longer exists. ` +
-      "It is compared with the other side, and a rollback needs it.",
+      "The server could not be started again without it, as a rollback requires.",
     fix: "Restore the file at that path, and run the same command again.",
   }),
 );

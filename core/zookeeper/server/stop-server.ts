@@ -74,7 +74,8 @@ export async function stopServer(
   throw new ServerStillRuns(
     "server-still-runs",
     `${host.name}: still runs ${seconds} s after "${command}": ${survivors.replaceAll("\n", "; ")}. ` +
-      "That stop command did not end the server's process. Correct the command, or stop the process by hand, and then retry.",
+"That command should stop ZooKeeper, but these processes remain. " +
+"Correct it (source.stop, for an old host), or stop them by hand. Then run the same command again.",
   );
 }
 

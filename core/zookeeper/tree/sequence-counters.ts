@@ -93,7 +93,7 @@ export function checkTemporaryNameIsFree(parent: string, children: readonly stri
     code: "tree-counter-name-taken",
     where: joinChildPath(parent, TEMPORARY_CHILD_NAME),
     message:
-      "a znode of this name exists. The copy must create and delete it, to carry the sequence counter.",
+      "a znode of this name exists. The copy uses that name for a temporary znode, with which it restores the parent's counter for sequential znodes.",
     fix: "Check that no application uses it. Delete it on both sides if none does, and run the same command again.",
   });
 }

@@ -72,7 +72,7 @@ export async function performHandshake(
     const timeoutError = () =>
       new RequestTimedOut(host, {
         code: "session-timeout",
-        reason: `no session within ${formatMs(requestTimeoutMs)}`,
+        reason: `ZooKeeper opened no session within ${formatMs(requestTimeoutMs)}`,
         fix: SLOW_SERVER_FIX,
       });
     return readConnectResponse(await deadline.race(answered, timeoutError), host);
@@ -108,15 +108,15 @@ function readConnectResponse(packet: Buffer, host: string): GrantedSession {
   if (timeoutMs > 0) return { timeoutMs, sessionId, password };
   throw new SessionExpired(host, {
     code: "session-expired",
-    reason: "the server no longer knows the session",
-    fix: "Open a new one. Its ephemeral znodes are gone.",
+    reason: "the ZooKeeper session that pulumi-zookeeper had opened on this server has expired",
+    fix: "Run the same command again, which opens a new one. If this keeps happening, look in the server's log for long pauses or elections.",
   });
 }
 
 function sessionRefusedError(host: string, reason: string): ConnectionLost {
   return new ConnectionLost(host, {
     code: "session-refused",
-    reason: `no session: ${reason}`,
+    reason: `ZooKeeper has refused to open a session: ${reason}`,
     fix: "The server has no quorum, has too many connections from one address, or has older data than another server. Send `srvr` to its client port and read its log to find out which. Fix that, and run the same command again.",
   });
 }

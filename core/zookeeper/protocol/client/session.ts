@@ -182,7 +182,7 @@ export class ZooKeeperSession {
       return reject(
         new ConnectionLost(this.host, {
           code: "session-closed",
-          reason: "the session was closed",
+          reason: "a request was sent after pulumi-zookeeper's own ZooKeeper session was closed",
           fix: CONNECTION_LOST_FIX,
         }),
       );

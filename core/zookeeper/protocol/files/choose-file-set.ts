@@ -169,9 +169,9 @@ function checkLogsReachSnapshotZxid(
     {
       code: "logs-end-before-snapshot",
       where: `${where}/${name}`,
-      found: `a tree with changes up to ${formatZxid(maxZxid)}, and logs that end at ${formatZxid(lastZxid)}`,
-      expected: `logs up to ${formatZxid(maxZxid)} at least: the snapshot was taken while they were written`,
-      fix: "Look for newer logs in dataLogDir, or take the files of another server of this ensemble.",
+      message: `this snapshot has changes up to ${formatZxid(maxZxid)}, but the transaction logs end at ${formatZxid(lastZxid)}. ` +
+"A snapshot is consistent only with the logs that were written while it was taken.",
+      fix: "Check that no log was deleted from dataLogDir. If one was, restart the leader, so that the data is copied from another server.",
     },
   ];
 }
@@ -188,9 +188,9 @@ export function checkLogsReachServerZxid(
     {
       code: "logs-end-before-server",
       where,
-      found: `transactions up to ${formatZxid(lastZxid)}`,
-      expected: `${formatZxid(minZxid)}, which the server has reached`,
-      fix: "Check that dataLogDir is the folder that the server really writes to, and copy again once it has stopped.",
+      message: `the transaction logs end at ${formatZxid(lastZxid)}, although the server has reached ${formatZxid(minZxid)}. ` +
+"A copy of them would lack the latest writes.",
+      fix: "Check that dataLogDir is the directory that the server really writes to, and run the same command again.",
     },
   ];
 }
@@ -206,8 +206,7 @@ function checkFileNames(listing: DataFileListing): readonly Problem[] {
       problems.push({
         code: "data-file-name-invalid",
         where,
-        found: `a ${kind} by that name`,
-        expected: `${kind}.<zxid in hex>`,
+        message: `this file looks like a ZooKeeper ${kind}, but its name is not ${kind}.<zxid in hex>.`,
         fix,
       });
     } else if (seen.has(name)) {
@@ -216,8 +215,7 @@ function checkFileNames(listing: DataFileListing): readonly Problem[] {
       problems.push({
         code: "data-file-found-twice",
         where,
-        found: "two files by that name",
-        expected: "one",
+        message: "this ZooKeeper data file exists twice, so it is unclear which of the two the server uses.",
         fix,
       });
     }
@@ -236,9 +234,8 @@ function listBrokenSnapshotProblems(where: string, snapshots: readonly SnapshotF
           {
             code: "snapshot-broken",
             where: `${where}/${file.name}`,
-            found: file.broken.text,
-            expected: "a whole snapshot",
-            fix: "It was skipped. Move it away only after the server runs from another snapshot.",
+            message: `this snapshot is damaged, and was skipped: ${file.broken.text}`,
+            fix: "Move it away only after the server runs from another snapshot.",
           },
         ],
   );

@@ -241,7 +241,9 @@ async function drainServer({ checkpoint, tails }: PreparedAttempt, server: Serve
   if (server.ensemble.quorum > 1 && files.epoch !== expected)
     throw new MigrationError(
       "drain-epoch-differs",
-      `${server.name}: found epoch ${files.epoch ?? "none"}; expected ${expected}, which is being replicated. A leader election has probably interrupted this cutover attempt. If that recurs, look for the cause in the servers' logs.`,
+      `${server.name}: this server is in epoch ${files.epoch ?? "none"}, but epoch ${expected} was being replicated. ` +
+"A leader election has probably interrupted this cutover attempt, which is aborted. " +
+"If that recurs, look for the cause in the servers' logs.",
     );
   const logTail = tails.get(server.name);
   if (!logTail)
@@ -261,7 +263,7 @@ function requireCheckpointLogged(
     return;
   throw new MigrationError(
     "drain-log-behind",
-    `${drained.join(", ")}: found logs that end before ${formatZxid(zxid)}, which is committed. Check that the dataLogDir argument names the directory where these servers write their transaction logs, and run the same command again.`,
+    `${drained.join(", ")}: the cutover cannot copy the last writes, because these servers' logs end before ${formatZxid(zxid)}, which is committed. Check that the dataLogDir argument names the directory where these servers write their transaction logs, and run the same command again.`,
   );
 }
 
@@ -274,7 +276,7 @@ function formatEarlierPauses(abortedMs: readonly number[]): string {
 function createNotResumedError(cause: MigrationError, from: Ensemble, waitedMs: number): MigrationError {
   return new MigrationError(
     "cutover-not-resumed",
-    `the cutover was aborted, and the ${from.side} had confirmed no write ${formatMs(waitedMs)} after the freeze. The attempt: ${cause.text}\nThe ${from.side} may be electing a leader. Run pulumi-zookeeper status, and pulumi-zookeeper recover if writes are still paused.`,
+    `the cutover was aborted, and the ${from.side} had confirmed no write ${formatMs(waitedMs)} after its servers were suspended. The attempt: ${cause.text}\nThe ${from.side} may be electing a leader. Run pulumi-zookeeper status, and pulumi-zookeeper recover if writes are still paused.`,
     { cause },
   );
 }

@@ -44,7 +44,7 @@ export const cleanSource = defineServerStep({
     if (!done) {
       throw new MigrationError(
         "source-started-before-cleanup",
-        `${host.name}: somebody has started the server again (${found}). Nothing was removed there. Run pulumi up again: it checks for new writes first.`,
+        `${host.name}: somebody has started the old ZooKeeper server again (${found}), so cleanUpSource has not deleted its data. Run pulumi up again: it checks for new writes first.`,
       );
     }
     await requireTargetHasData(context);

@@ -103,8 +103,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
     addProblem({
       code: "install-needs-root",
       host: { name },
-      found: "a login that is not root",
-      expected: "root, or a user with sudo",
+      message: "the SSH login is not root. Installing ZooKeeper needs root, or a user with sudo.",
       fix: `Set hosts.${name}.sudo: true, or connection.user. In a stack's configuration, ssh: { sudo: true } is for all hosts.`,
     });
     return problems;
@@ -197,8 +196,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
     if (listener && !isManagedServer(args, listener, seen.installation?.versions)) {
       addProblem({
         code: "port-taken",
-        found: `port ${port} taken by ${formatListener(listener)}`,
-        expected: `${argument} free`,
+        message: `port ${port} taken by ${formatListener(listener)}, but the new ZooKeeper server needs it as its ${argument}.`,
         fix: listener.args.some((arg) => MAIN_CLASS.test(arg))
           ? `Choose another ${argument}. That process is a ZooKeeper server, so leave it running.`
           : `Stop that process or choose another ${argument}.`,
@@ -209,8 +207,8 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
     if (free < MIN_FREE_DISK_KIB) {
       addProblem({
         code: "install-disk-full",
-        found: `${Math.floor(free / 1024)} MiB free`,
-        expected: `at least ${MIN_FREE_DISK_KIB / 1024} MiB`,
+        message: `there are only ${Math.floor(free / 1024)} MiB free. ` +
+`Installing ZooKeeper needs at least ${MIN_FREE_DISK_KIB / 1024} MiB.`,
         ...advise`${repair([name], "Free some space")}, or choose another directory.`,
         where: `${name}:${dir}`,
       });
@@ -219,17 +217,16 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
   if (seen.memoryKiB < parseHeapKiB(args.jvm.maxHeap)) {
     addProblem({
       code: "heap-too-large",
-      found: `${Math.floor(seen.memoryKiB / 1024)} MiB of memory`,
-      expected: `more than jvm.maxHeap, which is ${args.jvm.maxHeap}`,
+      message: `the host has ${Math.floor(seen.memoryKiB / 1024)} MiB of memory, which is too little for a ZooKeeper with jvm.maxHeap ${args.jvm.maxHeap}.`,
       fix: "Set jvm: { initialHeap: …, maxHeap: … } to less, or take a larger host. -Xms and -Xmx in jvm.flags take precedence.",
     });
   }
   if (Math.abs(seen.clockOffsetMs) > CLOCK_TOLERANCE_MS) {
     addProblem({
       code: "clock-offset",
-      found: `a clock ${Math.round(seen.clockOffsetMs / 1000)} s away from the operator's`,
-      expected: `within ${CLOCK_TOLERANCE_MS / 1000} s`,
-      fix: "Set the clock (chrony, ntpd).",
+      message: `this host's clock is ${Math.round(seen.clockOffsetMs / 1000)} s away from that of the machine that runs Pulumi. ` +
+`They must agree within ${CLOCK_TOLERANCE_MS / 1000} s.`,
+      fix: "Synchronize both clocks, for example with chrony, and run the same command again.",
     });
   }
   return problems;
@@ -251,10 +248,9 @@ const hostServesAnotherProblem = defineProblem(
   "host-serves-another-ensemble",
   (name: string, port: number, { pid, znodes }: NonNullable<ObservedHost["otherServer"]>) => ({
     where: name,
-    message: `another ZooKeeper runs on port ${port} (pid ${pid}${znodes === undefined ? "" : `, ${znodes} znodes`}).`,
-    fix:
-      "This host serves ZooKeeper with data: are the sides swapped? Then exchange source and target. " +
-      "Leave that server running: others may work with it.",
+    message: `another ZooKeeper runs on port ${port} (pid ${pid}${znodes === undefined ? "" : `, ${znodes} znodes`}), so the new ensemble cannot be installed on this host with that port.`,
+    fix: "Leave that server running, because clients may use it. If the sides are swapped, exchange source (the old hosts) and target (the new hosts). " +
+"Otherwise choose another host, or other ports and directories, for the target.",
   }),
 );
 
@@ -266,7 +262,8 @@ const dataInUseProblem = defineProblem("data-directory-in-use", (name: string, p
 
 const leaderServesProblem = defineProblem("leader-serves-unsupported", () => ({
   where: "zooCfg",
-  message: "with leaderServes=no, the leader reports neither its role nor its last zxid.",
+  message: "leaderServes=no is not supported. " +
+"Such a leader reports neither its role nor its last zxid, so the ensemble could not be checked.",
   fix: "Leave that setting out of zooCfg and jvm.flags.",
 }));
 

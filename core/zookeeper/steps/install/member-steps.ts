@@ -114,7 +114,8 @@ export const confirm = defineInstallStep({
     if (answer.kind === "serving" && answer.version !== installed.version)
       throw new MigrationError(
         "server-runs-other-version",
-        `found ZooKeeper ${answer.version} running; expected ${installed.version}. Check what starts the server on this host. Make it start the installed release, and run the same command again.`,
+        `ZooKeeper ${answer.version} is running, although ${installed.version} was installed. ` +
+"Check what starts the server on this host. Make it start the installed release, and run the same command again.",
       );
     const others = witnesses.filter((name) => name !== host.name);
     if (witnesses.length > 0) await probeWrite(ensemble.selectServers([host.name, ...others]).servers);

@@ -28,7 +28,7 @@ export function toObstacleProblems(where: string, obstacles: readonly string[]):
     return {
       code: "host-unfit",
       where,
-      message: `a server cannot run and write with ${what}.`,
+      message: `ZooKeeper cannot be installed here, because its server would fail with ${what}.`,
       fix,
     };
   });

@@ -119,8 +119,7 @@ const tailIncompleteProblem = defineProblem(
   "log-replaced-by-snapshot",
   (where: string, last: bigint, found: string) => ({
     where,
-    found: `logs up to ${formatZxid(last)}, and then ${found}`,
-    expected: "a log of every transaction since the initial copy of its data files",
+    message: `this server's transaction log no longer continues the data that was copied from it before the write pause: it has logs up to ${formatZxid(last)}, and then ${found}.`,
     fix: "The server received a snapshot from another leader since. Run the same command again: it copies that snapshot.",
   }),
 );
@@ -130,14 +129,9 @@ function buildTruncatedLogRefusal(where: string, after: bigint, found: bigint | 
     {
       code: "log-cut-back",
       where,
-      found:
-        found === undefined
-          ? "no transaction where staging ended"
-          : `${formatZxid(found)} where staging ended`,
-      expected: `${formatZxid(after)}, the last that was staged`,
-      fix:
-        "The server lost its lead or purged its logs since: the staged files may hold writes that were never acknowledged. " +
-        "Run the same command again. It then copies the files again.",
+      message: "this server's transaction log no longer continues the data that was copied from it before the write pause. " +
+`The copy ends at zxid ${formatZxid(after)}, where the log now has ${found === undefined ? "no transaction" : formatZxid(found)}.`,
+      fix: "This happens after a leader election or a purge of the logs. The copy is not used. Run the same command again, which makes a new one.",
     },
   ]);
 }

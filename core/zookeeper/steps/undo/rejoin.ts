@@ -74,7 +74,7 @@ const tooFewServingProblem = defineProblem(
   "rejoin-servers-not-serving",
   (names: readonly string[], found: string, needed: number) => ({
     where: names.join(", "),
-    message: `fewer than ${needed} of these servers serve (${found}). A server without data cannot sync from them.`,
+    message: `fewer than ${needed} of these servers serve (${found}). A member without data is started only once they do, so that it copies theirs.`,
     ...advise`Check the logs of these servers, ${repair(names, "start those that are down")}, and run ${SAME_COMMAND} again.`,
   }),
 );

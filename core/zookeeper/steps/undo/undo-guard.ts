@@ -67,14 +67,14 @@ export const undoGuard = defineEnsembleStep({
       const hosts = selectStartedServers(context).servers.map(({ name }) => name);
       throw new DecisionRequiredError(
         "writes-unknown",
-        `${where}: too few servers can be stopped and have their logs read to know that no ` +
+        `${where}: too few of these servers can be stopped and have their logs read, so it is unknown whether a ` +
           "client has written there. Undoing the interrupted run would discard such writes. Nothing was undone.",
         {
           advice: advise`Bring ${repair(hosts, "the hosts")} back, and run ${SAME_COMMAND} again.`,
         },
       );
     }
-    const kept = `${where}: clients have written there (${formatWriteList(writes.value)}), so the move stays`;
+    const kept = `${where}: clients have written there (${formatWriteList(writes.value)}), so the move stays. Undoing it would discard those writes. Finish it with pulumi up, and roll back afterwards if you want to.`;
     throw new CannotUndo("clients-have-written", [kept, ...(await restartDestination(context))].join("\n"));
   },
 });
