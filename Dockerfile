@@ -27,7 +27,7 @@ RUN apt-get update \
 
 # Go builds actionlint and the Go example, and the Pulumi CLI if no official build can be downloaded.
 COPY --from=golang:1.26-bookworm /usr/local/go /usr/local/go
-# One test of the nightly tier needs Java 8, which Debian 12 does not have.
+# One test of `.ci/run --all` needs Java 8, which Debian 12 does not have.
 COPY --from=eclipse-temurin:8-jdk /opt/java/openjdk /opt/temurin-8
 # Another needs an S3 server. This is the SeaweedFS project's own image.
 COPY --from=chrislusf/seaweedfs:4.18 /usr/bin/weed /opt/seaweedfs/bin/weed

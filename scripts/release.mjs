@@ -1,6 +1,6 @@
 /**
  * Refuses a release that CHANGELOG.md does not describe. Called by `npm version minor` (or `patch`, or `major`), which
- * checks for a clean checkout, runs `.ci/run --release`, raises the version, runs this script, and then commits, tags
+ * checks for a clean checkout, runs `.ci/run --all`, raises the version, runs this script, and then commits, tags
  * and packs.
  */
 import { readFileSync } from "node:fs";

@@ -1,8 +1,7 @@
 /**
  * Sets up what tests need, and runs them. The exit code is 0 only if all passed.
  *
- * - `test.mjs [--check|--ci|--release|--nightly] [--keep-logs]`: a tier of tiers/parts.mjs. By default, that of `npm test`.
- *   `--shard N/TOTAL` runs one share of the tier, to spread it over several machines.
+ * - `test.mjs [--check|--ci|--all] [--keep-logs]`: a tier of tiers/parts.mjs. By default, that of `npm test`.
  * - `test.mjs unit|contract… [options of Jest]`: Unit tests use all cores. Contract tests run two files at a time: they
  *   often wait, but some have short deadlines.
  * - `test.mjs model [options of Jest]`: only the unit tests in test/unit/model/, with a larger sample.
@@ -17,7 +16,7 @@ import { findLabObstacle, runMain, setUp, setUpLabOnly, setUpMachine } from "./s
 import { CHECKOUT, addPulumiToEnv } from "./setup/paths.mjs";
 import { SetupError } from "./setup/steps.mjs";
 import { isRoot, runNodeWithLabAccess } from "./setup/user-namespace.mjs";
-import { listTierParts, listE2eParts, selectShard } from "./tiers/parts.mjs";
+import { listTierParts, listE2eParts } from "./tiers/parts.mjs";
 import { runParts } from "./tiers/schedule.mjs";
 
 const WITHOUT_LAB = {
@@ -26,8 +25,8 @@ const WITHOUT_LAB = {
   contract: runContractTests,
 };
 const E2E_PROJECT = "journeys";
-/** The largest tier comes first, because `.ci/run --release` also passes `--ci`. */
-const TIER_OPTIONS = ["nightly", "release", "ci", "check"];
+/** The largest tier comes first, because `.ci/run --all` also passes `--ci`. */
+const TIER_OPTIONS = ["all", "ci", "check"];
 const CONTRACT_NEEDS_ROOT =
   "The contract tests need real root, to run sshd and sudo on this machine. Run the same command as root, or run npm test.";
 const JEST = "node_modules/jest/bin/jest.js";
@@ -46,8 +45,7 @@ await runMain(async () => {
 async function runTier(args) {
   const values = parseTierOptions(args);
   const tier = TIER_OPTIONS.find((name) => values[name]) ?? "test";
-  const tierParts = listTierParts(tier);
-  const parts = values.shard === undefined ? tierParts : selectShard(tierParts, values.shard);
+  const parts = listTierParts(tier);
   const obstacle = await prepareTier(tier);
   // Only `npm test` may pass without real servers.
   if (obstacle && tier !== "test") {
@@ -88,7 +86,7 @@ function setUpContractTests() {
 
 function parseTierOptions(args) {
   const flags = [...TIER_OPTIONS, "keep-logs"].map((name) => [name, { type: "boolean" }]);
-  const options = { ...Object.fromEntries(flags), shard: { type: "string" } };
+  const options = Object.fromEntries(flags);
   try {
     return parseArgs({ args, options }).values;
   } catch (error) {

@@ -44,7 +44,7 @@ export class Runner {
     const startedAt = Date.now();
     const log = this.#report.getLogPath(part);
     const env = lab === undefined ? process.env : { ...process.env, PULUMI_ZOOKEEPER_LAB: String(lab) };
-    const child = spawnPart(part.command, log, env);
+    const child = spawnPart(part.runs === "idle" ? `${LOWER_PRIORITY}\n${part.command}` : part.command, log, env);
     let ended;
     let kill;
     const terminate = (outcome) => {
@@ -76,6 +76,9 @@ export class Runner {
  * Otherwise the part would keep using the lab that the next run needs.
  */
 const END_WITH_PARENT = "( { read -r _ <&3; kill -s TERM 0; } & ); exec 3<&-";
+
+/** Linux may share the CPU between sessions first (sched(7), "autogroup"), and each part is a session of its own. */
+const LOWER_PRIORITY = "{ renice -n 19 -p $$; echo 19 >/proc/self/autogroup; } >/dev/null 2>&1";
 
 function spawnPart(command, log, env) {
   const output = openSync(log, "a");

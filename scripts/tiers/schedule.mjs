@@ -6,6 +6,7 @@
  * - `alone` parts follow, with no lab beside them: some of their tests have short deadlines.
  * - `long` parts run in the given order, as many at once as there can be labs. A failure does not stop the others.
  * - `beside` parts need no lab, and run next to the `long` ones, which spend much of their time waiting.
+ * - `idle` parts have no deadlines. They begin after the `quick` ones, and use the CPU time that the others leave.
  */
 import { availableParallelism } from "node:os";
 import { listUsableLabNumbers } from "../journeys.mjs";
@@ -33,6 +34,7 @@ export async function runParts(parts, { keepLogs, minutes, labObstacle }) {
   const quick = selectParts("quick");
   await Promise.all(Array.from({ length: availableParallelism() }, () => runSequentially(quick)));
   if (report.hasFailed("quick")) runner.stop("a quick check failed");
+  const idle = runSequentially(selectParts("idle"));
   await runSequentially(selectParts("alone"));
 
   const waiting = selectParts("long");
@@ -44,7 +46,7 @@ export async function runParts(parts, { keepLogs, minutes, labObstacle }) {
     }
   };
   const beside = runSequentially(selectParts("beside"));
-  await Promise.all([...listUsableLabNumbers().map(runLabQueue), beside, setUp]);
+  await Promise.all([...listUsableLabNumbers().map(runLabQueue), beside, idle, setUp]);
   return report.end({ stoppedBecause: runner.stoppedBecause, omitted, labObstacle });
 }
 

@@ -3,54 +3,44 @@ import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { basename, join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { parse } from "yaml";
 import { getCheckoutDir } from "../lab/layout";
 import { readProcessStartTime } from "../lab/processes";
 import { runAndCapture } from "../lab/shell";
 import { pollUntil } from "../lab/wait";
 
+/** In a part's command, the directory of the logs. */
+const OWN_LOG_DIRECTORY = '$(dirname "$(readlink /proc/$$/fd/2)")';
+
 const directories: string[] = [];
 afterAll(() => directories.forEach((directory) => rmSync(directory, { recursive: true, force: true })));
 
-test("each tier includes the one before, and the release gate has every end-to-end file", async () => {
+test("each tier includes the one before, and --all leaves out no test file", async () => {
   const { stdout } = await evaluateModule(`
     const { listTierParts } = await import("${toScriptUrl("tiers/parts.mjs")}");
-    const tiers = ["check", "test", "ci", "release", "nightly"];
-    console.log(JSON.stringify(tiers.map((tier) => listTierParts(tier).map(({ name }) => name))));`);
-  const [check = [], test = [], ci = [], release = [], nightly = []] = JSON.parse(stdout) as string[][];
+    console.log(JSON.stringify(["check", "test", "ci", "all"].map(listTierParts)));`);
+  const tiers = JSON.parse(stdout) as { name: string; command: string }[][];
+  const [check = [], test = [], ci = [], all = []] = tiers.map((parts) => parts.map(({ name }) => name));
   expect(ci).toEqual(expect.arrayContaining([...check, ...test]));
-  expect(release).toEqual(expect.arrayContaining(ci));
-  expect(nightly).toEqual(expect.arrayContaining(release));
-  expect(new Set(nightly).size).toBe(nightly.length);
+  expect(all).toEqual(expect.arrayContaining(ci));
+  expect(new Set(all).size).toBe(all.length);
 
-  const files = readdirSync(join(getCheckoutDir(), "test/e2e"), { recursive: true, encoding: "utf8" });
-  const listMissingFrom = (tier: readonly string[]) =>
-    files.filter((file) => file.endsWith(".test.ts") && !tier.includes(basename(file, ".test.ts")));
-  expect(listMissingFrom(nightly)).toEqual([]);
-  expect(listMissingFrom(release)).toEqual([]);
+  const files = readdirSync(join(getCheckoutDir(), "test"), { recursive: true, encoding: "utf8" });
+  const getPartName = (file: string) =>
+    file.startsWith("e2e/") ? basename(file, ".test.ts") : file.split("/")[0]!;
+  expect(files.filter((file) => file.endsWith(".test.ts") && !all.includes(getPartName(file)))).toEqual([]);
+  expect(tiers.at(-1)).toContainEqual(expect.objectContaining({ command: "npm run test:contract" }));
 });
 
-test("the nightly shards run every part once, and each sets up and builds", async () => {
-  const workflow = parse(readFileSync(join(getCheckoutDir(), ".github/workflows/nightly.yml"), "utf8")) as {
-    jobs: { run: { strategy: { matrix: { shard: number[] } } } };
-  };
-  const numbers = workflow.jobs.run.strategy.matrix.shard;
-  const { stdout } = await evaluateModule(`
-    const { listTierParts, selectShard } = await import("${toScriptUrl("tiers/parts.mjs")}");
-    const parts = listTierParts("nightly");
-    const shards = ${JSON.stringify(numbers)}.map((number) => selectShard(parts, number + "/${numbers.length}"));
-    console.log(JSON.stringify([parts, ...shards].map((list) => list.map(({ name }) => name))));`);
-  const [all = [], ...shards] = JSON.parse(stdout) as string[][];
-  const preparation = ["build", "set-up"];
-  for (const shard of shards) expect(shard).toEqual(expect.arrayContaining(preparation));
-  const dealt = shards.flat().filter((name) => !preparation.includes(name));
-  expect([...preparation, ...dealt].sort()).toEqual(all.sort());
-});
-
-test.each(["0/4", "5/4", "2"])("the shard %s is refused", async (shard) => {
-  const program = join(getCheckoutDir(), "scripts/test.mjs");
-  const { code, stderr } = await runAndCapture([process.execPath, program, "--nightly", "--shard", shard]);
-  expect([code, stderr]).toEqual([1, expect.stringContaining(`--shard: found "${shard}"; expected N/TOTAL`)]);
+test("an idle part has the lowest priority, and runs beside a part that runs alone", async () => {
+  const { code, lines, logs } = await runFakeParts(
+    [
+      { name: "contract", runs: "alone", command: `until [ -s "${OWN_LOG_DIRECTORY}/grids.log" ]; do sleep 0.1; done` },
+      { name: "grids", runs: "idle", command: "nice" },
+    ],
+    { keepLogs: true },
+  );
+  expect([code, lines.at(-1)]).toEqual([0, "2 passed, 0 failed"]);
+  expect(readFileSync(join(logs, "grids.log"), "utf8")).toBe("19\n");
 });
 
 test("a failed quick check ends the set-up, and no lab part begins", async () => {

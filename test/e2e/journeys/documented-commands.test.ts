@@ -143,12 +143,12 @@ test("Bob sees the rollback, and removes the target", async () => {
   await stage.expectClientsUndisturbed("old");
 });
 
-test("every other command in the two documents is a part of the nightly tier", async () => {
+test("every other command in the two documents is a part of .ci/run --all", async () => {
   const printCommands = `import { listTierParts } from "${getCheckoutDir()}/scripts/tiers/parts.mjs";
-    for (const { command } of listTierParts("nightly")) console.log(command);`;
+    for (const { command } of listTierParts("all")) console.log(command);`;
   const printed = await runOrThrow([process.execPath, "--input-type=module", "--eval", printCommands]);
-  // The part `fresh-clone` runs its command in another directory.
-  const tierCommands = printed.replaceAll(' --prefix "$clone"', "").split(/\n| && /);
+  // Every tier has the parts of `npm test`.
+  const tierCommands = ["npm test", ...printed.split(/\n| && /)];
   const remaining = [README, GUIDE].flatMap((document) => listRemainingCommands(document));
   expect(remaining.filter((command) => !tierCommands.includes(command))).toEqual([]);
 });

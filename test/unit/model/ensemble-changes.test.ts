@@ -556,7 +556,7 @@ const CONSUMER = {
   health: "app health",
 };
 
-/** Picks one kill in 40, so that the nightly sample has every one. */
+/** Picks one kill in 40, so that `PULUMI_ZOOKEEPER_MODEL_CASES=40` has every one. */
 function sampleKills<Kill>(kills: readonly Kill[]): readonly Kill[] {
   return sampleCases(kills, Math.ceil(kills.length / 40));
 }
