@@ -94,7 +94,7 @@ export function checkAllRepointed(
 const repointMissingProblem = defineProblem("repoint-missing", (where: string, name: string = "NAME") => ({
   where,
   message: `there is no ConsumerRepoint for the consumer ${name}. It would stay paused, or keep the old addresses.`,
-  fix: `Add new ConsumerRepoint("${name}", { migration, consumer: "${name}" }), without an await after the migration.`,
+  fix: `Add new ConsumerRepoint("${name}", { migration, consumer: "${name}" }), with no await between the migration's constructor and this one.`,
 }));
 
 /**

@@ -112,7 +112,7 @@ export function nodesElsewhereError(
     message: `<${element}> on line ${line} takes its nodes from another place, with ${name}="${value}".`,
     fix:
       name === "incl"
-        ? `Name the file of <include_from> (default /etc/metrika.xml) and the element "${value}".`
+        ? `In the ClickHouse consumer, set configPath to the file of <include_from> (default /etc/metrika.xml), and element to "${value}".`
         : "Only ZooKeeper servers that are written in the file can be edited. Replace that attribute with the values themselves, or change the servers by hand at the place that it names.",
   });
 }

@@ -69,8 +69,8 @@ export const standbyDivergedProblem = defineProblem("standby-diverged", () => ({
   where: "target",
   message:
     "the standby has changes that the source lacks, such as sessions that expired while nothing replicated. " +
-    "Replication cannot continue from that copy.",
-  ...advise`Run ${DISCARD_STANDBY}, and then ${SAME_COMMAND} again. ${OR}Or let ${STANDBY} copy the data again first.`,
+    "Replication cannot continue from that copy, which no client has written to.",
+  ...advise`Run ${DISCARD_STANDBY}, and then ${SAME_COMMAND} again. ${OR}Or, to keep a standby, first run ${STANDBY}, which copies the data again.`,
 }));
 
 const NO_LAG: Lag = {};
