@@ -50,7 +50,7 @@ test("refuses the tail if the staged log is purged, and copies every write after
   // Delete the log, as `PurgeTxnLog` does once newer snapshots cover it.
   rmSync(`${dataDir}/version-2/${first.last?.log}`);
   await expect(copyTail(first)).rejects.toThrow(
-    /no transaction where staging ended.*Run the same command again/,
+    /now has no transaction.*Run the same command again/,
   );
 
   const second = await stageFiles();

@@ -19,7 +19,7 @@ test("accepts a host that meets all requirements", async () => {
 test("refuses a login that is not root", async () => {
   const { message } = await captureRejection(probeHost(await scene.open({ user: PLAIN_USER })));
   expect(message).toContain(
-    "zk1: found a login as ops, who is not root; expected root, or a user with sudo. Set hosts.zk1.sudo: true",
+    "zk1: the SSH login is ops, who is not root. Stopping ZooKeeper and reading its files needs root, or a user with sudo. Set hosts.zk1.sudo: true",
   );
 });
 
@@ -38,6 +38,6 @@ test("refuses a tool that lacks a required option", async () => {
   writeFileSync(scene.path("home/.bashrc"), `PATH=${scene.path("bin")}:$PATH\n`);
   const { message } = await captureRejection(probeHost(await scene.open()));
   expect(message).toContain(
-    "zk1: its tools fail: dd: invalid status flag: 'none'. It needs GNU coreutils 8.20",
+    "zk1: a trial of the shell tools that a move uses has failed on this host: dd: invalid status flag: 'none'. It needs GNU coreutils 8.20",
   );
 });

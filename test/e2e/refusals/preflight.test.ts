@@ -117,7 +117,7 @@ describe("the target's hosts", () => {
     const output = await getTargetPreviewProblems((target) => {
       target["electionPort"] = 22;
     });
-    expect(output).toMatch(/zk-new1: found port 22 taken by .*sshd.*; expected electionPort free/);
+    expect(output).toMatch(/zk-new1: port 22 is taken by .*sshd.*electionPort/);
     expect(extractErrorCodes(output)).toContain("port-taken");
   });
 

@@ -121,7 +121,7 @@ const MISTAKES: readonly [string, unknown, string][] = [
   [
     "neither url nor path",
     buildMigrationWithTarget({ distribution: { sha512: SHA512 } }),
-    "target.distribution: neither url nor path is set. Set either url or path. [distribution-source-unclear]",
+    "target.distribution: neither url nor path is set. Set either url, from which the hosts download the ZooKeeper archive, or path, a copy of it on this machine. [distribution-source-unclear]",
   ],
   [
     "a version without quotes",

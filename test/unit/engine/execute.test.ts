@@ -73,7 +73,7 @@ test("a step without effect fails with its observation, and a step's error keeps
   const error = await execute({ ...execution, handlers: idle }).catch((reason: unknown) => reason);
   expect(error).toBeInstanceOf(StepFailed);
   expect((error as StepFailed).message).toBe(
-    "zk1: set a: did not have the expected effect: nothing [step-without-effect]",
+    "zk1: set a: did not have the expected effect: nothing. Check whether something else on the host reverses this change. [step-without-effect]",
   );
 
   const cause = new MigrationError("fake-failure", "the disk is full");
@@ -97,7 +97,7 @@ test("a step can read an earlier step's result, and a missing result or handler 
   const runtime = new FakeRuntime();
   runtime.values.set("b", "other");
   const execution = await beginExecution(plan, runtime, new MemoryStore());
-  await expect(execute({ ...execution, handlers: reading })).rejects.toThrow("other [step-without-effect]");
+  await expect(execute({ ...execution, handlers: reading })).rejects.toThrow(/effect: other\..*\[step-without-effect\]/);
   const lonely = await beginExecution(
     buildTestPlan([fakeStep("b", { kind: "read" })]),
     new FakeRuntime(),

@@ -63,8 +63,8 @@ test.each([
   [{ myIds: { zk9: 9 } }, /^myIds\.zk9: there is no host of that name/],
   [{ hosts: {} }, /^hosts: .*at least one host/],
   [{ clientPort: 7000 }, /^clientPort: .* must differ, but are 7000, 3181, 4181, 7000/],
-  [{ zooCfg: { dataDir: "/data" } }, /^zooCfg\.dataDir: the argument dataDir writes this line/],
-  [{ zooCfg: { "server.4": "a:1:2" } }, /^zooCfg\.server\.4: the argument hosts writes this line/],
+  [{ zooCfg: { dataDir: "/data" } }, /^zooCfg\.dataDir: .* comes from the argument dataDir/],
+  [{ zooCfg: { "server.4": "a:1:2" } }, /^zooCfg\.server\.4: .* comes from the argument hosts/],
   [{ runAs: "zoo keeper" }, /^runAs: .*a user name/],
 ])("%j", (change, message) => {
   expect(listArgumentProblems({ ...buildEnsembleInput(), ...change })).toEqual([

@@ -38,7 +38,7 @@ test("repointing is refused for a consumer that the migration does not declare, 
     expect.stringContaining("the migration does not know clickhouse. Its consumers are: events, billing"),
   ]);
   expect(listUndeclaredConsumerProblems(buildClickHouseConsumer("ck3", "events"))).toEqual([
-    expect.stringContaining("the migration has other values for the same consumer: hosts"),
+    expect.stringContaining("with different values for hosts"),
   ]);
 });
 

@@ -83,7 +83,7 @@ describe("members", () => {
 
   test("a declared host that is not a member is refused", async () => {
     editZooCfg(OLD, (text) => text.replace(/server\.3.*/, ""));
-    expect(await runPreview(buildMigrationArgs())).toContain("no line for zk-old3");
+    expect(await runPreview(buildMigrationArgs())).toContain("no server.N line for zk-old3");
   });
 
   describe("that were removed from the configuration files after the start", () => {

@@ -262,7 +262,7 @@ test("logs that end before a committed transaction abort the cutover", async () 
     return this;
   });
   jest.spyOn(LogTail.prototype, "drain").mockResolvedValue([]);
-  expect(String(await up())).toMatch(/logs that end before.*\[cutover-aborted\]/s);
+  expect(String(await up())).toMatch(/logs end before.*\[cutover-aborted\]/s);
   expect(listViolations("source")).toEqual([]);
 });
 
@@ -333,7 +333,7 @@ test("rule 9: an election just before the freeze aborts the attempt", async () =
     writeOnSource(cluster);
   });
   expect(failure ?? listUnfinished("target")).toEqual([]);
-  expect(lines).toContainEqual(expect.stringMatching(/cutover aborted.*found epoch 2; expected 1/s));
+  expect(lines).toContainEqual(expect.stringMatching(/cutover aborted.*in epoch 2, but epoch 1/s));
 });
 
 test("rule 10: the target is not used if an election has dropped the tail that it got", async () => {

@@ -116,7 +116,7 @@ function readConnectResponse(packet: Buffer, host: string): GrantedSession {
 function sessionRefusedError(host: string, reason: string): ConnectionLost {
   return new ConnectionLost(host, {
     code: "session-refused",
-    reason: `ZooKeeper has refused to open a session: ${reason}`,
+    reason: `no ZooKeeper session was opened: ${reason}`,
     fix: "The server has no quorum, has too many connections from one address, or has older data than another server. Send `srvr` to its client port and read its log to find out which. Fix that, and run the same command again.",
   });
 }

@@ -196,7 +196,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
     if (listener && !isManagedServer(args, listener, seen.installation?.versions)) {
       addProblem({
         code: "port-taken",
-        message: `port ${port} taken by ${formatListener(listener)}, but the new ZooKeeper server needs it as its ${argument}.`,
+        message: `port ${port} is taken by ${formatListener(listener)}, but the new ZooKeeper server needs it as its ${argument}.`,
         fix: listener.args.some((arg) => MAIN_CLASS.test(arg))
           ? `Choose another ${argument}. That process is a ZooKeeper server, so leave it running.`
           : `Stop that process or choose another ${argument}.`,
@@ -224,7 +224,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
   if (Math.abs(seen.clockOffsetMs) > CLOCK_TOLERANCE_MS) {
     addProblem({
       code: "clock-offset",
-      message: `this host's clock is ${Math.round(seen.clockOffsetMs / 1000)} s away from that of the machine that runs Pulumi. ` +
+      message: `this host's clock is ${Math.round(Math.abs(seen.clockOffsetMs) / 1000)} s away from that of the machine that runs Pulumi. ` +
 `They must agree within ${CLOCK_TOLERANCE_MS / 1000} s.`,
       fix: "Synchronize both clocks, for example with chrony, and run the same command again.",
     });

@@ -39,7 +39,7 @@ test("the refusal of missing commands says what runs each server, or proposes co
   expect(() =>
     complete({ start: "up", stop: { zk1: "down" } }, { unsupervised: { zk2: { obstacle } } }),
   ).toThrow(
-    `source.stop: this is not set, and no unit, supervisor or container runs only the server on zk2 (on zk2 it runs in ${obstacle})`,
+    `source.stop: the command is not set, and cannot be derived, because no systemd unit, supervisor or container runs only ZooKeeper on zk2 (on zk2 it runs in ${obstacle})`,
   );
   expect(() =>
     complete({ start: "up" }, { unsupervised: { zk1: propose("/a"), zk2: propose("/b") } }),

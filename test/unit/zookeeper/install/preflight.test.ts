@@ -49,7 +49,7 @@ const buildJavaFacts = (line: string) => ({ java: readJavaVersion(line) });
 
 test.each<[string, Partial<ObservedHost>]>([
   [
-    "zk1: found a login that is not root; expected root, or a user with sudo. Set hosts.zk1.sudo: true, or connection.user. " +
+    "zk1: the SSH login is not root. Installing ZooKeeper needs root, or a user with sudo. Set hosts.zk1.sudo: true, or connection.user. " +
       "In a stack's configuration, ssh: { sudo: true } is for all hosts. [install-needs-root]",
     // `runuser` is in sbin, which is not on a non-root user's PATH, so it must not be reported as a second problem.
     { isRoot: false, missingTools: ["runuser"] },
@@ -67,20 +67,20 @@ test.each<[string, Partial<ObservedHost>]>([
     buildJavaFacts('java version "1.7.0_80"'),
   ],
   [
-    "zk1: found port 3181 taken by pid 9 (java); expected peerPort free. Stop that process or choose another peerPort. [port-taken]",
+    "zk1: port 3181 is taken by pid 9 (java), but the new ZooKeeper server needs it as its peerPort. Stop that process or choose another peerPort. [port-taken]",
     { listeners: new Map([[3181, { pid: 9, args: ["/usr/bin/java", "-jar", "other.jar"] }]]) },
   ],
   [
-    "zk1:/var/log: found 512 MiB free; expected at least 1024 MiB. Free some space, or choose another directory. [install-disk-full]",
+    "zk1:/var/log: there are only 512 MiB free. Installing ZooKeeper needs at least 1024 MiB. Free some space, or choose another directory. [install-disk-full]",
     { freeKiB: new Map([["/var/log", 512 << 10]]) },
   ],
   [
-    "zk1: found 3921 MiB of memory; expected more than jvm.maxHeap, which is 5120m. " +
+    "zk1: the host has 3921 MiB of memory, which is too little for a ZooKeeper with jvm.maxHeap 5120m. " +
       "Set jvm: { initialHeap: …, maxHeap: … } to less, or take a larger host. -Xms and -Xmx in jvm.flags take precedence. [heap-too-large]",
     { memoryKiB: 4_015_104 },
   ],
   [
-    "zk1: found a clock -31 s away from the operator's; expected within 30 s. Set the clock (chrony, ntpd). [clock-offset]",
+    "zk1: this host's clock is 31 s away from that of the machine that runs Pulumi. They must agree within 30 s. Synchronize both clocks, for example with chrony, and run the same command again. [clock-offset]",
     { clockOffsetMs: -31_000 },
   ],
 ])("%s", (message, change) => {
@@ -117,8 +117,7 @@ test("does not advise stopping the server with the data if source and target are
   };
   const listeners = new Map([2181, 7000].map((port) => [port, listener]));
   expect(listProblems({ listeners, otherServer: { pid: 9, znodes: 4711 } })).toEqual([
-    "zk1: another ZooKeeper runs on port 2181 (pid 9, 4711 znodes). This host serves " +
-      "ZooKeeper with data: are the sides swapped? Then exchange source and target. Leave that server running: others may work with it. [host-serves-another-ensemble]",
+    expect.stringMatching(/^zk1: another ZooKeeper .*pid 9, 4711 znodes.*Leave that server running.*swapped.*\[host-serves-another-ensemble\]$/),
   ]);
 });
 

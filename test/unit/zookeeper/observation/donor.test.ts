@@ -121,7 +121,7 @@ describe("the rollback", () => {
     expect(formatProblems(choice.problems)).toEqual([
       expect.stringMatching(/^zk-old1: .*log\.1: 0x3 directly after 0x1 .*Restart ZooKeeper on zk-old2/),
       expect.stringMatching(/^zk-old2: .*log\.1: 0x3 directly after 0x1 .*Restart ZooKeeper on zk-old2/),
-      expect.stringMatching(/^zk-old1, zk-old2: found 1 usable disk of 3 \(zk-old3, /),
+      expect.stringMatching(/^zk-old1, zk-old2: .* 1 usable disk of 3 \(zk-old3, /),
     ]);
   });
 

@@ -57,7 +57,7 @@ describe("a tree from a leader", () => {
 
   it("is reported as missing if another packet arrives instead", async () => {
     await expect(readTreeFromFakeLeader(Buffer.alloc(0), "", 13)).rejects.toThrow(
-      "found a packet of type 13 for an observer, expected 15",
+      "a packet of type 13 instead of 15",
     );
   });
 });

@@ -33,6 +33,6 @@ test("the port is reopened once the server has stopped", async () => {
 
 test("the port stays closed if the server could not be stopped", async () => {
   await expect(doesUndoOpenPort(closePortStep(server), 7)).rejects.toThrow(
-    `${server.name}: ZooKeeper still runs there, so its port stays closed. Stop it.`,
+    "[port-rule-still-needed]",
   );
 });

@@ -90,16 +90,16 @@ test("refuses a log that was truncated or purged, because the staged files may h
   const cut = older.subarray(0, offset);
   await expectRefusal(
     copyTail({ "log.1": cut, "log.3a": newer }),
-    /log\.1: found no transaction where staging ended/,
+    /log\.1: .* now has no transaction/,
   );
   await expectRefusal(
     copyTail({ "log.3a": newer }),
-    /log\.1: found no transaction where staging ended; expected 0x39/,
+    /log\.1: .* ends at zxid 0x39, where the log now has no transaction/,
   );
   const other = Buffer.concat([cut, encodeLog(0x1_0000_0001n).subarray(16)]);
   await expectRefusal(
     copyTail({ "log.1": other }),
-    /log\.1: found 0x100000001 where staging ended; expected 0x39/,
+    /log\.1: .* ends at zxid 0x39, where the log now has 0x100000001/,
   );
 });
 
@@ -110,7 +110,7 @@ test("refuses a gap between logs, and logs that end before the server's last zxi
   );
   await expectRefusal(
     copyTail({ "log.1": older }, { atLeast: 0x40n }),
-    /transactions up to 0x39; expected 0x40/,
+    /logs end at 0x39, although the server has reached 0x40/,
   );
 });
 

@@ -43,7 +43,7 @@ function chooseOrDescribeProblems(
 ): FileSet | string {
   const chosen = chooseFileSet({ where: "zk1", snapshots, logs }, atLeast);
   if (chosen.ok) return chosen.set;
-  return chosen.problems.map((problem) => `${problem.where}: ${problem.found}`).join("\n");
+  return chosen.problems.map((problem) => `${problem.where}: ${problem.found ?? problem.message}`).join("\n");
 }
 const listLogNames = (set: FileSet | string) =>
   typeof set === "string" ? set : set.logs.map(({ name }) => name);
@@ -153,7 +153,7 @@ describe("with a chain of three logs", () => {
     });
     expect(
       chooseOrDescribeProblems([makeIntactSnapshot(10n)], [await makeLogFacts(second), torn], 30n),
-    ).toContain("transactions up to 0x1d");
+    ).toContain("logs end at 0x1d");
   });
 
   it("accepts a torn middle log if the next log continues with the very next zxid", async () => {
@@ -167,7 +167,7 @@ describe("with a chain of three logs", () => {
 
   it("refuses logs that end before what a fuzzy snapshot has seen", async () => {
     expect(chooseOrDescribeProblems([makeIntactSnapshot(15n, 21n)], [await makeLogFacts(second)])).toContain(
-      "a tree with changes up to 0x15",
+      "has changes up to 0x15",
     );
     expect(
       listLogNames(
@@ -313,6 +313,6 @@ it("accepts only file names that a server writes", () => {
     expect(parseFileName(name)).toBeUndefined();
   }
   expect(chooseOrDescribeProblems([makeIntactSnapshot(1n), makeIntactSnapshot(1n)], [])).toContain(
-    "two files by that name",
+    "exists twice",
   );
 });
