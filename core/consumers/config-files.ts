@@ -175,7 +175,8 @@ const otherServersProblem = defineProblem(
   (where: string, found: string, from: Ensemble) => ({
     where,
     message: `this file names ${found}, but a consumer is repointed only if it uses nothing but the ${from.side}: ${from.connectString}.`,
-    fix: "If the program uses another file, correct the path in the consumer's settings. " +
-"If the file names the same servers by other addresses, write the addresses above into it. Then run the same command again.",
+    fix:
+      "If the program uses another file, correct the path in the consumer's settings. " +
+      "If the file names the same servers by other addresses, write the addresses above into it. Then run the same command again.",
   }),
 );

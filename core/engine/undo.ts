@@ -144,6 +144,8 @@ export class UndoFailed extends MigrationError {
     const unreachable = failures.flatMap(({ error }) => (error instanceof HostUnreachable ? error.host : []));
     const advice = advise`${"\n"}Bring ${repair(unreachable, "the host")} back and run ${SAME_COMMAND} again. ${OR}If it is a
       consumer's host that is gone for good, remove it from the consumer's arguments first.`;
-    super("undo-failed", ["Some steps of the failed run could not be undone:", ...lines].join("\n"), { advice: unreachable.length > 0 ? advice : undefined });
+    super("undo-failed", ["Some steps of the failed run could not be undone:", ...lines].join("\n"), {
+      advice: unreachable.length > 0 ? advice : undefined,
+    });
   }
 }

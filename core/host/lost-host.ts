@@ -9,8 +9,9 @@ export function createLostHost(name: string, address: string): Host {
       new HostUnreachable(name, {
         code: "host-declared-lost",
         reason: "this step needs the host, but source.lost lists it as gone for good, so it is not contacted",
-        fix: "If the host works again, move it from source.lost to source.hosts, and run the same command again. " +
-"Otherwise remove it from the other arguments that name it.",
+        fix:
+          "If the host works again, move it from source.lost to source.hosts, and run the same command again. " +
+          "Otherwise remove it from the other arguments that name it.",
       }),
     );
   const host: Host = {

@@ -100,7 +100,7 @@ export class RemoteJournal implements JournalStore {
         throw new MigrationError(
           "journal-host-silent",
           `${host.name}: its copy of the journal, the record of all runs, was not updated, because the host did not answer when the journal was read. ` +
-"Check its SSH connection.",
+            "Check its SSH connection.",
         );
       // Ping a host that lacks no lines, so that it counts towards the quorum only if it still answers.
       if (lines.length > 0) await this.appendLines(host, lines);

@@ -183,7 +183,8 @@ function checkSides(args: MonitoringArgs): Problem[] {
       problems.push({
         code: "monitoring-without-node-exporter",
         where,
-        message: "this ensemble's metrics are written to a text file (metrics: textfile), but no Prometheus node exporter is declared to serve that file.",
+        message:
+          "this ensemble's metrics are written to a text file (metrics: textfile), but no Prometheus node exporter is declared to serve that file.",
         fix: "Set nodeExporter to the port of the node exporter on these hosts, or set metrics: none.",
       });
   }

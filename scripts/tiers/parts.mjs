@@ -36,7 +36,12 @@ const UNIT = toQuickPart("unit", "test:unit -- --testPathIgnorePatterns=test/uni
 const TYPES = toQuickPart("types");
 const SEQUENCES = { ...toQuickPart("sequences", "explore -- --seed 1 --sequences 40"), runs: "beside" };
 const WORKLOAD = toLabPart("workload", "npm run workload -- --seed 1 --transactions 6000");
-const GRIDS = { name: "grids", command: "npm run explore -- --grids --no-shrink", minutes: 120, runs: "idle" };
+const GRIDS = {
+  name: "grids",
+  command: "npm run explore -- --grids --no-shrink",
+  minutes: 120,
+  runs: "idle",
+};
 const DEMOS = [
   { ...toLabPart("demo", "npm run demo"), usesPulumi: true },
   { ...toLabPart("demo-keep", "npm run demo -- --keep && npm run lab -- down"), usesPulumi: true },
@@ -79,7 +84,8 @@ function toLabPart(name, command) {
 }
 
 function toContractPart(omitted) {
-  const filter = omitted.length > 0 ? ` -- --testPathIgnorePatterns='contract/(${omitted.join("|")}).test'` : "";
+  const filter =
+    omitted.length > 0 ? ` -- --testPathIgnorePatterns='contract/(${omitted.join("|")}).test'` : "";
   return { name: "contract", command: `npm run test:contract${filter}`, minutes: 30, runs: "alone" };
 }
 

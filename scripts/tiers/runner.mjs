@@ -44,7 +44,11 @@ export class Runner {
     const startedAt = Date.now();
     const log = this.#report.getLogPath(part);
     const env = lab === undefined ? process.env : { ...process.env, PULUMI_ZOOKEEPER_LAB: String(lab) };
-    const child = spawnPart(part.runs === "idle" ? `${LOWER_PRIORITY}\n${part.command}` : part.command, log, env);
+    const child = spawnPart(
+      part.runs === "idle" ? `${LOWER_PRIORITY}\n${part.command}` : part.command,
+      log,
+      env,
+    );
     let ended;
     let kill;
     const terminate = (outcome) => {

@@ -116,9 +116,7 @@ describe.each(Object.entries(entryPoints))("%s", (_, { program, secret }) => {
 
   test("refuses to change an immutable setting instead of replacing the ensemble", async () => {
     const { failures } = await callProviderCheck(written, { ...written, dataDir: "/elsewhere" });
-    expect(failures).toEqual([
-      expect.stringMatching(/^dataDir: this cannot change from .* to \/elsewhere/),
-    ]);
+    expect(failures).toEqual([expect.stringMatching(/^dataDir: this cannot change from .* to \/elsewhere/)]);
   });
 
   test("reports a changed argument, and reviews the repair of drift on the hosts", async () => {

@@ -49,9 +49,7 @@ test("refuses the tail if the staged log is purged, and copies every write after
   await writeZnodes(5 * SNAP_COUNT);
   // Delete the log, as `PurgeTxnLog` does once newer snapshots cover it.
   rmSync(`${dataDir}/version-2/${first.last?.log}`);
-  await expect(copyTail(first)).rejects.toThrow(
-    /now has no transaction.*Run the same command again/,
-  );
+  await expect(copyTail(first)).rejects.toThrow(/now has no transaction.*Run the same command again/);
 
   const second = await stageFiles();
   await writeZnodes(3);

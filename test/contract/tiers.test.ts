@@ -34,7 +34,11 @@ test("each tier includes the one before, and --all leaves out no test file", asy
 test("an idle part has the lowest priority, and runs beside a part that runs alone", async () => {
   const { code, lines, logs } = await runFakeParts(
     [
-      { name: "contract", runs: "alone", command: `until [ -s "${OWN_LOG_DIRECTORY}/grids.log" ]; do sleep 0.1; done` },
+      {
+        name: "contract",
+        runs: "alone",
+        command: `until [ -s "${OWN_LOG_DIRECTORY}/grids.log" ]; do sleep 0.1; done`,
+      },
       { name: "grids", runs: "idle", command: "nice" },
     ],
     { keepLogs: true },

@@ -130,7 +130,9 @@ test("detects from the first bytes that a peer is not ZooKeeper", async () => {
   const error = await captureRejection(
     connectZooKeeper({ host: here, port: (web.address() as AddressInfo).port }),
   );
-  expect(error.message).toMatch(/^here: no ZooKeeper session was opened: the answer is not from a ZooKeeper server/);
+  expect(error.message).toMatch(
+    /^here: no ZooKeeper session was opened: the answer is not from a ZooKeeper server/,
+  );
   web.close();
 });
 

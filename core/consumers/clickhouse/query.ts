@@ -20,7 +20,10 @@ export class QueryFailed extends MigrationError {
     readonly query: string,
     readonly reason: string,
   ) {
-    super("clickhouse-query-failed", `${host}: ClickHouse refused "${query}": ${reason}\nRun that query there with clickhouse-client, as the consumer's query.user, and fix the cause that it reports.`);
+    super(
+      "clickhouse-query-failed",
+      `${host}: ClickHouse refused "${query}": ${reason}\nRun that query there with clickhouse-client, as the consumer's query.user, and fix the cause that it reports.`,
+    );
   }
 
   /** Whether ClickHouse's error has one of these names. */

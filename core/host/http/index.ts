@@ -41,8 +41,11 @@ export class TlsFailed extends MigrationError {
     endpoint: Endpoint,
     readonly reason: string,
   ) {
-    super("tls-failed", `${endpoint.host.name}: the TLS connection to https://${formatEndpoint(endpoint)} has failed: ${reason}. ` +
-"Check that this port uses TLS, and that its certificate is valid for that name.");
+    super(
+      "tls-failed",
+      `${endpoint.host.name}: the TLS connection to https://${formatEndpoint(endpoint)} has failed: ${reason}. ` +
+        "Check that this port uses TLS, and that its certificate is valid for that name.",
+    );
   }
 }
 

@@ -28,7 +28,8 @@ export function checkTargetNotStandalone(target: Target): Problem[] {
     {
       code: "live-takes-no-observer",
       where: "target",
-      message: "the target has only one host. A live move, which copies the data while clients keep writing, does not work with a standalone server.",
+      message:
+        "the target has only one host. A live move, which copies the data while clients keep writing, does not work with a standalone server.",
       because: "the target has only one host",
       fix: USE_SNAPSHOT_ADVICE,
       remedies: setting("strategy", "snapshot").remedies,

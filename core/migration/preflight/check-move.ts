@@ -88,8 +88,9 @@ export function checkQuorumReachable(ensemble: Ensemble, reachable: readonly str
     {
       code: "hosts-without-quorum",
       where: voters.map((server) => server.name).join(", "),
-      message: `only ${reached.length} of ${voters.length} hosts are reachable. ` +
-`The ensemble that receives the data needs at least ${ensemble.quorum}, a quorum.`,
+      message:
+        `only ${reached.length} of ${voters.length} hosts are reachable. ` +
+        `The ensemble that receives the data needs at least ${ensemble.quorum}, a quorum.`,
       fix: "Start the unreachable hosts or restore SSH access to them, and run the same command again.",
     },
   ];

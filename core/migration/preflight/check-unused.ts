@@ -41,7 +41,7 @@ export function checkNoClients(clients: readonly Client[]): Problem[] {
  * The znode count that an empty server reports: the root (counted twice), /zookeeper, and its children quota and
  * config.
  */
-const BUILT_IN_ZNODE_COUNT = 5;
+export const BUILT_IN_ZNODE_COUNT = 5;
 
 /** Parts of the tree that an earlier move has copied to the target. */
 export interface CopiedTree {

@@ -56,11 +56,13 @@ export function checkConfigsKnown({ servers }: EnsembleFacts): Problem[] {
     return {
       code: "server-config-unknown",
       where: server.name,
-      message: `the settings of the running ZooKeeper server cannot be determined: the check found ${found}. ` +
-"They are needed to locate its data and the other members.",
-      fix: "If its zoo.cfg was moved or deleted, put it back at the path on the server's command line. " +
-"If the server was started without one, make sure that its data is on a disk of the host, and restart it with the path of zoo.cfg as its argument. " +
-"Then run the same command again.",
+      message:
+        `the settings of the running ZooKeeper server cannot be determined: the check found ${found}. ` +
+        "They are needed to locate its data and the other members.",
+      fix:
+        "If its zoo.cfg was moved or deleted, put it back at the path on the server's command line. " +
+        "If the server was started without one, make sure that its data is on a disk of the host, and restart it with the path of zoo.cfg as its argument. " +
+        "Then run the same command again.",
     };
   });
 }

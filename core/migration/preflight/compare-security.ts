@@ -204,8 +204,9 @@ function checkAcceptsOwnCertificate(source: Ensemble, { server, tls: { ssl } }: 
     {
       code: "tls-port-closed-to-us",
       where: server.host.name,
-      message: "pulumi-zookeeper cannot query this server. " +
-"It connects to the TLS port with the server's own certificate as its client certificate, which the server rejects, and there is no plain port for other hosts.",
+      message:
+        "pulumi-zookeeper cannot query this server. " +
+        "It connects to the TLS port with the server's own certificate as its client certificate, which the server rejects, and there is no plain port for other hosts.",
       fix: "Give the server a certificate with the extended key usage clientAuth, from an authority in its own trust store.",
     },
   ];

@@ -79,8 +79,9 @@ const tooFewChannelsProblem = defineProblem("ssh-sessions-too-few", (where: stri
 
 const notRootProblem = defineProblem("login-not-root", (where: string, user: string) => ({
   where,
-  message: `the SSH login is ${user}, who is not root. ` +
-"Stopping ZooKeeper and reading its files needs root, or a user with sudo.",
+  message:
+    `the SSH login is ${user}, who is not root. ` +
+    "Stopping ZooKeeper and reading its files needs root, or a user with sudo.",
   fix: `Set hosts.${where}.sudo: true, or connection.user: root.`,
 }));
 

@@ -236,7 +236,9 @@ async function describeMajorityLoss(
     ({ plan, outcome }) => plan.operation.kind === "install" && outcome === "done",
   )?.id;
   const vouched =
-    roster.lost.length > 0 ? `, and you vouch that ${roster.lost.join(", ")} are switched off, and stay off` : "";
+    roster.lost.length > 0
+      ? `, and you vouch that ${roster.lost.join(", ")} are switched off, and stay off`
+      : "";
   return {
     kind: "lost-majority",
     continues: "target",

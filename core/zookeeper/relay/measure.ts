@@ -100,8 +100,9 @@ export function checkRelayCanCatchUp(where: string, writes: WriteRate, link: Lin
     {
       code: "live-cannot-catch-up",
       where,
-      message: "clients write more data than the connection between this machine and the hosts can carry. " +
-"A live move relays every write through this machine, and would never catch up.",
+      message:
+        "clients write more data than the connection between this machine and the hosts can carry. " +
+        "A live move relays every write through this machine, and would never catch up.",
       fix: "Run Pulumi on a machine near the hosts, or at a time when clients write less. Or set strategy: snapshot on the migration, which pauses writes while it copies the data.",
     },
   ];

@@ -244,8 +244,9 @@ async function expectPacket(reader: JuteStream, types: readonly number[]): Promi
       code: "live-packet-unexpected",
       where: reader.file,
       message: `replication has connected to the leader as an observer, and received a packet of type ${packet.type} instead of ${types.join(" or ")}.`,
-      fix: "Check that the leader's server.N line names its quorum port, and whether that port asks for a login (SASL) or TLS. " +
-"Or set strategy: snapshot on the migration, which needs no such connection.",
+      fix:
+        "Check that the leader's server.N line names its quorum port, and whether that port asks for a login (SASL) or TLS. " +
+        "Or set strategy: snapshot on the migration, which needs no such connection.",
     },
   ]);
 }

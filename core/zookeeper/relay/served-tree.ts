@@ -92,7 +92,7 @@ export async function readServedTree(leader: Peer, visitor: SnapshotVisitor): Pr
       throw new MigrationError(
         "served-tree-not-sent",
         `${reader.file}: the leader was asked for a snapshot of its data, but sent a packet of type ${how.type} instead of ${PacketType.snap}. ` +
-"Check its log, and run the same command again.",
+          "Check its log, and run the same command again.",
       );
     }
     await drainGenerator(walkTree(reader, visitor));

@@ -91,8 +91,9 @@ export async function collectReloadWarnings({ servers, inContainers }: Ensemble)
 
 const noFirewallProblem = defineProblem("live-without-firewall", (where: string, reason: string) => ({
   where,
-  message: `the host has no usable firewall: ${reason}. ` +
-"A live move copies the data while clients keep writing, and needs firewall rules to keep them away from the copy on this host until the cutover.",
+  message:
+    `the host has no usable firewall: ${reason}. ` +
+    "A live move copies the data while clients keep writing, and needs firewall rules to keep them away from the copy on this host until the cutover.",
   because: `${where} has no usable firewall (${reason})`,
   fix: "Install nftables or iptables there. Or set strategy: snapshot on the migration, which pauses writes while it copies the data.",
 }));

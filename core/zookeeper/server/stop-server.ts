@@ -74,8 +74,8 @@ export async function stopServer(
   throw new ServerStillRuns(
     "server-still-runs",
     `${host.name}: still runs ${seconds} s after "${command}": ${survivors.replaceAll("\n", "; ")}. ` +
-"That command should stop ZooKeeper, but these processes remain. " +
-"Correct it (source.stop, for an old host), or stop them by hand. Then run the same command again.",
+      "That command should stop ZooKeeper, but these processes remain. " +
+      "Correct it (source.stop, for an old host), or stop them by hand. Then run the same command again.",
   );
 }
 

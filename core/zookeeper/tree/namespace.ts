@@ -49,8 +49,12 @@ export function createNamespace(options: NamespaceOptions): Namespace {
   const connect = async (): Promise<ZooKeeperClient> => {
     const reachable = servers.filter((server) => !unreachable.has(server));
     const server = reachable[turn++ % reachable.length];
-    if (!server) throw new MigrationError("tree-without-servers", `${name}: the znodes cannot be read or written, because no ZooKeeper server of this ensemble is available. ` +
-"Check its hosts in the arguments, start its servers, and run the same command again.");
+    if (!server)
+      throw new MigrationError(
+        "tree-without-servers",
+        `${name}: the znodes cannot be read or written, because no ZooKeeper server of this ensemble is available. ` +
+          "Check its hosts in the arguments, start its servers, and run the same command again.",
+      );
     try {
       return await server.connect(options.connect);
     } catch (error) {

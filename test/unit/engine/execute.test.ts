@@ -97,7 +97,9 @@ test("a step can read an earlier step's result, and a missing result or handler 
   const runtime = new FakeRuntime();
   runtime.values.set("b", "other");
   const execution = await beginExecution(plan, runtime, new MemoryStore());
-  await expect(execute({ ...execution, handlers: reading })).rejects.toThrow(/effect: other\..*\[step-without-effect\]/);
+  await expect(execute({ ...execution, handlers: reading })).rejects.toThrow(
+    /effect: other\..*\[step-without-effect\]/,
+  );
   const lonely = await beginExecution(
     buildTestPlan([fakeStep("b", { kind: "read" })]),
     new FakeRuntime(),

@@ -151,7 +151,9 @@ export function countNodes({ counter }: Tree): number {
   return SYSTEM_ZNODES.length + (counter ? 2 : 1);
 }
 
-const SYSTEM_ZNODES = ["", "/zookeeper", "/zookeeper/quota"].map((path) => encodeZnode(path));
+const SYSTEM_ZNODES = ["", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"].map((path) =>
+  encodeZnode(path),
+);
 
 function encodeZnodes({ counter }: Tree): Buffer[] {
   return counter ? [...SYSTEM_ZNODES, encodeZnode(COUNTER_PATH, counter)] : SYSTEM_ZNODES;

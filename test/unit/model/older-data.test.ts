@@ -126,7 +126,7 @@ describe("the accepted loss of a majority", () => {
       for (const server of stack.driver.cluster.servers) server.isBroken = false;
       expect(await listRefusals(stack, "up --refresh")).toEqual(["empty-majority"]);
       const { acknowledged } = stack.driver.cluster;
-      expect(await run(stack, CONSENT)).toMatch(/Older data +the 4 znodes of zk-new3/);
+      expect(await run(stack, CONSENT)).toMatch(/Older data +the 5 znodes of zk-new3/);
       expectClientExpires(stack, "target", seenZxid);
       expect(countServedWrites(stack.driver.cluster, "target")).toBeGreaterThanOrEqual(acknowledged);
       const { disk } = stack.driver.cluster.servers.find(({ name }) => name === "zk-new3")!;
@@ -198,7 +198,7 @@ describe("the accepted loss of a majority", () => {
 
     test("restarts on the survivor's data without its sessions", async () => {
       const { stack, seenZxid } = await loseFencedMajority();
-      expect(await run(stack, UNDO)).toMatch(/Older data +the 4 znodes of zk-new3/);
+      expect(await run(stack, UNDO)).toMatch(/Older data +the 5 znodes of zk-new3/);
       expectClientExpires(stack, "target", seenZxid);
       expect(stack.driver.ledger).toMatchObject({ side: "target", isWritable: true });
     });
@@ -270,7 +270,7 @@ describe("restoreFrom", () => {
   test("applies once, even if it stays, is reverted to, or the state is lost", async () => {
     const stack = await simulate(parseSequence(STANDING_ALONE));
     const [seenZxid, before] = [openSession(stack, "target"), countRestores(stack)];
-    expect(await run(stack, "up restoreFrom=1")).toMatch(/Older data +the 4 znodes of \/backups\/1/);
+    expect(await run(stack, "up restoreFrom=1")).toMatch(/Older data +the 5 znodes of \/backups\/1/);
     expectClientExpires(stack, "target", seenZxid);
     expect(stack.driver.ledger.restores.get(1)).toBe("applied");
     await run(stack, "up", "up heap=640m", "up restoreFrom=2");
@@ -311,7 +311,7 @@ describe("restoreFrom", () => {
     );
     const shown = await run(stack, "up");
     expect(stack.driver.ledger.restores.get(1)).toBe("applied");
-    expect(shown).toMatch(/Older data +the 4 znodes of \/backups\/1/);
+    expect(shown).toMatch(/Older data +the 5 znodes of \/backups\/1/);
   });
 
   test("that was abandoned while it was copied does not count as applied after another restore", async () => {

@@ -18,8 +18,11 @@ export class KeeperError extends MigrationError {
     { operation, path }: FailedOperation,
     readonly keeperCode: number,
   ) {
-    super("request-refused", `${host}: ZooKeeper refused the request ${operation} ${path}: ${getCodeName(keeperCode)} (${keeperCode}). ` +
-"Check that znode and its ACL with zkCli.sh, and look in the server's log for the reason.");
+    super(
+      "request-refused",
+      `${host}: ZooKeeper refused the request ${operation} ${path}: ${getCodeName(keeperCode)} (${keeperCode}). ` +
+        "Check that znode and its ACL with zkCli.sh, and look in the server's log for the reason.",
+    );
     this.operation = operation;
     this.path = path;
   }
@@ -62,7 +65,7 @@ export class RequestTooLarge extends MigrationError {
     super(
       "request-too-large",
       `${host}: a request of ${bytes} bytes exceeds the limit of ${limit}, ZooKeeper's jute.maxbuffer. ` +
-"Make the znode smaller, or raise -Djute.maxbuffer on every server.",
+        "Make the znode smaller, or raise -Djute.maxbuffer on every server.",
     );
   }
 }

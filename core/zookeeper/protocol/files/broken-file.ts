@@ -26,8 +26,11 @@ export class BrokenFileError extends MigrationError {
   readonly offset: number;
 
   constructor({ file, kind, offset, found, expected }: DamageDetails) {
-    super("data-file-broken", `${file}: ${kind} at byte ${offset}: found ${found}; expected ${expected}. ` +
-"This ZooKeeper data file is damaged, so use the copy on another server.");
+    super(
+      "data-file-broken",
+      `${file}: ${kind} at byte ${offset}: found ${found}; expected ${expected}. ` +
+        "This ZooKeeper data file is damaged, so use the copy on another server.",
+    );
     this.kind = kind;
     this.offset = offset;
   }

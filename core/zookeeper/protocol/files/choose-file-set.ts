@@ -169,8 +169,9 @@ function checkLogsReachSnapshotZxid(
     {
       code: "logs-end-before-snapshot",
       where: `${where}/${name}`,
-      message: `this snapshot has changes up to ${formatZxid(maxZxid)}, but the transaction logs end at ${formatZxid(lastZxid)}. ` +
-"A snapshot is consistent only with the logs that were written while it was taken.",
+      message:
+        `this snapshot has changes up to ${formatZxid(maxZxid)}, but the transaction logs end at ${formatZxid(lastZxid)}. ` +
+        "A snapshot is consistent only with the logs that were written while it was taken.",
       fix: "Check that no log was deleted from dataLogDir. If one was, restart the leader, so that the data is copied from another server.",
     },
   ];
@@ -188,8 +189,9 @@ export function checkLogsReachServerZxid(
     {
       code: "logs-end-before-server",
       where,
-      message: `the transaction logs end at ${formatZxid(lastZxid)}, although the server has reached ${formatZxid(minZxid)}. ` +
-"A copy of them would lack the latest writes.",
+      message:
+        `the transaction logs end at ${formatZxid(lastZxid)}, although the server has reached ${formatZxid(minZxid)}. ` +
+        "A copy of them would lack the latest writes.",
       fix: "Check that dataLogDir is the directory that the server really writes to, and run the same command again.",
     },
   ];

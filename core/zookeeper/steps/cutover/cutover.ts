@@ -242,8 +242,8 @@ async function drainServer({ checkpoint, tails }: PreparedAttempt, server: Serve
     throw new MigrationError(
       "drain-epoch-differs",
       `${server.name}: this server is in epoch ${files.epoch ?? "none"}, but epoch ${expected} was being replicated. ` +
-"A leader election has probably interrupted this cutover attempt, which is aborted. " +
-"If that recurs, look for the cause in the servers' logs.",
+        "A leader election has probably interrupted this cutover attempt, which is aborted. " +
+        "If that recurs, look for the cause in the servers' logs.",
     );
   const logTail = tails.get(server.name);
   if (!logTail)

@@ -112,8 +112,9 @@ function buildStandaloneRefusal(server: string): Refusal {
     {
       code: "live-cannot-join",
       where: server,
-      message: "this is a standalone server. " +
-"A live move, which copies the data while clients keep writing, must join an ensemble as an observer.",
+      message:
+        "this is a standalone server. " +
+        "A live move, which copies the data while clients keep writing, must join an ensemble as an observer.",
       fix: "Set strategy: snapshot on the migration, which pauses writes while it copies the data.",
     },
   ]);

@@ -72,7 +72,10 @@ function formatLatency({ roundTripMs, dataMs, journalMs }: HostLatency): string 
 
 class MeasurementTimeout extends MigrationError {
   constructor({ name }: Server, timeoutMs: number) {
-    super("fsync-timeout", `${name}: a round trip with fsync takes over ${formatMs(timeoutMs)}, so this host would prolong the write pause. ` +
-"Check the load on its disk and its network.");
+    super(
+      "fsync-timeout",
+      `${name}: a round trip with fsync takes over ${formatMs(timeoutMs)}, so this host would prolong the write pause. ` +
+        "Check the load on its disk and its network.",
+    );
   }
 }

@@ -74,8 +74,9 @@ export async function checkInstallDirectories(host: Host, args: EnsembleArgs): P
         {
           code: "folder-not-exclusive",
           where: `${host.name}:${args[argument]}`,
-          message: `this directory cannot be used, because the check found ${reason}. ` +
-`The ensemble needs one of its own, which is given to ${args.runAs} and closed to other users.`,
+          message:
+            `this directory cannot be used, because the check found ${reason}. ` +
+            `The ensemble needs one of its own, which is given to ${args.runAs} and closed to other users.`,
           fix: `Set ${argument} to a new directory, such as /srv/zookeeper/${argument.replace(/Dir$/, "")}.`,
         },
       ];

@@ -207,8 +207,9 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
     if (free < MIN_FREE_DISK_KIB) {
       addProblem({
         code: "install-disk-full",
-        message: `there are only ${Math.floor(free / 1024)} MiB free. ` +
-`Installing ZooKeeper needs at least ${MIN_FREE_DISK_KIB / 1024} MiB.`,
+        message:
+          `there are only ${Math.floor(free / 1024)} MiB free. ` +
+          `Installing ZooKeeper needs at least ${MIN_FREE_DISK_KIB / 1024} MiB.`,
         ...advise`${repair([name], "Free some space")}, or choose another directory.`,
         where: `${name}:${dir}`,
       });
@@ -224,8 +225,9 @@ function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost): Proble
   if (Math.abs(seen.clockOffsetMs) > CLOCK_TOLERANCE_MS) {
     addProblem({
       code: "clock-offset",
-      message: `this host's clock is ${Math.round(Math.abs(seen.clockOffsetMs) / 1000)} s away from that of the machine that runs Pulumi. ` +
-`They must agree within ${CLOCK_TOLERANCE_MS / 1000} s.`,
+      message:
+        `this host's clock is ${Math.round(Math.abs(seen.clockOffsetMs) / 1000)} s away from that of the machine that runs Pulumi. ` +
+        `They must agree within ${CLOCK_TOLERANCE_MS / 1000} s.`,
       fix: "Synchronize both clocks, for example with chrony, and run the same command again.",
     });
   }
@@ -249,8 +251,9 @@ const hostServesAnotherProblem = defineProblem(
   (name: string, port: number, { pid, znodes }: NonNullable<ObservedHost["otherServer"]>) => ({
     where: name,
     message: `another ZooKeeper runs on port ${port} (pid ${pid}${znodes === undefined ? "" : `, ${znodes} znodes`}), so the new ensemble cannot be installed on this host with that port.`,
-    fix: "Leave that server running, because clients may use it. If the sides are swapped, exchange source (the old hosts) and target (the new hosts). " +
-"Otherwise choose another host, or other ports and directories, for the target.",
+    fix:
+      "Leave that server running, because clients may use it. If the sides are swapped, exchange source (the old hosts) and target (the new hosts). " +
+      "Otherwise choose another host, or other ports and directories, for the target.",
   }),
 );
 
@@ -262,8 +265,9 @@ const dataInUseProblem = defineProblem("data-directory-in-use", (name: string, p
 
 const leaderServesProblem = defineProblem("leader-serves-unsupported", () => ({
   where: "zooCfg",
-  message: "leaderServes=no is not supported. " +
-"Such a leader reports neither its role nor its last zxid, so the ensemble could not be checked.",
+  message:
+    "leaderServes=no is not supported. " +
+    "Such a leader reports neither its role nor its last zxid, so the ensemble could not be checked.",
   fix: "Leave that setting out of zooCfg and jvm.flags.",
 }));
 

@@ -115,7 +115,7 @@ export const confirm = defineInstallStep({
       throw new MigrationError(
         "server-runs-other-version",
         `ZooKeeper ${answer.version} is running, although ${installed.version} was installed. ` +
-"Check what starts the server on this host. Make it start the installed release, and run the same command again.",
+          "Check what starts the server on this host. Make it start the installed release, and run the same command again.",
       );
     const others = witnesses.filter((name) => name !== host.name);
     if (witnesses.length > 0) await probeWrite(ensemble.selectServers([host.name, ...others]).servers);

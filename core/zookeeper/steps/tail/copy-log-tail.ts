@@ -129,8 +129,9 @@ function buildTruncatedLogRefusal(where: string, after: bigint, found: bigint | 
     {
       code: "log-cut-back",
       where,
-      message: "this server's transaction log no longer continues the data that was copied from it before the write pause. " +
-`The copy ends at zxid ${formatZxid(after)}, where the log now has ${found === undefined ? "no transaction" : formatZxid(found)}.`,
+      message:
+        "this server's transaction log no longer continues the data that was copied from it before the write pause. " +
+        `The copy ends at zxid ${formatZxid(after)}, where the log now has ${found === undefined ? "no transaction" : formatZxid(found)}.`,
       fix: "This happens after a leader election or a purge of the logs. The copy is not used. Run the same command again, which makes a new one.",
     },
   ]);

@@ -65,7 +65,10 @@ export const dataGuard = defineMoveStep({
     const loss = `The ${from.side} has lost data since it was stopped: ${missing}. Its servers were not started.`;
     // Only a run whose destination is open already can continue without a serving `from`.
     if (has(String(undoGuard.id)))
-      throw new CannotUndo("fenced-data-lost", `${loss} The ${to.side} has all the data, so the move stays, and is not undone. Finish it with pulumi up.`);
+      throw new CannotUndo(
+        "fenced-data-lost",
+        `${loss} The ${to.side} has all the data, so the move stays, and is not undone. Finish it with pulumi up.`,
+      );
     throw new DecisionRequiredError(
       "fenced-data-lost-before-cutover",
       `${loss} The most recent copy is in version-2 below ${[...new Set([to.dataDir, to.dataLogDir])].join(" and ")} on ` +

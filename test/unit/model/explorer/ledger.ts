@@ -202,9 +202,7 @@ export class Ledger {
    * vouched that they are, so their return counts as a start by hand.
    */
   private excuseUnfencedTarget(): void {
-    const off = getMembers(this.cluster, "target").filter(
-      ({ launch, outage }) => launch && outage,
-    );
+    const off = getMembers(this.cluster, "target").filter(({ launch, outage }) => launch && outage);
     if (!off.some((server) => isMajorityFor(server, off))) return;
     for (const server of off) server.isEnabledByHand = true;
     this.unfenced = off.map(({ name }) => name);

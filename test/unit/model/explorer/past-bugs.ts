@@ -573,4 +573,6 @@ export const PAST_BUGS = {
     "default; up active=target; up finalized=true; up remove=zk-new1; up readdress=zk-new3:zk-new4; wipe zk-new4; wipe zk-new3; recover finalize",
   "a member that had missed an addition could have led beside the others while it was removed":
     "target=5; up active=target; up finalized=true; elect zk-new1; up replace=zk-new5:zk-new6 @ intent stop zk-new1#2 @ isolate zk-new4; up remove=zk-new4",
+  "status was OK while the target served the data of an earlier stack":
+    "default; up active=target; destroy; up revert=1 replace=zk-new2:zk-new5; enable zk-new1 zk-new3 zk-new5",
 };

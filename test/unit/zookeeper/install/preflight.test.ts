@@ -117,7 +117,9 @@ test("does not advise stopping the server with the data if source and target are
   };
   const listeners = new Map([2181, 7000].map((port) => [port, listener]));
   expect(listProblems({ listeners, otherServer: { pid: 9, znodes: 4711 } })).toEqual([
-    expect.stringMatching(/^zk1: another ZooKeeper .*pid 9, 4711 znodes.*Leave that server running.*swapped.*\[host-serves-another-ensemble\]$/),
+    expect.stringMatching(
+      /^zk1: another ZooKeeper .*pid 9, 4711 znodes.*Leave that server running.*swapped.*\[host-serves-another-ensemble\]$/,
+    ),
   ]);
 });
 

@@ -32,7 +32,5 @@ test("the port is reopened once the server has stopped", async () => {
 });
 
 test("the port stays closed if the server could not be stopped", async () => {
-  await expect(doesUndoOpenPort(closePortStep(server), 7)).rejects.toThrow(
-    "[port-rule-still-needed]",
-  );
+  await expect(doesUndoOpenPort(closePortStep(server), 7)).rejects.toThrow("[port-rule-still-needed]");
 });

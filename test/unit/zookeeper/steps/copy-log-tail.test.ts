@@ -88,10 +88,7 @@ const expectRefusal = async (copying: Promise<unknown>, message: RegExp) => {
 test("refuses a log that was truncated or purged, because the staged files may hold unacknowledged writes", async () => {
   const { offset } = await findLastStagedTxnPosition();
   const cut = older.subarray(0, offset);
-  await expectRefusal(
-    copyTail({ "log.1": cut, "log.3a": newer }),
-    /log\.1: .* now has no transaction/,
-  );
+  await expectRefusal(copyTail({ "log.1": cut, "log.3a": newer }), /log\.1: .* now has no transaction/);
   await expectRefusal(
     copyTail({ "log.3a": newer }),
     /log\.1: .* ends at zxid 0x39, where the log now has no transaction/,
