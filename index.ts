@@ -1,5 +1,5 @@
 /** The Pulumi program of a project that `init` creates, and of this repository: one migration or one ensemble. */
-import { output, type Output } from "@pulumi/pulumi";
+import { output, type Output } from "./components/wiring/sdk";
 import { createResourcesFromConfig } from "./stacks/migration";
 import { refuseStaleBuild } from "./stacks/refuse-stale";
 

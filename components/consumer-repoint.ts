@@ -1,13 +1,12 @@
 /** `ConsumerRepoint`: points a consumer at the migration's active side. */
-import * as pulumi from "@pulumi/pulumi";
 import { sortForRepointing } from "../core/consumers/order";
 import { repointSchema } from "../core/migration/state/schema";
 import { PREPARED_BY_PROPERTY } from "../providers/lifecycle/lifecycle";
 import type { Migration, ConsumerRepoint as Repoint } from "./arguments";
 import { buildResourceProperties, type DeepInput } from "./wiring/inputs";
-import { getModuleName, OwnResource } from "./wiring/own-resource";
+import { OwnResource } from "./wiring/own-resource";
 import { findConsumer, type Consumers, type Repointing } from "./wiring/repointings";
-import { thinProvider } from "./wiring/thin-provider";
+import * as pulumi from "./wiring/sdk";
 import { checkIgnoredChanges, checkReplaceWith, throwIfProblems } from "./wiring/wiring";
 import type { TimelineSpan, ZkDataMigration } from "./zk-data-migration";
 
@@ -53,15 +52,13 @@ export class ConsumerRepoint extends OwnResource {
     const resource = { name, type: "ConsumerRepoint", parent: options?.parent, outputs };
     const inputs = { consumer: declared.consumer, migration: migration.args as DeepInput<Migration>, verify };
     super(
-      thinProvider("repoint"),
-      name,
+      "repoint",
+      resource,
       {
         ...buildResourceProperties<Repoint>(repointSchema, inputs, resource),
         [PREPARED_BY_PROPERTY]: preparedBy,
       },
       pulumi.mergeOptions({ dependsOn }, options),
-      getModuleName(resource.type),
-      resource.type,
     );
     repointings.add(name, { ...declared, resource: this });
   }

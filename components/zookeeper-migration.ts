@@ -1,10 +1,10 @@
 /** `ZooKeeperMigration` is the whole migration as one component: the new ensemble, the data, and every consumer. */
-import * as pulumi from "@pulumi/pulumi";
 import { COMPONENT_TYPE } from "../core/migration/session/component-type";
 import { ON_DESTROY } from "../providers/lifecycle/on-destroy";
 import type { Migration } from "./arguments";
 import { ConsumerRepoint } from "./consumer-repoint";
 import type { Consumer, DeepInput } from "./wiring/inputs";
+import * as pulumi from "./wiring/sdk";
 import { checkReplaceWith, throwIfProblems } from "./wiring/wiring";
 import { ZkDataMigration, type ZkDataMigrationArgs } from "./zk-data-migration";
 import { ZooKeeperEnsemble, type ZooKeeperEnsembleArgs } from "./zookeeper-ensemble";

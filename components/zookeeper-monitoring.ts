@@ -1,12 +1,11 @@
 /**
  * `ZooKeeperMonitoring`: Prometheus rules, scrape configuration and a Grafana dashboard for both sides of a migration.
  */
-import * as pulumi from "@pulumi/pulumi";
 import { monitoringSchema } from "../core/operations/monitoring/monitoring-args";
 import type { Migration, Monitoring, ZooKeeperMonitoring as MonitoringInput } from "./arguments";
 import { buildResourceProperties, type Arguments, type DeepInput } from "./wiring/inputs";
-import { getModuleName, OwnResource } from "./wiring/own-resource";
-import { thinProvider } from "./wiring/thin-provider";
+import { OwnResource } from "./wiring/own-resource";
+import * as pulumi from "./wiring/sdk";
 import type { ZkDataMigration } from "./zk-data-migration";
 
 export interface ZooKeeperMonitoringArgs extends Arguments<Monitoring> {
@@ -37,12 +36,10 @@ export class ZooKeeperMonitoring extends OwnResource {
     const { migration, ...choices } = args;
     const inputs = { ...choices, migration: migration.args as DeepInput<Migration> };
     super(
-      thinProvider("monitoring"),
-      name,
+      "monitoring",
+      resource,
       buildResourceProperties(monitoringSchema, inputs as Arguments<MonitoringInput>, resource),
       pulumi.mergeOptions({ dependsOn: [migration] }, options),
-      getModuleName(resource.type),
-      resource.type,
     );
   }
 }

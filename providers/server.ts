@@ -58,7 +58,7 @@ export const monitoring = serveLifecycle("monitoring", monitorings.monitoringLif
 export const repoint = serveLifecycle("repoint", repointings.repointLifecycle);
 
 if (engine !== undefined) {
-  enableRecoveryProcess(join(__dirname, "recovery-main.js"));
+  enableRecoveryProcess(join(__dirname, "recovery-main.bundle.js"));
   watchForEngineExit(engine, () => void logToTerminalAndExit(1));
   watchForEngineCancel(() => {
     // The engine also cancels its providers at the end of every command.

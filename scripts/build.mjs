@@ -3,6 +3,7 @@ import { spawnSync } from "node:child_process";
 import { cpSync, existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
+import { bundleEntryPoints } from "./bundle.mjs";
 import { CHECKOUT } from "./setup/paths.mjs";
 import { runMain, setUp } from "./setup.mjs";
 
@@ -27,6 +28,7 @@ await runMain(async () => {
     return;
   }
   copyHostScripts();
+  await bundleEntryPoints();
   writeFileSync(stamp, hash);
   console.log("build: compiled dist/");
 });

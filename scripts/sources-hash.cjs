@@ -16,7 +16,7 @@ exports.hashSources = function hashSources() {
     )
     .sort();
   const hash = createHash("sha256");
-  for (const file of ["index.ts", "tsconfig.json", "tsconfig.build.json", ...files]) {
+  for (const file of ["index.ts", "tsconfig.json", "tsconfig.build.json", "scripts/bundle.mjs", ...files]) {
     hash.update(`${file}\0`).update(readFileSync(join(root, file)));
   }
   return hash.digest("hex");

@@ -1,7 +1,7 @@
 /** Refuses to run a build that is older than its sources. Does nothing in an installed package: it has no sources. */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { RunError } from "@pulumi/pulumi";
+import { RunError } from "../components/wiring/sdk";
 import { MigrationError } from "../core/engine/errors";
 
 export function refuseStaleBuild(): void {

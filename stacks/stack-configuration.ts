@@ -1,5 +1,5 @@
 /** Reads the configuration of the stack that Pulumi runs, and ends the program if it has mistakes. */
-import * as pulumi from "@pulumi/pulumi";
+import * as pulumi from "../components/wiring/sdk";
 import { throwIfProblems } from "../components/wiring/wiring";
 import { readConfiguration, type StackConfiguration } from "../core/configuration/configuration";
 import { MigrationError } from "../core/engine/errors";
@@ -19,7 +19,7 @@ export function loadValidConfiguration(): StackConfiguration {
 function readStackConfiguration(namespace: string): StackConfiguration {
   // All keys, not only the known ones: otherwise a misspelt key would be ignored.
   const prefix = `${namespace}:`;
-  const texts = Object.entries(pulumi.runtime.allConfig())
+  const texts = Object.entries(pulumi.allConfig())
     .filter(([key]) => key.startsWith(prefix))
     .map(([key, value]) => [key.slice(prefix.length), value]);
   try {

@@ -1,8 +1,8 @@
 /** Turns the arguments of a resource into the properties of a dynamic resource. Every value may be an output. */
-import * as pulumi from "@pulumi/pulumi";
 import { REVIEWING_PROPERTY } from "../../providers/lifecycle/lifecycle";
 import type { ConsumerRepoint } from "../arguments";
 import { getTypeToken, isPlugin } from "./own-resource";
+import * as pulumi from "./sdk";
 import { checkSecretsStayHidden, markSecrets } from "./secrets";
 import { throwIfProblems } from "./wiring";
 
@@ -49,7 +49,7 @@ export function buildResourceProperties<T extends object>(
     ...Object.fromEntries(resource.outputs.map((key) => [key, undefined])),
     ...(markSecrets(schema, args) as object),
     selfUrn: Promise.all([computeUrn(resource), secretsChecked, resource.waitsFor]).then(([urn]) => urn),
-    ...(pulumi.runtime.isDryRun() ? { [REVIEWING_PROPERTY]: true } : {}),
+    ...(pulumi.isDryRun() ? { [REVIEWING_PROPERTY]: true } : {}),
   };
 }
 

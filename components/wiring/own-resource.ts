@@ -3,34 +3,34 @@
  * plugin for the other languages they are the plugin's own, because a dynamic resource needs the packages of a Node
  * project.
  */
-import * as pulumi from "@pulumi/pulumi";
 import { PLUGIN_MARKER } from "./plugin-mark";
-
-type Dynamic = typeof pulumi.dynamic.Resource;
+import * as pulumi from "./sdk";
+import { renderThinProvider, type LifecycleName } from "./thin-provider";
 
 export const isPlugin = PLUGIN_MARKER in globalThis;
 
-class PluginResource extends pulumi.CustomResource {
-  constructor(...[, name, props, options, , type = ""]: ConstructorParameters<Dynamic>) {
-    super(getTypeToken(type), name, props, options);
+export abstract class OwnResource extends pulumi.CustomResource {
+  constructor(
+    lifecycle: LifecycleName,
+    { name, type }: { readonly name: string; readonly type: string },
+    properties: pulumi.Inputs,
+    options: pulumi.CustomResourceOptions | undefined,
+  ) {
+    super(
+      getTypeToken(type),
+      name,
+      isPlugin ? properties : { ...properties, __provider: renderThinProvider(lifecycle) },
+      // Creating first keeps the old resource in the state if its replacement fails. See also `keepIfDeclared`.
+      { ...options, deleteBeforeReplace: false },
+    );
   }
 }
 
-const BaseResource: Dynamic = isPlugin ? PluginResource : pulumi.dynamic.Resource;
-
-export abstract class OwnResource extends BaseResource {
-  constructor(...[provider, name, props, options, module, type]: ConstructorParameters<Dynamic>) {
-    // Creating first keeps the old resource in the state if its replacement fails. See also `keepIfDeclared`.
-    super(provider, name, props, { ...options, deleteBeforeReplace: false }, module, type);
-  }
-}
-
-/** The type as written in URNs. */
-export function getTypeToken(name: string): string {
-  return isPlugin ? `zookeeper:index:${name}` : `pulumi-nodejs:dynamic/${getModuleName(name)}:${name}`;
-}
-
-/** Names the module after the type, because Pulumi then hides the module, which leaves more room for progress lines. */
-export function getModuleName(type: string): string {
-  return type.charAt(0).toLowerCase() + type.slice(1);
+/**
+ * The type as written in URNs. A dynamic resource's module is named after the type, because Pulumi then hides the module,
+ * which leaves more room for progress lines.
+ */
+export function getTypeToken(type: string): string {
+  const module = type.charAt(0).toLowerCase() + type.slice(1);
+  return isPlugin ? `zookeeper:index:${type}` : `pulumi-nodejs:dynamic/${module}:${type}`;
 }

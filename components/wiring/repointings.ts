@@ -2,10 +2,10 @@
  * Keeps a migration and its `ConsumerRepoint`s together. A move may pause its consumers until they are repointed, so no
  * repointing may be missing from the update, or have to wait for another migration.
  */
-import * as pulumi from "@pulumi/pulumi";
 import { isMap } from "../../core/arguments/schema-lookup";
 import { defineProblem, type Problem } from "../../core/engine/errors";
 import type { Consumer, DeepInput } from "./inputs";
+import * as pulumi from "./sdk";
 import { isDeferred, mapInput, readOutput, throwIfProblems } from "./wiring";
 
 export type Consumers = readonly DeepInput<Consumer>[] | Readonly<Record<string, DeepInput<Consumer>>>;
@@ -112,7 +112,7 @@ export async function checkMovedTogether(
     read(migration, "active"),
     ...repointings.map(({ resource }) => read(resource, "migration")),
   ]);
-  if (!pulumi.runtime.isDryRun() || target === undefined || pulumi.isUnknown(active)) return [];
+  if (!pulumi.isDryRun() || target === undefined || pulumi.isUnknown(active)) return [];
   const side = typeof active === "string" ? active : "target";
   const getSide = (copy: unknown) => (isMap(copy) ? (copy["active"] ?? "target") : "source");
   const behind = repointings.filter((_, index) => getSide(copies[index]) !== side);
@@ -135,7 +135,7 @@ const lastTurns = new WeakMap<object, Promise<void>>();
  * could otherwise begin while the consumers of the first are still paused.
  */
 export function takeTurn(): { readonly begun: Promise<void> | undefined; readonly end: () => void } {
-  const stack = pulumi.runtime.getStackResource() ?? lastTurns;
+  const stack = pulumi.getStackResource() ?? lastTurns;
   const begun = lastTurns.get(stack);
   let end!: () => void;
   lastTurns.set(stack, new Promise((resolve) => (end = resolve)));

@@ -5,10 +5,10 @@
  * The schema says what is secret. So a password is also protected if the program passes it as plain text. (`pulumi
  * config set --secret --path` encrypts it only in the configuration file.)
  */
-import * as pulumi from "@pulumi/pulumi";
 import { getChildSchema, getFieldMetadata, isMap, resolveSchema } from "../../core/arguments/schema-lookup";
 import { defineProblem, type Problem } from "../../core/engine/errors";
 import { collectSecrets } from "../../core/report/conceal";
+import * as pulumi from "./sdk";
 import { readOutput } from "./wiring";
 
 /**
@@ -43,7 +43,7 @@ export async function checkSecretsStayHidden(
 ): Promise<Problem[]> {
   const value: unknown = await input;
   if (staysHidden(schema, path)) return [];
-  if (pulumi.runtime.isRpcSecret(value)) return checkSecretValue(schema, unwrapSecrets(value), path);
+  if (pulumi.isRpcSecret(value)) return checkSecretValue(schema, unwrapSecrets(value), path);
   if (pulumi.Output.isInstance(value)) {
     const check = (await pulumi.isSecret(value)) ? checkSecretValue : checkSecretsStayHidden;
     return check(schema, await readOutput(value), path);
@@ -61,7 +61,7 @@ export function staysHidden(schema: unknown, path: readonly string[]): boolean {
 
 /** Removes the wrappers from the secrets that the engine sends to a plugin. */
 export function unwrapSecrets(value: unknown): unknown {
-  if (pulumi.runtime.isRpcSecret(value)) return unwrapSecrets(pulumi.runtime.unwrapRpcSecret(value));
+  if (pulumi.isRpcSecret(value)) return unwrapSecrets(pulumi.unwrapRpcSecret(value));
   if (Array.isArray(value)) return value.map(unwrapSecrets);
   if (!isMap(value)) return value;
   return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, unwrapSecrets(inner)]));

@@ -2,8 +2,8 @@
  * Lets a resource learn about the resources that are constructed from it. An ensemble needs its migration's source, and a
  * migration its repointings, although Pulumi's outputs flow only the other way.
  */
-import * as pulumi from "@pulumi/pulumi";
 import { defineProblem, formatProblems, type Problem } from "../../core/engine/errors";
+import * as pulumi from "./sdk";
 
 /** The resources that refer to one resource, whose registration waits for them until the event loop's next turn. */
 export class Dependents<Dependent> {

@@ -3,6 +3,7 @@
  * all other languages. The tests start each entry point as Pulumi does, and send it the requests that Pulumi's engine
  * sends.
  */
+import { renderThinProvider } from "../../components/wiring/thin-provider";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
@@ -38,15 +39,11 @@ const entryPoints = {
 
 const engine = new grpc.Server();
 let address = "";
-/** The serialized dynamic provider, which Pulumi stores among the inputs of a TypeScript program's resource. */
-let __provider = "";
+/** The dynamic provider, which Pulumi stores among the inputs of a TypeScript program's resource. */
+const __provider = renderThinProvider("ensemble");
 
 beforeAll(async () => {
   await runOrThrow([process.execPath, "scripts/build.mjs"]);
-  const print = `const { runtime } = require("@pulumi/pulumi");
-    const provider = require("./dist/components/wiring/thin-provider").thinProvider("ensemble");
-    runtime.serializeFunction(() => provider).then(({ text }) => console.log(text));`;
-  __provider = await runOrThrow([process.execPath, "-e", print]);
   engine.addService(EngineService, {
     log: (_: unknown, answer: (error: null, empty: Empty) => void) => answer(null, new Empty()),
   });

@@ -164,7 +164,7 @@ export class PulumiStack {
   /** Runs this package's own command on the stack. */
   runCli(args: readonly string[], options: Pick<PulumiOptions, "env"> = {}): Promise<Output> {
     const env = Object.entries({ ...this.env, ...options.env }).map(([name, value]) => `${name}=${value}`);
-    const cli = [process.execPath, "dist/cli/pulumi-zookeeper.js"];
+    const cli = [process.execPath, "dist/cli/pulumi-zookeeper.bundle.js"];
     return runAndCapture(["env", "-C", this.checkout, ...env, ...cli, ...args, ...getStackOption(args)]);
   }
 

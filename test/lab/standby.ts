@@ -16,7 +16,7 @@ export class StandbyProcess {
   hasEnded = false;
 
   constructor({ env }: Pick<PulumiStack, "env">, args: readonly string[] = []) {
-    const cli = join(getCheckoutDir(), "dist/cli/pulumi-zookeeper.js");
+    const cli = join(getCheckoutDir(), "dist/cli/pulumi-zookeeper.bundle.js");
     this.child = spawn(process.execPath, [cli, "standby", "--stack", STACK_NAME, ...args], {
       cwd: getCheckoutDir(),
       env: { ...process.env, ...env },

@@ -6,6 +6,7 @@ const { existsSync, writeFileSync } = require("node:fs");
 const { join } = require("node:path");
 
 if (/dynamic-provider/.test(process.argv[1] ?? "")) {
+  require("../harness/unbundled.cjs");
   const load = (path) => require(join(__dirname, "../../../dist/core", path));
   const { commitScript, freezeScript, pinScript } = load("zookeeper/server/fence/fence");
   const { commit } = load("zookeeper/steps/cutover/commit");

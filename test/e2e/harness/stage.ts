@@ -21,7 +21,7 @@ import { ZK_SECURE_PORT } from "../../lab/security";
 import { runOrThrow, type Output } from "../../lab/shell";
 import { buildStackConfig, type StackOptions } from "../../lab/stack-config";
 
-const CLI = [process.execPath, join(getCheckoutDir(), "dist/cli/pulumi-zookeeper.js")];
+const CLI = [process.execPath, join(getCheckoutDir(), "dist/cli/pulumi-zookeeper.bundle.js")];
 
 export type StackConfig = Record<string, unknown> & { options: Record<string, unknown> };
 

@@ -10,7 +10,8 @@ const { dirname, join } = require("node:path");
 const file = process.env.CRASH_POINT_FILE;
 const POLL_INTERVAL_MS = 2;
 
-if (/dynamic-provider|pulumi-zookeeper\.js/.test(process.argv[1] ?? "")) {
+if (/dynamic-provider|pulumi-zookeeper(\.bundle)?\.js/.test(process.argv[1] ?? "")) {
+  require("../harness/unbundled.cjs");
   const { RemoteJournal } = require(join(__dirname, "../../../dist/core/journal/remote-journal"));
   const { append } = RemoteJournal.prototype;
   let latest = ["start"];
