@@ -5,8 +5,9 @@
 import { join } from "node:path";
 import { runsPackagedProgram } from "../core/configuration/project";
 import { MigrationError } from "../core/engine/errors";
+import { STATUS_INTERVAL_MS } from "../core/engine/progress";
 import { adviseForOwnProgram } from "../core/engine/remedy";
-import { commandCancellation, setProgressSink } from "../core/migration/session/progress";
+import { commandCancellation, setProgressSink, type ProgressLine } from "../core/migration/session/progress";
 import { enableRecoveryProcess } from "../core/migration/session/recovery-process";
 import { isBusy } from "../core/migration/session/session";
 import * as repointings from "./consumer-repoint";
@@ -37,10 +38,11 @@ const columns = engine === undefined ? undefined : getEngineTerminalColumns();
 const deduplicateError = createErrorDeduplicator();
 const suppressEcho = filterEchoedErrors(console);
 const banner = columns === undefined ? undefined : PauseBanner.open();
-setProgressSink((line) => {
+const showLine = (line: ProgressLine) => {
   log.write(line.passing ? line : { ...line, text: wrapToTerminal(line.text) });
   if (line.isPaused !== undefined) banner?.setPaused(line.urn, line.isPaused);
-});
+};
+setProgressSink(showLine, { statusIntervalMs: STATUS_INTERVAL_MS });
 
 adviseForOwnProgram(!runsPackagedProgram());
 

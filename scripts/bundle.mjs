@@ -26,6 +26,8 @@ export async function bundleEntryPoints() {
         outfile: join("dist", bundle),
         bundle: true,
         packages: "external",
+        // An error takes its name from its class.
+        keepNames: true,
         platform: "node",
         target: "node20",
         logLevel: "error",

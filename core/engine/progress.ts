@@ -29,6 +29,8 @@ export interface Progress {
   log(line: string): void;
   /** Shows a transient status line that the next line replaces. Defaults to `log`. */
   show?(line: string): void;
+  /** How often to show that a step is still running. @default never */
+  readonly statusIntervalMs?: number;
   begin?(event: PhaseEvent): void;
   /** Called after the step's line is shown, and before its "done" entry is journaled. */
   step?(event: StepEvent): void;
@@ -36,6 +38,24 @@ export interface Progress {
 
 export function showProgress(progress: Progress, line: string): void {
   (progress.show ?? progress.log)(line);
+}
+
+/** For a person who is watching. */
+export const STATUS_INTERVAL_MS = 10_000;
+
+/**
+ * Shows `host  action  running for 20 s` at intervals, because servers load and sync millions of znodes in silence.
+ * @returns a function that ends this
+ */
+export function showWhileRunning(progress: Progress, { host, description }: Step): () => void {
+  if (progress.statusIntervalMs === undefined) return () => undefined;
+  const startedAt = performance.now();
+  const showStatus = () => {
+    const seconds = Math.round((performance.now() - startedAt) / 1000);
+    showProgress(progress, `${host}  ${description}  running for ${seconds} s`);
+  };
+  const timer = setInterval(showStatus, progress.statusIntervalMs).unref();
+  return () => clearInterval(timer);
 }
 
 export function emitStepEvent(progress: Progress, event: StepEvent): void {

@@ -120,6 +120,14 @@ export interface FileOptions {
   readonly owner?: string;
 }
 
+export interface StreamOptions extends FileOptions {
+  /**
+   * Returns the content's SHA-256 in hex once the content has ended, so that one computation serves several hosts.
+   * @default it is computed for this host
+   */
+  readonly getSha256?: () => string;
+}
+
 export interface ReadOptions {
   /** @default 0 */
   readonly start?: number;
@@ -257,7 +265,7 @@ export interface Host {
    */
   writeFile(path: string, content: string | Buffer, options?: FileOptions): Promise<WrittenFile>;
   /** Like {@link writeFile}, but for content of any size. */
-  writeStream(path: string, content: AsyncIterable<Buffer>, options?: FileOptions): Promise<WrittenFile>;
+  writeStream(path: string, content: AsyncIterable<Buffer>, options?: StreamOptions): Promise<WrittenFile>;
   /**
    * Appends to a file, and resolves when it is synced. A missing directory is created, with access for its owner only.
    * Under the host lock, this fails once a later run has claimed the host, but does not wait for earlier runs' commands.

@@ -11,6 +11,9 @@ import { chooseHeapSize } from "../lab/old-zookeeper";
  */
 const AUTOGROUPS = "/proc/sys/kernel/sched_autogroup_enabled";
 
+/** With more, the preview advises a higher `initLimit`. */
+const ZNODES_WITHIN_INIT_LIMIT = 4_000_000;
+
 export async function withLiveLab<T>(
   znodes: number,
   action: (lab: Lab, args: Arguments) => Promise<T>,
@@ -28,6 +31,7 @@ export async function withLiveLab<T>(
     const args = { ...buildLabArguments(lab.inventory), strategy: "live", acceptForeignClients: true };
     const jvm = { ...(args.target["jvm"] as object), maxHeap: chooseHeapSize(znodes) };
     Object.assign(args.target, { startsWithData: true, metrics: false, jvm });
+    if (znodes > ZNODES_WITHIN_INIT_LIMIT) args.target["initLimit"] = 60;
     return await action(lab, args);
   } finally {
     if (autogroups !== undefined) writeFileSync(AUTOGROUPS, autogroups);

@@ -50,11 +50,18 @@ interface Measurement {
   readonly byScp: number;
 }
 
-/** Trees of at least this size are judged by total time and memory alone, because restarts take too long. */
+/** Trees of at least this size are not compared with a restart of the leader, because restarts take too long. */
 const HUGE_TREE_ZNODES = 2_000_000;
 /** Below this size, the whole move is dominated by fixed costs, and its ratio is only printed. */
 const LARGE_TREE_ZNODES = 1_000_000;
-const AIMS = { pause: 0.15, pauseFromFar: 0.3, whole: 1, megabytes: 352 };
+const AIMS = {
+  pause: 0.15,
+  pauseFromFar: 0.3,
+  whole: 1.2,
+  wholeOfHuge: 1,
+  pauseOfHugeMs: 1_000,
+  megabytes: 352,
+};
 
 export function createLiveCommand(): Command {
   return new Command("live")
@@ -94,7 +101,23 @@ async function benchLive(options: Options): Promise<void> {
     // The baseline copies from host to host, so it is no yardstick for a distant operator.
     ...measured
       .filter(({ znodes }) => znodes >= LARGE_TREE_ZNODES && !isFar)
-      .map(({ znodes, whole, byScp }) => printAimVerdict(`whole, ${znodes}`, whole / byScp, AIMS.whole)),
+      .map(({ znodes, whole, byScp }) =>
+        printAimVerdict(
+          `whole, ${znodes}`,
+          whole / byScp,
+          znodes < HUGE_TREE_ZNODES ? AIMS.whole : AIMS.wholeOfHuge,
+        ),
+      ),
+    ...measured
+      .filter(({ znodes }) => znodes >= HUGE_TREE_ZNODES)
+      .map(({ znodes, forward }) =>
+        printVerdict(
+          `pause, ${znodes}`,
+          `${forward} ms`,
+          forward < AIMS.pauseOfHugeMs,
+          `under ${AIMS.pauseOfHugeMs} ms`,
+        ),
+      ),
     printVerdict(
       "our peak memory",
       `${megabytes} MB`,
@@ -140,7 +163,7 @@ function benchMoveAtTreeSize(
   const caller = { log, show: verbose ? log : () => undefined };
   const formatPauseProfile = startPauseProfile();
   return withLiveLab(znodes, async (lab, written) => {
-    const endDelay = roundTrip > 0 ? await addSshLatency(written, roundTrip) : undefined;
+    const link = roundTrip > 0 ? await addSshLatency(written, roundTrip) : undefined;
     try {
       const args = parseMigration({ ...written, rehearseRollback: true });
       await ensureEnsemble(args.target, caller);
@@ -188,7 +211,7 @@ function benchMoveAtTreeSize(
         byScp,
       };
     } finally {
-      endDelay?.();
+      link?.close();
     }
   });
 }

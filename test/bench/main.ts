@@ -1,6 +1,7 @@
 /** `npm run bench -- NAME`: measurements against real servers. Each is a command in its own file. */
 import { Command } from "commander";
 import { MigrationError } from "../../core/engine/errors";
+import { createCommandsCommand } from "./commands";
 import { createBackupCommand } from "./backup";
 import { createReplicationCommand } from "./replication";
 import { createForwardingCommand } from "./forwarding";
@@ -24,6 +25,7 @@ const program = new Command("bench")
   .addCommand(createReconfigCommand())
   .addCommand(createForwardingCommand())
   .addCommand(createUpCommand())
+  .addCommand(createCommandsCommand())
   .addCommand(createRecoverCommand())
   .addCommand(createStandbyCommand())
   .addCommand(createReplicationCommand())

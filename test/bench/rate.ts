@@ -28,7 +28,7 @@ export interface RateOptions {
 
 export function benchRelayRate({ sessions = false, roundTrip }: RateOptions): Promise<void> {
   return withLiveLab(20_000, async (lab, written) => {
-    const endDelay = roundTrip > 0 ? await addSshLatency(written, roundTrip) : undefined;
+    const link = roundTrip > 0 ? await addSshLatency(written, roundTrip) : undefined;
     const args = parseMigration(written);
     const caller = { log: console.log, show: () => undefined };
     await ensureEnsemble(args.target, caller);
@@ -41,7 +41,7 @@ export function benchRelayRate({ sessions = false, roundTrip }: RateOptions): Pr
       await apply(context);
       measured.relay = (1000 * measured.transactions) / (performance.now() - began);
     };
-    await moveData(args, "target", caller).finally(endDelay);
+    await moveData(args, "target", caller).finally(() => link?.close());
     const { transactions, source, relay } = measured;
     console.log(
       `${transactions} transactions: the source took ${source.toFixed(0)} a second, the relay ${relay.toFixed(0)}`,

@@ -5,6 +5,7 @@
  * Each step waits for a condition (a leader, a writable table), never for a fixed time.
  */
 import { existsSync, mkdirSync, rmSync } from "node:fs";
+import { cp } from "node:fs/promises";
 import { join } from "node:path";
 import { lt } from "semver";
 import { MigrationError } from "../../core/engine/errors";
@@ -182,6 +183,7 @@ export function attachLab(): Lab {
 
 export class Lab {
   private readonly hosts: ReadonlyMap<string, LabHost>;
+  private seedWritten: Promise<void> | undefined;
 
   constructor(
     readonly specs: readonly HostSpec[],
@@ -238,8 +240,11 @@ export class Lab {
     const context = { everyHost: this.specs, znodes: this.znodes, source, clickhouse };
     if (this.inventory.oldHosts) await installOldTools(disk);
     ROLE_SETUPS[host.spec.role].put(disk, host.spec, context);
-    if (this.startsFromSnapshot && host.spec.role === "old-zookeeper")
-      await writeSeedSnapshotInChild(disk.resolvePath(`${ZK_DATA_DIR}/version-2`), this.znodes);
+    if (this.startsFromSnapshot && host.spec.role === "old-zookeeper") {
+      const seedDir = getSavedDisksDir("seed-snapshot");
+      await (this.seedWritten ??= writeSeedSnapshotInChild(seedDir, this.znodes));
+      await cp(seedDir, disk.resolvePath(`${ZK_DATA_DIR}/version-2`), { recursive: true });
+    }
     if (security) installSecurityFiles(disk, host.spec, security);
     const isSource = host.spec.role === "old-zookeeper";
     if (isSource) prepareSourceLayout(disk, source);

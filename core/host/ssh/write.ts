@@ -14,7 +14,7 @@
  */
 import { createHash, randomBytes } from "node:crypto";
 import { Refusal } from "../../engine/errors";
-import type { FileOptions, WrittenFile } from "../contract";
+import type { StreamOptions, WrittenFile } from "../contract";
 import { Deadline } from "../deadline";
 import { toFileError } from "../safe-paths";
 import { defineScript, toArgv } from "../script";
@@ -29,7 +29,7 @@ const receiveFileScript = defineScript<{
   turnOwner?: string;
 }>(__dirname, "scripts/receive-file.sh");
 
-export interface WriteOptions extends FileOptions {
+export interface WriteOptions extends StreamOptions {
   /** If it is a link, the file that it points to is replaced, not the link. */
   readonly path: string;
   /** How long the host may go without accepting data, and how long it may take to sync. */
@@ -40,7 +40,7 @@ export interface WriteOptions extends FileOptions {
 export async function writeFileAtomically(
   host: ExecContext,
   content: AsyncIterable<Buffer> | Iterable<Buffer>,
-  { path, mode = "0644", owner = "", stallMs }: WriteOptions,
+  { path, mode = "0644", owner = "", stallMs, getSha256 }: WriteOptions,
 ): Promise<WrittenFile> {
   const suffix = `.pulumi-zookeeper-${randomBytes(6).toString("hex")}`;
   const { hostLock, ...unlocked } = host;
@@ -51,7 +51,7 @@ export async function writeFileAtomically(
   let printed = "";
   program.read((chunk) => (printed += chunk.toString("latin1")));
   try {
-    const written = await sendContent(program, content, stallMs);
+    const written = await sendContent(program, content, { stallMs, getSha256 });
     program.write(written.sha256);
     program.channel.end();
     const deadline = new Deadline(stallMs);
@@ -70,7 +70,7 @@ export async function writeFileAtomically(
 async function sendContent(
   program: RemoteProgram,
   content: AsyncIterable<Buffer> | Iterable<Buffer>,
-  stallMs: number,
+  { stallMs, getSha256 }: Pick<WriteOptions, "stallMs" | "getSha256">,
 ): Promise<WrittenFile> {
   const hash = createHash("sha256");
   let bytes = 0;
@@ -92,7 +92,7 @@ async function sendContent(
   try {
     for await (const chunk of content) {
       if (endError) throw endError;
-      hash.update(chunk);
+      if (!getSha256) hash.update(chunk);
       bytes += chunk.length;
       stalled.refresh();
       await new Promise<void>((resolve, reject) => {
@@ -104,7 +104,7 @@ async function sendContent(
   } finally {
     clearTimeout(stalled);
   }
-  return { bytes, sha256: hash.digest("hex") };
+  return { bytes, sha256: getSha256?.() ?? hash.digest("hex") };
 }
 
 function createChecksumRefusal(where: string, { bytes, sha256 }: WrittenFile, found: string): Refusal {

@@ -30,10 +30,15 @@ export interface ProgressLine {
 }
 
 let sink = ({ text }: ProgressLine): void => void process.stderr.write(`${text}\n`);
+let statusIntervalMs: number | undefined;
 
 /** Called by the provider process. A run outside Pulumi (a test, the bench) prints to stderr. */
-export function setProgressSink(next: (line: ProgressLine) => void): void {
+export function setProgressSink(
+  next: (line: ProgressLine) => void,
+  options: Pick<Progress, "statusIntervalMs"> = {},
+): void {
   sink = next;
+  ({ statusIntervalMs } = options);
 }
 
 export function createCaller(urn: string | undefined, earlier?: string): Caller {
@@ -41,6 +46,7 @@ export function createCaller(urn: string | undefined, earlier?: string): Caller 
   let isPaused = false;
   return {
     urns: [...new Set(urns)],
+    statusIntervalMs,
     log: (text) => sink({ text, urn }),
     show: (text) => sink({ text: markPause(text, isPaused), urn, passing: true }),
     begin(event) {

@@ -1,4 +1,5 @@
 /** The inputs to every decision about a migration. */
+import type { Progress } from "../../engine/progress";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { MigrationArgs } from "./args";
 import type { History } from "./history";
@@ -7,6 +8,8 @@ export interface MigrationContext {
   readonly runtime: RuntimeContext;
   readonly args: MigrationArgs;
   readonly history: History;
+  /** Shows how far a slow check has got. @default nothing is shown */
+  readonly progress?: Progress;
 }
 
 /** Returns the names of the consumers that have not been repointed since the last move, in either direction. */

@@ -20,15 +20,39 @@ export interface LogRecords {
   readonly isExhausted: boolean;
 }
 
+interface ReadRange {
+  readonly length: number;
+  /** These bytes, if they have been read already. */
+  readonly window?: Buffer;
+}
+
+/**
+ * Reads one log from `start` up to its end or its first damaged record. Yields undefined if the file does not exist.
+ * @param first the size of the first read. @default that of the others
+ */
+export async function* streamLogRecords(
+  server: Server,
+  start: LogPosition,
+  first?: ReadRange,
+): AsyncGenerator<LogRecords | undefined, void, void> {
+  const later = { length: READ_WINDOW_BYTES.most / 4 };
+  let read = await readLogRecords(server, start, first ?? later);
+  for (;;) {
+    yield read;
+    const last = read?.records.at(-1);
+    if (!last || read?.isExhausted) return;
+    read = await readLogRecords(server, { log: start.log, bytes: last.bytes }, later);
+  }
+}
+
 /**
  * Reads the records within `length` bytes from `position`, or one record if that is larger.
- * @param window these bytes, if they have been read already
  * @returns undefined if the file does not exist
  */
 export async function readLogRecords(
   server: Server,
   position: LogPosition,
-  { length, window }: { readonly length: number; readonly window?: Buffer },
+  { length, window }: ReadRange,
 ): Promise<LogRecords | undefined> {
   const { log, bytes: start } = position;
   window ??= await server.host.readRange(getDataFilePath(server.directories.log, log), { start, length });

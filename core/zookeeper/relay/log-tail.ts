@@ -15,7 +15,7 @@ import { getDataFilePath, listServerFiles } from "../server/data/data-directory"
 import type { LogPosition } from "../server/data/walk-logs";
 import type { Server } from "../server/ensemble";
 import { FREEZE_WINDOW_BYTES, type FrozenFiles } from "../server/fence/fence";
-import { READ_WINDOW_BYTES, readLogRecords } from "./log-records";
+import { READ_WINDOW_BYTES, readLogRecords, streamLogRecords } from "./log-records";
 
 /** How far before the end of a log to look for the beginning of a record. */
 const SEARCH_WINDOW_BYTES = 64 * 1024;
@@ -85,22 +85,18 @@ export class LogTail {
     const start = this.position;
     if (start && !logs.includes(start.log)) throw this.createMissingLogError(start.log);
     for (const log of logs.slice(start ? logs.indexOf(start.log) : 0)) {
-      let position = log === start?.log ? start : { log, bytes: 0 };
-      for (let isExhausted = false; !isExhausted;) {
-        const range =
-          position === start
-            ? { length: FREEZE_WINDOW_BYTES, window }
-            : { length: READ_WINDOW_BYTES.most / 4 };
-        const read = await readLogRecords(this.server, position, range);
+      const reads =
+        log === start?.log
+          ? streamLogRecords(this.server, start, { length: FREEZE_WINDOW_BYTES, window })
+          : streamLogRecords(this.server, { log, bytes: 0 });
+      for await (const read of reads) {
         if (!read) throw this.createMissingLogError(log);
         for (const { payload, bytes } of read.records) {
-          position = { log, bytes };
           if (readTxnZxid(payload) > this.lastZxid) this.lastZxid = readTxnZxid(payload);
-          yield { payload, position };
+          yield { payload, position: { log, bytes } };
         }
-        ({ isExhausted } = read);
         // A torn record was never acknowledged. A running server's last record may also look corrupt while it is written.
-        if (isExhausted && read.end.kind === "corrupt") {
+        if (read.isExhausted && read.end.kind === "corrupt") {
           if (isFrozen) throw read.end.broken;
           return;
         }

@@ -18,7 +18,7 @@ import { LogComparison, type ComparisonResult } from "./log-comparison";
 import { LogTailer, type Bookmark, type Checkpoint } from "./log-tailer";
 import type { Peer } from "./peers";
 import { countTxnsBetween, findVerifiedPosition, readReplicationStatus } from "./status";
-import { TxnApplier, type EndedSessions } from "./txn-applier";
+import { TxnApplier, type EndedSessions, type RecordedComparison } from "./txn-applier";
 
 export interface RelayOptions {
   readonly from: readonly Server[];
@@ -60,8 +60,6 @@ export class Relay {
   private readonly tailer: LogTailer;
   /** The last transaction that the old ensemble is known to have committed. A drained tail goes beyond it. */
   private lastCommitted: bigint;
-  /** The destination's zxid when this relay started. */
-  private readonly startZxid: bigint;
   /** Created on first use, because a relay that resumes a commit only ends the sessions. */
   private comparison: LogComparison | undefined;
   /** The relay's position at the last comparison, and its time on the clock of `performance.now()`. */
@@ -75,9 +73,9 @@ export class Relay {
   private constructor(
     private readonly options: RelayOptions,
     private readonly applier: TxnApplier,
+    private readonly recorded: RecordedComparison,
   ) {
     this.lastCommitted = applier.position;
-    this.startZxid = applier.zxid;
     this.lastVerified = { position: applier.position, at: performance.now() };
     this.tailer = new LogTailer(options.from, applier.position, options.bookmark);
     this.applying = applier.run(this.end.signal);
@@ -90,7 +88,8 @@ export class Relay {
    */
   static async start(options: RelayOptions): Promise<Relay> {
     const status = await readReplicationStatus(options.to, options.seed);
-    return new Relay(options, new TxnApplier(options.to, status, options.supportsContainers));
+    const applier = new TxnApplier(options.to, status, options.supportsContainers);
+    return new Relay(options, applier, status.comparison ?? { unreadUpTo: status.zxid });
   }
 
   /** Rejects if the relay fails, and resolves after {@link stop}. */
@@ -235,7 +234,7 @@ export class Relay {
     if (this.failure) throw this.failure;
     if (!this.comparison) {
       const { to, seed } = this.options;
-      const start = await findVerifiedPosition(to, this.startZxid, seed);
+      const start = await findVerifiedPosition(to, this.recorded, seed);
       const options = { ...this.options, to: to.map(({ server }) => server) };
       this.comparison ??= new LogComparison(options, start, this.end.signal);
     }

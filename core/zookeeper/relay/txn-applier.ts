@@ -52,6 +52,15 @@ export interface ReplicationStatus {
   readonly sessions: SessionTable;
   /** The old ensemble's last transaction that the destination holds. */
   readonly position: bigint;
+  /** What the logs that were read for `position` say about the comparison. @default no log was read */
+  readonly comparison?: RecordedComparison;
+}
+
+export interface RecordedComparison {
+  /** The last position that those logs record. */
+  readonly verified?: VerifiedPosition;
+  /** The zxid before their first record. */
+  readonly unreadUpTo: bigint;
 }
 
 export interface EndedSessions {

@@ -20,19 +20,10 @@ import type { Server } from "./ensemble";
  */
 export async function readAclSchemes(server: Server): Promise<ReadonlySet<string> | undefined> {
   const { host, ensemble } = server;
-  const { dataDir, dataLogDir } = ensemble;
-  const schemes = new Set<string>();
+  const { dataLogDir } = ensemble;
+  const { schemes, after } = await readSnapshotAclSchemes(server);
   const addSchemes = (list: Buffer) => parseAclSchemes(list).forEach((scheme) => schemes.add(scheme));
 
-  const name = (await findNewestCompleteSnapshot(server, () => undefined))?.name;
-  if (name !== undefined) {
-    const bytes = (await host.readStream(getDataFilePath(dataDir, name))) as Bytes;
-    await readSnapshotHead(name, decompressSnapshot(name, bytes), {
-      onAcl: (_key, list) => addSchemes(list),
-    });
-  }
-
-  const after = name === undefined ? 0n : parseFileZxid(name);
   const { logs } = await listServerFiles(host, ensemble);
   const first = logs.findLast((log) => parseFileZxid(log.name) <= after);
   const end = first && (await seekLog(host, { ...first, dataLogDir }, after));
@@ -40,4 +31,22 @@ export async function readAclSchemes(server: Server): Promise<ReadonlySet<string
     for (const change of listTxnChanges(file, txn)) if ("acl" in change) addSchemes(change.acl);
   });
   return isIntact ? schemes : undefined;
+}
+
+/**
+ * Reads the ACL table at the head of the newest complete snapshot. Its znodes can have no other schemes.
+ * @returns also the zxid in the snapshot's name, or 0 if there is no snapshot
+ * @throws BrokenFileError if the head cannot be decoded
+ */
+export async function readSnapshotAclSchemes(
+  server: Server,
+): Promise<{ schemes: Set<string>; after: bigint }> {
+  const schemes = new Set<string>();
+  const name = (await findNewestCompleteSnapshot(server, () => undefined))?.name;
+  if (name === undefined) return { schemes, after: 0n };
+  const bytes = (await server.host.readStream(getDataFilePath(server.ensemble.dataDir, name))) as Bytes;
+  await readSnapshotHead(name, decompressSnapshot(name, bytes), {
+    onAcl: (_key, list) => parseAclSchemes(list).forEach((scheme) => schemes.add(scheme)),
+  });
+  return { schemes, after: parseFileZxid(name) };
 }

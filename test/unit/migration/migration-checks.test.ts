@@ -1,6 +1,5 @@
 /** Tests when the checks of a migration run, and how often. The hosts are fakes. */
 import { setServerState, OLD, buildMigrationArgs, fake, NEW, runPreview } from "./fake-migration";
-import { Readable } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { listenOnPortsScript } from "../../../core/host/listen";
 import { inspectMigration, prepareMigration } from "../../../core/migration/prepare/migration";
@@ -9,6 +8,9 @@ import {
   warnOfOtherNetwork,
 } from "../../../core/migration/preflight/quorum-network";
 import { toStepArguments } from "../../../core/migration/state/args";
+import { warnOfShortInitLimit } from "../../../core/migration/preflight/warnings";
+import { SNAPSHOT_END_MARK } from "../../../core/zookeeper/protocol/files/snapshot";
+import { listFilesScript } from "../../../core/zookeeper/server/data/data-directory";
 import { readHistory } from "../../../core/migration/state/history";
 import { listStoredFilesScript } from "../../../core/zookeeper/observation/observe";
 import { readRecordedFile } from "../zookeeper/protocol/recorded";
@@ -130,22 +132,29 @@ test("a preview without the trial of forwarding listens once on the target's por
 });
 
 describe("the leader's snapshot", () => {
+  const WITH_IP_ACL = readRecordedFile("3.7.1", "snapshot.51");
   let scans: number;
 
-  beforeEach(() => {
+  function fakeSnapshot(content: Buffer): void {
     scans = 0;
     const name = "snapshot.0";
-    const content = readRecordedFile("3.7.1", name);
+    const files = { snapshots: [{ name, bytes: content.length }], logs: [] };
     const leader = fake.runtime
       .host("zk-old1")
-      .on(listStoredFilesScript, () => ({ snapshots: [{ name, bytes: content.length }], logs: [] }));
+      .on(listStoredFilesScript, () => files)
+      .on(listFilesScript, () => files);
+    async function* countScan() {
+      yield content.subarray(0, -1);
+      scans++;
+      yield content.subarray(-1);
+    }
     Object.assign(leader, {
-      async readStream() {
-        scans++;
-        return Readable.from([content]);
-      },
+      readRange: async () => content.subarray(-SNAPSHOT_END_MARK.length),
+      readStream: async () => countScan(),
     });
-  });
+  }
+
+  beforeEach(() => fakeSnapshot(readRecordedFile("3.7.1", "snapshot.0")));
 
   test.each(["auto", "live", "snapshot"])(
     "is scanned once by a preview with strategy %s",
@@ -155,14 +164,26 @@ describe("the leader's snapshot", () => {
     },
   );
 
-  test.each([
-    [1, { strategy: "auto" }],
-    [0, { strategy: "live", forwardClientPort: false }],
-    [0, { strategy: "snapshot" }],
-  ])("is scanned %d times before a move with %j", async (count, change) => {
-    expect((await prepare("move", change)).problems).toEqual([]);
-    expect(scans).toBe(count);
+  test.each(["auto", "live", "snapshot"])(
+    "is not scanned before a move with strategy %s",
+    async (strategy) => {
+      expect((await prepare("move", { strategy })).problems).toEqual([]);
+      expect(scans).toBe(0);
+    },
+  );
+
+  test("is scanned before a move if its ACL table has a scheme that may rule out forwarding", async () => {
+    fakeSnapshot(WITH_IP_ACL);
+    const { problems } = await prepare("move", { strategy: "live", forwardClientPort: true });
+    expect(problems.map(({ code }) => code)).toContain("forwarding-ip-acl");
+    expect(scans).toBe(1);
   });
+});
+
+test("the preview advises a higher initLimit for a tree whose snapshot may take longer", () => {
+  const target = { initLimit: 10, tickTime: 2000 };
+  expect(warnOfShortInitLimit(target, 1_000_000)).toEqual([]);
+  expect(warnOfShortInitLimit(target, 5_000_000)).toEqual([expect.stringContaining("initLimit to 25")]);
 });
 
 describe.each([

@@ -1,4 +1,5 @@
 /** Tests the lines that announce the phases of a run. */
+import { showWhileRunning } from "../../../core/engine/progress";
 import { execute } from "../../../core/engine/execute";
 import type { PhaseEvent } from "../../../core/engine/progress";
 import type { Plan } from "../../../core/engine/step";
@@ -64,6 +65,21 @@ test("every line begins with the pause, from the phase that blocks writes until 
     "WRITES PAUSED  zk1  pin",
     "clean up",
   ]);
+});
+
+test("a step that takes long is shown until it ends", () => {
+  const lines: string[] = [];
+  jest.useFakeTimers();
+  try {
+    const progress = { log: (line: string) => void lines.push(line), statusIntervalMs: 10_000 };
+    const stop = showWhileRunning(progress, { ...fakeStep("start"), host: "zk1", description: "start" });
+    jest.advanceTimersByTime(25_000);
+    stop();
+    jest.advanceTimersByTime(25_000);
+  } finally {
+    jest.useRealTimers();
+  }
+  expect(lines).toEqual(["zk1  start  running for 10 s", "zk1  start  running for 20 s"]);
 });
 
 test("the commit announces that writes have resumed only if the old addresses are forwarded", () => {

@@ -14,6 +14,7 @@ export class AddressSearch {
   private readonly anyName: RegExp;
   /** For each matching path, whether its data has a client port as well as a server's name. */
   private readonly matches = new Map<string, boolean>();
+  private chunk: { readonly bytes: Buffer; readonly hasName: boolean } | undefined;
 
   /**
    * @param names the servers' host names and IP addresses. A name also matches without its domain, or with another.
@@ -37,7 +38,10 @@ export class AddressSearch {
   }
 
   onNode(node: ZnodeView): void {
-    if (node.dataBytes === 0) return;
+    // Most chunks of a snapshot name no server, and one search of a chunk is much cheaper than one for each znode.
+    if (node.buffer !== this.chunk?.bytes)
+      this.chunk = { bytes: node.buffer, hasName: this.anyName.test(node.buffer.toString("latin1")) };
+    if (!this.chunk.hasName || node.dataBytes === 0) return;
     const text = node.buffer.toString("latin1", node.dataStart, node.dataEnd);
     if (this.anyName.test(text) && !isInternalZnode(node.pathBytes)) this.classify(node.path, text);
   }

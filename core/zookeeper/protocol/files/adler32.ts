@@ -1,17 +1,21 @@
 /**
  * Adler-32, the checksum in ZooKeeper's snapshots and log records (`java.util.zip.Adler32`).
  *
- * Node has no Adler-32 of its own. We reduce the sums only once per 3 800 bytes. Within that many bytes, the second sum
- * stays below
- * 2^31, where V8 keeps plain integers. Reducing after each byte is ten times slower, and reducing later would give
- * wrong sums.
+ * Node exports no Adler-32, but every zlib stream ends with one. That is three times as fast for large inputs. For the
+ * others, we reduce the sums only once per 3 800 bytes. Within that many bytes, the second sum stays below 2^31, where V8
+ * keeps plain integers. Reducing after each byte is ten times slower, and reducing later would give wrong sums.
  */
+import { deflateSync } from "node:zlib";
+
 const BASE = 65521;
 /**
  * How many bytes are summed between reductions: the largest multiple of 8, n, with 255·n·(n+1)/2 + (n+1)·(BASE−1) below
  * 2^31.
  */
 const BLOCK_BYTES = 3800;
+
+/** From this size on, zlib is faster, although it has to set up a stream and copy the input. */
+const MIN_NATIVE_BYTES = 24 * 1024;
 
 /** The checksum of empty input. */
 export const ADLER32_START = 1;
@@ -21,6 +25,7 @@ export const ADLER32_START = 1;
  * @returns an unsigned 32-bit number
  */
 export function adler32(checksum: number, bytes: Uint8Array): number {
+  if (bytes.length >= MIN_NATIVE_BYTES) return continueWithZlib(checksum, bytes);
   let a = checksum & 0xffff;
   let b = checksum >>> 16;
   const end = bytes.length;
@@ -42,5 +47,15 @@ export function adler32(checksum: number, bytes: Uint8Array): number {
     a %= BASE;
     b %= BASE;
   }
+  return ((b << 16) | a) >>> 0;
+}
+
+/** Stores the bytes in a zlib stream (RFC 1950), and combines its checksum with the earlier one (zlib's `adler32_combine`). */
+function continueWithZlib(checksum: number, bytes: Uint8Array): number {
+  const stream = deflateSync(bytes, { level: 0, chunkSize: bytes.length + 1024 });
+  const own = stream.readUInt32BE(stream.length - 4);
+  const offset = (checksum & 0xffff) + BASE - 1;
+  const a = (offset + (own & 0xffff)) % BASE;
+  const b = ((checksum >>> 16) + (own >>> 16) + (bytes.length % BASE) * offset) % BASE;
   return ((b << 16) | a) >>> 0;
 }

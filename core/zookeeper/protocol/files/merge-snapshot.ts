@@ -62,6 +62,7 @@ class SnapshotMerger implements SnapshotVisitor {
   private readonly expected = new Set<string>();
   /** The created ephemerals and their created ancestors, by parent. */
   private readonly depthFirst = new Map<string, Set<string>>();
+  private readonly changedPaths = new PathFilter();
   private hasVisitedTables = false;
   private hasOutdatedParents = false;
 
@@ -70,6 +71,7 @@ class SnapshotMerger implements SnapshotVisitor {
     private readonly visitor: MergeVisitor,
   ) {
     for (const [path, znode] of changes.znodes) {
+      this.changedPaths.add(path);
       if (znode && !isCreated(znode)) this.expected.add(path);
       if (znode?.ephemeralOwner !== undefined) this.keepDepthFirst(path);
     }
@@ -85,6 +87,7 @@ class SnapshotMerger implements SnapshotVisitor {
 
   onNode(node: ZnodeView): void {
     if (!this.hasVisitedTables) this.visitTables();
+    if (node.kind !== "ephemeral" && !this.changedPaths.mayHave(node)) return this.visitZnode(node);
     const { path } = node;
     const changed = this.changes.znodes.get(path);
     if (changed === null || isCreated(changed)) return;
@@ -185,6 +188,33 @@ class SnapshotMerger implements SnapshotVisitor {
       throw new CannotMergeError(`the ephemeral ${node.path} belongs to no open session`);
     this.visitor.onNode?.(node);
   }
+}
+
+/**
+ * A set of paths that may report false positives, and is queried without decoding a znode's path. It hashes only ASCII
+ * characters, because those are the same in a path and in its bytes, even if the bytes are not valid UTF-8.
+ */
+class PathFilter {
+  private readonly slots = new Uint8Array(1 << PATH_HASH_BITS);
+
+  add(path: string): void {
+    const bytes = Buffer.from(path);
+    this.slots[hashPath(bytes, 0, bytes.length)] = 1;
+  }
+
+  mayHave({ buffer, start, pathEnd }: ZnodeView): boolean {
+    return this.slots[hashPath(buffer, start + 4, pathEnd)] === 1;
+  }
+}
+
+const PATH_HASH_BITS = 20;
+const FNV_PRIME = 0x0100_0193;
+
+function hashPath(bytes: Buffer, start: number, end: number): number {
+  let hash = 0;
+  for (let offset = start; offset < end; offset++)
+    if (bytes[offset]! < 0x80) hash = Math.imul(hash ^ bytes[offset]!, FNV_PRIME);
+  return hash & ((1 << PATH_HASH_BITS) - 1);
 }
 
 /** A null ACL list, which counts as the open ACL (`ReferenceCountedACLCache.convertAcls`). */

@@ -140,6 +140,7 @@ export class SnapshotRewriter implements SnapshotVisitor {
       const { membership } = this.options;
       return membership === undefined ? node : copyZnodeWithData(node, Buffer.from(membership));
     }
+    if (node.kind === "persistent") return node;
     if (this.options.asPersistent?.has(node.kind)) {
       this.madePersistent++;
       return copyZnodeWithOwner(node, (owner) => owner.fill(0));

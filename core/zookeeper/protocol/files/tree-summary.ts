@@ -50,7 +50,7 @@ export interface TreeSummary {
 
 const MAX_SAMPLE_PATHS = 5;
 /** ACL schemes that work on every server and from every client address. */
-const USUAL_SCHEMES: ReadonlySet<string> = new Set(["world", "auth", "digest"]);
+export const USUAL_SCHEMES: ReadonlySet<string> = new Set(["world", "auth", "digest"]);
 
 /** Visits a snapshot and summarises it. ACL lists must come first. Nodes may come in any order. */
 export class TreeSummarizer implements SnapshotVisitor {
@@ -63,8 +63,7 @@ export class TreeSummarizer implements SnapshotVisitor {
   private maxLow = 0;
   private largest = { path: "/", bytes: 0 };
   private readonly acls = new Map<number, number>([[-1, crc32(ENCODED_OPEN_ACL)]]);
-  private readonly kinds: Record<ZnodeKind, MutableSample> = {
-    persistent: new MutableSample(0),
+  private readonly kinds: Record<Exclude<ZnodeKind, "persistent">, MutableSample> = {
     ephemeral: new MutableSample(),
     container: new MutableSample(),
     ttl: new MutableSample(),
@@ -99,7 +98,8 @@ export class TreeSummarizer implements SnapshotVisitor {
     this.znodes++;
     this.dataBytes += node.dataBytes;
     if (node.dataBytes > this.largest.bytes) this.largest = { path: node.path, bytes: node.dataBytes };
-    this.kinds[node.kind].add(node);
+    const { kind } = node;
+    if (kind !== "persistent") this.kinds[kind].add(node);
     this.updateMaxZxid(node);
     const { aclKey } = node;
     const acl = this.acls.get(aclKey);
@@ -185,10 +185,8 @@ class MutableSample {
   private count = 0;
   private readonly paths: string[] = [];
 
-  constructor(private readonly keep = MAX_SAMPLE_PATHS) {}
-
   add(node: ZnodeView): void {
-    if (this.count++ < this.keep) this.paths.push(node.path);
+    if (this.count++ < MAX_SAMPLE_PATHS) this.paths.push(node.path);
   }
 
   toSample(): Sample {

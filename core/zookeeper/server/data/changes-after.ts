@@ -5,7 +5,7 @@ import { listTxnChanges, type Txn } from "../../protocol/files/txn";
 import { OpCode } from "../../protocol/files/txn-types";
 import { findZxidGap } from "../../protocol/files/zxid-order";
 import { isRelayed, parseTxnHeader } from "../../protocol/mark";
-import { listServerFiles, type DataDirectories } from "./data-directory";
+import { listServerFiles, selectLogsToReplay, type DataDirectories } from "./data-directory";
 import { walkLogs, type LogPosition } from "./walk-logs";
 
 /** The last transaction that both ensembles have. Only later writes are reported. */
@@ -17,10 +17,13 @@ export interface WriteBaseline {
   readonly isReplicating?: boolean;
 }
 
+/** One write decides every check. The others are only examples, which are not worth reading months of logs. */
+const SAMPLED_LOGS = 4;
+
 /**
  * Lists the clients' writes after `since`. Ignores session events, failed requests such as the test write, and the
  * leader's own deletions.
- * @returns the kinds of writes with their top-level znodes, such as `create /app`. Undefined if no write was found but
+ * @returns examples of the kinds of writes with their top-level znodes, such as `create /app`. Undefined if no write was found but
  *   writes cannot be ruled out, because `since` is unknown or a log is missing or corrupt.
  */
 export async function listChangesAfter(
@@ -42,7 +45,8 @@ export async function listChangesAfter(
     logs.every(({ name }) => parseFileZxid(name) > baselineZxid + 1n);
   let hasGap = false;
   let last = baselineZxid;
-  const unread = { dataLogDir: directories.dataLogDir, logs, after: baselineZxid, end: since.end };
+  const isDone = (read: number) => changes.size > 0 && read >= SAMPLED_LOGS;
+  const unread = { dataLogDir: directories.dataLogDir, logs, after: baselineZxid, end: since.end, isDone };
   const isIntact = await walkLogs(host, unread, (txn, file, payload) => {
     if (findZxidGap(last, txn.zxid, { snapshotZxids })) {
       if (last === baselineZxid) isStartMissing = true;
@@ -70,9 +74,13 @@ export async function findLastChangeAfter(
 ): Promise<bigint | undefined> {
   const { logs } = await listServerFiles(host, directories);
   let last: bigint | undefined;
-  await walkLogs(host, { dataLogDir: directories.dataLogDir, logs, after }, (txn, file) => {
-    if (describeWrites(file, txn).length > 0) last = txn.zxid;
-  });
+  for (const name of selectLogsToReplay(logs, after).toReversed()) {
+    const newest = logs.filter((log) => log.name === name);
+    await walkLogs(host, { dataLogDir: directories.dataLogDir, logs: newest, after }, (txn, file) => {
+      if (describeWrites(file, txn).length > 0) last = txn.zxid;
+    });
+    if (last !== undefined) break;
+  }
   return last;
 }
 

@@ -71,5 +71,7 @@ function parseSizeAndName(line: string): NamedFile {
 function filterAndSortFiles(files: readonly NamedFile[], kind: FileName["kind"]): NamedFile[] {
   return files
     .filter(({ name }) => parseFileName(name)?.kind === kind)
-    .sort((a, b) => (parseFileZxid(a.name) < parseFileZxid(b.name) ? -1 : 1));
+    .map((file) => ({ file, zxid: parseFileZxid(file.name) }))
+    .sort((a, b) => (a.zxid < b.zxid ? -1 : 1))
+    .map(({ file }) => file);
 }

@@ -20,6 +20,8 @@ interface Logs {
   readonly after: bigint;
   /** The position of `after` in these logs, which avoids reading the earlier records. */
   readonly end?: LogPosition;
+  /** Asked after each log, with the number of logs that were read. @default every log is read */
+  readonly isDone?: (logs: number) => boolean;
 }
 
 /**
@@ -28,17 +30,21 @@ interface Logs {
  */
 export async function walkLogs(
   host: Host,
-  { dataLogDir, logs, after, end }: Logs,
+  { dataLogDir, logs, after, end, isDone }: Logs,
   visit: (txn: Txn, file: string, payload: Buffer) => void,
 ): Promise<boolean> {
-  const files = { dataLogDir, names: selectLogsToReplay(logs, after), start: end };
-  const read = await drainGenerator(
-    streamLogs(host, files, (payload, file) => {
-      const txn = parseTxn(payload);
-      if (txn.zxid > after) visit(txn, file, payload);
-    }),
-  );
-  return read.every(({ verdict }) => verdict.end.kind !== "corrupt");
+  let isIntact = true;
+  for (const [index, name] of selectLogsToReplay(logs, after).entries()) {
+    const [read] = await drainGenerator(
+      streamLogs(host, { dataLogDir, names: [name], start: end }, (payload, file) => {
+        const txn = parseTxn(payload);
+        if (txn.zxid > after) visit(txn, file, payload);
+      }),
+    );
+    isIntact &&= read?.verdict.end.kind !== "corrupt";
+    if (isDone?.(index + 1)) break;
+  }
+  return isIntact;
 }
 
 interface LogFiles {

@@ -1,4 +1,5 @@
 /** Writes one stream to a data file on several servers concurrently. The file gets the same owner as `version-2`. */
+import { createHash } from "node:crypto";
 import type { Host } from "../../../host/contract";
 import { defineScript } from "../../../host/script";
 import { NO_LOG_PATTERN, type FileName } from "../../protocol/files/file-name";
@@ -27,11 +28,19 @@ export async function writeToHosts(
   bytes: AsyncIterable<Buffer>,
 ): Promise<string> {
   const sums = new Set<string>();
+  const hash = createHash("sha256");
+  async function* hashChunks() {
+    for await (const chunk of joinSmallChunks(bytes)) {
+      hash.update(chunk);
+      yield chunk;
+    }
+  }
+  const getSha256 = () => hash.copy().digest("hex");
   await tee(
-    joinSmallChunks(bytes),
+    hashChunks(),
     hosts.map((host) => async (content: AsyncIterable<Buffer>) => {
       const owner = await findOwner(host);
-      const written = await host.writeStream(path, content, { mode: "0640", owner });
+      const written = await host.writeStream(path, content, { mode: "0640", owner, getSha256 });
       sums.add(written.sha256);
     }),
   );

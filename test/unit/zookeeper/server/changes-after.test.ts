@@ -1,5 +1,5 @@
 /** Tests reading the clients' writes after a zxid, partly from logs that were recorded on real servers. */
-import { listChangesAfter } from "../../../../core/zookeeper/server/data/changes-after";
+import { findLastChangeAfter, listChangesAfter } from "../../../../core/zookeeper/server/data/changes-after";
 import { fakeEnsemble } from "../../runtime";
 import { encodeLog, readRecordedFile } from "../protocol/recorded";
 import { FakeDiskHost } from "../steps/fake-disk-host";
@@ -19,6 +19,18 @@ test("lists only the writes after the zxid, with their top-level znodes", async 
   expect(late).toContainEqual(expect.stringMatching(/^create \/[^/]+$/));
   expect(all?.length).toBeGreaterThan(late?.length ?? Infinity);
   expect(await readChanges(0x51n, files)).toEqual([]);
+});
+
+test("reads only a few of many logs to find that clients have written, and their last write", async () => {
+  const log = readRecordedFile("3.7.1", "log.1");
+  const host = new FakeDiskHost(
+    "zk1",
+    Object.fromEntries(Array.from({ length: 50 }, (_, index) => [`log.${index + 1}`, log])),
+  );
+  const readStream = jest.spyOn(host, "readStream");
+  expect(await listChangesAfter(host, FOLDERS, { zxid: "0" })).not.toHaveLength(0);
+  expect(await findLastChangeAfter(host, FOLDERS, 0n)).toBeGreaterThan(0n);
+  expect(readStream).toHaveBeenCalledTimes(5);
 });
 
 const EPOCH = 1n << 32n;

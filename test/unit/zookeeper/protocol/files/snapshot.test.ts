@@ -196,7 +196,11 @@ it("computes Adler-32 as defined, also incrementally", () => {
     { numRuns: 50 },
   );
   const worst = Buffer.alloc(100_000, 0xff);
-  expect(adler32(1, worst)).toBe(computeReferenceAdler32(worst));
+  for (const large of [worst, Buffer.alloc(200_000, "znode 1234")])
+    for (const middle of [0, 20_000, 65_521, 99_000]) {
+      const first = adler32(1, large.subarray(0, middle));
+      expect(adler32(first, large.subarray(middle))).toBe(computeReferenceAdler32(large));
+    }
 });
 
 it.each([
