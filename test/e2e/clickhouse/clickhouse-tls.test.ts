@@ -1,4 +1,7 @@
-/** ClickHouse connects to ZooKeeper with mutual TLS. Its clients are never paused. */
+/**
+ * A cluster in the middle of an upgrade, with one replica on 24.8 and one on 25.8, connects to ZooKeeper with mutual
+ * TLS. Its clients are never paused.
+ */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import {
@@ -26,7 +29,7 @@ const OPEN_SSL = `<clickhouse><openSSL><client>
 </client></openSSL></clickhouse>
 `;
 
-const stage = useStage({ security: "tls" });
+const stage = useStage({ security: "tls", clickhouseVersion: ["24.8", "25.8"] });
 
 const runOnHost = ({ name }: HostSpec, argv: string[], input?: string) =>
   runOrThrow(stage.lab.host(name).buildNsenterCommand(argv), input);

@@ -8,16 +8,14 @@ const { join } = require("node:path");
 if (/dynamic-provider/.test(process.argv[1] ?? "")) {
   require("../harness/unbundled.cjs");
   const load = (path) => require(join(__dirname, "../../../dist/core", path));
-  const { commitScript, freezeScript, pinScript } = load("zookeeper/server/fence/fence");
+  const { freezeScript, pinScript } = load("zookeeper/server/fence/fence");
   const { commit } = load("zookeeper/steps/cutover/commit");
   const { cutover } = load("zookeeper/steps/cutover/cutover");
   const [owner, method, count] = {
     frozen: [freezeScript, "parse", 2],
-    drained: [pinScript, "render", 1],
     pinned: [pinScript, "parse", 2],
     uncommitted: [cutover.handler, "observe", 2],
     journaled: [commit.handler, "apply", 1],
-    opened: [commitScript, "render", 1],
   }[process.env.CUTOVER_STEP];
   const original = owner[method];
   let calls = 0;

@@ -5,23 +5,15 @@
  */
 import { readFileSync, readSync, writeSync } from "node:fs";
 import type { Script } from "../../../core/host/contract";
-import { moveData } from "../../../core/operations/migration/move";
 import type { MigrationArgs } from "../../../core/migration/state/args";
-import {
-  armScript,
-  freezeScript,
-  pinScript,
-  removeFenceScript,
-} from "../../../core/zookeeper/server/fence/fence";
+import { moveData } from "../../../core/operations/migration/move";
+import { freezeScript, pinScript } from "../../../core/zookeeper/server/fence/fence";
 
 /** Each step of the protocol, as the script's nth message or answer after replication has caught up. */
 const POINTS = {
-  arm: [armScript, "parse", 3],
-  freeze: [freezeScript, "render", 1],
   drain: [freezeScript, "parse", 2],
   pin: [pinScript, "render", 1],
   commit: [pinScript, "parse", 2],
-  "clean up": [removeFenceScript, "render", 1],
 } as const;
 
 export type ProtocolStep = keyof typeof POINTS;

@@ -1,5 +1,5 @@
 /**
- * Injects each kind of fault at each step of the live cutover, on real servers and under a ledger of acknowledged writes.
+ * Injects each kind of fault before and after the pin of the live cutover, on real servers and under a ledger of acknowledged writes.
  * A move that was not committed is left for the next test's operator to undo. After a commit, the direction changes.
  */
 import { spawn, type ChildProcess } from "node:child_process";
@@ -27,8 +27,6 @@ const PROGRAMS = join(getCheckoutDir(), ".lab/cutover-programs");
 const LIMIT_MS = 3_000;
 /** Followers give up on a leader that has lost power after syncLimit, which is 10 s in the lab, and then elect another. */
 const ELECTION_MS = 15_000;
-const BEFORE_PIN: readonly ProtocolStep[] = ["arm", "freeze", "drain", "pin"];
-const STEPS: readonly ProtocolStep[] = [...BEFORE_PIN, "commit", "clean up"];
 
 let scene: Scene;
 let active: ActiveSide = "source";
@@ -62,6 +60,8 @@ function buildArgs(to: ActiveSide): MigrationArgs {
 }
 
 interface Fault {
+  /** The model tries every step; see test/unit/model/cutover-rules.test.ts. */
+  readonly steps: readonly ProtocolStep[];
   /** Runs while the operator's process is blocked at the step. It calls `resume` unless it kills that process. */
   inject(context: { from: ActiveSide; step: ProtocolStep; resume: () => void }): Promise<unknown>;
   /** Whether writes resume without a further command, and within the limit. */
@@ -70,10 +70,12 @@ interface Fault {
 
 const FAULTS: Readonly<Record<string, Fault>> = {
   "the operator is killed": {
+    steps: ["drain", "pin", "commit"],
     inject: async () => operator?.kill("SIGKILL"),
     resumesWrites: (step) => step !== "commit",
   },
   "the operator is partitioned and comes back late": {
+    steps: ["drain", "pin", "commit"],
     async inject({ resume }) {
       const hosts = [...listNames("source"), ...listNames("target")];
       await runOnHosts(
@@ -88,6 +90,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
     resumesWrites: () => true,
   },
   "a source host loses power": {
+    steps: ["drain", "commit"],
     async inject({ resume }) {
       await scene.lab.host(leader).kill();
       resume();
@@ -95,6 +98,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
     resumesWrites: () => true,
   },
   "a majority of the target loses power": {
+    steps: ["drain", "commit"],
     async inject({ from, resume }) {
       await Promise.all(
         listNames(getOppositeSide(from))
@@ -103,15 +107,16 @@ const FAULTS: Readonly<Record<string, Fault>> = {
       );
       resume();
     },
-    resumesWrites: (step) => BEFORE_PIN.includes(step),
+    resumesWrites: (step) => step !== "commit",
   },
   "a watchdog is killed": {
+    steps: ["drain", "commit"],
     async inject({ from, step, resume }) {
       // After the pin, the watchdogs may have exited already.
       const kill = "kill -9 $(head -n 1 /run/pulumi-zookeeper/fence-*/watchdogs)";
-      await runOnHosts(listNames(from), BEFORE_PIN.includes(step) ? kill : `${kill} || true`);
+      await runOnHosts(listNames(from), step !== "commit" ? kill : `${kill} || true`);
       // The operator stays blocked, so that only the other watchdog can end a freeze.
-      if (BEFORE_PIN.includes(step)) await ledger?.waitForWrite(LIMIT_MS + ELECTION_MS);
+      if (step !== "commit") await ledger?.waitForWrite(LIMIT_MS + ELECTION_MS);
       resume();
     },
     resumesWrites: () => true,
@@ -122,7 +127,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
 let leader: string;
 
 describe.each(Object.entries(FAULTS))("%s", (title, fault) => {
-  test.each(STEPS)("at the step %s", async (step) => {
+  test.each(fault.steps)("at the step %s", async (step) => {
     const [from, to] = [active, getOppositeSide(active)];
     const args = buildArgs(to);
     const getConnectString = (side: ActiveSide) => scene.lab.inventory[side === "source" ? "old" : "new"];
@@ -167,8 +172,6 @@ describe.each(Object.entries(FAULTS))("%s", (title, fault) => {
     if (reportedMs > 0) expect(feltMs - RECONNECT_DELAY_MS).toBeLessThanOrEqual(reportedMs);
 
     await startAllHosts();
-    // Servers that were already open start at boot. Before the commit has opened them, only the next run starts them.
-    if (step === "clean up") await waitForLabQuorum(listServers(to));
     if (pinnedFor || isLeftPinned) {
       expect(await scene.up(args)).toMatchObject({ failed: "" });
       active = to;

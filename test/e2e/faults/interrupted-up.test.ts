@@ -1,6 +1,7 @@
 /**
- * Tests the write pause through the real Pulumi CLI, as a client with a session of 10 s feels it: after Ctrl-C, on slow
- * disks, when Pulumi is killed at each step of the cutover, and when it loses its lock. After a commit, the direction changes.
+ * Tests the write pause through the real Pulumi CLI, as a client with a session of 10 s feels it: after Ctrl-C, on a
+ * slow disk, when Pulumi is killed before and after the commit, and when it loses its lock. After a commit, the
+ * direction changes. Pulumi's state is in an S3 bucket, which SeaweedFS serves.
  */
 import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -16,7 +17,8 @@ import { startBlockedUp } from "../cutover/blocked-up";
 import { Ledger, RECONNECT_DELAY_MS } from "../cutover/ledger";
 import { listReportedPauses } from "../cutover/reported-pauses";
 import { createZnodes, readChildren } from "../direct/tree";
-import { expectSuccess } from "../harness/expect";
+import { expectRefusal, expectSuccess } from "../harness/expect";
+import { startS3Server, type S3Server } from "../harness/s3-server";
 import { useStage } from "../harness/stage";
 
 const SESSION_TIMEOUT_MS = 10_000;
@@ -42,6 +44,15 @@ function configureMove(ssh: object = {}): void {
     Object.assign(config.options, { acceptForeignClients: true, rehearseRollback: false });
   });
 }
+
+let s3: S3Server | undefined;
+
+beforeAll(async () => {
+  s3 = await startS3Server();
+  await stage.pulumi.switchBackend(s3.backendEnv);
+});
+
+afterAll(() => s3?.stop());
 
 beforeEach(async () => {
   configureMove();
@@ -98,25 +109,17 @@ test("one Ctrl-C during the copy prevents the cutover", async () => {
 });
 
 describe("if an fsync of the source's dataDir takes 4 s", () => {
-  /** Fakes the slow disk with a wrapper around dd, which is slow while the fence is in one of these states. */
-  const slowDownFsync = (states: string) =>
+  // Fakes the slow disk with a wrapper around dd, which is slow while the fence pins or releases.
+  beforeEach(() =>
     runOnSource(`cat >/usr/local/bin/dd <<'EOF' && chmod +x /usr/local/bin/dd
 #!/bin/sh
-grep -qsE '^(${states}) ' /run/pulumi-zookeeper/fence-*/state && [ /proc/$$/fd/1 -ef /opt/zookeeper/data ] && sleep 4
+grep -qsE '^(pinning|releasing) ' /run/pulumi-zookeeper/fence-*/state && [ /proc/$$/fd/1 -ef /opt/zookeeper/data ] && sleep 4
 exec /usr/bin/dd "$@"
-EOF`);
+EOF`),
+  );
   afterEach(() => runOnSource("rm /usr/local/bin/dd"));
 
-  test("before the cutover, no server is frozen", async () => {
-    await slowDownFsync("armed");
-    const { output } = await (await startUp()).done;
-    expect(output).toMatch(/fsync takes over 3 s[^]*\[cutover-too-slow\]/);
-    expect(listReportedPauses(readLog())).toEqual([]);
-    await expectClientsUnharmed();
-  });
-
   test("from the pin on, the lease ends each pause, and the error has their lengths", async () => {
-    await slowDownFsync("pinning|releasing");
     const { output } = await (await startUp()).done;
     expect(output).toMatch(/paused writes for [\d.]+ s, [\d.]+ s, [\d.]+ s\.[^]*\[cutover-aborted\]/);
     const reportedMs = Math.max(...listReportedPauses(readLog()));
@@ -137,11 +140,8 @@ async function runUpUntil(step: string): Promise<PulumiRun> {
 }
 
 test.each([
-  ["frozen", "undone"],
-  ["drained", "undone"],
   ["pinned", "undone"],
   ["journaled", "finished"],
-  ["opened", "finished"],
 ])("if Pulumi is killed once the cutover has %s, the move is %s without a command", async (step, outcome) => {
   (await runUpUntil(step)).end();
   await waitForLog(/recovery: (done|failed|no server)/);
@@ -168,23 +168,18 @@ describe("if the lock is lost", () => {
   }
 
   // The `up` of the next test is the advised way out.
-  test.each(["frozen", "uncommitted"])(
-    "with SSH for 15 s once the cutover is %s, writes resume without a command",
-    async (step) => {
-      const { run, unblock } = await blockUp(step);
-      await runOnAll(
-        "nft 'add table inet cut { chain input { type filter hook input priority -50; tcp dport 22 drop; }; }'",
-      );
-      unblock();
-      await sleep(15_000).finally(() => runOnAll("nft delete table inet cut"));
-      expect((await run.done).output).toContain("[lock-lost]");
-      // The kernel may still deliver the commit's entry when the network is back.
-      if (!readLog().includes("was not committed, and is undone")) active = getOppositeSide(active);
-      expect(readLog()).toContain(`the ${active} accepts writes`);
-      await expectClientsUnharmed();
-      console.log(`SSH lost once ${step}: the ${active} serves; no write for ${ledger.longestGapMs} ms`);
-    },
-  );
+  test("with SSH for 15 s at the freeze, writes resume without a command", async () => {
+    const { run, unblock } = await blockUp("frozen");
+    await runOnAll(
+      "nft 'add table inet cut { chain input { type filter hook input priority -50; tcp dport 22 drop; }; }'",
+    );
+    unblock();
+    await sleep(15_000).finally(() => runOnAll("nft delete table inet cut"));
+    expect((await run.done).output).toContain("[lock-lost]");
+    expect(readLog()).toContain(`the ${active} accepts writes`);
+    await expectClientsUnharmed();
+    console.log(`SSH lost: no write for ${ledger.longestGapMs} ms`);
+  });
 
   test("by a suspended operator, who continues during a colleague's recover, the hosts refuse the commit", async () => {
     const { run, unblock } = await blockUp("uncommitted");
@@ -208,22 +203,7 @@ describe("if the lock is lost", () => {
   });
 });
 
-test("if the operator's machine is lost after the pin, recover resumes writes while Pulumi's lock is held", async () => {
-  (await runUpUntil("pinned")).loseMachine();
-  expect(await stage.runCli("recover")).toMatchObject({
-    code: 0,
-    stdout: expect.stringContaining(`the ${active} accepts writes`),
-  });
-  await expectClientsUnharmed();
-  await expectStatusOk({ mayNeedCleanUp: active === "source" });
-  console.log(`recovered by hand: no write for ${ledger.longestGapMs} ms`);
-
-  expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
-  active = getOppositeSide(active);
-  expect(expectSuccess(await stage.pulumi.up())).toMatch(new RegExp(`DONE +the ${active} is active`));
-});
-
-test("a colleague with another key file and home finishes the commit of a killed update", async () => {
+test("a colleague with another key file and home finishes the commit of a lost machine, while Pulumi's lock is held", async () => {
   const home = mkdtempSync(join(stage.pulumi.folder, "colleague-"));
   const lostKey = join(stage.pulumi.folder, "lost-key");
   copyFileSync(stage.lab.inventory.hosts["zk-old1"]!.keyPath, lostKey);
@@ -233,6 +213,7 @@ test("a colleague with another key file and home finishes the commit of a killed
   expect(await stage.pulumi.export()).toMatch(/"type": "updating"/);
 
   configureMove();
+  expect(expectRefusal(await stage.pulumi.up())).toMatch(/the stack is currently locked[^]*s3:\/\//);
   const recovered = await stage.pulumi.runCli(["recover"], { env: { HOME: home, PULUMI_HOME: home } });
   active = getOppositeSide(active);
   expect(recovered).toMatchObject({

@@ -5,40 +5,13 @@
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import type { Lab } from "../../lab/lab";
+import { waitForLabQuorum } from "../../lab/old-zookeeper";
+import { readLossTokens } from "../../loss-tokens";
 import { runWithFaultBetweenSteps, runWithConcurrentFault, withCommandTimeout } from "../direct/faults";
-import { afterStep, LAST_WRITES, type RunPoint } from "../direct/run-points";
+import type { RunPoint } from "../direct/run-points";
 import { Scene, type StepListener, type SceneStrategy, type CapturedRun } from "../direct/scene";
 import { readTree, createZnodes, type Tree } from "../direct/tree";
 import { queryMembers } from "../harness/members";
-import { readLossTokens } from "../../loss-tokens";
-
-/** Fault scenarios, keyed by test title. */
-export type FaultScenarios = Readonly<Record<string, (scene: FaultScene) => Promise<void>>>;
-
-/** Equivalent points in a move, which each strategy reaches after a different step. */
-const RUN_POINTS = {
-  snapshot: {
-    beforeFence: afterStep("zk.seed"),
-    beforeStart: LAST_WRITES,
-  },
-  live: {
-    beforeFence: afterStep("check replication"),
-    beforeStart: afterStep("zk.seed"),
-  },
-};
-
-/**
- * Registers the fixture's hooks. Call it at the top level of a test file.
- * @returns a getter for the scene
- */
-export function useFaultScene(strategy: SceneStrategy): () => FaultScene {
-  let scene: FaultScene;
-  beforeAll(async () => {
-    scene = await FaultScene.openWithStrategy(strategy);
-  });
-  afterAll(() => scene?.close());
-  return () => scene;
-}
 
 export class FaultScene extends Scene {
   /** The paths that {@link createZnodesOnTarget} created last, oldest first. */
@@ -62,13 +35,10 @@ export class FaultScene extends Scene {
     return new FaultScene(lab, await readTree(old), strategy);
   }
 
-  get points(): (typeof RUN_POINTS)["live"] {
-    return RUN_POINTS[this.strategy ?? "live"];
-  }
-
   /** Runs a fault-free move to `side`, unless that side is already active. */
   async ensureActiveSide(side: ActiveSide): Promise<void> {
     if (this.active !== side) await this.expectMoveSucceeds(side);
+    if (side === "source") await waitForLabQuorum(this.lab.oldEnsemble);
   }
 
   /** Creates 20 znodes below `path` on the target, and adds them to the expected tree. */
@@ -134,15 +104,6 @@ export class FaultScene extends Scene {
 
   async cutPower(names: readonly string[]): Promise<void> {
     await Promise.all(names.map((name) => this.lab.host(name).kill()));
-  }
-
-  /**
-   * Waits until no host lock is held. A host that was cut off releases its lock 30 s after losing contact with the
-   * owner.
-   */
-  async waitUntilHostLocksAreFree(): Promise<void> {
-    const wait = "flock --verbose --wait 60 /var/lib/pulumi-zookeeper/lock true";
-    await Promise.all(this.lab.specs.map(({ name }) => this.runOnHost(name, wait)));
   }
 
   /** While the old addresses are forwarded, reading them shows the target's data and proves nothing about the source. */

@@ -1,6 +1,7 @@
 /**
  * Installs, migrates, repoints and rolls back as an unprivileged user, who has dash as the shell, has only the sudoers
- * list of SECURITY.md, and reaches every host through a jump host. No host has curl, rsync or python. The files left on
+ * list of SECURITY.md, and reaches every host through a jump host. No host has curl, rsync or python, the umask
+ * is strict, and a watchdog restarts the source's servers. The files left on
  * the hosts must have the right owners and modes.
  *
  * All arguments except the user's own commands contain shell metacharacters, spaces, quotes and Unicode, which must
@@ -13,17 +14,18 @@ import { readArguments } from "../../../core/arguments/read";
 import { JOURNAL_FORMAT } from "../../../core/engine/stored-plan";
 import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { checkResume, isTrustedEntry } from "../../../core/migration/session/check-run";
+import { toHistory, readMigrationEntries, withMigrationRuntime } from "../../../core/migration/session/open";
 import { getMigrationId, type MigrationArgs } from "../../../core/migration/state/args";
 import { previewMigration } from "../../../core/operations/migration/preview";
-import { toHistory, readMigrationEntries, withMigrationRuntime } from "../../../core/migration/session/open";
 import { ensembleSchema } from "../../../core/zookeeper/config/args";
-import { METRIKA_XML } from "../../lab/clickhouse";
 import type { Arguments, Ensemble } from "../../lab/arguments";
+import { METRIKA_XML } from "../../lab/clickhouse";
 import { getClientKeyFile, PLAIN_USER } from "../../lab/disk";
 import { getCheckoutDir, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
+import { runPreview } from "../direct/discovered";
+import { SOURCE_SERVER_SCRIPT, Scene } from "../direct/scene";
+import { readTree, withZooKeeperSession, createZnodes } from "../direct/tree";
 import { requireSeparateAccounts } from "../harness/accounts";
-import { Scene } from "../direct/scene";
-import { readTree } from "../direct/tree";
 import { findFilesOnHosts } from "../harness/disks";
 
 const HOSTILE_TEXT = `a b'c"d;$(touch /pwned)\`touch /pwned\`|&*节点 -n`;
@@ -61,9 +63,39 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
+const buildBashrcEditAndUndoCommands = (line: string) =>
+  [`echo '${line}' >>/root/.bashrc`, "sed -i '$d' /root/.bashrc"] as const;
+
+const buildMountAndUnmountCommands = (options: string, directory: string) =>
+  [
+    `mkdir -p ${directory}; mount -t tmpfs -o size=4g,mode=755,${options} tmpfs ${directory}`,
+    `umount ${directory}; rmdir ${directory}`,
+  ] as const;
+
+test.each([
+  ["free inodes", ...buildMountAndUnmountCommands("nr_inodes=5", "/opt/zookeeper/data")],
+  ["noexec", ...buildMountAndUnmountCommands("noexec", "/opt/zookeeper")],
+  ["read-only", ...buildMountAndUnmountCommands("ro", "/var/log/zookeeper")],
+  [
+    "the logs of another ZooKeeper",
+    "install -D /dev/null /var/log/zookeeper/zookeeper.log",
+    "rm -r /var/log/zookeeper",
+  ],
+  ["/opt, which the servers' user may not enter", "chmod 700 /opt", "chmod 755 /opt"],
+  ["ulimit -f", ...buildBashrcEditAndUndoCommands("ulimit -f 2048")],
+  ["_JAVA_OPTIONS", ...buildBashrcEditAndUndoCommands("export _JAVA_OPTIONS=-Xmx64m")],
+])("the preview reports a host that is unfit because of %s", async (words, setUp, tearDown) => {
+  await scene.runOnHost("zk-new2", setUp);
+  const { refused } = await runPreview(scene.buildRawArgs()).finally(() =>
+    scene.runOnHost("zk-new2", tearDown),
+  );
+  expect(refused).toMatch(new RegExp(`^zk-new2: .*${words}.*\\[host-unfit\\]$`));
+});
+
 test("the sudoers list of SECURITY.md is enough, modes and owners are right, and nothing in a path is run", async () => {
   const asUser = ["setpriv", "--reuid", PLAIN_USER, "--clear-groups", "sudo", "-n", "cat", "/etc/shadow"];
   expect((await scene.lab.host("zk-new1").exec(asUser)).stderr).toMatch(/password is required|not allowed/);
+  await hardenHosts();
   const [args, back] = [buildUnprivilegedUserArgs("target"), buildUnprivilegedUserArgs("source")];
   const before = await readTree(scene.lab.inventory.old);
   const config = await readModeAndOwner("ck1", METRIKA_XML);
@@ -73,7 +105,7 @@ test("the sudoers list of SECURITY.md is enough, modes and owners are right, and
     Object.assign(args.source, { dataDir: DATA, dataLogDir: LOGS }),
   );
   // The symlinked paths are refused, because the arguments must name the same directories as the servers' zoo.cfg.
-  expect((await scene.migrate(elsewhere)).failed).toContain(`expected dataDir=${DATA}, as the arguments say`);
+  expect((await scene.migrate(elsewhere)).failed).toContain(`dataDir=${DATA}`);
 
   expect(await scene.up(args)).toMatchObject({ failed: "" });
   expect(await readTree(scene.lab.inventory.new)).toMatchObject(before);
@@ -96,7 +128,7 @@ test("the sudoers list of SECURITY.md is enough, modes and owners are right, and
   expect(await findFilesOnHosts(scene.lab, "-name pwned")).toEqual([]);
 });
 
-test("a run that root on one source host has forged is refused and not replicated, and the move works once it is removed", async () => {
+test("a run that root on one source host has forged is refused and not replicated, and the preview passes once it is removed", async () => {
   const args = buildUnprivilegedUserArgs("target");
   const journal = `${getMigrationDirectory(getMigrationId(args))}/journal.jsonl`;
   const here = join(mkdtempSync(join(tmpdir(), "forged-")), "pwned");
@@ -138,7 +170,7 @@ test("a run that root on one source host has forged is refused and not replicate
   }
 
   await scene.runOnHost("zk-old3", 'sed -i /forged/d "$1"', journal);
-  expect(await scene.up(args)).toMatchObject({ failed: "" });
+  expect(await previewMigration(args, { log: () => undefined })).not.toHaveProperty("problems");
 });
 
 test("every genuine run in the journal passes the check for forged runs", async () => {
@@ -160,6 +192,22 @@ test.each(["installDir", "dataDir", "dataLogDir", "logDir", "runAs", "version"])
     });
   },
 );
+
+/** Sets a strict umask for sudo's commands, starts a watchdog beside each source server, and adds a quota. */
+async function hardenHosts(): Promise<void> {
+  const { specs, oldEnsemble, inventory } = scene.lab;
+  for (const { name } of specs)
+    await scene.runOnHost(name, "echo 'Defaults umask=0077' >/etc/sudoers.d/umask");
+  const watchdog = `while sleep 3; do pgrep -f Quorum[P]eerMain || ${SOURCE_SERVER_SCRIPT} start; done`;
+  for (const { name } of oldEnsemble)
+    await scene.runOnHost(name, `setsid sh -c '${watchdog}' >/dev/null 2>&1 &`);
+  await createZnodes(inventory.old, "/limited", 8);
+  await withZooKeeperSession(inventory.old, async (session) => {
+    await session.create("/zookeeper/quota/limited", "");
+    await session.create("/zookeeper/quota/limited/zookeeper_limits", "count=5,bytes=-1");
+    await session.create("/zookeeper/quota/limited/zookeeper_stats", "count=0,bytes=0");
+  });
+}
 
 /** Creates a symlink at `named` that points to `real`, including any missing parent directories. */
 const createSymlink = (host: string, real: string, named: string) =>

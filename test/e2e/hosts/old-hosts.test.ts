@@ -1,22 +1,35 @@
 /**
- * Installs, migrates and rolls back with the default settings on hosts that all resemble CentOS 7. Each test continues
- * from the state that the previous test left.
+ * Installs, migrates and rolls back with the default settings on hosts that resemble CentOS 7 and have Java 8. The
+ * operator is behind an access proxy: with a user certificate, through a ProxyCommand, to SSH names that resolve
+ * nowhere, and with a password for sudo. Each test continues from the state that the previous test left.
  */
+import { execFileSync } from "node:child_process";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { testForwarding } from "../../contract/forwarding-suite";
 import { NFTABLES } from "../../contract/namespace-host";
+import { PLAIN_USER } from "../../lab/disk";
 import { findForwardingLeftovers } from "../../lab/forwarding";
 import { getCheckoutDir } from "../../lab/layout";
 import { SessionWriter } from "../../lab/load/session-writer";
 import { WHOLE_HOST_SYNCS } from "../../lab/old-host";
-import { queryServerMode } from "../../lab/old-zookeeper";
+import { waitForLabQuorum, queryServerMode } from "../../lab/old-zookeeper";
 import { runOrThrow } from "../../lab/shell";
+import { buildInitOptions, STACK_CONFIG } from "../../lab/stack-config";
 import { pollUntil } from "../../lab/wait";
+import { SOURCE_SERVER_SCRIPT } from "../direct/scene";
+import { ensureCondaPackage } from "../harness/conda-packages";
 import { expectSuccess } from "../harness/expect";
 import { useStage } from "../harness/stage";
 
+const PASSWORD = "correct horse battery";
+
+/** Installs Java 8 from the directory $1 on this machine, and removes the lab's JVM flags, which need Java 17. */
+const INSTALL_JAVA_8 = `mkdir -p /opt/java-8; mount --bind "$1" /opt/java-8; ln -sf /opt/java-8/bin/java /usr/local/bin/java
+sed -i /JAVA_TOOL_OPTIONS/d /root/.bashrc`;
+
 describe("on hosts like CentOS 7", () => {
-  const stage = useStage({ scenario: "zookeeper", systemd: true, oldHosts: true });
+  const stage = useStage({ scenario: "zookeeper", systemd: true, oldHosts: true, znodes: 50 });
   let writer: SessionWriter;
 
   const listWholeHostSyncs = (hosts: readonly { name: string }[]) =>
@@ -24,15 +37,87 @@ describe("on hosts like CentOS 7", () => {
       hosts.map(async ({ name }) => (await stage.lab.host(name).exec(["cat", WHOLE_HOST_SYNCS])).stdout),
     );
 
+  const getKnownHostsPath = () => join(stage.pulumi.folder, "operator/.ssh/known_hosts");
+  const runOnHost = (name: string, script: string, ...args: string[]) =>
+    runOrThrow(stage.lab.host(name).buildNsenterCommand(["sh", "-ec", script, "sh", ...args]));
+  const installJava8 = async (name: string) =>
+    runOnHost(name, INSTALL_JAVA_8, await ensureCondaPackage("java-8"));
+  const readJavaExecutable = (name: string) => runOnHost(name, 'readlink "/proc/$(pgrep -x java)/exe"');
+
+  beforeAll(async () => {
+    for (const { name } of stage.lab.specs) await installJava8(name);
+    const restart = [
+      "sh",
+      "-c",
+      `sed -i /JVMFLAGS/d /opt/zookeeper-3.4.14/conf/java.env; ${SOURCE_SERVER_SCRIPT} restart`,
+    ];
+    await Promise.all(stage.old.map(({ name }) => stage.lab.host(name).exec(restart)));
+    await waitForLabQuorum(stage.old);
+  });
+
+  beforeAll(async () => {
+    const home = join(stage.pulumi.folder, "operator");
+    mkdirSync(join(home, ".ssh"), { recursive: true });
+    const [authority, key] = [join(home, "authority"), join(home, "key")];
+    for (const file of [authority, key]) execFileSync("ssh-keygen", ["-qN", "", "-t", "ed25519", "-f", file]);
+    execFileSync("ssh-keygen", ["-qs", authority, "-I", "test", "-n", PLAIN_USER, `${key}.pub`]);
+    const prepareHost = `
+    echo "cert-authority $1" > ~${PLAIN_USER}/.ssh/authorized_keys
+    echo '${PLAIN_USER} ALL=(root) /usr/bin/sh, /bin/sh' > /etc/sudoers.d/${PLAIN_USER}
+    echo '${PLAIN_USER}:${PASSWORD}' | chpasswd -c SHA512`;
+    for (const { name } of [...stage.old, ...stage.new])
+      await stage.lab
+        .host(name)
+        .exec(["sh", "-ec", prepareHost, "sh", readFileSync(`${authority}.pub`, "utf8")]);
+    const gateway = Object.values(stage.lab.inventory.hosts)[0]!;
+    const trustsAnyKey = "-o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null";
+    writeFileSync(
+      join(home, ".ssh/config"),
+      `HostName node-%h.invalid
+User ${PLAIN_USER}
+IdentityFile ${key}
+UserKnownHostsFile ${getKnownHostsPath()}
+ProxyCommand ssh -F none -i ${gateway.keyPath} ${trustsAnyKey} -W %n:%p root@${gateway.address}
+`,
+    );
+    Object.assign(stage.pulumi.env, { HOME: home });
+  });
+
+  test("init stores the password, and writes the service addresses and the source's quorum ports", async () => {
+    stage.pulumi.configure({ reports: undefined });
+    const options = buildInitOptions(stage.lab.inventory);
+    options.splice(options.indexOf("--ssh-key"), 2);
+    const runInit = () => stage.runCli("init", ...options, "--accept-host-keys");
+    expect((await runInit()).stderr).toContain("[init-sudo-password-missing]");
+
+    Object.assign(stage.pulumi.env, { PULUMI_ZOOKEEPER_SUDO_PASSWORD: PASSWORD });
+    expect((await runInit()).stderr).toContain("[init-member-unverified]");
+
+    const keys = await stage.runCli("host-keys", ...stage.old.map(({ address }) => address));
+    writeFileSync(getKnownHostsPath(), keys.stdout);
+    expect(await runInit()).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining("Next: pulumi preview"),
+    });
+    const written = readFileSync(STACK_CONFIG, "utf8");
+    for (const { address } of [...stage.old, ...stage.new]) expect(written).toContain(`address: ${address}`);
+    expect(written).toMatch(/peerPort: 2888\s+electionPort: 3888/);
+    expect(written).not.toContain(PASSWORD);
+  });
+
   test("a client that knows only the old addresses is forwarded with iptables, and listed", async () => {
     writer = await SessionWriter.start(stage.lab.inventory.old);
-    const preview = expectSuccess(await stage.pulumi.preview());
-    expect(preview).toMatch(/Forwarding +the old hosts forward their client port until finalized/);
+    expectSuccess(await stage.pulumi.run(["config", "set", "reports", stage.pulumi.reports]));
     expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
     expect(await stage.runCli("status")).toMatchObject({
       code: 0,
       stdout: expect.stringMatching(/Forwarded +[\d.]+ through zk-old\d, session 0x/),
     });
+  });
+
+  test("the target runs on Java 8, and the state has neither the ProxyCommand nor the password", async () => {
+    expect(await readJavaExecutable("zk-new1")).toContain("/opt/java-8/");
+    expect(await stage.pulumi.export()).not.toMatch(new RegExp(`ProxyCommand|systemSsh|${PASSWORD}`));
   });
 
   test("only the installation has flushed a whole host", async () => {
@@ -44,6 +129,8 @@ describe("on hosts like CentOS 7", () => {
     const host = stage.lab.host("zk-old2");
     await host.kill();
     await host.start();
+    // The mount has not survived the power cut.
+    await installJava8(host.name);
     await pollUntil("it forwards", async () => {
       const mode = await queryServerMode(host.spec);
       return /leader|follower/.test(mode) ? undefined : mode;
@@ -53,6 +140,7 @@ describe("on hosts like CentOS 7", () => {
   test("the rollback keeps the client's session and writes, and leaves nothing behind", async () => {
     expectSuccess(await stage.pulumi.destroy());
     expect(await writer.end()).toMatchObject({ missing: [], lost: "" });
+    expect(await readJavaExecutable("zk-old1")).toContain("/opt/java-8/");
     expect(await listWholeHostSyncs(stage.old)).toEqual(["", "", ""]);
     expect(await findForwardingLeftovers(stage.lab)).toEqual([]);
   });

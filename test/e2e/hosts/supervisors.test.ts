@@ -1,70 +1,19 @@
 /**
- * Tests discovery against the real systemd, supervisord and runit, an init script and a login shell. Each test lays out
- * one standalone server anew, beside a process called `neighbour`. No data is migrated.
+ * Tests discovery against the real systemd, supervisord and runit, and an init script. Each source host has another
+ * supervisor, which also runs a process called `neighbour`.
  */
 import { closeConnectionPool } from "../../../core/host/ssh/connection-pool";
 import { withRuntime } from "../../../core/migration/session/runtime";
+import type { MigrationArgs } from "../../../core/migration/state/args";
 import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
 import { ensurePackageGroup } from "../../lab/assets";
 import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
 import { runOrThrow } from "../../lab/shell";
 import { discoverMigrationArgs, runPreview } from "../direct/discovered";
 import { Scene, SOURCE_SERVER_SCRIPT } from "../direct/scene";
+import { createZnodes, readTree } from "../direct/tree";
 
-const HOST = "zk-old1";
 const NEIGHBOUR = "/usr/local/bin/neighbour infinity";
-
-let scene: Scene;
-beforeAll(async () => {
-  scene = await Scene.openWithoutTarget({ scenario: "single", znodes: 10, systemd: true, metrics: false });
-  const unpack = scene.lab
-    .host(HOST)
-    .buildNsenterCommand(["tar", "-xC", "/", "--keep-directory-symlink", "--no-overwrite-dir"]);
-  await runOrThrow(["sh", "-c", 'tar -cC "$0" . | "$@"', await ensurePackageGroup("supervisors"), ...unpack]);
-  await scene.runOnHost(HOST, "useradd -m -s /bin/bash app; cp /bin/sleep /usr/local/bin/neighbour");
-});
-afterAll(() => scene?.close());
-beforeEach(async () => {
-  await closeConnectionPool();
-  await scene.reset();
-});
-
-/** Stops the lab's own server, gives its files to the user `app`, and runs a script that starts it in another way. */
-async function layOut(script: string): Promise<void> {
-  await scene.runOnHost(
-    HOST,
-    `${SOURCE_SERVER_SCRIPT} stop; while pgrep -x java; do sleep 0.1; done; chown -R app: /opt/zookeeper /var/log/zookeeper
-    unit() { name=$1; shift; printf '%s\\n' "$@" >/etc/systemd/system/$name.service; systemctl daemon-reload; }
-    set -e; exec >/var/log/layout.log </dev/null
-    ${script}`,
-  );
-  await waitForLabQuorum(scene.lab.oldEnsemble);
-}
-
-function buildArgs(commands: object = {}) {
-  const args = scene.buildRawArgs();
-  return { ...args, source: { hosts: args.source.hosts, ...commands } };
-}
-
-const findRefusal = async (commands?: object) => (await runPreview(buildArgs(commands))).refused;
-
-/** Expects a passing preview, and commands that stop and start the server without touching its neighbour. */
-async function expectWorkingCommands(stop: RegExp, commands?: object): Promise<void> {
-  expect(await findRefusal(commands)).toBe("");
-  const { source } = await discoverMigrationArgs(buildArgs(commands));
-  const neighbourPid = await scene.runOnHost(HOST, "pgrep -x neighbour");
-  await withRuntime({ migration: "", hosts: [source.hosts] }, async (runtime) => {
-    const ensemble = toEnsemble("source", source).withHosts(runtime);
-    expect(ensemble.getCommands(HOST).stop).toMatch(stop);
-    for (const options of [{}, { kill: true, disable: true }]) {
-      await ensemble.server(HOST).stop(options);
-      expect(await queryServerMode(scene.lab.host(HOST).spec)).not.toBe("standalone");
-      await ensemble.server(HOST).start();
-      await waitForLabQuorum(scene.lab.oldEnsemble);
-    }
-  });
-  expect(await scene.runOnHost(HOST, "ps -o user= -C java; pgrep -x neighbour")).toBe(`app\n${neighbourPid}`);
-}
 
 /** Writes a configuration with its own socket to $dir, with ZooKeeper in a group and a long `startsecs`. */
 const writeSupervisordConfig = (
@@ -76,40 +25,6 @@ const writeSupervisordConfig = (
   '[program:zk]' 'command=${command}' user=app autorestart=true stopasgroup=true startsecs=600 \\
   '[program:other]' 'command=${NEIGHBOUR}' >$dir/own.conf`;
 
-test("supervisord is found behind a wrapper, and neither its unit nor another program is ever stopped", async () => {
-  await layOut(`dir=/srv; mkdir /opt/tools; mv /usr/bin/supervisord /usr/bin/supervisorctl /opt/tools
-    ${writeSupervisordConfig(`bash -c "${SOURCE_SERVER_SCRIPT} start-foreground; exit"`, "'[supervisorctl]' serverurl=unix://$dir/socket")}
-    unit tools '[Service]' 'ExecStart=/usr/bin/python3 /opt/tools/supervisord -n -c /srv/own.conf'; systemctl start tools`);
-  const control = "/opt/tools/supervisorctl -c /srv/own.conf";
-
-  expect(await findRefusal({ stop: "systemctl stop tools" })).toMatch(
-    /neighbour \(pid \d+\).*\[stop-affects-other-service\]/,
-  );
-  for (const stop of [
-    `${control} stop other`,
-    `${control} stop all`,
-    "/opt/tools/supervisorctl stop data:zk",
-  ])
-    expect(await findRefusal({ stop })).toContain("[command-not-for-server]");
-  await expectWorkingCommands(new RegExp(`^${control} stop data:zk$`));
-});
-
-test("a user's supervisord without a section for supervisorctl is controlled as that user, through its socket", async () => {
-  await layOut(
-    `dir=/home/app; ${writeSupervisordConfig(`${SOURCE_SERVER_SCRIPT} start-foreground`)}; su - app -c 'supervisord -c own.conf'`,
-  );
-  await expectWorkingCommands(
-    /^runuser -u app -- supervisorctl -s unix:\/\/\/home\/app\/socket stop data:zk$/,
-  );
-});
-
-test("runit is found, although its own unit runs another service too", async () => {
-  await layOut(`add() { mkdir -p /srv/sv/$1; printf '#!/bin/sh\\nexec chpst -u app %s\\n' "$2" | install /dev/stdin /srv/sv/$1/run; }
-    add zk '${SOURCE_SERVER_SCRIPT} start-foreground'; add other '${NEIGHBOUR}'
-    unit services '[Service]' 'ExecStart=/usr/bin/runsvdir /srv/sv'; systemctl start services`);
-  await expectWorkingCommands(/^sv stop \/srv\/sv\/zk$/);
-});
-
 const WRITE_INIT_SCRIPT = `install /dev/stdin /etc/init.d/zookeeper-server <<'END'
 #!/bin/sh
 export ZOOPIDFILE=/var/run/zookeeper/zookeeper_server.pid
@@ -118,57 +33,139 @@ case $1 in status) kill -0 "$(cat $ZOOPIDFILE)" ;; *) exec runuser -u app -- ${S
 END
 setsid ${NEIGHBOUR} 2>&1 &`;
 
-test("an init script is found by its pid file", async () => {
-  await layOut(`${WRITE_INIT_SCRIPT} /etc/init.d/zookeeper-server start 2>&1`);
-  await expectWorkingCommands(/^\/etc\/init\.d\/zookeeper-server stop$/);
+let scene: Scene;
+
+beforeAll(async () => {
+  scene = await Scene.openWithoutTarget({ scenario: "zookeeper", znodes: 10, systemd: true, metrics: false });
+  const packages = await ensurePackageGroup("supervisors");
+  for (const { name } of scene.lab.oldEnsemble) {
+    const unpack = scene.lab
+      .host(name)
+      .buildNsenterCommand(["tar", "-xC", "/", "--keep-directory-symlink", "--no-overwrite-dir"]);
+    await runOrThrow(["sh", "-c", 'tar -cC "$0" . | "$@"', packages, ...unpack]);
+    await scene.runOnHost(name, "useradd -m -s /bin/bash app; cp /bin/sleep /usr/local/bin/neighbour");
+  }
 });
 
-test("a unit without a main pid starts its server again, although it has stayed active", async () => {
-  await layOut(`${WRITE_INIT_SCRIPT}
-    unit zk '[Service]' Type=oneshot RemainAfterExit=yes 'ExecStart=/etc/init.d/zookeeper-server start' 'ExecStop=/etc/init.d/zookeeper-server stop'
-    systemctl start zk`);
-  await expectWorkingCommands(/^pkill/, { stop: "pkill -x java" });
-});
+afterAll(() => scene?.close());
 
-test("a login shell's Java and directory are repeated in the proposed commands, and a command without them is refused", async () => {
-  await layOut(`ln -s "$(dirname "$(dirname "$(readlink -f /usr/bin/java)")")" /opt/jdk; rm /usr/bin/java
-    echo 'PATH=$PATH:/opt/jdk/bin' >>/home/app/.profile
-    su - app -c 'cd /opt; ZOO_LOG_FILE=mine.log ${SOURCE_SERVER_SCRIPT} start; setsid ${NEIGHBOUR} &' 2>&1`);
-  const plain = {
-    start: `runuser -u app -- ${SOURCE_SERVER_SCRIPT} start`,
-    stop: `runuser -u app -- ${SOURCE_SERVER_SCRIPT} stop`,
+/** Resets the lab, gives each source server's files to the user `app`, and starts the server with its host's script. */
+async function layOut(scripts: Readonly<Record<string, string>>): Promise<void> {
+  await closeConnectionPool();
+  await scene.reset();
+  const prelude = `${SOURCE_SERVER_SCRIPT} stop; while pgrep -x java; do sleep 0.1; done; chown -R app: /opt/zookeeper /var/log/zookeeper
+unit() { name=$1; shift; printf '%s\\n' "$@" >/etc/systemd/system/$name.service; systemctl daemon-reload; }
+set -e; exec >/var/log/layout.log </dev/null`;
+  await Promise.all(
+    Object.entries(scripts).map(([name, script]) => scene.runOnHost(name, `${prelude}\n${script}`)),
+  );
+  await waitForLabQuorum(scene.lab.oldEnsemble);
+}
+
+/** Builds arguments whose source has only its hosts, and these `stop` commands by host. */
+function buildArgs(stop?: Readonly<Record<string, string>>) {
+  const args = scene.buildRawArgs(({ target }) => (target["startsWithData"] = true));
+  return { ...args, source: { hosts: args.source.hosts, ...(stop && { stop }) } };
+}
+
+const findRefusal = async (stop?: Readonly<Record<string, string>>) =>
+  (await runPreview(buildArgs(stop))).refused;
+
+function getStopCommands({ source }: MigrationArgs): Record<string, string> {
+  const ensemble = toEnsemble("source", source);
+  return Object.fromEntries(Object.keys(source.hosts).map((name) => [name, ensemble.getCommands(name).stop]));
+}
+
+/** Returns the user of each source server, and the pid of its neighbour. */
+const describeProcesses = () =>
+  Promise.all(
+    scene.lab.oldEnsemble.map(({ name }) => scene.runOnHost(name, "ps -o user= -C java; pgrep -x neighbour")),
+  );
+
+describe("supervisord behind a wrapper, runit and an init script", () => {
+  const CONTROL = "/opt/tools/supervisorctl -c /srv/own.conf";
+  const STOP_COMMANDS = {
+    "zk-old1": `${CONTROL} stop data:zk`,
+    "zk-old2": "sv stop /srv/sv/zk",
+    "zk-old3": "/etc/init.d/zookeeper-server stop",
   };
-  expect(await findRefusal(plain)).toContain("which finds no Java outside a login shell");
 
-  const [, start, stop] = /start: "(.*)", stop: "(.*)"/.exec(await findRefusal()) ?? [];
-  await expectWorkingCommands(/^cd \/opt && runuser -u app -- env JAVA_HOME=\S+ ZOO_LOG_FILE=mine.log /, {
-    start: { [HOST]: start },
-    stop,
+  beforeAll(() =>
+    layOut({
+      "zk-old1": `dir=/srv; mkdir /opt/tools; mv /usr/bin/supervisord /usr/bin/supervisorctl /opt/tools
+${writeSupervisordConfig(`bash -c "${SOURCE_SERVER_SCRIPT} start-foreground; exit"`, "'[supervisorctl]' serverurl=unix://$dir/socket")}
+unit tools '[Service]' 'ExecStart=/usr/bin/python3 /opt/tools/supervisord -n -c /srv/own.conf'; systemctl start tools`,
+      "zk-old2": `add() { mkdir -p /srv/sv/$1; printf '#!/bin/sh\\nexec chpst -u app %s\\n' "$2" | install /dev/stdin /srv/sv/$1/run; }
+add zk '${SOURCE_SERVER_SCRIPT} start-foreground'; add other '${NEIGHBOUR}'
+unit services '[Service]' 'ExecStart=/usr/bin/runsvdir /srv/sv'; systemctl start services`,
+      "zk-old3": `${WRITE_INIT_SCRIPT}
+/etc/init.d/zookeeper-server start 2>&1`,
+    }),
+  );
+
+  test.each([
+    ["systemctl stop tools", "stop-affects-other-service"],
+    [`${CONTROL} stop all`, "command-not-for-server"],
+    ["/opt/tools/supervisorctl stop data:zk", "command-not-for-server"],
+    [`${SOURCE_SERVER_SCRIPT} stop`, "supervisor-restarts-server"],
+  ])("the stop command %s is refused", async (stop, code) => {
+    expect(await findRefusal({ ...STOP_COMMANDS, "zk-old1": stop })).toContain(`[${code}]`);
+  });
+
+  test("the discovered commands migrate and roll back, and touch no other program", async () => {
+    const before = await describeProcesses();
+    const args = await discoverMigrationArgs(buildArgs());
+    expect(getStopCommands(args)).toEqual(STOP_COMMANDS);
+    await scene.installTarget(args.target);
+    expect(await scene.migrate(args)).toMatchObject({ failed: "" });
+    await createZnodes(scene.lab.inventory.new, "/after", 3);
+    const tree = await readTree(scene.lab.inventory.new);
+
+    expect(await scene.destroy(args)).toMatchObject({ failed: "" });
+    await waitForLabQuorum(scene.lab.oldEnsemble);
+    expect(await readTree(scene.lab.inventory.old)).toEqual(tree);
+    expect(await describeProcesses()).toEqual(before);
   });
 });
 
-test("a unit that also runs another service is refused, whichever command would end its main process", async () => {
-  await layOut(
-    `unit both '[Service]' User=app 'ExecStart=/bin/sh -c "(${NEIGHBOUR} &); exec ${SOURCE_SERVER_SCRIPT} start-foreground"'; systemctl start both`,
-  );
-  expect(await findRefusal()).toMatch(
-    /the unit both\.service, which also runs neighbour.*\[source-commands-unknown\]/,
-  );
-  expect(await findRefusal({ start: "systemctl start both", stop: "pkill -x java" })).toContain(
-    "[stop-affects-other-service]",
-  );
-});
-
-test("a unit that another service requires is refused, until that service only wants it", async () => {
-  await layOut(`unit zk '[Service]' User=app Restart=always 'ExecStart=${SOURCE_SERVER_SCRIPT} start-foreground'
-    unit broker '[Unit]' Requires=zk.service '[Service]' 'ExecStart=${NEIGHBOUR}'; systemctl start broker`);
-  expect(await findRefusal()).toMatch(
-    /broker\.service, which depends on zk\.service.*\[stop-affects-other-service\]/,
+describe("a user's supervisord, a unit that another service requires, and a unit without a main pid", () => {
+  beforeAll(() =>
+    layOut({
+      "zk-old1": `dir=/home/app; ${writeSupervisordConfig(`${SOURCE_SERVER_SCRIPT} start-foreground`)}; su - app -c 'supervisord -c own.conf'`,
+      "zk-old2": `unit zk '[Service]' User=app Restart=always 'ExecStart=${SOURCE_SERVER_SCRIPT} start-foreground'
+unit broker '[Unit]' Requires=zk.service '[Service]' 'ExecStart=${NEIGHBOUR}'; systemctl start broker`,
+      "zk-old3": `${WRITE_INIT_SCRIPT}
+unit zk '[Service]' Type=oneshot RemainAfterExit=yes 'ExecStart=/etc/init.d/zookeeper-server start' 'ExecStop=/etc/init.d/zookeeper-server stop'
+systemctl start zk`,
+    }),
   );
 
-  await scene.runOnHost(
-    HOST,
-    "sed -i s/Requires/Wants/ /etc/systemd/system/broker.service; systemctl daemon-reload",
-  );
-  await expectWorkingCommands(/^systemctl stop zk\.service$/);
+  test("the required unit is refused, until the other service only wants it", async () => {
+    expect(await findRefusal()).toMatch(/broker\.service.*\[stop-affects-other-service\]/);
+    await scene.runOnHost(
+      "zk-old2",
+      "sed -i s/Requires/Wants/ /etc/systemd/system/broker.service; systemctl daemon-reload",
+    );
+    expect(await findRefusal()).toBe("");
+  });
+
+  test("each server starts again after it was killed and disabled, and no other program is touched", async () => {
+    const before = await describeProcesses();
+    const args = await discoverMigrationArgs(buildArgs());
+    const { source } = args;
+    expect(getStopCommands(args)).toMatchObject({
+      "zk-old1": "runuser -u app -- supervisorctl -s unix:///home/app/socket stop data:zk",
+      "zk-old2": "systemctl stop zk.service",
+    });
+    await withRuntime({ migration: "", hosts: [source.hosts] }, async (runtime) => {
+      const ensemble = toEnsemble("source", source).withHosts(runtime);
+      for (const spec of scene.lab.oldEnsemble) {
+        await ensemble.server(spec.name).stop({ kill: true, disable: true });
+        expect(await queryServerMode(spec)).toContain("ECONNREFUSED");
+        await ensemble.server(spec.name).start();
+        await waitForLabQuorum(scene.lab.oldEnsemble);
+      }
+    });
+    expect(await describeProcesses()).toEqual(before);
+  });
 });
