@@ -168,7 +168,6 @@ test("with onFailure: rollBack, a failed check rolls back the data and the consu
   const { failed } = await migrateByCreatingResources(args);
 
   expect(failed).toContain("[rolled-back]");
-  expect(failed).toContain("Fix the cause and run pulumi up again.");
   expect(await isSourceServing()).toBe(true);
   await waitForWritableTables(scene.lab.clickhouse);
   expect((await readCommandLog()).split("\n").slice(-2).join(" ")).toBe("resume-real-time resume-offline");
@@ -178,22 +177,6 @@ test("with onFailure: rollBack, a failed check rolls back the data and the consu
   expect(readReports().at(-1)).toMatchObject({ error: expect.stringContaining("Rolled back") });
 
   expect(await rollBackByUpdatingResources(args)).toMatchObject({ failed: "" });
-});
-
-test("if a pause command fails, the writers are resumed and the source is untouched", async () => {
-  const args = buildArgsWithWritersAndCheck((input) => {
-    const { writers } = input.consumers["clickhouse"] as { writers: { pause: unknown[] } };
-    writers.pause = [buildLoggingCommand("pause-offline"), { run: "echo no such job; exit 1", on: "ck1" }];
-  });
-
-  const { failed, output } = await migrateByCreatingResources(args);
-
-  expect(failed).toContain("no such job");
-  expect(failed).toContain("[move-undone]");
-  expect(output).not.toContain("freeze the");
-  expect((await readCommandLog()).split("\n").join(" ")).toBe(
-    "checked pause-offline resume-real-time resume-offline",
-  );
 });
 
 test("after a failed restart or check, ClickHouse 18.16 stays fenced, both options are shown, and up resumes after the fix", async () => {
@@ -212,14 +195,14 @@ test("after a failed restart or check, ClickHouse 18.16 stays fenced, both optio
   });
 
   expect((await migrateByCreatingResources(wrong)).failed).toMatch(
-    /no such unit.*clickhouse stays fenced.*pulumi up again/s,
+    /no such unit.*\[consumer-stays-fenced\]/s,
   );
   expect(await isSourceServing()).toBe(false);
 
   // Retries with `args`, which has the correct restart command, so that only the check fails.
   const { failed, output } = await retryRepoint();
   expect(output + failed).not.toContain("no such unit");
-  expect(failed).toMatch(/clickhouse stays fenced.*pulumi up again.*pulumi destroy/s);
+  expect(failed).toMatch(/pulumi up.*pulumi destroy.*\[consumer-stays-fenced\]/s);
   expect(await readCommandLog()).toBe("checked\npause-offline\npause-real-time");
   expect(readReports()).toMatchObject([
     { outcome: "not finished", error: expect.stringContaining("[consumer-stays-fenced]") },

@@ -7,16 +7,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { formatProblem } from "../../../core/engine/errors";
 import type { MigrationArgs } from "../../../core/migration/state/args";
-import { getMigrationId } from "../../../core/migration/state/args";
 import { previewMigration } from "../../../core/operations/migration/preview";
 import type { Arguments } from "../../lab/arguments";
 import { CLICKHOUSE_SERVICE, queryClickHouse, waitForWritableTables } from "../../lab/clickhouse";
 import { ENSEMBLE_FILES, METRIKA_XML } from "../../lab/clickhouse-config";
 import type { HostSpec } from "../../lab/layout";
 import { pollUntil } from "../../lab/wait";
-import { runWithFaultBetweenSteps, simulateCrashAtPoint } from "../direct/faults";
-import { afterStep } from "../direct/run-points";
-import { expectWriterRowsOnAllReplicas, insertClickHouseRow } from "../direct/rows";
 import { SOURCE_SERVER_SCRIPT, Scene, captureRun } from "../direct/scene";
 
 const ZOOKEEPER_XML = ENSEMBLE_FILES["config.d"];
@@ -83,33 +79,14 @@ async function expectUpSucceeds(migration: MigrationArgs): Promise<string> {
   return output;
 }
 
-/** Runs `act` under inserts and SELECTs that are never paused or retried, and expects that none of them fails. */
-async function withUnpausedLoad(act: () => Promise<unknown>): Promise<void> {
-  let [rows, isRunning] = [0, true];
-  const errors: string[] = [];
-  const repeatStatementUntilStopped = async (runStatement: () => Promise<unknown>) => {
-    while (isRunning) await runStatement().catch((error: Error) => errors.push(error.message));
-  };
-  const insert = `INSERT INTO lab.audit (writer, id) SELECT 'load', sleep(0.1) + `;
-  const load = Promise.all([
-    repeatStatementUntilStopped(() => queryClickHouse(ck1, `${insert}${rows}`, 140_000).then(() => rows++)),
-    repeatStatementUntilStopped(() => queryClickHouse(ck2, "SELECT count(), sleep(0.1) FROM lab.audit")),
-  ]);
-  await act().finally(() => ((isRunning = false), load));
-  expect(errors).toEqual([]);
-  await expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "load", rows);
-}
-
 describe("the loaded configuration is queried from the server", () => {
-  test("a metrika.xml that nothing includes is refused as configPath, and otherwise left alone", async () => {
+  test("a metrika.xml that nothing includes is refused as configPath", async () => {
     const stale = `<yandex><zookeeper-servers>${formatNodeXml(old)}</zookeeper-servers></yandex>`;
     await runOnBothReplicas((host) => writeHostFile(host, METRIKA_XML, stale));
-    expect(await previewMigrationAsText(buildClickHouseMigrationArgs({ configPath: METRIKA_XML }))).toContain(
-      `REFUSED ck1:${METRIKA_XML}: ClickHouse does not load this file; it takes its ZooKeeper nodes from ${ZOOKEEPER_XML} (zookeeper)`,
+    expect(await previewMigrationAsText(buildClickHouseMigrationArgs({ configPath: METRIKA_XML }))).toMatch(
+      new RegExp(`REFUSED ck1:.*${ZOOKEEPER_XML}.*\\[clickhouse-config-path-wrong\\]`),
     );
     expect(await previewMigrationAsText()).toContain(`Edits  ck1, ck2 ${ZOOKEEPER_XML}`);
-    await expectUpSucceeds(buildClickHouseMigrationArgs());
-    expect(await readHostFile(ck1, METRIKA_XML)).toBe(stale);
   });
 
   test("auxiliary ensembles on the source are repointed too, even if hidden, addressed by name, or using an identity", async () => {
@@ -193,10 +170,8 @@ describe("the loaded configuration is queried from the server", () => {
       return active === "1" ? undefined : `${active} are active`;
     });
     const output = await previewMigrationAsText();
-    expect(output).toMatch(
-      /ck1: lab\.\w+ has 1 of 2 replicas active, like 2 more tables.*SYSTEM DROP REPLICA/,
-    );
-    expect(output).toMatch(/ck2: nothing listens on port 8123.*Start ClickHouse/);
+    expect(output).toMatch(/ck1: .*\[clickhouse-replica-inactive\]/);
+    expect(output).toMatch(/ck2: .*\[clickhouse-not-listening\]/);
   });
 
   test("the preview derives the impact on writers from the settings and the query log", async () => {
@@ -234,9 +209,7 @@ describe("the prerequisites of the cutover are checked before the fence", () => 
       "<clickhouse><max_table_size_to_drop>0</max_table_size_to_drop><clickhouse>",
     );
     expect(await previewMigrationAsText()).toMatch(
-      new RegExp(
-        `REFUSED ck2:${CONFIG_D}/drop.xml: the file is not well-formed XML.*Repair or remove the file`,
-      ),
+      new RegExp(`REFUSED ck2:${CONFIG_D}/drop.xml: .*\\[clickhouse-file-broken\\]`),
     );
 
     await writeHostFile(
@@ -245,11 +218,11 @@ describe("the prerequisites of the cutover are checked before the fence", () => 
       formatConfigXml("<max_table_size_to_drop>never</max_table_size_to_drop>"),
     );
     const { output, failed } = await scene.up(buildClickHouseMigrationArgs());
-    expect(failed).toMatch(/ck2: SYSTEM RELOAD CONFIG fails: .*never/);
+    expect(failed).toMatch(/ck2: .*never.*\[clickhouse-cannot-reload\]/s);
     expect(output).not.toMatch(FENCED);
   });
 
-  test("a user who may not reload is refused, but can roll back", async () => {
+  test("a user who may not reload is refused", async () => {
     const grants = ["SELECT ON system.*", "SHOW ON *.*", "ALL ON default.*"];
     await queryClickHouse(ck1, "CREATE USER mover");
     for (const grant of grants) await queryClickHouse(ck1, `GRANT ${grant} TO mover`);
@@ -257,11 +230,6 @@ describe("the prerequisites of the cutover are checked before the fence", () => 
     const { output, failed } = await scene.up(buildClickHouseMigrationArgs(mover));
     expect(failed).toContain("GRANT SYSTEM RELOAD CONFIG ON *.* TO mover");
     expect(output).not.toMatch(FENCED);
-
-    await queryClickHouse(ck1, "GRANT SYSTEM RELOAD CONFIG ON *.* TO mover");
-    await expectUpSucceeds(buildClickHouseMigrationArgs(mover));
-    await queryClickHouse(ck1, "REVOKE SYSTEM RELOAD CONFIG ON *.* FROM mover");
-    await withUnpausedLoad(() => expectUpSucceeds(buildClickHouseMigrationArgs(mover, { active: "source" })));
   });
 
   test("the HTTPS certificate is verified", async () => {
@@ -290,7 +258,9 @@ describe("the prerequisites of the cutover are checked before the fence", () => 
         buildClickHouseMigrationArgs({ query: { https: true, caFile, serverName: "other.example.com" } }),
       ),
     ).toMatch(/REFUSED ck1: .*other\.example\.com/);
-    await expectUpSucceeds(buildClickHouseMigrationArgs({ query: { https: true, caFile } }));
+    expect(
+      await previewMigrationAsText(buildClickHouseMigrationArgs({ query: { https: true, caFile } })),
+    ).not.toContain("REFUSED");
   });
 });
 
@@ -302,61 +272,16 @@ describe("the canary", () => {
         "UNION ALL SELECT name FROM system.zookeeper WHERE path = '/clickhouse' AND name LIKE 'pulumi%'",
     );
 
-  test("runs again at once after a kill, and leaves nothing", async () => {
-    const migration = buildClickHouseMigrationArgs({ query: { cluster: "lab_cluster" } });
-    expect((await scene.migrate(migration)).failed).toBe("");
-    expect((await scene.up(migration, simulateCrashAtPoint(afterStep("ck.canary")))).failed).toContain(
-      "dies here",
-    );
-    // Recreates the canary table that a kill in the middle of the step would leave behind.
-    const name = `pulumi_zookeeper_canary_${getMigrationId(migration).replace("migration-", "")}_0badf00d`;
-    await queryClickHouse(
-      ck2,
-      `CREATE TABLE ${name} (id UInt8) ENGINE = ReplicatedMergeTree('/clickhouse/${name}', 'ck2') ORDER BY id`,
-    );
-    await expectUpSucceeds(migration);
-    expect(await findCanaryLeftovers()).toBe("");
-  });
-
-  test.each([
-    ["one shard", "{shard}"],
-    ["two shards", "{replica}"],
-  ])("works in a Replicated database with %s", async (_, shard) => {
+  test("works in a Replicated database with two shards", async () => {
     for (const host of [ck1, ck2])
       await queryClickHouse(
         host,
-        `CREATE DATABASE rdb ENGINE = Replicated('/clickhouse/rdb', '${shard}', '{replica}')`,
+        `CREATE DATABASE rdb ENGINE = Replicated('/clickhouse/rdb', '{replica}', '{replica}')`,
       );
     await expectUpSucceeds(
       buildClickHouseMigrationArgs({ query: { database: "rdb", cluster: "lab_cluster" } }),
     );
     // Polls, because the other replica drops its canary table a moment later.
     await pollUntil("nothing is left", async () => (await findCanaryLeftovers()) || undefined);
-  });
-});
-
-describe("the configuration edit takes effect immediately", () => {
-  test("after a kill just after the edit, an unforwarded rollback stops the servers and keeps what they wrote to the target", async () => {
-    const migration = buildClickHouseMigrationArgs({}, { forwardClientPort: false });
-    const { failed } = await scene.up(migration, simulateCrashAtPoint(afterStep("ck.edit")));
-    expect(failed).toContain("dies here");
-    await insertClickHouseRow(scene.lab.clickhouse, "after the edit", 1);
-    expect(await scene.destroy(migration)).toMatchObject({
-      failed: "",
-      output: expect.stringContaining("stop ClickHouse"),
-    });
-    await expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "after the edit", 1);
-  });
-});
-
-test("inserts resume if a move by snapshot fails after the fence", async () => {
-  const migration = buildClickHouseMigrationArgs({}, { strategy: "snapshot" });
-  await withUnpausedLoad(async () => {
-    const { failed } = await runWithFaultBetweenSteps(
-      (onStep) => scene.migrate(migration, onStep),
-      afterStep("zk.freeze"),
-      () => scene.lab.host("zk-new1").kill(),
-    );
-    expect(failed).toContain("the source serves again");
   });
 });

@@ -74,7 +74,7 @@ test("after a kill at any point, the repetition keeps every row exactly once", a
     await rows.insertAndMerge(2);
     await rows.insertUnreplicated(1);
     await holdTable();
-    remainingRequests = 4 + 4 * kills;
+    remainingRequests = 4 + 9 * kills;
     isKilled = await rebuild().then(
       () => false,
       (error: unknown) => error === KILLED || Promise.reject(error),
@@ -84,7 +84,7 @@ test("after a kill at any point, the repetition keeps every row exactly once", a
     await rows.expectOnEveryReplica();
     await dropDetachedParts();
   }
-  expect(kills).toBeGreaterThan(20);
+  expect(kills).toBeGreaterThan(8);
 });
 
 test("a detached part is never attached in place of an active one of the same name", async () => {

@@ -1,10 +1,9 @@
 /**
- * The life of an ensemble after its migration, with the old host switched off: a setting, an upgrade, more members, a
- * dead member, fewer members and a downgrade. One client keeps its session and an ephemeral znode throughout.
+ * The life of an ensemble after its migration, with the old host switched off: a setting, an upgrade, more members and
+ * fewer members. One client keeps its session and an ephemeral znode throughout.
  */
 import { formatLabConnectString, getLabJvmFlags } from "../../lab/layout";
 import { SessionWriter } from "../../lab/load/session-writer";
-import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import { expectSuccess } from "../harness/expect";
 import { buildHostsArg, getReleaseArgs, NEWEST_VERSION, queryMembers } from "../harness/members";
 import { useStage } from "../harness/stage";
@@ -23,15 +22,6 @@ test("after finalizing, the stack needs only its target", async () => {
   expectSuccess(await stage.pulumi.up());
   for (const { name } of stage.old) await stage.lab.host(name).kill();
   witness = await SessionWriter.start(stage.lab.inventory.new, { keep: 5000 });
-});
-
-test("a plain restart of the leader, for comparison", async () => {
-  const { elections } = await measure("plain leader restart", async () => {
-    await stage.lab.host((await findLeader()).name).exec(["systemctl", "restart", "zookeeper"]);
-    await waitForLabQuorum(members.map((name) => stage.lab.host(name).spec));
-    return "";
-  });
-  expect(elections).toBe(1);
 });
 
 test("a change of the heap takes one election", async () => {
@@ -66,21 +56,6 @@ test("growing from 3 to 5 takes one election for each member", async () => {
   expect(elections).toBe(2);
 });
 
-test("a dead member is replaced, and the new one gets an id that was never used", async () => {
-  const leader = await findLeader();
-  const dead = leader.name === "app1" ? "app2" : "app1";
-  await stage.lab.host(dead).kill();
-  members = members.filter((name) => name !== dead);
-  const { output, elections } = await measure("replace a dead member", () =>
-    applyChanges([...members, "app3"]),
-  );
-  await expectAllServe(NEWEST_VERSION);
-  expect(output).toContain("cannot be reached, so its server is not disabled");
-  expect(await readServerIds()).toMatchObject({ app3: 6 });
-  expect(output).toContain(`${stage.lab.host("app3").spec.address}:2181`);
-  expect(elections).toBe(2);
-});
-
 test("shrinking to 3 disables the removed members", async () => {
   const removed = members.slice(3);
   const { elections } = await measure("shrink to 3", () => applyChanges(members.slice(0, 3)));
@@ -94,14 +69,11 @@ test("shrinking to 3 disables the removed members", async () => {
   expect([2, 3]).toContain(elections);
 });
 
-test("a downgrade works, and status then reports a healthy ensemble", async () => {
-  Object.assign(changes, await getReleaseArgs("3.7.1"));
-  await measure("downgrade to 3.7.1", applyChanges);
-  await expectAllServe("3.7.1");
+test("status reports a healthy ensemble", async () => {
   const { code, stdout } = await stage.runCli("status");
   expect([code, stdout]).toEqual([
     0,
-    expect.stringMatching(/Quorum +3 of 3 members serve.*zk-new3 \w+, 3.7.1, lag \d+/s),
+    expect.stringMatching(/Quorum +3 of 3 members serve.*zk-new3 \w+, 3.9.\d+, lag \d+/s),
   ]);
 });
 

@@ -1,16 +1,21 @@
-/** A backup, a restore and the loss of a majority, for an ensemble without a migration, with the real Pulumi CLI. */
+/**
+ * An ensemble of 3.9 without a migration, with the real Pulumi CLI: drift, a change that fails, a backup, a restore and
+ * the loss of a majority. Each test continues from the state that the previous test left.
+ */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { SessionExpired } from "../../../core/zookeeper/protocol/client/errors";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
+import { waitForLabQuorum } from "../../lab/old-zookeeper";
+import { readLossTokens } from "../../loss-tokens";
 import { createZnodes, readChildren, readTree, withZooKeeperSession } from "../direct/tree";
 import { expectRefusal, expectSuccess } from "../harness/expect";
+import { NEWEST_VERSION } from "../harness/members";
 import { takeLock } from "../harness/older-data";
 import { useStage } from "../harness/stage";
-import { readLossTokens } from "../../loss-tokens";
 
-const stage = useStage({ scenario: "zookeeper", znodes: 0 });
+const stage = useStage({ scenario: "zookeeper", znodes: 0, targetVersion: NEWEST_VERSION });
 const directory = mkdtempSync(join(tmpdir(), "backups-"));
 afterAll(() => rmSync(directory, { recursive: true }));
 
@@ -23,9 +28,35 @@ function configureTarget(settings: object): void {
 
 let restoreFrom: object;
 
-test("after a recursive delete, a restore to the moment before it has what a client listed then", async () => {
+test("status and refresh show a hand-edited zoo.cfg and a dead server, and up repairs both", async () => {
   configureTarget({});
   expectSuccess(await stage.pulumi.up());
+  const zooCfg = `/opt/zookeeper/apache-zookeeper-${NEWEST_VERSION}-bin/conf/zoo.cfg`;
+  const [edited, dead] = [stage.lab.host("zk-new1"), stage.lab.host("zk-new2")];
+  const original = String(edited.readFile(zooCfg));
+  await edited.exec(["sed", "-i", "s/^tickTime=.*/tickTime=3000/", zooCfg]);
+  expect(await stage.runCli("status")).toMatchObject({ code: 1, stdout: expect.stringContaining(zooCfg) });
+  await dead.exec(["pkill", "-KILL", "-f", "QuorumPeerMain"]);
+
+  const shown = expectSuccess(await stage.pulumi.refresh(["--diff"]));
+  expect(shown).toContain(`${edited.name}: ${zooCfg}`);
+  expect(shown).toContain(`${dead.name}: not running`);
+  expectSuccess(await stage.pulumi.up());
+  expect(String(edited.readFile(zooCfg))).toBe(original);
+  await waitForLabQuorum(stage.new);
+});
+
+test("a server that does not start with a new setting gets its previous files back", async () => {
+  configureTarget({ zooCfg: { peerType: "unknown" } });
+  expect(expectRefusal(await stage.pulumi.up())).toMatch(
+    /Unrecognised peertype.*has its previous files back/s,
+  );
+  await waitForLabQuorum(stage.new);
+  configureTarget({});
+  expectSuccess(await stage.pulumi.up());
+});
+
+test("after a recursive delete, a restore to the moment before it has what a client listed then", async () => {
   const servers = stage.lab.inventory.new;
   const paths = await createZnodes(servers, "/app", 50);
   const listing = await readTree(servers, "/app");

@@ -111,7 +111,7 @@ test("every query of the dashboard answers with data", async () => {
 test("files that promtool rejects are replaced by the previous files, which stay in effect", async () => {
   const before = await scene.runOnHost(PROMETHEUS_HOST, "cat /etc/prometheus/zookeeper/prometheus.yml");
   const refused = prometheus.deployMonitoring("target", (args) => (args["scrapeInterval"] = "1 parsec"));
-  await expect(refused).rejects.toThrow(/promtool [^]*parsec[^]*previous files are restored/);
+  await expect(refused).rejects.toThrow(/parsec.*\[prometheus-config-invalid\]/s);
   expect(await scene.runOnHost(PROMETHEUS_HOST, "cat /etc/prometheus/zookeeper/prometheus.yml")).toBe(before);
   // After the rejected deployment, a valid deployment must still work, and its rules must be evaluated.
   await prometheus.deployMonitoring("target");

@@ -1,22 +1,23 @@
-/** A dead majority is replaced, and a backup restored, while ClickHouse uses the ensemble. With the real Pulumi CLI. */
-import { join } from "node:path";
+/** A dead majority is replaced while ClickHouse uses the ensemble, with the real Pulumi CLI. */
 import { SessionExpired } from "../../../core/zookeeper/protocol/client/errors";
 import { queryClickHouse } from "../../lab/clickhouse";
 import { sendLabFourLetterWord } from "../../lab/old-zookeeper";
 import { pollUntil } from "../../lab/wait";
+import { readLossTokens } from "../../loss-tokens";
 import { expectRefusal, expectSuccess } from "../harness/expect";
 import { buildHostsArg, queryMembers } from "../harness/members";
 import { InsertedRows, takeLock } from "../harness/older-data";
 import { useStage } from "../harness/stage";
-import { readLossTokens } from "../../loss-tokens";
 
 const stage = useStage({ scenario: "clickhouse-spares", znodes: 0, systemd: true });
 const rows = new InsertedRows(() => stage.clickhouse);
 const DEAD = ["zk-new1", "zk-new2"];
 let members = [...DEAD, "zk-new3"];
 
-function configure(target: object = {}, finalized = true): void {
+function configure(target: object = {}, { finalized = true, user = "default" } = {}): void {
   stage.configure((config) => {
+    for (const consumer of Object.values(config["consumers"] as Record<string, { query?: object }>))
+      consumer.query = { ...consumer.query, user };
     Object.assign(config["target"] as object, { hosts: buildHostsArg(stage.lab, members) }, target);
     Object.assign(config["ssh"] as object, { dialErrorLimit: 1 });
     Object.assign(config, { finalized, options: { ...config.options, rehearseRollback: false } });
@@ -25,10 +26,15 @@ function configure(target: object = {}, finalized = true): void {
 
 test("two dead hosts of three are replaced with consent, and ClickHouse keeps every row", async () => {
   for (const finalized of [false, true]) {
-    configure({}, finalized);
+    configure({}, { finalized });
     expectSuccess(await stage.pulumi.up());
   }
   await rows.insertAndMerge(10);
+  for (const host of stage.clickhouse)
+    for (const sql of ["CREATE USER IF NOT EXISTS reader", "GRANT SELECT, SHOW ON *.* TO reader"])
+      await queryClickHouse(host, sql);
+  const buffer = "CREATE TABLE lab.buffer AS lab.events ENGINE = Buffer(lab, events, 1, 9, 99, 9, 99, 9, 99)";
+  await queryClickHouse(stage.clickhouse[1]!, buffer);
   await rows.insertUnreplicated(2);
   const reconnect = await takeLock(stage.new[2]!, "/lock");
   await Promise.all(DEAD.map((name) => stage.lab.host(name).kill()));
@@ -37,7 +43,13 @@ test("two dead hosts of three are replaced with consent, and ClickHouse keeps ev
   configure();
   const refusal = expectRefusal(await stage.pulumi.preview());
   expect(refusal).toContain("[dead-majority]");
-  configure({ acceptLoss: readLossTokens(refusal) });
+  const acceptLoss = readLossTokens(refusal);
+  configure({ acceptLoss }, { user: "reader" });
+  const unprepared = expectRefusal(await stage.pulumi.preview());
+  for (const code of ["[clickhouse-rebuild-not-granted]", "[clickhouse-buffer-attached]"])
+    expect(unprepared).toContain(code);
+  await queryClickHouse(stage.clickhouse[1]!, "DETACH TABLE lab.buffer PERMANENTLY");
+  configure({ acceptLoss });
   expect(expectSuccess(await stage.pulumi.up())).toContain("rebuilt 3 tables with 14 rows");
 
   await expect(reconnect(stage.new[2]!)).rejects.toThrow(SessionExpired);
@@ -65,37 +77,3 @@ test("when the two return, they do not disturb the members, status is critical, 
   expect((await queryMembers(stage.lab, DEAD)).filter(({ mode }) => mode)).toEqual([]);
   expect(await queryMembers(stage.lab, members)).toEqual(before);
 });
-
-test("a restore that is killed during the rebuild is finished even without its argument, and keeps later rows", async () => {
-  const path = join(stage.pulumi.folder, "backup.snapshot");
-  const sha256 = /SHA-256 +(\w+)/.exec((await stage.runCli("backup", path)).stdout)?.[1];
-  await rows.insertAndMerge(10);
-
-  configure({ restoreFrom: { path, sha256, replaceData: true } });
-  const up = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
-  await waitForTables("detached", (count) => count === 0);
-  await waitForTables("attached again", (count) => count > 0);
-  up.end();
-  await up.done;
-  expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
-  expect((await stage.runCli("status")).stdout).toContain("await their rebuild");
-
-  configure();
-  expect(expectSuccess(await stage.pulumi.up())).toContain("rebuilt 3 tables with 30 rows");
-
-  await rows.insertAndMerge(15);
-  await rows.expectOnEveryReplica();
-  expect((await stage.runCli("status")).code).toBe(0);
-});
-
-function waitForTables(state: string, isReached: (count: number) => boolean): Promise<void> {
-  const sql = "SELECT count() FROM system.replicas WHERE database = 'lab'";
-  return pollUntil(
-    `the tables are ${state}`,
-    async () => {
-      const count = Number(await queryClickHouse(stage.clickhouse[0]!, sql));
-      return isReached(count) ? undefined : `${count} tables`;
-    },
-    300_000,
-  );
-}

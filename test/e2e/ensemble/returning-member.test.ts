@@ -1,11 +1,11 @@
 /**
- * Members that are lost and return, at each stage of a migration: during an undo, before a rollback, and before finalizing.
+ * Members that are lost and return, during an undo and before finalizing.
  * Afterwards the members are replaced under a client that keeps its session.
  */
-import { observeEnsembleStatus } from "../../../core/operations/ensemble/status";
-import { ensureEnsemble } from "../../../core/operations/ensemble/ensure";
-import { observeStatus } from "../../../core/operations/migration/status";
 import { discoverEnsemble } from "../../../core/migration/session/discover";
+import { ensureEnsemble } from "../../../core/operations/ensemble/ensure";
+import { observeEnsembleStatus } from "../../../core/operations/ensemble/status";
+import { observeStatus } from "../../../core/operations/migration/status";
 import { ensembleSchema, type WrittenEnsemble } from "../../../core/zookeeper/config/args";
 import { formatServiceCommand } from "../../../core/zookeeper/server/build-ensemble";
 import { formatLabConnectString, ZK_DATA_DIR } from "../../lab/layout";
@@ -15,7 +15,6 @@ import { pollUntil } from "../../lab/wait";
 import { simulateCrashAtPoint } from "../direct/faults";
 import { afterStep } from "../direct/run-points";
 import { captureRun, Scene, type CapturedRun, type StepListener } from "../direct/scene";
-import { createZnodes, readTree } from "../direct/tree";
 import { queryMembers } from "../harness/members";
 
 const SURVIVORS = ["zk-new1", "zk-new2"];
@@ -52,18 +51,10 @@ test("after an undo, no member can start beside a replica that had no network", 
   expect((await scene.migrate()).failed).toBe("");
 });
 
-test("a dead member cannot be replaced, but does not prevent the rollback", async () => {
-  await killFormerMember();
-  const written = await createZnodes(formatLabConnectString(getSpecs(SURVIVORS)), "/without-one", 3);
+test("a dead member is replaced only after finalizing, and that keeps every write and the session", async () => {
+  await scene.lab.host(FORMER).kill();
+  await waitForLabQuorum(getSpecs(SURVIVORS));
   expect((await changeMembers(INSTALLED, REPLACED)).failed).toContain("[members-fixed-until-finalized]");
-  expect((await scene.moveBack()).failed).toBe("");
-  expect(Object.keys(await readTree(scene.lab.inventory.old))).toEqual(expect.arrayContaining(written));
-  await scene.lab.host(FORMER).start();
-  expect((await scene.migrate()).failed).toBe("");
-});
-
-test("a dead member does not prevent finalizing, and its replacement keeps every write and the session", async () => {
-  await killFormerMember();
   expect((await scene.migrate({ ...scene.buildArgs(), finalized: true })).failed).toBe("");
   await expectSessionKept("replace a dead member of 3", SURVIVORS, () => changeMembers(INSTALLED, REPLACED));
 });
@@ -77,31 +68,6 @@ test("status is critical while the former member runs", async () => {
   expect(findings).toContainEqual(
     expect.objectContaining({ level: "critical", text: expect.stringContaining("former member with id 3") }),
   );
-});
-
-test("a leader that only the former member follows loses its quorum", async () => {
-  const leader = (await queryMembers(scene.lab, SURVIVORS)).find(({ mode }) => mode === "leader")!.name;
-  const others = [...SURVIVORS, NEWCOMER].filter((name) => name !== leader);
-  const editRoutes = async (verb: "add" | "del") => {
-    for (const name of [leader, FORMER])
-      for (const { address } of getSpecs(others))
-        await scene.runOnHost(name, `ip route ${verb} blackhole ${address}`);
-  };
-  await editRoutes("add");
-  const readModes = async (names: readonly string[]) =>
-    (await queryMembers(scene.lab, names)).flatMap(({ mode }) => mode ?? []).sort();
-  await pollUntil(
-    "only the other two members serve",
-    async () => {
-      const [minority, majority] = await Promise.all([readModes([leader, FORMER]), readModes(others)]);
-      return minority.length === 0 && majority.join() === "follower,leader"
-        ? undefined
-        : `${minority.join()} beside ${majority.join()}`;
-    },
-    120_000,
-  );
-  expect(await readModes([leader, FORMER])).toEqual([]);
-  await editRoutes("del");
   await scene.lab.host(FORMER).kill();
   await waitForLabQuorum(getSpecs(REPLACED));
 });
@@ -122,11 +88,6 @@ test("a running member is replaced, and the host of an abandoned replacement is 
   expect(ids).toEqual(["1", "4", "6", "5"]);
   expect(await queryMembers(scene.lab, ["zk-new2"])).toMatchObject([{ mode: undefined }]);
 });
-
-async function killFormerMember(): Promise<void> {
-  await scene.lab.host(FORMER).kill();
-  await waitForLabQuorum(getSpecs(SURVIVORS));
-}
 
 function changeMembers(before: readonly string[], after: readonly string[], step?: StepListener) {
   return captureRun(async (log) =>

@@ -124,8 +124,7 @@ describe("by snapshot", () => {
     const result = await scene.moveWithConcurrentFault("target", afterStep("zk.backUpData"), () =>
       scene.runOnHost(leader, restart),
     );
-    expect(result.failed).toContain(leader);
-    expect(result.failed).toContain("[move-undone]");
+    expect(result.failed).toMatch(/\[leader-changed\].*\[move-undone\]/s);
     expect(result.output).not.toContain("freeze the");
     await waitForLabQuorum(scene.lab.oldEnsemble);
     await scene.expectMoveSucceeds("target");

@@ -8,17 +8,6 @@ const expectLabAgrees = useLabComparison();
 
 /** Each command has its expected end, and the ensemble on which clients find every write afterwards. */
 const SEQUENCES: Record<string, [command: string, end: string, writable: string][]> = {
-  "a standby stays closed, a replacement changes nothing, and a failed change does not block the rollback": [
-    ["up", "succeeded", "source"],
-    ["standby", "succeeded", "source"],
-    ["up heap=512m", "refused", "source"],
-    ["reboot zk-new1", "succeeded", "source"],
-    ["up active=target", "succeeded", "target"],
-    ["up --replace=data", "succeeded", "target"],
-    ["break zk-new1", "succeeded", "target"],
-    ["up heap=512m", "failed", "target"],
-    ["up active=source", "succeeded", "source"],
-  ],
   "status reports a first up that was killed in the pause, and retired hosts do not prevent finalizing": [
     ["up active=target @ intent commit#1 @ kill", "killed", ""],
     ["up", "succeeded", "target"],

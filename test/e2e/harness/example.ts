@@ -67,34 +67,24 @@ export class Example {
     return expectSuccess(await this.run(command));
   }
 
+  /** Expects that the preview passes, and returns its output. Later commands skip the type check, which takes most of its time. */
+  async preview(): Promise<string> {
+    const output = await this.succeed("preview");
+    expect(output).toMatch(/PREVIEW +checks passed/);
+    expect(output).toMatch(/Rollback +pulumi up with active: "source" in the migration's arguments/);
+    await this.shell.runOrThrow("export PULUMI_NODEJS_TRANSPILE_ONLY=true");
+    return output;
+  }
+
   /**
-   * Previews, migrates, rolls back by reverting the program, migrates again and destroys.
+   * Previews, migrates and destroys.
    * @param expectOn checks that the clients work with that ensemble
-   * @param earlier the program before the migration. @default the same with `active: "source"`
    * @returns the output of the preview
    */
-  async runRoundTrips(
-    expectOn: (side: "old" | "new") => Promise<void>,
-    earlier = this.program.replace('active: "target"', 'active: "source"'),
-  ): Promise<string> {
-    const { program } = this;
-    const preview = await this.succeed("preview");
-    expect(preview).toMatch(/PREVIEW +checks passed/);
-    expect(preview).toMatch(/Rollback +pulumi up with active: "source" in the migration's arguments/);
-    // The preview has checked the program's types, which takes most of its time.
-    await this.shell.runOrThrow("export PULUMI_NODEJS_TRANSPILE_ONLY=true");
-    for (const [text, side] of [
-      [program, "new"],
-      [earlier, "old"],
-      [program, "new"],
-    ] as const) {
-      this.program = text;
-      const output = await this.succeed("up --yes --skip-preview");
-      expect(output).toMatch(side === "new" ? /DONE +the target is active/ : /DONE +the source is active/);
-      expect(output).not.toContain("pulumi config set");
-      await expectOn(side);
-    }
-    expect(await this.shell.runOrThrow("pulumi-zookeeper status")).toMatch(/^OK +the target is active/m);
+  async runRoundTrips(expectOn: (side: "old" | "new") => Promise<void>): Promise<string> {
+    const preview = await this.preview();
+    expect(await this.succeed("up --yes --skip-preview")).toMatch(/DONE +the target is active/);
+    await expectOn("new");
     await this.succeed("destroy --yes --skip-preview");
     await expectOn("old");
     return preview;

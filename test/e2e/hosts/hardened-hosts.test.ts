@@ -105,7 +105,7 @@ test("the sudoers list of SECURITY.md is enough, modes and owners are right, and
     Object.assign(args.source, { dataDir: DATA, dataLogDir: LOGS }),
   );
   // The symlinked paths are refused, because the arguments must name the same directories as the servers' zoo.cfg.
-  expect((await scene.migrate(elsewhere)).failed).toContain(`dataDir=${DATA}`);
+  expect((await scene.migrate(elsewhere)).failed).toContain("[data-folder-differs]");
 
   expect(await scene.up(args)).toMatchObject({ failed: "" });
   expect(await readTree(scene.lab.inventory.new)).toMatchObject(before);
@@ -162,7 +162,7 @@ test("a run that root on one source host has forged is refused and not replicate
     there: [],
   });
   expect(await scene.runOnHost("zk-new1", "ls -d /srv/precious")).toBe("/srv/precious");
-  expect(failed).toContain("None of it was run");
+  expect(failed).toContain("[journal-not-trusted]");
   await expect(previewMigration(args, { log: () => undefined })).rejects.toThrow("touch /pwned");
   for (const { name } of [...scene.lab.oldEnsemble, ...scene.newEnsemble]) {
     const count = await scene.runOnHost(name, 'grep -c forged "$1" || true', journal);

@@ -1,5 +1,6 @@
 /**
- * Tests that the preview changes nothing and reports what matters, and that `up` then does exactly what was reviewed.
+ * Tests that the preview changes nothing and reports what matters, that `up` then does exactly what was reviewed, and
+ * how the migration is finalized.
  */
 import { readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -7,8 +8,8 @@ import { join, resolve } from "node:path";
 import { STATE_DIRECTORY } from "../../../core/journal/state-directory";
 import type { Report } from "../../../core/report/model";
 import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
-import { METRIKA_XML, queryClickHouse, waitForWritableTables } from "../../lab/clickhouse";
-import { BRIDGE_ADDRESS, getCheckoutDir, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
+import { waitForWritableTables, METRIKA_XML, queryClickHouse } from "../../lab/clickhouse";
+import { ZK_DATA_DIR, BRIDGE_ADDRESS, getCheckoutDir, ZK_DATA_LOG_DIR } from "../../lab/layout";
 import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
 import { openNativeSession } from "../../lab/zookeeper-session";
 import {
@@ -113,7 +114,7 @@ test("a problem that all target hosts have is reported once", async () => {
   expect(summary.split("[folder-not-exclusive]")).toHaveLength(1 + 1);
 });
 
-test("a reviewed plan is refused if metrika.xml, the leader's data directory or a host key has changed", async () => {
+test("a reviewed plan is refused if metrika.xml or a host key has changed", async () => {
   expectSuccess(await stage.pulumi.preview(["--save-plan", planFile]));
   const fingerprintTargetDisks = () => fingerprintDisks(stage.new, ["/root", "/etc/ssh"]);
   const before = fingerprintTargetDisks();
@@ -137,22 +138,6 @@ test("a reviewed plan is refused if metrika.xml, the leader's data directory or 
   await expectCommandSucceeds(target.exec(["bash", "-c", newKey]));
   await expectPlanRefused(/zk-new3\.connection\.hostKey: \S+ shows ssh-ed25519 /);
   await expectCommandSucceeds(target.exec(["cp", "-p", "/root/kept", keys]));
-
-  const modes = await Promise.all(stage.old.map(queryServerMode));
-  const leader = stage.lab.host(stage.old[modes.indexOf("leader")]?.name ?? "no leader");
-  const { home } = stage.lab.inventory.source;
-  const zkServer = `${home}/bin/zkServer.sh`;
-  const relocateDataDirectory = async (from: string, to: string) => {
-    const edit = `sed -i 's,^dataDir=.*,dataDir=${to},' ${home}/conf/zoo.cfg`;
-    await expectCommandSucceeds(
-      leader.exec(["bash", "-c", `${zkServer} stop && mv ${from} ${to} && ${edit} && ${zkServer} start`]),
-    );
-    await waitForLabQuorum(stage.old);
-    await waitForWritableTables(stage.clickhouse);
-  };
-  await relocateDataDirectory(ZK_DATA_DIR, "/opt/moved");
-  await expectPlanRefused(new RegExp(`${leader.name}.*dataDir=/opt/moved`, "s"));
-  await relocateDataDirectory("/opt/moved", ZK_DATA_DIR);
 });
 
 test("a reviewed plan runs if nothing has changed, and a second up touches no host", async () => {
@@ -174,6 +159,38 @@ test("a reviewed plan runs if nothing has changed, and a second up touches no ho
   expectSuccess(await stage.pulumi.up(["--expect-no-changes"]));
   expect(diffFingerprints(before, fingerprintDisks(stage.lab.specs, IGNORED_PATHS))).toEqual([]);
 });
+
+test("finalized rules out a rollback and allows deleting the source's data, and destroy then touches no host", async () => {
+  const finalize = (active: string) =>
+    stage.configure((config) => {
+      Object.assign(config, { active, finalized: true });
+      config.options["cleanUpSource"] = true;
+    });
+  finalize("target");
+  expect(expectSuccess(await stage.pulumi.preview())).toMatch(/Closes +the rollback, for good/);
+  expect(await describeSourceDataPresence()).toEqual(["zk-old1: there", "zk-old2: there", "zk-old3: there"]);
+  expectSuccess(await stage.pulumi.up());
+  expect(await describeSourceDataPresence()).toEqual(["zk-old1: gone", "zk-old2: gone", "zk-old3: gone"]);
+
+  finalize("source");
+  expect(expectRefusal(await stage.pulumi.preview())).toContain("finalized");
+
+  const liveData = [`${ZK_DATA_DIR}/version-2`, `${ZK_DATA_LOG_DIR}/version-2`, "/var/lib/clickhouse"];
+  const before = fingerprintDisks(stage.lab.specs, liveData);
+  expectSuccess(await stage.pulumi.destroy());
+  expect(diffFingerprints(before, fingerprintDisks(stage.lab.specs, liveData))).toEqual([]);
+  await waitForLabQuorum(stage.new);
+  await waitForWritableTables(stage.clickhouse);
+});
+
+function describeSourceDataPresence(): Promise<string[]> {
+  return Promise.all(
+    stage.old.map(async ({ name }) => {
+      const { code } = await stage.lab.host(name).exec(["test", "-e", `${ZK_DATA_DIR}/version-2`]);
+      return `${name}: ${code === 0 ? "there" : "gone"}`;
+    }),
+  );
+}
 
 function readSourceTransactions() {
   return Promise.all(stage.old.map(({ name }) => readLoggedTransactions(name)));

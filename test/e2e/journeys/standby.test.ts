@@ -1,19 +1,20 @@
 /**
- * Tests `standby` before a migration, with the real Pulumi CLI and under load. It must outlast what happens over days:
- * other runs, elections, purged logs and a kill. `live.test.ts` covers the standby for an ordinary rollback.
+ * Tests `standby` before a migration to 3.9 and before its rollback, with the real Pulumi CLI and under load. It must
+ * outlast what happens over days: other runs, elections, purged logs, a reboot and a kill.
  */
 import { join } from "node:path";
 import type { MigrationStatus } from "../../../core/operations/migration/status";
-import { ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
+import type { LabHost } from "../../lab/host";
+import { ZK_CLIENT_PORT, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
 import type { Load } from "../../lab/load/process";
 import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
 import { StandbyProcess } from "../../lab/standby";
 import { pollUntil } from "../../lab/wait";
 import { expectSuccess } from "../harness/expect";
+import { queryOwnServerModes } from "../harness/own-server";
 import { useStage } from "../harness/stage";
-import { readLossTokens } from "../../loss-tokens";
 
-const stage = useStage({ sourceSettings: ["snapCount=100"] });
+const stage = useStage({ targetVersion: "3.9.4", metrics: true, sourceSettings: ["snapCount=100"] });
 const setActiveSide = (active: "source" | "target") =>
   stage.configure((config) => (config["active"] = active), { withLoad: true });
 
@@ -100,32 +101,16 @@ test("after an election, a reviewed up is only the cutover, and ends the standby
   await stage.expectNoWritesLost("new");
 });
 
-test("destroy rolls back a migration that began as a standby", async () => {
-  expect(expectSuccess(await stage.pulumi.destroy())).toMatch(/DONE +the source is active/);
-  await stage.expectNoWritesLost("old");
-});
-
-test("if the whole target dies, the rollback keeps what the standby has replicated", async () => {
-  expectSuccess(await stage.pulumi.up());
-  standby = new StandbyProcess(stage.pulumi, ["--to", "source"]);
+test("it keeps the rollback ready, even after a reboot, and the rollback is then only the cutover", async () => {
+  standby = new StandbyProcess(stage.pulumi);
   await standby.waitUntilReady();
-  await load.waitForWrites();
-  await load.sendCommand("pause");
-  await pollUntil("the standby has caught up", async () => {
-    const lag = (await queryStatus()).standby?.lagTransactions;
-    return lag === 0 ? undefined : `${lag} transactions behind`;
-  });
-  await Promise.all(stage.new.map(({ name }) => stage.lab.host(name).kill()));
+  await rebootHostAndWaitForStandby("zk-old2");
 
   setActiveSide("source");
-  const refused = await stage.pulumi.up();
-  expect(refused.code).not.toBe(0);
-  const acceptLoss = readLossTokens(refused.output).join();
-  stage.configure(
-    (config) => Object.assign(config, { active: "source", options: { ...config.options, acceptLoss } }),
-    { withLoad: true },
-  );
-  expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the source is active/);
+  const back = expectSuccess(await stage.pulumi.up());
+  expect(back).toMatch(/continuing the standby: move to the source/);
+  expect(back).not.toMatch(/as one snapshot/);
+  expect(await standby.done).toBe(0);
   await stage.expectNoWritesLost("old");
 });
 
@@ -160,3 +145,24 @@ async function restartSourceServer(name: string): Promise<void> {
   await stage.lab.host(name).exec(["sh", "-c", `{ ${stop}; ${start}; } >/dev/null 2>&1`]);
   await waitForLabQuorum(stage.old);
 }
+
+/**
+ * Reboots a host with ZooKeeper's boot service disabled, so that `standby` has to restart the server and close its
+ * port.
+ */
+async function rebootHostAndWaitForStandby(name: string): Promise<void> {
+  const host = stage.lab.host(name);
+  await host.exec(["touch", "/etc/lab/boot.d/zookeeper.disabled"]);
+  await host.kill();
+  await host.start();
+  await pollUntil(`${name} follows again, closed to clients`, () => findStandbyProblem(host), 180_000);
+}
+
+async function findStandbyProblem(host: LabHost): Promise<string | undefined> {
+  const { code } = await host.exec(["sh", "-c", CHECK_PORT_CLOSED_COMMAND]);
+  const [mode] = await queryOwnServerModes(stage.lab, [host.spec]);
+  const serves = mode === "leader" || mode === "follower";
+  return code === 0 && serves ? undefined : `nft ended with ${code}, srvr says ${mode}`;
+}
+
+const CHECK_PORT_CLOSED_COMMAND = `nft list table inet pulumi_zookeeper_${ZK_CLIENT_PORT}`;

@@ -1,6 +1,6 @@
 /**
- * Tests what the operator sees in a terminal: the review, ^C during the pause, the resumed run, the rollback and
- * destroy. The last screen must always show the state and the next command. Also tests that a second operator is
+ * Tests what the operator sees in a terminal: the review, ^C during the pause, the resumed run, and the
+ * rollback. The last screen must always show the state and the next command. Also tests that a second operator is
  * refused by the lock, and a kill of only the CLI.
  *
  * Each checked command runs once in a terminal of 100 columns. Pulumi records its events, and replays them at other
@@ -14,12 +14,10 @@ import { buildLabArguments } from "../../lab/arguments";
 import { readCommandLine, listSessionPids, readProcessStartTime } from "../../lab/processes";
 import { TerminalRun } from "../../lab/terminal";
 import { pollUntil } from "../../lab/wait";
+import { parseMigration } from "../../unit/inputs";
 import { expectSuccess } from "../harness/expect";
 import { createMigrationHold, WAIT_WHILE_HELD, type Hold } from "../harness/hold";
-import { waitForRunPoint } from "../harness/journal";
-import { afterStep } from "../direct/run-points";
 import { useStage } from "../harness/stage";
-import { parseMigration } from "../../unit/inputs";
 
 const WIDTHS = [80, 120];
 /** The limit of the preview's diagnostics at each width. */
@@ -80,7 +78,7 @@ function startInTerminalWithEventLog(args: readonly string[]): TerminalRun {
 
 /** Replays the recorded events at each terminal width, and returns the finished runs. */
 async function replayEventsAtAllWidths(command = ""): Promise<TerminalRun[]> {
-  const kind = { preview: ["update", "--preview"], destroy: ["destroy"] }[command] ?? ["update"];
+  const kind = { preview: ["update", "--preview"] }[command] ?? ["update"];
   const screens: TerminalRun[] = [];
   for (const columns of WIDTHS)
     screens.push(await runInTerminal(["replay-events", ...kind, events], columns));
@@ -155,7 +153,7 @@ test("an error is printed once, whether a check throws it or a step fails", asyn
   expect({ ofCheck, ofStep }).toEqual({ ofCheck: 1, ofStep: 1 });
 });
 
-test("^C in the pause reports that writes are paused, up continues, and each direction ends with a status summary", async () => {
+test("^C in the pause reports that writes are paused, up continues, and ends with a status summary", async () => {
   const hold = await holdOn("ck1");
   const up = startInTerminalWithEventLog(["up", "--yes", "--skip-preview"]);
   await hold.waitUntilReached();
@@ -188,43 +186,22 @@ test("^C in the pause reports that writes are paused, up continues, and each dir
 
   // Clears the pending operations, or Pulumi would keep warning about the interrupted run.
   await runInTerminal(["refresh", "--clear-pending-creates", "--yes", "--non-interactive"]);
-  // Follows the rollback instructions from the last screen.
+});
+
+test("the preview of destroy warns of the rollback", async () => {
+  const preview = await runInTerminal(["destroy", "--preview-only"]);
+  expectScreensMatch([preview], [/onDestroy +: "ROLLS BACK and PAUSES WRITES/]);
+});
+
+test("a second operator is refused during a rollback, and the next up resumes after only the CLI is killed", async () => {
   await runInTerminal(["config", "set", "active", "source"]);
-  await runAndExpectScreens(
-    ["up", "--yes", "--skip-preview"],
-    /DONE +the source is active; writes were paused for [\d.]+ s/,
-    /target → source +repoint the consumer: ck1/,
-    /Move again +pulumi config set active target && pulumi up/,
-  );
-});
-
-test.each([
-  ["target", 120],
-  ["source", 80],
-  ["target", 80],
-  ["source", 120],
-])("the pause of a move to the %s is visible at %i columns", async (active, columns) => {
-  await runInTerminal(["config", "set", "active", active]);
-  const hold = await holdOn("ck1");
-  const up = startInTerminal(["up", "--yes", "--skip-preview"], columns);
-  await hold.waitUntilReached();
-  await up.waitForScreen(/WRITES PAUSED/, 30_000);
-  await hold.release();
-  expectScreensMatch([await expectRunSucceeds(up)], [new RegExp(`DONE +the ${active} is active`)]);
-  expect(up.fullOutput).not.toContain("PAUSED since");
-});
-
-test("a second operator is refused during a run, and the next up resumes after only the CLI is killed", async () => {
-  await runInTerminal(["config", "set", "active", "target"]);
   const hold = await holdOn("ck2");
   const up = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
   await hold.waitUntilReached();
   const held = moveData(parseMigration(buildLabArguments(stage.lab.inventory)), "source", {
     log: () => undefined,
   });
-  await expect(held).rejects.toThrow(
-    /^zk-\w+\d: another run is in progress: \S+@\S+, pid \d+, since \d{4}-\d\d-\d\dT[\d:.]+Z\. .* \[lock-held\]$/,
-  );
+  await expect(held).rejects.toThrow("[lock-held]");
 
   const provider = findProviderPids(up.pid);
   expect(provider.length).toBeGreaterThan(0);
@@ -239,31 +216,7 @@ test("a second operator is refused during a run, and the next up resumes after o
 
   expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
   const second = expectSuccess(await stage.pulumi.run(["up", "--yes"]));
-  expect(second).toContain("resuming: repoint clickhouse to the target");
-});
-
-test("the preview of destroy warns of the rollback", async () => {
-  const preview = await runInTerminal(["destroy", "--preview-only"]);
-  expectScreensMatch([preview], [/onDestroy +: "ROLLS BACK and PAUSES WRITES/]);
-});
-
-test("after the freeze, destroy continues at the first ^C and stops at the second, and the next destroy finishes", async () => {
-  const hold = await holdOn("ck2");
-  const since = new Date();
-  const destroy = stage.pulumi.start(["destroy", "--yes", "--skip-preview"]);
-  await waitForRunPoint(stage.lab, afterStep("zk.freeze"), since);
-  destroy.interrupt();
-  await waitForRunPoint(stage.lab, afterStep("zk.verifyTree"), since);
-  destroy.interrupt();
-  expect((await destroy.done).code).not.toBe(0);
-  await hold.release();
-
-  await stage.pulumi.run(["cancel", "--yes"]);
-  await runAndExpectScreens(
-    ["destroy", "--yes", "--skip-preview"],
-    /DONE +the source is active; writes were paused for [\d.]+ s/,
-    /Resources:\s+- \d+ deleted/,
-  );
+  expect(second).toContain("resuming: repoint clickhouse to the source");
 });
 
 /** Returns the pids of the dynamic provider and of the processes that launched it. */

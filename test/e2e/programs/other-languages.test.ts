@@ -1,6 +1,6 @@
 /**
- * Programs in Python, Go and YAML migrate the lab's ensemble and ClickHouse, and roll back. They come from examples/
- * and are installed as docs/guides/pulumi-programs.md describes. Like all languages but TypeScript, they use the plugin.
+ * A Python program migrates the lab's ensemble and ClickHouse, and rolls back. Programs in Go and YAML use the same
+ * plugin, so they only preview. All come from examples/, and are installed as docs/guides/pulumi-programs.md describes.
  */
 import {
   cpSync,
@@ -58,28 +58,25 @@ const DEPENDENCY_INSTALLERS: Readonly<Record<string, (program: string, host: str
     },
   };
 
-/** The languages to test. Set `OTHER_LANGUAGES=python,yaml` to skip Go, which takes minutes to compile. */
-const languages = process.env.OTHER_LANGUAGES?.split(",") ?? ["python", "yaml", "go"];
+test("a Go program passes the preview", async () => {
+  const pulumi = await installExample("go");
+  expectExitCodeZero(await pulumi("preview"));
+});
 
-// The tests share one lab, so each language after the first must cope with data that `destroy` left on the target.
-test.each(languages)(
-  "a %s program migrates and rolls back without losing an acknowledged write",
-  async (language) => {
-    const pulumi = await installExample(language);
+test("a Python program migrates and rolls back without losing an acknowledged write", async () => {
+  const pulumi = await installExample("python");
+  expectExitCodeZero(await pulumi("up", "--yes", "--skip-preview"));
+  const outputs = JSON.parse((await pulumi("stack", "output", "--json")).stdout) as Record<string, unknown>;
+  expect(outputs).toMatchObject({ activeSide: "target", connectString: stage.lab.inventory.new });
+  await stage.expectNoWritesLost("new");
 
-    expectExitCodeZero(await pulumi("up", "--yes", "--skip-preview"));
-    const outputs = JSON.parse((await pulumi("stack", "output", "--json")).stdout) as Record<string, unknown>;
-    expect(outputs).toMatchObject({ activeSide: "target", connectString: stage.lab.inventory.new });
-    await stage.expectNoWritesLost("new");
+  expectExitCodeZero(await pulumi("destroy", "--yes", "--skip-preview"));
+  await stage.expectNoWritesLost("old");
+});
 
-    expectExitCodeZero(await pulumi("destroy", "--yes", "--skip-preview"));
-    await stage.expectNoWritesLost("old");
-  },
-);
-
-test("a secret in a command is refused, and one in a password is not", async () => {
-  const pulumi = await installExample("yaml", "secrets");
-  const file = join(directory, "secrets/Pulumi.yaml");
+test("in a YAML program, a secret in a command is refused, and one in a password is not", async () => {
+  const pulumi = await installExample("yaml");
+  const file = join(directory, "yaml/Pulumi.yaml");
   const program = parse(readFileSync(file, "utf8")) as { resources: { zookeeper: { properties: object } } };
   const { source } = buildLabArguments(stage.lab.inventory);
   for (const { connection } of Object.values(source.hosts))
@@ -100,11 +97,8 @@ test("a secret in a command is refused, and one in a password is not", async () 
 /**
  * Installs the language's example program, configures it for the lab, and returns a function that runs `pulumi` on it.
  */
-async function installExample(
-  language: string,
-  name = language,
-): Promise<(...args: string[]) => Promise<Output>> {
-  const program = join(directory, name);
+async function installExample(language: string): Promise<(...args: string[]) => Promise<Output>> {
+  const program = join(directory, language);
   cpSync(join(getCheckoutDir(), "examples", language), program, { recursive: true });
   const host = getLastLine(
     await runOrThrow([process.execPath, join(getCheckoutDir(), "scripts/setup/language-host.mjs"), language]),

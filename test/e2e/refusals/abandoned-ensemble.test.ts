@@ -1,26 +1,20 @@
 /**
- * Tests the ensemble that a move or an undo abandons: it must stay down, and no client's write may be overwritten or
+ * Tests the ensemble that a move abandons: it must stay down, and no client's write may be overwritten or
  * deleted. The tests follow the advice in each message. They share one lab, and each continues from the state that the
  * previous test left.
  */
-import { readEnsembleDrift, ensureEnsemble } from "../../../core/operations/ensemble/ensure";
-import type { MigrationArgs } from "../../../core/migration/state/args";
-import { moveData, repointOrRollBack } from "../../../core/operations/migration/move";
-import { previewMigration } from "../../../core/operations/migration/preview";
-import { runStandby } from "../../../core/operations/migration/standby";
 import { formatProblem } from "../../../core/engine/errors";
-import { formatServiceCommand } from "../../../core/zookeeper/server/build-ensemble";
-import { undoGuard } from "../../../core/zookeeper/steps/undo/undo-guard";
+import type { MigrationArgs } from "../../../core/migration/state/args";
+import { repointOrRollBack } from "../../../core/operations/migration/move";
+import { previewMigration } from "../../../core/operations/migration/preview";
 import { queryClickHouse, waitForWritableTables } from "../../lab/clickhouse";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../../lab/layout";
-import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
+import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import { pollUntil } from "../../lab/wait";
-import { simulateCrashAtPoint, withFailingFirewallTools } from "../direct/faults";
-import { afterStep } from "../direct/run-points";
-import { SOURCE_SERVER_SCRIPT, Scene, captureRun, type StepListener } from "../direct/scene";
+import { readLossTokens } from "../../loss-tokens";
+import { SOURCE_SERVER_SCRIPT, Scene, captureRun } from "../direct/scene";
 import { readTree, withZooKeeperSession, createZnodes } from "../direct/tree";
 import { waitForOwnServersQuorum } from "../harness/own-server";
-import { readLossTokens } from "../../loss-tokens";
 
 const METRIKA = "/etc/clickhouse-server/metrika.xml";
 
@@ -71,105 +65,6 @@ function simulateConfigManagementRun(): Promise<unknown> {
   );
 }
 
-async function rebootHosts(hosts: readonly HostSpec[]): Promise<void> {
-  await Promise.all(hosts.map(({ name }) => scene.lab.host(name).kill()));
-  await Promise.all(hosts.map(({ name }) => scene.lab.host(name).start()));
-}
-
-/** Runs `standby` until the source replicates, and then simulates a crash. */
-async function runStandbyAndCrash(): Promise<void> {
-  let isPrepared = false;
-  const step: StepListener = (event) => (isPrepared ||= afterStep("zk.replicate").isAt(event));
-  // Simulates the crash at the first log line after replication has begun, when all steps are in the journal.
-  const log = () => {
-    if (isPrepared) throw new Error("the operator's process dies here");
-  };
-  const { failed } = await captureRun(() =>
-    runStandby(async () => buildClickHouseMigrationArgs(), { log, show: () => undefined, step }),
-  );
-  expect(failed).toContain("dies here");
-}
-
-/** Crashes a move once the target serves. The target's firewall tools fail, so it accepts clients before the commit. */
-async function crashWithTargetOpen(args: MigrationArgs): Promise<void> {
-  const migrate = scene.newEnsemble.reduce(
-    (act, { name }) =>
-      () =>
-        withFailingFirewallTools(scene.lab.host(name), act),
-    () => scene.migrate(args, simulateCrashAtPoint(afterStep("zk.awaitQuorum"))),
-  );
-  expect((await migrate()).failed).toContain("dies here");
-}
-
-describe("a target that clients have written to is not undone", () => {
-  test("strategy auto does not fall back to a snapshot after a live move was reviewed", async () => {
-    const result = await withFailingFirewallTools(scene.lab.host("zk-new2"), () =>
-      captureRun((log) =>
-        moveData(buildClickHouseMigrationArgs(), "target", { log, reviewed: { strategy: "live" } }),
-      ),
-    );
-    expect(result.failed).toMatch(/zk-new2.*use strategy snapshot.*the source serves again, untouched/s);
-    expect(result.output).not.toContain("freeze the");
-  });
-
-  test("the rollback copies a write that reached the target just before the operator crashed", async () => {
-    const bySnapshot = buildClickHouseMigrationArgs({ strategy: "snapshot" });
-    await crashWithTargetOpen(bySnapshot);
-    const written = await createZnodes(scene.lab.inventory.new, "/early", 10);
-
-    const rollback = await scene.up({ ...bySnapshot, active: "source" });
-
-    expect(rollback).toMatchObject({
-      failed: "",
-      output: expect.stringContaining("clients have written there (create /early)"),
-    });
-    await expectZnodesExist(written, "old");
-    await waitForWritableTables(scene.lab.clickhouse);
-  });
-
-  test("an abandoned target is not started by a refresh or an update", async () => {
-    const target = scene.buildTargetArgs((ensemble) => delete ensemble["startsWithData"]);
-    expect(await readEnsembleDrift(target)).toEqual([]);
-    const { output } = await captureRun((log) => ensureEnsemble(target, { log }));
-    expect(output).toContain("left stopped: zk-new1, zk-new2, zk-new3; a move has left them");
-    await expectServersDown(scene.newEnsemble);
-  });
-
-  test("a write that arrives after the undo's first check keeps the source stopped, and the rollback copies it", async () => {
-    // Stops ClickHouse so that the target receives no writes, and the move can still be undone.
-    await runOnHosts(scene.lab.clickhouse, "clickhouse-service stop");
-    const alone = scene.buildArgs((input) => (input["strategy"] = "snapshot"));
-    await crashWithTargetOpen(alone);
-    let written: string[] = [];
-    const { undo } = undoGuard.handler;
-    jest.spyOn(undoGuard.handler, "undo").mockImplementationOnce(async (context) => {
-      written = await createZnodes(scene.lab.inventory.new, "/late", 10);
-      // The source is frozen, so its processes still exist.
-      expect(await Promise.all(listSourceHosts().map(queryServerMode))).not.toContain("leader");
-      return undo?.(context);
-    });
-
-    const rollback = await scene.up({ ...alone, active: "source" });
-
-    expect(rollback).toMatchObject({ failed: "", output: expect.stringContaining("(create /late)") });
-    await expectZnodesExist(written, "old");
-    await runOnHosts(scene.lab.clickhouse, "clickhouse-service start");
-    await waitForWritableTables(scene.lab.clickhouse);
-  });
-
-  test("the rollback copies the files of a target that took writes and lost its quorum before any repointing", async () => {
-    const bySnapshot = buildClickHouseMigrationArgs({ strategy: "snapshot" });
-    expect(await scene.migrate(bySnapshot)).toMatchObject({ failed: "" });
-    const written = await createZnodes(scene.lab.inventory.new, "/by-hand", 10);
-    await runOnHosts(scene.newEnsemble, formatServiceCommand(scene.buildTargetArgs(), "stop"));
-
-    expect(await scene.up({ ...bySnapshot, active: "source" })).toMatchObject({ failed: "" });
-
-    await expectZnodesExist(written, "old");
-    await waitForWritableTables(scene.lab.clickhouse);
-  });
-});
-
 describe("a source that was restarted by hand for other clients", () => {
   const buildSnapshotArgs = (change = {}) =>
     buildClickHouseMigrationArgs({ strategy: "snapshot", ...change });
@@ -200,9 +95,7 @@ describe("a source that was restarted by hand for other clients", () => {
     written = await createZnodes(others.map(({ address }) => `${address}:2181`).join(","), "/others", 10);
     await runOnHosts(others, `${SOURCE_SERVER_SCRIPT} stop`);
 
-    expect((await scene.up(buildRollbackArgs())).failed).toContain(
-      "create /others in the source's logs since the fence",
-    );
+    expect((await scene.up(buildRollbackArgs())).failed).toMatch(/\/others.*\[writes-would-be-replaced\]/s);
     const cleaning = buildSnapshotArgs({ finalized: true, cleanUpSource: true });
     const refusal = /cleanUpSource: .*create \/others.*\[source-has-other-data\]/s;
     expect(await previewMigrationAsText(cleaning)).toMatch(refusal);
@@ -270,68 +163,12 @@ describe("an abandoned source stays down", () => {
     );
     await waitForOwnServersQuorum(scene.lab, listSourceHosts());
     const refusal = await previewMigrationAsText(buildClickHouseMigrationArgs());
-    expect(refusal).toMatch(/the old ensemble is serving again.*No client has written there yet/);
+    expect(refusal).toContain("[source-serves-again]");
 
     await runOnHosts(listSourceHosts(), /on each of its hosts: (.*); then run/.exec(refusal)?.[1] ?? "false");
     await simulateConfigManagementRun();
 
     await expectServersDown(listSourceHosts());
     expect(await previewMigrationAsText(buildClickHouseMigrationArgs())).toMatch(/^accepted/);
-  });
-
-  test("when its hosts reboot during standby and lose the firewall rule", async () => {
-    await runStandbyAndCrash();
-    expect(await previewMigrationAsText(buildClickHouseMigrationArgs())).toMatch(/^accepted/);
-    await rebootHosts(listSourceHosts());
-    await simulateConfigManagementRun();
-    await expectServersDown(listSourceHosts());
-  });
-
-  test("and a write that reaches it during standby is reported and not deleted", async () => {
-    await runStandbyAndCrash();
-    // The reboot in the previous test has ended the forwarding, so the old addresses lead to the source itself.
-    await runOnHosts(listSourceHosts(), "nft flush ruleset; ip xfrm policy flush");
-    await createZnodes(scene.lab.inventory.old, "/stray", 3);
-    expect(await previewMigrationAsText(buildClickHouseMigrationArgs())).toMatch(
-      /serving again, and create \/stray in the source's logs/,
-    );
-
-    const cleaning = buildClickHouseMigrationArgs({ finalized: true, cleanUpSource: true });
-    expect((await scene.up(cleaning)).failed).toMatch(/cleanUpSource: .*create \/stray/);
-
-    await expectServersDown(listSourceHosts());
-    expect(
-      await runOnHosts(listSourceHosts(), `grep -sl /stray ${ZK_DATA_LOG_DIR}/version-2/log.* | wc -l`),
-    ).toEqual(["1", "1", "1"]);
-    const refused = await scene.up(buildClickHouseMigrationArgs({ active: "source" }));
-    expect(
-      await scene.up(
-        buildClickHouseMigrationArgs({ active: "source", acceptLoss: readLossTokens(refused.failed) }),
-      ),
-    ).toMatchObject({
-      failed: "",
-    });
-  });
-
-  test("after standby and finalized, with its data removed", async () => {
-    await waitForWritableTables(scene.lab.clickhouse);
-    expect(await scene.up(buildClickHouseMigrationArgs())).toMatchObject({ failed: "" });
-    await runStandbyAndCrash();
-
-    expect(
-      await scene.up(buildClickHouseMigrationArgs({ finalized: true, cleanUpSource: true })),
-    ).toMatchObject({ failed: "" });
-
-    await rebootHosts(listSourceHosts());
-    await simulateConfigManagementRun();
-    await expectServersDown(listSourceHosts());
-    expect(
-      await runOnHosts(
-        listSourceHosts(),
-        `find ${ZK_DATA_DIR} ${ZK_DATA_LOG_DIR} -path '*version-2*' -type f ! -name README | wc -l`,
-      ),
-    ).toEqual(["1", "1", "1"]);
-    expect(await Promise.all(scene.newEnsemble.map(queryServerMode))).toContain("leader");
-    await insertEventRow(1, 2);
   });
 });

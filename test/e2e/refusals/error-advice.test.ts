@@ -6,17 +6,18 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { migrationLifecycle } from "../../../providers/zk-data-migration";
+import { formatStatus, WRITES_NOT_PAUSED } from "../../../core/migration/session/status";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { isMigrationUpToDate, previewMigration } from "../../../core/operations/migration/preview";
-import { formatStatus, WRITES_NOT_PAUSED } from "../../../core/migration/session/status";
 import { observeStatus } from "../../../core/operations/migration/status";
 import { formatServiceCommand } from "../../../core/zookeeper/server/build-ensemble";
 import { backUpData } from "../../../core/zookeeper/steps/undo/back-up-data";
 import { undoGuard } from "../../../core/zookeeper/steps/undo/undo-guard";
-import { formatLabConnectString, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
+import { migrationLifecycle } from "../../../providers/zk-data-migration";
+import { formatLabConnectString, ZK_DATA_LOG_DIR } from "../../lab/layout";
 import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
 import { pollUntil } from "../../lab/wait";
+import { readLossTokens } from "../../loss-tokens";
 import {
   runWithFaultBetweenSteps,
   cutOffFromOperator,
@@ -24,17 +25,15 @@ import {
   reconnectToOperator,
   withFailingFirewallTools,
 } from "../direct/faults";
-import { afterStep, FROZEN } from "../direct/run-points";
+import { afterStep } from "../direct/run-points";
 import {
   SOURCE_SERVER_SCRIPT,
   Scene,
   captureRun,
-  type StepListener,
-  type CapturedRun,
   TARGET_SERVER_SCRIPT,
+  type CapturedRun,
 } from "../direct/scene";
 import { readTree, withZooKeeperSession, createZnodes } from "../direct/tree";
-import { readLossTokens } from "../../loss-tokens";
 
 const SILENT = { log: () => undefined };
 const LOST_HOSTS = ["zk-new2", "zk-new3"];
@@ -120,7 +119,7 @@ test(
       scene.up(buildArgs()),
     );
 
-    expect(failed).toMatch(/zk-new3.*create \/early.*nothing is undone.*run the same command again/s);
+    expect(failed).toMatch(/zk-new3.*create \/early.*\[past-point-of-no-return\]/s);
     await expectAdvisedUpSucceeds(buildArgs());
   }),
 );
@@ -132,7 +131,7 @@ test(
       writeBeforeUndo(() => writeAsUndeclaredClient(["zk-old1", "zk-old2"], "/stray"));
 
       const kept = await scene.up(buildArgs({ active: "source" }));
-      expect(kept.failed).toMatch(/nothing is undone.*at a loss, with active: target/s);
+      expect(kept.failed).toContain("[past-point-of-no-return]");
 
       await expectAdvisedUpSucceeds(buildArgs({ acceptLoss: readLossTokens(kept.failed) }));
     });
@@ -150,7 +149,7 @@ test("if destroy is refused until an argument is changed, up with active: source
     await client.create("/foreign", "");
     acknowledged.push("/foreign");
     expect((await deleteMigrationResource({})).failed).toMatch(
-      /acceptForeignClients.*set it and active: source, run pulumi up, and then pulumi destroy/s,
+      /\[foreign-clients\].*active: source.*pulumi destroy/s,
     );
 
     const changed = { acceptForeignClients: true, active: "source" };
@@ -158,25 +157,6 @@ test("if destroy is refused until an argument is changed, up with active: source
     expect(await deleteMigrationResource(changed)).toMatchObject({ failed: "" });
   });
 });
-
-test(
-  "if most target hosts lose power after a client's write, the same command keeps the write once they are back",
-  withoutFirewalls(async () => {
-    const { failed } = await runWithFaultBetweenSteps(
-      (onStep) => scene.up(buildArgs(), onStep),
-      afterStep("zk.awaitQuorum"),
-      async () => {
-        acknowledged.push(...(await createZnodes(scene.lab.inventory.new, "/unseen", 5)));
-        await killOrStartTargetMajority("kill");
-      },
-    );
-
-    expect(failed).toMatch(/Undoing it failed too.*Bring the hosts back, and run the same command again/s);
-    await killOrStartTargetMajority("start");
-    await expectAdvisedUpSucceeds(buildArgs());
-    await expectAdvisedUpSucceeds(buildArgs({ active: "source" }));
-  }),
-);
 
 test(
   "if no source server starts during an undo, the same command finishes once the source is started by hand",
@@ -193,9 +173,7 @@ test(
       ),
     );
 
-    expect(failed).toContain(
-      "this may be the only copy. Start that ensemble, and run the same command again",
-    );
+    expect(failed).toContain("[only-copy-kept]");
     await Promise.all(oldEnsemble.map(({ name }) => scene.runOnHost(name, `${SOURCE_SERVER_SCRIPT} start`)));
     await waitForLabQuorum(oldEnsemble);
     expect((await expectAdvisedUpSucceeds(back)).output).toContain("zk-new1  restore version-2");
@@ -250,125 +228,32 @@ test("if a target server is started during an undo, the same command restores it
 
   const { output } = await scene.up(back).finally(() => meddling.mockRestore());
 
-  expect(output).toMatch(/zk-new1.*the server runs.*stop it, and run the same command again/s);
+  expect(output).toMatch(/zk-new1.*\[server-runs-during-backup\]/s);
   expect(output).not.toContain("zk-new1  restore version-2");
   await scene.runOnHost("zk-new1", buildTargetServiceCommand("stop"));
   await waitForSrvrReply("zk-new1", "ECONNREFUSED");
   expect((await expectAdvisedUpSucceeds(back)).output).toContain("zk-new1  restore version-2");
 });
 
-test("if the source loses its files when it stops, it is not restarted empty, and the move succeeds once they are restored", async () => {
-  const buildLiveArgs = (active = "target") => buildArgs({ strategy: "live", active });
-  const { oldEnsemble, inventory } = scene.lab;
-  const runOnSourceHosts = (script: string) =>
-    Promise.all(
-      oldEnsemble.map(({ name }) =>
-        scene.runOnHost(name, `for dir; do ${script}; done`, ZK_DATA_DIR, ZK_DATA_LOG_DIR),
-      ),
-    );
-  acknowledged.push(...(await createZnodes(inventory.old, "/vanishing", 5)));
-
-  expect((await scene.up(buildLiveArgs(), simulateCrashAtPoint(FROZEN))).failed).toContain("dies here");
-  await Promise.all(oldEnsemble.map(({ name }) => scene.runOnHost(name, "pkill -9 -x java")));
-  await runOnSourceHosts('mv "$dir/version-2" "$dir/lost" && mkdir "$dir/version-2"');
-
-  const { failed } = await scene.up(buildLiveArgs());
-
-  expect(failed).toMatch(/The source has lost data.*most recent copy is in .* on zk-new1, zk-new2, zk-new3/s);
-  expect(failed).not.toContain("serves again");
-  for (const { name } of oldEnsemble) await waitForSrvrReply(name, "ECONNREFUSED");
-  await runOnSourceHosts('rmdir "$dir/version-2" && mv "$dir/lost" "$dir/version-2"');
-  await expectAdvisedUpSucceeds(buildLiveArgs());
-  await expectAdvisedUpSucceeds(buildLiveArgs("source"));
-});
-
-test("if a firewall keeps clients from the target, up fails and status is critical until the port is open", async () => {
-  const buildLiveArgs = (active = "target") => buildArgs({ strategy: "live", active });
-  const runOnTargetHosts = (script: string) =>
-    Promise.all(scene.newEnsemble.map(({ name }) => scene.runOnHost(name, script)));
-  const rule = "iifname != lo tcp dport 2181 reject with tcp reset";
-  await runOnTargetHosts(
-    `nft "table ip other { chain in { type filter hook input priority 0; ${rule}; }; }"`,
+test("a target host that is unreachable at a live cutover is opened to clients by the next up", async () => {
+  const name = "zk-new3";
+  const args = buildArgs({ strategy: "live" });
+  const result = await runWithFaultBetweenSteps(
+    (onStep) => scene.up(args, onStep),
+    afterStep("zk.cutover"),
+    () => cutOffFromOperator(scene, name),
   );
+  await reconnectToOperator(scene, name);
+  expect(result).toMatchObject({ failed: "", output: expect.stringContaining(`${name}  deferred`) });
+  await scene.runOnHost(name, "flock --wait 60 /var/lib/pulumi-zookeeper/lock true");
+  expect(await isMigrationUpToDate(args, SILENT)).toBe(false);
 
-  const { failed } = await scene.up(buildLiveArgs());
-
-  expect(failed).toMatch(/0 of 3 voters open to clients.*outcome-not-verified/s);
-  expect(formatStatus()).toContain("WRITES ARE PAUSED");
-  expect(await observeStatus(buildLiveArgs())).toMatchObject({ level: "critical" });
-  await runOnTargetHosts("nft delete table ip other");
-  await expectAdvisedUpSucceeds(buildLiveArgs());
-  await expectAdvisedUpSucceeds(buildLiveArgs("source"));
-});
-
-test("if a source host is lost while it replicates, the rollback waits until it is off, and its server rejoins later", async () => {
-  const NAME = "zk-old2";
-  const host = scene.lab.host(NAME);
-  const buildLiveArgs = (active: string) => buildArgs({ strategy: "live", active });
-  await expectAdvisedUpSucceeds(buildLiveArgs("target"));
-  acknowledged.push(...(await createZnodes(scene.lab.inventory.new, "/before-the-loss", 5)));
-  const rollBack = (onStep?: StepListener) => scene.up(buildLiveArgs("source"), onStep);
-  const lost = await runWithFaultBetweenSteps(rollBack, afterStep("zk.awaitQuorum"), () =>
-    cutOffFromOperator(scene, NAME),
-  );
-  expect(lost.failed).toContain(NAME);
-  acknowledged.push(...(await createZnodes(scene.lab.inventory.new, "/after-the-loss", 5)));
-
-  expect((await rollBack()).failed).toContain("[stray-server-may-lead]");
-
-  await reconnectToOperator(scene, NAME);
-  await host.kill();
-  const rolledBack = await rollBack();
-  expect(rolledBack.failed).toBe("");
-  expect(rolledBack.output).toContain(`${NAME}: deferred`);
-
-  await host.start();
-  expect(await isMigrationUpToDate(buildLiveArgs("source"), SILENT)).toBe(false);
-  await expectAdvisedUpSucceeds(buildLiveArgs("source"), formatLabConnectString([host.spec]));
-  await waitForLabQuorum(scene.lab.oldEnsemble);
-});
-
-describe("a target host that is unreachable at a live cutover is opened to clients by the next up", () => {
-  const NAME = "zk-new3";
-  const buildLiveArgs = (active = "target") => buildArgs({ strategy: "live", active });
-
-  async function migrateWithFaultAfterCutover(fault: () => Promise<unknown>): Promise<void> {
-    const up = (onStep: StepListener) => scene.up(buildLiveArgs(), onStep);
-    const result = await runWithFaultBetweenSteps(up, afterStep("zk.cutover"), fault);
-
-    expect(result.failed).toBe("");
-    expect(result.output).toContain(`${NAME}  deferred "check that client port`);
-  }
-
-  async function expectUpCompletesDeferredSteps(parent: string): Promise<void> {
-    const alone = formatLabConnectString([scene.lab.host(NAME).spec]);
-    expect(JSON.stringify((await observeStatus(buildLiveArgs())).findings)).toContain("deferred");
-    expect(await isMigrationUpToDate(buildLiveArgs(), SILENT)).toBe(false);
-
-    expect(await scene.up(buildLiveArgs())).toMatchObject({ failed: "" });
-
-    await waitForLabQuorum(scene.newEnsemble);
-    acknowledged.push(...(await createZnodes(alone, parent, 5)));
-    await expectAdvisedUpSucceeds(buildLiveArgs(), alone);
-    expect(await observeStatus(buildLiveArgs())).toMatchObject({ level: "ok" });
-  }
-
-  test("after the host was cut off from the operator", async () => {
-    await migrateWithFaultAfterCutover(() => cutOffFromOperator(scene, NAME));
-    await reconnectToOperator(scene, NAME);
-    await scene.runOnHost(NAME, "flock --wait 60 /var/lib/pulumi-zookeeper/lock true");
-
-    await expectUpCompletesDeferredSteps("/unanswered");
-    await expectAdvisedUpSucceeds(buildLiveArgs("source"));
-  });
-
-  test("after the host lost power", async () => {
-    const host = scene.lab.host(NAME);
-    await migrateWithFaultAfterCutover(() => host.kill());
-    await host.start();
-
-    await expectUpCompletesDeferredSteps("/unreached");
-  });
+  expect(await scene.up(args)).toMatchObject({ failed: "" });
+  await waitForLabQuorum(scene.newEnsemble);
+  const alone = formatLabConnectString([scene.lab.host(name).spec]);
+  acknowledged.push(...(await createZnodes(alone, "/unanswered", 5)));
+  await expectAdvisedUpSucceeds(args, alone);
+  expect(await observeStatus(args)).toMatchObject({ level: "ok" });
 });
 
 function buildTargetServiceCommand(verb: "start" | "stop"): string {

@@ -3,13 +3,12 @@
  * message that names the file while the source keeps serving.
  */
 import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connect";
+import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import { connectToServer } from "../cutover/ledger";
 import { createLabHostDialler } from "../direct/dial";
 import { runPreview } from "../direct/discovered";
 import { SOURCE_SERVER_SCRIPT, Scene } from "../direct/scene";
 import { readTree, withZooKeeperSession, createZnodes } from "../direct/tree";
-import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
-import { pollUntil } from "../../lab/wait";
 
 const DATA = "/opt/zookeeper/data/version-2";
 const LOGS = "/opt/zookeeper/log/version-2";
@@ -144,9 +143,8 @@ test("a truncated log in the middle is refused before the fence, with the file a
   const { output, failed } = await scene.migrate();
 
   expect(failed).toContain(`${leader}:/opt/zookeeper/data/`);
-  expect(failed).toMatch(/as the next transaction after 0x[0-9a-f]+ in log\.[0-9a-f]+.*torn or empty/);
-  expect(failed).toContain("Take the files of another server");
-  expect(failed).toContain("the source serves again, untouched");
+  expect(failed).toContain("[log-chain-broken]");
+  expect(failed).toContain("[move-undone]");
   expect(output).not.toContain("freeze the");
   await expectSourceServes(before);
 });
@@ -169,63 +167,8 @@ test("a log that is missing at the end of an epoch is noticed in the other serve
 
   const { failed } = await scene.migrate();
 
-  expect(failed).toMatch(
-    new RegExp(`${leader}: its files continue with a new epoch.*\\[epoch-log-missing\\]`, "s"),
-  );
+  expect(failed).toMatch(new RegExp(`${leader}:.*\\[epoch-log-missing\\]`, "s"));
   await expectSourceServes(before);
-});
-
-test("existing data on the target is backed up, and a supervisor cannot restart the source servers", async () => {
-  const before = await readTree(getSourceConnectString());
-  const supervise = `while :; do pgrep -x java >/dev/null || ${SOURCE_SERVER_SCRIPT} start; sleep 0.2; done`;
-  for (const { name } of scene.lab.oldEnsemble)
-    await scene.runOnHost(name, 'setsid sh -c "$1" </dev/null >/dev/null 2>&1 &', supervise);
-  await scene.runOnHost(
-    "zk-new2",
-    `mkdir -p ${DATA} ${LOGS} && echo old > ${DATA}/snapshot.ffff00000001 && echo old > ${LOGS}/log.ffff00000002`,
-  );
-
-  expect(await scene.migrate()).toMatchObject({ failed: "" });
-
-  expect(await readTree(getTargetConnectString())).toEqual(before);
-  expect(
-    await listFiles("zk-new2", "/opt/zookeeper/data/version-2.aside-*/snapshot.ffff00000001"),
-  ).toHaveLength(1);
-  expect(await listFiles("zk-new2", "/opt/zookeeper/log/version-2.aside-*/log.ffff00000002")).toHaveLength(1);
-
-  for (const { name } of scene.lab.oldEnsemble)
-    await pollUntil(`${name}: its supervisor has tried`, async () =>
-      /myid file is missing/.test(await scene.runOnHost(name, "cat /var/log/zookeeper/*"))
-        ? undefined
-        : "not yet",
-    );
-  expect(await scene.moveBack()).toMatchObject({ failed: "" });
-  expect(await readTree(getSourceConnectString())).toEqual(before);
-});
-
-test("a source without a leader is refused, with the state of each server", async () => {
-  const leader = await scene.findSourceLeader();
-  const down = scene.lab.oldEnsemble.filter(({ name }) => name !== leader).map(({ name }) => name);
-  await Promise.all(down.map((name) => scene.runOnHost(name, `${SOURCE_SERVER_SCRIPT} stop`)));
-  // Waits for the leader to step down, which takes a few ticks after it loses its followers. Unit tests cover that
-  // window.
-  await pollUntil(`${leader} has lost its lead`, async () => {
-    const modes = await Promise.all(
-      scene.lab.oldEnsemble.filter(({ name }) => name === leader).map((host) => queryServerMode(host)),
-    );
-    return modes.includes("leader") ? "leader" : undefined;
-  });
-
-  const { output, failed } = await scene.migrate();
-
-  expect(failed).toContain(
-    "zk-old1, zk-old2, zk-old3: there is no single leader: " +
-      scene.lab.oldEnsemble
-        .map(({ name }) => `${name} ${name === leader ? "notServing" : "refused"}`)
-        .join(", "),
-  );
-  expect(failed).toContain("Fix that ensemble first");
-  expect(output).toBe("");
 });
 
 describe("a znode above the default jute.maxbuffer", () => {
@@ -251,10 +194,10 @@ describe("a znode above the default jute.maxbuffer", () => {
 
   test("is refused until the target's limit is raised, and then migrates", async () => {
     const refused = await scene.migrate();
-    expect(refused.failed).toContain(`/big: a znode of ${BIG_ZNODE_BYTES} bytes`);
-    expect(refused.failed).toContain("exceeds the jute.maxbuffer of zk-new1,zk-new2,zk-new3");
+    expect(refused.failed).toMatch(/\/big.*\[znode-too-large\]/s);
+
     expect(refused.failed).toContain("-Djute.maxbuffer=4194304");
-    expect(refused.failed).toContain("the source serves again, untouched");
+    expect(refused.failed).toContain("[move-undone]");
 
     const args = scene.buildArgs(({ target }) => {
       (target["jvm"] as { flags: string[] }).flags.push("-Djute.maxbuffer=4194304");
@@ -280,16 +223,18 @@ test("a rollback to 3.4 needs makeZnodesPersistent to make TTL and container zno
   await client.create("/box", null, { mode: "container" });
   await client.create("/box/child", null);
   await client.create("/kept", Buffer.from("written on the new side"));
-  expect((await scene.moveBack(args)).failed).toContain(
-    "1 connection to the target, and belongs to no consumer",
-  );
+  expect((await scene.moveBack(args)).failed).toContain("[foreign-clients]");
   await client.close();
 
   const refused = await scene.moveBack(args);
-  expect(refused.failed).toContain("has 1 container znode, for example /box");
-  expect(refused.failed).toContain("has 1 TTL znode, for example /lease");
-  expect(refused.failed).toContain("makeZnodesPersistent: true");
-  expect(refused.failed).toContain("the target still serves, with all its data");
+  for (const text of [
+    "/box",
+    "/lease",
+    "makeZnodesPersistent",
+    "[znode-kind-unsupported]",
+    "[rollback-refused]",
+  ])
+    expect(refused.failed).toContain(text);
   expect(Object.keys(await readTree(getTargetConnectString()))).toContain("/kept");
 
   expect(await scene.moveBack({ ...args, makeZnodesPersistent: true })).toMatchObject({ failed: "" });

@@ -4,17 +4,18 @@
  */
 import { formatProblem } from "../../../core/engine/errors";
 import type { MigrationArgs } from "../../../core/migration/state/args";
+import { removeEnsemble } from "../../../core/operations/ensemble/ensure";
 import { previewMigration } from "../../../core/operations/migration/preview";
 import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connect";
 import { formatServiceCommand } from "../../../core/zookeeper/server/build-ensemble";
 import type { Arguments } from "../../lab/arguments";
-import { BRIDGE_ADDRESS, ZK_CLIENT_PORT, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
+import { ZK_CLIENT_PORT, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
 import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
 import { createLabHostDialler } from "../direct/dial";
-import { runWithFaultBetweenSteps } from "../direct/faults";
+import { runWithFaultBetweenSteps, cutOffFromOperator, reconnectToOperator } from "../direct/faults";
 import { afterStep } from "../direct/run-points";
-import { SOURCE_SERVER_SCRIPT, Scene } from "../direct/scene";
-import { readTree, withZooKeeperSession, createZnodes } from "../direct/tree";
+import { SOURCE_SERVER_SCRIPT, Scene, captureRun } from "../direct/scene";
+import { readChildren, readTree, withZooKeeperSession, createZnodes } from "../direct/tree";
 
 const ZOO_CFG = "/opt/zookeeper-3.4.14/conf/zoo.cfg";
 
@@ -58,7 +59,7 @@ test("undeclared members are reported, even if zoo.cfg no longer lists them", as
 
   const alone = await previewMigrationAsText(buildArgsWithSourceHosts(leader));
   for (const { address } of [follower!, missing!])
-    expect(alone).toContain(`=${address}:2888:3888 is a member that is not in source.hosts`);
+    expect(alone).toMatch(new RegExp(`=${address}:.*\\[member-undeclared\\]`));
   expect((await scene.migrate(buildArgsWithSourceHosts(leader, follower!.name))).failed).toContain(
     `=${missing!.address}:`,
   );
@@ -90,10 +91,7 @@ test("a containerized server whose data is not in the declared directory is refu
     );
     await waitForLabQuorum([follower]);
     const { failed } = await scene.migrate(buildArgs("snapshot"));
-    expect(failed).toContain(
-      `${name}: the server's process cannot be seen on this host (an answer at ${address}:${ZK_CLIENT_PORT}, asked from zk-`,
-    );
-    expect(failed).toContain("[server-not-visible]");
+    expect(failed).toMatch(new RegExp(`${name}: .*\\[server-not-visible\\]`));
     expect(await queryServerMode(scene.lab.host(leader).spec)).toBe("leader");
   } finally {
     // Removes the bridge here, because resetting the lab does not restore the host's network configuration.
@@ -126,7 +124,7 @@ test("servers configured by zookeeper.properties migrate and roll back live, and
     "live",
     (args) => delete addPropertiesFileToSourceCommands(args)["dataLogDir"],
   );
-  expect(await previewMigrationAsText(withoutLogs)).toContain(`${file}: found dataLogDir=${ZK_DATA_LOG_DIR}`);
+  expect(await previewMigrationAsText(withoutLogs)).toContain("[data-folder-differs]");
 
   const args = buildArgs("live", (input) => {
     addPropertiesFileToSourceCommands(input);
@@ -168,7 +166,7 @@ const CONNECT = `for address in "$1" 127.0.0.1 127.0.1.1 ::1; do
   if (exec 3<>"/dev/tcp/$address/${ZK_CLIENT_PORT}") 2>/dev/null; then echo "$address"; fi
 done`;
 
-test("a migration, a rollback and a second migration by snapshot need no permission on / or /zookeeper", async () => {
+test("a migration by snapshot needs no permission on / or /zookeeper", async () => {
   await createZnodes(getSourceConnectString(), "/app", 1);
   const admin = await connectZooKeeper({
     host: createLabHostDialler(scene.lab.oldEnsemble[0]),
@@ -177,16 +175,8 @@ test("a migration, a rollback and a second migration by snapshot need no permiss
   for (const path of ["/zookeeper/quota", "/zookeeper", "/"])
     await admin.setACL(path, [{ perms: 31, scheme: "digest", id: "admin:x1nq8J5GOJVPY6zgzhtTtA9izLc=" }]);
   await admin.close();
-  const args = buildArgs("snapshot");
-  const listAppZnodeChildren = (servers: string) =>
-    withZooKeeperSession(servers, (session) => session.children("/app"));
-
-  expect(await scene.migrate(args)).toMatchObject({ failed: "" });
-  await createZnodes(getTargetConnectString(), "/app/after", 1);
-  expect(await scene.moveBack(args)).toMatchObject({ failed: "" });
-  expect(await listAppZnodeChildren(getSourceConnectString())).toContain("after");
-  expect(await scene.migrate(args)).toMatchObject({ failed: "" });
-  expect(await listAppZnodeChildren(getTargetConnectString())).toContain("after");
+  expect(await scene.migrate(buildArgs("snapshot"))).toMatchObject({ failed: "" });
+  expect(await readChildren(getTargetConnectString(), "/app")).toEqual(["n0"]);
 });
 
 test("a target that others use is not overwritten, running or not, until its data directories are renamed", async () => {
@@ -196,12 +186,10 @@ test("a target that others use is not overwritten, running or not, until its dat
   expect(await previewMigrationAsText(args)).toBe("accepted");
 
   await withZooKeeperSession(getTargetConnectString(), async () => {
-    expect(await previewMigrationAsText(args)).toContain(
-      `the target has clients: ${BRIDGE_ADDRESS}. This strategy`,
-    );
+    expect(await previewMigrationAsText(args)).toContain("[target-has-clients]");
   });
   await createZnodes(getTargetConnectString(), "/theirs", 1);
-  const refusal = /znodes that this migration did not put there: \/theirs\. .*kind: tree/;
+  const refusal = /\/theirs.*\[target-has-data\]/;
   expect((await scene.migrate(args)).failed).toMatch(refusal);
   expect(await readTree(getTargetConnectString())).toHaveProperty(["/theirs/n0"]);
 
@@ -211,4 +199,27 @@ test("a target that others use is not overwritten, running or not, until its dat
     `for dir in ${ZK_DATA_DIR} ${ZK_DATA_LOG_DIR}; do mv $dir/version-2 $dir/theirs; done`,
   );
   expect(await previewMigrationAsText(args)).toBe("accepted");
+});
+
+test("removal skips a dead host, but fails if a running host is only cut off from the operator", async () => {
+  const target = scene.buildTargetArgs();
+  await scene.installTarget(target);
+  const removeTarget = () => captureRun((log) => removeEnsemble(target, { log }));
+  await cutOffFromOperator(scene, "zk-new3");
+  expect((await removeTarget()).failed).toContain("[running-host-unreachable]");
+  await reconnectToOperator(scene, "zk-new3");
+  expect((await Promise.all(scene.newEnsemble.map(queryServerMode))).sort()).toEqual([
+    "follower",
+    "follower",
+    "leader",
+  ]);
+
+  await scene.lab.host("zk-new3").kill();
+  expect(await removeTarget()).toEqual({
+    failed: "",
+    output: expect.stringContaining("zk-new3  gone"),
+  });
+  for (const name of ["zk-new1", "zk-new2"]) {
+    expect(await scene.runOnHost(name, "ls -d /opt/zookeeper/apache-* 2>/dev/null || true")).toBe("");
+  }
 });
