@@ -83,17 +83,7 @@ function waitForKafkaLogLine(scene: Scene, name: string, text: string, from = 0)
   return pollUntil(`${name} logs "${text}"`, checkLogForText, 120_000);
 }
 
-/** Restarts a broker, and expects its controlled shutdown to succeed. */
-export async function restartBroker(scene: Scene, name: string): Promise<void> {
-  const from = readKafkaLog(scene, name).length;
-  await scene.runOnHost(name, "systemctl restart kafka");
-  expect(readKafkaLog(scene, name).slice(from)).toContain(
-    "Controlled shutdown request returned successfully",
-  );
-  await waitForKafkaLogLine(scene, name, STARTED, from);
-}
-
-export async function buildAuthenticatedClientCommand(
+async function buildAuthenticatedClientCommand(
   { inventory: { security } }: Lab,
   servers: string,
 ): Promise<string[]> {

@@ -43,8 +43,6 @@ export const FROZEN: RunPoint = {
   name: "after the freeze",
   isAt: (event) => ["zk.freeze", "zk.cutover"].some((kind) => afterStep(kind).isAt(event)),
 };
-/** The point at which the last writes have reached the destination, with either strategy. */
-export const LAST_WRITES = afterStep("tail");
 /** The point after the first meta server has stopped, which is a backup because the primary is stopped last. */
 export const BACKUP_META_STOPPED = afterStep("stop meta");
 export const PRIMARY_META_STOPPED = afterStep("stop meta", { last: true });

@@ -88,6 +88,15 @@ test("refresh finds no change, and leaves secret inputs encrypted", async () => 
   expect(await example.shell.runOrThrow("pulumi stack export && cat reports/*")).not.toContain(line);
 });
 
+test("retainOnDelete leaves the data on the target, which is not uninstalled, and a later up adopts it", async () => {
+  setOptions("{ retainOnDelete: true }");
+  await example.succeed(UP);
+  expect(expectRefusal(await example.run(DESTROY))).toContain("[ensemble-in-migration]");
+  setOptions("{}");
+  await example.succeed(UP);
+  await stage.expectNoWritesLost("new");
+});
+
 test("removing the migration from the program rolls back", async () => {
   example.program = original.slice(0, original.indexOf("const migration"));
   expect(await example.succeed(UP)).toMatch(/DONE +the source is active/);

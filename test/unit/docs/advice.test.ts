@@ -7,7 +7,7 @@ const page = readRepoFile("docs/internals/recovery-advice.md");
 test("every test that docs/internals/recovery-advice.md names exists", () => {
   const links = [...page.matchAll(/\[([^\]]+)\]\(\.\.\/\.\.\/(test\/[^)]+)\)/g)];
   const hasTestWithTitle = (words = "", path = "") =>
-    [...readRepoFile(path).matchAll(/(?:test\(|describe\(|\)\(|async )\s*"(.+)"/g)].some(([, name]) =>
+    [...readRepoFile(path).matchAll(/(?:test\(|describe\(|\)\()\s*"(.+)"/g)].some(([, name]) =>
       name?.includes(words),
     );
   expect(links).not.toEqual([]);
