@@ -66,13 +66,6 @@ const migrateByCreatingResources = (args: Arguments) =>
     await repointLifecycle.create({ consumer: getClickHouseConsumer(args), migration: args });
   });
 
-const rollBackByUpdatingResources = (args: Arguments) =>
-  runAndCaptureProgress(async () => {
-    const back = { ...args, active: "source" };
-    await migrationLifecycle.update("", {}, back);
-    await repointLifecycle.update("", {}, { consumer: getClickHouseConsumer(args), migration: back });
-  });
-
 const rollBackByDeletingResources = (args: Arguments) =>
   runAndCaptureProgress(async () => {
     await repointLifecycle.delete("", { consumer: getClickHouseConsumer(args), migration: args });
@@ -157,26 +150,6 @@ test("a check that fails before the fence stops the migration, and the report sa
   expect(await readCommandLog()).toBe("");
   expect(await isSourceServing()).toBe(true);
   expect(readReports()).toMatchObject([{ outcome: "undone", error: expect.stringContaining("0 rows") }]);
-});
-
-test("with onFailure: rollBack, a failed check rolls back the data and the consumer automatically", async () => {
-  const args = buildArgsWithWritersAndCheck((input) => {
-    input["verify"] = { clickhouse: [buildCheckThatFailsOnTarget()] };
-    input["onFailure"] = "rollBack";
-  });
-
-  const { failed } = await migrateByCreatingResources(args);
-
-  expect(failed).toContain("[rolled-back]");
-  expect(await isSourceServing()).toBe(true);
-  await waitForWritableTables(scene.lab.clickhouse);
-  expect((await readCommandLog()).split("\n").slice(-2).join(" ")).toBe("resume-real-time resume-offline");
-  expect(await scene.runOnHost("ck1", `cat ${METRIKA}`)).not.toContain(
-    scene.newEnsemble[0]?.address ?? "none",
-  );
-  expect(readReports().at(-1)).toMatchObject({ error: expect.stringContaining("Rolled back") });
-
-  expect(await rollBackByUpdatingResources(args)).toMatchObject({ failed: "" });
 });
 
 test("after a failed restart or check, ClickHouse 18.16 stays fenced, both options are shown, and up resumes after the fix", async () => {

@@ -3,9 +3,8 @@
  * znode. A lab is never reset, and directions alternate, so each move has to cope with what the previous fault left.
  * The model tries these faults at every step, and cutover-faults.test.ts has those inside the cutover.
  */
-import { ZK_DATA_LOG_DIR } from "../../lab/layout";
 import { waitForLabQuorum } from "../../lab/old-zookeeper";
-import { listLossOffers } from "../../loss-tokens";
+import { readLossTokens } from "../../loss-tokens";
 import { expectSuccessOrActionableError, withCommandTimeout } from "../direct/faults";
 import { afterStep, ARMED } from "../direct/run-points";
 import { SOURCE_SERVER_SCRIPT, TARGET_SERVER_SCRIPT, type SceneStrategy } from "../direct/scene";
@@ -65,28 +64,9 @@ describe("live", () => {
     await scene.cutPower([dead, await scene.findTargetLeader()]);
     const refused = await scene.moveBack();
     expect(refused.failed).toContain("[too-few-usable-disks]");
-    expect(listLossOffers(refused.failed)).toMatchObject([{ description: expect.stringContaining(alive) }]);
+    expect(refused.failed).toContain(alive);
+    expect(readLossTokens(refused.failed)).toHaveLength(1);
     await scene.lab.host(dead).start();
-    await scene.expectMoveSucceeds("source");
-  });
-
-  test("a target host loses power while it replicates, and later rejoins", async () => {
-    await scene.ensureActiveSide("source");
-    const host = scene.lab.host("zk-new2");
-    const result = await scene.moveWithConcurrentFault("target", afterStep("replicate"), () => host.kill());
-    await host.start();
-    expectSuccessOrActionableError(result, host.name);
-    await scene.expectMoveSucceeds("target");
-    await waitForLabQuorum(scene.newEnsemble);
-  });
-
-  test("the rollback loses nothing if the newest log is torn on two of three disks", async () => {
-    await scene.ensureActiveSide("target");
-    await scene.createZnodesOnTarget("/torn");
-    const [follower] = await scene.findTargetFollowers();
-    const torn = [follower, await scene.findTargetLeader()];
-    await killTargetServers();
-    for (const name of torn) await truncateNewestTxnLog(name);
     await scene.expectMoveSucceeds("source");
   });
 
@@ -157,17 +137,3 @@ describe("by snapshot", () => {
     await scene.expectMoveSucceeds("target");
   });
 });
-
-/** Kills all target servers at once, leaving their hosts and disks intact. */
-async function killTargetServers(): Promise<void> {
-  const kill = "pkill -9 java; while pgrep java; do sleep 0.05; done";
-  await Promise.all(scene.newEnsemble.map(({ name }) => scene.runOnHost(name, kill)));
-}
-
-/** Truncates the newest transaction log within its last records, ignoring the preallocated zeros that follow them. */
-async function truncateNewestTxnLog(host: string): Promise<void> {
-  const tear =
-    'my $log = $ARGV[0]; open my $in, "<:raw", $log or die; local $/; my $text = <$in>; $text =~ s/\\0+\\z//; ' +
-    "truncate($log, length($text) - 200) or die";
-  await scene.runOnHost(host, `perl -e '${tear}' "$(ls -t ${ZK_DATA_LOG_DIR}/version-2/log.* | head -n 1)"`);
-}

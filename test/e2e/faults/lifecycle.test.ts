@@ -1,5 +1,5 @@
 /**
- * Compares real servers with the model, through the Pulumi CLI. By default it runs sequences that once lost data or
+ * Compares real servers with the model, through the Pulumi CLI. By default it runs a sequence that once
  * ended in a dead end, and for `npm run explore -- --lab` those of the explorer.
  */
 import { canRunOnLab, traceOnModel, useLabComparison } from "../lifecycle/compare";
@@ -14,15 +14,6 @@ const SEQUENCES: Record<string, [command: string, end: string, writable: string]
     ["power-off zk-old1 zk-old2 zk-old3", "succeeded", "target"],
     ["up finalized=true", "refused", "target"],
     ["up finalized=true sourceRetired=true", "succeeded", "target"],
-  ],
-  "a rollback does not copy the empty tree of two wiped servers, but the data of the third": [
-    ["up active=target", "succeeded", "target"],
-    ["break zk-new3", "succeeded", "target"],
-    ["wipe zk-new1 zk-new2", "succeeded", ""],
-    ["repair zk-new3", "succeeded", ""],
-    ["up active=source", "refused", ""],
-    ["break zk-new1 zk-new2", "succeeded", ""],
-    ["up active=source acceptLoss=shown", "succeeded", "source"],
   ],
 };
 

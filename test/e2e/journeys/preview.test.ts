@@ -77,7 +77,7 @@ test("a preview says what will be done, and changes nothing on any host", async 
   expect(review).toMatch(new RegExp(`3\\.4\\.14 .*${leader} \\(leader\\).* → 3\\.7\\.1`));
   expect(review).toMatch(/under 2 000 znodes/);
   expect(review).toContain(`${BRIDGE_ADDRESS}: is forwarded, and keeps its session`);
-  expect(review).toMatch(/Inherited .*maxClientCnxns=1000/);
+  expect(review).toMatch(/Inherited .*maxClientCnxns=1000/s);
   expect(review).toMatch(/WRITES PAUSE +about [\d.]+ m?s.*, aborted after 3 s .*from step \d+ to step \d+/);
 
   const plan = await stage.readPlan();

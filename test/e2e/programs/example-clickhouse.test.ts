@@ -41,7 +41,7 @@ async function findMigrationUrn(): Promise<string> {
 }
 
 test("the preview passes, and the target inherits the source's settings", async () => {
-  expect(await example.preview()).toMatch(/Inherited .*maxClientCnxns=1000/);
+  expect(await example.preview()).toMatch(/Inherited .*maxClientCnxns=1000/s);
 });
 
 test("--target may install the ensemble alone, but not move the data without its consumers", async () => {

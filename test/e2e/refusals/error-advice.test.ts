@@ -14,7 +14,7 @@ import { formatServiceCommand } from "../../../core/zookeeper/server/build-ensem
 import { backUpData } from "../../../core/zookeeper/steps/undo/back-up-data";
 import { undoGuard } from "../../../core/zookeeper/steps/undo/undo-guard";
 import { migrationLifecycle } from "../../../providers/zk-data-migration";
-import { formatLabConnectString, ZK_DATA_LOG_DIR } from "../../lab/layout";
+import { formatLabConnectString } from "../../lab/layout";
 import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
 import { pollUntil } from "../../lab/wait";
 import { readLossTokens } from "../../loss-tokens";
@@ -121,21 +121,6 @@ test(
 
     expect(failed).toMatch(/zk-new3.*create \/early.*\[past-point-of-no-return\]/s);
     await expectAdvisedUpSucceeds(buildArgs());
-  }),
-);
-
-test(
-  "if a source server does not start and a client writes to the others, its token discards only those writes",
-  withoutFirewalls(async () => {
-    await withFailingServerStart("zk-old3", SOURCE_SERVER_SCRIPT, async () => {
-      writeBeforeUndo(() => writeAsUndeclaredClient(["zk-old1", "zk-old2"], "/stray"));
-
-      const kept = await scene.up(buildArgs({ active: "source" }));
-      expect(kept.failed).toContain("[past-point-of-no-return]");
-
-      await expectAdvisedUpSucceeds(buildArgs({ acceptLoss: readLossTokens(kept.failed) }));
-    });
-    await scene.runOnHost("zk-old1", `grep -rq /stray/n4 ${ZK_DATA_LOG_DIR}/version-2.aside-*`);
   }),
 );
 

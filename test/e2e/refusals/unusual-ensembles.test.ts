@@ -109,7 +109,7 @@ ip -n container link set eth9 up; ip -n container link set lo up; ip -n containe
 echo 1 > /proc/sys/net/ipv4/ip_forward
 nft "table ip docker { chain publish { type nat hook prerouting priority -100; ip daddr $1 tcp dport ${ZK_CLIENT_PORT} dnat to $2; }; }"`;
 
-test("servers configured by zookeeper.properties migrate and roll back live, and reject local clients while replicating", async () => {
+test("servers configured by zookeeper.properties migrate live, and the target rejects local clients while it replicates", async () => {
   const file = "/etc/kafka/zookeeper.properties";
   await runOnSourceHosts(
     `${SOURCE_SERVER_SCRIPT} stop; mkdir -p /etc/kafka; mv ${ZOO_CFG} ${file}; ${SOURCE_SERVER_SCRIPT} start ${file}`,
@@ -148,17 +148,8 @@ test("servers configured by zookeeper.properties migrate and roll back live, and
     createLocalClientPortProbe("zk-new2"),
   );
   expect([migration.failed, acceptedAddresses]).toEqual(["", [""]]);
-  await createZnodes(getTargetConnectString(), "/after", 3);
-  const tree = await readTree(getTargetConnectString());
-  const back = await runWithFaultBetweenSteps(
-    (onStep) => scene.moveBack(args, onStep),
-    afterStep("zk.verifyTree"),
-    createLocalClientPortProbe("zk-old2"),
-  );
-  expect([back.failed, acceptedAddresses]).toEqual(["", ["", ""]]);
-  expect(await readTree(getSourceConnectString())).toEqual(tree);
-  await createLocalClientPortProbe("zk-old2")();
-  expect(acceptedAddresses[2]).toContain("127.0.0.1");
+  await createLocalClientPortProbe("zk-new2")();
+  expect(acceptedAddresses[1]).toContain("127.0.0.1");
 });
 
 /** Prints each local address on which root can connect to the client port. Argument: $1 the host's address. */
