@@ -149,6 +149,28 @@ test("a truncated log in the middle is refused before the fence, with the file a
   await expectSourceServes(before);
 });
 
+test("a log that is missing at the end of an epoch is noticed in the other servers' logs", async () => {
+  await writeUntilSeveralSnapshots();
+  // Restarting all servers begins a new epoch in a new log.
+  for (const command of ["stop", "start"])
+    await Promise.all(
+      scene.lab.oldEnsemble.map(({ name }) => scene.runOnHost(name, `${SOURCE_SERVER_SCRIPT} ${command}`)),
+    );
+  await waitForLabQuorum(scene.lab.oldEnsemble);
+  const before = await readTree(getSourceConnectString());
+  const leader = await scene.findSourceLeader();
+  const lastOfEpoch = (await listFiles(leader, `${LOGS}/log.*`)).at(-2) ?? "";
+  const laterSnapshots = (await listFiles(leader, `${DATA}/snapshot.*`)).filter(
+    (snapshot) => parseFileZxid(snapshot) > parseFileZxid(lastOfEpoch) - SNAP_COUNT / 2,
+  );
+  await scene.runOnHost(leader, `rm ${lastOfEpoch} ${laterSnapshots.join(" ")}`);
+
+  const { failed } = await scene.migrate();
+
+  expect(failed).toMatch(new RegExp(`${leader}:.*\\[epoch-log-missing\\]`, "s"));
+  await expectSourceServes(before);
+});
+
 describe("a znode above the default jute.maxbuffer", () => {
   const BIG_ZNODE_BYTES = 3_000_000;
 
