@@ -19,7 +19,7 @@ export const activeSide = orNull(migration?.activeSide);
 /** The preview of `pulumi destroy` calls no provider, but it shows the stack's outputs. */
 export const onDestroy =
   destroyEffect ?? "STOPS and uninstalls the ensemble, unless a migration to it was finalized";
-/** The length of each consumer's write pause. */
+/** The length of each consumer's write pause. The longest is the one that `up` and the report state. */
 export const writePauseSeconds = output(
   Object.fromEntries(Object.entries(repoints).map(([name, repoint]) => [name, repoint.writePauseSeconds])),
 );

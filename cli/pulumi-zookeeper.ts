@@ -5,15 +5,30 @@ import { join } from "node:path";
 import { Command, Option } from "commander";
 import { MigrationError } from "../core/engine/errors";
 import { adviseForOwnProgram } from "../core/engine/remedy";
-import { resolveReportsDirectory } from "../core/migration/review/report-files";
+import { findPreviewAfter, resolveReportsDirectory } from "../core/migration/review/report-files";
 import { readPackageVersion } from "../core/report/package-version";
+import { formatTime } from "../core/report/page/parts";
 import type { PlanReview } from "../core/report/page/plan-page";
 import { formatPlanReview } from "../core/report/plan-text";
 import type { BackupCommandOptions } from "./backup";
 import type { InitOptions } from "./init/init";
 import type { StackSelection } from "./stack-state";
 
-const program = new Command("pulumi-zookeeper").version(readPackageVersion());
+const PULUMI_COMMANDS = `
+Pulumi itself moves the data:
+  review     pulumi preview
+  migrate    pulumi up
+  roll back  pulumi config set active source && pulumi up
+  finalize   pulumi config set finalized true && pulumi up
+In a program of your own, set active and finalized in its code instead.`;
+
+const program = new Command("pulumi-zookeeper")
+  .version(readPackageVersion())
+  .addHelpText("after", PULUMI_COMMANDS)
+  .configureOutput({
+    outputError: (text, write) =>
+      write(/^error: unknown command/.test(text) ? `${text}${PULUMI_COMMANDS}\n` : text),
+  });
 program.hook("preAction", async (_, command) => {
   const { runsPackagedProgram } = await import("../core/configuration/project");
   adviseForOwnProgram(command.name() !== "init" && !runsPackagedProgram());
@@ -26,7 +41,7 @@ program
   .requiredOption("--stack <name>", "the name of the stack; the file is Pulumi.NAME.yaml")
   .option(
     "--release <version>",
-    "the release of ZooKeeper to install (3.7.1, or the source's if that is newer)",
+    "the release of ZooKeeper to install; otherwise that of --distribution, or you are asked",
   )
   .option(
     "--distribution <file>",
@@ -84,6 +99,12 @@ program
         `${newest}: found a file that cannot be read as a plan, expected one of a preview. Run pulumi preview again, or name the directory with --reports.`,
       );
     }
+    const previewed = findPreviewAfter(newest);
+    if (previewed)
+      console.error(
+        `This is not the plan of the last preview. That one began at ${formatTime(previewed.toISOString())}, ` +
+          "and either failed or had no move to plan. Run pulumi preview to see which.",
+      );
   });
 program
   .command("backup")

@@ -9,17 +9,41 @@ import { MigrationError } from "../core/engine/errors";
  */
 export function queryPulumi(command: readonly string[], stack: string | undefined): string {
   const args = [...command, ...(stack === undefined ? [] : ["--stack", stack])];
-  const { error, status, stdout, stderr } = runPulumi(args, { maxBuffer: 2 ** 30 });
-  if (error)
+  const { status, stdout, stderr } = runInstalledPulumi(args);
+  if (status === 0) return stdout;
+  // Pulumi's own advice is to create a project, which would be an empty one.
+  if (/no (Pulumi\.yaml )?project (file )?found|pulumi new/i.test(stderr))
     throw new MigrationError(
-      "pulumi-cli-missing",
-      `pulumi: ${error.message}. Install the Pulumi CLI, and run this in the project's directory.`,
+      "pulumi-project-missing",
+      `${process.cwd()}: this directory is not in a Pulumi project. Run the command in the directory that has the ` +
+        "migration's Pulumi.yaml.",
     );
-  if (status !== 0)
-    throw new MigrationError(
-      "stack-export-failed",
-      `pulumi ${args.join(" ")}: ${stderr.trim()}\nThe stack cannot be read. Check that you are in the project's directory, ` +
-        "are logged in to Pulumi, and have selected a stack or named it with --stack.",
-    );
-  return stdout;
+  throw new MigrationError(
+    "stack-export-failed",
+    `pulumi ${args.join(" ")}: ${stderr.trim()}\nThe stack cannot be read. Check that you are in the project's directory, ` +
+      "are logged in to Pulumi, and have selected a stack or named it with --stack.",
+  );
+}
+
+/** @throws MigrationError if the CLI is missing, or would have to ask for a login */
+export function requirePulumiLogin(): void {
+  const { status, stderr } = runInstalledPulumi(["whoami", "--non-interactive"]);
+  if (status === 0) return;
+  const reason = /PULUMI_ACCESS_TOKEN must be set/.test(stderr)
+    ? ""
+    : ` (${stderr.trim().replace(/^error: /, "")})`;
+  throw new MigrationError(
+    "pulumi-login-missing",
+    `Pulumi is not logged in to a backend that can hold the stack${reason}. Run pulumi login with your team's backend, and then ` +
+      "the same command again. To keep the state in your home directory, run:\n  pulumi login 'file://~?metadata=skip'",
+  );
+}
+
+function runInstalledPulumi(args: readonly string[]) {
+  const result = runPulumi(args, { maxBuffer: 2 ** 30 });
+  if (!result.error) return result;
+  throw new MigrationError(
+    "pulumi-cli-missing",
+    `pulumi: ${result.error.message}. Install the Pulumi CLI, and run this in the project's directory.`,
+  );
 }

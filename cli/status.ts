@@ -3,16 +3,20 @@ import { getErrorText, MigrationError } from "../core/engine/errors";
 import type { ActiveSide } from "../core/engine/operation";
 import { advise, UP } from "../core/engine/remedy";
 import { closeConnectionPool } from "../core/migration/session/runtime";
-import { observeEnsembleStatus } from "../core/operations/ensemble/status";
+import { observeEnsembleOperation, observeEnsembleStatus } from "../core/operations/ensemble/status";
 import {
   findWorstLevel,
+  formatRunningRows,
   formatStatusRows,
   observeStatus,
+  toRunningStatus,
   type MigrationStatus,
 } from "../core/operations/migration/status";
 import type { Row } from "../core/report/model";
 import { formatFacts } from "../core/report/plan-text";
 import { createFinding, type Level } from "../core/zookeeper/observation/verify-serving";
+import { findEngineProcess } from "../providers/process/engine-process";
+import { wrapLines } from "../providers/process/wrap";
 import { loadStackSubject, type StackSelection } from "./stack-state";
 
 /** The exit codes that Nagios and Icinga expect from a check. */
@@ -24,17 +28,22 @@ export async function printStatus({
   ...selection
 }: StackSelection & { readonly json?: boolean }): Promise<number> {
   const status = await queryStatus(selection);
-  const { level } = status;
-  console.log(
-    json
-      ? JSON.stringify(status, undefined, 2)
-      : formatFacts([
+  console.log(json ? JSON.stringify(status, undefined, 2) : formatStatus(status));
+  return EXIT_CODES[status.level];
+}
+
+function formatStatus(status: StatusResult): string {
+  const { level, running } = status;
+  const text = formatFacts(
+    running
+      ? [...formatRunningRows(running), ...formatStatusRows(status)]
+      : [
           [level.toUpperCase(), formatHeadline(status)],
           ...formatStatusRows(status),
           ...formatStackFileMismatch(status),
-        ]),
+        ],
   );
-  return EXIT_CODES[level];
+  return process.stdout.columns ? wrapLines(text, process.stdout.columns) : text;
 }
 
 type StatusResult = Omit<MigrationStatus, "active" | "finalized"> &
@@ -71,8 +80,11 @@ function formatStackFileMismatch({
 export async function queryStatus(selection: StackSelection): Promise<StatusResult> {
   try {
     const subject = await loadStackSubject(selection);
+    const options = { isPulumiProcess: (pid: number) => findEngineProcess(pid) !== undefined };
     if ("migration" in subject)
-      return { ...(await observeStatus(subject.migration)), configured: subject.configured };
+      return { ...(await observeStatus(subject.migration, options)), configured: subject.configured };
+    const running = await observeEnsembleOperation(subject.ensemble, options);
+    if (running) return toRunningStatus(running);
     const { lacksMigration } = subject;
     const {
       ensemble,

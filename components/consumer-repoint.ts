@@ -3,7 +3,7 @@ import { sortForRepointing } from "../core/consumers/order";
 import { repointSchema } from "../core/migration/state/schema";
 import { PREPARED_BY_PROPERTY } from "../providers/lifecycle/lifecycle";
 import type { Migration, ConsumerRepoint as Repoint } from "./arguments";
-import { buildResourceProperties, type DeepInput } from "./wiring/inputs";
+import { buildResourceProperties, type ConsumerArgument, type DeepInput } from "./wiring/inputs";
 import { OwnResource } from "./wiring/own-resource";
 import { findConsumer, type Consumers, type Repointing } from "./wiring/repointings";
 import * as pulumi from "./wiring/sdk";
@@ -12,7 +12,7 @@ import type { TimelineSpan, ZkDataMigration } from "./zk-data-migration";
 
 export interface ConsumerRepointArgs {
   /** The name of one of the migration's consumers, or that consumer itself. */
-  readonly consumer: string | DeepInput<Repoint["consumer"]>;
+  readonly consumer: string | ConsumerArgument;
   readonly migration: ZkDataMigration;
   /** Your own checks. They run before writes continue. */
   readonly verify?: DeepInput<NonNullable<Repoint["verify"]>>;
@@ -34,7 +34,7 @@ export class ConsumerRepoint extends OwnResource {
   /** What destroy would do. */
   declare readonly rollbackPlan: pulumi.Output<string>;
   declare readonly timeline: pulumi.Output<TimelineSpan[]>;
-  /** From the fence until the consumer could write again. For a forwarded ClickHouse, one replica's reload is added. */
+  /** The longest time for which the consumer, or one of its servers, could not write. The report has the details. */
   declare readonly writePauseSeconds: pulumi.Output<number | undefined>;
 
   /** The path of the HTML report of the last `up`. */
@@ -50,7 +50,11 @@ export class ConsumerRepoint extends OwnResource {
     const dependsOn = repointings.all.then((all) => [migration, ...listEarlierResources(all, declared.name)]);
     const outputs = ["plan", "report", "rollbackPlan", "timeline", "writePauseSeconds"];
     const resource = { name, type: "ConsumerRepoint", parent: options?.parent, outputs };
-    const inputs = { consumer: declared.consumer, migration: migration.args as DeepInput<Migration>, verify };
+    const inputs = {
+      consumer: declared.consumer as DeepInput<Repoint["consumer"]>,
+      migration: migration.args as DeepInput<Migration>,
+      verify,
+    };
     super(
       "repoint",
       resource,

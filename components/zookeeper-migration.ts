@@ -3,7 +3,7 @@ import { COMPONENT_TYPE } from "../core/migration/session/component-type";
 import { ON_DESTROY } from "../providers/lifecycle/on-destroy";
 import type { Migration } from "./arguments";
 import { ConsumerRepoint } from "./consumer-repoint";
-import type { Consumer, DeepInput } from "./wiring/inputs";
+import type { ConsumerArgument, DeepInput } from "./wiring/inputs";
 import * as pulumi from "./wiring/sdk";
 import { checkReplaceWith, throwIfProblems } from "./wiring/wiring";
 import { ZkDataMigration, type ZkDataMigrationArgs } from "./zk-data-migration";
@@ -14,7 +14,7 @@ export interface ZooKeeperMigrationArgs extends Omit<ZkDataMigrationArgs, "targe
   /** The ensemble to install. */
   readonly target: ZooKeeperEnsembleArgs;
   /** The consumers by name. Each is fenced, repointed, verified and resumed. */
-  readonly consumers?: Readonly<Record<string, DeepInput<Consumer>>>;
+  readonly consumers?: Readonly<Record<string, ConsumerArgument>>;
   /**
    * Monitoring of both sides. `{}` only writes the files. With `host`, they are also delivered.
    * @default no monitoring
@@ -54,6 +54,14 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
   readonly repoints: Readonly<Record<string, ConsumerRepoint>>;
 
   readonly monitoring: ZooKeeperMonitoring | undefined;
+  /** The target's addresses, also while the source is active. */
+  readonly connectString: ZooKeeperEnsemble["connectString"];
+  /** The side with the current data after the last `up`. */
+  readonly activeSide: ZkDataMigration["activeSide"];
+  /** What destroy would do, step by step. */
+  readonly rollbackPlan: ZkDataMigration["rollbackPlan"];
+  /** The path of the most recently reviewed plan page, on the machine that ran the preview. */
+  readonly planPage: ZkDataMigration["planPage"];
   /** The path of the HTML report of the last `up`, on the machine that ran the command. */
   readonly report: pulumi.Output<string | undefined>;
   /**
@@ -94,14 +102,12 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
     this.onDestroy = this.migration.onDestroy.apply((effect) =>
       effect === ON_DESTROY ? `${effect}; then uninstalls it` : effect,
     );
-    this.registerOutputs({
-      onDestroy: this.onDestroy,
-      connectString: this.ensemble.connectString,
-      activeSide: this.migration.activeSide,
-      rollbackPlan: this.migration.rollbackPlan,
-      report: this.report,
-      planPage: this.migration.planPage,
-    });
+    this.connectString = this.ensemble.connectString;
+    this.activeSide = this.migration.activeSide;
+    this.rollbackPlan = this.migration.rollbackPlan;
+    this.planPage = this.migration.planPage;
+    const { onDestroy, connectString, activeSide, rollbackPlan, report, planPage } = this;
+    this.registerOutputs({ onDestroy, connectString, activeSide, rollbackPlan, report, planPage });
   }
 
   /**

@@ -4,6 +4,7 @@ import { hasUnknownValue } from "../core/arguments/unknown-values";
 import { MigrationError, Refusal } from "../core/engine/errors";
 import { toPortablePath } from "../core/host/local-path";
 import { checkConsumerDeclared, checkConsumerNames } from "../core/migration/preflight/check-consumers";
+import { addVerifyCommandsToPlanPage } from "../core/migration/review/plan-page";
 import { addProgressLog } from "../core/migration/review/progress-log";
 import { withReport } from "../core/migration/review/report";
 import { readReviewedChoices } from "../core/migration/review/reviewed-choices";
@@ -50,6 +51,7 @@ export const repointLifecycle: Lifecycle = withStoredState({
     const old = readRepoint(olds);
     try {
       if (read.args.migration.finalized) return await checkAfterFinalize(read.args, old, news);
+      await addVerifyCommandsToPlanPage(read.args, createCaller(getSelfUrn(news)));
       const isUnchanged =
         old.plan !== undefined && old.args !== undefined && areArgumentsEqual(old.args, read.args);
       if (isUnchanged && !(await hasDrifted(read.args))) return acceptInputs(news, { plan: old.plan });

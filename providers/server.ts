@@ -13,7 +13,7 @@ import { isBusy } from "../core/migration/session/session";
 import * as repointings from "./consumer-repoint";
 import type { ResourceKind } from "./lifecycle/current-settings";
 import { keepIfDeclared, refuseOverlaps } from "./lifecycle/declared";
-import { getSelfUrn, type Lifecycle, type Properties } from "./lifecycle/lifecycle";
+import { getResourceName, getSelfUrn, type Lifecycle, type Properties } from "./lifecycle/lifecycle";
 import { refusePartialUpdates } from "./lifecycle/partial-update";
 import { createSshLookups, withCurrentSettings } from "./lifecycle/with-current-settings";
 import { watchForEngineCancel } from "./process/engine-cancel";
@@ -21,8 +21,8 @@ import { createEngineLog, getEngineAddress } from "./process/engine-log";
 import { findEngineProcess } from "./process/engine-process";
 import { watchForEngineExit } from "./process/engine-watchdog";
 import { logToEngineAndExit, logToTerminalAndExit } from "./process/exit-message";
-import { PauseBanner } from "./process/pause-banner";
 import { createErrorDeduplicator, filterEchoedErrors } from "./process/report-once";
+import { StatusLine } from "./process/status-line";
 import { getEngineTerminalColumns, wrapLines } from "./process/wrap";
 import * as migrations from "./zk-data-migration";
 import * as ensembles from "./zookeeper-ensemble";
@@ -37,12 +37,15 @@ const log = createEngineLog(engine);
 const columns = engine === undefined ? undefined : getEngineTerminalColumns();
 const deduplicateError = createErrorDeduplicator();
 const suppressEcho = filterEchoedErrors(console);
-const banner = columns === undefined ? undefined : PauseBanner.open();
-const showLine = (line: ProgressLine) => {
+const statusLine = columns === undefined ? undefined : StatusLine.open(columns);
+const showLine = ({ isPaused, ...line }: ProgressLine) => {
   log.write(line.passing ? line : { ...line, text: wrapToTerminal(line.text) });
-  if (line.isPaused !== undefined) banner?.setPaused(line.urn, line.isPaused);
+  if (isPaused !== undefined) statusLine?.update(line.urn, { isPaused });
 };
-setProgressSink(showLine, { statusIntervalMs: STATUS_INTERVAL_MS });
+setProgressSink(showLine, {
+  statusIntervalMs: STATUS_INTERVAL_MS,
+  onActivity: (urn, activity) => statusLine?.update(urn, { activity }),
+});
 
 adviseForOwnProgram(!runsPackagedProgram());
 
@@ -84,13 +87,16 @@ function withLogFlush(lifecycle: Lifecycle): Lifecycle {
     method: (...args: Args) => Promise<Answer>,
   ) => {
     // The last argument of every method has the resource's properties.
-    return (...args: Args) =>
-      method(...args)
-        .catch((error: unknown) => rethrowFormatted(error, args.at(-1) as Properties))
-        .finally(() => {
-          banner?.setPaused(getSelfUrn(args.at(-1) as Properties), false);
-          return log.flushed();
-        });
+    return (...args: Args) => {
+      const properties = args.at(-1) as Properties;
+      const urn = getSelfUrn(properties);
+      const call = () =>
+        method(...args)
+          .catch((error: unknown) => rethrowFormatted(error, properties))
+          .finally(() => log.flushed());
+      const activity = `checking the hosts${urn ? ` of ${getResourceName(urn)}` : ""}`;
+      return statusLine ? statusLine.showDuring(urn, activity, call) : call();
+    };
   };
   const { check, diff, create, update, read, delete: remove } = lifecycle;
   return {

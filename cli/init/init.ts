@@ -8,6 +8,7 @@ import { listQuorumHosts } from "../../core/migration/preflight/quorum-network";
 import { closeConnectionPool } from "../../core/migration/session/runtime";
 import { mergeEqualCommands } from "../../core/zookeeper/discovery/complete";
 import { formatSupervisor } from "../../core/zookeeper/discovery/supervisor";
+import { requirePulumiLogin } from "../query-pulumi";
 import { findForwardingObstacle, proposeStrategyWithoutForwarding } from "./choose-strategy";
 import { groupConsumers, nameConsumerGroups } from "./group-consumers";
 import { MachineRegistry, requireTcpForwarding, withListenableAddress, type Machine } from "./machines";
@@ -52,26 +53,27 @@ async function discoverAndWriteStackFile(
   // The project comes first, because local paths are written relative to its directory.
   const project = ensureProject(process.cwd(), (line) => operator.log(line));
   const file = openStackFile(project, options.stack);
-  // A release that cannot be had is refused before the operator has answered any question.
-  const assumed = await findRelease(options, undefined);
+  // What can be refused without the hosts' keys is refused before the operator has compared any.
+  requirePulumiLogin();
+  const release = await findRelease({ ...options, release: await chooseVersion(options, operator) });
   if (options.distribution !== undefined)
-    operator.log(verifyLocalArchive(options.distribution, assumed.distribution.sha512));
+    operator.log(verifyLocalArchive(options.distribution, release.distribution.sha512));
   const ssh = {
     ...(user && { user }),
     ...(user && user !== "root" && { sudo: true }),
     ...(sshKey && { privateKeyFile: toPortablePath(sshKey) }),
   };
   const machines = new MachineRegistry(ssh, operator);
+  const targetAddresses = options.target.split(",").map((address) => address.trim());
+  await machines.requireSshServers(targetAddresses);
   const discovered = await findSource(options.source, machines, operator);
   const targetMachines: Machine[] = [];
-  for (const address of options.target.split(",")) {
-    const machine = await machines.logInAndRegister(address.trim(), "a new host");
+  for (const address of targetAddresses) {
+    const machine = await machines.logInAndRegister(address, "a new host");
     targetMachines.push(await withListenableAddress(machine, listQuorumHosts(discovered.facts)));
   }
   machines.requireVerifiedMembers(discovered.machines);
   const source = withoutUnverifiedConsumers(discovered, machines);
-  const isAsAssumed = chooseVersion(options, source.version) === assumed.version;
-  const release = isAsAssumed ? assumed : await findRelease(options, source.version);
   // A stack may be selected as `organization/project/stack`.
   const stack = `${project.name}/${options.stack.split("/").at(-1)}`;
   const target = await chooseTargetSettings(source, targetMachines, { release, stack });

@@ -4,7 +4,14 @@ import { hostSchema } from "../../core/arguments/hosts";
 import { readArguments } from "../../core/arguments/read";
 import { ConnectionResolver, type PlainObject } from "../../core/configuration/connections";
 import { createSshConfigLookup } from "../../core/configuration/openssh";
-import { defineProblem, getErrorText, MigrationError, Refusal, type Problem } from "../../core/engine/errors";
+import {
+  defineProblem,
+  gatherOrRefuse,
+  getFailureReason,
+  MigrationError,
+  Refusal,
+  type Problem,
+} from "../../core/engine/errors";
 import {
   findAddressesNear,
   isLoopback,
@@ -109,6 +116,16 @@ export class MachineRegistry {
     return registered;
   }
 
+  /** @throws Refusal that names every host with an unknown key on which no SSH server answers, as after a typo */
+  async requireSshServers(addresses: readonly string[]): Promise<void> {
+    await gatherOrRefuse(
+      addresses.map(async (address) => {
+        const { connection } = this.buildHostArgs(address, {});
+        if (connection.hostKey === undefined) await fetchKeyOrRefuse(address, connection);
+      }),
+    );
+  }
+
   /**
    * Logs in to a member that a server's configuration names.
    * @throws Refusal if its sudo asks for the password, but nobody has confirmed its key
@@ -141,9 +158,7 @@ export class MachineRegistry {
   }
 
   private async confirmHostKey(address: string, role: string, connection: Connection): Promise<PlainObject> {
-    const hostKey = await fetchHostKey(address, connection).catch((error: unknown) => {
-      throw new Refusal([noSshServerProblem(address, getErrorText(error))]);
-    });
+    const hostKey = await fetchKeyOrRefuse(address, connection);
     if (
       await this.operator.confirmHostKey(
         `${address}, ${role}, shows the host key ${formatKeyFingerprint(hostKey)}`,
@@ -160,6 +175,12 @@ export class MachineRegistry {
     for (let number = taken.size + 1; taken.has(name); number++) name = `${short}-${number}`;
     return name;
   }
+}
+
+function fetchKeyOrRefuse(address: string, connection: Connection): Promise<string> {
+  return fetchHostKey(address, connection).catch((error: unknown) => {
+    throw new Refusal([noSshServerProblem(address, getFailureReason(error))]);
+  });
 }
 
 function needsSudoPassword(error: unknown): boolean {

@@ -45,6 +45,12 @@ export class OperatorPrompt {
     return answer;
   }
 
+  /** @returns undefined without a terminal, and `suggested` for an empty answer */
+  async askWithSuggestion(question: string, suggested: string): Promise<string | undefined> {
+    if (!process.stdin.isTTY) return undefined;
+    return (await promptUser(`${question} [${suggested}]: `)) || suggested;
+  }
+
   /** A password must not be on the command line, so without a terminal it comes from the environment. */
   async askForSudoPassword(host: string): Promise<string> {
     const password =

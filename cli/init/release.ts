@@ -5,12 +5,13 @@ import { createReadStream, existsSync, readFileSync } from "node:fs";
 import { basename } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { promisify } from "node:util";
-import { gt, valid } from "semver";
 import { z } from "zod";
 import { readArguments } from "../../core/arguments/read";
 import { defineProblem, getErrorText, Refusal } from "../../core/engine/errors";
 import { resolveLocalPath, toPortablePath } from "../../core/host/local-path";
 import { ensembleSchema } from "../../core/zookeeper/config/args";
+import { RECOMMENDED_VERSION } from "../../core/zookeeper/config/releases";
+import type { OperatorPrompt } from "./operator";
 
 interface ReleaseOptions {
   readonly release?: string;
@@ -20,15 +21,13 @@ interface ReleaseOptions {
 
 const releaseOptionSchema = z.object({ "--release": ensembleSchema.shape.version });
 
-/**
- * @param running the source's version
- * @returns the arguments `version` and `distribution`
- */
-export async function findRelease(options: ReleaseOptions, running: string | undefined, get = download) {
-  const { release, distribution } = options;
-  const read = readArguments(releaseOptionSchema, { "--release": release });
+/** @returns the arguments `version` and `distribution` */
+export async function findRelease(
+  { release: version, distribution }: ReleaseOptions & { readonly release: string },
+  get = download,
+) {
+  const read = readArguments(releaseOptionSchema, { "--release": version });
   if ("problems" in read) throw new Refusal(read.problems);
-  const version = chooseVersion(options, running);
   if (distribution !== undefined) {
     const path = resolveLocalPath(distribution);
     const hash = createHash("sha512");
@@ -41,15 +40,25 @@ export async function findRelease(options: ReleaseOptions, running: string | und
   return { version, distribution: { url, sha512: await fetchChecksum(`${url}.sha512`, get) } };
 }
 
-/** @param running the source's version, which is chosen if it is newer than the default and the options name none */
-export function chooseVersion(
+/**
+ * Takes the version from the options, or else asks for it.
+ * @throws Refusal if there is no terminal to ask in
+ */
+export async function chooseVersion(
   { release, distribution }: ReleaseOptions,
-  running: string | undefined,
-): string {
-  const defaultVersion = ensembleSchema.shape.version.parse(undefined);
-  const versionInFileName = /\d+\.\d+\.\d+/.exec(basename(distribution ?? ""))?.[0];
-  const isNewer = running !== undefined && valid(running) !== null && gt(running, defaultVersion);
-  return release ?? versionInFileName ?? (isNewer ? running : defaultVersion);
+  operator: Pick<OperatorPrompt, "askWithSuggestion">,
+): Promise<string> {
+  const version =
+    release ??
+    /\d+\.\d+\.\d+/.exec(basename(distribution ?? ""))?.[0] ??
+    (await operator.askWithSuggestion(
+      distribution === undefined
+        ? "The ZooKeeper version to install"
+        : `The ZooKeeper version in ${distribution}`,
+      RECOMMENDED_VERSION,
+    ));
+  if (version === undefined) throw new Refusal([versionMissingProblem()]);
+  return version;
 }
 
 /**
@@ -101,6 +110,12 @@ async function download(url: string): Promise<Response> {
   );
   return new Response(stdout.slice(0, -3), { status: Number(stdout.slice(-3)) });
 }
+
+const versionMissingProblem = defineProblem("init-version-missing", () => ({
+  where: "--release",
+  message: "the ZooKeeper version to install is not named, and there is no terminal to ask in.",
+  fix: `Run init again with --release ${RECOMMENDED_VERSION}, or with another version.`,
+}));
 
 const checksumUnavailableProblem = defineProblem("init-release-unknown", (where: string, reason: string) => ({
   where,

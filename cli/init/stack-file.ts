@@ -63,5 +63,5 @@ function escapeCharacter(character: string): string {
 const stackConfiguredProblem = defineProblem("init-stack-configured", (where: string) => ({
   where,
   message: "this stack has settings already, and init overwrites nothing.",
-  fix: "Choose another name with --stack, or remove that file if no stack uses it.",
+  fix: "If an interrupted init wrote it, create its stack with `pulumi stack select --create NAME`, and go on with the preview. Otherwise, choose another name with --stack.",
 }));

@@ -6,17 +6,25 @@ import * as pulumi from "./sdk";
 import { checkSecretsStayHidden, markSecrets } from "./secrets";
 import { throwIfProblems } from "./wiring";
 
-/** `T`, but every part may also be an output. */
+/** `T`, but every part may also be an output, except a `kind`: an editor needs its plain value to offer the right keys. */
 export type DeepInput<T> = pulumi.Input<
   T extends string | number | boolean | undefined | null
     ? T
     : T extends readonly (infer E)[]
       ? DeepInput<E>[]
-      : { [K in keyof T]: DeepInput<T[K]> }
+      : { [K in keyof T]: K extends "kind" ? T[K] : DeepInput<T[K]> }
 >;
 
 /** Any kind of consumer. */
 export type Consumer = ConsumerRepoint["consumer"];
+
+/**
+ * A consumer as a program passes it. An output of a whole consumer is recognized by its `kind` alone, because an editor would
+ * otherwise offer an output's methods among a consumer's keys.
+ */
+export type ConsumerArgument =
+  | Exclude<DeepInput<Consumer>, pulumi.OutputInstance<unknown>>
+  | { readonly kind: pulumi.OutputInstance<Consumer["kind"]> };
 
 /** Arguments of a resource: an object whose values may be outputs. */
 export type Arguments<T> = { [K in keyof T]: DeepInput<T[K]> };

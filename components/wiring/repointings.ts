@@ -4,18 +4,18 @@
  */
 import { isMap } from "../../core/arguments/schema-lookup";
 import { defineProblem, type Problem } from "../../core/engine/errors";
-import type { Consumer, DeepInput } from "./inputs";
+import type { ConsumerArgument } from "./inputs";
 import * as pulumi from "./sdk";
 import { isDeferred, mapInput, readOutput, throwIfProblems } from "./wiring";
 
-export type Consumers = readonly DeepInput<Consumer>[] | Readonly<Record<string, DeepInput<Consumer>>>;
+export type Consumers = readonly ConsumerArgument[] | Readonly<Record<string, ConsumerArgument>>;
 
 export interface DeclaredConsumer {
   /** Undefined if it is an output. */
   readonly name: string | undefined;
   /** The consumers that are repointed first, as far as they are not outputs. The provider orders the others itself. */
   readonly after: readonly string[];
-  readonly consumer: DeepInput<Consumer>;
+  readonly consumer: ConsumerArgument;
 }
 
 export interface Repointing extends DeclaredConsumer {
@@ -32,13 +32,13 @@ export interface Repointing extends DeclaredConsumer {
 export function findConsumer(
   where: string,
   consumers: Consumers,
-  wanted: string | DeepInput<Consumer>,
+  wanted: string | ConsumerArgument,
 ): DeclaredConsumer {
   const all = listConsumers(consumers);
   const found = all.find(({ name, written }) => (typeof wanted === "string" ? name : written) === wanted);
   if (found) return found;
   if (typeof wanted === "string") throwIfProblems([noSuchConsumerProblem(where, wanted, all)]);
-  return describeConsumer(wanted as DeepInput<Consumer>);
+  return describeConsumer(wanted as ConsumerArgument);
 }
 
 function listConsumers(consumers: Consumers) {
@@ -50,7 +50,7 @@ function listConsumers(consumers: Consumers) {
 }
 
 /** @param key its key in a map, which is its default name. Otherwise that is its kind. */
-function describeConsumer(written: DeepInput<Consumer>, key?: string): DeclaredConsumer {
+function describeConsumer(written: ConsumerArgument, key?: string): DeclaredConsumer {
   const plain = isMap(written) && !isDeferred(written) ? written : {};
   const { kind, name = key ?? kind, after } = plain as Readonly<Record<string, unknown>>;
   return {
@@ -62,7 +62,7 @@ function describeConsumer(written: DeepInput<Consumer>, key?: string): DeclaredC
         : (mapInput<unknown, object>(written, (known) => ({
             name: key,
             ...(known as object),
-          })) as DeepInput<Consumer>),
+          })) as ConsumerArgument),
   };
 }
 

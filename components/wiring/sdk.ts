@@ -17,6 +17,7 @@ export {
   unsecret,
   type Input,
   type Inputs,
+  type OutputInstance,
 } from "@pulumi/pulumi/output";
 export {
   ComponentResource,

@@ -5,6 +5,7 @@
 import { connectionSchema } from "../arguments/hosts";
 import { isMap } from "../arguments/schema-lookup";
 import { formatFinding, type Problem } from "../engine/errors";
+import { hostKeyUnknownProblem } from "../host/ssh/host-key";
 import { checkConnection } from "../host/ssh/login";
 import type { PlainObject } from "./connections";
 
@@ -22,7 +23,7 @@ export function checkLogins(all: readonly CompletedConnection[], shared: PlainOb
     const { data } = connectionSchema.safeParse(connection);
     const found = data ? checkConnection(data, where) : [];
     return found
-      .filter((problem) => !(problem.where.endsWith(".hostKey") && problem.found === "nothing"))
+      .filter((problem) => problem.code !== "host-key-unknown")
       .map((problem) => ({ ...problem, where: findFaultyArgumentPath(problem.where, written, shared) }));
   });
   return [...checkHostKeys(all.map(({ connection }) => connection)), ...mergeDuplicateProblems(problems)];
@@ -42,16 +43,7 @@ function findFaultyArgumentPath(where: string, written: PlainObject, shared: Pla
 
 function checkHostKeys(connections: readonly unknown[]): Problem[] {
   const places = [...new Set(connections.flatMap(listHostsWithoutKey))];
-  if (places.length === 0) return [];
-  return [
-    {
-      code: "host-key-unknown",
-      where: places.join(", "),
-      message:
-        "no host key is known. Each host needs its public key in ~/.ssh/known_hosts, or as its hostKey.",
-      fix: "Run `pulumi-zookeeper host-keys`. It prints the keys, and says how to compare them.",
-    },
-  ];
+  return places.length === 0 ? [] : [hostKeyUnknownProblem(places.join(", "))];
 }
 
 function listHostsWithoutKey(connection: unknown): string[] {

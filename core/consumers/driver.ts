@@ -232,6 +232,8 @@ export interface ConsumerHistory {
    * @default false
    */
   readonly isForwarded?: boolean;
+  /** Whether no repointing to the target has ever begun, not even one that was undone. @default false */
+  readonly knowsOnlySource?: boolean;
   /** The plan of the last finished move, unless a repointing has followed. It may predate the consumer's declaration. */
   readonly precedingMove?: Plan;
   /** Returns the most recent result of a step, from any run. */

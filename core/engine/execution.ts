@@ -1,6 +1,6 @@
 /** The state and helpers shared by executing a plan (`execute.ts`) and undoing a run (`undo.ts`). */
 import type { Journal, Run } from "./journal";
-import { showProgress, type Progress } from "./progress";
+import { prefixHosts, showProgress, type Progress } from "./progress";
 import type { HandlerContext, Handlers, JsonObject, Plan, Step } from "./step";
 
 export interface Execution<Runtime> {
@@ -33,7 +33,7 @@ export function createHandlerContext<Runtime>(
       return result;
     },
     has: (stepId) => results.has(stepId),
-    log: (line) => showProgress(execution.progress, `${step.host}  ${line}`),
+    log: (line) => showProgress(execution.progress, prefixHosts([step.host], line)),
   };
 }
 

@@ -5,7 +5,7 @@
 import { createHash } from "node:crypto";
 import { groupBy } from "./group-by";
 import type { Run } from "./journal";
-import type { Json, Phase, Plan, Stage, Step } from "./step";
+import { blocksWrites, type Json, type Phase, type Plan, type Stage, type Step } from "./step";
 
 /**
  * Formats the steps as numbered lines, such as `02 zk-old1, zk-old3   stop (follower)   undo: start`.
@@ -53,10 +53,13 @@ const POINT_OF_NO_RETURN_LINE = "-- from here on, rolling back means copying the
 /** A step on one host, or the same step on several hosts at the same time. */
 export interface PlanRow {
   readonly phase: Phase;
+  readonly kind: string;
   readonly hosts: string;
   readonly description: string;
   readonly undo?: string;
   readonly pointOfNoReturn: boolean;
+  /** See {@link blocksWrites}. */
+  readonly blocksWrites?: true;
   /** The row is the same kind of step as the previous one, with another description on these hosts. */
   readonly sharesNumber?: true;
 }
@@ -82,14 +85,16 @@ export function groupStepsByNumber({ steps }: Stage): Step[][] {
 function toStageRows(stage: Stage): PlanRow[] {
   return groupStepsByNumber(stage).flatMap((numbered) =>
     groupBy(numbered, ({ description }) => description).map((steps, index): PlanRow => {
-      const [{ description, undo, pointOfNoReturn = false }] = steps;
+      const [{ kind, description, undo, pointOfNoReturn = false }] = steps;
       const hosts = steps.map(({ host }) => host).join(", ");
       return {
         phase: stage.phase,
+        kind,
         hosts,
         description,
         undo,
         pointOfNoReturn,
+        ...(blocksWrites(stage) && { blocksWrites: true }),
         ...(index > 0 && { sharesNumber: true }),
       };
     }),

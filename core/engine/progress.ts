@@ -1,6 +1,6 @@
 /** Progress reporting for a run: events for programs and lines for people. */
 import type { Operation } from "./operation";
-import type { JsonObject, Phase, Plan, Step } from "./step";
+import { LOCAL_HOST, type JsonObject, type Phase, type Plan, type Step } from "./step";
 
 /** Emitted when a step succeeds. A failed step throws instead. */
 export interface StepEvent {
@@ -19,7 +19,7 @@ export interface PhaseEvent {
   readonly operation: Operation;
   /** The host of each step, until the next phase. */
   readonly hosts: readonly string[];
-  /** Whether a step of this phase has the role `fence`, and so blocks writes. @default false */
+  /** Whether the write pause begins or continues here. A phase is announced again when that changes. @default false */
   readonly blocksWrites?: boolean;
 }
 
@@ -32,6 +32,8 @@ export interface Progress {
   /** How often to show that a step is still running. @default never */
   readonly statusIntervalMs?: number;
   begin?(event: PhaseEvent): void;
+  /** Names the steps that are about to run or to be undone, for a display that is redrawn. No log needs this line. */
+  announce?(line: string): void;
   /** Called after the step's line is shown, and before its "done" entry is journaled. */
   step?(event: StepEvent): void;
 }
@@ -52,10 +54,27 @@ export function showWhileRunning(progress: Progress, { host, description }: Step
   const startedAt = performance.now();
   const showStatus = () => {
     const seconds = Math.round((performance.now() - startedAt) / 1000);
-    showProgress(progress, `${host}  ${description}  running for ${seconds} s`);
+    showProgress(progress, prefixHosts([host], `${description}  running for ${seconds} s`));
   };
   const timer = setInterval(showStatus, progress.statusIntervalMs).unref();
   return () => clearInterval(timer);
+}
+
+/** Formats a line about steps on these hosts as `zk1, zk2  text`. The operator's own machine is not named. */
+export function prefixHosts(hosts: readonly string[], text: string): string {
+  const remote = [...new Set(hosts)].filter((host) => host !== LOCAL_HOST);
+  return remote.length > 0 ? `${remote.join(", ")}  ${text}` : text;
+}
+
+/** Announces concurrent steps by the first of them, on all hosts that have a step of its kind. */
+export function announceSteps(
+  progress: Progress,
+  steps: readonly Step[],
+  text: "description" | "undo",
+): void {
+  const [first] = steps;
+  const hosts = steps.filter(({ kind }) => kind === first?.kind).map(({ host }) => host);
+  if (first) progress.announce?.(prefixHosts(hosts, first[text] ?? ""));
 }
 
 export function emitStepEvent(progress: Progress, event: StepEvent): void {
@@ -63,7 +82,8 @@ export function emitStepEvent(progress: Progress, event: StepEvent): void {
   // A check that passes at its first observation has not been skipped.
   const unchanged = step.role === "check" || step.role === "verify" ? "ok" : state;
   const duration = state === "already done" ? unchanged : `${seconds.toFixed(1)} s`;
-  showProgress(progress, `${step.host}  ${state === "undone" ? step.undo : step.description}  ${duration}`);
+  const action = state === "undone" ? step.undo : step.description;
+  showProgress(progress, prefixHosts([step.host], `${action}  ${duration}`));
   const notice = event.result?.["notice"];
   if (typeof notice === "string") progress.log(notice);
   progress.step?.(event);

@@ -223,6 +223,11 @@ export interface Handler<Runtime> {
 
 export type Handlers<Runtime> = Readonly<Record<string, Handler<Runtime>>>;
 
+/** Whether clients or a consumer cannot write once the stage has begun. The phase `fence` also has the last checks. */
+export function blocksWrites({ phase, steps }: Stage): boolean {
+  return phase === "cutover" || (phase === "fence" && steps.some(({ role }) => role === "fence"));
+}
+
 /** Builds one stage from each non-empty list of steps. */
 export function buildStages(phase: Phase, ...lists: readonly (readonly Step[])[]): Stage[] {
   return lists.filter((steps) => steps.length > 0).map((steps) => ({ phase, steps }));

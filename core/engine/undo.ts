@@ -2,7 +2,7 @@
 import { getFailureReason, HostUnreachable, MigrationError } from "./errors";
 import { createHandlerContext, getHandler, getSecondsSince, toError, type Execution } from "./execution";
 import type { JournalEvent, Run } from "./journal";
-import { emitStepEvent } from "./progress";
+import { announceSteps, emitStepEvent } from "./progress";
 import { advise, OR, repair, SAME_COMMAND } from "./remedy";
 import type { Stage, Step } from "./step";
 
@@ -34,6 +34,7 @@ export async function undoRun<Runtime>(
   for (const steps of groupBegunStepsByStage(run).reverse()) {
     const stepsToUndo = steps.filter(hasUndo);
     if (stepsToUndo.length === 0) continue;
+    announceSteps(execution.progress, stepsToUndo, "undo");
     const undoing = execution.journal.write(stepsToUndo.map(({ id }) => ({ event: "undoing", step: id })));
     const undoStep = async (step: Step) => {
       const startedAt = performance.now();

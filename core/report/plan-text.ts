@@ -2,6 +2,7 @@
 import { formatProblems } from "../engine/errors";
 import type { PlanRow } from "../engine/plan-text";
 import type { Row } from "./model";
+import { formatTime } from "./page/parts";
 import { INSTALLATION_TITLE, numberChapterRows, type PlanReview } from "./page/plan-page";
 
 export function formatPlanReview(review: PlanReview): string {
@@ -26,9 +27,11 @@ export function formatPlanReview(review: PlanReview): string {
     ...(review.chapters.length > 0 ? ["! after this step, rolling back means copying the data back"] : []),
   ];
   return [
-    formatSection(review.title, formatFacts(review.summary).split("\n")),
+    formatSection(
+      review.title,
+      formatFacts([...review.summary, ["Planned", formatTime(review.written)]]).split("\n"),
+    ),
     formatSection("Refused", formatProblems(review.refused, { listsAll: true })),
-    formatSection("Warnings", review.warnings),
     formatSection("Accepted", review.accepted),
     formatSection("Details", formatFacts(review.facts).split("\n")),
     ...chapters,

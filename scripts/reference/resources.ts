@@ -80,7 +80,7 @@ export const RESOURCES: readonly Resource[] = [
     outputs: {
       rollbackPlan: { text: "what destroy would do", shape: text },
       writePauseSeconds: {
-        text: "the seconds from the fence until the consumer could write again; for a forwarded ClickHouse, plus the longest pause of one replica at its reload",
+        text: "the longest time for which the consumer, or one of its servers, could not write, in seconds",
         shape: { kind: "number", isWhole: false },
         isOptional: true,
       },

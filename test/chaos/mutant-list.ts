@@ -208,9 +208,9 @@ const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "every consumer needs a stopped target",
-    file: "core/migration/prepare/repoint.ts",
-    text: "needsFence || steps",
-    instead: "true || steps",
+    file: "core/migration/plan/consumer-stages.ts",
+    text: "!state.past?.knowsOnlySource",
+    instead: "true",
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
     title: "a reinstalled target blocked a new consumer of the source",
   },

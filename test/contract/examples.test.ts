@@ -3,6 +3,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import ts from "typescript";
 import * as api from "../../components";
+import { RESOURCES } from "../../scripts/reference/resources";
 import { getCheckoutDir } from "../lab/layout";
 
 const entry = join(getCheckoutDir(), "components/index.ts");
@@ -25,10 +26,28 @@ test("the TypeScript examples compile", () => {
   expect(exampleFiles.flatMap((file) => listCompileErrors(program, file))).toEqual([]);
 });
 
-test("the README's program compiles", () => {
-  const [, text = ""] =
-    /^```ts\n(.*?)^```/ms.exec(readFileSync(join(getCheckoutDir(), "README.md"), "utf8")) ?? [];
-  expect(text).toContain("new ConsumerRepoint(");
+const readDocument = (path: string) => readFileSync(join(getCheckoutDir(), path), "utf8");
+const documents = readdirSync(join(getCheckoutDir(), "docs"), { recursive: true, encoding: "utf8" })
+  .filter((name) => name.endsWith(".md"))
+  .map((name) => readDocument(join("docs", name)))
+  .concat(readDocument("README.md"));
+const listMatches = (pattern: RegExp) =>
+  documents.flatMap((text) => [...text.matchAll(pattern)].map(([, match = ""]) => match));
+
+test("the programs in the documents compile", () => {
+  const programs = listMatches(/^```ts\n(.*?)^```/gms);
+  expect(programs.join()).toContain("new ConsumerRepoint(");
+  expect(programs.flatMap(compileText)).toEqual([]);
+});
+
+test("the outputs and the resource options that the documents name compile", () => {
+  const types = [
+    ...RESOURCES.flatMap(({ name, outputs }) => Object.keys(outputs).map((key) => `api.${name}["${key}"]`)),
+    ...listMatches(/resource option `(\w+)`/g).map((key) => `Options["${key}"]`),
+  ];
+  const text = `import type * as api from "pulumi-zookeeper";
+    type Options = NonNullable<ConstructorParameters<typeof api.ZooKeeperEnsemble>[2]>;
+    export type Names = [${types.join(", ")}];`;
   expect(compileText(text)).toEqual([]);
 });
 

@@ -10,14 +10,35 @@ import { formatFieldDescription } from "../../scripts/reference/format-field";
 
 const model = new Model();
 const entry = join(__dirname, "../../components/index.ts");
-const program = ts.createProgram([entry], {
-  target: ts.ScriptTarget.ES2022,
-  module: ts.ModuleKind.CommonJS,
-  jsx: ts.JsxEmit.ReactJSX,
-  strict: true,
-  skipLibCheck: true,
-  types: ["node"],
+/** A user's program, in which each `$` marks a place where the editor is asked. */
+const USER_PROGRAM = `import { ZkDataMigration, ZooKeeperMigration } from "./index";
+  import { output } from "@pulumi/pulumi";
+  declare const target: any, hosts: import("./index").Hosts;
+  new ZkDataMigration("a", { target, consumers: { a: { kind: "clickhouse", hosts, $configPath: "/a" } } });
+  new ZooKeeperMigration("b", { target, consumers: { b: { kind: "clickhouse", hosts, $configPath: "/b" } } });
+  new ZkDataMigration("output", { target, consumers: { a: output({ kind: "clickhouse" as const, hosts }) } });
+  new ZkDataMigration("c", { target, consumers: { c: { kind: "clickhouse" } } });`;
+const userFile = join(__dirname, "../../components/user-program.ts");
+const readFile = (name: string) =>
+  name === userFile ? USER_PROGRAM.replaceAll("$", " ") : ts.sys.readFile(name);
+const editor = ts.createLanguageService({
+  ...ts.sys,
+  useCaseSensitiveFileNames: () => true,
+  readFile,
+  getCompilationSettings: () => ({
+    target: ts.ScriptTarget.ES2022,
+    module: ts.ModuleKind.CommonJS,
+    jsx: ts.JsxEmit.ReactJSX,
+    strict: true,
+    skipLibCheck: true,
+    types: ["node"],
+  }),
+  getScriptFileNames: () => [entry, userFile],
+  getScriptVersion: () => "1",
+  getScriptSnapshot: (name) => ts.ScriptSnapshot.fromString(readFile(name) ?? ""),
+  getDefaultLibFileName: ts.getDefaultLibFilePath,
 });
+const program = editor.getProgram()!;
 const checker = program.getTypeChecker();
 
 function getArgsType(name: string): ts.Type {
@@ -65,4 +86,25 @@ test.each([
   const own = ["source", "target", "consumers", "verify", "monitoring"];
   const plain = name === "ZooKeeperMigrationArgs" ? fields.filter(({ key }) => !own.includes(key)) : fields;
   expect(findUndocumentedFields([getArgsType(name)], plain, name)).toEqual([]);
+});
+
+test.each([USER_PROGRAM.indexOf("$"), USER_PROGRAM.lastIndexOf("$")])(
+  "a consumer has the documentation and the keys of its own kind (at %i)",
+  (position) => {
+    const { documentation } = editor.getQuickInfoAtPosition(userFile, position + 2) ?? {};
+    const { fields } = model.getType("ClickHouse");
+    expect(ts.displayPartsToString(documentation)).toBe(
+      formatFieldDescription(fields.find(({ key }) => key === "configPath")!),
+    );
+    const offered = editor.getCompletionsAtPosition(userFile, position, {})?.entries.map(({ name }) => name);
+    expect(offered).toContain("writers");
+    expect(offered?.filter((name) => !fields.some(({ key }) => key === name))).toEqual([]);
+  },
+);
+
+test("a consumer without hosts is told so, and not to add the keys of another kind", () => {
+  const errors = editor
+    .getSemanticDiagnostics(userFile)
+    .map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, "\n"));
+  expect(errors).toEqual([expect.stringContaining("Property 'hosts' is missing")]);
 });

@@ -16,8 +16,10 @@ describe("host keys and login keys", () => {
   test("a missing host key is refused before connecting, with the command that fetches it", async () => {
     const error = await captureRejection(open({ hostKey: undefined }));
     expect(error).toBeInstanceOf(Refusal);
-    expect(error.message).toContain("hosts.zk1.connection.hostKey: found nothing");
-    expect(error.message).toContain(`ssh-keyscan -t ed25519 -p ${scene.sshd.port} 127.0.0.1`);
+    expect(error).toMatchObject({
+      problems: [{ code: "host-key-unknown", where: "hosts.zk1.connection.hostKey" }],
+    });
+    expect(error.message).toContain("pulumi-zookeeper host-keys 127.0.0.1");
   });
 
   test("every bad argument is named at once, jump hosts too", async () => {

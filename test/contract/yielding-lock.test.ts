@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { CommandFailed } from "../../core/engine/errors";
-import { hasYieldingOwnerScript, holdLockScript, lockHosts } from "../../core/journal/lock";
+import { holdLockScript, lockHosts, readLockScript } from "../../core/journal/lock";
 import { FakeHost } from "../unit/fake-host";
 import { createShellHost } from "../unit/shell";
 
@@ -27,15 +27,16 @@ async function askForLock(owner: string, yields: "yields" | "") {
   return { holder, exited, answer: String(answer).trim() };
 }
 
-const hasYieldingOwner = () =>
-  createShellHost("zk1", ["has-yielding-owner.sh"]).query(hasYieldingOwnerScript, { directory });
+const readLock = () => createShellHost("zk1", ["read-lock.sh"]).query(readLockScript, { directory });
 
 test("an owner that yields gives the lock to another run without waiting for a heartbeat", async () => {
+  expect(await readLock()).toBeUndefined();
   const standby = await askForLock("standby", "yields");
-  expect([standby.answer, await hasYieldingOwner()]).toEqual(["locked 0", true]);
+  expect(standby.answer).toBe("locked 0");
+  expect(await readLock()).toEqual({ owner: "standby", isHeld: true, yields: true });
   expect((await askForLock("up", "")).answer).toBe("locked 0");
   await standby.exited;
-  expect(await hasYieldingOwner()).toBe(false);
+  expect(await readLock()).toEqual({ owner: "up", isHeld: true, yields: false });
 });
 
 test("it does not yield to a second standby, and no longer counts as running once its input has ended", async () => {
@@ -43,7 +44,7 @@ test("it does not yield to a second standby, and no longer counts as running onc
   expect((await askForLock("second", "yields")).answer).toBe("held by standby");
   standby.holder.stdin.end();
   await standby.exited;
-  expect(await hasYieldingOwner()).toBe(false);
+  expect(await readLock()).toMatchObject({ owner: "standby", isHeld: false });
 });
 
 test("it gives up the whole lock if one host yields, but not if one host's process is killed", async () => {

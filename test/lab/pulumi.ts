@@ -77,6 +77,9 @@ export interface PulumiOptions {
 export class PulumiStack {
   env: Readonly<Record<string, string>>;
 
+  /** Called with the command, such as `up`, before it runs. The function that it returns is called if the command succeeds. */
+  watchCommand?: (command: string | undefined) => () => void;
+
   private readonly configPath: string;
 
   private constructor(
@@ -168,8 +171,11 @@ export class PulumiStack {
     return runAndCapture(["env", "-C", this.checkout, ...env, ...cli, ...args, ...getStackOption(args)]);
   }
 
-  run(args: readonly string[], options: PulumiOptions = {}): Promise<PulumiResult> {
-    return this.start(args, options).done;
+  async run(args: readonly string[], options: PulumiOptions = {}): Promise<PulumiResult> {
+    const onSuccess = this.watchCommand?.(args[0]);
+    const result = await this.start(args, options).done;
+    if (result.code === 0) onSuccess?.();
+    return result;
   }
 
   /** Starts a command and does not wait for it, so that a test can inspect or break things while it runs. */

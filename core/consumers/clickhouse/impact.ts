@@ -114,9 +114,8 @@ function formatInsertWait(all: readonly Impact[], { isBrief = false } = {}): str
   );
   if (seconds === 0) return `inserts fail during the pause, since ${RETRIES} is 0`;
   const timeout = Math.min(...all.map(({ settings }) => settings.get(ASYNC_TIMEOUT) ?? Infinity));
-  if (isBrief) return `inserts wait up to ${seconds} s${timeout < seconds ? ` (async: ${timeout} s)` : ""}`;
-  const async = timeout < seconds ? ` (async inserts: ${timeout} s)` : "";
-  return `inserts wait and do not fail, for up to ${seconds} s${async}, if their clients wait as long`;
+  const limit = `inserts are retried, and fail only after ${seconds} s${timeout < seconds ? ` (async: ${timeout} s)` : ""}`;
+  return isBrief ? limit : `${limit}, if their clients wait as long`;
 }
 
 /** The total time for which an insert is retried. The backoff doubles up to its limit (ZooKeeperRetriesControl). */
@@ -134,7 +133,7 @@ function formatProfilesWithFewerRetries(impacts: ReadonlyMap<string, Impact>): s
     return profiles
       .filter(({ retries }) => retries < (settings.get(RETRIES) ?? 0))
       .map(({ name, retries }) => {
-        const fate = retries === 0 ? "fail" : `wait for up to ${computeRetrySeconds(impact, retries)} s`;
+        const fate = retries === 0 ? "fail" : `fail after ${computeRetrySeconds(impact, retries)} s`;
         return `inserts with the settings of ${name} ${fate}, since ${RETRIES} is ${retries} there`;
       });
   });

@@ -33,12 +33,13 @@ export function formatHostKey(blob: Buffer): string {
  */
 export function checkHostKey(connection: Connection, where: string): Problem[] {
   if (connection.insecureIgnoreHostKey) return [];
-  if (connection.hostKey !== undefined && parseHostKey(connection.hostKey)) return [];
+  if (connection.hostKey === undefined) return [hostKeyUnknownProblem(`${where}.hostKey`, connection.host)];
+  if (parseHostKey(connection.hostKey)) return [];
   return [
     {
       code: "host-key-invalid",
       where: `${where}.hostKey`,
-      found: connection.hostKey === undefined ? "nothing" : "text that is not a public key",
+      found: "text that is not a public key",
       expected: "the type and the public key, without a host name, for example ssh-ed25519 AAAA…",
       fix:
         "Set it to the line in /etc/ssh/ssh_host_ed25519_key.pub on the host. " +
@@ -46,6 +47,13 @@ export function checkHostKey(connection: Connection, where: string): Problem[] {
     },
   ];
 }
+
+/** @param host absent for the hosts of a stack's configuration, which `host-keys` finds by itself */
+export const hostKeyUnknownProblem = defineProblem("host-key-unknown", (where: string, host?: string) => ({
+  where,
+  message: "no host key is known. Each host needs its public key in ~/.ssh/known_hosts, or as its hostKey.",
+  fix: `Run \`pulumi-zookeeper host-keys${host === undefined ? "" : ` ${host}`}\`. It prints the keys, and says how to compare them.`,
+}));
 
 export const hostKeyMismatchProblem = defineProblem(
   "host-key-mismatch",
@@ -57,7 +65,7 @@ export const hostKeyMismatchProblem = defineProblem(
         `${connection.host} shows ${readKeyType(shown)} ${formatFingerprint(shown)}, ` +
         `${expected ? `but the known key is ${expected.type} ${formatFingerprint(expected.blob)}` : "and no host key is known"}.`,
       fix:
-        "The host was reinstalled, or another machine answers in its place. No password was sent. Compare the key with " +
+        "Check the address first: another machine may answer there. No password was sent. If the host was reinstalled, compare the key with " +
         "`ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub` on the host's console. If it is the same, set " +
         `hostKey to what \`${formatKeyscanCommand(connection)}\` prints after the host name.`,
     };

@@ -10,6 +10,7 @@ import { checkFencedStep } from "../../zookeeper/steps/fence/check-fenced";
 import type { MigrationArgs } from "../state/args";
 import { buildConsumerMove, isForwardedDuringMove } from "../state/consumers";
 import type { DataMove } from "./data-move";
+import { insertVerifyStages } from "./verify";
 
 /** Adds the consumers' fence stages and excluded paths to a move. */
 export function addConsumerFence(
@@ -73,22 +74,29 @@ function stripUndo(stages: readonly Stage[]): Stage[] {
   }));
 }
 
-/** Plans the stages that point a consumer at the destination, and resume its writers if a move has paused them. */
+/**
+ * Plans the stages that point a consumer at the destination, verify it, and resume its writers if a move has paused them.
+ * The review shows these very stages, so a caller must not add or remove any.
+ */
 export function planRepointStages(args: MigrationArgs, state: ConsumerState, route: Route): Stage[] {
   const move = buildConsumerMove(args, state, route);
   const stages = getConsumerDriver(state.consumer).planRepoint(move);
-  const guard = movesWholeEnsemble(route)
-    ? [checkFencedStep(move.from, findLastStepNeedingFence(stages)?.id)]
-    : [];
+  // A consumer that was never given the target's addresses cannot write there, so a reinstalled target may serve.
+  const needsFence = route.to === "target" || state.staleHosts !== undefined || !state.past?.knowsOnlySource;
+  const guard =
+    movesWholeEnsemble(route) && needsFence
+      ? [checkFencedStep(move.from, findLastStepNeedingFence(stages)?.id)]
+      : [];
   const resumes = state.staleHosts ? [] : commandSteps(move, "resume");
   const resumeAt = stages.findLastIndex(({ phase }) => phase === "release") + 1 || stages.length;
-  return [
+  const unverified = [
     ...buildStages("repoint", guard),
     ...stages.slice(0, resumeAt),
     ...buildStages("repoint", state.meetsOlderData ? planRebuild(move) : []),
     ...buildStages("release", ...resumes.map((step) => [step])),
     ...stages.slice(resumeAt),
   ].filter(({ steps }) => steps.length > 0);
+  return insertVerifyStages(unverified, args, state.consumer);
 }
 
 /**

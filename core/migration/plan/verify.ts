@@ -41,7 +41,7 @@ export function insertVerifyStages(
   stages: readonly Stage[],
   args: MigrationArgs,
   consumer: ConsumerArgs,
-): readonly Stage[] {
+): Stage[] {
   const checks = planVerifyCommands(args, consumer, "verify");
   const release = stages.findIndex(({ phase }) => isClosingPhase(phase));
   const insertIndex = release === -1 ? stages.length : release;

@@ -5,10 +5,8 @@ import { Refusal } from "../../engine/errors";
 import { formatOperation, type ActiveSide, type Repointing } from "../../engine/operation";
 import type { Plan } from "../../engine/step";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { checkFenced } from "../../zookeeper/steps/fence/check-fenced";
 import { attachArgumentFingerprint } from "../plan/choices";
 import { planRepointStages } from "../plan/consumer-stages";
-import { insertVerifyStages } from "../plan/verify";
 import type { MigrationArgs } from "../state/args";
 import { buildConsumerMove, checkConsumer, observeConsumer } from "../state/consumers";
 import type { History } from "../state/history";
@@ -38,22 +36,10 @@ export async function planRepoint(
     ...(history.awaitsRepointing(consumer.name) ? checkRouteAfterMove(migration, history, to) : []),
   ];
   if (problems.length > 0) throw new Refusal(problems);
-  // A consumer that was never given the target's addresses cannot write there, so a reinstalled target may serve.
-  const needsFence = to === "target" || staleHosts !== undefined || mayKnowTarget(history, consumer.name);
-  const stages = planRepointStages(migration, observed, route).filter(
-    ({ steps }) => needsFence || steps.some(({ kind }) => kind !== checkFenced.kind),
-  );
   const plan: Plan = {
     title: staleHosts ? `repair the files of ${consumer.name}` : formatOperation(operation),
     operation,
-    stages: insertVerifyStages(stages, migration, consumer),
+    stages: planRepointStages(migration, observed, route),
   };
   return { plan: attachArgumentFingerprint(plan, migration), observed };
-}
-
-function mayKnowTarget({ runs }: History, consumer: string): boolean {
-  return runs.some(
-    ({ plan: { operation } }) =>
-      operation.kind === "repoint" && operation.consumer === consumer && operation.to === "target",
-  );
 }

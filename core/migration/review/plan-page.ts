@@ -2,9 +2,10 @@
  * Writes the plan of a migration as a page: the installation, the move, and what each consumer does after it, with
  * every diff. Changes no host.
  */
+import { isDeepStrictEqual } from "node:util";
 import { diffConfigFiles } from "../../consumers/config-files";
 import type { ConsumerMove, ConsumerState } from "../../consumers/driver";
-import type { Problem } from "../../engine/errors";
+import { mergeProblems, type Problem } from "../../engine/errors";
 import { toPlanRows } from "../../engine/plan-text";
 import type { Progress } from "../../engine/progress";
 import type { Route } from "../../engine/route";
@@ -16,7 +17,7 @@ import { renderPlanPage, type PlanReview } from "../../report/page/plan-page";
 import { planRepointStages } from "../plan/consumer-stages";
 import { collectEnsembleWarnings } from "../preflight/ensemble-warnings";
 import { collectMigrationSecrets } from "../session/secrets";
-import { getMigrationId, type MigrationArgs } from "../state/args";
+import { getMigrationId, type MigrationArgs, type RepointArgs, type WrittenMigration } from "../state/args";
 import {
   buildConsumerMove,
   describeConsumer,
@@ -28,7 +29,7 @@ import type { EnsembleReview } from "./ensemble-review";
 import { describeRollback, formatMigrationFacts, formatOnCallRows, listAcceptedRisks } from "./report-facts";
 import { writePage } from "./report-files";
 import type { Review, ReviewBrief } from "./review";
-import { buildSummary, findPauseStepRange } from "./summary";
+import { buildSummary, findPauseStepRange, splitSummary } from "./summary";
 
 export interface PlanToShow {
   readonly args: MigrationArgs;
@@ -42,8 +43,12 @@ export interface PlanToShow {
   readonly install?: EnsembleReview;
   readonly review?: Review;
   readonly brief?: ReviewBrief;
+  /** For a rollback, which has no `brief`. */
+  readonly expectedPause?: string;
   readonly problems?: readonly Problem[];
   readonly consumers: readonly ConsumerState[];
+  /** The commands that replace `args.verify` in the repointings. */
+  readonly ownVerify?: MigrationArgs["verify"];
   /** The checks before the pause that the preview has not run. */
   readonly leftToUp?: readonly string[];
 }
@@ -54,10 +59,27 @@ export interface ShownPlan {
   readonly page?: string;
 }
 
+/** The latest plan of each migration in this process. */
+const shownPlans = new Map<string, PlanToShow>();
+
+/**
+ * Writes the page again with the `verify` commands of a consumer's own resource, which Pulumi checks after the migration.
+ * Does nothing unless this process has written a plan of the same move.
+ */
+export async function addVerifyCommandsToPlanPage(
+  { migration, consumer, verify }: Omit<RepointArgs, "migration"> & { readonly migration: WrittenMigration },
+  progress: Progress,
+): Promise<void> {
+  const shown = shownPlans.get(getMigrationId(migration));
+  if (!verify || shown?.route.to !== migration.active) return;
+  if (isDeepStrictEqual(verify, migration.verify[consumer.name] ?? [])) return;
+  await writePlanPage({ ...shown, ownVerify: { ...shown.ownVerify, [consumer.name]: verify } }, progress);
+}
+
 export async function writePlanPage(shown: PlanToShow, progress: Progress): Promise<ShownPlan> {
   const { args } = shown;
-  const review = concealSecrets(buildPlanReview(shown), collectMigrationSecrets(args));
-  const { summary } = review;
+  shownPlans.set(getMigrationId(args), shown);
+  const { summary, review } = concealSecrets(buildPlanReview(shown), collectMigrationSecrets(args));
   try {
     const page = { html: renderPlanPage(review), data: review };
     // The migration's page is the record of what was reviewed, so a rollback gets its own.
@@ -69,47 +91,42 @@ export async function writePlanPage(shown: PlanToShow, progress: Progress): Prom
   }
 }
 
-function buildPlanReview({
-  install,
-  args,
-  route,
-  migrationRoute,
-  chosen,
-  plan,
-  review,
-  brief,
-  problems,
-  consumers,
-  leftToUp,
-}: PlanToShow): PlanReview {
+function buildPlanReview(shown: PlanToShow): { summary: Row[]; review: PlanReview } {
+  const { install, args, route, migrationRoute, plan, review, problems, consumers, ownVerify } = shown;
+  const repointArgs = { ...args, verify: { ...args.verify, ...ownVerify } };
   const moves = consumers.map((state) => buildConsumerMove(args, state, route));
   const chapters = [
     { title: "Move the data", stages: plan?.stages ?? [] },
     ...consumers.map((state) => ({
       title: `Repoint ${state.consumer.name}`,
-      stages: plan ? planRepointStages(args, state, route) : [],
+      stages: plan ? planRepointStages(repointArgs, state, route) : [],
       isAfterPause: plan !== undefined && isConsumerForwarded({ plan }, state.consumer.name),
     })),
   ]
     .filter(({ stages }) => stages.length > 0)
     .map(({ stages, ...chapter }) => ({ ...chapter, rows: toPlanRows({ stages }) }));
-  return {
+  const leftToUp = [...(install?.leftToUp ?? []), ...(shown.leftToUp ?? [])];
+  const summary = plan ? buildSummary({ ...shown, args: repointArgs, plan, leftToUp }) : [];
+  const { overview, details } = splitSummary(
+    summary,
+    shown,
+    install ? collectEnsembleWarnings(args.target) : [],
+  );
+  const page: PlanReview = {
     migration: getMigrationId(args),
     title: plan?.title ?? `move to the ${args.active}`,
-    summary: plan
-      ? buildSummary({ args, route, chosen, plan, review, brief, consumers, leftToUp }, chapters)
-      : [],
+    summary: overview,
     facts: [
+      ...details,
       ...formatMigrationFacts(args, route, migrationRoute),
       ...formatReviewDetails(review),
       ...moves.flatMap(formatConsumerFindings),
     ],
-    refused: [...(problems ?? []), ...(install?.problems ?? [])],
+    refused: mergeProblems(problems ?? [], install?.problems ?? []),
     accepted: listAcceptedRisks(args, route),
     installation: toPlanRows({ stages: install?.plan?.stages ?? [] }),
     chapters,
     pause: findPauseStepRange(chapters),
-    warnings: install ? collectEnsembleWarnings(args.target) : [],
     diffs: [
       ...moves.flatMap(({ files, to }) => toDiffList(diffConfigFiles(files, to))),
       ...toDiffList(install?.diffs ?? {}),
@@ -122,6 +139,7 @@ function buildPlanReview({
     onCall: formatOnCallRows(args),
     written: new Date().toISOString(),
   };
+  return { summary, review: page };
 }
 
 /** Returns the details that appear on the page but not in the terminal summary. */

@@ -1,10 +1,11 @@
 /**
- * Writes every line of a run's progress, with its time, to `progress.log` beside the reports. Pulumi shows the current
- * step only in the last column of its table, and a terminal of fewer than 140 columns has no room for it.
+ * Writes every line of a run's progress, with its time, to `progress.log` beside the reports. A terminal shows only the
+ * current step.
  */
 import { appendFileSync, mkdirSync } from "node:fs";
-import { join } from "node:path";
-import { beginsPause, formatPhase, formatTimeOfDay, markPause, type Caller } from "../session/progress";
+import { dirname, join } from "node:path";
+import { toPortablePath } from "../../host/local-path";
+import { formatPhase, formatTimeOfDay, markPause, type Caller } from "../session/progress";
 import { resolveReportsDirectory } from "./report-files";
 
 /**
@@ -12,9 +13,8 @@ import { resolveReportsDirectory } from "./report-files";
  * @param reports the `reports` argument of the migration
  */
 export function addProgressLog(caller: Caller, reports: string): Caller {
-  const directory = resolveReportsDirectory(reports);
-  ignoreWriteErrors(() => mkdirSync(directory, { recursive: true }));
-  const path = join(directory, "progress.log");
+  const path = getProgressLogPath(reports);
+  ignoreWriteErrors(() => mkdirSync(dirname(path), { recursive: true }));
   const appendLine = (text: string) =>
     ignoreWriteErrors(() => appendFileSync(path, `${formatTimeOfDay()}  ${text}\n`, { mode: 0o600 }));
   return {
@@ -28,10 +28,21 @@ export function addProgressLog(caller: Caller, reports: string): Caller {
       (caller.show ?? caller.log)(line);
     },
     begin(event) {
-      appendLine(markPause(formatPhase(event), beginsPause(event)));
+      appendLine(markPause(formatPhase(event), event.blocksWrites === true));
       caller.begin?.(event);
     },
   };
+}
+
+/** Returns the log's path for a shell in the project's directory. */
+export function formatProgressLogPath(reports: string): string {
+  const path = getProgressLogPath(reports);
+  const portable = toPortablePath(path);
+  return portable.startsWith("~") ? path : portable;
+}
+
+function getProgressLogPath(reports: string): string {
+  return join(resolveReportsDirectory(reports), "progress.log");
 }
 
 /** Ignores write errors, because Pulumi shows the lines too and a full disk must not abort a move. */

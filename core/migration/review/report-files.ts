@@ -1,6 +1,7 @@
 /** Stores reports and plan pages on the operator's machine: each as a page, and as JSON beside it. */
+import { existsSync, statSync, writeFileSync } from "node:fs";
 import { mkdir, rename, writeFile } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { resolveLocalPath } from "../../host/local-path";
 import type { MigrationArgs } from "../state/args";
 
@@ -25,6 +26,29 @@ export async function writePage(
 /** A relative path is resolved against the directory of the program's Pulumi.yaml. */
 export function resolveReportsDirectory(reports: string, from = process.cwd()): string {
   return resolveLocalPath(reports, from);
+}
+
+/** An empty file beside the plans. Its time of modification is the start of the last preview. */
+const PREVIEW_MARK = ".previewed";
+
+/**
+ * Records that a preview has begun. It may fail before it plans anything, and an earlier plan must not pass for its own.
+ * @param reports the argument as it was written. Without that directory, there is no earlier plan
+ */
+export function markPreviewStart(reports: unknown = "reports"): void {
+  try {
+    writeFileSync(join(resolveReportsDirectory(reports as string), PREVIEW_MARK), "");
+  } catch {
+    // The plan still shows its date.
+  }
+}
+
+/** Returns when the last preview began, if that was after this plan had been written. */
+export function findPreviewAfter(planPath: string): Date | undefined {
+  const mark = join(dirname(planPath), PREVIEW_MARK);
+  if (!existsSync(mark)) return undefined;
+  const { mtime } = statSync(mark);
+  return mtime > statSync(planPath).mtime ? mtime : undefined;
 }
 
 async function writeAtomically(path: string, content: string): Promise<void> {

@@ -11,13 +11,13 @@ import { numberRows, toPlanRows, type PlanRow } from "../../engine/plan-text";
 import { applySetting } from "../../engine/remedy";
 import type { Route } from "../../engine/route";
 import { listSteps, type Plan, type Stage, type Step } from "../../engine/step";
+import { quoteCommand } from "../../host/quote";
 import type { Report, Row } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
 import { planRepointStages } from "../plan/consumer-stages";
 import { describePauseLimit } from "../plan/pause-limit";
 import { isForwarding } from "../preflight/forwarding";
 import { collectPlanNotes, collectPlanWarnings } from "../preflight/warnings";
-import { formatSkippedChecks, SKIPPED_CHECKS_LABEL } from "../session/preview-checks";
 import type { MigrationArgs } from "../state/args";
 import { buildConsumerMove, describeConsumer } from "../state/consumers";
 import type { History } from "../state/history";
@@ -39,6 +39,8 @@ export interface SummaryInput {
   /** What was observed on the hosts. Present only for a move to the target. */
   readonly review?: Review;
   readonly brief?: ReviewBrief;
+  /** For a rollback, which has no `brief`. */
+  readonly expectedPause?: string;
   readonly leftToUp?: readonly string[];
 }
 
@@ -53,7 +55,7 @@ export interface Chapter {
   readonly isAfterPause?: boolean;
 }
 
-export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[]): Row[] {
+export function buildSummary(reviewed: SummaryInput): Row[] {
   const { args, route, plan, consumers, review, brief } = reviewed;
   const { active } = args;
   const repointings = consumers.map((state) => ({ state, stages: planRepointStages(args, state, route) }));
@@ -68,6 +70,7 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
     ...(brief?.notes ?? []),
     ...collectPlanNotes(plan),
   ];
+  const expectedPause = brief?.pause ?? reviewed.expectedPause;
   const pauseLimit = describePauseLimit(args, plan);
   const warnings = [
     ...(review?.warnings ?? []),
@@ -77,7 +80,7 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
   const facts: Row[] = [
     review ? ["Move", review.moves] : [route.to === "source" ? "Roll back" : "Plan", plan.title],
     ["Data", review?.size ?? ""],
-    ["WRITES PAUSE", formatPause(chapters, [...(brief ? [brief.pause] : []), ...pauseLimit])],
+    ["WRITES PAUSE", [...(expectedPause ? [expectedPause] : []), ...pauseLimit].join(", ")],
     ["Clients", brief ? formatClients(brief) : ""],
     ...descriptions.map(({ name, impact }): Row => [name, impact.join("; ")]),
     ["Forwarding", route.forwards ? describeForwarding(route.to) : ""],
@@ -101,7 +104,7 @@ export function buildSummary(reviewed: SummaryInput, chapters: readonly Chapter[
       "Checks",
       joinNonEmpty([...new Set(repointings.flatMap(({ state, stages }) => listChecks(args, state, stages)))]),
     ],
-    ...formatSkippedChecks(reviewed.leftToUp),
+    ["Checked later", reviewed.leftToUp?.join("; ") ?? ""],
     ...notes.map((note): Row => ["Note", note]),
     ...warnings.map((warning): Row => ["Warning", warning]),
     ...formatRollbackRows(active, brief?.rollbackTime),
@@ -128,7 +131,7 @@ const FORWARDED_ACCESS =
  */
 export function findPauseStepRange(chapters: readonly Chapter[]): PlanReview["pause"] {
   const rows = chapters.flatMap((chapter) => chapter.rows);
-  const from = rows.findIndex(({ phase }) => phase === "fence");
+  const from = rows.findIndex(({ blocksWrites }) => blocksWrites);
   const last = chapters.flatMap(({ rows: chapterRows, isAfterPause }) => {
     if (isAfterPause) return [];
     const release = chapterRows.findLast(({ phase }) => phase === "release");
@@ -137,13 +140,6 @@ export function findPauseStepRange(chapters: readonly Chapter[]): PlanReview["pa
   const to = Math.max(...last.map((row) => rows.indexOf(row)));
   const numbers = numberRows(rows);
   return from === -1 ? undefined : { from: numbers[from] ?? 0, to: numbers[to] ?? 0 };
-}
-
-/** Formats the pause as `about 14 s, aborted after 60 s, from step 9 to step 22`. */
-function formatPause(chapters: readonly Chapter[], durations: readonly string[]): string {
-  const pause = findPauseStepRange(chapters);
-  const steps = pause ? [`from step ${pause.from} to step ${pause.to}`] : [];
-  return [...durations, ...steps].join(", ");
 }
 
 /** Start scripts set these on every server. They would bury the settings that matter, so only the page lists them. */
@@ -199,6 +195,7 @@ function joinNonEmpty(parts: readonly string[]): string {
 
 /** The rows of a move's summary that only the plan page and `pulumi-zookeeper plan` show. */
 const DETAIL_LABELS = [
+  "Inherited",
   "Not inherited",
   "Discovered",
   "Access",
@@ -207,21 +204,70 @@ const DETAIL_LABELS = [
   "Applied by",
   "Checks",
   "Note",
-  SKIPPED_CHECKS_LABEL,
+  "Checked later",
 ];
+
+/** The rows with which the plan page opens, in their order. Each consumer's row is a line of `Consumers`. */
+const OVERVIEW_LABELS = [
+  "By hand",
+  "Warning",
+  "Move",
+  "Roll back",
+  "Plan",
+  "Data",
+  "WRITES PAUSE",
+  "Clients",
+  "Consumers",
+  "Forwarding",
+  "Edits",
+  "Rollback",
+  "Move again",
+];
+
+/**
+ * Splits a move's summary for the plan page, whose overview has at most ten rows however many consumers and warnings there
+ * are.
+ * @param ensembleWarnings those of the installation, which the terminal shows with the ensemble's own resource
+ */
+export function splitSummary(
+  summary: readonly Row[],
+  { args, brief }: Pick<SummaryInput, "args" | "brief">,
+  ensembleWarnings: readonly string[],
+): { readonly overview: Row[]; readonly details: Row[] } {
+  const names = args.consumers.map(({ name }) => name);
+  const rows: Row[] = [
+    ...(brief?.byHand ?? []).map((task): Row => ["By hand", task]),
+    ...summary.map(([label, text]): Row =>
+      names.includes(label) ? ["Consumers", `${label}: ${text}`] : [label, text],
+    ),
+    ...ensembleWarnings.map((warning): Row => ["Warning", warning]),
+  ];
+  const overview = OVERVIEW_LABELS.flatMap((wanted): Row[] => {
+    const lines = rows.filter(([label]) => label === wanted).map(([, text]) => text);
+    const text = lines.length > 1 ? lines.map((line) => `- ${line}`).join("\n") : lines[0];
+    return text === undefined ? [] : [[wanted, text]];
+  });
+  return { overview, details: rows.filter(([label]) => !OVERVIEW_LABELS.includes(label)) };
+}
 
 const UP_HINT = "pulumi up [--plan=FILE]";
 
 /**
  * Returns the rows of the preview in the terminal.
  * @param page the plan page's absolute path. Without a page, the details are shown too
+ * @param progressLog the path of the file that `up` appends its progress to
  */
-export function formatPreviewRows(summary: readonly Row[], page: string | undefined): Row[] {
+export function formatPreviewRows(
+  summary: readonly Row[],
+  page: string | undefined,
+  progressLog: string,
+): Row[] {
   return [
     ["PREVIEW", "checks passed; no changes were made"],
     ...summary.filter(([label]) => page === undefined || !DETAIL_LABELS.includes(label)),
     ...(page === undefined ? [] : [["Page", page] as const]),
     ["Next", `${page === undefined ? "" : "pulumi-zookeeper plan lists the details; then "}${UP_HINT}`],
+    ["Follow", quoteCommand(["tail", "-F", progressLog])],
   ];
 }
 
@@ -281,18 +327,13 @@ export function formatOutlookRows(history: History, hasFailed: boolean): Row[] {
   return [forwarding, ["Next", next], ...formatRollbackRows(active, measureRollbackTime(history.runs))];
 }
 
-/** Formats the pause as `; writes were paused for 4.1 s (ZooKeeper: 0.2 s)`, where consumers waited longer than it. */
-function formatMeasuredPause({ writePause, clientPause, rollingPauseSeconds }: Report): string {
+/** Formats the pause as `; writes were paused for 4.1 s`. The report has its parts. */
+function formatMeasuredPause({ writePause, clientPause }: Report): string {
   if (!writePause) return "";
-  const format = (seconds: number) => `${seconds.toFixed(1)} s`;
-  const details = [
-    ...(clientPause && clientPause.seconds < writePause.seconds
-      ? [`ZooKeeper: ${format(clientPause.seconds)}`]
-      : []),
-    ...(clientPause?.abortedSeconds.map((seconds) => `aborted attempt: ${format(seconds)}`) ?? []),
-    ...(rollingPauseSeconds ? [`each replica again for up to ${format(rollingPauseSeconds)}`] : []),
-  ];
-  return `; writes were paused for ${clientPause?.isUnconfirmed ? "at least " : ""}${format(writePause.seconds)}${details.length > 0 ? ` (${details.join(", ")})` : ""}`;
+  const aborted =
+    clientPause?.abortedSeconds.map((seconds) => `aborted attempt: ${seconds.toFixed(1)} s`) ?? [];
+  const length = `${clientPause?.isUnconfirmed ? "at least " : ""}${writePause.seconds.toFixed(1)} s`;
+  return `; writes were paused for ${length}${aborted.length > 0 ? ` (${aborted.join(", ")})` : ""}`;
 }
 
 function formatFinalizeHint(): string {

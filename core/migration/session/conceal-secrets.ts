@@ -50,6 +50,7 @@ export function concealProgress(caller: Caller, secrets: readonly string[]): Cal
     ...caller,
     log: (line) => caller.log(concealSecrets(line, secrets)),
     show: (line) => (caller.show ?? caller.log)(concealSecrets(line, secrets)),
+    announce: (line) => caller.announce?.(concealSecrets(line, secrets)),
   };
 }
 

@@ -31,5 +31,5 @@ export function formatPreviousOwnerMessage(what: string, owner: string): string 
 
 /** The text of the "Takes over" row in the new owner's preview. */
 export function formatTakeoverNotice(owner: string): string {
-  return `it from ${owner}; deleting that resource then changes no host`;
+  return `from ${owner}, whose deletion then changes no host`;
 }

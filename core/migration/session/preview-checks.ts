@@ -8,7 +8,6 @@ import { defineProblem, HostUnreachable, MigrationError, type Problem } from "..
 import type { Run } from "../../engine/journal";
 import type { Advice } from "../../engine/remedy";
 import type { HandlerContext, Plan, Stage, Step } from "../../engine/step";
-import type { Row } from "../../report/model";
 import type { PreviewCheck } from "../../zookeeper/steps/definition/define-step";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { handlers } from "./handlers";
@@ -56,13 +55,6 @@ export async function runPreviewChecks(
     }
   }
   return { problems, leftToUp: [...leftToUp] };
-}
-
-export const SKIPPED_CHECKS_LABEL = "Checked later";
-
-/** Returns the summary's row about the checks that were not run, if there are any. */
-export function formatSkippedChecks(leftToUp: readonly string[] = []): Row[] {
-  return leftToUp.length > 0 ? [[SKIPPED_CHECKS_LABEL, leftToUp.join("; ")]] : [];
 }
 
 interface PlannedCheck extends PreviewCheck {

@@ -2,8 +2,8 @@
 import { compareHostNames } from "../../arguments/hosts";
 import { getOppositeSide } from "../../engine/advice";
 import { formatTruncatedList } from "../../engine/errors";
-import { createInterval } from "../../engine/interval";
 import type { PhaseEvent, Progress, StepEvent } from "../../engine/progress";
+import { LOCAL_HOST } from "../../engine/step";
 import { clientPauseSchema } from "../../engine/timeline";
 import type { LockOptions } from "../../journal/lock";
 
@@ -30,15 +30,17 @@ export interface ProgressLine {
 }
 
 let sink = ({ text }: ProgressLine): void => void process.stderr.write(`${text}\n`);
-let statusIntervalMs: number | undefined;
+let sinkOptions: SinkOptions = {};
+
+interface SinkOptions extends Pick<Progress, "statusIntervalMs"> {
+  /** Receives what a resource is doing now, for the terminal's last line. */
+  readonly onActivity?: (urn: string | undefined, activity: string) => void;
+}
 
 /** Called by the provider process. A run outside Pulumi (a test, the bench) prints to stderr. */
-export function setProgressSink(
-  next: (line: ProgressLine) => void,
-  options: Pick<Progress, "statusIntervalMs"> = {},
-): void {
+export function setProgressSink(next: (line: ProgressLine) => void, options: SinkOptions = {}): void {
   sink = next;
-  ({ statusIntervalMs } = options);
+  sinkOptions = options;
 }
 
 export function createCaller(urn: string | undefined, earlier?: string): Caller {
@@ -46,11 +48,15 @@ export function createCaller(urn: string | undefined, earlier?: string): Caller 
   let isPaused = false;
   return {
     urns: [...new Set(urns)],
-    statusIntervalMs,
+    statusIntervalMs: sinkOptions.statusIntervalMs,
     log: (text) => sink({ text, urn }),
-    show: (text) => sink({ text: markPause(text, isPaused), urn, passing: true }),
+    show(text) {
+      sink({ text: markPause(text, isPaused), urn, passing: true });
+      sinkOptions.onActivity?.(urn, text);
+    },
+    announce: (activity) => sinkOptions.onActivity?.(urn, activity),
     begin(event) {
-      isPaused = beginsPause(event) || (isPaused && (event.phase === "copy" || event.phase === "start"));
+      isPaused = event.blocksWrites === true;
       sink({ text: markPause(`${formatTimeOfDay()}  ${formatPhase(event)}`, isPaused), urn, isPaused });
     },
     step(event) {
@@ -62,29 +68,21 @@ export function createCaller(urn: string | undefined, earlier?: string): Caller 
   };
 }
 
-export function beginsPause({ phase, blocksWrites = false }: PhaseEvent): boolean {
-  return phase === "cutover" || (phase === "fence" && blocksWrites);
-}
-
 /** The mark goes first, because Pulumi cuts a resource's row off at the width of the terminal. */
 export function markPause(line: string, isPaused: boolean): string {
   return isPaused ? `WRITES PAUSED  ${line}` : line;
 }
 
-/** Formats as `01:10:22  WRITES RESUMED: clickhouse, after 0.7 s`. */
-export function formatWritesResumed(
-  writers: string,
-  { until, seconds }: { until: Date; seconds: number },
-): string {
-  return `${formatTimeOfDay(until)}  WRITES RESUMED: ${writers}, after ${seconds.toFixed(1)} s`;
+/** Formats as `01:10:22  WRITES RESUMED: clickhouse`. The length of the pause is stated once, when the run has ended. */
+export function formatWritesResumed(writers: string, time: Date): string {
+  return `${formatTimeOfDay(time)}  WRITES RESUMED: ${writers}`;
 }
 
 /** With forwarding, the commit ends the pause. Consumers that were fenced announce their own, once they are repointed. */
 function formatForwardedResume({ plan, result }: StepEvent): string | undefined {
   const pause = clientPauseSchema.safeParse(result?.["clientPause"]).data;
   if (!pause || pause.isUnconfirmed || !plan.route?.forwards) return undefined;
-  const { seconds } = createInterval(pause.from, pause.to);
-  return formatWritesResumed("forwarded clients", { until: new Date(pause.to), seconds });
+  return formatWritesResumed("forwarded clients", new Date(pause.to));
 }
 
 const MAX_LISTED_HOSTS = 8;
@@ -92,12 +90,13 @@ const MAX_LISTED_HOSTS = 8;
 /** Formats as `source → target  repoint the consumer: ck1, ck2`. Only moves and repointings have a direction. */
 export function formatPhase({ phase, operation, hosts, blocksWrites }: PhaseEvent): string {
   const direction = "to" in operation ? `${getOppositeSide(operation.to)} → ${operation.to}  ` : "";
-  const names = formatTruncatedList([...new Set(hosts)].sort(compareHostNames), MAX_LISTED_HOSTS);
+  const remote = hosts.filter((host) => host !== LOCAL_HOST);
+  const names = formatTruncatedList([...new Set(remote)].sort(compareHostNames), MAX_LISTED_HOSTS);
   const description = phase === "fence" && !blocksWrites ? FENCE_WITHOUT_PAUSE : PHASE_DESCRIPTIONS[phase];
   return `${direction}${description}${names && `: ${names}`}`;
 }
 
-/** If no consumer has to be fenced, a live move pauses writes only in the next phase. */
+/** The phase `fence` begins with the last checks, unless a consumer has to be fenced before them. */
 const FENCE_WITHOUT_PAUSE = "prepare the cutover (writes continue)";
 
 export const PHASE_DESCRIPTIONS: Readonly<Record<PhaseEvent["phase"], string>> = {

@@ -48,12 +48,16 @@ export async function observeConsumer(
   return { consumer, past: consumerContext.past, facts, files: files.flat(), meetsOlderData };
 }
 
-/** Returns consumer states for an offline plan, without contacting any host. */
+/**
+ * Returns consumer states for an offline plan, without contacting any host.
+ * @param history for the plan of the rollback, which finds every consumer repointed to the target
+ */
 export function listOfflineConsumers(
   { consumers }: Pick<MigrationArgs, "consumers">,
   history?: History,
 ): ConsumerState[] {
-  return consumers.map((consumer) => ({ consumer, past: history && getConsumerHistory(history, consumer) }));
+  const past = history && ({ worked: { on: "target" }, findLastResult: history.findLastResult } as const);
+  return consumers.map((consumer) => ({ consumer, past }));
 }
 
 /** An observed consumer as it will be after the move, for the offline plan of the rollback. */
@@ -124,6 +128,10 @@ function getConsumerHistory(history: History, { name }: Consumer): ConsumerHisto
     worked: getPlacement(name),
     fencedBy: fencedBy(name),
     isForwarded: isForwarded(name),
+    knowsOnlySource: !history.runs.some(
+      ({ plan: { operation } }) =>
+        operation.kind === "repoint" && operation.consumer === name && operation.to === "target",
+    ),
     precedingMove: history.awaitsRepointing(name) ? history.findLastMoveTo(history.active)?.plan : undefined,
     findLastResult,
   };

@@ -13,12 +13,10 @@ import { advise, DESTROY, OR, repair, SAME_COMMAND, setting, UP, type Advice } f
 import { listSteps } from "../../engine/step";
 import {
   buildTimeline,
-  findForwardedResumeTime,
-  findWritesPausedTime,
-  findWritesResumedTime,
+  findLongestPause,
   formatTimeline,
   isConsumerForwarded,
-  measureRollingPause,
+  listConsumerPauses,
   type PhaseSpan,
 } from "../../engine/timeline";
 import { matchesArgumentFingerprint } from "../../migration/plan/choices";
@@ -37,10 +35,7 @@ import { NO_DRIFT, readConsumerDrift, type Drift } from "./consumer-drift";
 
 export interface RepointResult {
   readonly timeline: readonly PhaseSpan[];
-  /**
-   * Seconds from the fence of the move until the consumer could write again, by the operator's clock. For a consumer
-   * that was forwarded, the longest pause of one server during the repointing is added.
-   */
+  /** The longest time for which the consumer, or one of its servers, could not write, by the operator's clock. */
   readonly writePauseSeconds?: number;
 }
 
@@ -142,7 +137,7 @@ export async function repointConsumer(session: Session, request: RepointRequest)
     const timeline = buildTimeline(run);
     const pause = findWritePause(history, consumer.name, run);
     showProgress(progress, formatTimeline(timeline));
-    if (pause && !pause.isForwarded) progress.log(formatWritesResumed(consumer.name, pause));
+    if (pause && !pause.isForwarded) progress.log(formatWritesResumed(consumer.name, pause.until));
     return { timeline, writePauseSeconds: pause?.seconds };
   } catch (error) {
     if (!(error instanceof MigrationError) || !history.awaitsRepointing(consumer.name)) throw error;
@@ -231,7 +226,7 @@ const RECOVERY_ADVICE: Readonly<Record<ActiveSide, Advice>> = {
     ${OR}To cancel it: set ${setting("active", "target")} and run ${UP}.`,
 };
 
-/** Measures the time from the last move's fence until the consumer could write again. */
+/** Measures the consumer's longest write pause in the last move and its repointing. */
 export function findWritePause(
   { runs }: History,
   consumer: string,
@@ -239,15 +234,11 @@ export function findWritePause(
 ): { until: Date; seconds: number; isForwarded: boolean } | undefined {
   // Use the last finished move, because a standby or an undone rollback has not paused this consumer.
   const move = runs.findLast(({ plan, outcome }) => plan.operation.kind === "move" && outcome === "done");
-  const pausedAt = move && findWritesPausedTime(move, consumer);
-  if (!move || pausedAt === undefined) return undefined;
-  const isForwarded = isConsumerForwarded(move, consumer);
-  const end = isForwarded
-    ? findForwardedResumeTime(move, consumer, repointing)
-    : findWritesResumedTime(repointing);
-  if (end === undefined) return undefined;
-  const until = new Date(end);
-  // An insert that is being retried may wait through both of a replica's pauses.
-  const rollingMs = isForwarded ? Math.round(measureRollingPause(repointing) * 1000) : 0;
-  return { until, seconds: (until.getTime() - Date.parse(pausedAt) + rollingMs) / 1000, isForwarded };
+  const pause = move && findLongestPause(listConsumerPauses(move, consumer, repointing));
+  if (!move || !pause) return undefined;
+  return {
+    until: new Date(pause.to),
+    seconds: pause.seconds,
+    isForwarded: isConsumerForwarded(move, consumer),
+  };
 }

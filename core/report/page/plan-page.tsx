@@ -10,7 +10,7 @@ export interface PlanReview {
   /** Name of the migration on the hosts. */
   readonly migration: string;
   readonly title: string;
-  /** What a reviewer reads first. The terminal shows a part of it. Empty if the plan is refused. */
+  /** What a reviewer reads first, in at most ten rows. It begins with what the operator has to do by hand. */
   readonly summary: readonly Row[];
   /** The source, the target, the strategy, and what was found on the hosts. */
   readonly facts: readonly Row[];
@@ -23,7 +23,6 @@ export interface PlanReview {
   readonly chapters: readonly { readonly title: string; readonly rows: readonly PlanRow[] }[];
   /** The first and the last step while writes are paused. Steps are numbered from 1 through all chapters. */
   readonly pause?: { readonly from: number; readonly to: number };
-  readonly warnings: readonly string[];
   readonly diffs: readonly Diff[];
   readonly rollback: readonly string[];
   readonly rollbackUntil: string;
@@ -67,11 +66,6 @@ export function renderPlanPage(review: PlanReview): string {
       {review.summary.length > 0 && (
         <Section title="In short">
           <Facts facts={review.summary} />
-        </Section>
-      )}
-      {review.warnings.length > 0 && (
-        <Section title="Warnings">
-          <Lines lines={review.warnings} />
         </Section>
       )}
       {review.accepted.length > 0 && (

@@ -39,6 +39,12 @@ export function renderReportPage(report: Report): string {
       </CollapsibleSection>
       <CollapsibleSection title="Timeline">
         <Timeline report={report} />
+        {report.pauses.length > 1 && (
+          <>
+            <p class="soft">The write pause is the longest of these:</p>
+            <Facts facts={report.pauses.map(({ name, seconds }) => [name, formatDuration(seconds)])} />
+          </>
+        )}
         {report.runs
           .flatMap(({ restarted }) => restarted)
           .map((because) => (
@@ -85,7 +91,6 @@ function listFigures(report: Report): Row[] {
   const atLeast = clientPause?.isUnconfirmed ? "at least " : "";
   const figures: Row[] = [
     ["writes paused", writePause ? atLeast + formatDuration(writePause.seconds) : ""],
-    ["ZooKeeper unavailable", clientPause ? atLeast + formatDuration(clientPause.seconds) : ""],
     ["znodes verified", findCompared("znodes")],
     ["later transactions verified", findCompared("transactions")],
     ["from the first step to the last", formatDuration(whole.seconds)],

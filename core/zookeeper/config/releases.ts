@@ -59,8 +59,11 @@ const DATA_LOSS_BUGS = [
   { id: "ZOOKEEPER-4925", affects: "3.9.3" },
 ];
 
+/** The release that `init` suggests. */
+export const RECOMMENDED_VERSION = "3.9.5";
+
 /** The first releases that have none of the listed vulnerabilities and bugs. */
-const FIXED_IN = "3.8.6 and 3.9.5";
+const FIXED_IN = `3.8.6 and ${RECOMMENDED_VERSION}`;
 
 export function hasReleaseTrait(version: string, trait: keyof typeof TRAITS): boolean {
   return satisfies(version, TRAITS[trait], { includePrerelease: true });

@@ -177,7 +177,7 @@ describe("the loaded configuration is queried from the server", () => {
   test("the preview derives the impact on writers from the settings and the query log", async () => {
     await runOnBothReplicas((host) => queryClickHouse(host, "SYSTEM FLUSH LOGS"));
     const quiet = await previewMigrationAsText();
-    expect(quiet).toContain("inserts wait and do not fail, for up to 143 s (async inserts: 120 s)");
+    expect(quiet).toContain("inserts are retried, and fail only after 143 s (async: 120 s)");
     expect(quiet).toContain("system.query_log shows none since yesterday, so no writers.pause is needed");
 
     await queryClickHouse(ck1, "CREATE SETTINGS PROFILE hasty SETTINGS insert_keeper_max_retries = 0");

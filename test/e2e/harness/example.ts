@@ -12,6 +12,7 @@ import { buildPulumiEnvironment, getPulumiDirectories, type PulumiResult } from 
 import { runOrThrow } from "../../lab/shell";
 import { expectSuccess } from "./expect";
 import { OperatorShell, readNpmEnvironment } from "./operator-shell";
+import { watchReviewedPlan } from "./reviewed-plan";
 import type { Stage } from "./stage";
 
 const PLAIN_OUTPUT = "--non-interactive --color never --suppress-progress";
@@ -58,8 +59,11 @@ export class Example {
   }
 
   /** @param command `preview`, `up`, `refresh` or `destroy`, with its options */
-  run(command: string): Promise<PulumiResult> {
-    return this.shell.run(`pulumi ${command} ${PLAIN_OUTPUT}`);
+  async run(command: string): Promise<PulumiResult> {
+    const onSuccess = watchReviewedPlan(join(this.directory, "reports"), command.split(" ")[0]);
+    const result = await this.shell.run(`pulumi ${command} ${PLAIN_OUTPUT}`);
+    if (result.code === 0) onSuccess();
+    return result;
   }
 
   /** @returns the output */

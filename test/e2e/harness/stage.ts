@@ -20,6 +20,7 @@ import { PulumiStack } from "../../lab/pulumi";
 import { ZK_SECURE_PORT } from "../../lab/security";
 import { runOrThrow, type Output } from "../../lab/shell";
 import { buildStackConfig, type StackOptions } from "../../lab/stack-config";
+import { watchReviewedPlan } from "./reviewed-plan";
 
 const CLI = [process.execPath, join(getCheckoutDir(), "dist/cli/pulumi-zookeeper.bundle.js")];
 
@@ -163,6 +164,7 @@ export class Stage {
     this.folder = mkdtempSync(join(tmpdir(), "journey-"));
     this.booted = await bootLab({ ...options, replace: true });
     this.running = await PulumiStack.create(join(this.folder, "pulumi"), this.buildConfig());
+    this.running.watchCommand = (command) => watchReviewedPlan(this.pulumi.reports, command);
   }
 
   /** Expects every acknowledged write on the given ensemble and on every replica. Pauses the load while checking. */

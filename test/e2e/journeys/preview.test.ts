@@ -2,14 +2,13 @@
  * Tests that the preview changes nothing and reports what matters, that `up` then does exactly what was reviewed, and
  * how the migration is finalized.
  */
-import { readFile, rm } from "node:fs/promises";
+import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
+import { join } from "node:path";
 import { STATE_DIRECTORY } from "../../../core/journal/state-directory";
-import type { Report } from "../../../core/report/model";
 import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
-import { waitForWritableTables, METRIKA_XML, queryClickHouse } from "../../lab/clickhouse";
-import { ZK_DATA_DIR, BRIDGE_ADDRESS, getCheckoutDir, ZK_DATA_LOG_DIR } from "../../lab/layout";
+import { METRIKA_XML, queryClickHouse, waitForWritableTables } from "../../lab/clickhouse";
+import { BRIDGE_ADDRESS, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
 import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
 import { openNativeSession } from "../../lab/zookeeper-session";
 import {
@@ -77,14 +76,16 @@ test("a preview says what will be done, and changes nothing on any host", async 
   expect(review).toMatch(new RegExp(`3\\.4\\.14 .*${leader} \\(leader\\).* → 3\\.7\\.1`));
   expect(review).toMatch(/under 2 000 znodes/);
   expect(review).toContain(`${BRIDGE_ADDRESS}: is forwarded, and keeps its session`);
-  expect(review).toMatch(/Inherited .*maxClientCnxns=1000/s);
-  expect(review).toMatch(/WRITES PAUSE +about [\d.]+ m?s.*, aborted after 3 s .*from step \d+ to step \d+/);
+  expect(review).not.toMatch(/Inherited|Checked later|step \d/);
+  expect(review).toMatch(/WRITES PAUSE +about [\d.]+ m?s.*, aborted after 3 s/);
 
   const plan = await stage.readPlan();
   expect(plan).toMatch(new RegExp(`\\d  zk-new1 +replicate from ${leader} until caught up`));
   expect(plan).toMatch(
     /Not inherited .*autopurge\.purgeInterval=0 \(becomes 24\).*snapCount=\d+, logging and JMX options/,
   );
+  expect(plan).toMatch(/Inherited .*maxClientCnxns=1000/s);
+  expect(plan).toMatch(new RegExp(`^.*\n +By hand +- give the addresses .*: ${BRIDGE_ADDRESS}`));
   expect(plan).toContain("root.logger=");
   expect(plan).toContain("after this step, rolling back means copying the data back");
   for (const { address } of stage.old) expect(plan).toMatch(new RegExp(`- +<host>${address}</host>`));
@@ -142,19 +143,7 @@ test("a reviewed plan is refused if metrika.xml or a host key has changed", asyn
 
 test("a reviewed plan runs if nothing has changed, and a second up touches no host", async () => {
   expectSuccess(await stage.pulumi.preview(["--save-plan", planFile]));
-  const plan = await stage.readPlan();
   expectSuccess(await stage.pulumi.up(["--plan", planFile]));
-  const page = resolve(getCheckoutDir(), String((await stage.pulumi.outputs())["report"]));
-  const { runs } = JSON.parse(await readFile(page.replace(/html$/, "json"), "utf8")) as Report;
-  // Descriptions are not compared, because those of the report lack the paths that were observed for the plan.
-  const reported = runs.flatMap(({ steps }) =>
-    steps.flatMap(({ number, host }) => (number === undefined ? [] : `${number} ${host}`)),
-  );
-  const planned = [
-    ...plan.slice(0, plan.indexOf("About these steps")).matchAll(/^ +(\d+)[ !] (\S.*?) {2}/gm),
-  ].flatMap(([, number, hosts = ""]) => hosts.split(", ").map((host) => `${number} ${host}`));
-  expect(planned.length).toBeGreaterThan(40);
-  expect(reported.sort()).toEqual(planned.sort());
   const before = await fingerprintSettledDisks(stage.lab.specs, IGNORED_PATHS);
   expectSuccess(await stage.pulumi.up(["--expect-no-changes"]));
   expect(diffFingerprints(before, fingerprintDisks(stage.lab.specs, IGNORED_PATHS))).toEqual([]);

@@ -114,7 +114,8 @@ test("the review fits on a screen, and its lines break between words", async () 
   console.log(screens[0]?.fullOutput);
   expectScreensMatch(screens, [
     /PREVIEW +checks passed; no changes were made/,
-    /WRITES PAUSE +about \d+ s, aborted after \d+ s, from step \d+ to step \d+/,
+    /WRITES PAUSE +about \d+ s, aborted after \d+ s/,
+    /Follow +tail -F \S+progress\.log/,
     /Next +pulumi-zookeeper plan lists the details; then pulumi up/,
   ]);
   // Drops the continuation of the report's path, which in the lab is longer than a line.
@@ -157,9 +158,14 @@ test("^C in the pause reports that writes are paused, up continues, and ends wit
   const hold = await holdOn("ck1");
   const up = startInTerminalWithEventLog(["up", "--yes", "--skip-preview"]);
   await hold.waitUntilReached();
-  await up.waitForScreen(/WRITES PAUSED/);
+  await up.waitForScreen(/ \d+:\d\d WRITES PAUSED +ck1 +pause writers of clickhouse/);
+  const { stdout: status } = await stage.runCli("status");
+  expect(status).toMatch(
+    /^RUNNING +\S+@\S+, pid \d+, since [^]*to the target, step \d+ of \d+\n[^]*paused for \d+ s/,
+  );
+  expect(status).not.toMatch(/pulumi up|recover|half done/);
   expect(readFileSync(join(stage.pulumi.reports, "progress.log"), "utf8")).toMatch(
-    /WRITES PAUSED {2}source → target {2}fence: .*zk-old1/,
+    /WRITES PAUSED {2}source → target {2}fence: ck1.*zk-old1/,
   );
   up.interrupt();
   await up.waitForScreen(/press \^C again/);
@@ -176,12 +182,15 @@ test("^C in the pause reports that writes are paused, up continues, and ends wit
   await hold.release();
 
   await runInTerminal(["cancel", "--yes"]);
-  await runAndExpectScreens(
+  const [finished] = await runAndExpectScreens(
     ["up", "--yes", "--skip-preview"],
     /DONE +the target is active; writes were paused for [\d.]+ s/,
     /WRITES RESUMED: clickhouse/,
     /Rollback +pulumi config set active source && pulumi up/,
   );
+  expect(finished?.fullOutput).not.toMatch(/^ \d+:\d\d /m);
+  const [, shown] = /writes were paused for ([\d.]+) s/.exec(finished?.fullOutput ?? "") ?? [];
+  expect((await stage.pulumi.outputs())["writePauseSeconds"]).toEqual({ clickhouse: Number(shown) });
   await runAndExpectScreens(["preview"], /nothing to do: the target is active/);
 
   // Clears the pending operations, or Pulumi would keep warning about the interrupted run.

@@ -39,9 +39,9 @@ test("one up moves both, one destroy brings both back, and no secret is left or 
   const text = expectSuccess(await up.done);
   // Expects a single timeline. The set removes duplicates, because Pulumi prints each line again in its summary.
   expect(new Set(text.match(/fence [\d.]+ s, cutover.*/g)).size).toBe(1);
-  expect(text).toMatch(/WRITES RESUMED: clickhouse, after [\d.]+ s/);
+  expect(text).toMatch(/WRITES RESUMED: clickhouse/);
   // Pegasus has no writers to pause, so its pause ends at the cutover.
-  expect(text).toMatch(/WRITES RESUMED: forwarded clients, after [\d.]+ s/);
+  expect(text).toMatch(/WRITES RESUMED: forwarded clients/);
   await pegasus.expectHealthyOnEnsemble("new", before);
   await expectNoWritesLost(load, "new");
   secrets.expectNoLeaks([

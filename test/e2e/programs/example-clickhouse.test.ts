@@ -41,7 +41,8 @@ async function findMigrationUrn(): Promise<string> {
 }
 
 test("the preview passes, and the target inherits the source's settings", async () => {
-  expect(await example.preview()).toMatch(/Inherited .*maxClientCnxns=1000/s);
+  expect(await example.preview()).toMatch(/Follow +tail -F reports\/progress\.log/);
+  expect(await example.shell.runOrThrow("pulumi-zookeeper plan")).toMatch(/Inherited .*maxClientCnxns=1000/s);
 });
 
 test("--target may install the ensemble alone, but not move the data without its consumers", async () => {

@@ -2,29 +2,39 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { findRelease, verifyLocalArchive } from "../../../cli/init/release";
+import { chooseVersion, findRelease, verifyLocalArchive } from "../../../cli/init/release";
+import { formatReleaseWarning } from "../../../core/zookeeper/config/releases";
 
 const SHA512 = "ab".repeat(64);
 const createFakeFetch = (text: string, status = 200) =>
   jest.fn<Promise<Response>, [unknown]>(async () => new Response(text, { status }));
 
-test("the published checksum is fetched over HTTPS, for a release that is not older than the source", async () => {
+test("the published checksum is fetched over HTTPS", async () => {
   const get = createFakeFetch(`${SHA512}  apache-zookeeper-3.8.4-bin.tar.gz\n`);
-  const { version, distribution } = await findRelease({}, "3.8.4", get);
+  const { version, distribution } = await findRelease({ release: "3.8.4" }, get);
   expect([version, distribution]).toEqual([
     "3.8.4",
     { url: expect.stringMatching(/^https:.*-3\.8\.4-bin\.tar\.gz$/), sha512: SHA512 },
   ]);
   expect(get.mock.calls[0]?.[0]).toBe(`${distribution.url}.sha512`);
-  expect((await findRelease({}, "3.4.14", get)).version).toBe("3.7.1");
+});
+
+test("the version is asked for unless the options name it, and the preview does not warn of the suggestion", async () => {
+  const accepting = { askWithSuggestion: async (_: string, suggested: string) => suggested };
+  const absent = { askWithSuggestion: async () => undefined };
+  expect(formatReleaseWarning(await chooseVersion({}, accepting))).toBeUndefined();
+  expect(await chooseVersion({ distribution: "apache-zookeeper-3.8.4-bin.tar.gz" }, absent)).toBe("3.8.4");
+  await expect(chooseVersion({}, absent)).rejects.toMatchObject({ code: "init-version-missing" });
 });
 
 test("an unpublished release, a page without a checksum and a missing file are refused", async () => {
-  await expect(findRelease({ release: "9.9.9" }, undefined, createFakeFetch(SHA512, 404))).rejects.toThrow(
+  await expect(findRelease({ release: "9.9.9" }, createFakeFetch(SHA512, 404))).rejects.toThrow(
     "the status 404",
   );
-  await expect(findRelease({}, undefined, createFakeFetch("Please log in"))).rejects.toThrow("no checksum");
-  await expect(findRelease({ distribution: "/nowhere.tar.gz" }, undefined)).rejects.toThrow(
+  await expect(findRelease({ release: "3.9.5" }, createFakeFetch("Please log in"))).rejects.toThrow(
+    "no checksum",
+  );
+  await expect(findRelease({ release: "3.9.5", distribution: "/nowhere.tar.gz" })).rejects.toThrow(
     "[init-release-unknown]",
   );
 });
@@ -43,7 +53,7 @@ test("a local archive is verified only if a checksum file is beside it, and refu
 });
 
 test("a malformed --release is refused, also together with a local archive", async () => {
-  await expect(findRelease({ release: "3.8", distribution: __filename }, undefined)).rejects.toThrow(
+  await expect(findRelease({ release: "3.8", distribution: __filename })).rejects.toThrow(
     /^--release: found "3.8"; expected a release such as 3.7.1.*\[argument-invalid\]$/,
   );
 });

@@ -17,8 +17,8 @@ const formatImpacts = (...impacts: Impact[]) =>
   );
 
 test.each([
-  [20, "inserts wait and do not fail, for up to 143 s (async inserts: 120 s)"],
-  [5, "inserts wait and do not fail, for up to 4 s, if"],
+  [20, "inserts are retried, and fail only after 143 s (async: 120 s)"],
+  [5, "inserts are retried, and fail only after 4 s, if"],
   [0, "inserts fail during the pause, since insert_keeper_max_retries is 0"],
 ])("reports the shortest wait if one server has %d retries", (retries, expected) => {
   expect(formatImpacts(buildImpact(20), buildImpact(retries))).toContain(expected);
@@ -30,7 +30,7 @@ test("a profile with fewer retries is named", () => {
     { name: "patient", retries: 50 },
   ];
   expect(formatImpacts(buildImpact(20, { profiles }))).toContain(
-    "inserts with the settings of etl wait for up to 7 s",
+    "inserts with the settings of etl fail after 7 s",
   );
   expect(formatImpacts(buildImpact(20, { profiles }))).not.toContain("patient");
 });
@@ -45,7 +45,7 @@ test("says that no pause is needed only if every query log could be read", () =>
 });
 
 test.each<[Impact["atRisk"], string]>([
-  [new Map(), "inserts wait up to 143 s (async: 120 s); no writers.pause is needed"],
+  [new Map(), "inserts are retried, and fail only after 143 s (async: 120 s); no writers.pause is needed"],
   [new Map([["ON CLUSTER", ["etl"]]]), "ON CLUSTER (etl). Stop them with writers.pause"],
   ["no grant", "cannot be read on ck1 (no grant). Stop them with writers.pause"],
 ])("the brief form says whether writers must be paused (%#)", (atRisk, expected) => {

@@ -41,29 +41,53 @@ test("an installation has no direction", () => {
   );
 });
 
-test("every line begins with the pause, from the phase that blocks writes until the clean-up", () => {
+test("every line begins with the pause, from the first stage that blocks writes until the clean-up", async () => {
   const lines: string[] = [];
-  setProgressSink(({ text }) => void lines.push(text.replace(/[\d:]{8} {2}/, "")));
-  const caller = createCaller(undefined);
-  for (const [phase, blocksWrites] of [
-    ["start"],
-    ["fence", false],
-    ["fence", true],
-    ["start"],
-    ["cutover"],
-    ["clean up"],
-  ] as const) {
-    caller.begin?.({ phase, operation: { kind: "install" }, hosts: [], blocksWrites });
-    if (phase === "cutover") caller.show?.("zk1  pin");
-  }
+  const activities: string[] = [];
+  setProgressSink(
+    ({ text, passing }) => {
+      if (!passing || text.includes("pin")) lines.push(text.replace(/[\d:]{8} {2}| {2}[\d.]+ s$/g, ""));
+    },
+    { onActivity: (_, activity) => void activities.push(activity) },
+  );
+  const stages = (
+    [
+      ["start", "seed"],
+      ["fence", "arm"],
+      ["fence", "freeze"],
+      ["start", "start"],
+      ["cutover", "pin"],
+      ["clean up", "retire"],
+    ] as const
+  ).map(([phase, id]) => ({
+    phase,
+    steps: [
+      fakeStep(id, {
+        host: id === "pin" ? "zk1" : "localhost",
+        description: id,
+        role: id === "freeze" ? "fence" : "prepare",
+      }),
+    ],
+  }));
+  const plan: Plan = { ...buildTestPlan(), operation: { kind: "install" }, stages };
+  const execution = await beginExecution(plan, new FakeRuntime(), new MemoryStore());
+  await execute({ ...execution, progress: createCaller(undefined) });
   expect(lines).toEqual([
     "start and verify the servers",
     "prepare the cutover (writes continue)",
     "WRITES PAUSED  fence",
     "WRITES PAUSED  start and verify the servers",
-    "WRITES PAUSED  cut over",
+    "WRITES PAUSED  cut over: zk1",
     "WRITES PAUSED  zk1  pin",
     "clean up",
+  ]);
+  expect(activities.filter((line) => !line.endsWith(" s"))).toEqual([
+    "seed",
+    "arm",
+    "freeze",
+    "start",
+    "zk1  pin",
+    "retire",
   ]);
 });
 
@@ -96,7 +120,5 @@ test("the commit announces that writes have resumed only if the old addresses ar
       result: { clientPause },
     });
   }
-  expect(lines).toEqual([
-    expect.stringMatching(/^[\d:]{8} {2}WRITES RESUMED: forwarded clients, after 0\.7 s$/),
-  ]);
+  expect(lines).toEqual([expect.stringMatching(/^[\d:]{8} {2}WRITES RESUMED: forwarded clients$/)]);
 });

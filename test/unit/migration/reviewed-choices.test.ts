@@ -31,7 +31,7 @@ test("a damaged file stops a migration, but not a rollback", async () => {
 test("the summary says what the forwarding leaves and until when, and shows its warnings", () => {
   const args = buildMigrationArgs({ forwardClientPort: "auto" });
   const input = { args, route: getRequestedRoute(args, "target"), plan: planMoveOffline(args, "target") };
-  expect(buildSummary({ ...input, chosen: CHOICES, consumers: [] }, [])).toEqual(
+  expect(buildSummary({ ...input, chosen: CHOICES, consumers: [] })).toEqual(
     expect.arrayContaining([
       ["Forwarding", expect.stringContaining("until finalized or a rollback")],
       ["Proxy", expect.stringContaining("a proxy, firewall rules")],

@@ -1,11 +1,16 @@
 /** Tests the preview's terminal summary, which must be short, ordered, and consistent with the plan page. */
 import { formatInstallRows } from "../../../core/migration/review/ensemble-review";
-import { toPlanRows } from "../../../core/engine/plan-text";
+import { numberRows, toPlanRows } from "../../../core/engine/plan-text";
 import { formatFacts } from "../../../core/report/plan-text";
 import { listOfflineConsumers } from "../../../core/migration/state/consumers";
 import { planRepointStages, addConsumerFence } from "../../../core/migration/plan/consumer-stages";
-import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { formatPreviewRows, buildSummary } from "../../../core/migration/review/summary";
+import { planMoveOffline, planRollbackOffline } from "../../../core/migration/plan/offline";
+import {
+  formatPreviewRows,
+  buildSummary,
+  findPauseStepRange,
+  splitSummary,
+} from "../../../core/migration/review/summary";
 import {
   buildEnsembleArgs,
   buildEnsembleInput,
@@ -14,7 +19,6 @@ import {
 } from "../zookeeper/samples";
 import { getRequestedRoute } from "../../../core/migration/state/route";
 import { getMoveEnsembles } from "../../../core/migration/state/sides";
-import { isConsumerForwarded } from "../../../core/engine/timeline";
 import { parseMigration } from "../inputs";
 import { planWholeEnsembleOffline } from "../../../core/migration/plan/whole-ensemble";
 import { collectEnsembleWarnings } from "../../../core/migration/preflight/ensemble-warnings";
@@ -28,7 +32,7 @@ const consumers = {
   stats: { kind: "clickhouse", hosts: buildHostArgs(["ck3"], "10.0.0.33"), restart: "ck restart" },
 };
 
-test("a preview of two consumers fits on a screen, and shows the steps of the write pause", () => {
+test("a preview of two consumers fits on a screen", () => {
   const args = parseMigration({
     source: EXISTING_ENSEMBLE,
     target: buildEnsembleInput(),
@@ -37,32 +41,79 @@ test("a preview of two consumers fits on a screen, and shows the steps of the wr
   });
   const plan = planMoveOffline(args, "target");
   const unobserved = listOfflineConsumers(args);
-  const chapters = [
-    { stages: plan.stages, isAfterPause: false },
-    ...unobserved.map((state) => ({
-      stages: planRepointStages(args, state, getRequestedRoute(args, "target")),
-      isAfterPause: isConsumerForwarded({ plan }, state.consumer.name),
-    })),
-  ].map(({ stages, isAfterPause }) => ({ title: "", isAfterPause, rows: toPlanRows({ stages }) }));
   const text = formatFacts(
     formatPreviewRows(
-      buildSummary({ args, route: getRequestedRoute(args, "target"), plan, consumers: unobserved }, chapters),
+      buildSummary({ args, route: getRequestedRoute(args, "target"), plan, consumers: unobserved }),
       "/reports/plan.html",
+      "reports/progress.log",
     ),
   );
   expect(text).toMatchInlineSnapshot(`
     "PREVIEW       checks passed; no changes were made
     Plan          move zk-old1, zk-old2, zk-old3 to zk-new1, zk-new2, zk-new3
-    WRITES PAUSE  aborted after 3 s (3 attempts), from step 22 to step 27
+    WRITES PAUSE  aborted after 3 s (3 attempts)
     clickhouse    restarted one replica at a time; a replica answers no query while it restarts
     stats         restarted one replica at a time; a replica answers no query while it restarts
     Forwarding    the old hosts forward their client port until finalized or a rollback
     Edits         ck1, ck2 the ZooKeeper configuration; ck3 the ZooKeeper configuration
     Rollback      pulumi config set active source && pulumi up
     Page          /reports/plan.html
-    Next          pulumi-zookeeper plan lists the details; then pulumi up [--plan=FILE]"
+    Next          pulumi-zookeeper plan lists the details; then pulumi up [--plan=FILE]
+    Follow        tail -F reports/progress.log"
   `);
   expect(text.split("\n").length).toBeLessThanOrEqual(12);
+});
+
+test("the page opens with what is done by hand, and has at most ten rows for any number of consumers", () => {
+  const names = Array.from({ length: 12 }, (_, index) => `ck${index}`);
+  const args = parseMigration({
+    source: EXISTING_ENSEMBLE,
+    target: buildEnsembleInput(),
+    consumers: Object.fromEntries(
+      names.map((name, index) => [
+        name,
+        { ...consumers.stats, hosts: buildHostArgs([name], `10.0.1.${index + 1}`) },
+      ]),
+    ),
+  });
+  const brief = { pause: "about 1 s", byHand: ["repoint app1"], consumerHosts: names, otherClients: [] };
+  const input = {
+    args,
+    brief,
+    route: getRequestedRoute(args, "target"),
+    plan: planMoveOffline(args, "target"),
+  };
+  const summary = buildSummary({ ...input, consumers: listOfflineConsumers(args) });
+  const { overview, details } = splitSummary(summary, input, ["one warning", "another"]);
+  expect(overview.slice(0, 2)).toEqual([
+    ["By hand", "repoint app1"],
+    ["Warning", "- one warning\n- another"],
+  ]);
+  expect(overview.length).toBeLessThanOrEqual(10);
+  for (const [, text] of summary) expect(formatFacts([...overview, ...details])).toContain(text);
+});
+
+test.each([
+  ["live", "zk.cutover"],
+  ["snapshot", "zk.freeze"],
+])("the pause of a %s move begins at %s, and not at the checks before it", (strategy, kind) => {
+  const args = parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), strategy });
+  const rows = toPlanRows(planMoveOffline(args, "target"));
+  const { from = 0 } = findPauseStepRange([{ title: "", rows }]) ?? {};
+  expect(rows[numberRows(rows).indexOf(from)]?.kind).toBe(kind);
+});
+
+test("the reviewed repointing and the announced rollback have the user's verify commands", () => {
+  const verify = { stats: [{ run: "check-orders" }] };
+  const args = parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), consumers, verify });
+  const states = listOfflineConsumers(args);
+  const repointings = states.flatMap((state) =>
+    planRepointStages(args, state, getRequestedRoute(args, "target")),
+  );
+  for (const stages of [repointings, planRollbackOffline(args, states).stages])
+    expect(toPlanRows({ stages }).map(({ description }) => description)).toContain(
+      "verify stats: check-orders",
+    );
 });
 
 test("a change that is identical on several hosts is shown once, and so is an added line", () => {
@@ -96,15 +147,12 @@ function summarizePlanWithConsumer(consumer: object) {
     consumers: [consumer],
   });
   return new Map(
-    buildSummary(
-      {
-        args,
-        route: getRequestedRoute(args, "target"),
-        plan: planMoveOffline(args, "target"),
-        consumers: listOfflineConsumers(args),
-      },
-      [],
-    ),
+    buildSummary({
+      args,
+      route: getRequestedRoute(args, "target"),
+      plan: planMoveOffline(args, "target"),
+      consumers: listOfflineConsumers(args),
+    }),
   );
 }
 
@@ -174,7 +222,7 @@ test.each([
     const { from, to } = getMoveEnsembles(args, "source");
     const move = addConsumerFence({ args, route, from, to: to.withTraits({ version }) }, []);
     const plan = planWholeEnsembleOffline(move);
-    const summary = buildSummary({ args, route, plan, consumers: [] }, []);
+    const summary = buildSummary({ args, route, plan, consumers: [] });
     expect(summary.filter(([name, text]) => name === "Warning" && text.includes("ten minutes"))).toHaveLength(
       count,
     );

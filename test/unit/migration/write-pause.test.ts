@@ -87,15 +87,15 @@ describe("a forwarded consumer whose driver observes its writes", () => {
   );
 
   test.each([
-    ["the move has found every server writable", [1, 2], 2],
+    ["the move has found every server writable", [1, 8.04], 8],
     ["the repointing has found the last one writable", [1, undefined], 17],
-  ])("is paused until %s, and again for one reload", (_, writableSeconds, seconds) => {
+    ["a server is writable after its reload, if that takes longer", [1, 2], 6],
+  ])("is paused until %s, in the output as in the report", (_, writableSeconds, seconds) => {
     const move = buildObservedMove(...writableSeconds);
-    expect(findWritePause(readHistory([move]), "ck", repointing)?.seconds).toBe(seconds + 6);
+    expect(findWritePause(readHistory([move]), "ck", repointing)?.seconds).toBe(seconds);
     expect(buildReport([move, repointing], [], context)).toMatchObject({
-      clientPause: { seconds: 0.5 },
       writePause: { seconds },
-      rollingPauseSeconds: 6,
+      pauses: [{ name: "ZooKeeper", seconds: 0.5 }, { name: "ck" }, { seconds: 6 }],
     });
   });
 });

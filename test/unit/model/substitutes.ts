@@ -106,7 +106,10 @@ export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => o
     resolveReportsDirectory: () => "/reports",
     writePage: async () => undefined,
   }),
-  "core/migration/review/progress-log.ts": () => ({ addProgressLog: (caller: unknown) => caller }),
+  "core/migration/review/progress-log.ts": () => ({
+    addProgressLog: (caller: unknown) => caller,
+    formatProgressLogPath: () => "progress.log",
+  }),
   "core/report/page/plan-page.tsx": () => ({ renderPlanPage: () => "" }),
 
   // The model has no secrets.

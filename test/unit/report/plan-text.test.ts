@@ -4,12 +4,11 @@ import { refusal, review } from "./sample";
 
 const listSectionTitles = (text: string) => text.split("\n").filter((line) => /^\S/.test(line));
 
-test("the summary and warnings come first, followed by the steps, the diffs and the rollback", () => {
+test("the summary and its date come first, followed by the steps, the diffs and the rollback", () => {
   const text = formatPlanReview({ ...review, accepted: ["acceptForeignClients: clients are cut off"] });
   const [move, repointing] = review.chapters;
   expect(listSectionTitles(text)).toEqual([
     review.title,
-    "Warnings",
     "Accepted",
     "Details",
     move?.title,
@@ -20,17 +19,23 @@ test("the summary and warnings come first, followed by the steps, the diffs and 
   ]);
   expect(text).toContain("  acceptForeignClients: clients are cut off\n");
   expect(text).toContain("  writes are paused from step 3 to step 13\n");
-  for (const warning of review.warnings) expect(text).toContain(`  ${warning}\n`);
+  expect(text).toMatch(/Planned +2026-11-28 01:10:43 UTC\n/);
 });
 
 test("a refused plan shows its problems first and has no step sections", () => {
   const text = formatPlanReview({ ...review, refused: [refusal], chapters: [], diffs: [], pause: undefined });
-  expect(listSectionTitles(text)).toEqual([review.title, "Refused", "Warnings", "Details", "The rollback"]);
+  expect(listSectionTitles(text)).toEqual([review.title, "Refused", "Details", "The rollback"]);
   expect(text).toContain(`${refusal.where}: found ${refusal.found}; expected ${refusal.expected}.`);
 });
 
 test("the installation's steps have no numbers, so that the move's are those of its report", () => {
-  const fetch = { phase: "install", hosts: "zk-new1", description: "fetch", pointOfNoReturn: false } as const;
+  const fetch = {
+    phase: "install",
+    kind: "fetch",
+    hosts: "zk-new1",
+    description: "fetch",
+    pointOfNoReturn: false,
+  } as const;
   expect(formatPlanReview({ ...review, installation: [fetch] })).toMatch(
     /Install the new ensemble\n +zk-new1 {2}fetch\n\n.+\n +1 /,
   );

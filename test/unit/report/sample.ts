@@ -31,7 +31,9 @@ export function buildSampleRun(
 ): Run {
   const stages = planned.map(({ phase, takes: _takes, found: _found, result: _result, ...step }, index) => ({
     phase,
-    steps: [{ id: `step ${index}`, kind: "sample", params: {}, ...step }],
+    steps: [
+      { id: `step ${index}`, kind: "sample", params: {}, ...(phase === "fence" && { role: phase }), ...step },
+    ],
   }));
   const whole: Plan = { ...plan, stages };
   let now = Date.parse(begun);
@@ -254,16 +256,15 @@ export const review: PlanReview = {
   refused: [],
   title: migrated.plan.title,
   summary: [
+    ["By hand", "- give app1 the new addresses\n- finalize once you no longer need the rollback"],
+    ["Warning", "3.7.1 is past its end of life, and has CVE-2024-23944: fixed in 3.8.6 and 3.9.5"],
     ["Move", migrated.plan.title],
-    ["WRITES PAUSE", "about 14 s, from step 3 to step 13"],
+    ["WRITES PAUSE", "about 14 s, aborted after 60 s"],
     ["Rollback", "pulumi config set active source && pulumi up; or pulumi destroy"],
   ],
   installation: [],
   chapters: [migrated, repointed].map((run) => ({ title: run.plan.title, rows: toPlanRows(run.plan) })),
   pause: { from: 3, to: 13 },
-  warnings: [
-    "3.7.1 is past its end of life, and has known vulnerabilities (CVE-2024-23944): 3.8.4 or later is better",
-  ],
   diffs: buildReport([migrated, repointed], [], context).diffs,
 };
 export const refusal: Problem = {

@@ -96,7 +96,7 @@ interface Scope<Names extends z.ZodRawShape, Subject> {
 
 /** How the preview treats a step that checks something before the write pause. */
 export interface PreviewCheck {
-  /** What is checked, as a noun phrase. The preview lists it under "Checked later" if it does not run the step. */
+  /** What is checked, as a noun phrase. The plan lists it under "Checked later" if the preview does not run the step. */
   readonly name: string;
   /**
    * - `always`: the step changes nothing that lasts or that clients notice, and needs no earlier step.

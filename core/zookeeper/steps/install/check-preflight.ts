@@ -16,9 +16,10 @@ const CLOCK_TOLERANCE_MS = 30_000;
 
 /** Returns the problems of all hosts that prevent the installation. */
 export function checkPreflight(args: EnsembleArgs, facts: readonly HostFacts[]): Problem[] {
-  const hosts = facts.flatMap(({ name, seen, unreachable }) =>
-    seen ? checkHost(args, name, seen) : [unreachableHostProblem(args, name, unreachable ?? "no answer")],
-  );
+  const hosts = facts.flatMap(({ name, seen, unreachable = "no answer", loginProblems = [] }) => {
+    if (seen) return checkHost(args, name, seen);
+    return loginProblems.length > 0 ? loginProblems : [unreachableHostProblem(args, name, unreachable)];
+  });
   return [
     ...findDirectoriesInRelease(args).map((argument) => directoryInReleaseProblem(args, argument)),
     ...(isEnabled(getConfiguredSettings(args), "leaderServes") ? [] : [leaderServesProblem()]),
@@ -88,7 +89,7 @@ const unreachableHostProblem = defineProblem(
   ({ hosts }: EnsembleArgs, name: string, reason: string) => ({
     where: name,
     host: { name, address: hosts[name]?.connection.host },
-    message: `there is no SSH connection: ${reason}.`,
+    message: `there is no SSH connection: ${reason.replace(/\.$/, "")}.`,
     ...advise`Check hosts.${name}.connection for a typo, and ${repair([name], "the host itself")}. If it is gone for good,
       rebuild it at its address. The addresses in hosts can change only without a migration, or once that is finalized.`,
   }),

@@ -1,6 +1,12 @@
 /** Inspects every host before ZooKeeper is installed on any. `check-preflight.ts` evaluates the facts. */
 import { listHostNames } from "../../../arguments/hosts";
-import { CommandFailed, HostUnreachable, Refusal, type Problem } from "../../../engine/errors";
+import {
+  CommandFailed,
+  getFailureReason,
+  HostUnreachable,
+  Refusal,
+  type Problem,
+} from "../../../engine/errors";
 import { getKnownValue } from "../../../engine/fact";
 import type { Host } from "../../../host/contract";
 import { defineScript, splitFirstWord, type ScriptOutput } from "../../../host/script";
@@ -21,6 +27,8 @@ import { toObstacleProblems } from "./obstacles";
 export interface HostFacts {
   readonly name: string;
   readonly unreachable?: string;
+  /** The problems with the login, such as a wrong host key, which explain themselves. */
+  readonly loginProblems?: readonly Problem[];
   readonly seen?: ObservedHost;
 }
 
@@ -124,7 +132,9 @@ async function observeHost(runtime: RuntimeContext, args: EnsembleArgs, name: st
     };
   } catch (error) {
     if (error instanceof HostUnreachable || error instanceof Refusal || error instanceof CommandFailed) {
-      return { name, unreachable: error.message };
+      // The advice for a host that does not answer is the installation's own.
+      const unreachable = error.code === "ssh-unreachable" ? getFailureReason(error) : error.text;
+      return { name, unreachable, loginProblems: error.problems };
     }
     throw error;
   }

@@ -6,7 +6,7 @@ import { makePrivateDirectoryScript } from "../../../../core/journal/state-direc
 import { checkMountPointScript } from "../../../../core/journal/in-place";
 import { copyOriginalScript, readModeAndOwnerScript } from "../../../../core/journal/originals";
 import { findObstaclesScript } from "../../../../core/journal/replaceable";
-import { hasYieldingOwnerScript, holdLockScript } from "../../../../core/journal/lock";
+import { holdLockScript, readLockScript } from "../../../../core/journal/lock";
 import {
   awaitBarrierScript,
   beginTrialScript,
@@ -33,8 +33,8 @@ modelScript(beginTrialScript, ({ disk }) => {
 modelScript(checkToolsScript, () => undefined);
 modelScript(awaitBarrierScript, () => true);
 
-// Commands run one after the other, so no standby is running while another command looks.
-modelScript(hasYieldingOwnerScript, () => false);
+// Commands run one after the other, so nobody holds the lock while another command looks.
+modelScript(readLockScript, () => undefined);
 modelHeldScript(holdLockScript, ({ machine }) => ({ firstLine: `locked ${machine.claim?.token ?? 0}` }));
 modelHeldScript(listenOnPortsScript, ({ server: { process, launch, side } }, { args }) => {
   const taken = process && launch ? [LAYOUTS[side].clientPort, launch.quorumPort] : [];

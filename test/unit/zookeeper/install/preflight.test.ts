@@ -87,6 +87,17 @@ test.each<[string, Partial<ObservedHost>]>([
   expect(listProblems(change)).toEqual([message]);
 });
 
+test("a failed login is reported as its own problem, and not quoted in another", () => {
+  const mismatch = {
+    code: "host-key-mismatch",
+    where: "zk1",
+    message: "another key.",
+    fix: "Compare.",
+  } as const;
+  const facts = [{ name: "zk1", unreachable: "another key", loginProblems: [mismatch] }];
+  expect(checkPreflight(buildEnsembleArgs(), facts)).toEqual([mismatch]);
+});
+
 test("reports an unreachable host together with every problem of the other hosts", () => {
   const bad = { ...SUITABLE_HOST, missingTools: ["tar"], java: undefined };
   const all = checkPreflight(buildEnsembleArgs(), [

@@ -1,0 +1,138 @@
+/**
+ * Observes an operation that another process is running, for `status`. The lock tells a live run from an interrupted one,
+ * which look the same in the journal. Changes nothing, and takes no lock.
+ */
+import { hostname } from "node:os";
+import { ifObservable } from "../../engine/errors";
+import { getOperatorName, type Run } from "../../engine/journal";
+import { formatOperation } from "../../engine/operation";
+import { listSteps } from "../../engine/step";
+import { replaceControlCharacters } from "../../engine/stored-plan";
+import { findWritesPausedTime } from "../../engine/timeline";
+import type { Host } from "../../host/contract";
+import { readLock, type LockState } from "../../journal/lock";
+import { numberSteps } from "../../report/model";
+import { groupRunsByReport } from "../../report/run-groups";
+import type { History } from "../state/history";
+import { findWritePauseInJournal } from "./status";
+
+export interface RunningOperation {
+  /** Such as `ana@ops1`. */
+  readonly operator: string;
+  /** The process on the operator's machine. Absent, like `since`, if the lock does not name it. */
+  readonly pid?: number;
+  /** When that process took the lock, in ISO 8601. */
+  readonly since?: string;
+  /** Absent while the hosts are checked, before and after each run. */
+  readonly step?: RunningStep;
+  /** Absent unless writes are paused. The beginning is by the operator's clock, and the end by this machine's. */
+  readonly writesPausedSeconds?: number;
+}
+
+export interface RunningStep {
+  /** Such as `move to the target`. */
+  readonly operation: string;
+  /** The step's number in the plan, and that of the operation's last step. Absent for a step that the plan does not list. */
+  readonly number?: number;
+  readonly lastNumber?: number;
+  readonly hosts: readonly string[];
+  readonly description: string;
+}
+
+export interface RunningOptions {
+  /**
+   * Whether a process on this machine belongs to a Pulumi command. Such a command releases the lock between its resources.
+   * @default only the lock counts
+   */
+  readonly isPulumiProcess?: (pid: number) => boolean;
+}
+
+/** Returns a function that finds the lock's current owner. A host that has failed to answer is not asked again. */
+export function createLockObserver(
+  ensembles: readonly (readonly Host[])[],
+  { isPulumiProcess }: RunningOptions,
+): () => Promise<LockState | undefined> {
+  const failed = new Set<Host>();
+  const isAlive = ({ owner, isHeld }: LockState) => {
+    const { operator, pid } = parseOwner(owner);
+    return isHeld || (operator.endsWith(`@${hostname()}`) && pid !== undefined && isPulumiProcess?.(pid));
+  };
+  const findOwner = async (hosts: readonly Host[]) => {
+    const readState = async (host: Host) => {
+      const states = await ifObservable(readLock(host).then((state) => [state]));
+      if (!states) failed.add(host);
+      return states ?? [];
+    };
+    const states = (await Promise.all(hosts.filter((host) => !failed.has(host)).map(readState))).flat();
+    const live = states.filter((state) => state && isAlive(state));
+    // An owner with fewer hosts blocks no other run, and has stopped by itself: see `lockHosts`.
+    return live.find(
+      (state) => 2 * live.filter((other) => other?.owner === state?.owner).length >= states.length,
+    );
+  };
+  return async () => (await Promise.all(ensembles.map(findOwner))).find((owner) => owner !== undefined);
+}
+
+/**
+ * @param runs those of one journal
+ * @param consumers in the order in which the plan lists their repointings
+ */
+export function describeRunningOperation(
+  { owner }: Pick<LockState, "owner">,
+  runs: readonly Run[],
+  consumers: readonly string[] = [],
+): RunningOperation {
+  const identity = parseOwner(owner);
+  // Both times are by the owner's clock, so a run that an earlier process has left unfinished does not count.
+  const run = runs.findLast(
+    ({ outcome, entries }) => outcome === undefined && (entries.at(-1)?.at ?? "") >= (identity.since ?? ""),
+  );
+  const runGroup = groupRunsByReport(runs).find((group) => run && group.includes(run));
+  return { ...identity, step: run && runGroup && findRunningStep(run, runGroup, consumers) };
+}
+
+/** @returns undefined unless the journal shows that writes are paused */
+export function measureCurrentPause(
+  history: History,
+  consumers: readonly string[],
+  abandoned?: readonly string[],
+): number | undefined {
+  const pause = findWritePauseInJournal(history, consumers, abandoned);
+  const move = pause?.to === history.active ? history.findLastMoveTo(history.active) : history.pendingMove;
+  const since = pause && move && findWritesPausedTime(move);
+  return since ? Math.max(0, Math.round((Date.now() - Date.parse(since)) / 1000)) : undefined;
+}
+
+function findRunningStep(
+  run: Run,
+  runGroup: readonly Run[],
+  consumers: readonly string[],
+): RunningStep | undefined {
+  const { plan, entries, isUndoing, results } = run;
+  const last = entries.findLast((entry) => entry.event === "intent" || entry.event === "undoing");
+  const stage = plan.stages.find(({ steps }) => steps.some(({ id }) => id === last?.step));
+  const unfinished = stage?.steps.filter(({ id, undo }) =>
+    isUndoing ? undo !== undefined : !results.has(id),
+  );
+  const [step] = unfinished ?? [];
+  if (!unfinished || !step) return undefined;
+  const numbers = numberSteps(runGroup, consumers);
+  return {
+    operation: `${isUndoing ? "undo of the " : ""}${formatOperation(plan.operation)}`,
+    number: numbers.get(step),
+    lastNumber: listSteps(plan)
+      .flatMap((planned) => numbers.get(planned) ?? [])
+      .at(-1),
+    hosts: unfinished
+      .filter(({ kind }) => kind === step.kind)
+      .map(({ host }) => replaceControlCharacters(host)),
+    description: (isUndoing ? step.undo : undefined) ?? step.description,
+  };
+}
+
+/** Reads what `formatProcessIdentity` has written. Root on a host can write anything there. */
+function parseOwner(owner: string): Pick<RunningOperation, "operator" | "pid" | "since"> {
+  const [, pid, since] = /, pid (\d+), since (\d{4}-[\d-]+T[\d:.]+Z)$/.exec(owner) ?? [];
+  const operator = replaceControlCharacters(getOperatorName(owner));
+  return pid === undefined ? { operator } : { operator, pid: Number(pid), since };
+}

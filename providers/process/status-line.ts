@@ -1,0 +1,129 @@
+/**
+ * Shows the current step and the write pause on the terminal's last line, which Pulumi's table leaves empty. The table's own
+ * column for progress begins beyond the 80th, and in an update it lists the changed inputs first.
+ *
+ * A shell passes the text on, because a terminal can block its writers, or stop those in the background (`stty tostop`),
+ * and the provider must keep running during a pause. That shell also erases the line if the provider is killed.
+ */
+import { spawn } from "node:child_process";
+import { setTimeout as sleep } from "node:timers/promises";
+import { replaceControlCharacters } from "../../core/engine/stored-plan";
+import { findEngineProcess } from "./engine-process";
+import { openEngineTerminal } from "./wrap";
+
+/** Pulumi overwrites the line when its table grows or scrolls. */
+const REDRAW_INTERVAL_MS = 200;
+/** How long a method waits for the line to be erased. Pulumi may print a question there as soon as the method has ended. */
+const ERASE_TIMEOUT_MS = 200;
+/** With these, Pulumi prints whole lines one after the other, which the terminal wraps. */
+const SCROLLING_OUTPUT_FLAG = /^(--non-interactive|--diff|--json|-j)(=true)?$/;
+
+/** A call of one of a resource's methods. */
+interface Task {
+  readonly urn: string | undefined;
+  activity: string;
+  isPaused: boolean;
+}
+
+export class StatusLine {
+  /** The task that has reported last comes last. */
+  private readonly tasks = new Set<Task>();
+  private readonly startedAt = performance.now();
+  private timer: NodeJS.Timeout | undefined;
+  private writer: LineWriter | undefined;
+
+  private constructor(
+    private readonly terminal: number,
+    private readonly columns: number,
+  ) {}
+
+  /** @returns undefined unless the engine draws its table on a terminal */
+  static open(columns: number): StatusLine | undefined {
+    if (findEngineProcess()?.argv.some((arg) => SCROLLING_OUTPUT_FLAG.test(arg))) return undefined;
+    const terminal = openEngineTerminal();
+    return terminal === undefined ? undefined : new StatusLine(terminal, columns);
+  }
+
+  /** Shows the line until `work` and all other tasks have ended. Work that ends at once is not shown. */
+  async showDuring<T>(urn: string | undefined, activity: string, work: () => Promise<T>): Promise<T> {
+    const task = { urn, activity, isPaused: false };
+    this.tasks.add(task);
+    this.timer ??= setInterval(() => this.draw(), REDRAW_INTERVAL_MS).unref();
+    try {
+      return await work();
+    } finally {
+      this.tasks.delete(task);
+      if (this.tasks.size === 0) await this.erase();
+    }
+  }
+
+  update(urn: string | undefined, change: Partial<Omit<Task, "urn">>): void {
+    const task = [...this.tasks].find((candidate) => candidate.urn === urn);
+    if (!task) return;
+    this.tasks.delete(task);
+    this.tasks.add(task);
+    Object.assign(task, change);
+    // A live cutover may end before the next redraw.
+    if (change.isPaused) this.draw();
+  }
+
+  private draw(): void {
+    const tasks = [...this.tasks];
+    const state = {
+      seconds: (performance.now() - this.startedAt) / 1000,
+      activity: tasks.at(-1)?.activity ?? "",
+      isPaused: tasks.some(({ isPaused }) => isPaused),
+    };
+    this.writer ??= openLineWriter(this.terminal);
+    this.writer.write(formatStatusLine(state, this.columns));
+  }
+
+  private async erase(): Promise<void> {
+    const { writer } = this;
+    clearInterval(this.timer);
+    this.timer = this.writer = undefined;
+    if (writer) await Promise.race([writer.close(), sleep(ERASE_TIMEOUT_MS)]);
+  }
+}
+
+/** Formats as ` 0:42  zk1, zk2  start`, with the first part in reverse video. The text is cut off, because it must not wrap. */
+export function formatStatusLine(
+  state: { readonly seconds: number; readonly activity: string; readonly isPaused: boolean },
+  columns: number,
+): string {
+  const seconds = Math.floor(state.seconds);
+  const clock = `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, "0")}`;
+  const badge = ` ${clock} ${state.isPaused ? "WRITES PAUSED " : ""}`.slice(0, columns - 1);
+  const text = ` ${replaceControlCharacters(state.activity)}`;
+  const room = columns - 1 - badge.length;
+  return `\x1b[7m${badge}\x1b[27m${text.length > room ? `${text.slice(0, room - 1)}…`.slice(0, room) : text}`;
+}
+
+interface LineWriter {
+  write(text: string): void;
+  /** Resolves once the line is erased. */
+  close(): Promise<unknown>;
+}
+
+function openLineWriter(terminal: number): LineWriter {
+  const script = 'trap "" TTOU INT; cat; printf %s "$1"';
+  const shell = spawn("sh", ["-c", script, "sh", toLastLine("")], { stdio: ["pipe", terminal, "ignore"] });
+  // A closed terminal must not fail the move.
+  for (const emitter of [shell, shell.stdin]) emitter?.on("error", () => undefined);
+  const exited = new Promise((resolve) => shell.once("close", resolve));
+  return {
+    write(text) {
+      // Lines that pile up behind a blocked terminal would be drawn over later output.
+      if (shell.stdin?.writableLength === 0) shell.stdin.write(toLastLine(text));
+    },
+    close() {
+      shell.stdin?.end();
+      return exited;
+    },
+  };
+}
+
+/** Saves the cursor, replaces the last line of the screen without wrapping it, and restores the cursor. */
+function toLastLine(text: string): string {
+  return `\x1b7\x1b[999;1H\x1b[?7l${text}\x1b[K\x1b[?7h\x1b8`;
+}
