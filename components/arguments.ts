@@ -833,7 +833,7 @@ export interface Migration {
    */
   readonly abandonedConsumers?: (string)[];
   /**
-   * Whether the old hosts forward their client port to the new servers, from the cutover until finalized: true, false, or auto (where that is possible).
+   * Whether the hosts that a live move leaves forward their client port to the active servers, until finalized, destroyed or moved again: true, false, or auto (where that is possible).
    * @default "auto"
    */
   readonly forwardClientPort?: "auto" | boolean;

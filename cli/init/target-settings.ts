@@ -5,6 +5,7 @@
 import type { PlainObject } from "../../core/configuration/connections";
 import type { Problem } from "../../core/engine/errors";
 import { findPortListeners } from "../../core/host/sockets";
+import { getRoomyLimit, PLACES_PER_CONNECTION } from "../../core/migration/preflight/check-forwarding";
 import { estimateHeapMebibytes } from "../../core/migration/preflight/check-move";
 import { compareSettings } from "../../core/migration/preflight/compare-settings";
 import {
@@ -254,12 +255,13 @@ export function chooseZooCfg({ facts, clients }: SourceFacts, defaults: Ensemble
   const settings = getConfiguredSettings(defaults);
   const limit = readInteger(settings, "maxClientCnxns");
   const choices: TargetChoice[] = [];
-  // Leave room for the connections that are made between now and the preview.
-  if (limit > 0 && 2 * clients.length > limit)
+  // A low limit is inherited, so it is also the one that the proxy applies to each address.
+  const wanted = Math.max(PLACES_PER_CONNECTION * clients.length, getRoomyLimit(limit));
+  if (limit > 0 && wanted > limit)
     choices.push({
-      settings: { maxClientCnxns: 2 * clients.length },
+      settings: { maxClientCnxns: wanted },
       notes: [
-        `maxClientCnxns ${2 * clients.length}, because all ${clients.length} connections may be forwarded by one old host`,
+        `maxClientCnxns ${wanted}, because all ${clients.length} connections may be forwarded by one old host`,
       ],
     });
   const gainsFips =

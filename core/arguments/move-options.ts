@@ -77,7 +77,7 @@ export const moveOptionsSchema = z.strictObject({
     .union([z.literal("auto"), z.boolean()])
     .default("auto")
     .describe(
-      "whether the old hosts forward their client port to the new servers, from the cutover until finalized: true, false, or auto (where that is possible)",
+      "whether the hosts that a live move leaves forward their client port to the active servers, until finalized, destroyed or moved again: true, false, or auto (where that is possible)",
     ),
   rehearseRollback: z
     .boolean()

@@ -135,6 +135,8 @@ export interface SourceTraits {
   /** In bytes. */
   readonly juteMaxBuffer: number;
   readonly extendedTypes: boolean;
+  /** 0 means no limit. Absent if no server's configuration was read, or in a journal of 0.5.0. */
+  readonly maxClientCnxns?: number;
   /** Absent if no server's configuration was read. */
   readonly electionPorts?: readonly number[];
   /** The names of the servers that have no vote. */

@@ -20,20 +20,33 @@ interface Report {
   readonly longestGapMs: number;
   /** When that gap ended, in milliseconds since the epoch. */
   readonly resumedAt: number;
+  /** The slowest call during that gap, such as `handshake at 192.0.2.11, 8012 ms`. Absent for a client that measures no gaps. */
+  readonly slowestCall?: string;
 }
 
 /** The kinds of client. Each exits with an error if it loses an acknowledged write or its session. */
-const CLIENTS = { steady: writeSteadily, flood: writeAtMaxRate, registry: registerAndLeave };
+const CLIENTS = {
+  steady: writeSteadily,
+  crowd: writeInCrowd,
+  flood: writeAtMaxRate,
+  registry: registerAndLeave,
+};
 
 /**
  * Forks a client and resolves once it has begun to write.
+ * @param servers for a `crowd`, the servers that each of its sessions knows
  * @returns a function that stops the client and returns its report
  */
 export async function startClient(
   kind: keyof typeof CLIENTS,
-  servers: readonly HostSpec[],
+  servers: readonly HostSpec[] | { readonly sessions: readonly (readonly HostSpec[])[] },
 ): Promise<() => Promise<Report>> {
-  const child = fork(__filename, [kind, ...servers.map(({ address }) => address)], {
+  const listAddresses = (specs: readonly HostSpec[]) => specs.map(({ address }) => address);
+  const args =
+    "sessions" in servers
+      ? servers.sessions.map((known) => listAddresses(known).join())
+      : listAddresses(servers);
+  const child = fork(__filename, [kind, ...args], {
     execArgv: ["--import", "tsx"],
   });
   const failed = once(child, "exit").then(() => {
@@ -49,53 +62,127 @@ export async function startClient(
 }
 
 let isStopping = false;
+const SESSION_TIMEOUT_MS = 30_000;
 const connect = (address: string, options?: ConnectOptions) =>
   connectZooKeeper(
     { host: createDirectDialler(address), port: ZK_CLIENT_PORT },
-    { sessionTimeoutMs: 30_000, ...options },
+    { sessionTimeoutMs: SESSION_TIMEOUT_MS, ...options },
   );
 
-/** Creates znodes one at a time, in a single session. */
-async function writeSteadily(addresses: readonly string[]): Promise<Report> {
-  let client = await connect(addresses[0] ?? "");
-  const parent = await client.create("/steady-", null, { mode: "persistentSequential" });
-  process.send?.("writing");
-  const written: string[] = [];
-  let [last, longestGapMs, resumedAt] = [performance.now(), 0, NaN];
-  for (let isLast = false; !isLast; await sleep(2)) {
-    const wasStopping = isStopping;
-    try {
-      written.push(await client.create(`${parent}/n`, null, { mode: "persistentSequential" }));
-      const gapMs = Math.round(performance.now() - last);
-      if (gapMs > longestGapMs) [longestGapMs, resumedAt] = [gapMs, Date.now()];
-      [last, isLast] = [performance.now(), wasStopping];
-    } catch {
-      client = await reconnect(client, addresses);
-    }
-  }
-  const stats = await Promise.all(written.map((path) => client.exists(path)));
-  if (stats.includes(undefined)) throw new Error("an acknowledged write is missing");
-  await client.close();
-  return { acknowledged: written.length, longestGapMs, resumedAt };
+const CROWD_THINK_TIME_MS = 100;
+
+function writeSteadily(addresses: readonly string[]): Promise<Report> {
+  return writeInSession(addresses, { thinkTimeMs: 2, onWriting: () => process.send?.("writing") });
 }
 
-async function reconnect(
-  { session }: ZooKeeperClient,
+/** Runs one session for each comma-separated list of addresses, and reports the longest gap of any. */
+async function writeInCrowd(lists: readonly string[]): Promise<Report> {
+  let writing = 0;
+  const onWriting = () => ++writing === lists.length && process.send?.("writing");
+  const reports = await Promise.all(
+    lists.map((list) => writeInSession(list.split(","), { thinkTimeMs: CROWD_THINK_TIME_MS, onWriting })),
+  );
+  const worst = reports.reduce((a, b) => (b.longestGapMs > a.longestGapMs ? b : a));
+  return {
+    ...worst,
+    acknowledged: reports.reduce((sum, { acknowledged }) => sum + acknowledged, 0),
+    longestGapMs: worst.longestGapMs - CROWD_THINK_TIME_MS,
+  };
+}
+
+/** Creates znodes one at a time. */
+async function writeInSession(
   addresses: readonly string[],
-): Promise<ZooKeeperClient> {
-  const { sessionId, password, lastZxid: lastZxidSeen } = session;
-  session.disconnectKeepingSession();
-  for (;;) {
-    for (const address of addresses) {
-      try {
-        return await connect(address, { resume: { sessionId, password }, lastZxidSeen });
-      } catch (error) {
-        if (error instanceof SessionExpired) throw error;
+  { thinkTimeMs, onWriting }: { readonly thinkTimeMs: number; readonly onWriting: () => void },
+): Promise<Report> {
+  const session = new TimedSession(addresses, await connect(addresses[0] ?? ""));
+  const parent = await session.client.create("/steady-", null, { mode: "persistentSequential" });
+  onWriting();
+  const written: string[] = [];
+  let [last, worst] = [performance.now(), { longestGapMs: 0, resumedAt: NaN, slowestCall: "" }];
+  for (let isLast = false; !isLast;) {
+    const wasStopping = isStopping;
+    try {
+      written.push(await session.create(`${parent}/n`));
+      const [gapMs, slowestCall] = [Math.round(performance.now() - last), session.takeSlowestCall()];
+      if (gapMs > worst.longestGapMs) worst = { longestGapMs: gapMs, resumedAt: Date.now(), slowestCall };
+      [last, isLast] = [performance.now(), wasStopping];
+      await sleep(thinkTimeMs);
+    } catch {
+      await session.reconnect();
+    }
+  }
+  const stats = await Promise.all(written.map((path) => session.client.exists(path)));
+  if (stats.includes(undefined)) throw new Error("an acknowledged write is missing");
+  await session.client.close();
+  return { acknowledged: written.length, ...worst };
+}
+
+/** A session that remembers its slowest call, whether or not that has succeeded. */
+class TimedSession {
+  private address: string;
+  private current?: { readonly call: string; readonly beganAt: number };
+  private slowest = NO_CALL;
+
+  constructor(
+    private readonly addresses: readonly string[],
+    public client: ZooKeeperClient,
+  ) {
+    this.address = addresses[0] ?? "";
+  }
+
+  async create(path: string): Promise<string> {
+    this.begin("write");
+    return this.client.create(path, null, { mode: "persistentSequential" });
+  }
+
+  async reconnect(): Promise<void> {
+    const { sessionId, password, lastZxid: lastZxidSeen } = this.client.session;
+    const options = { sessionTimeoutMs: SESSION_TIMEOUT_MS, resume: { sessionId, password }, lastZxidSeen };
+    this.client.session.disconnectKeepingSession();
+    for (; ; await sleep(10)) {
+      for (const address of this.addresses) {
+        const dialler = createDirectDialler((this.address = address));
+        const dial = async (port: number) => {
+          this.begin("connect");
+          const socket = await dialler.dial(port);
+          this.begin("handshake");
+          return socket;
+        };
+        try {
+          this.client = await connectZooKeeper({ host: { ...dialler, dial }, port: ZK_CLIENT_PORT }, options);
+          return;
+        } catch (error) {
+          if (error instanceof SessionExpired) throw error;
+        } finally {
+          this.end();
+        }
       }
     }
-    await sleep(10);
+  }
+
+  /** Describes the slowest call since this was last asked. */
+  takeSlowestCall(): string {
+    this.end();
+    const { call, ms } = this.slowest;
+    this.slowest = NO_CALL;
+    return `${call}, ${Math.round(ms)} ms`;
+  }
+
+  private begin(name: string): void {
+    this.end();
+    this.current = { call: `${name} at ${this.address}`, beganAt: performance.now() };
+  }
+
+  private end(): void {
+    if (!this.current) return;
+    const ms = performance.now() - this.current.beganAt;
+    if (ms > this.slowest.ms) this.slowest = { call: this.current.call, ms };
+    this.current = undefined;
   }
 }
+
+const NO_CALL = { call: "none", ms: 0 };
 
 const IN_FLIGHT_PER_SERVER = 100;
 const PART = Buffer.alloc(200, "p");

@@ -24,7 +24,8 @@ import { runOrThrow } from "../lab/shell";
 import { parseMigration } from "../unit/inputs";
 import { startClient } from "./clients";
 import { addSshLatency } from "./latency-proxy";
-import { median, printAimVerdict, printVerdict } from "./measurements";
+import { median, parseWholeNumber, printAimVerdict, printVerdict } from "./measurements";
+import { benchManySessions } from "./many-sessions";
 import { startPauseProfile } from "./pause-profile";
 import { prioritizeRole, withLiveLab } from "./live-lab";
 
@@ -32,6 +33,8 @@ interface Options {
   readonly znodes: readonly number[];
   readonly roundTrip: number;
   readonly restarts: number;
+  readonly sessions: number;
+  readonly moves: number;
   readonly verbose?: boolean;
 }
 
@@ -54,6 +57,11 @@ interface Measurement {
 const HUGE_TREE_ZNODES = 2_000_000;
 /** Below this size, the whole move is dominated by fixed costs, and its ratio is only printed. */
 const LARGE_TREE_ZNODES = 1_000_000;
+/**
+ * From this size on, the destination's hosts get a low priority. That is avoided where possible, because the client depends on
+ * their proxies in a rollback and on their servers after the cutover, and any other load on this machine can then starve those.
+ */
+const SLOW_LOAD_ZNODES = 100_000;
 const AIMS = {
   pause: 0.15,
   pauseFromFar: 0.3,
@@ -79,6 +87,13 @@ export function createLiveCommand(): Command {
       (text) => parseCounts(text)[0],
       5,
     )
+    .option(
+      "--moves <count>",
+      "further moves, in search of a rare long wait; 0 for none",
+      parseWholeNumber,
+      4,
+    )
+    .option("--sessions <count>", "that write through those moves", (text) => parseCounts(text)[0], 40)
     .option("--verbose", "prints every step")
     .action(benchLive);
 }
@@ -124,6 +139,7 @@ async function benchLive(options: Options): Promise<void> {
       megabytes <= AIMS.megabytes,
       `at most ${AIMS.megabytes} MB`,
     ),
+    options.moves === 0 || (await benchManySessions(options)),
     pauseRatios.length === 0 ||
       printAimVerdict("pause to restart", worst, isFar ? AIMS.pauseFromFar : AIMS.pause),
   ];
@@ -172,7 +188,7 @@ function benchMoveAtTreeSize(
       while (znodes < HUGE_TREE_ZNODES && restarts.length < restartCount)
         restarts.push(await measureWritePauseDuring(old, () => restartLeader(lab)));
       if (znodes < HUGE_TREE_ZNODES) log(`restarts of the leader: ${restarts.join(", ")} ms`);
-      await prioritizeRole(lab, "old-zookeeper");
+      if (znodes >= SLOW_LOAD_ZNODES) await prioritizeRole(lab, "old-zookeeper");
       let byScp = NaN;
       await measureWritePauseDuring(old, async () => {
         byScp = await measureSeconds(() => scpDataAndStartTarget(lab, args));
@@ -196,7 +212,7 @@ function benchMoveAtTreeSize(
         const { user, system } = process.cpuUsage(cpuBefore);
         log(`this process used ${((user + system) / 1e6).toFixed(1)} s of CPU time`);
       });
-      await prioritizeRole(lab, "new-zookeeper");
+      if (znodes >= SLOW_LOAD_ZNODES) await prioritizeRole(lab, "new-zookeeper");
       const back =
         znodes < HUGE_TREE_ZNODES
           ? await measureWritePauseDuring([...fresh, ...old], () => moveAndLogTimeline("source"))
@@ -226,7 +242,9 @@ export async function measureWritePauseDuring(
     await end();
     throw error;
   });
-  return (await end()).longestGapMs;
+  const { longestGapMs, slowestCall } = await end();
+  console.log(`longest wait ${longestGapMs} ms; slowest call: ${slowestCall}`);
+  return longestGapMs;
 }
 
 async function measureSeconds(action: () => Promise<unknown>): Promise<number> {

@@ -6,6 +6,8 @@
  * - No znode's history went backwards.
  * - This package has left no process, lock or temporary file behind.
  */
+import { existsSync } from "node:fs";
+import { getOppositeSide } from "../../core/engine/advice";
 import type { Stat } from "../../core/zookeeper/protocol/client";
 import { queryServerMode } from "../lab/old-zookeeper";
 import { ZK_CLIENT_PORT } from "../lab/layout";
@@ -17,7 +19,8 @@ import { isEphemeral, readAllZnodeStats } from "../e2e/harness/tree";
 import { catchErrorAsFinding, type ChaosFinding } from "./finding";
 import { waitForNoLeftovers } from "./leftovers";
 import { listClientConnections, listSideServers, type Side, type Subject } from "./subject";
-import { findForwardingLeftovers } from "../lab/forwarding";
+import { findForwardingLeftovers, FORWARDING_ON_FILE } from "../lab/forwarding";
+import type { HostSpec } from "../lab/layout";
 
 /** Within this time, a side must come up, sessions must expire, and replicas must become active. */
 const RECOVERY_TIMEOUT_MS = 60_000;
@@ -39,7 +42,7 @@ export class Invariants {
       await this.load.waitForWrites();
       await this.subject.waitUntilConsumersHealthy(active);
       await this.waitUntilAllServe(active);
-      if (this.isClientPortForwarded(active)) await this.waitUntilAllServe("source");
+      if (this.isClientPortForwarded(active)) await this.waitUntilAllServe(getOppositeSide(active));
     });
     const both =
       fenced.length > 0
@@ -53,11 +56,15 @@ export class Invariants {
       ...(await catchErrorAsFinding("lost", async () => this.subject.verifyConsumerData?.())),
       ...(this.subject.movesAll ? await this.findHistoryRegressions(active) : []),
       ...(await catchErrorAsFinding("left over", async () =>
-        waitForNoLeftovers(lab, this.isClientPortForwarded(active) ? listSideServers(lab, "source") : []),
+        waitForNoLeftovers(
+          lab,
+          this.isClientPortForwarded(active) ? listSideServers(lab, getOppositeSide(active)) : [],
+        ),
       )),
-      ...(this.subject.forwards && active === "source" ? await findForwardingLeftovers(lab) : []).map(
-        (what): ChaosFinding => ({ kind: "left over", what }),
-      ),
+      ...(this.subject.forwards && !this.isClientPortForwarded(active)
+        ? await findForwardingLeftovers(lab)
+        : []
+      ).map((what): ChaosFinding => ({ kind: "left over", what })),
     ];
     this.checked = entries.length;
     await this.load.sendCommand("resume");
@@ -72,9 +79,12 @@ export class Invariants {
     return findings;
   }
 
-  /** Whether the source hosts forward their client port to the target. */
+  /** Whether the other side's hosts forward their client port. The new hosts do so after a rollback, but not after an undo. */
   private isClientPortForwarded(active: Side): boolean {
-    return active === "target" && this.subject.forwards;
+    const { lab, forwards } = this.subject;
+    const isSetToForward = ({ name }: HostSpec) =>
+      existsSync(lab.host(name).toMachinePath(FORWARDING_ON_FILE));
+    return forwards && (active === "target" || listSideServers(lab, "target").some(isSetToForward));
   }
 
   private async waitUntilOtherSideIsUnused(active: Side): Promise<void> {

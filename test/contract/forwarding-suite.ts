@@ -12,6 +12,7 @@ import { renderTextfileScript } from "../../core/monitoring/textfile";
 import { RESERVED_ADDRESS } from "../../core/zookeeper/protocol/srvr";
 import {
   beginForwarding,
+  getMarkFile,
   prepareForwarding,
   readForwardedClients,
   readForwardingState,
@@ -27,7 +28,7 @@ import { pollUntil } from "../lab/wait";
 import { connectHosts, startNamespaceHost, type NamespaceHost, type Toolset } from "./namespace-host";
 
 const [CLIENT, OLD, NEW] = ["192.0.2.1", "192.0.2.2", "192.0.2.3"];
-const [STRANGER, SECOND_OLD] = ["192.0.2.66", "192.0.2.22"];
+const [STRANGER, SECOND_CLIENT, SECOND_OLD] = ["192.0.2.66", "192.0.2.11", "192.0.2.22"];
 /** The server listens on this port only during the preparation. */
 const STOPPED_PORT = 2281;
 const FORWARDED = `new sees ${OLD}`;
@@ -82,6 +83,7 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
     connectHosts(client, old, destination);
     const pairs = [[2181, 2182] as const, [STOPPED_PORT, 2282] as const, [2381, 2182] as const];
     run(client, `ip address add ${STRANGER}/24 dev eth0 && ip address add 2001:db8::1/64 dev eth0 nodad`);
+    run(client, `ip address add ${SECOND_CLIENT}/24 dev eth0`);
     run(old, `ip address add ${SECOND_OLD}/24 dev eth0 && ip address add 2001:db8::2/64 dev eth0 nodad`);
     forwarding = { host: old.host, port: 2181, toAddress: NEW, pairs };
     untouched = old.run(DESCRIBE_HOST).stdout;
@@ -258,6 +260,33 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
     expect((await readForwardedClients(forwarding)).addresses).toMatchObject([{ address: CLIENT }]);
   });
 
+  test("a client that leaks connections gets its limit or its share, and others still connect", async () => {
+    const leak = `
+      const connect = (localAddress) => new Promise((resolve) => {
+        const socket = require("node:net").connect({ host: "${OLD}", port: 2181, localAddress });
+        socket.on("data", () => resolve(true)).on("error", () => resolve(false)).on("end", () => resolve(false));
+      });
+      (async () => {
+        let held = 0;
+        while (held < 20 && (await connect("${CLIENT}"))) held++;
+        console.log(held, await connect("${SECOND_CLIENT}"));
+        process.exit();
+      })()`;
+    const proxy = run(old, `echo ${PROXY_PID}`);
+    for (const [limits, expected] of [
+      [{ perAddress: 3, total: 20 }, "3 true"],
+      [{ perAddress: 10, total: 10 }, "5 true"],
+      [undefined, "20 true"],
+    ] as const) {
+      await redirectForwarding({ ...forwarding, limits });
+      await pollUntil(`the leak ends with "${expected}"`, async () => {
+        const found = run(client, `${process.execPath} -e '${leak}'`);
+        return found === expected ? undefined : found;
+      });
+    }
+    expect(run(old, `echo ${PROXY_PID}`)).toBe(proxy);
+  }, 120_000);
+
   test("the host's own server can start while connections to its port are forwarded", async () => {
     const session = await connect("", STOPPED_PORT);
     const listen = `require("node:net").createServer().listen(${STOPPED_PORT}, () => process.exit())`;
@@ -269,7 +298,10 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
     const session = await connect("");
     const direct = old.start(`bash -c 'exec 3<>/dev/tcp/${RESERVED_ADDRESS}/2181; cat <&3'`);
     await once(direct.stdout!, "data");
-    await Promise.all([once(direct, "exit"), resetConnections(old.host, [2181], "connected")]);
+    await Promise.all([
+      once(direct, "exit"),
+      resetConnections(old.host, [2181], { state: "connected", markFile: getMarkFile(2181) }),
+    ]);
     expect(await session.isOpen()).toBe(true);
     await session.close();
   });

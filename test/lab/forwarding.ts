@@ -4,6 +4,9 @@
  */
 import type { Lab } from "./lab";
 
+/** Exists on a host that is set to forward new connections. */
+export const FORWARDING_ON_FILE = "/var/lib/pulumi-zookeeper/forward-2181/on";
+
 const LIST_LEFTOVERS_SCRIPT = `
 ! command -v nft >/dev/null || nft list tables | grep pulumi_zookeeper
 ! command -v iptables >/dev/null || for table in filter nat mangle; do iptables -t $table -S | grep pulumi; done

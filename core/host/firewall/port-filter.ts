@@ -5,7 +5,6 @@
 import { join } from "node:path";
 import type { Host } from "../contract";
 import { defineScript } from "../script";
-import { PROXIED_MARK } from "./ruleset";
 
 const SCRIPTS = join(__dirname, "scripts");
 
@@ -42,44 +41,20 @@ export function restrictsPort(listing: string, port: number): boolean {
   );
 }
 
-/**
- * Finds an input rule that would treat a packet with {@link PROXIED_MARK} differently from an unmarked one, and could
- * therefore admit a client that it keeps out today.
- * @param listing as for {@link restrictsPort}
- */
-export function findMarkSensitiveRule(listing: string): string | undefined {
-  return parseRules(listing).find(
-    ({ chain, text }) => !/routing/i.test(chain) && HAS_VERDICT.test(text) && distinguishesProxiedMark(text),
-  )?.text;
-}
-
-const HAS_VERDICT = /\b(accept|drop|reject|return|jump|goto|vmap)\b|\s-[jg] (?!(CONN)?MARK\b|LOG\b)/;
-const IPTABLES_MARK_MATCH = /-m mark (?:! )?--mark (?<value>\w+)(?:\/(?<mask>\w+))?/g;
-const NFT_MARK_MATCH = /(?<!set )meta mark (?!set\b)(?:& (?<mask>0x\w+) )?(?:[!=]= )?(?<value>\S+)/g;
-
-function distinguishesProxiedMark(rule: string): boolean {
-  return [...rule.matchAll(IPTABLES_MARK_MATCH), ...rule.matchAll(NFT_MARK_MATCH)].some(({ groups }) => {
-    const value = Number(groups?.["value"]);
-    const masked = Number(PROXIED_MARK) & Number(groups?.["mask"] ?? -1);
-    // A set, a range or a map is not evaluated.
-    return masked !== 0 && (Number.isNaN(value) || value === 0 || value === masked);
-  });
-}
-
 interface ListedRule {
   readonly chain: string;
   readonly text: string;
 }
 
 /** Leaves out this package's own rules, and the chains for traffic that the host sends or routes. */
-function parseRules(listing: string): ListedRule[] {
+export function parseRules(listing: string): ListedRule[] {
   let [table, chain] = ["", ""];
   return listing.split("\n").flatMap((line) => {
     const text = line.trim();
     table = /^(?:table \w+ (\S+)|-[PNA] )/.exec(text)?.[0] ?? table;
     chain = /^(?:chain|-[PA]) (\S+)/.exec(text)?.[1] ?? chain;
     const isOurs = /pulumi[_-]z/.test(table + chain + text);
-    return isOurs || /output|forward|docker/i.test(chain) ? [] : { chain, text };
+    return isOurs || text.startsWith("#") || /output|forward|docker/i.test(chain) ? [] : { chain, text };
   });
 }
 

@@ -1,8 +1,8 @@
 /** Firewall rules as data. `nft.ts` and `iptables.ts` render them, and `index.ts` applies them to a host. */
 
 /**
- * The mark of the forwarding proxy's packets (`forwarding/index.ts`). Rules compare all 32 bits, so that a mark of other
- * software cannot pass for it.
+ * The default mark of the forwarding proxy's packets (`forwarding/index.ts`). Rules compare all 32 bits, so that a mark of
+ * other software cannot pass for it. A host that has chosen another one substitutes it: see `scripts/mark.sh`.
  */
 export const PROXIED_MARK = "0x10100000";
 
@@ -36,6 +36,8 @@ export interface Ruleset {
    * @default false
    */
   readonly survivesReload?: boolean;
+  /** The file that has the proxy's mark on a host where that is not {@link PROXIED_MARK}. Needed with `exceptProxied`. */
+  readonly markFile?: string;
   /** The failure to report on a host without nftables. @default iptables is used there */
   readonly failureWithoutNft?: string;
 }

@@ -1,6 +1,7 @@
 /** Plans the strategies `tree` and `none`, during which both ensembles keep serving other clients. */
 import { createMoveOperation } from "../../engine/operation";
-import type { Plan } from "../../engine/step";
+import { buildStages, type Plan } from "../../engine/step";
+import { removeForwardingStep } from "../../zookeeper/steps/forwarding/steps";
 import { planTargetStart } from "../../zookeeper/steps/tree/start-target";
 import type { MigrationFacts } from "../preflight/facts";
 import { findNonServingServerNames } from "../state/sides";
@@ -9,9 +10,13 @@ import { planTreeMove } from "./tree";
 
 export function planPartialMigration(move: DataMove, { ensemble, stoppedTarget }: MigrationFacts): Plan {
   const plan = planPartialMove(move, findNonServingServerNames(ensemble));
-  return stoppedTarget
-    ? { ...plan, stages: [...planTargetStart(move.to, stoppedTarget), ...plan.stages] }
-    : plan;
+  // After a live rollback, the target's addresses still lead to the source.
+  const unforward = buildStages(
+    "prepare",
+    move.to.mayForward ? move.to.servers.map(removeForwardingStep) : [],
+  );
+  const start = stoppedTarget ? planTargetStart(move.to, stoppedTarget) : [];
+  return { ...plan, stages: [...unforward, ...start, ...plan.stages] };
 }
 
 /**

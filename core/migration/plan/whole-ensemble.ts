@@ -51,8 +51,8 @@ export function planWholeEnsembleOffline(move: DataMove): Plan {
 
 export function toMoveArgs(move: DataMove): MoveArgs {
   const { route, from, to, args, consumerFence, clients } = move;
-  // In a rollback, the clients that the old hosts have been forwarding return to the source with their sessions.
-  const hasForwardedClients = route.forwards || (route.to === "source" && to.mayForward);
+  // The clients that the destination's hosts have been forwarding keep their sessions too.
+  const hasForwardedClients = route.forwards || to.mayForward;
   return {
     route,
     from,

@@ -4,24 +4,114 @@
  */
 import { defineProblem, type Problem } from "../../engine/errors";
 import { getKnownValue } from "../../engine/fact";
+import { findReachedLimits } from "../../host/firewall/forwarding/limits";
+import { isAuthProviderKey, type Settings } from "../../zookeeper/config/settings";
 import { formatClient, type Client } from "../../zookeeper/observation/clients";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
 import type { Ensemble, EnsemblePair } from "../../zookeeper/server/ensemble";
-import { listPortPairs } from "../../zookeeper/server/forwarding-pairs";
+import { getConnectionLimits, listPortPairs } from "../../zookeeper/server/forwarding-pairs";
 
-/** @param limit the new servers' `maxClientCnxns`, where 0 means unlimited */
-export function checkConnectionLimit(clients: readonly Client[], limit: number): Problem[] {
-  if (limit <= 0 || clients.length < limit) return [];
+/** An address gets at most half of the destination's limit, and the rest leaves room for connections that are opened later. */
+export const PLACES_PER_CONNECTION = 3;
+
+const DEFAULT_MAX_CLIENT_CONNECTIONS = 60;
+
+/** The destination's limit under which one address keeps its own limit, as far as ZooKeeper's default for it. */
+export function getRoomyLimit(perAddress: number): number {
+  return 2 * Math.min(perAddress, DEFAULT_MAX_CLIENT_CONNECTIONS);
+}
+
+/** Assumes the worst case, in which all clients reconnect through one old host. */
+export function checkConnectionLimit(
+  clients: readonly Client[],
+  { maxClientCnxns: limit = 0 }: Ensemble,
+): Problem[] {
+  if (fitsThroughOneProxy(clients, limit)) return [];
   return [
     {
       code: "forwarding-too-many-connections",
       where: "target.zooCfg.maxClientCnxns",
       message:
-        `the source's connections reach the limit of ${limit} for each address. ` +
+        `the limit of ${limit} for each address leaves too little room for the source's connections. ` +
         "With forwardClientPort, they may all come through one old host.",
-      fix: `Set it to ${2 * clients.length}, or to 0 for no limit.`,
+      fix: `Set it to ${PLACES_PER_CONNECTION * clients.length}, or to 0 for no limit.`,
     },
   ];
+}
+
+/**
+ * The source's limit cannot be raised for a rollback, so the clients are assumed to stay spread as they are. One that is
+ * refused at an address tries the next.
+ */
+export function checkSourceConnectionLimit(
+  { from, to }: EnsemblePair,
+  clients: readonly Client[],
+): Problem[] {
+  const { maxClientCnxns: limit = 0 } = to;
+  return from.servers
+    .filter(
+      ({ name }) =>
+        !fitsThroughOneProxy(
+          clients.filter(({ server }) => server === name),
+          limit,
+        ),
+    )
+    .map(({ name }) => ({
+      code: "rollback-forwarding-too-many-connections",
+      where: name,
+      message:
+        `the source's maxClientCnxns of ${limit} leaves too little room for the clients of this server. ` +
+        "With forwardClientPort, they would all come from this host's address.",
+      fix: "Give some of them the old addresses first. Or set forwardClientPort: true, to forward as many as fit.",
+    }));
+}
+
+function fitsThroughOneProxy(clients: readonly Client[], total: number): boolean {
+  const addresses = clients.map(({ peer }) => peer.address);
+  return findReachedLimits(addresses, { perAddress: 0, total }).length === 0;
+}
+
+/** @param settings the target's */
+export function checkClientNamesNotVerified(settings: Settings): Problem[] {
+  if (settings.get(CLIENT_NAME_VERIFICATION)?.toLowerCase() !== "true") return [];
+  return [
+    {
+      code: "forwarding-client-name-verified",
+      where: `target.zooCfg.${CLIENT_NAME_VERIFICATION}`,
+      message:
+        "the target would compare each client's certificate with the client's address. " +
+        "With forwardClientPort, every forwarded client would have the address of an old host.",
+      fix: "Set forwardClientPort: false, and declare every client under consumers, so that it is given the new addresses.",
+    },
+  ];
+}
+
+const CLIENT_NAME_VERIFICATION = "ssl.clientHostnameVerification";
+
+/**
+ * Warns of what else the target does by client address, and no longer can for forwarded clients.
+ * @param settings the target's
+ */
+export function warnOfHiddenAddresses(move: EnsemblePair, settings: Settings): string[] {
+  const { perAddress, total } = getConnectionLimits(move);
+  const providers = [...settings].filter(
+    ([key, name]) => isAuthProviderKey(key) && !name.startsWith("org.apache.zookeeper."),
+  );
+  const observers = [
+    ...(settings.get("audit.enable")?.toLowerCase() === "true" ? ["the audit log"] : []),
+    ...providers.map(([key]) => key),
+  ];
+  const warnings: string[] = [];
+  if (total > 0 && total < getRoomyLimit(perAddress))
+    warnings.push(
+      `the clients of an old host share the target's maxClientCnxns of ${total}, so one address gets at most ${Math.ceil(total / 2)} ` +
+        `connections through it instead of ${perAddress}. Set target.zooCfg.maxClientCnxns to ${getRoomyLimit(perAddress)} or more`,
+    );
+  if (observers.length > 0)
+    warnings.push(
+      `${observers.join(" and ")} will see the old hosts' addresses instead of those of forwarded clients`,
+    );
+  return warnings;
 }
 
 /** Checks where the old servers run, which no setting of the target can change. */

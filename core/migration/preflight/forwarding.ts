@@ -1,29 +1,33 @@
 /** The checks of `forwardClientPort`. */
 import { getConsumerDriver } from "../../consumers/drivers";
 import { isSecure } from "../../consumers/secure";
-import { getOppositeSide } from "../../engine/advice";
 import { defineProblem, ifObservable, ifReachable, Refusal, type Problem } from "../../engine/errors";
 import { isPastPointOfNoReturn } from "../../engine/execute";
-import { advise, SAME_COMMAND } from "../../engine/remedy";
 import type { Route } from "../../engine/route";
-import { isLoopback, readOwnAddresses } from "../../host/addresses";
 import { isPortFiltered } from "../../host/firewall/port-filter";
 import { findReachable } from "../../host/reachable";
-import {
-  formatForwardedClient,
-  observeForwardedClients,
-  type ForwardedClient,
-} from "../../zookeeper/observation/forwarded-clients";
+import { formatClient, type Client } from "../../zookeeper/observation/clients";
 import { hasLeader } from "../../zookeeper/protocol/srvr";
 import { probePort } from "../../zookeeper/protocol/try-port";
 import { readAclSchemes } from "../../zookeeper/server/acl-schemes";
-import { formatServers, listServerNames, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
-import { getForwardingDestination } from "../../zookeeper/server/forwarding-pairs";
-import { forwardsElsewhere, readForwardingState } from "../../zookeeper/server/forwarding-rules";
+import {
+  formatServers,
+  listServerNames,
+  type Ensemble,
+  type EnsemblePair,
+  type Server,
+} from "../../zookeeper/server/ensemble";
+import {
+  buildForwardingSpec,
+  getForwardingDestination,
+  selectUndeclaredAddresses,
+} from "../../zookeeper/server/forwarding-pairs";
+import { isForwardingOutdated, readForwardingState } from "../../zookeeper/server/forwarding-rules";
 import { formatSessionLossWarnings } from "../../zookeeper/steps/cutover/keep-sessions";
 import { type MigrationArgs } from "../state/args";
-import { buildConsumerMove, isForwardedDuringMove, listClientHosts } from "../state/consumers";
+import { buildConsumerMove, isForwardedDuringMove } from "../state/consumers";
 import type { MigrationContext } from "../state/context";
+import { findForwardingPair } from "../state/forwarding";
 import type { History } from "../state/history";
 import { findMigrationRoute } from "../state/route";
 import type { ObservedMigration, ObservedTarget } from "./facts";
@@ -35,19 +39,25 @@ export async function checkSessionsIdentifiable({ args, source }: ObservedMigrat
 }
 
 /** In a rollback, the old servers are stopped, so their certificates cannot be found. With `true`, the user vouches for them. */
-export function checkSourceCertificatesKnown({ runtime, args }: MigrationContext): Problem[] {
+export function checkSourceCertificatesKnown({
+  args,
+  source,
+  target,
+  targetClients,
+}: ObservedTarget): Problem[] {
   if (args.forwardClientPort === true) return [];
-  return args.consumers
-    .filter((consumer) => isSecure(consumer, runtime.ensemble("source")))
-    .map(({ name }) => unknownCertificatesProblem(name));
+  const consumers = args.consumers.filter((consumer) => isSecure(consumer, source));
+  const others = targetClients.filter(({ own }) => own.port === target.tls?.securePort);
+  const names = [...consumers.map(({ name }) => `consumers.${name}`), ...others.map(formatClient)];
+  return [...new Set(names)].map(unknownCertificatesProblem);
 }
 
-const unknownCertificatesProblem = defineProblem("rollback-forwarding-tls", (consumer: string) => ({
-  where: `consumers.${consumer}`,
+const unknownCertificatesProblem = defineProblem("rollback-forwarding-tls", (where: string) => ({
+  where,
   message:
-    "this consumer uses TLS, and would reach the old servers under the new hosts' names. " +
+    "this client uses TLS, and would reach the old servers under the new hosts' names. " +
     "The old certificates are not known to have those names.",
-  fix: "If the old certificates include the new hosts' names, or the consumer does not verify host names, set forwardClientPort: true.",
+  fix: "If the old certificates include the new hosts' names, or the client does not verify host names, set forwardClientPort: true.",
 }));
 
 /** A unit that cannot be read only rules out the forwarding, because it must not fail a rollback. */
@@ -125,8 +135,8 @@ export function checkForwardingRoute({ forwardClientPort }: MigrationArgs, route
 }
 
 /**
- * Refuses a value of `forwardClientPort` that contradicts the finished move, because it could not take effect. A
- * rollback accepts any value.
+ * Refuses a value of `forwardClientPort` that contradicts the finished migration, because it could not take effect. A
+ * rollback accepts any value, and afterwards `false` ends the forwarding on the new hosts.
  */
 export function refuseChangedForwarding(args: MigrationArgs, history: History): void {
   const { forwardClientPort } = args;
@@ -151,50 +161,42 @@ export function refuseChangedForwarding(args: MigrationArgs, history: History): 
   ]);
 }
 
-/** Whether the old hosts should forward now. */
-export function isForwarding(history: History): boolean {
-  return (
-    history.isSettledOn("target") && !history.finalized && findMigrationRoute(history)?.forwards === true
-  );
-}
-
 export interface ForwardingDrift {
-  /** The old servers whose hosts forward as they should, as far as those hosts can tell. */
+  /** The servers whose hosts forward as they should, as far as those hosts can tell. */
   readonly kept: readonly Server[];
-  /** The old servers whose hosts lack some part of the forwarding, or forward to a former member. */
+  /** The servers whose hosts lack some part of the forwarding, or have an outdated destination or limit. */
   readonly missing: readonly Server[];
   readonly unwanted: readonly Server[];
 }
 
-/**
- * Compares the reachable hosts with a settled migration, in which only the old hosts forward, and only while the target
- * is active. Never contacts the hosts of a finalized migration.
- */
-export async function findForwardingDrift({ runtime, history }: MigrationContext): Promise<ForwardingDrift> {
+/** Compares the reachable hosts with a settled migration. Never contacts the hosts of a finalized one. */
+export async function findForwardingDrift(context: MigrationContext): Promise<ForwardingDrift> {
+  const { runtime, history } = context;
   const hasForwarded = !history.finalized && history.runs.some(({ plan }) => plan.route?.forwards);
   if (!hasForwarded) return { kept: [], missing: [], unwanted: [] };
-  const [source, target] = [runtime.ensemble("source"), runtime.ensemble("target")];
-  const members = target.servers.map(({ address }) => address);
-  const classify = async (server: Server): Promise<keyof ForwardingDrift | undefined> => {
-    const state = await readForwardingState(server.endpoint);
-    if (!isForwarding(history) || !source.servers.includes(server))
-      return state === "none" ? undefined : "unwanted";
-    return state === "kept" && !(await forwardsElsewhere(server.endpoint, members)) ? "kept" : "missing";
+  const move = findForwardingPair(context);
+  const classify = async ({
+    name,
+    ensemble,
+    endpoint,
+  }: Server): Promise<keyof ForwardingDrift | undefined> => {
+    const state = await readForwardingState(endpoint);
+    if (move?.from.side !== ensemble.side) return state === "none" ? undefined : "unwanted";
+    const members = move.to.servers.map(({ address }) => address);
+    return state === "kept" && !(await isForwardingOutdated(buildForwardingSpec(move, name), members))
+      ? "kept"
+      : "missing";
   };
-  const servers = [...source.servers, ...target.servers];
+  const servers = [...runtime.ensemble("source").servers, ...runtime.ensemble("target").servers];
   const kinds = await Promise.all(servers.map((server) => ifReachable(classify(server))));
   const select = (kind: keyof ForwardingDrift) => servers.filter((_, index) => kinds[index] === kind);
   return { kept: select("kept"), missing: select("missing"), unwanted: select("unwanted") };
 }
 
 /** If no address that the last move has forwarded leads to a server, names the hosts that are down or cut off. */
-export async function findForwardingOutage({
-  runtime,
-  history,
-}: Omit<MigrationContext, "args">): Promise<string[]> {
-  const { active, finalized, isSettledOn, findLastMoveTo } = history;
-  if (finalized || !isSettledOn(active) || !findLastMoveTo(active)?.plan.route?.forwards) return [];
-  const move = { from: runtime.ensemble(getOppositeSide(active)), to: runtime.ensemble(active) };
+export async function findForwardingOutage(context: Omit<MigrationContext, "args">): Promise<string[]> {
+  const move = findForwardingPair(context);
+  if (!move) return [];
   const [reachable, statuses] = await Promise.all([
     findReachable(move.from.servers.map(({ host }) => host)),
     move.to.status({ quick: true }),
@@ -227,56 +229,21 @@ export async function warnOfUnfilteredTarget({ source, target }: ObservedMigrati
   ];
 }
 
-/** Returns undefined unless the old hosts are forwarding. */
-export async function listForwardedClients(
-  context: MigrationContext,
-): Promise<ForwardedClient[] | undefined> {
-  const { runtime, history } = context;
-  if (!isForwarding(history)) return undefined;
-  const [clients, repointed] = await Promise.all([
-    observeForwardedClients({ from: runtime.ensemble("source"), to: runtime.ensemble("target") }),
-    listRepointedHosts(context),
-  ]);
-  // A consumer's own requests from before its repointing say nothing about who still needs the old addresses.
-  const wasRepointedSince = ({ isConnected, through, address = "", lastSeen = "" }: ForwardedClient) =>
-    !isConnected &&
-    repointed.some(
-      ({ name, addresses, until }) =>
-        (isLoopback(address) ? name === through : addresses.includes(address)) &&
-        Date.parse(lastSeen) <= until,
-    );
-  return clients.filter((client) => !wasRepointedSince(client));
-}
-
-/** How much later a request may appear than it was sent, because of rounding and the time that the query takes. */
-const LAST_SEEN_TOLERANCE_MS = 3_000;
-
-/** Lists the hosts of the repointed consumers, each with the latest time at which its consumer used an old address. */
-function listRepointedHosts({ runtime, args, history }: MigrationContext) {
-  return Promise.all(
-    args.consumers.flatMap((consumer) => {
-      const end = history.findLastRepointing(consumer.name)?.entries.at(-1)?.at;
-      if (end === undefined || history.awaitsRepointing(consumer.name)) return [];
-      return listClientHosts(consumer).map(async ({ name, address }) => ({
-        name,
-        addresses: [address, ...((await ifReachable(readOwnAddresses(runtime.host(name)))) ?? [])],
-        until: Date.parse(end) + LAST_SEEN_TOLERANCE_MS,
-      }));
-    }),
+/** Warns of the addresses that clients dial although the stack does not name them, such as a floating one. */
+export async function warnOfUndeclaredAddresses(
+  move: EnsemblePair,
+  clients: readonly Client[],
+): Promise<string[]> {
+  const addresses = await selectUndeclaredAddresses(
+    move,
+    clients.map(({ own }) => own.address),
   );
+  if (addresses.length === 0) return [];
+  return [
+    `clients dial ${addresses.join(", ")}, which the stack does not name. Such an address is forwarded only while a host of the ` +
+      `${move.from.side} has it. ${UNDECLARED_ADDRESS_ADVICE}`,
+  ];
 }
 
-/** Refuses to finalize while clients use the old addresses, because finalizing removes the forwarding. */
-export function checkNoForwardedClients(clients: readonly ForwardedClient[]): Problem[] {
-  return clients
-    .filter(({ isCurrent }) => isCurrent)
-    .map((client) => ({
-      code: "old-addresses-in-use",
-      where: "finalized",
-      message:
-        `a client has used the old addresses within the last minute: ${formatForwardedClient(client)}. ` +
-        "Finalizing would remove the forwarding.",
-      ...advise`Give it the new addresses, and restart it. pulumi-zookeeper status lists who is left. A minute after the last
-        one has gone, run ${SAME_COMMAND} again.`,
-    }));
-}
+export const UNDECLARED_ADDRESS_ADVICE =
+  "If keepalived or the like assigns it, let its check send ruok or srvr: checks for a listening port or a Java process fail from the cutover on";

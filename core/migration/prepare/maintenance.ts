@@ -2,6 +2,7 @@
  * Plans the work that remains after a move. Most of it starts once every consumer is repointed, so no writer waits for
  * it. Maintenance runs are never resumed: what is due is derived from the hosts each time.
  */
+import { Refusal } from "../../engine/errors";
 import { BEST_EFFORT, buildStages, tolerateBrokenMinority, type Plan, type Step } from "../../engine/step";
 import { findReachable } from "../../host/reachable";
 import { hasContainerSupport, listServerNames } from "../../zookeeper/server/ensemble";
@@ -12,8 +13,10 @@ import {
   removeForwardingStep,
 } from "../../zookeeper/steps/forwarding/steps";
 import { resumeExpiry, resumeExpiryStep } from "../../zookeeper/steps/service/resume-expiry";
-import { findForwardingDrift, isForwarding } from "../preflight/forwarding";
+import { checkNewAddressesUnused } from "../preflight/forwarded-clients";
+import { findForwardingDrift } from "../preflight/forwarding";
 import type { MigrationContext } from "../state/context";
+import { findForwardingPair, findForwardingSide } from "../state/forwarding";
 import { planConsumerRebuilds } from "./older-data";
 
 /** @returns undefined if there is nothing to do, or not yet */
@@ -22,15 +25,23 @@ export async function planMaintenance(context: MigrationContext): Promise<Plan |
   const { active, isSettledOn, awaitsRepointing } = history;
   // Consumers use the forwarding until they are repointed, so it is repaired at once. All other work waits for them.
   const isRepointed = !args.consumers.some(({ name }) => awaitsRepointing(name));
-  if (!isSettledOn(active) || (!isRepointed && !isForwarding(history))) return undefined;
+  const forwardingSide = findForwardingSide(history);
+  if (!isSettledOn(active) || (!isRepointed && !forwardingSide)) return undefined;
+  const endsForwarding =
+    forwardingSide === "target" &&
+    isRepointed &&
+    args.active === "source" &&
+    args.forwardClientPort === false;
   const [rebuilds, forwarding, restart] = await Promise.all([
     isRepointed ? planConsumerRebuilds(context, active) : [],
-    planForwardingRepair(context),
+    endsForwarding ? listForwardingRemovals(context) : planForwardingRepair(context),
     isRepointed ? planExpiryRestarts(context) : [],
   ]);
-  const quorum = isForwarding(history)
-    ? tolerateBrokenMinority(runtime.ensemble("source").servers.length)
-    : BEST_EFFORT;
+  // A rollback must succeed without the hosts of the target.
+  const quorum =
+    forwardingSide === "source"
+      ? tolerateBrokenMinority(runtime.ensemble("source").servers.length)
+      : BEST_EFFORT;
   const stages = [
     ...buildStages("clean up", ...forwarding).map((stage) => ({ ...stage, quorum })),
     ...rebuilds,
@@ -41,14 +52,37 @@ export async function planMaintenance(context: MigrationContext): Promise<Plan |
     : undefined;
 }
 
-/** Plans the steps that add missing port forwarding, redirect it from a replaced member, and remove leftover forwarding. */
+/**
+ * Plans the end of the forwarding that a rollback has left on the new hosts.
+ * @returns undefined if there is none
+ * @throws Refusal if clients still use it
+ */
+export async function planForwardingEnd(context: MigrationContext): Promise<Plan | undefined> {
+  if (findForwardingSide(context.history) !== "target") return undefined;
+  const stages = buildStages("clean up", ...(await listForwardingRemovals(context)));
+  if (stages.length === 0) return undefined;
+  return {
+    title: "remove the forwarding from the new hosts",
+    operation: { kind: "maintenance" },
+    stages: stages.map((stage) => ({ ...stage, quorum: BEST_EFFORT })),
+  };
+}
+
+/** @throws Refusal if clients still use the new addresses */
+async function listForwardingRemovals(context: MigrationContext): Promise<Step[][]> {
+  const { kept, missing, unwanted } = await findForwardingDrift(context);
+  const problems = await checkNewAddressesUnused(context);
+  if (problems.length > 0) throw new Refusal(problems);
+  return [[...kept, ...missing, ...unwanted].map(removeForwardingStep)];
+}
+
+/** Plans the steps that add missing port forwarding, update its destination and limits, and remove leftover forwarding. */
 async function planForwardingRepair(context: MigrationContext): Promise<Step[][]> {
-  const { runtime } = context;
   const { missing, unwanted } = await findForwardingDrift(context);
-  const move = { from: runtime.ensemble("source"), to: runtime.ensemble("target") };
+  const move = findForwardingPair(context);
   return [
     unwanted.map(removeForwardingStep),
-    missing.map((server) => forwardStep(move, server)),
+    move ? missing.map((server) => forwardStep(move, server, { isRepair: true })) : [],
     missing.map(keepForwardingStep),
   ];
 }

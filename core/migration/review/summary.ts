@@ -16,10 +16,10 @@ import type { Report, Row } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
 import { planRepointStages } from "../plan/consumer-stages";
 import { describePauseLimit } from "../plan/pause-limit";
-import { isForwarding } from "../preflight/forwarding";
 import { collectPlanNotes, collectPlanWarnings } from "../preflight/warnings";
 import type { MigrationArgs } from "../state/args";
 import { buildConsumerMove, describeConsumer } from "../state/consumers";
+import { findForwardingSide } from "../state/forwarding";
 import type { History } from "../state/history";
 import type { ReviewedChoices } from "../state/route";
 import type { Review, ReviewBrief } from "./review";
@@ -114,7 +114,7 @@ export function buildSummary(reviewed: SummaryInput): Row[] {
 
 function describeForwarding(to: ActiveSide): string {
   return to === "source"
-    ? "the new hosts forward their client port until the consumers are repointed"
+    ? "the new hosts forward their client port until destroy or the next migration"
     : "the old hosts forward their client port until finalized or a rollback";
 }
 
@@ -319,7 +319,7 @@ export function formatOutlookRows(history: History, hasFailed: boolean): Row[] {
   const { active, finalized } = history;
   const forwarding: Row = [
     "Forwarding",
-    isForwarding(history) ? describeForwarding("target") : "none at the old addresses",
+    findForwardingSide(history) ? describeForwarding(active) : "none at the old addresses",
   ];
   if (hasFailed) return [forwarding, ["Next", "follow the advice in the error above"]];
   if (finalized) return [forwarding, ["Next", "switch off the old hosts, unless they serve other clients"]];

@@ -31,6 +31,9 @@ export function applyObservedTraits(ensemble: Ensemble, facts: EnsembleFacts): E
   const configs = facts.servers.flatMap(({ seen }) => getKnownValue(seen?.config) ?? []);
   if (ensemble.managed || configs.length === 0) return ensemble;
   const members = configs.flatMap(({ entries }) => parseMembers(entries));
+  const limits = configs
+    .map(({ entries }) => readInteger(entries, "maxClientCnxns"))
+    .filter((limit) => limit > 0);
   return ensemble.withTraits({
     electionPorts: [...new Set(members.flatMap(({ ports }) => ports[1] ?? []))],
     observers: listObserverNames({ servers: facts.servers.map(({ server }) => server) }),
@@ -39,17 +42,19 @@ export function applyObservedTraits(ensemble: Ensemble, facts: EnsembleFacts): E
       ...configs.map((config) => readInteger(mergeSettings(config), "-Djute.maxbuffer")),
     ),
     extendedTypes: configs.every(({ entries }) => isEnabled(entries, "extendedTypesEnabled")),
+    maxClientCnxns: limits.length > 0 ? Math.min(...limits) : 0,
   });
 }
 
 /** Returns the traits that a move stores in its plan. Invalid traits fail here, rather than when the journal is read. */
 export function getSourceTraits({ from, to }: EnsemblePair): SourceTraits {
   const source = from.side === "source" ? from : to;
-  const { version, juteMaxBuffer, extendedTypes, electionPorts } = source;
+  const { version, juteMaxBuffer, extendedTypes, maxClientCnxns, electionPorts } = source;
   return sourceTraitsSchema.parse({
     version,
     juteMaxBuffer,
     extendedTypes,
+    ...(maxClientCnxns !== undefined && { maxClientCnxns }),
     ...(electionPorts && { electionPorts }),
     observers: listObserverNames(source),
   });

@@ -1,37 +1,45 @@
 /**
- * Verifies the forwarding by traffic: a client on another host must reach the target through every old address.
+ * Verifies the forwarding by traffic: a client on another host must reach the active ensemble through every forwarded
+ * address, including those that clients dial although the stack does not name them.
  *
  * The findings are warnings, because a failed operation would keep the consumers from being repointed, which is what
- * frees them from the old addresses.
+ * frees them from those addresses.
  */
-import { ifReachable } from "../../engine/errors";
+import { ifReachable, ifWorking } from "../../engine/errors";
 import { advise, UP } from "../../engine/remedy";
 import { DialFailed, type Host } from "../../host/contract";
+import type { ProxiedConnection } from "../../host/firewall/forwarding";
+import { findReachedLimits, type ReachedLimit } from "../../host/firewall/forwarding/limits";
 import { findReachable } from "../../host/reachable";
 import { createFinding, type Finding } from "../../zookeeper/observation/verify-serving";
 import { probePort } from "../../zookeeper/protocol/try-port";
 import type { EnsemblePair, Server, ServerStatus } from "../../zookeeper/server/ensemble";
-import { getForwardingDestination, listPortPairs } from "../../zookeeper/server/forwarding-pairs";
-import { findForwardingDrift } from "../preflight/forwarding";
+import {
+  getConnectionLimits,
+  getForwardingDestination,
+  listPortPairs,
+  selectUndeclaredAddresses,
+} from "../../zookeeper/server/forwarding-pairs";
+import { readForwardedClients } from "../../zookeeper/server/forwarding-rules";
+import { prepareForwardingDefinition } from "../../zookeeper/steps/forwarding/steps";
+import { findForwardingDrift, UNDECLARED_ADDRESS_ADVICE } from "../preflight/forwarding";
 import type { MigrationContext } from "../state/context";
+import { findForwardingPair } from "../state/forwarding";
 
 /** @param open the servers of the serving side that are open to clients */
 export async function verifyForwarding(
   context: MigrationContext,
   open: readonly ServerStatus[],
 ): Promise<Finding[]> {
-  const { runtime, args, history } = context;
+  const { args, history } = context;
   if (history.finalized || !history.isSettledOn(history.active)) return [];
   const { kept, missing, unwanted } = await findForwardingDrift(context);
-  const move = { from: runtime.ensemble("source"), to: runtime.ensemble("target") };
-  const hosts = runtime.hostNames.map((name) => runtime.host(name));
-  const ofTraffic = await Promise.all(
-    // A destination that does not serve has a finding of its own.
-    kept
-      .filter((old) => open.some(({ name }) => name === getForwardingDestination(move, old.name).name))
-      .map((old) => verifyOldAddress(move, old, hosts)),
+  const move = findForwardingPair(context);
+  // A destination that does not serve has a finding of its own.
+  const working = kept.filter(
+    (server) => move && open.some(({ name }) => name === getForwardingDestination(move, server.name).name),
   );
-  // After a rollback, the new hosts forward until the consumers are repointed.
+  // Leftovers are removed after the last repointing.
   const isRepointed = !args.consumers.some(({ name }) => history.awaitsRepointing(name));
   return [
     ...missing.map(({ name }) =>
@@ -48,49 +56,124 @@ export async function verifyForwarding(
         advise`${UP} removes it.`,
       ),
     ),
-    ...ofTraffic.flat(),
+    ...(move && working.length > 0 ? await verifyTraffic(context, move, working) : []).map(
+      (text): Finding => ({ level: "warning", text }),
+    ),
   ];
 }
 
-/** The old host's firewall may admit only some hosts, so all are tried if the first one fails. */
-async function verifyOldAddress(move: EnsemblePair, old: Server, hosts: readonly Host[]): Promise<Finding[]> {
-  const destination = getForwardingDestination(move, old.name);
-  if (await isAnswered(move, old, { from: destination.host, isQuick: true })) return [];
-  const reachable = await findReachable(hosts);
-  const others = hosts.filter(({ name, address }) => reachable.has(name) && address !== old.address);
-  const answers = await Promise.all(others.map((from) => isAnswered(move, old, { from })));
-  if (answers.includes(true)) return [];
-  const tried = others.filter((_, index) => answers[index] === false).map(({ name }) => name);
-  const isAnsweredLocally = await isAnswered(move, old, { from: old.host });
+async function verifyTraffic(
+  { runtime, history }: MigrationContext,
+  move: EnsemblePair,
+  forwarders: readonly Server[],
+): Promise<string[]> {
+  const hosts = runtime.hostNames.map((name) => runtime.host(name));
+  const proxies = await Promise.all(
+    forwarders.map(async (server) => {
+      const connections = (await ifWorking(readForwardedClients(server.endpoint)))?.connections ?? [];
+      const clients = connections.map(({ client }) => client.address);
+      return { server, connections, reached: findReachedLimits(clients, getConnectionLimits(move)) };
+    }),
+  );
+  const atCutover =
+    prepareForwardingDefinition.findResult(history.findLastMoveTo(move.to.side))?.dialled ?? [];
+  const toDialled = ({ dialled }: ProxiedConnection) => dialled.address;
+  const now = proxies.flatMap(({ connections }) => connections.map(toDialled));
+  const undeclared = await selectUndeclaredAddresses(move, [...atCutover, ...now]);
+  // A full proxy refuses the probe too, and the limit explains why.
+  const free = proxies.filter(({ reached }) => !reached.some(({ kind }) => kind === "total"));
+  const unanswered = await Promise.all([
+    ...free.map(({ server }) => verifyDeclaredAddress(move, server, hosts)),
+    ...undeclared.map((address) => verifyUndeclaredAddress(move, address, hosts)),
+  ]);
+  return [...describeReachedLimits(move, proxies), ...unanswered.flat()];
+}
+
+/** Returns one line for each client address and limit, however many hosts have reached it. */
+function describeReachedLimits(
+  { from, to }: EnsemblePair,
+  proxies: readonly { readonly server: Server; readonly reached: readonly ReachedLimit[] }[],
+): string[] {
+  const limit = `the ${to.side}'s maxClientCnxns of ${to.maxClientCnxns}`;
+  const raise =
+    to.side === "target" ? "raise target.zooCfg.maxClientCnxns" : "give clients the old addresses";
+  const describe = ({ kind, address }: ReachedLimit) =>
+    ({
+      address: `${address} has reached the ${from.side}'s maxClientCnxns of ${from.maxClientCnxns}, and gets no further connection. Check whether it leaks connections.`,
+      share: `${address} has used its share of ${limit}, and gets no further connection. Check whether it leaks connections, or ${raise}.`,
+      total: `the forwarded connections have reached ${limit}, so no client can connect. Most are from ${address}. Check whether it leaks connections, or ${raise}.`,
+    })[kind];
+  const lines = proxies.flatMap(({ server, reached }) =>
+    reached.map((found) => [server.name, describe(found)] as const),
+  );
+  return [...new Set(lines.map(([, text]) => text))].map((text) => {
+    const names = lines.flatMap(([name, other]) => (other === text ? name : []));
+    return `${names.join(", ")}: ${text}`;
+  });
+}
+
+/** The host's firewall may admit only some hosts, so all are tried if the first one fails. */
+async function verifyDeclaredAddress(
+  move: EnsemblePair,
+  server: Server,
+  hosts: readonly Host[],
+): Promise<string[]> {
+  const { name, address } = server;
+  const destination = getForwardingDestination(move, name);
+  if (await isAnswered(move, address, { from: destination.host, isQuick: true })) return [];
+  const tried = await listUnansweredHosts(move, address, hosts);
+  if (!tried) return [];
+  const isAnsweredLocally = await isAnswered(move, address, { from: server.host });
   // If sshd forbids the connection on every other host, the host's own attempt is the only evidence.
   if (tried.length === 0 && isAnsweredLocally !== false) return [];
   const cause = isAnsweredLocally
-    ? `It does from ${old.name} itself, so check that its firewall admits the clients`
-    : `Check that ${old.name} may connect to ${destination.address}:${move.to.clientPort}`;
-  const from = tried.join(", ") || old.name;
+    ? `It does from ${name} itself, so check that its firewall admits the clients`
+    : `Check that ${name} may connect to ${destination.address}:${move.to.clientPort}`;
   return [
-    {
-      level: "warning",
-      text: `${old.name}: the target does not answer at ${old.address} from ${from}. ${cause}.`,
-    },
+    `${name}: the ${move.to.side} does not answer at ${address} from ${tried.join(", ") || name}. ${cause}.`,
   ];
+}
+
+/** A floating address may have moved to any host. */
+async function verifyUndeclaredAddress(
+  move: EnsemblePair,
+  address: string,
+  hosts: readonly Host[],
+): Promise<string[]> {
+  if (!(await listUnansweredHosts(move, address, hosts))?.length) return [];
+  return [
+    `clients have dialled ${address}, but the ${move.to.side} does not answer there from any host of the stack. ${UNDECLARED_ADDRESS_ADVICE}.`,
+  ];
+}
+
+/** @returns the hosts whose attempt has failed, or undefined if one of them got an answer */
+async function listUnansweredHosts(
+  move: EnsemblePair,
+  address: string,
+  hosts: readonly Host[],
+): Promise<string[] | undefined> {
+  const reachable = await findReachable(hosts);
+  const others = hosts.filter((host) => reachable.has(host.name) && host.address !== address);
+  const answers = await Promise.all(others.map((from) => isAnswered(move, address, { from })));
+  if (answers.includes(true)) return undefined;
+  return others.filter((_, index) => answers[index] === false).map(({ name }) => name);
 }
 
 /** @returns undefined if the sshd of `from` forbids the connection, which says nothing about the forwarding */
 async function isAnswered(
   move: EnsemblePair,
-  old: Server,
+  address: string,
   { from, isQuick }: { readonly from: Host; readonly isQuick?: boolean },
 ): Promise<boolean | undefined> {
-  const destination = getForwardingDestination(move, old.name);
-  const { address } = old;
   const [port] = listPortPairs(move).find(([, toPort]) => toPort === move.to.clientPort) ?? [];
-  // The port on which this tool can query the destination is not forwarded if the source has no port of that kind.
+  // The port on which this tool can query the destination is not forwarded if `move.from` has no port of that kind.
   if (port === undefined)
     return (
       (await ifReachable(probePort({ host: from, address, port: move.from.clientPort })))?.kind === "open"
     );
+  const forwarder = move.from.servers.find((server) => server.address === address) ?? move.from.servers[0];
   try {
+    const destination = getForwardingDestination(move, forwarder?.name ?? "");
     const answer = await destination.status({ from, address, port, quick: isQuick });
     return answer.kind === "serving";
   } catch (error) {

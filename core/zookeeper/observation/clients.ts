@@ -87,6 +87,16 @@ export async function observeClients(
   };
 }
 
+/** Lists the connections with a session that the hosts of these servers forward. */
+export async function listProxiedClients(servers: readonly Server[]): Promise<Client[]> {
+  const clients = servers.map(async ({ name, endpoint }) =>
+    (await readForwardedClients(endpoint)).connections
+      .filter(({ secondsAgo }) => secondsAgo !== undefined)
+      .map(({ client, dialled }) => ({ server: name, own: dialled, peer: client })),
+  );
+  return (await Promise.all(clients)).flat();
+}
+
 /**
  * Finds the connections that closed before their client's host was scanned, by listing the server's sockets again.
  * These connections have no process, but must not be reported as unidentified clients.

@@ -1,11 +1,11 @@
 /**
- * Lists the clients that still connect through the old addresses. The forwarding hosts record the clients' addresses,
- * and the new servers know their sessions.
+ * Lists the clients that still connect through the addresses of the inactive ensemble. The forwarding hosts record the
+ * clients' addresses, and the active servers know their sessions.
  */
 import { ifReachable, ifWorking } from "../../engine/errors";
 import { isLoopback, readOwnAddresses, resolveNames } from "../../host/addresses";
 import { listTcpConnections, type SocketAddress } from "../../host/sockets";
-import { listClientPorts } from "../config/client-ports";
+import { listClientPorts, usesTls } from "../config/client-ports";
 import { formatZxid } from "../protocol/files/file-name";
 import { parseCons } from "../protocol/four-letter-words";
 import type { EnsemblePair, Server } from "../server/ensemble";
@@ -14,12 +14,12 @@ import { readForwardedClients } from "../server/forwarding-rules";
 import type { ServerConnection } from "./client-processes";
 
 export interface ForwardedClient {
-  /** Name of the old host that forwards the client. */
+  /** Name of the host that forwards the client. */
   readonly through: string;
   /** The client's address. Absent if the forwarding host is unreachable. */
   readonly address?: string;
   /**
-   * The session id, such as `0x1000a3f20000001`. Absent if the client is not connected, or if the new server denies
+   * The session id, such as `0x1000a3f20000001`. Absent if the client is not connected, or if its server denies
    * `cons`.
    */
   readonly session?: string;
@@ -31,7 +31,7 @@ export interface ForwardedClient {
 }
 
 /** A client still counts as current for this long after its last request, because it may be reconnecting. */
-const RECENT_REQUEST_SECONDS = 60;
+export const RECENT_REQUEST_SECONDS = 60;
 
 /** Lists every open forwarded connection, and every other client address that was seen in the last week. */
 export async function observeForwardedClients(move: EnsemblePair): Promise<ForwardedClient[]> {
@@ -44,8 +44,16 @@ export async function observeForwardedClients(move: EnsemblePair): Promise<Forwa
   ).flat();
 }
 
+/** Lists every address under which a host of `from` may appear to the server that it forwards to. */
+export async function listForwarderAddresses(move: EnsemblePair): Promise<string[]> {
+  const addresses = move.from.servers.map((server) =>
+    listHostAddresses(server, getForwardingDestination(move, server.name)),
+  );
+  return (await Promise.all(addresses)).flat();
+}
+
 /** Lists every address under which a server's host may appear to `seenFrom`. */
-export async function listHostAddresses({ host, address }: Server, seenFrom: Server): Promise<string[]> {
+async function listHostAddresses({ host, address }: Server, seenFrom: Server): Promise<string[]> {
   const [own, named] = await Promise.all([
     ifReachable(readOwnAddresses(host)),
     ifReachable(resolveNames(seenFrom.host, [address])),
@@ -78,13 +86,13 @@ export async function traceForwardedConnections<Connection extends ServerConnect
   });
 }
 
-async function listClientsForwardedByHost(old: Server, partner: Server): Promise<ForwardedClient[]> {
+async function listClientsForwardedByHost(forwarder: Server, partner: Server): Promise<ForwardedClient[]> {
   const [proxy, addresses, cons] = await Promise.all([
-    ifWorking(readForwardedClients(old.endpoint)),
-    listHostAddresses(old, partner),
+    ifWorking(readForwardedClients(forwarder.endpoint)),
+    listHostAddresses(forwarder, partner),
     ifReachable(partner.sendFourLetterWord("cons")),
   ]);
-  const through = old.name;
+  const through = forwarder.name;
   const sessions = new Map(
     (cons?.kind === "answered" ? parseCons(cons.text) : []).flatMap(({ address, port, sessionId }) =>
       sessionId && addresses.includes(address) ? [[port, formatZxid(BigInt.asUintN(64, sessionId))]] : [],
@@ -104,8 +112,10 @@ async function listClientsForwardedByHost(old: Server, partner: Server): Promise
       ? []
       : { ...connected, address, session: sessions.get(upstream.port), lastSeen: toTime(secondsAgo) },
   );
+  // The verification sends `srvr` through the proxy from the partner's host. Over TLS, that looks like a request.
+  const isOwnProbe = (address: string) => usesTls(partner.ensemble) && address === partner.address;
   const earlier = proxy.addresses
-    .filter(({ address }) => !open.some((client) => client.address === address))
+    .filter(({ address }) => !isOwnProbe(address) && !open.some((client) => client.address === address))
     .map(({ address, secondsAgo }) => ({
       through,
       address,
@@ -116,18 +126,31 @@ async function listClientsForwardedByHost(old: Server, partner: Server): Promise
   return [...open, ...earlier];
 }
 
-/** Formats a client as `192.0.2.7 through zk-old1, session 0x1000a3f20000001, last seen 2026-01-31T01:10:22Z`. */
-export function formatForwardedClient({
-  through,
-  address = "somebody",
-  session,
-  lastSeen,
-}: ForwardedClient): string {
-  return [
-    `${address} through ${through}`,
-    session && `session ${session}`,
-    lastSeen && `last seen ${lastSeen}`,
-  ]
-    .filter(Boolean)
-    .join(", ");
+/**
+ * Formats one line for each address, such as `192.0.2.7 through zk-old1, session 0x1000a3f20000001, last seen
+ * 2026-01-31T01:10:22Z`. Several connections are counted instead: `192.0.2.7 through zk-old1 and zk-old2, 75 connections, …`.
+ */
+export function formatForwardedClients(
+  clients: readonly ForwardedClient[],
+): { readonly isCurrent: boolean; readonly text: string }[] {
+  // A loopback address stands for another client on each host.
+  const toKey = ({ address, through }: ForwardedClient) =>
+    address && !isLoopback(address) ? address : through;
+  const groups = new Map<string, ForwardedClient[]>();
+  for (const client of clients) groups.set(toKey(client), [...(groups.get(toKey(client)) ?? []), client]);
+  return [...groups.values()].map((group) => {
+    const connected = group.filter(({ isConnected }) => isConnected);
+    const hosts = new Set((connected.length > 0 ? connected : group).map(({ through }) => through));
+    const lastSeen = group
+      .flatMap((client) => client.lastSeen ?? [])
+      .sort()
+      .at(-1);
+    const session = connected[0]?.session;
+    const parts = [
+      `${group[0]?.address ?? "somebody"} through ${new Intl.ListFormat("en-GB").format(hosts)}`,
+      connected.length > 1 ? `${connected.length} connections` : session && `session ${session}`,
+      lastSeen && `last seen ${lastSeen}`,
+    ];
+    return { isCurrent: group.some(({ isCurrent }) => isCurrent), text: parts.filter(Boolean).join(", ") };
+  });
 }

@@ -65,6 +65,7 @@ function buildManagedSettings(args: EnsembleArgs): KindSpecificSettings {
     },
     juteMaxBuffer: readInteger(getConfiguredSettings(args), "-Djute.maxbuffer"),
     extendedTypes: isEnabled(getConfiguredSettings(args), "extendedTypesEnabled"),
+    maxClientCnxns: readInteger(getConfiguredSettings(args), "maxClientCnxns"),
   };
 }
 

@@ -125,6 +125,8 @@ export interface EnsembleTraits {
    * start.
    */
   readonly extendedTypes: boolean;
+  /** The limit of connections for each client address, or 0 for none. Undefined if it was never observed. */
+  readonly maxClientCnxns?: number;
   /** The election ports in the `server.N` lines. Undefined if no server's configuration was read. */
   readonly electionPorts?: readonly number[];
 }
@@ -188,6 +190,7 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
   declare readonly version?: string;
   declare readonly juteMaxBuffer: number;
   declare readonly extendedTypes: boolean;
+  declare readonly maxClientCnxns?: number;
   declare readonly electionPorts?: readonly number[];
   /**
    * The content of the znode /zookeeper/config, which clients may watch for the list of servers. Undefined if unknown.

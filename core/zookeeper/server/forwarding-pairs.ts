@@ -1,11 +1,13 @@
 /**
- * Decides to which server each old host forwards its clients. If that server is down, the clients are disconnected and try
+ * Decides to which server each host forwards its clients. If that server is down, the clients are disconnected and try
  * their next address.
  */
-import { UnknownHost } from "../../engine/errors";
+import { ifReachable, UnknownHost } from "../../engine/errors";
+import { isLoopback, resolveNames } from "../../host/addresses";
+import type { ConnectionLimits } from "../../host/firewall/forwarding/limits";
 import { getExternalClientPorts } from "../config/client-ports";
-import type { EnsemblePair, Server } from "./ensemble";
-import type { Forwarding } from "./forwarding-rules";
+import type { Ensemble, EnsemblePair, Server } from "./ensemble";
+import { isForwardingActive, readForwardingState, type Forwarding } from "./forwarding-rules";
 
 /** @throws UnknownHost if `from` has no such server, or `to` has no servers, like the source of a finalized migration */
 export function getForwardingDestination({ from, to }: EnsemblePair, name: string): Server {
@@ -22,6 +24,7 @@ export function buildForwardingSpec(move: EnsemblePair, name: string): Forwardin
     port: endpoint.port,
     toAddress: getForwardingDestination(move, name).address,
     pairs: listPortPairs(move),
+    limits: getConnectionLimits(move),
   };
 }
 
@@ -31,4 +34,35 @@ export function listPortPairs({ from, to }: EnsemblePair): Forwarding["pairs"] {
     const [fromPort, toPort] = [getExternalClientPorts(from)[kind], getExternalClientPorts(to)[kind]];
     return fromPort && toPort ? [[fromPort, toPort] as const] : [];
   });
+}
+
+/** A limit that was never observed counts as none. */
+export function getConnectionLimits({ from, to }: EnsemblePair): ConnectionLimits {
+  return { perAddress: Math.max(0, from.maxClientCnxns ?? 0), total: Math.max(0, to.maxClientCnxns ?? 0) };
+}
+
+/** Lists the servers whose hosts can be reached, and are set to forward. */
+export async function listForwardingServers({ servers }: Ensemble): Promise<Server[]> {
+  const states = await Promise.all(servers.map(({ endpoint }) => ifReachable(readForwardingState(endpoint))));
+  return servers.filter((_, index) => isForwardingActive(states[index] ?? "none"));
+}
+
+/** Returns the addresses that are neither loopback nor the declared address of a server of `from`, sorted. */
+export async function selectUndeclaredAddresses(
+  move: EnsemblePair,
+  dialled: readonly string[],
+): Promise<string[]> {
+  const declared = move.from.servers.map(({ address }) => address);
+  const candidates = [...new Set(dialled)].filter(
+    (address) => !isLoopback(address) && !declared.includes(address),
+  );
+  if (candidates.length === 0) return [];
+  // A host may resolve its own name to a loopback address, so the names are resolved on its destination.
+  const resolved = await Promise.all(
+    move.from.servers.map(({ name, address }) =>
+      ifReachable(resolveNames(getForwardingDestination(move, name).host, [address])),
+    ),
+  );
+  const known = resolved.flatMap((names) => [...(names?.values() ?? [])].flat());
+  return candidates.filter((address) => !known.includes(address)).sort();
 }

@@ -1,6 +1,6 @@
 /**
  * Port forwarding: a host whose server is stopped forwards its client port to a server of the other ensemble. A client
- * that knows only the old addresses reconnects through that host and keeps its session.
+ * that knows only that host's ensemble reconnects through that host and keeps its session.
  *
  * This tool reaches the host's own server at {@link RESERVED_ADDRESS}, which is not forwarded.
  */
@@ -22,6 +22,7 @@ import {
   type ForwardingState,
   type ProxyClients,
 } from "../../host/firewall/forwarding";
+import { formatLimits, type ConnectionLimits } from "../../host/firewall/forwarding/limits";
 import { findPortListeners, readSockets } from "../../host/sockets";
 import { STATE_DIRECTORY } from "../../journal/state-directory";
 import { canBeZooKeeper } from "../discovery/process";
@@ -31,6 +32,10 @@ import { RESERVED_ADDRESS } from "../protocol/srvr";
 export interface Forwarding extends Endpoint<Host> {
   readonly toAddress: string;
   readonly pairs: readonly (readonly [from: number, to: number])[];
+  /** @default none */
+  readonly limits?: ConnectionLimits;
+  /** The firewall mark, unless the host already forwards with another. @default the host's last one, or `PROXIED_MARK` */
+  readonly mark?: string;
 }
 
 /**
@@ -101,17 +106,34 @@ export function readForwardingState({ host, port }: Endpoint<Host>): Promise<For
   return host.query(readForwardingStateScript, toForwardingScriptParams(port));
 }
 
-/** Whether the host is set to forward to an address other than these, as after the replacement of a member. */
-export async function forwardsElsewhere(
-  { host, port }: Endpoint<Host>,
+/**
+ * Whether the host is set to forward to an address other than these, or with other limits. A proxy of 0.5.0 has no limits,
+ * and is left as it is.
+ */
+export async function isForwardingOutdated(
+  { host, port, limits = NO_LIMITS }: Forwarding,
   addresses: readonly string[],
 ): Promise<boolean> {
-  // `forwarding.sh` writes this file, with the destination resolved to an IP address.
-  const destination = await host.readFile(`${STATE_DIRECTORY}/forward-${port}/destination`);
+  // `forwarding.sh` writes these files, with the destination resolved to an IP address.
+  const [destination, recordedLimits] = await Promise.all(
+    ["destination", "limits"].map((name) => host.readFile(getStateFile(port, name))),
+  );
+  if (recordedLimits && String(recordedLimits).trim() !== formatLimits(limits)) return true;
   if (!destination) return false;
   const [address = ""] = String(destination).split(" ");
   return ![...(await resolveNames(host, addresses)).values()].flat().includes(address);
 }
+
+/** The file in which a host records the firewall mark of its forwarding, unless that is the default. */
+export function getMarkFile(port: number): string {
+  return getStateFile(port, "mark");
+}
+
+function getStateFile(port: number, name: string): string {
+  return `${STATE_DIRECTORY}/forward-${port}/${name}`;
+}
+
+const NO_LIMITS: ConnectionLimits = { perAddress: 0, total: 0 };
 
 export function isForwardingActive(state: ForwardingState): boolean {
   return state === "kept" || state === "unkept";
@@ -135,11 +157,14 @@ function toForwardingScriptParams(port: number): ForwardingParams {
   return { port, stateFolder: STATE_DIRECTORY, reservedAddress: RESERVED_ADDRESS, ...getProxyParams() };
 }
 
-export function toBeginForwardingParams({ host, port, toAddress, pairs }: Forwarding): DestinationParams {
+export function toBeginForwardingParams(forwarding: Forwarding): DestinationParams {
+  const { host, port, toAddress, pairs, limits = NO_LIMITS, mark } = forwarding;
   return {
     ...toForwardingScriptParams(port),
     toAddress,
     portPairs: pairs.map((pair) => pair.join(":")).join(" "),
     ownAddress: host.address,
+    limits: formatLimits(limits),
+    chosenMark: mark,
   };
 }

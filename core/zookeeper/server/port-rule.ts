@@ -24,6 +24,7 @@ import { renderCommand } from "../../host/script";
 import { listClientPorts } from "../config/client-ports";
 import { RESERVED_ADDRESS } from "../protocol/srvr";
 import { formatServers, type Ensemble, type Server } from "./ensemble";
+import { getMarkFile } from "./forwarding-rules";
 
 export interface PortRule {
   readonly port: number;
@@ -107,7 +108,11 @@ export async function openClientPort(host: Host, rule: PortRule): Promise<void> 
  * does not support this, they notice when it has freed the server's memory.
  */
 export async function resetClientConnections(server: Server): Promise<void> {
-  await resetConnections(server.host, listPorts(buildPortRule(server)), "connected");
+  const rule = buildPortRule(server);
+  await resetConnections(server.host, listPorts(rule), {
+    state: "connected",
+    markFile: getMarkFile(rule.port),
+  });
 }
 
 export function isPortClosed({ host, port }: Endpoint<Host>): Promise<boolean> {
@@ -119,6 +124,7 @@ function toRuleset(rule: PortRule): Ruleset {
     name: `pulumi_zookeeper_${rule.port}`,
     rules: buildFirewallRules(rule),
     survivesReload: true,
+    markFile: getMarkFile(rule.port),
     // A published container port needs nft, because with iptables the container engine puts its rules ahead of ours.
     failureWithoutNft: rule.published ? "no nft, which a server in a container needs" : undefined,
   };

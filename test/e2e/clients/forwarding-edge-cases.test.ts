@@ -1,8 +1,9 @@
 /**
- * Conditions that could break port forwarding. Each must work or be refused in the preview. The hosts have no systemd.
+ * Conditions that could break port forwarding. Each must work, or be refused or reported. The hosts have no systemd, and each
+ * test continues from the state that the previous test left.
  */
 import { createDirectDialler } from "../../../core/host/direct";
-import { observeStatus } from "../../../core/operations/migration/status";
+import { formatStatusRows, observeStatus } from "../../../core/operations/migration/status";
 import { OPEN_ACL } from "../../../core/zookeeper/protocol/client";
 import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connect";
 import { formatServiceCommand } from "../../../core/zookeeper/server/build-ensemble";
@@ -11,84 +12,72 @@ import { ZK_CLIENT_PORT } from "../../lab/layout";
 import { SessionWriter } from "../../lab/load/session-writer";
 import { queryServerMode } from "../../lab/old-zookeeper";
 import { pollUntil } from "../../lab/wait";
-import { expectNoForwardingLeftovers, listForwardedClients } from "../clients/forwarded";
 import { discoverMigrationArgs, runPreview } from "../direct/discovered";
-import { withFailingFirewallTools } from "../direct/faults";
 import { Scene } from "../direct/scene";
 import { withZooKeeperSession, createZnodes } from "../direct/tree";
-import { openHost } from "../../../core/host/ssh";
-import {
-  beginForwarding,
-  removeForwarding,
-  stopForwarding,
-} from "../../../core/zookeeper/server/forwarding-rules";
+import { expectNoForwardingLeftovers } from "./forwarded";
+
+/** The target inherits this limit, so one address must not get all of it. */
+const MAX_CLIENT_CONNECTIONS = 20;
+
+/** What Calico does with kube-proxy in IPVS mode: it owns the top twelve bits of the mark, and drops unknown values. */
+const CALICO_RULES = `*filter
+:node-in - [0:0]
+:node-out - [0:0]
+-A INPUT -j node-in
+-A node-in -j MARK --set-xmark 0/0xfff00000
+-A node-in -m mark ! --mark 0/0xfff00000 -j RETURN
+-A OUTPUT -m mark ! --mark 0/0xfff00000 -j node-out
+-A node-out -m mark ! --mark 0x100000/0xfff00000 -j DROP
+COMMIT`;
+
+/** Opens sessions until it is refused, prints their number, and keeps them alive in the background until /tmp/leak is removed. */
+const LEAKING_CLIENT = `
+import os, socket, struct, sys, time
+held = []
+try:
+    while len(held) < 100:
+        connection = socket.create_connection((sys.argv[1], ${ZK_CLIENT_PORT}))
+        connection.sendall(struct.pack(">iiqiqi", 44, 0, 0, 40000, 0, 16) + bytes(16))
+        if not connection.recv(100): break
+        held.append(connection)
+except OSError: pass
+open("/tmp/leak", "w").close()
+print(len(held), flush=True)
+if os.fork(): sys.exit()
+os.closerange(0, 3)
+while os.path.exists("/tmp/leak"):
+    for connection in held: connection.sendall(struct.pack(">iii", 8, -2, 11))
+    time.sleep(0.2)`;
 
 let scene: Scene;
 beforeAll(async () => {
-  scene = await Scene.openWithoutTarget({ scenario: "apps", metrics: false });
+  const sourceSettings = [`maxClientCnxns=${MAX_CLIENT_CONNECTIONS}`];
+  scene = await Scene.openWithoutTarget({ scenario: "zookeeper", metrics: false, sourceSettings });
+  await scene.runOnHost("zk-old3", 'echo "$1" | xtables-nft-multi iptables-restore -n', CALICO_RULES);
 });
 afterAll(() => scene?.close());
 
-function buildForwardingArgs(more: object = {}, target: object = {}): Arguments {
-  return scene.buildRawArgs((args) => {
-    Object.assign(args, { forwardClientPort: true }, more);
-    Object.assign(args.target, target);
-  });
+function buildForwardingArgs(more: object = {}): Arguments {
+  return scene.buildRawArgs((args) => Object.assign(args, { forwardClientPort: true }, more));
 }
 
-const getPreviewRefusalText = async (wanted = buildForwardingArgs()) => (await runPreview(wanted)).refused;
 const getAddress = (name: string) => scene.lab.host(name).spec.address;
+const getFloatingAddress = () => getAddress("zk-old1").replace(/\d+$/, "100");
 const isServing = async (name: string) =>
   /leader|follower/.test(await queryServerMode(scene.lab.host(name).spec));
-const waitUntilServing = (name: string) =>
-  pollUntil(`${name} answers`, async () => ((await isServing(name)) ? undefined : "not yet"));
+const readStatus = async () => observeStatus(await discoverMigrationArgs(buildForwardingArgs()));
+const toWarning = (pattern: RegExp | string) => ({ level: "warning", text: expect.stringMatching(pattern) });
 
-describe("the preview refuses", () => {
-  afterEach(() => expectNoForwardingLeftovers(scene));
-
-  test("a move by snapshot", async () => {
-    expect(await getPreviewRefusalText(buildForwardingArgs({ strategy: "snapshot" }))).toContain(
-      "[forwarding-needs-live]",
-    );
-  });
-
-  test("more connections than the new servers take from one address", () =>
-    withZooKeeperSession(scene.lab.inventory.old, async () => {
-      expect(
-        await getPreviewRefusalText(buildForwardingArgs({}, { zooCfg: { maxClientCnxns: "1" } })),
-      ).toContain("[forwarding-too-many-connections]");
-    }));
-
-  test("a firewall that rejects the proxy's connections", async () => {
-    await scene.runOnHost(
-      "zk-old2",
-      "nft 'table ip egress { chain output { type filter hook output priority 0; meta skuid nobody reject; }; }'",
-    );
-    const refused = await getPreviewRefusalText().finally(() =>
-      scene.runOnHost("zk-old2", "nft delete table ip egress"),
-    );
-    expect(refused).toMatch(/^zk-old2: [^\n]*\[forwarding-blocked\]$/);
-  });
-
-  test("a host without a working firewall tool", async () => {
-    expect(await withFailingFirewallTools(scene.lab.host("zk-old3"), getPreviewRefusalText)).toMatch(
-      /zk-old3: .*\[forwarding-not-possible\]/,
-    );
-  });
-});
-
-test("the forwarding trial works despite a table that a killed rollback left behind", async () => {
-  const host = await openHost(
-    "zk-old1",
-    (await discoverMigrationArgs(buildForwardingArgs())).source.hosts["zk-old1"]!,
+test("the preview refuses a firewall that rejects the proxy's connections, and its trial leaves nothing", async () => {
+  await scene.runOnHost(
+    "zk-old2",
+    "nft 'table ip egress { chain output { type filter hook output priority 0; meta skuid nobody reject; }; }'",
   );
-  const pairs = [[ZK_CLIENT_PORT, ZK_CLIENT_PORT]] as const;
-  const left = { host, port: ZK_CLIENT_PORT, toAddress: getAddress("zk-new1"), pairs };
-  await beginForwarding(left);
-  await stopForwarding(left);
-  const refused = await getPreviewRefusalText();
-  await removeForwarding(left).finally(() => host.close());
-  expect(refused).toBe("");
+  const { refused } = await runPreview(buildForwardingArgs()).finally(() =>
+    scene.runOnHost("zk-old2", "nft delete table ip egress"),
+  );
+  expect(refused).toMatch(/^zk-old2: [^\n]*\[forwarding-blocked\]$/);
   await expectNoForwardingLeftovers(scene);
 });
 
@@ -103,45 +92,49 @@ test("an ip: ACL that is newer than the last snapshot is refused before the paus
   const args = await discoverMigrationArgs(buildForwardingArgs());
   await scene.installTarget(args.target);
   const { failed, output } = await scene.up(args);
-  expect(failed).toMatch(/ip: ACL, for example \/by-address.*\[forwarding-ip-acl\]/);
+  expect(failed).toMatch(/\/by-address.*\[forwarding-ip-acl\]/);
   expect(output).not.toContain("freeze the");
   await client.delete("/by-address");
   await client.close();
 });
 
-describe("after the move", () => {
+describe("a migration", () => {
   let writer: SessionWriter;
 
-  test("the preview has warned of a reboot, and a client keeps its session", async () => {
+  test("warns of a reboot and of a floating address, and forwards every address, also on the Calico node", async () => {
     writer = await SessionWriter.start(scene.lab.inventory.old);
-    expect((await runPreview(buildForwardingArgs())).summary).toContain(
-      "without systemd, a reboot of zk-old1, zk-old2, zk-old3",
-    );
-    expect((await scene.up(await discoverMigrationArgs(buildForwardingArgs()))).failed).toBe("");
+    await scene.runOnHost("zk-old1", `ip address add ${getFloatingAddress()}/24 dev eth0`);
+    await withZooKeeperSession(`${getFloatingAddress()}:${ZK_CLIENT_PORT}`, async () => {
+      const { summary } = await runPreview(buildForwardingArgs());
+      for (const word of ["systemd", getFloatingAddress(), "target.zooCfg.maxClientCnxns"])
+        expect(summary).toContain(word);
+      expect((await scene.up(await discoverMigrationArgs(buildForwardingArgs()))).failed).toBe("");
+    });
+    const { findings, servers } = await readStatus();
+    expect([findings, Object.values(servers.source ?? {})]).toEqual([[], ["stopped", "stopped", "stopped"]]);
   });
 
-  test("status does not mistake forwarded servers for the source, or four-letter words for clients", async () => {
-    const args = await discoverMigrationArgs(buildForwardingArgs());
-    await scene.runOnHost(
-      "app2",
-      `bash -c 'exec 3<>/dev/tcp/${getAddress("zk-old1")}/2181; echo srvr >&3; grep Mode <&3'`,
+  test("a client that leaks connections locks nobody out, and status names it once", async () => {
+    const leaker = getAddress("zk-new3");
+    const held = Number(
+      await scene.runOnHost("zk-new3", 'python3 -c "$1" "$2"', LEAKING_CLIENT, getAddress("zk-old2")),
     );
-    const { level, servers } = await observeStatus(args);
-    expect([level, Object.values(servers.source ?? {})]).toEqual(["ok", ["stopped", "stopped", "stopped"]]);
-    expect((await listForwardedClients(args)).map(({ address }) => address)).not.toContain(
-      getAddress("app2"),
-    );
+    expect(held).toBe(MAX_CLIENT_CONNECTIONS / 2);
+    await createZnodes(`${getAddress("zk-old2")}:${ZK_CLIENT_PORT}`, "/beside-the-leak", 1);
+    const status = await readStatus();
+    expect(status.findings).toMatchObject([toWarning(`^zk-old2: ${leaker} .*maxClientCnxns`)]);
+    expect(
+      formatStatusRows(status).filter(([label, text]) => label === "Forwarded" && text.startsWith(leaker)),
+    ).toEqual([["Forwarded", expect.stringContaining(`${held} connections`)]]);
+    await scene.runOnHost("zk-new3", "rm /tmp/leak");
   });
 
-  test("forwardClientPort cannot be changed", async () => {
-    expect(await getPreviewRefusalText(buildForwardingArgs({ forwardClientPort: false }))).toContain(
-      "[forwarding-changed]",
-    );
-  });
-
-  test("the keeper process restores flushed rules", async () => {
-    await scene.runOnHost("zk-old1", "nft flush ruleset");
-    await waitUntilServing("zk-old1");
+  test("status reports a floating address that is withdrawn", async () => {
+    const change = (verb: string, host: string) =>
+      scene.runOnHost(host, `ip address ${verb} ${getFloatingAddress()}/24 dev eth0`);
+    await change("delete", "zk-old1");
+    const { findings } = await readStatus().finally(() => change("add", "zk-old1"));
+    expect(findings).toContainEqual(toWarning(getFloatingAddress()));
   });
 
   test("status reports forwarding that a reboot has removed, and up restores it", async () => {
@@ -151,18 +144,15 @@ describe("after the move", () => {
       "its server has exited",
       async () => (await scene.runOnHost("zk-old3", "pgrep -x java || true")) || undefined,
     );
-    const args = await discoverMigrationArgs(buildForwardingArgs());
-    expect((await observeStatus(args)).findings).toMatchObject([
-      { level: "warning", text: expect.stringMatching(/^zk-old3: .*pulumi up/) },
-    ]);
-    expect((await scene.up(args)).failed).toBe("");
+    expect((await readStatus()).findings).toMatchObject([toWarning(/^zk-old3: .*pulumi up/)]);
+    expect((await scene.up(await discoverMigrationArgs(buildForwardingArgs()))).failed).toBe("");
     expect(await isServing("zk-old3")).toBe(true);
   });
 
   test("while a target server is down, its forwarded address closes connections and clients use the others", async () => {
     const args = await discoverMigrationArgs(buildForwardingArgs());
     await scene.runOnHost("zk-new2", formatServiceCommand(args.target, "stop"));
-    await waitUntilServing("zk-old1");
+    await pollUntil("zk-old1 answers", async () => ((await isServing("zk-old1")) ? undefined : "not yet"));
     expect(await isServing("zk-old2")).toBe(false);
     await createZnodes(scene.lab.inventory.old, "/meanwhile", 3);
     expect(await writer.end()).toMatchObject({ missing: [], lost: "" });

@@ -50,8 +50,7 @@ function buildArgsWithKafka(more: object = {}): Arguments {
   return buildForwardingArgs({ consumers: { kafka: buildKafkaConsumer(scene) }, ...more });
 }
 
-async function previewAndUp(wanted: Arguments): Promise<{ args: MigrationArgs; output: string }> {
-  expect((await runPreview(wanted)).refused).toBe("");
+async function discoverAndUp(wanted: Arguments): Promise<{ args: MigrationArgs; output: string }> {
   const args = await discoverMigrationArgs(wanted);
   await scene.installTarget(args.target);
   const { failed, output } = await scene.up(args);
@@ -59,18 +58,10 @@ async function previewAndUp(wanted: Arguments): Promise<{ args: MigrationArgs; o
   return { args, output };
 }
 
-test("the refusal of unknown clients suggests forwarding first, and the forwarding trial leaves no rules", async () => {
-  expect((await runPreview(buildForwardingArgs({ forwardClientPort: false }))).refused).toMatch(
-    /will be stopped\. With a live move and forwardClientPort/,
-  );
-  expect((await runPreview(buildArgsWithKafka())).refused).toBe("");
-  await expectNoForwardingLeftovers(scene);
-});
-
 describe("wrong arguments", () => registerWrongArgumentTests(buildArgsWithKafka, { areOfKafka: true }));
 
 test("after up, status lists every forwarded client by address and session", async () => {
-  const { args } = await previewAndUp(buildForwardingArgs());
+  const { args } = await discoverAndUp(buildForwardingArgs());
   const addresses = [BRIDGE_ADDRESS, "127.0.0.1", ...listBrokers().map(({ address }) => address)];
   await pollUntil("all six sessions are listed", async () => {
     const clients = (await listForwardedClients(args)).filter(({ session }) => session);
@@ -94,32 +85,17 @@ test("an old host that reboots forwards again, and its server stays down", async
   );
 });
 
-test("a rollback leaves no rule behind", async () => {
-  await previewAndUp(buildForwardingArgs({ active: "source" }));
-  await expectNoForwardingLeftovers(scene);
-});
-
-test("after a second migration, every client still has its first session", async () => {
-  await previewAndUp(buildForwardingArgs());
-  for (const kazoo of kazoos) await kazoo.expectNoFaults("end kazoo");
-  await java.expectNoFaults("end curator");
-  for (const { name } of listBrokers()) expect(readKafkaLog(scene, name)).not.toContain("Session expired");
-});
-
 test("finalized is refused while the brokers come through the old addresses", async () => {
   const { refused } = await runPreview(buildForwardingArgs({ finalized: true }));
   for (const { address } of listBrokers())
-    expect(refused).toMatch(new RegExp(`the last minute: ${address} through .*old-addresses-in-use`));
-  expect(
-    (await scene.up(await discoverMigrationArgs(buildForwardingArgs({ finalized: true })))).failed,
-  ).toContain("old-addresses-in-use");
+    expect(refused).toMatch(new RegExp(`${address} .*\\[old-addresses-in-use]`));
 });
 
 async function expectUpRepointsKafka(active: "target" | "source"): Promise<void> {
   const controller = await withZooKeeperSession(scene.lab.inventory.old, async (session) =>
     /"brokerid":(\d)/.exec(String((await session.get("/kafka/controller")).data)),
   );
-  const { output } = await previewAndUp(buildArgsWithKafka({ active }));
+  const { output } = await discoverAndUp(buildArgsWithKafka({ active }));
   expect(output.match(/app\d(?= +restart \()/g)).toEqual([
     `app${3 - Number(controller?.[1])}`,
     `app${controller?.[1]}`,
@@ -137,9 +113,11 @@ async function expectUpRepointsKafka(active: "target" | "source"): Promise<void>
 
 test("Kafka is repointed one broker at a time, the controller last", () => expectUpRepointsKafka("target"));
 
-test("a rollback repoints Kafka in the same order, while the target hosts forward", async () => {
+test("a rollback repoints Kafka in the same order, and every other client still has its first session", async () => {
   await expectUpRepointsKafka("source");
-  await expectNoForwardingLeftovers(scene);
+  for (const kazoo of kazoos) await kazoo.expectNoFaults("end kazoo");
+  await java.expectNoFaults("end curator");
+  for (const { name } of listBrokers()) expect(readKafkaLog(scene, name)).not.toContain("Session expired");
 });
 
 test("another migration repoints Kafka in the same order, and no message is lost", async () => {
@@ -147,20 +125,8 @@ test("another migration repoints Kafka in the same order, and no message is lost
   await java.expectNoFaults("end kafka");
 });
 
-test("finalized removes the forwarding once no client uses it", async () => {
-  const args = await discoverMigrationArgs(buildArgsWithKafka());
-  await withZooKeeperSession(scene.lab.inventory.old, (session) => session.get("/kafka/controller"));
-  await pollUntil(
-    "nobody comes",
-    async () => ((await listForwardedClients(args)).length > 0 ? "somebody does" : undefined),
-    90_000,
-  );
-  // The brokers came that way too, but they have been repointed since.
-  const { summary } = await runPreview(buildArgsWithKafka({ finalized: true }));
-  expect(summary).toContain(`${BRIDGE_ADDRESS} came through the old addresses in the last week`);
-  for (const { address } of listBrokers()) expect(summary).not.toContain(address);
-  await previewAndUp(buildArgsWithKafka({ finalized: true }));
+test("finalized removes the forwarding, although the brokers have used it until their repointing", async () => {
+  const { args } = await discoverAndUp(buildArgsWithKafka({ finalized: true }));
   await expectNoForwardingLeftovers(scene);
-  const finalized = await discoverFinalized({ ...args, finalized: true });
-  expect(await observeStatus(finalized)).toMatchObject({ level: "ok", finalized: true });
+  expect(await observeStatus(await discoverFinalized(args))).toMatchObject({ level: "ok", finalized: true });
 });

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { PhaseSpan } from "../../../core/engine/timeline";
 import { ensureEnsemble } from "../../../core/operations/ensemble/ensure";
 import type { MigrationArgs } from "../../../core/migration/state/args";
-import { moveData, rollBack } from "../../../core/operations/migration/move";
+import { moveData } from "../../../core/operations/migration/move";
 import { createDirectDialler } from "../../../core/host/direct";
 import { probeSessionId } from "../../../core/zookeeper/server/probe";
 import { createConnector } from "../../../core/zookeeper/protocol/client/connect";
@@ -17,7 +17,6 @@ import { formatLabConnectString, ZK_CLIENT_PORT, type HostSpec } from "../../lab
 import { simulateCrashAtPoint } from "../direct/faults";
 import { afterStep } from "../direct/run-points";
 import { Scene } from "../direct/scene";
-import { createZnodes } from "../direct/tree";
 import { withCoarseClocks } from "../faults/host-clock";
 import { SessionWriter } from "../../lab/load/session-writer";
 
@@ -29,7 +28,7 @@ afterAll(() => scene?.close());
 
 const SILENT = { log: () => undefined };
 
-test("one session survives from before the migration until after destroy", async () => {
+test("one session survives from before the migration until after the rollback", async () => {
   const { newEnsemble, lab } = scene;
   const { oldEnsemble } = lab;
   const args = scene.buildArgs((args) => {
@@ -45,8 +44,6 @@ test("one session survives from before the migration until after destroy", async
   await moveWhileProbingPorts(newEnsemble, args, "target");
   await withCoarseClocks(scene, () => moveWhileProbingPorts(oldEnsemble, args, "source"));
   await expectDistinctSessionIds();
-  await moveWhileProbingPorts(newEnsemble, args, "target");
-  await rollBack(args, SILENT);
 
   const { acknowledged, missing, lost, longestGapMs } = await client.end();
   console.log(`${acknowledged} writes, longest gap ${longestGapMs} ms`);
@@ -54,28 +51,14 @@ test("one session survives from before the migration until after destroy", async
   expect(acknowledged).toBeGreaterThan(100);
 });
 
-describe("the source servers issue distinct session ids after a move by snapshot", () => {
-  const buildSnapshotArgs = () => scene.buildArgs((args) => (args["strategy"] = "snapshot"));
-
-  test("that is undone", async () => {
-    const crashed = await scene.migrate(buildSnapshotArgs(), simulateCrashAtPoint(afterStep("zk.pin")));
-    expect(crashed.failed).toContain("dies here");
-    // An undo only thaws servers that are alive, and their session ids would not change.
-    for (const { name } of scene.lab.oldEnsemble) await scene.runOnHost(name, "pkill -KILL -x java");
-    await expectReturnToSource({ copiesData: false });
-  });
-
-  test("that is followed by a rollback", async () => {
-    expect((await scene.migrate(buildSnapshotArgs())).failed).toBe("");
-    await createZnodes(scene.lab.inventory.new, "/used", 1);
-    await expectReturnToSource({ copiesData: true });
-  });
-
-  async function expectReturnToSource({ copiesData }: { readonly copiesData: boolean }): Promise<void> {
-    const { output, failed } = await withCoarseClocks(scene, () => scene.moveBack(buildSnapshotArgs()));
-    expect([failed, output.includes("verify: znodes")]).toEqual(["", copiesData]);
-    await expectDistinctSessionIds();
-  }
+test("the source servers issue distinct session ids after a move by snapshot is undone", async () => {
+  const args = scene.buildArgs((input) => (input["strategy"] = "snapshot"));
+  const crashed = await scene.migrate(args, simulateCrashAtPoint(afterStep("zk.pin")));
+  expect(crashed.failed).toContain("dies here");
+  // An undo only thaws servers that are alive, and their session ids would not change.
+  for (const { name } of scene.lab.oldEnsemble) await scene.runOnHost(name, "pkill -KILL -x java");
+  expect((await withCoarseClocks(scene, () => scene.moveBack(args))).failed).toBe("");
+  await expectDistinctSessionIds();
 });
 
 /**

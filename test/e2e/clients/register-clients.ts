@@ -35,20 +35,30 @@ const MAX_THINK_TIME_MS = 30;
 
 export class RegisterClients {
   readonly history: Operation[] = [];
-  private readonly running: Promise<void>[];
+  /** How often a client has had to open a new session. */
+  sessionsLost = 0;
+  private readonly running: Promise<void>[] = [];
   private isStopping = false;
   private valuesWritten = 0;
 
-  private constructor(private readonly connectStrings: readonly string[]) {
-    this.running = connectStrings.map((connectString, client) => this.runClient(client, connectString));
-    for (const client of this.running) client.catch(() => undefined); // Rethrown by `stop`.
-  }
+  private constructor() {}
 
   /** Creates the registers, and starts one client for each connect string. */
   static async start(connectStrings: readonly [string, ...string[]]): Promise<RegisterClients> {
     const session = await openNativeSession(connectStrings[0]);
     await Promise.all(REGISTER_PATHS.map((path) => session.create(path, ""))).finally(() => session.close());
-    return new RegisterClients(connectStrings);
+    const clients = new RegisterClients();
+    clients.add(connectStrings);
+    return clients;
+  }
+
+  /** Starts one more client for each connect string. */
+  add(connectStrings: readonly string[]): void {
+    for (const connectString of connectStrings) {
+      const client = this.runClient(this.running.length, connectString);
+      client.catch(() => undefined); // Rethrown by `stop`.
+      this.running.push(client);
+    }
   }
 
   /** Waits until every client has completed a new operation of each kind, and every register has been read. */
@@ -62,7 +72,7 @@ export class RegisterClients {
           done.flatMap(({ client, kind, path }) => [`${kind} by ${client}`, `${kind} of ${path}`]),
         );
         const wanted = [
-          ...this.connectStrings.flatMap((_, client) => KINDS.map((kind) => `${kind} by ${client}`)),
+          ...this.running.flatMap((_, client) => KINDS.map((kind) => `${kind} by ${client}`)),
           ...REGISTER_PATHS.map((path) => `read of ${path}`),
         ];
         const missing = wanted.filter((operation) => !seen.has(operation));
@@ -81,7 +91,10 @@ export class RegisterClients {
     let session = await openNativeSession(connectString);
     // After a read, a client tries a compare-and-set with the version that it has read.
     for (let previous: Operation | undefined; !this.isStopping; await sleep(randomInt(MAX_THINK_TIME_MS))) {
-      if (session.isOver) session = await openNativeSession(connectString);
+      if (session.isOver) {
+        this.sessionsLost++;
+        session = await openNativeSession(connectString);
+      }
       const afterRead = previous?.kind === "read" ? previous : undefined;
       const path = afterRead?.path ?? REGISTER_PATHS[randomInt(REGISTER_PATHS.length)]!;
       const kind = afterRead ? "cas" : randomInt(3) === 0 ? "write" : "read";

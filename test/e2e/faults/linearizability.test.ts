@@ -1,9 +1,12 @@
 /**
- * Checks with Porcupine that concurrent clients see one linearizable ZooKeeper through an aborted cutover, a migration
- * and a rollback. The controls show that the checker rejects what it must.
+ * Checks with Porcupine that concurrent clients see one linearizable ZooKeeper and keep their sessions through an
+ * aborted cutover, a migration, a rollback and a second migration, whichever addresses they know. The controls show that the checker rejects what it must.
  */
 import { MigrationError } from "../../../core/engine/errors";
+import { observeStatus } from "../../../core/operations/migration/status";
 import { EnsembleFence } from "../../../core/zookeeper/steps/fence/ensemble-fence";
+import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
+import { expectNoForwardingLeftovers } from "../clients/forwarded";
 import {
   checkLinearizability,
   RegisterClients,
@@ -54,23 +57,13 @@ describe("on real servers", () => {
     scene.buildArgs((input) =>
       Object.assign(input, {
         active,
-        strategy: "live",
-        acceptForeignClients: true,
         maxPauseSeconds: 8,
       }),
     );
 
-  test("the history of an aborted cutover, a migration and a rollback is linearizable", async () => {
-    // Some clients know only the old addresses, which are forwarded. The others also try the ensemble that is closed.
+  test("every client keeps its session through the moves, and their history is linearizable", async () => {
     const { old, new: fresh } = scene.lab.inventory;
-    clients = await RegisterClients.start([
-      old,
-      old,
-      old,
-      `${old},${fresh}`,
-      `${old},${fresh}`,
-      `${fresh},${old}`,
-    ]);
+    clients = await RegisterClients.start([old, old, `${old},${fresh}`, `${fresh},${old}`]);
     await clients.waitForProgress();
 
     const aborted = await withPinFaults([failAfterPin, neverAnswer, failBeforePin], () =>
@@ -82,10 +75,22 @@ describe("on real servers", () => {
     // This time, the attempt after the abort succeeds, with the same relay and the same copy.
     const migrated = await withPinFaults([failBeforePin], () => scene.up(buildArgs("target")));
     expect(migrated).toMatchObject({ failed: "", output: expect.stringContaining("cutover aborted") });
+    clients.add([fresh, fresh]);
     await clients.waitForProgress();
+
     expect(await scene.up(buildArgs("source"))).toMatchObject({ failed: "" });
     await clients.waitForProgress();
+    const { level, forwarded = [] } = await observeStatus(buildArgs("source"));
+    expect([level, forwarded.find(({ isConnected }) => isConnected)?.through]).toEqual([
+      "ok",
+      expect.stringMatching(/^zk-new/),
+    ]);
+    expect((await scene.destroy(buildArgs("source"))).failed).toContain("[new-addresses-in-use]");
+
+    expect(await scene.up(buildArgs("target"))).toMatchObject({ failed: "" });
+    await clients.waitForProgress();
     await clients.stop();
+    expect(clients.sessionsLost).toBe(0);
 
     const { history } = clients;
     const count = (wanted: Operation["outcome"]) =>
@@ -94,6 +99,13 @@ describe("on real servers", () => {
       `${count("ok")} operations succeeded, ${count("conflict")} conflicted, ${count("unknown")} got no answer`,
     );
     expect(await checkLinearizability(history)).toBe("Ok");
+  });
+
+  test("destroy then leaves the source serving, and no forwarding", async () => {
+    expect(await scene.destroy(buildArgs("target"))).toMatchObject({ failed: "" });
+    await expectNoForwardingLeftovers(scene);
+    await waitForLabQuorum(scene.lab.oldEnsemble);
+    for (const host of scene.newEnsemble) expect(await queryServerMode(host)).toContain("ECONNREFUSED");
   });
 
   test("the same history is rejected once an acknowledged write is lost from it", async () => {

@@ -65,7 +65,7 @@ test("raises a connection limit that the forwarded connections would reach", () 
   const choose = (maxClientCnxns: string) =>
     chooseZooCfg(buildSource({ connections: 100 }), buildEnsembleArgs({ zooCfg: { maxClientCnxns } }))
       .settings;
-  expect(["60", "300", "0"].map(choose)).toEqual([{ zooCfg: { maxClientCnxns: 200 } }, {}, {}]);
+  expect(["60", "300", "0"].map(choose)).toEqual([{ zooCfg: { maxClientCnxns: 300 } }, {}, {}]);
 });
 
 test("keeps FIPS mode off only for servers that log in to each other, on a release that turns it on", () => {

@@ -1,5 +1,6 @@
 /** Tests the estimate of whether a host's own firewall admits only some clients to port 2181. */
-import { findMarkSensitiveRule, restrictsPort } from "../../../core/host/firewall/port-filter";
+import { chooseMark, findMarkSensitiveRule } from "../../../core/host/firewall/marks";
+import { restrictsPort } from "../../../core/host/firewall/port-filter";
 
 const formatChain = (rules: string, chain = "input", table = "owner") =>
   `table inet ${table} {\n\tchain ${chain} {\n\t\t${rules}\n\t}\n}\n`;
@@ -35,8 +36,37 @@ test.each([
   ["-A INPUT -m connmark --mark 0x0 -j DROP", false],
   ["-A PREROUTING -m mark --mark 0x0 -j RETURN", false],
   ["meta mark & 0x00008000 != 0x00000000 drop", false],
+  ["meta mark != 0x00000000/12 return", true],
+  ["meta mark != 0x00000000/3 return", false],
   ["ct mark set meta mark accept", false],
   ["table inet pulumi_zookeeper_2181 {\nmeta mark != 0x10100000 tcp dport 2181 reject", false],
 ])("whether `%s` tells the proxy's packets from unmarked ones is %s", (listing, expected) =>
-  expect(findMarkSensitiveRule(listing) !== undefined).toBe(expected),
+  expect(findMarkSensitiveRule(listing, "0x10100000") !== undefined).toBe(expected),
+);
+
+test.each([
+  ["nothing", [], "0x10100000"],
+  ["kube-proxy", ["-A KUBE-MARK-MASQ -j MARK --set-xmark 0x4000/0x4000"], "0x10100000"],
+  ["wg-quick", ["32765: not from all fwmark 0xca6c lookup 51820"], "0x10100000"],
+  [
+    "connection marks",
+    ["-A PREROUTING -j CONNMARK --restore-mark --nfmask 0xffffffff --ctmask 0xffffffff"],
+    "0x10100000",
+  ],
+  ["the default itself", ["meta mark set 0x10100000"], "0x2020"],
+  ["Calico", ["-A cali-OUTPUT -m mark ! --mark 0x100000/0xfff00000 -j DROP"], "0x2020"],
+  ["Calico, as nftables prints a comparison", ["meta mark != 0x00000000/12 drop"], "0x2020"],
+  ["Calico, as nftables prints an assignment", ["meta mark set meta mark & 0x0000ffff"], "0x2020"],
+  [
+    "programs that leave no two bits free",
+    ["meta mark & 0xffff0000 != 0x00000000 drop", "1001: from all fwmark 0x100/0xff00 lookup 1"],
+    "0x10100000",
+  ],
+  [
+    "Tailscale and a low field",
+    ["5210: from all fwmark 0x80000/0xff0000 lookup main", "meta mark & 0x00000030 == 0x10 accept"],
+    "0x808",
+  ],
+])("on a host whose marks are those of %s, the proxy's is chosen", (_, rules, expected) =>
+  expect(chooseMark(rules.map((rule) => `# mark: ${rule}`).join("\n"))).toBe(expected),
 );

@@ -109,6 +109,7 @@ test("a run with steps and values that depend on observed facts is resumed and u
   const clients = {
     addresses: ["fe80::1"],
     consumerHosts: [],
+    direct: [],
     foreign: [],
     ofConsumers: [],
     named: [],

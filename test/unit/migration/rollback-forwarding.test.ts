@@ -14,7 +14,6 @@ import { toDataFiles } from "../data-files";
 import { appendToLog, createTxn, EMPTY_LOG, EMPTY_TREE, encodeSnapshot } from "../model/data-files";
 import { readRecordedFile } from "../zookeeper/protocol/recorded";
 
-/** Without a consumer, a rollback has no reason to forward. */
 const CONSUMER = {
   kind: "generic",
   name: "app",

@@ -1,9 +1,9 @@
 /** Tests what `forwardClientPort` chooses on hosts that can and cannot forward, in both directions. */
-import { type Command, runPulumiUp } from "./operator";
+import { buildCommandArgs, type Command, runPulumiUp } from "./operator";
 import { prepareCluster, SCENARIOS } from "./scenarios";
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/state/args";
-import { getMembers, type Cluster } from "./cluster";
+import { getMembers, type Cluster, type ServerMachine } from "./cluster";
 import { listViolationsAfterFinish } from "./invariants";
 
 const SCENARIO = SCENARIOS.find(
@@ -50,6 +50,7 @@ test.each([
     expect(listViolationsAfterFinish(cluster, { ...expected, active: "target" }, before)).toEqual([]);
     expect(await move(cluster, "source")).toEqual({ hasForwarded: rollbackForwards });
     expect(listViolationsAfterFinish(cluster, { ...expected, active: "source" }, before)).toEqual([]);
+    expect(cluster.servers.filter(({ forwarding }) => forwarding)).toHaveLength(rollbackForwards ? 3 : 0);
   },
 );
 
@@ -104,4 +105,26 @@ test("after a forwarded migration, false is refused on the target and accepted f
   );
   expect(await move(cluster, "source", { forwardClientPort: false })).toEqual({ hasForwarded: false });
   expect(cluster.servers.filter(({ forwarding }) => forwarding)).toEqual([]);
+});
+
+test("the proxies follow a change of the target's connection limit", async () => {
+  const cluster = await createCluster();
+  await move(cluster, "target");
+  const { target } = buildCommandArgs({ ...SCENARIO, active: "target" });
+  await move(cluster, "target", {
+    target: { ...target, zooCfg: { ...target.zooCfg, maxClientCnxns: "900" } },
+  });
+  const readLimits = ({ disk }: ServerMachine) => String(disk.read(disk.listByAge(/\/limits$/)[0]!));
+  expect(getMembers(cluster, "source").map(readLimits)).toEqual(Array(3).fill("60 900\n"));
+});
+
+test("another migration cannot use new hosts that still forward, until that has ended", async () => {
+  const cluster = await createCluster();
+  await move(cluster, "target");
+  await move(cluster, "source");
+  expect((await move(cluster, "target", { id: "another" })).failure).toContain(
+    "[another-migration-forwards]",
+  );
+  await move(cluster, "source", { forwardClientPort: false });
+  expect(await move(cluster, "target", { id: "another" })).toEqual({ hasForwarded: true });
 });

@@ -84,9 +84,13 @@ export function listViolationsAfterSuccess(cluster: Cluster, { active, hasConsum
  */
 export function listViolationsAfterFinish(cluster: Cluster, expected: Expected, before: Cluster): string[] {
   const { active, forwards, hasConsumer } = expected;
+  // The new hosts forward after a live rollback, but not after an undo or a rollback by snapshot: either all do, or none.
+  const isForwarded =
+    forwards &&
+    (active === "target" || getMembers(cluster, "target").some(({ forwarding }) => forwarding?.hasRule));
   const findings = cluster.servers.flatMap((server, index) => {
     const { name, side, process, portRule, forwarding } = server;
-    const shouldForward = forwards && side === "source" && active === "target";
+    const shouldForward = isForwarded && side !== active;
     const wrong = {
       "is still fenced": server.fence !== undefined,
       "keeps a firewall rule": portRule !== undefined || closesPortAtBoot(server),

@@ -4,19 +4,21 @@
  * All of the product runs: the preflight, the planners, the engine, the journal, the relay and every step. Only the
  * hosts and their ZooKeeper servers are fakes.
  */
-import { isForwardedMove, prepareCluster, SCENARIOS, runUpWithClients, type Scenario } from "./scenarios";
+import { prepareCluster, SCENARIOS, runUpWithClients, type Scenario } from "./scenarios";
 import { EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { copyCluster, SIDES, readJournal, type Cluster } from "./cluster";
 import { listViolationsAfterFinish } from "./invariants";
 import { sampleCases, scaleSampleSize } from "./sample";
 
 /** Forwarding is the default, so it gets most of the sample. */
-const getSampleSize = (scenario: Scenario) => (isForwardedMove(scenario) ? 28 : 10);
+const getSampleSize = (scenario: Scenario) => (scenario.forwards ? 28 : 10);
 
 test("at least half of the sampled kills interrupt a move that forwards", () => {
   const countKills = (scenarios: readonly Scenario[]) =>
     scenarios.reduce((sum, scenario) => sum + scaleSampleSize(getSampleSize(scenario)), 0);
-  expect(countKills(SCENARIOS.filter(isForwardedMove))).toBeGreaterThanOrEqual(countKills(SCENARIOS) / 2);
+  expect(countKills(SCENARIOS.filter(({ forwards }) => forwards))).toBeGreaterThanOrEqual(
+    countKills(SCENARIOS) / 2,
+  );
 });
 
 test.each(SCENARIOS)("$title is resumed or reversed after a kill at any point", async (scenario) => {
@@ -32,7 +34,7 @@ test.each(SCENARIOS)("$title is resumed or reversed after a kill at any point", 
   // The defaults fall back without failing, so check that the move is the one that the scenario describes.
   const journal = readJournal(cluster.servers[0]!).slice(readJournal(before.servers[0]!).length);
   expect(journal).toContain(`"strategy":"${scenario.strategy}"`);
-  expect(journal.includes('"forwards":true')).toBe(isForwardedMove(scenario));
+  expect(journal.includes('"forwards":true')).toBe(scenario.forwards);
 
   const cases = SIDES.flatMap((active) => killed.map((state, point) => ({ state, point, active })));
   const findings = [];

@@ -56,11 +56,6 @@ export const SCENARIOS: readonly Scenario[] = Object.entries(SETUPS).flatMap(([t
   { ...setup, title: `rollback (${title})`, to: "source" },
 ]);
 
-/** Whether the move under test forwards. A rollback does so only for consumers, since no other client knows the target. */
-export function isForwardedMove({ forwards, to, hasConsumer, replicas }: Scenario): boolean {
-  return forwards && (to === "target" || hasConsumer || replicas !== undefined);
-}
-
 /**
  * Builds the cluster that the scenario starts from. For a rollback, first migrates and lets clients write to the
  * target.

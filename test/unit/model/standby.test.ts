@@ -1,5 +1,5 @@
 /** Tests the rehearsal of the rollback, and `standby` in both directions, on the fake cluster. */
-import { isForwardedMove, prepareCluster, SCENARIOS, runUpWithClients } from "./scenarios";
+import { prepareCluster, SCENARIOS, runUpWithClients } from "./scenarios";
 import { buildCommandArgs, runPulumiUp, runStandbyUntilReady, runStatus, type Command } from "./operator";
 import { getOppositeSide } from "../../../core/engine/advice";
 import { withMigrationSession } from "../../../core/migration/session/open";
@@ -129,7 +129,7 @@ describe.each(LIVE_SCENARIOS)("the standby of a $title", (scenario) => {
     const output = await capture(runPulumiUp, cluster, command);
     expect(output).toMatch(/continuing the standby[^]*succeeded$/);
     expect(output).not.toMatch(SEEDED);
-    expect(/try the forwarding/.test(output)).toBe(isForwardedMove(scenario));
+    expect(/try the forwarding/.test(output)).toBe(scenario.forwards);
     expect(listViolationsAfterFinish(cluster, command, before)).toEqual([]);
   });
 

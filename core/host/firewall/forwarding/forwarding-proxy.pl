@@ -2,18 +2,19 @@
 # This one uses only the modules of Debian's perl-base, which has no epoll and no clock finer than a second.
 use strict;
 use Errno qw(EAGAIN EINPROGRESS EINTR EMFILE ENFILE);
-use Fcntl qw(F_SETFL O_CREAT O_NONBLOCK O_WRONLY);
+use Fcntl qw(F_SETFL O_CREAT O_NONBLOCK O_RDONLY O_WRONLY);
 use POSIX qw(setgid setsid setuid);
 use Socket qw(:DEFAULT IPPROTO_IP IPPROTO_IPV6 IPPROTO_TCP TCP_NODELAY inet_ntop inet_pton pack_sockaddr_in6 unpack_sockaddr_in6);
 
 use constant {
   SO_MARK => 36, IP_TRANSPARENT => 19, IPV6_TRANSPARENT => 75, TCP_SYNCNT => 7,
-  LISTEN_ADDRESS => "127.80.90.76", CONTROL_SOCKET => "control", HEARTBEAT_FILE => "heartbeat", READ_BYTES => 65536,
-  HISTORY_SECONDS => 7 * 86400, MAX_HISTORY_ADDRESSES => 65536, MAX_UNANSWERED_FROM_DESTINATION => 512,
+  LISTEN_ADDRESS => "127.80.90.76", CONTROL_SOCKET => "control", HEARTBEAT_FILE => "heartbeat", LIMITS_FILE => "limits",
+  READ_BYTES => 65536, HISTORY_SECONDS => 7 * 86400, MAX_HISTORY_ADDRESSES => 65536, MAX_UNANSWERED_FROM_DESTINATION => 512,
 };
 
 # `%ends` and `%unanswered` are indexed by descriptor, and the two vectors are the arguments of `select`.
-my ($destination, %ports, %ends, %history, %unanswered, $spare_descriptor);
+my ($destination, %ports, %ends, %history, %unanswered, %counts, $spare_descriptor);
+my ($limit_per_address, $total_limit) = (0, 0);
 my ($wants_read, $wants_write) = ("", "");
 
 sub fail { print STDERR "the proxy: $_[0]\n"; exit 1 }
@@ -40,7 +41,7 @@ sub list_set_bits {
 }
 
 sub run {
-  my ($listeners, $control, $heartbeat) = @_;
+  my ($listeners, $control, $heartbeat, $limits_file) = @_;
   $spare_descriptor = POSIX::dup(0);
   for my $listener (@$listeners, $control) {
     set_nonblocking($listener);
@@ -49,7 +50,10 @@ sub run {
   my $last_beat = 0;
   while (1) {
     my $count = select(my $readable = $wants_read, my $writable = $wants_write, undef, 1);
-    write_heartbeat($heartbeat, $last_beat = time) if time != $last_beat;
+    if (time != $last_beat) {
+      write_heartbeat($heartbeat, $last_beat = time);
+      read_limits($limits_file);
+    }
     next if $count <= 0;
     $ends{$_} and transfer($ends{$_}, \&write_end) for list_set_bits($writable);
     $ends{$_} and transfer($ends{$_}, \&read_end) for list_set_bits($readable);
@@ -81,13 +85,20 @@ sub connect_client {
   my @client = unpack_address($peer);
   my $port = $ports{ (unpack_address(getsockname $connection))[1] };
   my $is_from_destination = $client[0] eq $destination;
-  return reset_socket($connection) if !$port || ($is_from_destination && keys %unanswered >= MAX_UNANSWERED_FROM_DESTINATION);
+  my $is_looping = $is_from_destination && keys %unanswered >= MAX_UNANSWERED_FROM_DESTINATION;
+  return reset_socket($connection) if !$port || $is_looping || !admits($client[0]);
   my $upstream = create_upstream_socket($destination) or return reset_socket($connection);
   my ($near, $far) = (create_end($connection, \@client), create_end($upstream));
   connect($upstream, pack_address($destination, $port)) or $! == EINPROGRESS or return reset_socket($connection);
   ($near->{peer}, $far->{peer}) = ($far, $near);
+  $counts{ $client[0] }++;
   $unanswered{ $far->{descriptor} } = 1 if $is_from_destination;
   watch($ends{ $_->{descriptor} } = $_) for $near, $far;
+}
+
+sub admits {
+  my $count = $counts{ $_[0] } // 0;
+  return (!$limit_per_address || $count < $limit_per_address) && (!$total_limit || $count < $total_limit - keys(%ends) / 2);
 }
 
 sub create_end {
@@ -140,6 +151,8 @@ sub watch {
 
 sub close_ends {
   my ($first, $close_socket) = @_;
+  my $address = ($first->{client} // $first->{peer}{client})->[0];
+  delete $counts{$address} if !--$counts{$address};
   # The two ends refer to each other, which would keep Perl from freeing them.
   for my $end ($first, delete $first->{peer}) {
     remember($end);
@@ -182,6 +195,13 @@ sub write_heartbeat {
   my ($file, $second) = @_;
   sysseek($file, 0, 0);
   syswrite($file, sprintf("%020d\n", $second));
+}
+
+sub read_limits {
+  my ($file) = @_;
+  sysseek($file, 0, 0);
+  sysread($file, my $text, 64);
+  ($limit_per_address, $total_limit) = ($1 + 0, $2 + 0) if $text =~ /\A(\d+) (\d+)\n/;
 }
 
 sub reset_socket {
@@ -227,11 +247,12 @@ sub serve {
   %ports = map { split /:/ } @pairs;
   my @listeners = listen_transparently(LISTEN_ADDRESS, IPPROTO_IP, IP_TRANSPARENT, hex $mark);
   push @listeners, listen_transparently("::1", IPPROTO_IPV6, IPV6_TRANSPARENT, hex $mark) if read_file("/proc/net/if_inet6");
-  my ($control, $heartbeat);
+  my ($control, $heartbeat, $limits_file);
   socket($control, AF_UNIX, SOCK_STREAM, 0)
     and bind($control, pack_sockaddr_un(CONTROL_SOCKET))
     and listen($control, 16)
     and sysopen($heartbeat, HEARTBEAT_FILE, O_WRONLY | O_CREAT, 0600)
+    and sysopen($limits_file, LIMITS_FILE, O_RDONLY | O_CREAT, 0600)
     or fail($!);
   write_heartbeat($heartbeat, 0);
   chdir "/";
@@ -241,7 +262,7 @@ sub serve {
   setsid();
   open($_, "+<", "/dev/null") for \*STDIN, \*STDOUT, \*STDERR;
   $SIG{PIPE} = "IGNORE";
-  run(\@listeners, $control, $heartbeat);
+  run(\@listeners, $control, $heartbeat, $limits_file);
 }
 
 sub print_clients {

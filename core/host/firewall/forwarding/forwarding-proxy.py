@@ -4,7 +4,7 @@
 # - `serve ADDRESS MARK PAIRS...` prints `PID IPV4_PORT [IPV6_PORT]` once it listens, and continues in the background.
 # - `clients` prints what the proxy in the working directory knows of its clients; see Proxy.describe_clients.
 # - `dial ADDRESS PORT` connects as the proxy would, and prints the error if that fails.
-import errno, os, pwd, select, socket, struct, sys, time
+import errno, os, pwd, re, select, socket, struct, sys, time
 from select import EPOLLIN, EPOLLOUT
 
 # Older versions of Python lack these constants.
@@ -13,10 +13,11 @@ SO_MARK, IP_TRANSPARENT, IPV6_TRANSPARENT = 36, 19, 75
 LISTEN_ADDRESS = "127.80.90.76"
 CONTROL_SOCKET = "control"
 HEARTBEAT_FILE = "heartbeat"
+LIMITS_FILE = "limits"
 READ_BYTES = 65536
 HISTORY_SECONDS = 7 * 86400
 MAX_HISTORY_ADDRESSES = 65536
-# In a rollback, two hosts may forward to each other for a moment. This limit ends the resulting chain of connections.
+# During a commit, two hosts may forward to each other for a moment. This limit ends the resulting chain of connections.
 MAX_UNANSWERED_FROM_DESTINATION = 512
 WOULD_BLOCK = (errno.EAGAIN, errno.EINTR)
 # A request begins with a zero byte, or with 22 in TLS, and a four-letter word does not.
@@ -37,10 +38,11 @@ class End(object):
 
 
 class Proxy(object):
-    def __init__(self, address, ports, listeners, control, heartbeat):
+    def __init__(self, address, ports, listeners, control, heartbeat, limits_file):
         self.address, self.ports, self.control, self.heartbeat = address, ports, control, heartbeat
         self.listeners = dict((listener.fileno(), listener) for listener in listeners)
         self.ends, self.history, self.unanswered = {}, {}, set()
+        self.limits_file, self.limits, self.counts = limits_file, (0, 0), {}
         self.now, self.last_beat = time.time(), None
         self.spare_descriptor = os.dup(0)
         self.poller = select.epoll()
@@ -60,6 +62,7 @@ class Proxy(object):
             if int(self.now) != self.last_beat:
                 self.last_beat = int(self.now)
                 write_heartbeat(self.heartbeat, self.last_beat)
+                self.limits = read_limits(self.limits_file) or self.limits
             # Accepting comes last, because a new socket may reuse a descriptor that has an event in this batch.
             accepting = []
             for descriptor, events in ready:
@@ -104,7 +107,8 @@ class Proxy(object):
         try:
             # A diverted connection keeps the port that was dialled. Any other has bypassed the host's rules for it.
             port = self.ports.get(connection.getsockname()[1])
-            if not port or (is_from_destination and len(self.unanswered) >= MAX_UNANSWERED_FROM_DESTINATION):
+            is_looping = is_from_destination and len(self.unanswered) >= MAX_UNANSWERED_FROM_DESTINATION
+            if not port or is_looping or not self.admits(client[0]):
                 return reset(connection)
             upstream = create_upstream_socket(self.address)
             near, far = End(connection, client), End(upstream)
@@ -115,11 +119,17 @@ class Proxy(object):
                 upstream.close()
             return reset(connection)
         near.peer, far.peer = far, near
+        self.counts[client[0]] = self.counts.get(client[0], 0) + 1
         if is_from_destination:
             self.unanswered.add(far)
         for end in near, far:
             self.ends[end.socket.fileno()] = end
             self.watch(end)
+
+    # limits.ts explains the rule. Every connection has two ends.
+    def admits(self, address):
+        count, (per_address, total) = self.counts.get(address, 0), self.limits
+        return (not per_address or count < per_address) and (not total or count < total - len(self.ends) // 2)
 
     def transfer(self, end, events):
         try:
@@ -180,6 +190,10 @@ class Proxy(object):
         end.events = events
 
     def close(self, first, close_socket):
+        address = (first.client or first.peer.client)[0]
+        self.counts[address] -= 1
+        if not self.counts[address]:
+            del self.counts[address]
         for end in first, first.peer:
             self.remember(end)
             self.unanswered.discard(end)
@@ -223,6 +237,12 @@ class Proxy(object):
 def write_heartbeat(descriptor, second):
     os.lseek(descriptor, 0, os.SEEK_SET)
     os.write(descriptor, ("%020d\n" % second).encode())
+
+
+def read_limits(descriptor):
+    os.lseek(descriptor, 0, os.SEEK_SET)
+    match = re.match(r"(\d+) (\d+)\n", os.read(descriptor, 64).decode("latin-1"))
+    return match and tuple(map(int, match.groups()))
 
 
 def reset(connection):
@@ -279,6 +299,7 @@ def serve(address, mark, *pairs):
     control.listen(16)
     heartbeat = os.open(HEARTBEAT_FILE, os.O_WRONLY | os.O_CREAT, 0o600)
     write_heartbeat(heartbeat, 0)
+    limits_file = os.open(LIMITS_FILE, os.O_RDONLY | os.O_CREAT, 0o600)
     os.chdir("/")
     drop_privileges()
     child = os.fork()
@@ -290,7 +311,7 @@ def serve(address, mark, *pairs):
         null = os.open(os.devnull, os.O_RDWR)
         os.dup2(null, descriptor)
         os.close(null)
-    Proxy(address, dict(map(int, pair.split(":")) for pair in pairs), listeners, control, heartbeat).run()
+    Proxy(address, dict(map(int, pair.split(":")) for pair in pairs), listeners, control, heartbeat, limits_file).run()
 
 
 def print_clients():

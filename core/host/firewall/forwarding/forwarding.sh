@@ -4,6 +4,8 @@
 # The files in `$state` survive a reboot:
 # - `destination`: the destination address and the port pairs, from the preparation until the removal.
 # - `endpoints`: the `ADDRESS/PORT` entries that are diverted. `0.0.0.0` and `::` stand for all addresses of a family.
+# - `limits`: the proxy's connection limits (limits.ts). Release 0.5.0 wrote none.
+# - `mark`: the firewall mark, if it is not the default in `$mark`.
 # - `on` exists while new connections are to be forwarded, and `stopped` once the proxy must no longer run.
 #
 # `firewall FUNCTION` calls one of these in nft.sh or iptables.sh, whichever `$run/tool` names:
@@ -42,8 +44,13 @@ write_state() {
 }
 # shellcheck disable=SC2034 # the other files use these variables
 read_destination() {
-  [ -e "$state/destination" ] && read -r address pairs <"$state/destination" && read -r endpoints <"$state/endpoints"
+  [ -e "$state/destination" ] && read -r address pairs <"$state/destination" && read -r endpoints <"$state/endpoints" &&
+    read_mark
 }
+read_mark() { [ ! -e "$state/mark" ] || read -r mark <"$state/mark"; }
+# A new mark needs a new proxy, whose port then differs from the one in the rules, so that they are loaded again.
+write_mark() { read_mark && { [ "${1:-$mark}" = "$mark" ] || { stop_proxy && write_state mark "$1" && read_mark; }; }; }
+write_limits() { grep -qsx "$1" "$state/limits" || write_state limits "$1"; }
 # write_destination HOST PAIRS OWN_ADDRESS. If nothing records where the server has listened, only the host's declared
 # address and loopback are diverted, because any other address might admit clients that were locked out.
 write_destination() {
@@ -90,6 +97,7 @@ for_each_tool() {
 # Makes the proxy and the rules match the files.
 reconcile() {
   read_destination || return 1
+  publish_limits
   [ -e "$state/stopped" ] || { start_proxy && { firewall is_intact || load_rules; }; } || return 1
   if [ -e "$state/on" ]; then firewall divert; else firewall stop_diverting; fi
 }

@@ -8,8 +8,9 @@
  * TPROXY hands a packet to the proxy's socket without rewriting it. The host's own rules therefore see the real client
  * and port, no routing is needed, and the host's server can keep listening on the port, as it must during a rollback.
  *
- * A second rule gives {@link PROXIED_MARK} to the packets that are about to reach the proxy's socket, so that they pass
- * our rules that close the port. It never changes a mark that the host has set.
+ * A second rule gives a firewall mark to the packets that are about to reach the proxy's socket, so that they pass
+ * our rules that close the port. It never changes a mark that the host has set, and `../marks.ts` chooses one that the
+ * host does not use.
  *
  * The proxy starts before the write pause, so that beginning to forward only adds a jump to the rules. A keeper process restores the
  * proxy and the rules within a second after a crash or a firewall reload and, with systemd, after a reboot. It also replaces
@@ -35,6 +36,10 @@ export type DestinationParams = ForwardingParams & {
   readonly portPairs: string;
   /** The address that is forwarded, besides 127.0.0.1, if it is unknown where the server has listened. */
   readonly ownAddress: string;
+  /** See `limits.ts`. A running proxy applies a change within two seconds. */
+  readonly limits: string;
+  /** The firewall mark for a forwarding that is being set up. @default the recorded one, or {@link PROXIED_MARK} */
+  readonly chosenMark?: string;
 };
 
 /**

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154 # forwarding.sh sets `run`, `address` and `pairs`
+# shellcheck shell=sh disable=SC2154 # forwarding.sh sets `run`, `state`, `address` and `pairs`
 # Starts, queries and stops the proxy: forwarding-proxy.py or, without Python, forwarding-proxy.pl. It holds
 # `$run/proxy.lock` while it runs, and `$run/proxy` has its pid and the ports on which it listens.
 : "${python_proxy?}" "${perl_proxy?}" "${mark?}"
@@ -20,6 +20,8 @@ run_proxy_program() (
 has_proxy() { is_locked "$run/proxy.lock" && [ -s "$run/proxy" ] && read -r proxy_pid proxy_port proxy_port6 <"$run/proxy"; }
 is_proxy_answering() { has_proxy && run_proxy_program clients >/dev/null 2>&1; }
 
+# The proxy has dropped its privileges, and rereads this file through an open descriptor. It is therefore written in place.
+publish_limits() { [ ! -e "$state/limits" ] || { read -r current_limits <"$state/limits" && echo "$current_limits" 1<>"$run/limits"; }; }
 start_proxy() {
   ! has_proxy || return 0
   printf '%s\n' "$python_proxy" >"$run/forwarding-proxy.py" && printf '%s\n' "$perl_proxy" >"$run/forwarding-proxy.pl" &&

@@ -41,6 +41,7 @@ import { isProcessUp } from "../../protocol/srvr";
 import type { LogPosition } from "../data/walk-logs";
 import { disableServerScript, enableServerScript, isDisabledScript } from "../disable";
 import type { Server } from "../ensemble";
+import { getMarkFile } from "../forwarding-rules";
 
 export type FenceState = "armed" | "frozen" | "pinning" | "pinned" | "releasing" | "committed";
 
@@ -211,6 +212,7 @@ function buildPinRuleset(
   const peerPorts = [...new Set(members.flatMap(({ ports }) => ports))];
   return {
     name: `pulumi_zookeeper_pin_${endpoint.port}`,
+    markFile: getMarkFile(endpoint.port),
     rules: [
       { hook: "input", ports: peerPorts, verdict: "drop" },
       { hook: "output", ports: peerPorts, verdict: "drop" },

@@ -89,7 +89,7 @@ export const commit = defineMoveStep({
     action: `commit: ${[
       isLive ? "end the sessions that are not kept" : [],
       isClosed ? `open the ${to.side}` : [],
-      forwards ? "forward the old addresses" : [],
+      forwards ? `forward the ${from.side === "source" ? "old" : "new"} addresses` : [],
       `kill the frozen ${from.side}`,
     ]
       .flat()
@@ -193,7 +193,7 @@ async function isAnyServerOpen(ensemble: Ensemble): Promise<boolean> {
   return closed.includes(false);
 }
 
-/** In a rollback, the destination's host may still forward its client port to `from`. Takes one round trip. */
+/** After an earlier move, the destination's host may still forward its client port to `from`. Takes one round trip. */
 async function admitClients({ to, params: { isClosed } }: Context, server: Server): Promise<void> {
   await Promise.all([
     to.mayForward && stopForwarding(server.endpoint, { keepsConnections: true }),

@@ -15,6 +15,7 @@
  * nothing, so a cutover that is aborted leaves every session intact.
  */
 import { z } from "zod";
+import { getOppositeSide } from "../../../engine/advice";
 import { ifReachable, MigrationError } from "../../../engine/errors";
 import { getUnknownReason } from "../../../engine/fact";
 import type { JsonObject, Step } from "../../../engine/step";
@@ -173,7 +174,7 @@ async function askConsumerForSessions(
   { runtime, server: { ensemble: from }, params, log }: Context,
   { consumer, host, listSessions: listOwnSessions }: ConsumerHost,
 ): Promise<string[] | undefined> {
-  const to = runtime.ensemble(from.side === "source" ? "target" : "source");
+  const to = runtime.ensemble(getOppositeSide(from.side));
   try {
     return (await listOwnSessions?.(runtime, { from, to }))?.map(String);
   } catch (error) {
@@ -277,10 +278,13 @@ async function matchSessionsToConsumers(
 
   const consumerHosts = runtime.consumerHosts();
   const hosts = consumerHosts.map(({ host }) => runtime.host(host));
-  const isForwardedTo = ensemble.mayForward && ensemble.side === "target" && hosts.length > 0;
+  const isForwardedTo = ensemble.mayForward && hosts.length > 0;
   const [scans, traced] = await Promise.all([
     scanHostsForClients(hosts, listDialledPorts(runtime, ensemble)),
-    traceForwardedConnections(clients, isForwardedTo ? runtime.ensemble("source").servers : []),
+    traceForwardedConnections(
+      clients,
+      isForwardedTo ? runtime.ensemble(getOppositeSide(ensemble.side)).servers : [],
+    ),
   ]);
   for (const { host, programs } of scans) {
     const failure = programs ? getUnknownReason(programs) : "no answer";

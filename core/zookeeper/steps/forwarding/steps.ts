@@ -3,8 +3,14 @@ import { z } from "zod";
 import { ifWorking, Refusal } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import type { ForwardingState } from "../../../host/firewall/forwarding";
+import { listTcpConnections } from "../../../host/sockets";
 import { formatServers, type EnsemblePair, type Server } from "../../server/ensemble";
-import { buildForwardingSpec, getForwardingDestination, listPortPairs } from "../../server/forwarding-pairs";
+import {
+  buildForwardingSpec,
+  getForwardingDestination,
+  listPortPairs,
+  selectUndeclaredAddresses,
+} from "../../server/forwarding-pairs";
 import {
   prepareForwarding,
   readForwardingState,
@@ -19,7 +25,7 @@ import {
   defineServerStep,
   indexHandlersByKind,
 } from "../definition/define-step";
-import { testPortForwarding } from "./try-forwarding";
+import { chooseHostMark, testPortForwarding } from "./try-forwarding";
 
 const params = z.object({});
 
@@ -33,6 +39,10 @@ export const prepareForwardingDefinition = defineMoveStep({
   id: "prepare forwarding",
   role: "prepare",
   params,
+  result: z.object({
+    /** The undeclared addresses that clients have dialled. The verification sends `srvr` there, and nothing else. */
+    dialled: z.array(z.union([z.ipv4(), z.ipv6()])),
+  }),
   describe: ({ from }) => ({
     action: `try the forwarding from ${formatServers(from)} on a spare port, and prepare it (firewall, proxy)`,
     undo: "remove the preparation",
@@ -41,9 +51,8 @@ export const prepareForwardingDefinition = defineMoveStep({
   async apply(move) {
     const problems = await testPortForwarding(move);
     if (problems.length > 0) throw new Refusal(problems);
-    await Promise.all(
-      move.from.servers.map(({ name }) => prepareForwarding(buildForwardingSpec(move, name))),
-    );
+    const dialled = await Promise.all(move.from.servers.map((server) => prepareHost(move, server)));
+    return { dialled: await selectUndeclaredAddresses(move, dialled.flat()) };
   },
   // Failing hosts are skipped: their prepared rules forward no traffic, and `planMaintenance` removes them later.
   async undo({ from }) {
@@ -51,22 +60,44 @@ export const prepareForwardingDefinition = defineMoveStep({
   },
 });
 
-/** Starts forwarding the client port of a host that the commit has not reached, or that has lost its forwarding or its destination. */
-export function forwardStep(move: EnsemblePair, { name }: Server): Step {
-  return forward.step(move, { id: `forward ${name}`, host: name, params: {} });
+/** @returns the local address of each connection to the client ports */
+async function prepareHost(move: EnsemblePair, server: Server): Promise<string[]> {
+  const forwarding = buildForwardingSpec(move, server.name);
+  const [{ mark }, connections] = await Promise.all([
+    chooseHostMark(server),
+    listTcpConnections(server.host, { own: forwarding.pairs.map(([port]) => port) }),
+  ]);
+  await prepareForwarding({ ...forwarding, mark });
+  return connections.map(({ own }) => own.address);
+}
+
+/**
+ * Starts forwarding the client port of a host that the commit has not reached.
+ * @param options.isRepair for a host that has lost its forwarding, perhaps including its preparation, or has outdated settings
+ */
+export function forwardStep(
+  move: EnsemblePair,
+  { name }: Server,
+  { isRepair }: { readonly isRepair?: true } = {},
+): Step {
+  return forward.step(move, { id: `forward ${name}`, host: name, params: { isRepair } });
 }
 
 const forward = defineMoveStep({
   kind: "zk.forward",
   role: "resume",
-  params,
+  params: z.object({ isRepair: z.literal(true).optional() }),
   describe: ({ hostName, ...move }) => ({
     action: `forward port ${listPortPairs(move)
       .map(([port]) => port)
       .join(" and ")} to ${getForwardingDestination(move, hostName).name} (firewall)`,
   }),
   observe: createAlwaysApplyObserver("forwarded", "not forwarded yet"),
-  apply: (context) => redirectForwarding(buildForwardingSpec(context, context.step.host)),
+  async apply(context) {
+    const server = context.from.server(context.step.host);
+    const chosen = context.params.isRepair && (await chooseHostMark(server));
+    await redirectForwarding({ ...buildForwardingSpec(context, server.name), mark: chosen?.mark });
+  },
 });
 
 export function keepForwardingStep(server: Server): Step {
@@ -105,7 +136,7 @@ export function removeForwardingStep(server: Server): Step {
   return removeForwardingDefinition.step({ server }, { id: `remove forwarding ${server.name}`, params: {} });
 }
 
-const removeForwardingDefinition = defineServerStep({
+export const removeForwardingDefinition = defineServerStep({
   kind: "zk.removeForwarding",
   role: "cleanup",
   params,

@@ -4,8 +4,8 @@
  */
 import { defineProblem, ifReachable, type Problem } from "../../../engine/errors";
 import { findBridgedPeersScript, hasSystemdScript } from "../../../host/firewall/forwarding";
-import { findMarkSensitiveRule, listRulesScript } from "../../../host/firewall/port-filter";
-import { PROXIED_MARK } from "../../../host/firewall/ruleset";
+import { chooseMark, findMarkSensitiveRule } from "../../../host/firewall/marks";
+import { listRulesScript } from "../../../host/firewall/port-filter";
 import { openTemporaryListeners } from "../../../host/listen";
 import { splitFirstWord } from "../../../host/script";
 import { findFreePort } from "../../../host/sockets";
@@ -50,32 +50,35 @@ async function testServerForwarding(
   server: Server,
   clients: readonly Client[],
 ): Promise<Problem[]> {
+  const { mark, sensitiveRule } = await chooseHostMark(server);
   const obstacles = [
     ...(await checkNoBridgedPeers(move, server, clients)),
-    ...(await checkMarkIgnored(server)),
+    ...(sensitiveRule === undefined ? [] : [markComparedProblem(server.name, sensitiveRule)]),
   ];
   const problems: Problem[] = [];
   // The trials run one at a time, because they use the same spare port.
   for (const [, toPort] of listPortPairs(move))
-    if (problems.length === 0) problems.push(...(await testForwardedPort(move, server, toPort)));
+    if (problems.length === 0) problems.push(...(await testForwardedPort(move, server, { toPort, mark })));
   return [...obstacles, ...problems];
 }
 
-/** The host's own input rules see the mark of the proxy's packets. The trial fails if they cannot be listed. */
-async function checkMarkIgnored({ name, host }: Server): Promise<Problem[]> {
-  const rule = findMarkSensitiveRule((await host.query(listRulesScript, {})) ?? "");
-  if (rule === undefined) return [];
-  return [
-    {
-      code: "forwarding-mark-compared",
-      where: name,
-      message:
-        `the firewall rule \`${rule}\` treats packets with the firewall mark ${PROXIED_MARK} differently from unmarked ones. ` +
-        "forwardClientPort sets that mark on forwarded connections, so the rule could admit clients that it keeps out now.",
-      fix: `Add a mask to the rule, so that it ignores the bits of ${PROXIED_MARK}, and run the same command again. Or set forwardClientPort: false, and list every client application under consumers, so that the migration gives it the target's addresses.`,
-    },
-  ];
+/**
+ * The host's own rules see the mark of the proxy's packets. The trial fails if they cannot be listed.
+ * @returns `sensitiveRule` if no mark is harmless
+ */
+export async function chooseHostMark({ host }: Server): Promise<{ mark: string; sensitiveRule?: string }> {
+  const listing = (await host.query(listRulesScript, {})) ?? "";
+  const mark = chooseMark(listing);
+  return { mark, sensitiveRule: findMarkSensitiveRule(listing, mark) };
 }
+
+const markComparedProblem = defineProblem("forwarding-mark-compared", (where: string, rule: string) => ({
+  where,
+  message:
+    `the host's firewall tells every usable packet mark from none, for example in the rule \`${rule}\`. ` +
+    "forwardClientPort marks forwarded connections, so the firewall could admit clients that it keeps out now.",
+  fix: "Limit that rule to the bits that it needs, with a mask, and run the same command again. Or set forwardClientPort: false, and list every client application under consumers, so that the migration gives it the target's addresses.",
+}));
 
 /** The other servers stand for the clients on other hosts. */
 async function checkNoBridgedPeers(
@@ -101,10 +104,10 @@ async function checkNoBridgedPeers(
 async function testForwardedPort(
   move: EnsemblePair,
   { name, host }: Server,
-  toPort: number,
+  { toPort, mark }: { readonly toPort: number; readonly mark: string },
 ): Promise<Problem[]> {
   const port = await findFreePort(host, SPARE_PORT);
-  const forwarding = { ...buildForwardingSpec(move, name), port, pairs: [[port, toPort] as const] };
+  const forwarding = { ...buildForwardingSpec(move, name), port, mark, pairs: [[port, toPort] as const] };
   const held = await forwardTemporarily(forwarding);
   try {
     const [outcome, reason] = splitFirstWord(held.firstLine);

@@ -9,6 +9,8 @@ export interface Configuration {
   readonly hasConsumer: boolean;
   /** @default the topology's */
   readonly strategy?: string;
+  /** @default the topology's */
+  readonly forwarding?: string;
   readonly heap?: string;
   readonly version?: string;
   readonly finalized?: true;
@@ -33,6 +35,7 @@ type Edit = (configuration: Configuration, value: string) => Configuration;
 export const EDITS: Readonly<Record<string, Edit>> = {
   active: (old, side) => ({ ...old, active: side === "source" ? "source" : "target" }),
   strategy: (old, strategy) => ({ ...old, strategy }),
+  forwarding: (old, forwarding) => ({ ...old, forwarding }),
   heap: (old, heap) => ({ ...old, heap }),
   version: (old, version) => ({ ...old, version }),
   consumer: (old, value) => ({ ...old, hasConsumer: value === "true" }),

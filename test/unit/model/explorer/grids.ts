@@ -75,6 +75,11 @@ export const GRIDS: Readonly<Record<string, Grid>> = {
     listStagesAfterChange(["up revert=1"], "finalize"),
   ),
   destroy: toGrid(INSTALLED, "destroy", listStagesAfterChange(["destroy", "up"], "finalize")),
+  "destroy-forwarding": toGrid(
+    `${MIGRATED}; up active=source`,
+    "destroy",
+    listStagesAfterChange(["destroy", "up"], "finalize"),
+  ),
   finalize: toGrid(
     MIGRATED,
     "up finalized=true cleanUpSource=true",

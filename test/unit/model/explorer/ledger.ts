@@ -15,6 +15,7 @@ export interface Violation {
     | "durability"
     | "one writer"
     | "safe status"
+    | "kept clients"
     | "true status"
     | "true preview"
     | "a way out"

@@ -1,5 +1,7 @@
 /** Each sequence has violated a property in the past. To watch one: `npm run explore -- --verbose --replay 'SEQUENCE'`. */
 export const PAST_BUGS = {
+  "a client that had been given the new addresses blocked the rollback":
+    "consumer=true; up active=target; up consumer=false; up active=source; destroy; up active=target; recover roll-back",
   "a rollback copied an empty tree":
     "default; up active=target; wipe zk-new1 zk-new2 zk-new3; up active=source",
   "finalizing deleted the only copy":

@@ -7,6 +7,7 @@ const MAX_FAULTS_FOR_CONVENIENCE = 2;
 const CONVENIENCE: readonly Violation["property"][] = [
   "a way out",
   "idempotence",
+  "kept clients",
   "true status",
   "true preview",
 ];

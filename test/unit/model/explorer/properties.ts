@@ -20,6 +20,8 @@ export interface Step extends CommandResult {
   readonly hadFault: boolean;
   /** Whether some host had a fault, a majority had lost its data, or a server was enabled by hand. */
   readonly hadHostFault: boolean;
+  /** Whether the application was connected when the command began, whether or not it is declared as a consumer. */
+  readonly hadClient: boolean;
 }
 
 type Finding = Omit<Violation, "property"> | undefined;
@@ -31,6 +33,8 @@ export const CHECKS: readonly (readonly [
   ["durability", checkSuccessHasData],
   ["one writer", checkReturnedQuorumStopped],
   ["safe status", checkStatusShowsHazard],
+  ["kept clients", checkClientKept],
+  ["true status", checkForwardingRemoved],
   ["true preview", checkPreview],
   ["true status", checkOutputs],
   ["true status", checkStatus],
@@ -71,6 +75,34 @@ function checkReturnedQuorumStopped({ driver, command, outcome, hadFault }: Step
   return ledger.side === "source" && returned.some(isServing)
     ? { summary: "up leaves a target serving that has returned after a rollback" }
     : undefined;
+}
+
+/** The model lets no client block finalizing, so this covers only the commands that leave the source active. */
+function checkClientKept({
+  driver: { cluster, ledger },
+  command,
+  configuration,
+  outcome,
+  hadFault,
+  hadClient,
+}: Step): Finding {
+  if (!outcome || !hadClient || hadFault || command.interruption || ledger.side !== "source")
+    return undefined;
+  // `destroy` uses the consent of the last `up`, which the configuration may no longer have.
+  if (hasEverAcceptedCutOff(configuration) || cluster.consumer.process?.connection) return undefined;
+  return { summary: `${command.name} cuts a client off without consent`, details: outcome.error };
+}
+
+function hasEverAcceptedCutOff({ acceptForeignClients, previous }: Configuration): boolean {
+  return acceptForeignClients ?? (previous !== undefined && hasEverAcceptedCutOff(previous));
+}
+
+function checkForwardingRemoved({ driver: { cluster }, command, outcome, hadFault }: Step): Finding {
+  const hasDeleted =
+    command.name === "destroy" && outcome?.end === "succeeded" && outcome.changed.includes("ensemble");
+  if (!hasDeleted || hadFault || command.interruption) return undefined;
+  const isLeft = getMembers(cluster, "target").some(({ forwarding }) => forwarding?.hasRule);
+  return isLeft ? { summary: "destroy leaves the new hosts forwarding" } : undefined;
 }
 
 function checkPreview({ driver, command, preview, outcome, hadFault, hadHostFault }: Step): Finding {

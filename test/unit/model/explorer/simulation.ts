@@ -147,6 +147,7 @@ export class Simulation {
       driver.ledger.hasLostMajority ||
       driver.cluster.servers.some(({ isEnabledByHand }) => isEnabledByHand);
     const hadFault = getMachines(driver.cluster).some(hasFault) || !driver.ledger.isWritable;
+    const hadClient = driver.cluster.consumer.process?.connection !== undefined;
     const result = await performCommand(driver, planned, { configuration, interrupt });
     const command = { ...planned, interruption: getInterruption?.() };
     const { preview, outcome } = result;
@@ -173,7 +174,7 @@ export class Simulation {
     for (const [property, check] of this.hasEnded ? [] : CHECKS) {
       if (property !== (options.property ?? property)) continue;
       if (!isPromised(property, this.isRecovering ? this.commands : [...this.commands, command])) continue;
-      const finding = await check({ ...result, driver, command, hadFault, hadHostFault });
+      const finding = await check({ ...result, driver, command, hadFault, hadHostFault, hadClient });
       this.report(finding && { property, ...finding });
     }
     return result;

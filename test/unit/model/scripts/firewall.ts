@@ -44,11 +44,15 @@ modelScript(resetConnectionsScript, () => undefined);
 modelScript(prepareForwardingScript, ({ server }) => {
   server.forwarding ??= { hasRule: false, hasKeeper: false };
 });
-modelScript(beginForwardingScript, ({ server, disk }, { toAddress, portPairs, stateFolder, port }) => {
-  disk.write(`${stateFolder}/forward-${port}/destination`, `${toAddress} ${portPairs}\n`);
-  const to = { address: toAddress, port: Number(portPairs.split(":")[1]) };
-  server.forwarding = { hasKeeper: false, ...server.forwarding, to, hasRule: true };
-});
+modelScript(
+  beginForwardingScript,
+  ({ server, disk }, { toAddress, portPairs, limits, stateFolder, port }) => {
+    disk.write(`${stateFolder}/forward-${port}/limits`, `${limits}\n`);
+    disk.write(`${stateFolder}/forward-${port}/destination`, `${toAddress} ${portPairs}\n`);
+    const to = { address: toAddress, port: Number(portPairs.split(":")[1]) };
+    server.forwarding = { hasKeeper: false, ...server.forwarding, to, hasRule: true };
+  },
+);
 modelScript(startKeeperScript, ({ server }) => {
   const { forwarding } = server;
   const output = "cannot create .keeper: Directory nonexistent";
@@ -66,7 +70,7 @@ modelScript(readForwardingStateScript, ({ server: { forwarding } }) => {
   if (!forwarding?.to) return forwarding ? "left" : "none";
   return forwarding.hasKeeper && forwarding.hasRule ? "kept" : "unkept";
 });
-// The model records no requests, so no client blocks finalizing: the way out of that refusal is work by hand.
+// The old hosts record no requests, so no client blocks finalizing: the way out of that refusal is work by hand.
 modelScript(listForwardedClientsScript, ({ cluster, server }) => ({
   connections: [cluster.consumer, ...cluster.replicas].flatMap(({ address, process }) => {
     if (process?.connection?.seenAs !== server.address) return [];
@@ -75,6 +79,7 @@ modelScript(listForwardedClientsScript, ({ cluster, server }) => ({
       client: { address, port: localPort },
       dialled: { address: server.address, port: Number(splitHostAndPort(dialled)[1]) },
       upstream: { address: server.address, port: seenPort },
+      secondsAgo: server.side === "target" ? 0 : undefined,
     };
   }),
   addresses: [],

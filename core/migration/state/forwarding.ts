@@ -1,0 +1,45 @@
+/**
+ * Derives from the journal which hosts should forward their client port. Pure.
+ *
+ * The rule is the same in both directions: the hosts that the last move has left forward to the active side, if that move
+ * forwarded. The next move ends this. So does finalizing on the old hosts, and `destroy` or `forwardClientPort: false` on the
+ * new ones.
+ */
+import { getOppositeSide } from "../../engine/advice";
+import type { Run } from "../../engine/journal";
+import type { ActiveSide } from "../../engine/operation";
+import { listSteps } from "../../engine/step";
+import type { EnsemblePair } from "../../zookeeper/server/ensemble";
+import { removeForwardingDefinition } from "../../zookeeper/steps/forwarding/steps";
+import type { MigrationContext } from "./context";
+import type { History } from "./history";
+import { getRecordedEnsemble } from "./sides";
+
+/** @returns undefined if no host should forward, or if a move is unfinished */
+export function findForwardingSide(history: History): ActiveSide | undefined {
+  const { active, finalized, runs } = history;
+  const move = history.findLastMoveTo(active);
+  if (finalized || !history.isSettledOn(active) || !move?.plan.route?.forwards) return undefined;
+  const side = getOppositeSide(active);
+  return runs.slice(runs.indexOf(move) + 1).some((run) => endsForwarding(run, side)) ? undefined : side;
+}
+
+/** Returns the ensemble whose hosts should forward as `from`, and the active one as `to`. */
+export function findForwardingPair({
+  runtime,
+  history,
+}: Pick<MigrationContext, "runtime" | "history">): EnsemblePair | undefined {
+  const side = findForwardingSide(history);
+  const getEnsemble = (wanted: ActiveSide) => getRecordedEnsemble(runtime, history.runs, wanted);
+  return side && { from: getEnsemble(side), to: getEnsemble(history.active) };
+}
+
+/** An interrupted finalization ends nothing, because it may be abandoned. */
+function endsForwarding({ plan }: Run, side: ActiveSide): boolean {
+  return (
+    plan.operation.kind !== "finalize" &&
+    listSteps(plan).some(
+      ({ kind, params }) => kind === removeForwardingDefinition.kind && params["side"] === side,
+    )
+  );
+}
