@@ -112,10 +112,10 @@ module.exports = {
       to: { path: "^core/zookeeper/server/[^/]+$" },
     },
     {
-      name: "host-and-arguments-know-only-errors",
+      name: "host-and-arguments-know-only-errors-and-observation",
       severity: "error",
       from: { path: "^core/(host|arguments)/" },
-      to: { path: "^core/(engine|editors)/", pathNot: "^core/engine/errors\\.ts$" },
+      to: { path: "^core/(engine|editors)/", pathNot: "^core/engine/(errors|observation)\\.ts$" },
     },
     {
       name: "only-migration-opens-hosts",

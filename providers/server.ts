@@ -5,6 +5,7 @@
 import { join } from "node:path";
 import { runsPackagedProgram } from "../core/configuration/project";
 import { MigrationError } from "../core/engine/errors";
+import type { Facts } from "../core/engine/observation";
 import { STATUS_INTERVAL_MS } from "../core/engine/progress";
 import { adviseForOwnProgram } from "../core/engine/remedy";
 import { commandCancellation, setProgressSink, type ProgressLine } from "../core/migration/session/progress";
@@ -15,6 +16,7 @@ import type { ResourceKind } from "./lifecycle/current-settings";
 import { keepIfDeclared, refuseOverlaps } from "./lifecycle/declared";
 import { getResourceName, getSelfUrn, type Lifecycle, type Properties } from "./lifecycle/lifecycle";
 import { refusePartialUpdates } from "./lifecycle/partial-update";
+import { shareFacts } from "./lifecycle/share-facts";
 import { createSshLookups, withCurrentSettings } from "./lifecycle/with-current-settings";
 import { watchForEngineCancel } from "./process/engine-cancel";
 import { createEngineLog, getEngineAddress } from "./process/engine-log";
@@ -51,8 +53,10 @@ adviseForOwnProgram(!runsPackagedProgram());
 
 const sshLookups = createSshLookups();
 const readEngineCommand = () => ({ argv: findEngineProcess()?.argv ?? [], env: process.env });
+/** Pulumi starts this process for one command, and again for the update that follows its preview. */
+const facts: Facts = new Map();
 const serveLifecycle = (kind: ResourceKind, lifecycle: Lifecycle) =>
-  withLogFlush(keepIfDeclared(withCurrentSettings(kind, lifecycle, sshLookups)));
+  withLogFlush(keepIfDeclared(withCurrentSettings(kind, shareFacts(lifecycle, facts), sshLookups)));
 
 export const ensemble = serveLifecycle("ensemble", ensembles.ensembleLifecycle);
 export const migration = serveLifecycle(

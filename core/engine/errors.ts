@@ -353,3 +353,11 @@ export async function ifDeclared<T>(request: () => Promise<T>): Promise<T | unde
 export function isRemovedHostError(failure: Error, host: string): boolean {
   return failure instanceof UnknownHost && failure.host === host;
 }
+
+/** Like `Promise.all`, but waits for all, and then throws the error of the earliest one in the list that has failed. */
+export async function gatherInOrder<T>(promises: readonly (T | Promise<T>)[]): Promise<T[]> {
+  return (await Promise.allSettled(promises)).map((outcome) => {
+    if (outcome.status === "rejected") throw outcome.reason;
+    return outcome.value;
+  });
+}

@@ -1,6 +1,7 @@
 /** Polls a condition on a host until it holds or the timeout expires. */
 import { setTimeout as pause } from "node:timers/promises";
 import { getErrorText, MigrationError } from "./errors";
+import { forgetFacts } from "./observation";
 import type { Observation } from "./step";
 
 export interface WaitOptions {
@@ -19,6 +20,7 @@ export async function waitFor<S extends Observation>(
     const observation = await observe();
     if (observation.done || performance.now() >= end) return observation;
     await pause(options.everyMs ?? 100);
+    forgetFacts();
   }
 }
 

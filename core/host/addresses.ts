@@ -3,10 +3,9 @@ import { BlockList, isIP, isIPv4 } from "node:net";
 import type { Host } from "./contract";
 import { defineScript } from "./script";
 
-export const resolveNamesScript = defineScript<{ args: readonly string[] }>(
-  __dirname,
-  "resolve-names.sh",
-).returning((output) =>
+export const resolveNamesScript = defineScript<{ args: readonly string[] }>(__dirname, "resolve-names.sh", {
+  isShared: true,
+}).returning((output) =>
   output.all("address").map((line) => {
     const [address = "", name = ""] = line.split(" ");
     return { name, address };

@@ -77,6 +77,11 @@ export interface RunOptions {
   readonly accept?: readonly number[] | "any";
 }
 
+export interface ProgramOptions extends RunOptions {
+  /** Whether the program changes nothing, so that it can run together with queries. @default false */
+  readonly onlyReads?: boolean;
+}
+
 export interface RunResult {
   readonly code: number;
   readonly stdout: string;
@@ -95,6 +100,8 @@ export interface Script<Params, Result> {
   readonly name: string;
   /** Whether the script runs as {@link Host.userCommand} does. */
   readonly runsUserCommand: boolean;
+  /** Whether the checks of one phase share its result. See `engine/observation.ts`. @default false */
+  readonly isShared?: boolean;
   render(params: Params): ShellText;
   parse(result: RunResult): Result;
 }
@@ -211,7 +218,7 @@ export interface Host {
   /** {@link HostLockOptions.lost}, for a view that {@link withHostLock} has returned. */
   readonly lockLost?: AbortSignal;
   /** Runs a program. Its arguments are not read by a shell. */
-  run(argv: readonly string[], options?: RunOptions): Promise<RunResult>;
+  run(argv: readonly string[], options?: ProgramOptions): Promise<RunResult>;
   /** Runs a script that changes the host. @throws CommandFailed for an exit code that `options` does not accept */
   exec<Params, Result>(
     script: Script<Params, Result>,
@@ -220,7 +227,8 @@ export interface Host {
   ): Promise<Result>;
   /**
    * Runs a script that only reads. Also verifies that the script ran to its end, so that truncated output is never
-   * mistaken for an empty result.
+   * mistaken for an empty result. Concurrent queries share one round trip and run in sequence, so give a script that
+   * waits or takes seconds a `timeoutMs`, with which it runs by itself.
    * @throws CommandFailed for an exit code that `options` does not accept, or for incomplete output
    */
   query<Params, Result>(

@@ -7,6 +7,8 @@ export const pingScript = defineScript(__dirname, "scripts/ping.sh").returning((
 
 /** @returns the names of the hosts that ran a trivial command, in the given order */
 export async function findReachable(hosts: readonly Host[]): Promise<ReadonlySet<string>> {
-  const answers = await Promise.all(hosts.map((host) => ifReachable(host.exec(pingScript, {}))));
+  // With a time limit, the script gets a new login shell, as every command does.
+  const ping = (host: Host) => host.query(pingScript, {}, { timeoutMs: 30_000 });
+  const answers = await Promise.all(hosts.map((host) => ifReachable(ping(host))));
   return new Set(hosts.filter((_, index) => answers[index]).map(({ name }) => name));
 }

@@ -10,7 +10,7 @@
  * listeners "$port" | sed 's/^/pid=/'
  * ```
  * ```ts
- * const findListeners = defineScript<{ port: number }>(__dirname, "find-listeners.sh").returning((output) =>
+ * const findListeners = defineScript<{ port: number }>(__dirname, "find-listeners.sh", { isShared: true }).returning((output) =>
  *   output.all("pid").map(Number),
  * );
  * const pids = await host.query(findListeners, { port: 2181 });
@@ -48,19 +48,26 @@ export interface ScriptOptions {
    * @default false
    */
   readonly runsUserCommand?: boolean;
+  /**
+   * Set this for a query whose answer changes only when somebody changes the host, unlike a list of connections or of data
+   * files. The checks of one phase then share its result: see `engine/observation.ts`.
+   * @default false
+   */
+  readonly isShared?: boolean;
 }
 
 /** The file is read when the script first runs. Without `returning`, its output is ignored. */
 export function defineScript<Params extends ScriptParams<Params> = NoParams>(
   directory: string,
   name: string,
-  { runsUserCommand = false }: ScriptOptions = {},
+  { runsUserCommand = false, isShared = false }: ScriptOptions = {},
 ): Script<Params, void> & {
   returning<Result>(parse: (output: ScriptOutput) => Result): Script<Params, Result>;
 } {
   const script = {
     name,
     runsUserCommand,
+    isShared,
     render: (params: Params) => renderScriptFile(join(directory, name), params),
   };
   return {

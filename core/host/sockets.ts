@@ -73,10 +73,9 @@ export const readSocketsScript = defineScript<{
   owners?: string;
 }>(__dirname, "read-sockets.sh").returning(parseSocketTable);
 
-export const findListenersScript = defineScript<{ args: readonly number[] }>(
-  __dirname,
-  "find-listeners.sh",
-).returning(parseListeners);
+export const findListenersScript = defineScript<{ args: readonly number[] }>(__dirname, "find-listeners.sh", {
+  isShared: true,
+}).returning(parseListeners);
 
 /** The filter is applied on the host, because a busy server has thousands of sockets. */
 export function readSockets(host: Host, filter: SocketFilter): Promise<SocketTable> {

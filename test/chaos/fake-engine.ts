@@ -5,6 +5,8 @@
  * So a killed run leaves the same state as a killed CLI. If a resource's create did not return, the resource is not in
  * the state, and destroy does not know about it.
  */
+import type { Facts } from "../../core/engine/observation";
+import { shareFacts } from "../../providers/lifecycle/share-facts";
 import { ensembleLifecycle } from "../../providers/zookeeper-ensemble";
 import { REVIEWING_PROPERTY, type Properties } from "../../providers/lifecycle/lifecycle";
 import { migrationLifecycle } from "../../providers/zk-data-migration";
@@ -62,7 +64,8 @@ export class FakeEngine {
 
   /** @param program each resource follows the ones that it depends on */
   async up(program: readonly Resource[], options: UpOptions = {}): Promise<void> {
-    for (const resource of program) await this.register(resource, options);
+    const facts: Facts = new Map();
+    for (const resource of program) await this.register(resource, options, facts);
     for (const recorded of this.state.resources.toReversed()) {
       if (!recorded.isReplaced && program.some(({ name }) => name === recorded.name)) continue;
       this.listener.beginOperation?.(recorded.name, "delete");
@@ -83,15 +86,16 @@ export class FakeEngine {
     }
   }
 
-  private async register(wanted: Resource, { isPreview, replace }: UpOptions): Promise<void> {
+  private async register(wanted: Resource, { isPreview, replace }: UpOptions, facts: Facts): Promise<void> {
     const { name, type } = wanted;
     const recorded = this.state.resources.find((other) => other.name === name && !other.isReplaced);
     const old = name === replace ? undefined : recorded;
     const news = isPreview ? { ...wanted.inputs, [REVIEWING_PROPERTY]: true } : wanted.inputs;
-    const { inputs, failures, advice } = await LIFECYCLES[type].check(old?.inputs ?? {}, news);
+    const lifecycle = shareFacts(LIFECYCLES[type], facts);
+    const { inputs, failures, advice } = await lifecycle.check(old?.inputs ?? {}, news);
     if (failures.length > 0)
       throw Object.assign(new Error(failures.map(({ reason }) => reason).join("\n")), { advice });
-    if (old && !(await LIFECYCLES[type].diff(old.id, old.outs, inputs)).changes && !old.hasInitErrors) {
+    if (old && !(await lifecycle.diff(old.id, old.outs, inputs)).changes && !old.hasInitErrors) {
       if (!isPreview) this.record(old, [{ ...old, inputs }]);
       return;
     }

@@ -25,6 +25,14 @@ const HOST_LOCK_TESTS = "test/contract/ssh-host-lock.test.ts";
 
 const LOCK_MUTANTS: readonly Mutant[] = [
   {
+    name: "lock: checks keep sharing their facts after the lock is taken",
+    file: "core/host/shared-reads.ts",
+    text: "    claim() {\n      endObservation();\n",
+    instead: "    claim() {\n",
+    caughtBy: "test/unit/host/shared-reads.test.ts",
+    title: "taking the lock",
+  },
+  {
     name: "lock: the journal is written after the lock is lost",
     file: "core/migration/session/session.ts",
     text: "    lock.lost.throwIfAborted();\n",

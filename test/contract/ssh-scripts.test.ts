@@ -41,7 +41,7 @@ describe.each([false, true])("warmed up: %s", (isWarm) => {
       const first = await host[method](printParams, PARAMS);
       const second = await host[method](printParams, PARAMS);
       expect(first.params).toEqual(PRINTED);
-      expect(first.session === second.session).toBe(isWarm);
+      expect(first.session === second.session).toBe(isWarm || method === "query");
     },
   );
 

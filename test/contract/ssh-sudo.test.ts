@@ -88,7 +88,9 @@ test("output without its end is an error", async () => {
   const sshd = await startSshd(['ForceCommand sh -c "$SSH_ORIGINAL_COMMAND" | stdbuf -o0 tr -d "\\002"']);
   const host = await openHost("zk1", { connection: sshd.connection });
   try {
-    await expect(host.readFile("/etc/passwd")).rejects.toMatchObject({ code: "command-output-incomplete" });
+    await expect(host.run(["cat", "/etc/passwd"])).rejects.toMatchObject({
+      code: "command-output-incomplete",
+    });
   } finally {
     await host.close();
     await sshd.stop();

@@ -12,6 +12,7 @@ describe.each([
   "dial",
   "files",
   "host-lock",
+  "read-shell",
   "run",
   "scripts",
   "session-limit",

@@ -82,7 +82,7 @@ async function recognizeBroker(
     overrides.some((arg) => arg.includes("zookeeper.connect="))
   )
     return undefined;
-  const { stdout: directory } = await host.run(["readlink", `/proc/${pid}/cwd`]);
+  const { stdout: directory } = await host.run(["readlink", `/proc/${pid}/cwd`], { onlyReads: true });
   const { commands, questions } = await discoverServiceCommands(host, pid, "a broker");
   const configPath = posix.resolve(directory.trim(), file);
   const broker = await readBrokerIdAndChroot(host, configPath).catch((error: unknown) => {

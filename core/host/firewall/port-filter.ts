@@ -8,8 +8,8 @@ import { defineScript } from "../script";
 
 const SCRIPTS = join(__dirname, "scripts");
 
-export const listRulesScript = defineScript(SCRIPTS, "list-rules.sh").returning((output) =>
-  output.has("unknown") ? undefined : output.stdout,
+export const listRulesScript = defineScript(SCRIPTS, "list-rules.sh", { isShared: true }).returning(
+  (output) => (output.has("unknown") ? undefined : output.stdout),
 );
 
 /** @returns undefined if the rules cannot be listed */

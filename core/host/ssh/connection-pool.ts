@@ -10,30 +10,32 @@ import type { SshLink } from "./link";
 const POOL_IDLE_TIMEOUT_MS = 5_000;
 
 interface PooledConnection {
-  readonly link: SshLink;
+  /** Identifies the host and the login. A host has several connections if an operation has opened it again meanwhile. */
+  readonly key: string;
   readonly timer: NodeJS.Timeout;
 }
 
-/** Keyed by host and login. */
-const pool = new Map<string, PooledConnection>();
+const pool = new Map<SshLink, PooledConnection>();
 
 /** Keeps the connection for the next operation. The caller must not use it any more. */
 export async function returnToPool(key: string, link: SshLink): Promise<void> {
-  if (pool.has(key) || !link.isIdle()) return link.close();
-  const timer = setTimeout(() => void takeFromPool(key)?.close(), POOL_IDLE_TIMEOUT_MS);
-  pool.set(key, { link, timer });
+  if (!link.isIdle()) return link.close();
+  pool.set(link, { key, timer: setTimeout(() => void remove(link).close(), POOL_IDLE_TIMEOUT_MS) });
 }
 
-/** Removes a live connection from the pool, if the pool has one for this key. */
+/** Removes the latest live connection for this key from the pool, if it has one. */
 export function takeFromPool(key: string): SshLink | undefined {
-  const pooled = pool.get(key);
-  if (!pooled) return undefined;
-  clearTimeout(pooled.timer);
-  pool.delete(key);
-  return pooled.link.lost.aborted ? undefined : pooled.link;
+  const [link] = [...pool].findLast(([{ lost }, pooled]) => pooled.key === key && !lost.aborted) ?? [];
+  return link && remove(link);
 }
 
 /** Closes all pooled connections, which would otherwise keep the process alive. */
 export async function closeConnectionPool(): Promise<void> {
-  await Promise.all([...pool.keys()].flatMap((key) => takeFromPool(key)?.close() ?? []));
+  await Promise.all([...pool.keys()].map((link) => remove(link).close()));
+}
+
+function remove(link: SshLink): SshLink {
+  clearTimeout(pool.get(link)?.timer);
+  pool.delete(link);
+  return link;
 }

@@ -36,6 +36,9 @@ export class HostConnection {
     return this.connection.user ?? "root";
   }
 
+  /** Whether the latest login has succeeded, and its connection is still there. */
+  isOpen = false;
+
   /**
    * The open connection, shared by all callers. Connecting has its own time limit (`dialErrorLimit` times
    * `perDialTimeout`), so a call's deadline starts only when this has resolved.
@@ -56,9 +59,12 @@ export class HostConnection {
       const pooled = takeFromPool(this.key);
       const link = pooled ? Promise.resolve(pooled) : this.dial();
       const clearLink = () => {
-        if (this.link === link) this.link = undefined;
+        if (this.link === link) [this.link, this.isOpen] = [undefined, false];
       };
-      link.then((opened) => opened.lost.addEventListener("abort", clearLink), clearLink);
+      link.then((opened) => {
+        this.isOpen = true;
+        opened.lost.addEventListener("abort", clearLink);
+      }, clearLink);
       this.link = link;
     }
     return this.link;
@@ -72,12 +78,9 @@ export class HostConnection {
   }
 
   private get key(): string {
-    return JSON.stringify([
-      this.name,
-      this.connection,
-      this.connection.systemSsh?.(),
-      this.options.deadAfterMs,
-    ]);
+    // These limits matter only while connecting.
+    const login = { ...this.connection, dialErrorLimit: undefined, perDialTimeout: undefined };
+    return JSON.stringify([this.name, login, this.connection.systemSsh?.(), this.options.deadAfterMs]);
   }
 
   private async dial(): Promise<SshLink> {

@@ -6,11 +6,21 @@
  * {@link DialFailed}. The login shell must be like a POSIX shell (sh, bash, dash, ksh, zsh). It may print anything.
  */
 import { isIP } from "node:net";
+import { setTimeout as delay } from "node:timers/promises";
 import { CommandFailed, Refusal } from "../../engine/errors";
-import type { CommandOptions, Host, HostArgs, HostLockOptions, RunOptions, ShellText } from "../contract";
+import type {
+  CommandOptions,
+  Host,
+  HostArgs,
+  HostLockOptions,
+  RunOptions,
+  RunResult,
+  ShellText,
+  StreamOptions,
+} from "../contract";
 import { Deadline } from "../deadline";
 import { dialWhileLocked } from "../lock-rules";
-import { quote } from "../quote";
+import { abbreviateCommand, quote } from "../quote";
 import { toFileError } from "../safe-paths";
 import { toArgv } from "../script";
 import { STDIN_SHELL_ARGV } from "../user-command";
@@ -22,7 +32,9 @@ import { checkConnection } from "./login";
 import type { ExecContext } from "./program";
 import { readFile, readStream } from "./read";
 import { RangeReader } from "./read-range";
-import { runProgram, runUserCommand, spawnHeldProcess } from "./run";
+import { runRead } from "./read-shell";
+import { reportRequest } from "./requests";
+import { MAX_OUTPUT_BYTES, runProgram, runUserCommand, spawnHeldProcess } from "./run";
 import { findSudoPassword } from "./sudo-password";
 import { MAX_TIMEOUT_MS, WarmShell } from "./warm-shell";
 import { writeFileAtomically } from "./write";
@@ -54,35 +66,76 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
   const appenders = new Map<string, Appender>();
   const ranges = new RangeReader(reader);
   const shell = new WarmShell(reader);
+  let isWarmedUp = false;
+  const unfinishedReads = new Set<Promise<unknown>>();
+  const trackRead = <Result>(reading: Promise<Result>) => {
+    unfinishedReads.add(reading);
+    return reading.finally(() => unfinishedReads.delete(reading));
+  };
+  const runInOwnChannel = <Result>(scriptName: string, start: () => Promise<Result>) => {
+    reportRequest(name, [scriptName], true);
+    return start();
+  };
   // A call without options may use the shell of `warmUp`, which saves starting a login shell.
-  const runShellText = (writer: ExecContext, shellText: ShellText, runOptions: RunOptions) => {
-    const argv = toArgv(shellText);
+  const runShellText = (writer: ExecContext, script: NamedText, runOptions: RunOptions) => {
+    const argv = toArgv(script);
     const isPlain = Object.keys(runOptions).length === 0;
     return isPlain && shell.isFree
-      ? shell.run({ argv, hostLock: writer.hostLock })
-      : runProgram(writer, argv, runOptions);
+      ? shell.run({ name: script.name, argv, hostLock: writer.hostLock })
+      : runInOwnChannel(script.name, () => runProgram(writer, argv, runOptions));
   };
+  // In the write pause, a query must not wait behind another one.
+  const canShareShell = ({ timeoutMs, stdin }: RunOptions) =>
+    !isWarmedUp && timeoutMs === undefined && stdin === undefined;
+  const runQueryText = (writer: ExecContext, script: NamedText, runOptions: RunOptions) =>
+    canShareShell(runOptions)
+      ? trackRead(runQuery(writer, script, runOptions))
+      : runShellText(writer, script, runOptions);
   const runViaStdin = (
     writer: ExecContext,
-    { text, args }: ShellText,
+    { name: scriptName, text, args }: NamedText,
     { isBrief, ...runOptions }: CommandOptions,
   ) => {
     const { timeoutMs = 30_000, accept } = runOptions;
     const fitsShell = isBrief && accept === undefined && timeoutMs <= MAX_TIMEOUT_MS;
-    if (!fitsShell || !shell.isFree) return runUserCommand(writer, text, { ...runOptions, args });
+    if (!fitsShell || !shell.isFree)
+      return runInOwnChannel(scriptName, () => runUserCommand(writer, text, { ...runOptions, args }));
     const stdin = `set -- ${args.map(quote).join(" ")}\n${text}`;
-    return shell.run({ argv: STDIN_SHELL_ARGV, hostLock: writer.hostLock, stdin, timeoutMs });
+    return shell.run({
+      name: scriptName,
+      argv: STDIN_SHELL_ARGV,
+      hostLock: writer.hostLock,
+      stdin,
+      timeoutMs,
+    });
   };
+  const write = (
+    writer: ExecContext,
+    content: Parameters<typeof writeFileAtomically>[1],
+    { path, ...fileOptions }: StreamOptions & { readonly path: string },
+  ) =>
+    runInOwnChannel("scripts/receive-file.sh", () =>
+      writeFileAtomically(writer, content, {
+        ...fileOptions,
+        path: requireAbsolutePath(name, path),
+        stallMs,
+      }),
+    );
   const createHost = (writer: ExecContext, lockLost?: HostLockOptions["lost"]): Host => ({
     name,
     address,
     lockLost,
     sshAddress: port === 22 && isIP(sshAddress) !== 0 ? sshAddress : undefined,
-    run: (argv, runOptions) => runProgram(writer, argv, runOptions),
+    run: (argv, { onlyReads, ...runOptions } = {}) => {
+      const program = { name: String(argv[0]), text: 'exec "$@"', args: argv };
+      return onlyReads && canShareShell(runOptions)
+        ? trackRead(runQuery(writer, program, runOptions, abbreviateCommand(argv)))
+        : runInOwnChannel(program.name, () => runProgram(writer, argv, runOptions));
+    },
     exec: async (script, params, runOptions = {}) => {
       const running = (script.runsUserCommand ? runViaStdin : runShellText)(
         writer,
-        script.render(params),
+        { name: script.name, ...script.render(params) },
         runOptions,
       );
       return script.parse(await withScriptNameInErrors(script.name, running));
@@ -91,48 +144,45 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
       const { text, args } = script.render(params);
       const result = await withScriptNameInErrors(
         script.name,
-        runShellText(writer, { text: `(\n${text}\n)${PRINT_END}`, args }, runOptions),
+        runQueryText(writer, { name: script.name, text: `(\n${text}\n)${PRINT_END}`, args }, runOptions),
       );
       if (!result.stdout.endsWith(END_LINE))
         throw new CommandFailed(name, script.name, { code: result.code, output: "its output is incomplete" });
       return script.parse({ ...result, stdout: result.stdout.slice(0, -END_LINE.length) });
     },
-    userCommand: (text, runOptions = {}) => runViaStdin(writer, { text, args: [] }, runOptions),
+    userCommand: (text, runOptions = {}) =>
+      runViaStdin(writer, { name: "user command", text, args: [] }, runOptions),
     spawn: (script, params, input) => {
       const argv = toArgv(script.render(params));
       return withScriptNameInErrors(
         script.name,
-        spawnHeldProcess(reader, argv, { input, timeoutMs: dialTimeoutMs }),
+        runInOwnChannel(script.name, () =>
+          spawnHeldProcess(reader, argv, { input, timeoutMs: dialTimeoutMs }),
+        ),
       );
     },
     warmUp: async () => {
+      isWarmedUp = true;
       await Promise.all([...appenders.values(), ranges, shell].map((coprocess) => coprocess.renew()));
-      await shell.run({ argv: ["true"], hostLock: writer.hostLock });
+      await shell.run({ name: "true", argv: ["true"], hostLock: writer.hostLock });
     },
     readFile: async (path) => {
       const from = requireAbsolutePath(name, path);
       await writer.hostLock?.acquire();
-      return readFile(reader, from, stallMs);
+      return trackRead(readFile(reader, from, stallMs));
     },
     readStream: async (path, readOptions = {}) => {
       const from = requireAbsolutePath(name, path);
       await writer.hostLock?.acquire();
-      return readStream(reader, from, { ...readOptions, stallMs });
+      return runInOwnChannel("scripts/send-file.sh", () =>
+        readStream(reader, from, { ...readOptions, stallMs }),
+      );
     },
     readRange: async (path, range) =>
       ranges.read(requireAbsolutePath(name, path), range).catch(rethrowFileError),
     writeFile: async (path, content, fileOptions = {}) =>
-      writeFileAtomically(writer, [Buffer.from(content)], {
-        ...fileOptions,
-        path: requireAbsolutePath(name, path),
-        stallMs,
-      }),
-    writeStream: async (path, content, fileOptions = {}) =>
-      writeFileAtomically(writer, content, {
-        ...fileOptions,
-        path: requireAbsolutePath(name, path),
-        stallMs,
-      }),
+      write(writer, [Buffer.from(content)], { ...fileOptions, path }),
+    writeStream: async (path, content, fileOptions = {}) => write(writer, content, { ...fileOptions, path }),
     append: async (path, content) => {
       const key = [path, writer.hostLock?.args].join();
       const appender = appenders.get(key) ?? new Appender(writer, requireAbsolutePath(name, path));
@@ -153,11 +203,40 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
     claim: async () => writer.hostLock?.claim(),
     close: async ({ keepInPool = false } = {}) => {
       if (keepInPool)
-        await Promise.all([...appenders.values(), ranges, shell].map((coprocess) => coprocess.end()));
+        await Promise.all([
+          ...[...appenders.values(), ranges, shell].map((coprocess) => coprocess.end()),
+          connection.isOpen &&
+            Promise.race([
+              Promise.allSettled(unfinishedReads),
+              delay(READ_GRACE_MS, undefined, { ref: false }),
+            ]),
+        ]);
       await connection.close(keepInPool);
     },
   });
   return createHost(reader);
+}
+
+type NamedText = ShellText & { readonly name: string };
+
+/**
+ * How long `close` waits for reads whose answers nobody needs, such as those beyond a majority. A connection that is still
+ * busy cannot be pooled, and another login would take longer.
+ */
+const READ_GRACE_MS = 250;
+
+async function runQuery(
+  host: ExecContext,
+  script: NamedText,
+  { accept = [0] }: RunOptions,
+  description = script.name,
+): Promise<RunResult> {
+  const limits = { timeoutMs: 30_000, maxBytes: MAX_OUTPUT_BYTES };
+  const result = await runRead(host, { ...script, ...limits, description });
+  const { code, stderr } = result;
+  const stdout = result.stdout.toString("utf8");
+  if (accept === "any" || accept.includes(code)) return { code, stdout, stderr };
+  throw new CommandFailed(host.connection.name, description, { code, output: stderr.trim() || stdout });
 }
 
 const END_LINE = "end-of-query\n";

@@ -27,6 +27,8 @@ const REFUSALS_BEFORE_NEXT_LOGIN = 5;
 export interface ProgramChannel extends StartedProgram {
   /** Lets the next program start. May be called more than once. */
   free(): void;
+  /** Says whether the program only waits for input, so that it may stay on a pooled connection. */
+  readonly setIdle: (isIdle: boolean) => void;
 }
 
 export class SshLink {
@@ -34,6 +36,7 @@ export class SshLink {
   /** Aborted when the connection is lost or closed, with a {@link HostUnreachable} as its reason. */
   readonly lost: AbortSignal = this.losing.signal;
   private running = 0;
+  private readonly idlePrograms = new Set<object>();
   private readonly waiting: (() => void)[] = [];
 
   private readonly extraTransports: SshTransport[] = [];
@@ -51,7 +54,7 @@ export class SshLink {
   }
 
   isIdle(): boolean {
-    return this.running === 0;
+    return this.running === this.idlePrograms.size;
   }
 
   /**
@@ -69,7 +72,10 @@ export class SshLink {
       throw error;
     }
     let taken = true;
+    const setIdle = (isIdle: boolean) =>
+      void (isIdle && taken ? this.idlePrograms.add(slot) : this.idlePrograms.delete(slot));
     const free = () => {
+      setIdle(false);
       if (taken) this.releaseSlot();
       taken = false;
     };
@@ -78,7 +84,7 @@ export class SshLink {
         try {
           const { channel, exitCode } = await this.openExecChannel(command, description, deadline);
           channel.once("close", free);
-          return { channel, exitCode, free };
+          return { channel, exitCode, free, setIdle };
         } catch (error) {
           this.lost.throwIfAborted();
           // A refused channel means that nothing was run, as when MaxSessions is reached.

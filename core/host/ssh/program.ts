@@ -43,6 +43,7 @@ export interface RemoteProgram {
   finish(): Promise<void>;
   /** Closes the channel without waiting, so the program may still be running. One with streamed input gets SIGTERM. */
   abandon(): void;
+  readonly setIdle: ProgramChannel["setIdle"];
   /** The error for a program that took too long. */
   createTimeoutError(deadline: Deadline): HostUnreachable;
 }
@@ -145,12 +146,8 @@ export async function startFramedProgram(
       channel.close();
       started.free();
     },
-    createTimeoutError: ({ ms }) =>
-      new HostUnreachable(connection.name, {
-        code: "command-timeout",
-        reason: `\`${description}\` did not end within ${formatMs(ms)}`,
-        fix: "It may still run there: check with ps before you run it again.",
-      }),
+    setIdle: started.setIdle,
+    createTimeoutError: ({ ms }) => createCommandTimeoutError(connection.name, description, ms),
   };
   if (input?.length) program.write(input);
   return { program, deadline };
@@ -158,6 +155,14 @@ export async function startFramedProgram(
   function onStdout(chunk: Buffer): void {
     streams.out.push(chunk);
   }
+}
+
+export function createCommandTimeoutError(host: string, description: string, ms: number): HostUnreachable {
+  return new HostUnreachable(host, {
+    code: "command-timeout",
+    reason: `\`${description}\` did not end within ${formatMs(ms)}`,
+    fix: "It may still run there: check with ps before you run it again.",
+  });
 }
 
 function createOutputCutError({ name, user }: Login, description: string): HostUnreachable {

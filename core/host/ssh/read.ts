@@ -6,14 +6,14 @@
  */
 import { once } from "node:events";
 import { Readable } from "node:stream";
-import { HostUnreachable, Refusal } from "../../engine/errors";
+import { CommandFailed, HostUnreachable, Refusal } from "../../engine/errors";
 import type { ReadOptions } from "../contract";
 import { Deadline } from "../deadline";
 import { toFileError } from "../safe-paths";
 import { defineScript, toArgv } from "../script";
 import { wrapWithMarksAndLock } from "./frame";
 import { startFramedProgram, type ExecContext, type RemoteProgram } from "./program";
-import { collectOutput } from "./run";
+import { runRead } from "./read-shell";
 
 const MIB = 1024 * 1024;
 const MAX_FILE_BYTES = 64 * MIB;
@@ -34,18 +34,19 @@ export async function readFile(
 ): Promise<Buffer | undefined> {
   // We ask for one byte more than allowed, to notice a file that is too large. LC_ALL=C keeps "No such file" in
   // English.
-  const argv = ["env", "LC_ALL=C", ...toArgv(readFileScript.render({ path, maxBytes: MAX_FILE_BYTES + 1 }))];
-  const { code, stdout, stderr, createExitError } = await collectOutput(
-    host,
-    { ...wrapWithMarksAndLock(argv, host.hostLock?.args, ""), description: `read ${path}` },
-    {
-      timeoutMs: stallMs,
-      accept: "any",
-      limit: MAX_FILE_BYTES + 1,
-    },
-  );
+  const { text, args } = readFileScript.render({ path, maxBytes: MAX_FILE_BYTES + 1 });
+  const description = `read ${path}`;
+  const { code, stdout, stderr } = await runRead(host, {
+    name: readFileScript.name,
+    description,
+    text: `export LC_ALL=C\n${text}`,
+    args,
+    timeoutMs: stallMs,
+    maxBytes: MAX_FILE_BYTES + 1,
+  });
   if (code === 1 && /: No such file or directory\s*$/.test(stderr)) return undefined;
-  if (code !== 0) throw toFileError(createExitError(code));
+  if (code !== 0)
+    throw toFileError(new CommandFailed(host.connection.name, description, { code, output: stderr.trim() }));
   if (stdout.length <= MAX_FILE_BYTES) return stdout;
   const where = `${host.connection.name}:${path}`;
   const fix = "Check that the path in the arguments names the configuration file, and correct it.";

@@ -9,7 +9,7 @@ import { frameUserCommand, wrapWithMarksAndLock, type FramedCommand } from "./fr
 import { startFramedProgram, startProgram, type ExecContext, type RemoteProgram } from "./program";
 
 /** More output than this must be a mistake in the command, and would fill our memory. */
-const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
+export const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 
 /** Implements {@link Host.run}. The time limit starts when the connection is open. */
 export async function runProgram(
@@ -18,7 +18,7 @@ export async function runProgram(
   options: RunOptions = {},
 ): Promise<RunResult> {
   const framed = wrapWithMarksAndLock(argv, host.hostLock?.args, options.stdin ?? "");
-  return toRunResult(await collectOutput(host, framed, options));
+  return collectOutput(host, framed, options);
 }
 
 /** Implements {@link Host.userCommand}. The host stops the command when its time is up, so we wait a little longer. */
@@ -35,33 +35,18 @@ export async function runUserCommand(
   const seconds = Math.ceil(timeoutMs / 1000);
   const framed = frameUserCommand(text, { args, seconds, hostLock: host.hostLock?.args, survivesDisconnect });
   const runOptions = { timeoutMs: (seconds + KILL_GRACE_SECONDS) * 1000 };
-  const result = toRunResult(await collectOutput(host, framed, { ...runOptions, accept: "any" }));
+  const result = await collectOutput(host, framed, { ...runOptions, accept: "any" });
   const { code, stdout, stderr } = result;
   if (accept === "any" || accept.includes(code)) return result;
   // Our own scripts explain a failure on standard error, but a user's command may do so on either stream.
   throw new CommandFailed(host.connection.name, framed.description, { code, output: [stdout, stderr] });
 }
 
-function toRunResult({ code, stdout, stderr }: CollectedOutput): RunResult {
-  return { code, stdout: stdout.toString("utf8"), stderr };
-}
-
-export interface CollectedOutput {
-  readonly code: number;
-  readonly stdout: Buffer;
-  readonly stderr: string;
-  readonly createExitError: RemoteProgram["createExitError"];
-}
-
-/**
- * Like {@link runProgram}, but returns standard output as bytes.
- * @param options.limit the most bytes of output that are accepted
- */
-export async function collectOutput(
+async function collectOutput(
   host: ExecContext,
   framed: FramedCommand,
-  { limit = MAX_OUTPUT_BYTES, ...options }: Omit<RunOptions, "stdin"> & { readonly limit?: number },
-): Promise<CollectedOutput> {
+  options: Omit<RunOptions, "stdin">,
+): Promise<RunResult> {
   const { program, deadline } = await startFramedProgram(
     host,
     framed,
@@ -73,7 +58,8 @@ export async function collectOutput(
     program.read((chunk) => {
       chunks.push(chunk);
       size += chunk.length;
-      if (size > limit) reject(createOutputLimitError(host.connection.name, program, limit));
+      if (size > MAX_OUTPUT_BYTES)
+        reject(createOutputLimitError(host.connection.name, program.description, MAX_OUTPUT_BYTES));
     });
   });
   try {
@@ -84,7 +70,7 @@ export async function collectOutput(
     const stdout = Buffer.concat(chunks);
     const accepted = accept === "any" || accept.includes(code);
     if (!accepted) throw program.createExitError(code, stdout);
-    return { code, stdout, stderr: program.stderr(), createExitError: program.createExitError };
+    return { code, stdout: stdout.toString("utf8"), stderr: program.stderr() };
   } catch (error) {
     program.abandon();
     throw error;
@@ -150,10 +136,10 @@ function readFirstLine(program: RemoteProgram): Promise<string> {
   });
 }
 
-function createOutputLimitError(name: string, program: RemoteProgram, limit: number): HostUnreachable {
+export function createOutputLimitError(name: string, description: string, limit: number): HostUnreachable {
   return new HostUnreachable(name, {
     code: "command-output-too-large",
-    reason: `\`${program.description}\` printed more than ${limit / 1024 / 1024} MiB`,
+    reason: `\`${description}\` printed more than ${limit / 1024 / 1024} MiB`,
     fix: "That is more than such a command should print, so it was stopped. Run it on the host by hand to see what it prints.",
   });
 }

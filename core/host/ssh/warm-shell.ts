@@ -10,8 +10,11 @@ import { abbreviateCommand, quote } from "../quote";
 import { Coprocess } from "./coprocess";
 import { renderHostLockCheck } from "./frame";
 import type { ExecContext, HostLock } from "./program";
+import { reportRequest } from "./requests";
 
 interface Request {
+  /** The script's file name. */
+  readonly name: string;
   readonly argv: readonly string[];
   readonly hostLock?: HostLock;
   /** The program's standard input. @default none */
@@ -78,6 +81,10 @@ export class WarmShell extends Coprocess {
       return undefined;
     };
     const text = requests.map((request) => renderRequest(request, mark)).join("");
+    reportRequest(
+      this.starter.connection.name,
+      requests.map(({ name }) => name),
+    );
     const longestMs = Math.max(...requests.map(({ timeoutMs = 0 }) => timeoutMs));
     const parts = await this.sendRequest(Buffer.from(text), parseResponse, BATCH_TIMEOUT_MS + longestMs);
     // The caller of the last script must find the shell free.
@@ -86,13 +93,20 @@ export class WarmShell extends Coprocess {
   }
 }
 
-/** The text is one compound command, so the shell runs nothing if only a part arrives. */
 function renderRequest({ argv, hostLock, stdin, timeoutMs }: Request, mark: string): string {
-  const enter = hostLock ? renderHostLockCheck(hostLock.args) : "";
   const input = stdin === undefined ? "" : `printf %s ${quote(stdin)} | `;
   const limit = timeoutMs === undefined ? "" : `timeout -k 3 ${Math.ceil(timeoutMs / 1000)} `;
+  return renderMarkedCommand(`${input}${limit}${argv.map(quote).join(" ")}`, mark, hostLock);
+}
+
+/**
+ * Shell text that prints a command's standard output, exit code and standard error, each followed by the mark. It is one
+ * compound command, so the shell runs nothing if only a part arrives.
+ */
+export function renderMarkedCommand(command: string, mark: string, hostLock: HostLock | undefined): string {
+  const enter = hostLock ? renderHostLockCheck(hostLock.args) : "";
   return `{
-    said=$({ ${enter}\n${input}${limit}${argv.map(quote).join(" ")} 9>&-; exit $?; } 2>&1 >&3 3>&- </dev/null)
+    said=$({ ${enter}\n${command} 9>&-; exit $?; } 2>&1 >&3 3>&- </dev/null)
     printf '${mark}%s${mark}%s${mark}' "$?" "$said"
   } 3>&1\n`;
 }

@@ -4,6 +4,7 @@
  */
 import { getConsumerDeclaration } from "../../consumers/drivers";
 import { CommandFailed, MigrationError, UnknownHost, type Problem } from "../../engine/errors";
+import { runTrial } from "../../engine/observation";
 import type { UserCommand } from "../../host/contract";
 import { runLocally } from "../../host/local";
 import { quote } from "../../host/quote";
@@ -162,7 +163,9 @@ async function runCommandCheckScript(
   args: readonly string[],
 ) {
   if (on !== undefined)
-    return runtime.host(on).exec(checkCommandsScript, { args }, { timeoutMs: CHECK_TIMEOUT_SECONDS * 1000 });
+    return runTrial(() =>
+      runtime.host(on).exec(checkCommandsScript, { args }, { timeoutMs: CHECK_TIMEOUT_SECONDS * 1000 }),
+    );
   const script = checkCommandsScript.render({ args });
   return checkCommandsScript.parse(await runLocally(script.text, CHECK_TIMEOUT_SECONDS, script.args));
 }

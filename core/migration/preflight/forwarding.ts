@@ -3,6 +3,7 @@ import { getConsumerDriver } from "../../consumers/drivers";
 import { isSecure } from "../../consumers/secure";
 import { defineProblem, ifObservable, ifReachable, Refusal, type Problem } from "../../engine/errors";
 import { isPastPointOfNoReturn } from "../../engine/execute";
+import { observeOnce, prefetch } from "../../engine/observation";
 import type { Route } from "../../engine/route";
 import { isPortFiltered } from "../../host/firewall/port-filter";
 import { findReachable } from "../../host/reachable";
@@ -180,15 +181,15 @@ export async function findForwardingDrift(context: MigrationContext): Promise<Fo
     ensemble,
     endpoint,
   }: Server): Promise<keyof ForwardingDrift | undefined> => {
-    const state = await readForwardingState(endpoint);
-    if (move?.from.side !== ensemble.side) return state === "none" ? undefined : "unwanted";
+    if (move?.from.side !== ensemble.side)
+      return (await readForwardingState(endpoint)) === "none" ? undefined : "unwanted";
     const members = move.to.servers.map(({ address }) => address);
-    return state === "kept" && !(await isForwardingOutdated(buildForwardingSpec(move, name), members))
-      ? "kept"
-      : "missing";
+    const isOutdated = async () => isForwardingOutdated(buildForwardingSpec(move, name), members);
+    prefetch(isOutdated);
+    return (await readForwardingState(endpoint)) === "kept" && !(await isOutdated()) ? "kept" : "missing";
   };
   const servers = [...runtime.ensemble("source").servers, ...runtime.ensemble("target").servers];
-  const kinds = await Promise.all(servers.map((server) => ifReachable(classify(server))));
+  const kinds = await observeOnce(() => Promise.all(servers.map((server) => ifReachable(classify(server)))));
   const select = (kind: keyof ForwardingDrift) => servers.filter((_, index) => kinds[index] === kind);
   return { kept: select("kept"), missing: select("missing"), unwanted: select("unwanted") };
 }

@@ -10,10 +10,9 @@ import { STATE_DIRECTORY } from "../../journal/state-directory";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { readHistory, type History } from "../state/history";
 
-export const readJournalsScript = defineScript<{ stateDir: string }>(
-  __dirname,
-  "scripts/read-journals.sh",
-).returning(({ stdout }) =>
+export const readJournalsScript = defineScript<{ stateDir: string }>(__dirname, "scripts/read-journals.sh", {
+  isShared: true,
+}).returning(({ stdout }) =>
   stdout
     .split("\u0001")
     .slice(1)

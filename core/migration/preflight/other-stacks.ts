@@ -15,10 +15,9 @@ import { getMigrationDirectory, STATE_DIRECTORY } from "../../journal/state-dire
 import { DEFAULT_INSTALL_DIR, getEnsembleId, type WrittenEnsemble } from "../../zookeeper/config/args";
 import { parseMembers } from "../../zookeeper/config/members";
 
-export const readOwnersScript = defineScript<{ stateDir: string }>(
-  __dirname,
-  "scripts/read-owners.sh",
-).returning((output) => output.all("entry").map(splitFirstWord));
+export const readOwnersScript = defineScript<{ stateDir: string }>(__dirname, "scripts/read-owners.sh", {
+  isShared: true,
+}).returning((output) => output.all("entry").map(splitFirstWord));
 
 export const readReleaseSettingsScript = defineScript<{ installDir: string }>(
   __dirname,

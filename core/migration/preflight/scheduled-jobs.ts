@@ -43,10 +43,14 @@ async function describeJobs(server: Server): Promise<string | undefined> {
 
 /** The crontabs, timers and tmpfiles.d files that mention the server's directories, directly or in a script that they run. */
 async function findJobsTouchingData({ host, directories }: Server): Promise<string[]> {
-  const { realPaths, commands, tmpfilesRules } = await host.query(listScheduledJobsScript, {
-    dataDir: directories.data,
-    dataLogDir: directories.log,
-  });
+  const { realPaths, commands, tmpfilesRules } = await host.query(
+    listScheduledJobsScript,
+    {
+      dataDir: directories.data,
+      dataLogDir: directories.log,
+    },
+    { timeoutMs: 30_000 },
+  );
   const versionDirs = [directories.data, directories.log, ...realPaths].map(getVersionDir);
   const selectFilesTouchingData = (
     lines: readonly JobLine[],

@@ -2,7 +2,15 @@
  * Rehearses on every host, with temporary files, the operations that a move runs right after the fence. The preview can
  * then report a login without root privileges, or outdated tools.
  */
-import { CommandFailed, defineProblem, HostUnreachable, Refusal, type Problem } from "../../engine/errors";
+import {
+  CommandFailed,
+  defineProblem,
+  gatherInOrder,
+  HostUnreachable,
+  Refusal,
+  type Problem,
+} from "../../engine/errors";
+import { runTrial } from "../../engine/observation";
 import { advise, repair } from "../../engine/remedy";
 import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
@@ -24,8 +32,8 @@ export const awaitBarrierScript = defineScript<{ directory: string; index: numbe
 export async function tryHostPrerequisites(
   runtime: Pick<RuntimeContext, "host" | "hostNames">,
 ): Promise<void> {
-  const found = await Promise.all(
-    runtime.hostNames.map((name) => tryPrerequisitesOnHost(runtime.host(name))),
+  const found = await runTrial(() =>
+    Promise.all(runtime.hostNames.map((name) => tryPrerequisitesOnHost(runtime.host(name)))),
   );
   if (found.flat().length > 0) throw new Refusal(found.flat());
 }
@@ -48,13 +56,19 @@ async function tryPrerequisitesOnHost(host: Host): Promise<readonly Problem[]> {
 async function tryFileOperations(host: Host, folder: string): Promise<Problem[]> {
   try {
     const lockedHost = host.withHostLock({ file: `${folder}/turn`, owner: "preflight", token: 1 });
-    await lockedHost.writeFile(`${folder}/file`, `tried${"\0".repeat(100)}`);
-    const stream = await lockedHost.readStream(`${folder}/file`, { start: 1, withoutPadding: true });
-    for await (const _ of stream);
-    await host.query(checkToolsScript, {});
+    const copyFile = async () => {
+      await lockedHost.writeFile(`${folder}/file`, `tried${"\0".repeat(100)}`);
+      const stream = await lockedHost.readStream(`${folder}/file`, { start: 1, withoutPadding: true });
+      for await (const _ of stream);
+    };
+    await gatherInOrder([copyFile(), host.query(checkToolsScript, {})]);
     const met = await Promise.all(
       Array.from({ length: REQUIRED_SSH_CHANNELS }, (_, index) =>
-        host.query(awaitBarrierScript, { directory: folder, index, count: REQUIRED_SSH_CHANNELS }),
+        host.query(
+          awaitBarrierScript,
+          { directory: folder, index, count: REQUIRED_SSH_CHANNELS },
+          { timeoutMs: 30_000 },
+        ),
       ),
     );
     return met.every(Boolean) ? [] : [tooFewChannelsProblem(host.name)];

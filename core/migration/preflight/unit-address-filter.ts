@@ -23,7 +23,9 @@ export async function checkUnitsDoNotFilter(from: Ensemble, { servers }: Ensembl
 /** A unit inherits the filters of the slices above it, which `systemctl show` does not include. */
 async function findFilteringUnit(host: Host, unit: string): Promise<string | undefined> {
   // Before systemd 235, IPAddressDeny does not exist, and is not printed.
-  const { stdout } = await host.run(["systemctl", "show", "--property=IPAddressDeny,Slice", "--", unit]);
+  const { stdout } = await host.run(["systemctl", "show", "--property=IPAddressDeny,Slice", "--", unit], {
+    onlyReads: true,
+  });
   if (/^IPAddressDeny=\S/m.test(stdout)) return unit;
   const slice = /^Slice=(\S+)/m.exec(stdout)?.[1];
   return slice === undefined || slice === unit ? undefined : findFilteringUnit(host, slice);

@@ -9,6 +9,7 @@ import { z } from "zod";
 import { listHostNames } from "../../arguments/hosts";
 import { gatherOrRefuse, ifReachable, ifWorking, MigrationError, Refusal } from "../../engine/errors";
 import { reconstructRuns } from "../../engine/journal";
+import { observeOnce, prefetch } from "../../engine/observation";
 import type { Connections, Host, Hosts } from "../../host/contract";
 import { readDiscovered, removeDiscovered, writeDiscovered } from "../../journal/discovered";
 import {
@@ -45,7 +46,7 @@ import {
 } from "../state/args";
 import { readHistory } from "../state/history";
 import { readMigrationEntries } from "./open";
-import { shortenConnectTimeouts, withRuntime } from "./runtime";
+import { shortenConnectTimeouts, withRuntime, type RuntimeOptions } from "./runtime";
 
 const foundSchema = z.object({
   source: discoveredExistingSchema.extend(discoveredEnsembleSchema.shape),
@@ -72,7 +73,7 @@ export async function discoverMigration(written: WrittenMigration): Promise<Migr
   const migration = getMigrationId(written);
   const found =
     discoveryCache.get(migration) ??
-    (await withRuntime({ migration, hosts: [source.hosts, target.hosts] }, async (runtime) => {
+    (await observeHosts({ migration, hosts: [source.hosts, target.hosts] }, async (runtime) => {
       const [old, fresh] = [getEnsembleHosts(runtime, source), getEnsembleHosts(runtime, target)];
       const saved = await readDiscovered([old, fresh], migration, foundSchema);
       if (saved && !(await isBackOnSource(written, saved.target))) {
@@ -81,6 +82,7 @@ export async function discoverMigration(written: WrittenMigration): Promise<Migr
         lookupIds.set(getOriginalMigrationId(written, saved.target), migration);
         return amended;
       }
+      if (!isManaged(source)) prefetch(() => discoverExistingEnsemble(old, source));
       // If 0.5.0 has replaced a member of the target, the values are still saved under the id that its old address gave.
       const ofTarget = await inspectEnsemble(runtime, target);
       const id = getOriginalMigrationId(written, ofTarget);
@@ -200,7 +202,7 @@ export async function discoverEnsemble(written: WrittenEnsemble): Promise<Ensemb
   const options = { migration: getEnsembleId(written), hosts: [written.hosts] };
   return completeEnsembleArgs(
     written,
-    await withRuntime(options, (runtime) => inspectEnsemble(runtime, written)),
+    await observeHosts(options, (runtime) => inspectEnsemble(runtime, written)),
   );
 }
 
@@ -234,6 +236,7 @@ async function inspectEnsemble(runtime: Connections, written: WrittenEnsemble): 
     Promise.all(
       getEnsembleHosts(connections, written).map((host) => ifReachable(inspectInstallation(host, written))),
     );
+  prefetch(() => inspectAll(runtime));
   const saved = await readDiscovered([hosts], id, discoveredEnsembleSchema);
   // Any one host knows the ids of all members, so an installed ensemble does not wait for hosts that are down.
   const answers = saved
@@ -272,12 +275,18 @@ async function inspectEnsemble(runtime: Connections, written: WrittenEnsemble): 
 function findInheritedSettings(from: { hosts: Hosts; clientPort?: number }): Promise<Record<string, string>> {
   return withRuntime({ migration: "", hosts: [from.hosts] }, async (runtime) => {
     const hosts = getEnsembleHosts(runtime, from);
-    const found = await discoverExistingEnsemble(hosts, from);
+    // With commands, none have to be proposed.
+    const found = await discoverExistingEnsemble(hosts, { ...from, start: "false", stop: "false" });
     if (found.dataDir === undefined) return {};
     const ensemble = buildReadOnlyEnsemble(from, found).withHosts(runtime);
-    return selectInheritedSettings(await observeSettings(ensemble, await observeEnsemble(ensemble)))
-      .inherited;
+    return selectInheritedSettings(
+      await observeSettings(ensemble, await observeEnsemble(ensemble, { findsSupervisors: false })),
+    ).inherited;
   });
+}
+
+function observeHosts<T>(options: RuntimeOptions, observe: (runtime: Connections) => Promise<T>): Promise<T> {
+  return observeOnce(() => withRuntime(options, observe));
 }
 
 function getEnsembleHosts(

@@ -6,6 +6,7 @@
  */
 import { defineProblem, HostUnreachable, MigrationError, type Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
+import { runTrial } from "../../engine/observation";
 import type { Advice } from "../../engine/remedy";
 import type { HandlerContext, Plan, Stage, Step } from "../../engine/step";
 import type { PreviewCheck } from "../../zookeeper/steps/definition/define-step";
@@ -46,7 +47,11 @@ export async function runPreviewChecks(
         runs === "always" ||
         (runs === "unlessHostsChange" && !followsChanges && !(await (pendingInstall ??= isInstallPending())));
       return canRun
-        ? { problems: await runCheck({ runtime, step, sourceTraits: plan.sourceTraits }, stage) }
+        ? {
+            problems: await runTrial(() =>
+              runCheck({ runtime, step, sourceTraits: plan.sourceTraits }, stage),
+            ),
+          }
         : { skipped: name };
     };
     for (const outcome of await Promise.all(checks.map(runOrSkipCheck))) {

@@ -2,10 +2,12 @@
 import { hostname, userInfo } from "node:os";
 import { hostsSchema } from "../../arguments/hosts";
 import { CommandFailed, gatherOrRefuse, Refusal, UnknownHost } from "../../engine/errors";
+import { runChange } from "../../engine/observation";
 import { LOCAL_HOST } from "../../engine/step";
 import type { Hosts, RunResult, UserCommand } from "../../host/contract";
 import { runLocally } from "../../host/local";
 import { createLostHost } from "../../host/lost-host";
+import { shareReads } from "../../host/shared-reads";
 import { openHost } from "../../host/ssh";
 import type { Lock } from "../../journal/lock";
 import { collectSecrets } from "../../report/conceal";
@@ -37,7 +39,9 @@ export async function withRuntime<T>(
   const { lost = {} } = options;
   const { hosts, problems } = mergeHostMaps(options.hosts);
   if (problems.length > 0) throw new Refusal(problems);
-  const opened = await gatherOrRefuse(Object.entries(hosts).map(([name, host]) => openHost(name, host)));
+  const opened = await gatherOrRefuse(
+    Object.entries(hosts).map(async ([name, host]) => shareReads(await openHost(name, host), host)),
+  );
   const byName = new Map(opened.map((host) => [host.name, host]));
 
   const ending = new AbortController();
@@ -119,7 +123,7 @@ export function formatProcessIdentity(): string {
 async function runCommand(runtime: Pick<RuntimeContext, "host">, command: UserCommand): Promise<RunResult> {
   const { run, on, timeoutSeconds = 60 } = command;
   if (on === undefined)
-    return requireCommandSuccess(LOCAL_HOST, command, await runLocally(run, timeoutSeconds));
+    return requireCommandSuccess(LOCAL_HOST, command, await runChange(() => runLocally(run, timeoutSeconds)));
   const result = await runtime.host(on).userCommand(run, { timeoutMs: timeoutSeconds * 1000, accept: "any" });
   return requireCommandSuccess(on, command, result);
 }

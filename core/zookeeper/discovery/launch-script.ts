@@ -17,6 +17,7 @@ import type { RunningConfig } from "./running-config";
 const inspectLaunchScript = defineScript<{ pid: number; confDir: string }>(
   __dirname,
   "scripts/inspect-launch.sh",
+  { isShared: true },
 ).returning((output) => ({
   directory: output.first("directory") ?? "/",
   java: output.first("java") ?? "",
@@ -34,7 +35,7 @@ const confirmLaunchScript = defineScript<{
   directory: string;
   dataDir: string;
   args: readonly string[];
-}>(__dirname, "scripts/confirm-launch.sh").returning((output) => ({
+}>(__dirname, "scripts/confirm-launch.sh", { isShared: true }).returning((output) => ({
   isTracked: output.has("tracked"),
   findsSameJava: output.has("sameJava"),
   runDir: output.first("runDir"),

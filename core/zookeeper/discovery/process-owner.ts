@@ -12,6 +12,7 @@ import { USER_NAME } from "../config/supervisor-schema";
 export const findProcessOwnerScript = defineScript<{ pid: number }>(
   __dirname,
   "scripts/find-process-owner.sh",
+  { isShared: true },
 ).returning((output) => output.first("owner"));
 
 /**

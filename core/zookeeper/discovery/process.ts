@@ -16,11 +16,12 @@ export interface ServerPort extends Endpoint<Host> {
 export const findServerProcessesScript = defineScript<{ port: number; dataDir: string }>(
   __dirname,
   "scripts/find-server-processes.sh",
+  { isShared: true },
 ).returning(parseListeners);
 
-export const findAllServersScript = defineScript(__dirname, "scripts/find-all-servers.sh").returning(
-  parseListeners,
-);
+export const findAllServersScript = defineScript(__dirname, "scripts/find-all-servers.sh", {
+  isShared: true,
+}).returning(parseListeners);
 
 export const MAIN_CLASS = /(^|\.)(QuorumPeerMain|ZooKeeperServerMain)$/;
 

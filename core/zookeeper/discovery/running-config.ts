@@ -55,6 +55,7 @@ export interface ProcessView extends Pick<RunningConfig, "hiddenDirectories" | "
 export const inspectProcessScript = defineScript<{ pid: number; dataDir: string; dataLogDir: string }>(
   __dirname,
   "scripts/inspect-process.sh",
+  { isShared: true },
 ).returning((output): ProcessView => ({
   dataDir: output.first("data"),
   dataLogDir: output.first("logs"),
@@ -70,25 +71,35 @@ export const inspectProcessScript = defineScript<{ pid: number; dataDir: string;
 /**
  * Reads the configuration of a running server from the file that is named after the main class on its command line.
  * From 3.5 on, the members may be in a second file, which `dynamicConfigFile` names.
+ * @param expected the directories that the file probably names, which saves a round trip if it does
  * @returns absent if there is no process
  * @throws HostUnreachable
  */
 export async function readRunningConfig(
   host: Host,
   server: Listener | undefined,
+  expected?: RunningConfig["directories"],
 ): Promise<Fact<RunningConfig>> {
-  return server
-    ? tryObserve(`the configuration of pid ${server.pid}`, readProcessConfig(host, server))
-    : ABSENT;
+  if (!server) return ABSENT;
+  return tryObserve(`the configuration of pid ${server.pid}`, readProcessConfig(host, server, expected));
 }
 
-async function readProcessConfig(host: Host, server: Listener): Promise<Fact<RunningConfig>> {
+async function readProcessConfig(
+  host: Host,
+  server: Listener,
+  expected?: RunningConfig["directories"],
+): Promise<Fact<RunningConfig>> {
+  const inspect = (dataDir: string, dataLogDir: string) =>
+    host.query(inspectProcessScript, { pid: server.pid, dataDir, dataLogDir });
+  const early = expected && inspect(expected.dataDir, expected.dataLogDir);
+  early?.catch(() => undefined);
   const files = await readServerConfigFiles(host, server);
   if (files.state !== "known") return files;
   const { path, entries } = files.value;
   const dataDir = entries.get("dataDir") ?? "";
   const dataLogDir = entries.get("dataLogDir") ?? dataDir;
-  const view = await host.query(inspectProcessScript, { pid: server.pid, dataDir, dataLogDir });
+  const isExpected = dataDir === expected?.dataDir && dataLogDir === expected.dataLogDir;
+  const view = await (early && isExpected ? early : inspect(dataDir, dataLogDir));
   const { hiddenDirectories = [], strayLog, optionsBefore = [], optionsAfter = [], container } = view;
   const onHost = hiddenDirectories.includes("dataDir") ? dataDir : view.dataDir;
   const logsOnHost = hiddenDirectories.includes("dataLogDir") ? dataLogDir : view.dataLogDir;

@@ -17,10 +17,9 @@ interface SupervisorReport extends Partial<Omit<Supervisor, "kind">> {
   readonly obstacle?: string;
 }
 
-export const findSupervisorScript = defineScript<{ pid: number }>(
-  __dirname,
-  "scripts/find-supervisor.sh",
-).returning((output): SupervisorReport => ({
+export const findSupervisorScript = defineScript<{ pid: number }>(__dirname, "scripts/find-supervisor.sh", {
+  isShared: true,
+}).returning((output): SupervisorReport => ({
   kind: output.first("kind"),
   unit: output.first("unit"),
   restarts: output.first("restarts") !== "no",

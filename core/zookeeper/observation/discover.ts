@@ -4,6 +4,7 @@
  */
 import { ifReachable } from "../../engine/errors";
 import { getKnownValue, knownFact, tryObserve } from "../../engine/fact";
+import { prefetch } from "../../engine/observation";
 import type { Host } from "../../host/contract";
 import { findListeners, type Listener } from "../../host/sockets";
 import { DEFAULT_CLIENT_PORT, getWrittenCommand, type WrittenExisting } from "../config/args";
@@ -19,7 +20,10 @@ import { readMyid } from "../server/disable";
 import type { Ensemble } from "../server/ensemble";
 
 /** Arguments that select one server if a host runs several, and the commands that need not be discovered. */
-export type DiscoveryHints = Pick<WrittenExisting, "clientPort" | "dataDir" | "start" | "stop">;
+export type DiscoveryHints = Pick<
+  WrittenExisting,
+  "clientPort" | "dataDir" | "dataLogDir" | "start" | "stop"
+>;
 
 export interface RunningServer extends ClientPorts {
   /** Short name of the server's host. */
@@ -40,7 +44,7 @@ export interface RunningServer extends ClientPorts {
  * @throws HostUnreachable
  */
 export async function findServer(host: Host, hints: DiscoveryHints): Promise<RunningServer | undefined> {
-  const found = await tryObserve("its servers", listRunningServers(host, hints.clientPort).then(knownFact));
+  const found = await tryObserve("its servers", listRunningServers(host, hints).then(knownFact));
   const server = chooseServerByHints(getKnownValue(found) ?? [], hints);
   if (!server) return undefined;
   const { supervisor, obstacle } = await findSupervision(host, server.process.pid);
@@ -56,7 +60,12 @@ export async function findServer(host: Host, hints: DiscoveryHints): Promise<Run
   return { ...server, unsupervised: { proposal: getKnownValue(proposal) } };
 }
 
-async function listRunningServers(host: Host, port: number | undefined): Promise<RunningServer[]> {
+async function listRunningServers(
+  host: Host,
+  { clientPort: port, dataDir, dataLogDir }: DiscoveryHints,
+): Promise<RunningServer[]> {
+  const expected = dataDir === undefined ? undefined : { dataDir, dataLogDir: dataLogDir ?? dataDir };
+  if (expected) prefetch(() => readMyid(host, expected.dataDir));
   // Search by port as well as by main class, because a program may wrap the server in a main class of its own.
   const [byClass, byPort] = await Promise.all([
     findAllServerProcesses(host),
@@ -65,7 +74,8 @@ async function listRunningServers(host: Host, port: number | undefined): Promise
   const all = [...byClass, ...byPort.filter(canBeZooKeeper)];
   const inspections = [...new Map(all.map((listener) => [listener.pid, listener])).values()].map(
     async (process) => {
-      const config = getKnownValue(await readRunningConfig(host, process));
+      prefetch(() => findSupervision(host, process.pid));
+      const config = getKnownValue(await readRunningConfig(host, process, expected));
       const myid = config && (await readMyid(host, config.directories.dataDir));
       const ports = config && parseClientPorts(config.entries, myid);
       return config && ports ? [{ name: host.name, process, config, ...ports, myid }] : [];

@@ -5,6 +5,7 @@
  */
 import { CommandFailed, HostUnreachable, Refusal } from "../../engine/errors";
 import { ABSENT, getKnownValue, knownFact, unknownFact, type Fact } from "../../engine/fact";
+import { observeOnce, prefetch } from "../../engine/observation";
 import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
 import { listTcpConnections, type Listener } from "../../host/sockets";
@@ -59,8 +60,14 @@ export interface EnsembleFacts {
   readonly version?: string;
 }
 
-export async function observeEnsemble(ensemble: Ensemble): Promise<EnsembleFacts> {
-  const found = await Promise.all(ensemble.servers.map(observeServer));
+/** @param options.findsSupervisors false leaves the supervisors unknown, which saves the slowest script */
+export async function observeEnsemble(
+  ensemble: Ensemble,
+  { findsSupervisors = true } = {},
+): Promise<EnsembleFacts> {
+  const found = await observeOnce(() =>
+    Promise.all(ensemble.servers.map((server) => observeServer(server, findsSupervisors))),
+  );
   const servers = found.map((facts) =>
     isObserver(facts, found) ? { ...facts, server: { ...facts.server, observer: true as const } } : facts,
   );
@@ -100,11 +107,11 @@ export function countZnodes({ servers, leader }: EnsembleFacts): number {
   return answer?.kind === "serving" ? answer.nodeCount : 0;
 }
 
-async function observeServer(server: Server): Promise<ServerFacts> {
+async function observeServer(server: Server, findsSupervisor: boolean): Promise<ServerFacts> {
   const { name, address, observer } = server;
   const member = { name, address, ...(observer && { observer }) };
   try {
-    return { server: member, seen: await inspectServer(server) };
+    return { server: member, seen: await inspectServer(server, findsSupervisor) };
   } catch (error) {
     if (error instanceof HostUnreachable || error instanceof Refusal || error instanceof CommandFailed) {
       return { server: member, unreachable: error.message };
@@ -132,19 +139,25 @@ function parseStoredFiles(lines: readonly string[], prefix: string): StoredFile[
   });
 }
 
-async function inspectServer(server: Server): Promise<ObservedServer> {
+/** Takes two round trips if the server uses the declared directories. */
+async function inspectServer(server: Server, findsSupervisor: boolean): Promise<ObservedServer> {
   const { host, endpoint, directories } = server;
-  const process = selectServerProcess(await findServerProcesses(endpoint), endpoint.port);
-  const running = getKnownValue(process);
-  const [files, config, supervisor] = await Promise.all([
-    host.query(listStoredFilesScript, { dataDir: directories.data, dataLogDir: directories.log }),
-    process.state === "unknown" ? process : readRunningConfig(host, running),
-    running ? findSupervisor(host, running.pid) : ABSENT,
+  const declared = { dataDir: directories.data, dataLogDir: directories.log };
+  prefetch(() => readMyid(host, directories.data));
+  const [listeners, files] = await Promise.all([
+    findServerProcesses(endpoint),
+    host.query(listStoredFilesScript, declared),
   ]);
-  const [myid, answer] = await Promise.all([
-    readMyid(host, getKnownValue(config)?.directories.dataDir ?? directories.data),
+  const process = selectServerProcess(listeners, endpoint.port);
+  const running = getKnownValue(process);
+  const observeSupervisor = ({ pid }: Listener) =>
+    findsSupervisor ? findSupervisor(host, pid) : unknownFact("a supervisor that was not looked for");
+  const [config, supervisor, answer] = await Promise.all([
+    process.state === "unknown" ? process : readRunningConfig(host, running, declared),
+    running ? observeSupervisor(running) : ABSENT,
     server.status(),
   ]);
+  const myid = await readMyid(host, getKnownValue(config)?.directories.dataDir ?? directories.data);
   return { process, config, supervisor, myid: myid && normalizeServerId(myid), answer, ...files };
 }
 

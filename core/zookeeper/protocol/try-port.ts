@@ -23,7 +23,11 @@ export async function probePort(server: Endpoint<Host>): Promise<PortProbeResult
       if (tunnelResult.kind === "refused" || tunnelResult.kind === "unanswered") return tunnelResult;
       // sshd either forbids forwarding or gives no reason for the failure, so connect with a program on the host
       // instead.
-      const scriptResult = await host.query(dialPortScript, { address: address ?? host.address, port });
+      const scriptResult = await host.query(
+        dialPortScript,
+        { address: address ?? host.address, port },
+        { timeoutMs: 30_000 },
+      );
       return scriptResult.kind === "untried" && tunnelResult.kind === "failed" ? tunnelResult : scriptResult;
     }
     if (error instanceof HostUnreachable) return { kind: "untried", reason: error.text };

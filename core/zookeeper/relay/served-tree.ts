@@ -32,7 +32,7 @@ export interface ServedTree {
 }
 
 export async function readLeaderTree(ensemble: Ensemble): Promise<ServedTree> {
-  const found = await observeEnsemble(ensemble);
+  const found = await observeEnsemble(ensemble, { findsSupervisors: false });
   const facts = found.servers.find(({ server }) => server.name === found.leader?.name);
   if (!facts)
     throw new MigrationError(

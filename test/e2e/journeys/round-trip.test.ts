@@ -14,10 +14,15 @@ import { findForwardingLeftovers } from "../../lab/forwarding";
 import { bootLab, type Lab } from "../../lab/lab";
 import { filterByRole, type Role } from "../../lab/layout";
 import { connectToServer, Ledger } from "../cutover/ledger";
+import { HostRequestCounter } from "../harness/host-requests";
 
 const LEDGER_PATH = "/ledger";
 const WRITE_TIMEOUT_MS = 30_000;
 
+/** Ceilings for the installation, the migration and the rollback together. See docs/internals/hosts.md#reading-the-hosts. */
+const CEILINGS = { sessions: 800, requests: 1_250, scripts: 1_650 };
+
+const requestCounter = new HostRequestCounter();
 const directory = mkdtempSync(join(tmpdir(), "round-trip-"));
 const stack = new StackState(join(directory, "state.json"));
 let lab: Lab;
@@ -32,6 +37,7 @@ beforeAll(async () => {
   await ledger.waitForWrite(WRITE_TIMEOUT_MS);
 });
 afterAll(async () => {
+  requestCounter.stop();
   await ledger?.stop();
   await lab?.down();
   rmSync(directory, { recursive: true, force: true });
@@ -63,6 +69,18 @@ test("destroy rolls back with everything that was written since, and removes the
   await stack.destroy();
   await expectLedgerServedBy("old-zookeeper");
   expect(await findForwardingLeftovers(lab)).toEqual([]);
+});
+
+test("the round trip stays below its ceiling of requests to the hosts", () => {
+  const { table, ...counts } = requestCounter.summarize();
+  const exceeded = (["sessions", "requests", "scripts"] as const).filter(
+    (key) => counts[key] > CEILINGS[key],
+  );
+  if (exceeded.length > 0)
+    throw new Error(
+      `expected at most ${exceeded.map((key) => `${CEILINGS[key]} ${key}`).join(", ")}, found ${table}`,
+    );
+  expect(table).toContain("commit.sh");
 });
 
 /** Expects that only the servers with this role run, and that each has every acknowledged write. */

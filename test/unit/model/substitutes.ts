@@ -6,7 +6,6 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import type { ZodType } from "zod";
 import type * as HostArguments from "../../../core/arguments/hosts";
 import type * as ReadArguments from "../../../core/arguments/read";
-import type * as ReadEntry from "../../../core/engine/read-entry";
 import type * as SerialQueue from "../../../core/engine/serial-queue";
 import type { Host, HostArgs, Hosts } from "../../../core/host/contract";
 import type * as CheckRun from "../../../core/migration/session/check-run";
@@ -123,10 +122,6 @@ export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => o
       (args) => JSON.stringify(args),
       20,
     ),
-  }),
-  "core/engine/read-entry.ts": (loadActual: () => typeof ReadEntry) => ({
-    ...loadActual(),
-    parseJournalEntry: memoize(loadActual().parseJournalEntry, (text) => text),
   }),
   "core/arguments/hosts.ts"(loadActual: () => typeof HostArguments) {
     const listSorted = memoize(loadActual().listHostNames, (hosts) => Object.keys(hosts).join());

@@ -85,6 +85,7 @@ export const removeForwardingScript = defineScript<ForwardingParams>(__dirname, 
 export const readForwardingStateScript = defineScript<ForwardingParams>(
   __dirname,
   "read-forwarding-state.sh",
+  { isShared: true },
 ).returning((output) => output.first("state") as ForwardingState);
 
 export const listForwardedClientsScript = defineScript<ForwardingParams>(
@@ -102,8 +103,8 @@ export const findBridgedPeersScript = defineScript<{ args: readonly string[] }>(
     .map(([peer, bridge]) => ({ peer, bridge })),
 );
 
-export const hasSystemdScript = defineScript(__dirname, "has-systemd.sh").returning((output) =>
-  output.has("systemd"),
+export const hasSystemdScript = defineScript(__dirname, "has-systemd.sh", { isShared: true }).returning(
+  (output) => output.has("systemd"),
 );
 
 const keeperScript = defineScript<ForwardingParams>(__dirname, "keeper.sh");

@@ -17,7 +17,7 @@ export function writeToServers(
   bytes: AsyncIterable<Buffer>,
 ): Promise<string> {
   const findOwner = async (host: Host) =>
-    (await host.run(["stat", "-L", "-c", "%u:%g", getVersionDir(folder)])).stdout.trim();
+    (await host.run(["stat", "-L", "-c", "%u:%g", getVersionDir(folder)], { onlyReads: true })).stdout.trim();
   return writeToHosts(hosts, { path: getDataFilePath(folder, name), findOwner }, bytes);
 }
 

@@ -85,9 +85,9 @@ export async function armFence(server: Server): Promise<ArmedFence> {
   const processes = (await findServerProcesses(endpoint)).filter(canBeZooKeeper);
   if (processes.length === 0 && isProcessUp({ answer: await server.status({ quick: true }) }))
     throw createRefusedError(host, `port ${endpoint.port} answers, but no process on this host holds it`);
-  const config = getKnownValue(await readRunningConfig(host, processes[0]));
-  const ruleset = buildPinRuleset(server, config);
   const directories = { dataDir: ensemble.dataDir, dataLogDir: ensemble.dataLogDir };
+  const config = getKnownValue(await readRunningConfig(host, processes[0], directories));
+  const ruleset = buildPinRuleset(server, config);
   const stopped = { ...directories, alone: ensemble.servers.length === 1 };
   const fence = { port: endpoint.port, attempt: randomBytes(8).toString("hex") };
   const refusal = await host.exec(armScript, {

@@ -90,7 +90,7 @@ export async function releaseSessions({ ending }: RuntimeContext): Promise<bigin
 
 /** Finds the quorum address of each server in its own configuration, or, for a stopped server, in another server's. */
 async function findQuorumPeers(ensemble: Ensemble): Promise<Peer[]> {
-  const { servers } = await observeEnsemble(ensemble);
+  const { servers } = await observeEnsemble(ensemble, { findsSupervisors: false });
   const config = servers.find(({ seen }) => seen?.config.state === "known")?.seen?.config;
   return Promise.all(
     servers.map(async ({ server: { name }, seen }) => {

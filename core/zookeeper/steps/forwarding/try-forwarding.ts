@@ -50,9 +50,12 @@ async function testServerForwarding(
   server: Server,
   clients: readonly Client[],
 ): Promise<Problem[]> {
-  const { mark, sensitiveRule } = await chooseHostMark(server);
+  const [{ mark, sensitiveRule }, bridged] = await Promise.all([
+    chooseHostMark(server),
+    checkNoBridgedPeers(move, server, clients),
+  ]);
   const obstacles = [
-    ...(await checkNoBridgedPeers(move, server, clients)),
+    ...bridged,
     ...(sensitiveRule === undefined ? [] : [markComparedProblem(server.name, sensitiveRule)]),
   ];
   const problems: Problem[] = [];

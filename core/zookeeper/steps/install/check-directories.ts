@@ -23,7 +23,7 @@ export const resolveDirectoriesScript = defineScript<{
   dataLogDir: string;
   logDir: string;
   args: readonly string[];
-}>(__dirname, "scripts/resolve-directories.sh").returning(({ stdout }) => {
+}>(__dirname, "scripts/resolve-directories.sh", { isShared: true }).returning(({ stdout }) => {
   const lines = stdout.split("\n");
   return { realPaths: lines.slice(0, 4), installedLines: lines.slice(4) };
 });
@@ -31,6 +31,7 @@ export const resolveDirectoriesScript = defineScript<{
 export const listDirectoryScript = defineScript<{ directory: string; args: readonly string[] }>(
   __dirname,
   "scripts/list-directory.sh",
+  { isShared: true },
 ).returning(({ stdout }) => stdout.split("\n").filter((path) => path !== ""));
 
 /**

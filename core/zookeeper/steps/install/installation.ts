@@ -41,7 +41,7 @@ export const inspectInstallationScript = defineScript<{
   dataDir: string;
   unitPath: string;
   stateDir: string;
-}>(__dirname, "scripts/inspect-installation.sh").returning((output): HostInstallation => {
+}>(__dirname, "scripts/inspect-installation.sh", { isShared: true }).returning((output): HostInstallation => {
   // A version becomes part of a path and of a command, and the servers' user may be able to name a directory.
   const readVersions = (key: string) => output.all(key).filter((version) => valid(version) === version);
   const entries = output.all("member").map((line) => line.split(/\s*=\s*(.*)/s, 2) as [string, string]);

@@ -28,7 +28,7 @@ export const inspectJavaScript = defineScript<{
   user: string;
   logDirectories: string;
   args: readonly string[];
-}>(__dirname, "scripts/inspect-java.sh").returning((output): JavaFacts => {
+}>(__dirname, "scripts/inspect-java.sh", { isShared: true }).returning((output): JavaFacts => {
   const java = readJavaVersion(output.stdout);
   if (!java) return { javaError: output.first("failed") };
   return {

@@ -8,6 +8,7 @@ import {
   type Problem,
 } from "../../../engine/errors";
 import { getKnownValue } from "../../../engine/fact";
+import { prefetch, readOnce } from "../../../engine/observation";
 import type { Host } from "../../../host/contract";
 import { defineScript, splitFirstWord, type ScriptOutput } from "../../../host/script";
 import { findPortListeners, type Listener } from "../../../host/sockets";
@@ -84,24 +85,11 @@ export async function inspectHosts(runtime: RuntimeContext, args: EnsembleArgs):
 
 async function observeHost(runtime: RuntimeContext, args: EnsembleArgs, name: string): Promise<HostFacts> {
   try {
-    const { runAs, installDir, dataDir, dataLogDir, logDir } = args;
     const server = runtime.ensemble("target").server(name);
     const { host } = server;
-    const askedAt = new Date().getTime();
-    const { clockMs, hasData, obstacles, ...seen } = await host.query(
-      inspectHostScript,
-      {
-        home: getReleaseDirectory(args),
-        user: runAs,
-        installDir,
-        dataDir,
-        dataLogDir,
-        logDir,
-        fencePattern: NO_LOG_PATTERN,
-      },
-      { timeoutMs: 20_000 },
-    );
-    const clockOffsetMs = measureClockOffset(clockMs, askedAt, new Date().getTime());
+    for (const read of [inspectInstallation, inspectJava, findTakenPorts, checkInstallDirectories])
+      prefetch(() => read(host, args));
+    const { clockOffsetMs, hasData, obstacles, ...seen } = await inspectHost(host, args);
     const found = await inspectInstallation(host, args);
     const isForeign = !found.isManaged && !found.versions.includes(args.version);
     const installation = isForeign ? undefined : found;
@@ -138,6 +126,18 @@ async function observeHost(runtime: RuntimeContext, args: EnsembleArgs, name: st
     }
     throw error;
   }
+}
+
+/** Shared as a whole, because the host's clock means something only together with the time of the request. */
+function inspectHost(host: Host, args: EnsembleArgs) {
+  const { runAs: user, installDir, dataDir, dataLogDir, logDir } = args;
+  const home = getReleaseDirectory(args);
+  const params = { home, user, installDir, dataDir, dataLogDir, logDir, fencePattern: NO_LOG_PATTERN };
+  return readOnce(JSON.stringify(["host", host.name, host.address, params]), host, async () => {
+    const askedAt = new Date().getTime();
+    const { clockMs, ...seen } = await host.query(inspectHostScript, params, { timeoutMs: 20_000 });
+    return { ...seen, clockOffsetMs: measureClockOffset(clockMs, askedAt, new Date().getTime()) };
+  });
 }
 
 /** Finds the listener on each of the ensemble's ports that is in use. */

@@ -3,6 +3,7 @@
  * are often not in a security group yet, and a name may resolve only on the operator's machine.
  */
 import { defineProblem, type Problem } from "../../../engine/errors";
+import { readOnce, runTrial } from "../../../engine/observation";
 import { DialFailed, formatEndpoint, type Endpoint, type Host } from "../../../host/contract";
 import { openTemporaryListeners } from "../../../host/listen";
 import type { EnsembleArgs } from "../../config/args";
@@ -28,10 +29,23 @@ interface Options {
   readonly listens?: boolean;
 }
 
-export async function testPortConnectivity(
+/** The checks of the installation and of the migration share one test, if they need the same connections. */
+export function testPortConnectivity(
   ensemble: Ensemble,
   args: EnsembleArgs,
   { clients = [], listens = true }: Options = {},
+): Promise<TriedPorts> {
+  const endpoints = [...ensemble.servers.map(({ endpoint }) => endpoint), ...clients];
+  const subjects = endpoints.map(({ host, port }) => [host.name, host.address, port]);
+  return readOnce(JSON.stringify(["ports", subjects, listRequiredPorts(args), listens]), ensemble, () =>
+    runTrial(() => tryPorts(ensemble, args, { clients, listens })),
+  );
+}
+
+async function tryPorts(
+  ensemble: Ensemble,
+  args: EnsembleArgs,
+  { clients, listens }: Required<Options>,
 ): Promise<TriedPorts> {
   const { servers } = ensemble;
   const ports = listens ? listRequiredPorts(args).map(([, port]) => port) : [];
@@ -39,14 +53,11 @@ export async function testPortConnectivity(
     listens ? servers.map(({ host }) => openTemporaryListeners(host, ports)) : [],
   );
   try {
-    const own = await Promise.all(
-      servers.map((server, index) => checkLocalPorts(server, held[index]?.ports ?? [])),
-    );
-    const all = (
-      await Promise.all(
-        servers.map((server) => observePorts(server, listens ? ports : listClientPorts(ensemble))),
-      )
-    ).flat();
+    const [own, states] = await Promise.all([
+      Promise.all(servers.map((server, index) => checkLocalPorts(server, held[index]?.ports ?? []))),
+      Promise.all(servers.map((server) => observePorts(server, listens ? ports : listClientPorts(ensemble)))),
+    ]);
+    const all = states.flat();
     const isQuorumPort = ({ port }: PortState) => port === args.peerPort || port === args.electionPort;
     const tried = await Promise.all([
       ...clients.map(({ host, port: clientPort }) =>

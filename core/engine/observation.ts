@@ -1,0 +1,125 @@
+/**
+ * Lets the checks of one phase share what they read from the hosts. This file holds the whole rule:
+ *
+ * - Facts are shared only inside {@link observeOnce}. All other code reads the hosts every time.
+ * - A change to any host, and every wait for one, discards all facts ({@link forgetFacts}).
+ * - Taking the lock and writing to the journal also end the phase ({@link endObservation}). Every step is journaled before
+ *   it begins, so no step can see a fact from before it.
+ * - A failure is not a fact, and no fact is used after {@link MAX_FACT_AGE_MS}.
+ *
+ * `host/shared-reads.ts` applies the rule to every call of a host.
+ */
+import { AsyncLocalStorage } from "node:async_hooks";
+
+/** Others may change a host too, for example while a preview scans a large snapshot. */
+export const MAX_FACT_AGE_MS = 30_000;
+
+interface Reading {
+  readonly value: Promise<unknown>;
+  /** The value of {@link changeCount} when the read began. */
+  readonly changeCount: number;
+  readonly startedAt: number;
+  /** The connection that is still reading the value. */
+  pendingOn?: object;
+}
+
+/** What one or several phases have read. */
+export type Facts = Map<string, Reading>;
+
+interface Phase {
+  /** Absent once the phase has ended, and during a trial. */
+  facts?: Facts;
+  isTrial?: boolean;
+}
+
+const phases = new AsyncLocalStorage<Phase>();
+let openPhases = 0;
+let changeCount = 0;
+
+/**
+ * Runs checks that change nothing, and lets them share their reads. Inside another phase, this joins that phase.
+ * @param facts passes the facts on to later phases that are given the same map. @default the phase starts without facts
+ */
+export function observeOnce<T>(observe: () => Promise<T>, facts: Facts = new Map()): Promise<T> {
+  const current = phases.getStore();
+  return current?.facts || current?.isTrial ? observe() : runPhase({ facts }, observe);
+}
+
+/**
+ * Runs a check that leaves the hosts as it found them, such as a temporary listener. It reads the hosts itself, and the
+ * facts from before it stay valid.
+ */
+export async function runTrial<T>(tryOut: () => Promise<T>): Promise<T> {
+  const facts = phases.getStore()?.facts;
+  if (!facts) return tryOut();
+  const before = new Set(facts.values());
+  try {
+    return await runPhase({ isTrial: true }, tryOut);
+  } finally {
+    // Concurrent checks may have seen the trial.
+    for (const [key, reading] of facts) if (!before.has(reading)) facts.delete(key);
+  }
+}
+
+/**
+ * Returns what the current phase knows under `key`, or else reads it.
+ * @param connection an unfinished read is shared only on its own connection, because others have other time limits
+ */
+export function readOnce<T>(key: string, connection: object, read: () => Promise<T>): Promise<T> {
+  const facts = phases.getStore()?.facts;
+  if (!facts) return read();
+  const known = facts.get(key);
+  if (known && isCurrent(known) && (known.pendingOn ?? connection) === connection)
+    return known.value as Promise<T>;
+  // The read begins once it is registered, because it may be a trial itself.
+  const value = Promise.resolve().then(read);
+  const reading: Reading = { value, changeCount, startedAt: performance.now(), pendingOn: connection };
+  facts.set(key, reading);
+  value.then(
+    () => (reading.pendingOn = undefined),
+    () => facts.get(key) === reading && facts.delete(key),
+  );
+  return value;
+}
+
+/**
+ * Begins a read that the phase will probably need, so that it shares a round trip with the reads of this tick. A failure is
+ * left to the check that needs the answer.
+ */
+export function prefetch(read: () => Promise<unknown>): void {
+  if (phases.getStore()?.facts) read().catch(() => undefined);
+}
+
+/** Discards the facts of every phase in this process. A trial's own changes discard nothing. */
+export function forgetFacts(): void {
+  if (!phases.getStore()?.isTrial) changeCount++;
+}
+
+/** Runs something that may change a host. What is read meanwhile is discarded too. */
+export function runChange<T>(change: () => Promise<T>): Promise<T> {
+  forgetFacts();
+  return change().finally(forgetFacts);
+}
+
+/** Discards all facts, and makes the rest of the current phase read the hosts every time. */
+export function endObservation(): void {
+  changeCount++;
+  const current = phases.getStore();
+  if (current) current.facts = undefined;
+}
+
+function isCurrent(reading: Reading): boolean {
+  return reading.changeCount === changeCount && performance.now() - reading.startedAt < MAX_FACT_AGE_MS;
+}
+
+async function runPhase<T>(phase: Phase, work: () => Promise<T>): Promise<T> {
+  openPhases++;
+  try {
+    return await phases.run(phase, work);
+  } finally {
+    // Work that the phase has left running no longer belongs to it.
+    phase.facts = phase.isTrial = undefined;
+    // Tracking slows every promise down, which the relay and the write pause must not pay for.
+    if (--openPhases === 0) phases.disable();
+  }
+}

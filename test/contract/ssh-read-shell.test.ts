@@ -1,0 +1,69 @@
+/** The shell that runs a host's reads, with a real sshd. */
+import { randomBytes } from "node:crypto";
+import { execFileSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { hostRequests, type HostRequest } from "../../core/host/ssh/requests";
+import { createInlineScript } from "./inline-script";
+import { setUpSshFixture } from "./ssh-fixture";
+
+const scene = setUpSshFixture();
+
+test("concurrent reads share one request, and each gets its own result", async () => {
+  const content = randomBytes(300_000);
+  writeFileSync(scene.path("binary"), content);
+  const requests: HostRequest[] = [];
+  const record = (request: unknown) => requests.push(request as HostRequest);
+  const host = await scene.open();
+  const echo = createInlineScript('printf %s "$1"; cat');
+
+  hostRequests.subscribe(record);
+  const outcomes = await Promise.allSettled([
+    host.query(echo, ["it's"]),
+    host.readFile(scene.path("binary")).then((file) => file?.equals(content)),
+    host.query(createInlineScript("echo why >&2; exit 3"), []),
+    host.readFile(scene.path("missing")),
+    host.run(["test", "-e", "/missing"], { accept: [0, 1], onlyReads: true }),
+    host.query(echo, ["again"]),
+  ]);
+  hostRequests.unsubscribe(record);
+
+  expect(outcomes).toMatchObject([
+    { value: { stdout: "it's" } },
+    { value: true },
+    { reason: { exitCode: 3, output: "why" } },
+    { status: "fulfilled", value: undefined },
+    { value: { code: 1 } },
+    { value: { stdout: "again" } },
+  ]);
+  expect(requests.map(({ scripts }) => scripts.length)).toEqual([6]);
+});
+
+test("a read that hangs fails alone", async () => {
+  const fifo = scene.path("fifo");
+  execFileSync("mkfifo", [fifo]);
+  const host = await scene.open({}, { stallMs: 2_000 });
+  const outcomes = await Promise.allSettled([host.readFile(fifo), host.readFile("/etc/passwd").then(String)]);
+  expect(outcomes).toMatchObject([
+    { reason: { code: "command-timeout" } },
+    { value: expect.stringContaining("root:") },
+  ]);
+});
+
+test("a shell that is killed fails only the read that was running", async () => {
+  const host = await scene.open();
+  const outcomes = await Promise.allSettled([
+    host.query(createInlineScript("kill -KILL $(ps -o ppid= -p $PPID)"), []),
+    host.query(createInlineScript("echo next"), []),
+  ]);
+  expect(outcomes).toMatchObject([{ status: "rejected" }, { value: { stdout: "next\n" } }]);
+});
+
+test("a query of a superseded run fails, although the shell is still there", async () => {
+  const host = await scene.open();
+  const file = scene.path("turn");
+  const echo = createInlineScript("echo yes");
+  const first = host.withHostLock({ file, owner: "first", token: 1 });
+  await first.query(echo, []);
+  await host.withHostLock({ file, owner: "second", token: 2 }).query(echo, []);
+  await expect(first.query(echo, [])).rejects.toMatchObject({ exitCode: 75 });
+});
