@@ -50,7 +50,7 @@ function listGroupFiles(group) {
   return entries.sort().map((entry) => {
     const file = `${E2E_DIR}/${group}/${entry}`;
     const source = readFileSync(join(CHECKOUT, file), "utf8");
-    const usesPulumi = /harness\/(stage|program|\w+-round-trip)"|lifecycle\/compare"/.test(source);
+    const usesPulumi = /harness\/(stage|program)"|lifecycle\/compare"/.test(source);
     return { name: basename(entry, TEST_SUFFIX), group, file, usesPulumi };
   });
 }

@@ -10,7 +10,6 @@ import { join } from "node:path";
  * - `single`: one standalone old server, and one new host.
  * - `clickhouse-single` and `pegasus-single`: the same, with consumers. For tests that are not about ensembles.
  * - `clickhouse-auxiliary`: `clickhouse`, and a standalone ZooKeeper that takes no part in the move.
- * - `standalone`: one standalone old server, and three new hosts.
  * - `apps`: the two ensembles, and two empty hosts for clients.
  * - `spares`: one standalone old server, three new hosts, and three empty hosts that can become members.
  * - `clickhouse-spares`: `clickhouse`, and two such empty hosts.
@@ -26,7 +25,6 @@ export const SCENARIOS = [
   "clickhouse-auxiliary",
   "pegasus-single",
   "observer",
-  "standalone",
   "apps",
   "spares",
   "clickhouse-spares",
@@ -128,7 +126,6 @@ const ROLES: Readonly<Record<Scenario, readonly Role[]>> = {
   "clickhouse-auxiliary": ["old-zookeeper", "new-zookeeper", "other-zookeeper", "clickhouse"],
   "pegasus-single": ["old-zookeeper", "new-zookeeper", "pegasus-meta", "pegasus-replica"],
   observer: ["old-zookeeper", "new-zookeeper"],
-  standalone: ["old-zookeeper", "new-zookeeper"],
   apps: ["old-zookeeper", "new-zookeeper", "app"],
   spares: ["old-zookeeper", "new-zookeeper", "app"],
   "clickhouse-spares": ["old-zookeeper", "new-zookeeper", "clickhouse", "app"],
@@ -141,7 +138,6 @@ const COUNTS: Partial<Record<Scenario, HostCounts>> = {
   "clickhouse-single": ONE_OF_EACH,
   "pegasus-single": ONE_OF_EACH,
   observer: { "old-zookeeper": 5 },
-  standalone: { "old-zookeeper": 1 },
   spares: { "old-zookeeper": 1, app: 3 },
 };
 

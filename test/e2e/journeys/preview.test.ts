@@ -150,19 +150,22 @@ test("a reviewed plan runs if nothing has changed, and a second up touches no ho
 });
 
 test("finalized rules out a rollback and allows deleting the source's data, and destroy then touches no host", async () => {
-  const finalize = (active: string) =>
+  const finalize = () =>
     stage.configure((config) => {
-      Object.assign(config, { active, finalized: true });
+      config["finalized"] = true;
       config.options["cleanUpSource"] = true;
     });
-  finalize("target");
+  finalize();
   expect(expectSuccess(await stage.pulumi.preview())).toMatch(/Closes +the rollback, for good/);
   expect(await describeSourceDataPresence()).toEqual(["zk-old1: there", "zk-old2: there", "zk-old3: there"]);
   expectSuccess(await stage.pulumi.up());
   expect(await describeSourceDataPresence()).toEqual(["zk-old1: gone", "zk-old2: gone", "zk-old3: gone"]);
 
-  finalize("source");
-  expect(expectRefusal(await stage.pulumi.preview())).toContain("finalized");
+  stage.configure((config) => (config["active"] = "source"));
+  expect(expectRefusal(await stage.pulumi.preview())).toMatch(
+    /\[(rollback-after-finalize|finalized-removed)\]/,
+  );
+  finalize();
 
   const liveData = [`${ZK_DATA_DIR}/version-2`, `${ZK_DATA_LOG_DIR}/version-2`, "/var/lib/clickhouse"];
   const before = fingerprintDisks(stage.lab.specs, liveData);
