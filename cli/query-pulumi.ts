@@ -11,8 +11,8 @@ export function queryPulumi(command: readonly string[], stack: string | undefine
   const args = [...command, ...(stack === undefined ? [] : ["--stack", stack])];
   const { status, stdout, stderr } = runInstalledPulumi(args);
   if (status === 0) return stdout;
-  // Pulumi's own advice is to create a project, which would be an empty one.
-  if (/no (Pulumi\.yaml )?project (file )?found|pulumi new/i.test(stderr))
+  // Pulumi's own advice is to create a project, which would be an empty one, or with --stack to qualify its name.
+  if (/no project file found|pass the fully qualified name/i.test(stderr))
     throw new MigrationError(
       "pulumi-project-missing",
       `${process.cwd()}: this directory is not in a Pulumi project. Run the command in the directory that has the ` +
