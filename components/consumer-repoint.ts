@@ -8,7 +8,8 @@ import { OwnResource } from "./wiring/own-resource";
 import { findConsumer, type Consumers, type Repointing } from "./wiring/repointings";
 import * as pulumi from "./wiring/sdk";
 import { checkIgnoredChanges, checkReplaceWith, throwIfProblems } from "./wiring/wiring";
-import type { TimelineSpan, ZkDataMigration } from "./zk-data-migration";
+import type { ZkDataMigration } from "./zk-data-migration";
+import type { TimelineSpan } from "./zookeeper-ensemble";
 
 export interface ConsumerRepointArgs {
   /** The name of one of the migration's consumers, or that consumer itself. */

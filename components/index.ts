@@ -3,9 +3,14 @@ import type { Host } from "./arguments";
 
 export { ZooKeeperMigration, type ZooKeeperMigrationArgs } from "./zookeeper-migration";
 export { ConsumerRepoint, type ConsumerRepointArgs } from "./consumer-repoint";
-export { ZkDataMigration, type TimelineSpan, type ZkDataMigrationArgs } from "./zk-data-migration";
+export { ZkDataMigration, type ZkDataMigrationArgs } from "./zk-data-migration";
 export { ZooKeeperMonitoring, type ZooKeeperMonitoringArgs } from "./zookeeper-monitoring";
-export { ZooKeeperEnsemble, type EnsembleServer, type ZooKeeperEnsembleArgs } from "./zookeeper-ensemble";
+export {
+  ZooKeeperEnsemble,
+  type EnsembleServer,
+  type TimelineSpan,
+  type ZooKeeperEnsembleArgs,
+} from "./zookeeper-ensemble";
 export type {
   ClickHouse,
   Command as UserCommand,

@@ -4,6 +4,7 @@
  */
 import { hostname } from "node:os";
 import { ifObservable } from "../../engine/errors";
+import { createInterval } from "../../engine/interval";
 import { getOperatorName, type Run } from "../../engine/journal";
 import { formatOperation } from "../../engine/operation";
 import { listSteps } from "../../engine/step";
@@ -95,12 +96,12 @@ export function describeRunningOperation(
 export function measureCurrentPause(
   history: History,
   consumers: readonly string[],
-  abandoned?: readonly string[],
+  { abandoned, now = new Date() }: { readonly abandoned?: readonly string[]; readonly now?: Date } = {},
 ): number | undefined {
   const pause = findWritePauseInJournal(history, consumers, abandoned);
   const move = pause?.to === history.active ? history.findLastMoveTo(history.active) : history.pendingMove;
   const since = pause && move && findWritesPausedTime(move);
-  return since ? Math.max(0, Math.round((Date.now() - Date.parse(since)) / 1000)) : undefined;
+  return since ? Math.max(0, Math.round(createInterval(since, now.toISOString()).seconds)) : undefined;
 }
 
 function findRunningStep(

@@ -27,13 +27,14 @@ const REPORT_FILE = /^\d+T\d+Z-(forward|back)\.json$/;
  */
 export function watchReviewedPlan(reports: string, command: string | undefined): () => void {
   const since = new Date().toISOString();
-  const announced = command === "destroy" ? readLatest<Report>(reports, REPORT_FILE)?.rollback : undefined;
+  const readReport = () => readLatest(reports, REPORT_FILE) as Report | undefined;
+  const announced = command === "destroy" ? readReport()?.rollback : undefined;
   return () => {
-    const report = readLatest<Report>(reports, REPORT_FILE);
+    const report = readReport();
     if (!report || !isOneAttemptSince(report, since)) return;
     const journaled = report.runs.flatMap(({ steps }) => steps).filter(({ number }) => number !== undefined);
     if (announced?.length) expectCommandsAnnounced(journaled, announced);
-    const plan = readLatest<PlanReview>(reports, PLAN_FILE);
+    const plan = readLatest(reports, PLAN_FILE) as PlanReview | undefined;
     if (command !== "up" || !plan || plan.written < since) return;
     expect(summarizeSteps(journaled)).toEqual(summarizeSteps(listPlannedSteps(plan)));
     if (report.writePause) expect(plan.pause).toBeDefined();
@@ -80,13 +81,10 @@ function expectCommandsAnnounced(journaled: readonly ComparedStep[], announced: 
   );
 }
 
-function readLatest<Page extends { readonly written: string }>(
-  directory: string,
-  file: RegExp,
-): Page | undefined {
+function readLatest(directory: string, file: RegExp): unknown {
   return (existsSync(directory) ? readdirSync(directory) : [])
     .filter((name) => file.test(name))
-    .map((name) => JSON.parse(readFileSync(join(directory, name), "utf8")) as Page)
+    .map((name) => JSON.parse(readFileSync(join(directory, name), "utf8")) as { readonly written: string })
     .sort((first, second) => first.written.localeCompare(second.written))
     .at(-1);
 }

@@ -78,11 +78,10 @@ test("the step is that of the lock's owner, and not one that an earlier process 
 });
 
 test("the pause counts from the first step that blocks writes", () => {
-  const now = jest.spyOn(Date, "now").mockReturnValue(Date.parse(BEGUN) + 5_000);
+  const now = new Date(Date.parse(BEGUN) + 5_000);
   const pauses = [1, 3].map((steps) =>
-    measureCurrentPause(readHistory([buildUnfinishedMove(steps)]), ["ck"]),
+    measureCurrentPause(readHistory([buildUnfinishedMove(steps)]), ["ck"], { now }),
   );
-  now.mockRestore();
   expect(pauses).toEqual([undefined, 4]);
 });
 
