@@ -29,10 +29,13 @@ const receiveFileScript = defineScript<{
   turnOwner?: string;
 }>(__dirname, "scripts/receive-file.sh");
 
+/** After the transfer, the host flushes the whole file and reads it back in silence. This allows for 5 MB/s. */
+const MIN_DISK_BYTES_PER_MS = 5_000;
+
 export interface WriteOptions extends StreamOptions {
   /** If it is a link, the file that it points to is replaced, not the link. */
   readonly path: string;
-  /** How long the host may go without accepting data, and how long it may take to sync. */
+  /** How long the host may go without accepting data, and how long it may take to sync a small file. */
   readonly stallMs: number;
 }
 
@@ -54,7 +57,7 @@ export async function writeFileAtomically(
     const written = await sendContent(program, content, { stallMs, getSha256 });
     program.write(written.sha256);
     program.channel.end();
-    const deadline = new Deadline(stallMs);
+    const deadline = new Deadline(stallMs + Math.floor(written.bytes / MIN_DISK_BYTES_PER_MS));
     const code = await deadline.race(program.ended, () => program.createTimeoutError(deadline));
     if (code === 22) throw createChecksumRefusal(`${host.connection.name}:${path}`, written, printed.trim());
     if (code !== 0) throw toFileError(program.createExitError(code));
