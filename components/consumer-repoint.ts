@@ -57,8 +57,7 @@ export class ConsumerRepoint extends OwnResource {
       verify,
     };
     super(
-      "repoint",
-      resource,
+      { ...resource, lifecycle: "repoint" },
       {
         ...buildResourceProperties<Repoint>(repointSchema, inputs, resource),
         [PREPARED_BY_PROPERTY]: preparedBy,

@@ -36,8 +36,7 @@ export class ZooKeeperMonitoring extends OwnResource {
     const { migration, ...choices } = args;
     const inputs = { ...choices, migration: migration.args as DeepInput<Migration> };
     super(
-      "monitoring",
-      resource,
+      { ...resource, lifecycle: "monitoring" },
       buildResourceProperties(monitoringSchema, inputs as Arguments<MonitoringInput>, resource),
       pulumi.mergeOptions({ dependsOn: [migration] }, options),
     );

@@ -11,8 +11,11 @@ export const isPlugin = PLUGIN_MARKER in globalThis;
 
 export abstract class OwnResource extends pulumi.CustomResource {
   constructor(
-    lifecycle: LifecycleName,
-    { name, type }: { readonly name: string; readonly type: string },
+    {
+      name,
+      type,
+      lifecycle,
+    }: { readonly name: string; readonly type: string; readonly lifecycle: LifecycleName },
     properties: pulumi.Inputs,
     options: pulumi.CustomResourceOptions | undefined,
   ) {

@@ -212,8 +212,10 @@ const FNV_PRIME = 0x0100_0193;
 
 function hashPath(bytes: Buffer, start: number, end: number): number {
   let hash = 0;
-  for (let offset = start; offset < end; offset++)
-    if (bytes[offset]! < 0x80) hash = Math.imul(hash ^ bytes[offset]!, FNV_PRIME);
+  for (let offset = start; offset < end; offset++) {
+    const byte = bytes[offset] ?? 0;
+    if (byte < 0x80) hash = Math.imul(hash ^ byte, FNV_PRIME);
+  }
   return hash & ((1 << PATH_HASH_BITS) - 1);
 }
 
