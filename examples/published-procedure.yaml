@@ -18,6 +18,10 @@ config:
       url: https://archive.apache.org/dist/zookeeper/zookeeper-3.7.1/apache-zookeeper-3.7.1-bin.tar.gz
       sha512: "" # 128 characters, from the .sha512 file beside the release
     logDir: /alidata1/log/zookeeper
+    jvm:
+      flags:
+        - -Xms4096m -Xmx5120m -XX:+PrintGCDetails -XX:+PrintGCDateStamps -Xloggc:/alidata1/log/zookeeper/out/gc.log
+        - -XX:+UseGCLogFileRotation -XX:NumberOfGCLogFiles=5 -XX:GCLogFileSize=20M
     service: zkServer # started by zkServer.sh, without a systemd unit
 
   pulumi-zookeeper:consumers:
@@ -29,6 +33,16 @@ config:
       writers: # the jobs that write to ClickHouse are stopped during the copy
         pause: [{ run: systemctl stop datax, on: ck1 }]
         resume: [{ run: systemctl start datax, on: ck1 }]
+
+  pulumi-zookeeper:verify:
+    clickhouse: # your own business checks; examples/clickhouse/index.ts has the procedure's
+      - { run: clickhouse-client --query 'SELECT count() FROM warehouse.orders', on: ck1, expect: "^[1-9]" }
+
+  pulumi-zookeeper:monitoring:
+    host: { prometheus: { connection: { host: 192.0.2.41 } } }
+
+  pulumi-zookeeper:onCall:
+    - { name: On-call SRE, contact: sre@example.com }
 
   pulumi-zookeeper:options:
     strategy: snapshot # copies the snapshot and the logs instead of replicating live

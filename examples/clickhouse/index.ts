@@ -1,6 +1,10 @@
-/** The published procedure for ClickHouse: pause the writers, copy the snapshot and the logs, and edit metrika.xml. */
+/**
+ * The whole published procedure for ClickHouse: install the new ensemble, pause the write jobs, copy the snapshot and the
+ * logs, edit metrika.xml, run the business checks, and monitor both ensembles.
+ */
+import * as command from "@pulumi/command";
 import * as pulumi from "@pulumi/pulumi";
-import { ConsumerRepoint, ZkDataMigration, ZooKeeperEnsemble } from "pulumi-zookeeper";
+import { ConsumerRepoint, ZkDataMigration, ZooKeeperEnsemble, ZooKeeperMonitoring } from "pulumi-zookeeper";
 
 const sha512 = new pulumi.Config().require("sha512");
 
@@ -8,36 +12,106 @@ const sha512 = new pulumi.Config().require("sha512");
 const hosts = (...names: string[]) =>
   Object.fromEntries(names.map((host) => [host, { connection: { host } }]));
 
+const JVMFLAGS =
+  "-Xms4096m -Xmx5120m -XX:+PrintGCDetails -XX:+PrintGCDateStamps -Xloggc:/alidata1/log/zookeeper/out/gc.log " +
+  "-XX:+UseGCLogFileRotation -XX:NumberOfGCLogFiles=5 -XX:GCLogFileSize=20M";
+
+// The procedure's version, ports, data directories and metrics are the defaults.
 const ensemble = new ZooKeeperEnsemble("new", {
   hosts: hosts("zk-new1", "zk-new2", "zk-new3"),
   distribution: { path: "apache-zookeeper-3.7.1-bin.tar.gz", sha512 },
+  jvm: { flags: [JVMFLAGS] },
   logDir: "/alidata1/log/zookeeper",
   service: "zkServer",
 });
 
-const migration = new ZkDataMigration("data", {
-  source: {
-    hosts: hosts("zk-old1", "zk-old2", "zk-old3"),
-    start: "/opt/zookeeper/bin/zkServer.sh start",
-    stop: "/opt/zookeeper/bin/zkServer.sh stop",
-  },
-  target: ensemble,
-  strategy: "snapshot", // the default replicates live, and pauses writes for much less time
-  consumers: {
-    events: {
-      kind: "clickhouse",
-      hosts: hosts("ck1", "ck2"),
-      writers: {
-        pause: [{ run: "systemctl stop datax", on: "ck1" }],
-        resume: [{ run: "systemctl start datax", on: "ck1" }],
-      },
-    },
-  },
-  active: "target", // "source" rolls back
-  finalized: false, // true closes the rollback for good
+/** The offline and the real-time jobs that write to ClickHouse, and a table that each writes to continuously. */
+const JOBS = "datax flink-job@2948 flink-job@10295 flink-job@2959 flink-job@10379 flink-job@10626";
+const JOB_TABLES = "warehouse.orders realtime.events";
+
+/** Inserts, queries and changes a replicated table. These run before the pause, and again before the jobs resume. */
+const BUSINESS_CHECKS = `
+  DROP TABLE IF EXISTS zookeeper_check SYNC;
+  CREATE TABLE zookeeper_check (day Date, note String)
+    ENGINE = ReplicatedMergeTree('/clickhouse/tables/zookeeper_check', 'ck1') PARTITION BY day ORDER BY day;
+  INSERT INTO zookeeper_check SELECT toDate('2000-01-01'), 'check';
+  SELECT throwIf(count() != 1) FROM zookeeper_check;
+  ALTER TABLE zookeeper_check DROP COLUMN note;
+  ALTER TABLE zookeeper_check DROP PARTITION '2000-01-01';
+  DROP TABLE zookeeper_check SYNC`.replace(/\s+/g, " ");
+
+/** Fails unless each job's table receives an insert within five minutes. A part of level 0 has not been merged. */
+const AWAIT_INSERTS = `
+  since=$(date +%s)
+  for table in ${JOB_TABLES}; do
+    until error=$(clickhouse-client --query "SELECT throwIf(count() = 0, 'no new insert') FROM system.parts
+        WHERE database || '.' || table = '$table' AND level = 0 AND modification_time > $since" 2>&1 </dev/null); do
+      [ "$(date +%s)" -lt $((since + 300)) ] || { echo "$table: $error" >&2; exit 1; }
+      sleep 2
+    done
+    echo "$table receives inserts"
+  done`;
+
+// Pulumi deletes this after the migration that depends on it, and so after the rollback of a destroy or a revert.
+const checkAfterDeletion = new command.local.Command("jobs-write-after-deletion", {
+  delete: "ssh root@ck1 sh",
+  stdin: AWAIT_INSERTS,
 });
 
-new ConsumerRepoint("events", { migration, consumer: "events" });
+const migration = new ZkDataMigration(
+  "data",
+  {
+    source: {
+      hosts: hosts("zk-old1", "zk-old2", "zk-old3"),
+      start: "/opt/zookeeper/bin/zkServer.sh start",
+      stop: "/opt/zookeeper/bin/zkServer.sh stop",
+    },
+    target: ensemble,
+    strategy: "snapshot", // the default replicates live, and pauses writes for much less time
+    consumers: {
+      events: {
+        kind: "clickhouse",
+        hosts: hosts("ck1", "ck2"),
+        writers: {
+          pause: [{ run: `systemctl stop ${JOBS}`, on: "ck1" }],
+          resume: [{ run: `systemctl start ${JOBS}`, on: "ck1" }],
+        },
+      },
+    },
+    // Here, and not in the ConsumerRepoint, so that they also run in the rollback of a destroy.
+    verify: { events: [{ run: `clickhouse-client --multiquery --query "${BUSINESS_CHECKS}"`, on: "ck1" }] },
+    onCall: [{ name: "On-call SRE", contact: "sre@example.com" }, { name: "Data warehouse team" }],
+    active: "target", // "source" rolls back
+    finalized: false, // true closes the rollback for good
+  },
+  { dependsOn: checkAfterDeletion },
+);
+
+const repoint = new ConsumerRepoint("events", { migration, consumer: "events" });
+
+// Runs again after every move, including the rollback with active: "source".
+new command.local.Command("jobs-write", {
+  create: "ssh root@ck1 sh",
+  stdin: AWAIT_INSERTS,
+  triggers: [migration.activeSide, repoint.timeline],
+});
+
+// Alerts for the hosts' CPU, memory and disks, for the servers and for their key metrics, and a Grafana dashboard.
+const monitoring = new ZooKeeperMonitoring(
+  "monitoring",
+  { migration, host: hosts("prometheus") },
+  { dependsOn: repoint },
+);
+
+const PROVISION_DASHBOARD = `
+  cp /etc/prometheus/zookeeper/grafana/provider.yml /etc/grafana/provisioning/dashboards/zookeeper.yml &&
+  systemctl restart grafana-server`;
+
+new command.local.Command(
+  "dashboard",
+  { create: "ssh root@prometheus sh", stdin: PROVISION_DASHBOARD },
+  { dependsOn: monitoring },
+);
 
 export const connectString = ensemble.connectString;
 export const activeSide = migration.activeSide;

@@ -41,7 +41,7 @@ export async function buildGoPrograms(go, directory, { name, version, packages, 
     cwd: module,
     // Speeds up the compiler by collecting garbage less often while it uses less than 2 GiB.
     env: { GOGC: "400", GOMEMLIMIT: "2GiB", ...process.env, GOFLAGS: "-mod=mod -buildvcs=false" },
-    remedy: "It needs a Go module proxy (see GOPROXY) and Go 1.25 or newer.",
+    remedy: "It needs a Go module proxy (see GOPROXY) and a recent Go; the log names the version.",
   };
   const wanted = Object.entries(packages).map(([path, packageVersion]) => `${path}@v${packageVersion}`);
   await runLogged(go, ["get", ...wanted], { ...options, title: `fetching the modules of ${name}` });

@@ -2,7 +2,8 @@
  * One of the TypeScript examples, installed from the packed tarball and run by an operator whose ~/.ssh/config and
  * known_hosts have the lab's hosts under the names that the examples use.
  *
- * `PULUMI_ZOOKEEPER_EXAMPLES_PATH` comes first on that operator's PATH, for another Pulumi CLI or a plugin.
+ * `PULUMI_ZOOKEEPER_EXAMPLES_PATH` comes first on that operator's PATH, for another Pulumi CLI or a plugin. A fake stands in
+ * for the plugin of `@pulumi/command`, unless `pulumi-resource-command` is on the PATH.
  */
 import { copyFileSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -17,17 +18,20 @@ import type { Stage } from "./stage";
 
 const PLAIN_OUTPUT = "--non-interactive --color never --suppress-progress";
 
-/** Registers the hook that cleans up, and returns a function that installs an example. Call it at the top of a file. */
-export function useExamples(stage: Stage): (name: string) => Promise<Example> {
+/**
+ * Registers the hook that cleans up, and returns a function that installs an example. Call it at the top of a file.
+ * That function's `path` adds directories to the operator's PATH.
+ */
+export function useExamples(stage: Stage): (name: string, ...path: string[]) => Promise<Example> {
   const root = mkdtempSync(join(tmpdir(), "examples-"));
   const shells: OperatorShell[] = [];
   afterAll(() => {
     for (const shell of shells) shell.close();
     rmSync(root, { recursive: true, force: true });
   });
-  return async (name) => {
+  return async (name, ...path) => {
     const home = mkdtempSync(join(root, "operator-"));
-    const shell = await logIn(stage, home);
+    const shell = await logIn(stage, home, path);
     shells.push(shell);
     const example = new Example(join(home, "move-zookeeper"), shell);
     cpSync(join(getCheckoutDir(), "examples", name), example.directory, { recursive: true });
@@ -95,18 +99,7 @@ export class Example {
   }
 }
 
-/** Gives an example the commands of the lab's ClickHouse, and declares the load as its writers. */
-export function useLabClickHouse(stage: Stage, example: Example): void {
-  const { consumers } = stage.buildConfig({ withLoad: true });
-  const { restart, stop, writers } = (consumers as Record<string, Record<string, unknown>>)["clickhouse"]!;
-  example.program = example.program.replace(/writers: \{\n.*?\n *\},\n/s, "");
-  const hosts = formatNames(stage.clickhouse);
-  example.edit({
-    'hosts("ck1", "ck2"),': `hosts(${hosts}), ...${JSON.stringify({ restart, stop, writers })},`,
-  });
-}
-
-async function logIn({ lab }: Stage, home: string): Promise<OperatorShell> {
+async function logIn({ lab }: Stage, home: string, path: readonly string[]): Promise<OperatorShell> {
   for (const directory of [join(home, ".ssh"), ...Object.values(getPulumiDirectories(home))])
     mkdirSync(directory);
   const hosts = Object.entries(lab.inventory.hosts);
@@ -116,8 +109,8 @@ async function logIn({ lab }: Stage, home: string): Promise<OperatorShell> {
   writeFileSync(join(home, ".ssh/config"), aliases.join(""));
   const knownHosts = hosts.map(([, { address, hostKey }]) => `${address} ${hostKey}\n`);
   writeFileSync(join(home, ".ssh/known_hosts"), knownHosts.join(""));
-  const path = process.env.PULUMI_ZOOKEEPER_EXAMPLES_PATH?.split(":");
-  const env = { ...buildPulumiEnvironment(home, path), ...(await readNpmEnvironment()) };
+  const chosen = process.env.PULUMI_ZOOKEEPER_EXAMPLES_PATH?.split(":") ?? [];
+  const env = { ...buildPulumiEnvironment(home, [...chosen, ...path]), ...(await readNpmEnvironment()) };
   return new OperatorShell({ id: 0, home, env });
 }
 
@@ -138,6 +131,8 @@ async function install(stage: Stage, example: Example): Promise<void> {
   copyFileSync(path, join(directory, "apache-zookeeper-3.7.1-bin.tar.gz"));
   await shell.runOrThrow(`cd ${directory} && npm install --prefix . ./pulumi-zookeeper-*.tgz`);
   await shell.runOrThrow('export PATH="$PATH:$PWD/node_modules/.bin"');
+  const fake = `#!/bin/sh\nexec node ${require.resolve("../programs/fake-command-plugin.cjs")} "$@"\n`;
+  writeFileSync(join(directory, "node_modules/.bin/pulumi-resource-command"), fake, { mode: 0o755 });
   await shell.runOrThrow(`pulumi stack init production && pulumi config set sha512 ${sha512}`);
   const { source, target } = stage.buildConfig() as unknown as Record<string, Record<string, unknown>>;
   example.edit({
@@ -145,8 +140,11 @@ async function install(stage: Stage, example: Example): Promise<void> {
     '"zk-new1", "zk-new2", "zk-new3"': formatNames(stage.new),
     '"/opt/zookeeper/bin/zkServer.sh start"': JSON.stringify(source!["start"]),
     '"/opt/zookeeper/bin/zkServer.sh stop"': JSON.stringify(source!["stop"]),
-    "distribution: {": `jvm: ${JSON.stringify(target!["jvm"])}, metrics: false, distribution: {`,
   });
+  if (!example.program.includes("jvm: {"))
+    example.edit({
+      "distribution: {": `jvm: ${JSON.stringify(target!["jvm"])}, metrics: false, distribution: {`,
+    });
 }
 
 function formatNames(hosts: readonly HostSpec[]): string {

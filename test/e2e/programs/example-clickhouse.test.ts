@@ -1,15 +1,29 @@
 /**
- * Runs examples/clickhouse, a user's own program with the three resources, under load. It also tries the resource
- * options and flags whose effect only Pulumi's engine can show. Each test continues from the state that the previous
- * test left.
+ * Runs examples/clickhouse, the whole published procedure, under load. It also tries the resource options and flags
+ * whose effect only Pulumi's engine can show. Each test continues from the state that the previous test left.
+ *
+ * The new host has its Java only in /etc/profile. The lab's load stands in for the jobs, and the monitoring's files are
+ * only written, because this lab has neither Prometheus nor Grafana.
  */
-import { readFileSync } from "node:fs";
-import { useExamples, useLabClickHouse, type Example } from "../harness/example";
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { getLabJvmFlags } from "../../lab/layout";
+import { useExamples, type Example } from "../harness/example";
 import { expectRefusal } from "../harness/expect";
 import { useStage } from "../harness/stage";
 
 const UP = "up --yes --skip-preview";
 const DESTROY = "destroy --yes --skip-preview";
+
+const MOVE_JAVA_TO_PROFILE = `echo "export JAVA_HOME=$(readlink -f /usr/bin/java | sed 's,/bin/java$,,')" >>/etc/profile &&
+  rm /usr/bin/java`;
+
+const INSTALL_LOGGING_CLIENT = `cat >/usr/local/bin/clickhouse-client <<'END' && chmod +x /usr/local/bin/clickhouse-client
+#!/bin/sh
+set -f
+echo $* >>/run/queries
+exec /usr/lib/clickhouse/clickhouse client "$@"
+END`;
 
 const stage = useStage({ scenario: "clickhouse-single" });
 const installExample = useExamples(stage);
@@ -19,7 +33,20 @@ let privateKey: string;
 
 beforeAll(async () => {
   example = await installExample("clickhouse");
-  useLabClickHouse(stage, example);
+  await runOnHost("zk-new1", MOVE_JAVA_TO_PROFILE);
+  await runOnHost("ck1", INSTALL_LOGGING_CLIENT);
+  const { consumers } = stage.buildConfig({ withLoad: true });
+  const { restart, stop, writers } = (consumers as Record<string, Record<string, unknown>>)["clickhouse"]!;
+  const replicas = stage.clickhouse.map(({ name }) => `"${name}"`).join();
+  example.program = example.program
+    .replace(/writers: \{\n.*?\n *\},\n/s, "")
+    .replace(/const PROVISION_DASHBOARD.*?\n\);\n/s, "");
+  example.edit({
+    'hosts("ck1", "ck2"),': `hosts(${replicas}), ...${JSON.stringify({ restart, stop, writers })},`,
+    "-Xms4096m -Xmx5120m": `-Xms256m -Xmx768m ${getLabJvmFlags("target").join(" ")}`,
+    "warehouse.orders realtime.events": "lab.events",
+    ', host: hosts("prometheus")': "",
+  });
   const { keyPath } = stage.lab.inventory.hosts["ck1"]!;
   privateKey = readFileSync(keyPath, "utf8");
   await example.shell.runOrThrow(`pulumi config set --secret key < ${keyPath}`);
@@ -33,21 +60,28 @@ beforeAll(async () => {
 /** Restores the program, with these options for the migration. */
 function setOptions(options: string, edits: Record<string, string> = {}): void {
   example.program = original;
-  example.edit({ "});\n\nnew ConsumerRepoint": `}, ${options});\n\nnew ConsumerRepoint`, ...edits });
+  example.edit({
+    "{ dependsOn: checkAfterDeletion }": `{ dependsOn: checkAfterDeletion, ...${options} }`,
+    ...edits,
+  });
 }
 
 async function findMigrationUrn(): Promise<string> {
   return /urn:[^"]*:ZkDataMigration::[^"]*/.exec(await example.shell.runOrThrow("pulumi stack export"))![0];
 }
 
-test("the preview passes, and the target inherits the source's settings", async () => {
-  expect(await example.preview()).toMatch(/Follow +tail -F reports\/progress\.log/);
+test("the preview passes, says how long a rollback takes, and the target inherits the source's settings", async () => {
+  const preview = await example.preview();
+  expect(preview).toMatch(/Rollback .*\n +takes about \d+ min/);
+  expect(preview).toMatch(/Follow +tail -F reports\/progress\.log/);
   expect(await example.shell.runOrThrow("pulumi-zookeeper plan")).toMatch(/Inherited .*maxClientCnxns=1000/s);
 });
 
 test("--target may install the ensemble alone, but not move the data without its consumers", async () => {
   setOptions("{}");
-  await example.succeed(`${UP} --target '**:ZooKeeperEnsemble::new'`);
+  await example.succeed(
+    `${UP} --target '**:ZooKeeperEnsemble::new' --target '**::jobs-write-after-deletion'`,
+  );
   const refusal = expectRefusal(await example.run("preview --target '**:ZkDataMigration::data'"));
   expect(refusal).toContain("[repoint-left-out]");
   for (const flags of ["--target '**:ZkDataMigration::data'", "--exclude '**:ConsumerRepoint::*'"])
@@ -55,19 +89,21 @@ test("--target may install the ensemble alone, but not move the data without its
   await stage.expectNoWritesLost("old");
 });
 
-test("the three resources migrate, and protect keeps destroy from rolling back", async () => {
+test("the procedure migrates, and protect keeps destroy from rolling back", async () => {
   setOptions("{ protect: true }");
   const output = await example.succeed(UP);
-  expect(output).toMatch(/DONE +the target is active/);
+  expect(output).toMatch(/DONE +the target is active.*takes about \d+ min/s);
   expect(output).not.toContain("pulumi config set");
   expect(await example.shell.runOrThrow("pulumi-zookeeper status")).toMatch(/^OK +the target is active/m);
   expect(expectRefusal(await example.run(DESTROY))).toContain("protect");
-  await stage.expectNoWritesLost("new");
+  await expectCheckedOn("new");
+  expect(await runOnHost("zk-new1", "cat /alidata1/log/zookeeper/out/gc.log*")).not.toBe("");
+  expect(existsSync(join(example.directory, "monitoring/rules/zookeeper.yml"))).toBe(true);
 });
 
 test("a resource that is renamed with an alias is neither created nor deleted", async () => {
-  setOptions('{ aliases: [{ name: "data" }] }', { 'ZkDataMigration("data"': 'ZkDataMigration("moved"' });
-  original = original.replace('ZkDataMigration("data"', 'ZkDataMigration("moved"');
+  setOptions('{ aliases: [{ name: "data" }] }', { '"data",': '"moved",' });
+  original = original.replace('"data",', '"moved",');
   expect(await example.succeed(UP)).not.toMatch(/ZkDataMigration \w+ (creat|delet)|WRITES PAUSED/);
   await stage.expectNoWritesLost("new");
 });
@@ -98,8 +134,41 @@ test("retainOnDelete leaves the data on the target, which is not uninstalled, an
   await stage.expectNoWritesLost("new");
 });
 
-test("removing the migration from the program rolls back", async () => {
-  example.program = original.slice(0, original.indexOf("const migration"));
-  expect(await example.succeed(UP)).toMatch(/DONE +the source is active/);
-  await stage.expectNoWritesLost("old");
+test("removing the migration from the program warns, and rolls back", async () => {
+  example.program = original.slice(0, original.indexOf("const JOBS"));
+  const output = await example.succeed("up --yes");
+  expect(output).toMatch(/no longer has the migration .* ROLLS BACK.*DONE +the source is active/s);
+  await expectCheckedOn("old");
 });
+
+test("destroy announces the rollback, asks for the package if that was removed, and rolls back", async () => {
+  example.program = original;
+  await example.succeed(UP);
+  await expectCheckedOn("new");
+  const preview = await example.succeed("destroy --preview-only --diff");
+  // The warning is among the migration's inputs, and among the stack's outputs.
+  expect(preview.match(/onDestroy *: "ROLLS BACK/g)?.length).toBeGreaterThanOrEqual(2);
+
+  await example.shell.runOrThrow("mv node_modules/pulumi-zookeeper removed");
+  const refusal = expectRefusal(await example.run(DESTROY));
+  expect(refusal).toContain("pulumi-zookeeper is not installed");
+  expect(refusal).not.toMatch(/^\s+at /m);
+  await example.shell.runOrThrow("mv removed node_modules/pulumi-zookeeper");
+
+  await example.succeed(DESTROY);
+  await expectCheckedOn("old");
+});
+
+/** Expects that the last move was followed by the business checks and then by the check of the jobs, and lost nothing. */
+async function expectCheckedOn(side: "old" | "new"): Promise<void> {
+  const queries = (await runOnHost("ck1", "cat /run/queries && rm /run/queries")).trim().split("\n");
+  expect(queries.join("\n")).toContain("DROP PARTITION");
+  expect(queries.at(-1)).toContain("system.parts");
+  await stage.expectNoWritesLost(side);
+}
+
+async function runOnHost(name: string, script: string): Promise<string> {
+  const { code, stdout, stderr } = await stage.lab.host(name).exec(["sh", "-c", script]);
+  if (code !== 0) throw new Error(`${name}: ${stderr}`);
+  return stdout;
+}

@@ -1,19 +1,31 @@
 /**
  * Runs examples/new-machines. The lab's hosts stand in for new machines, and a fake apt-get gives them their Java back.
- * A fake also stands in for the plugin of `@pulumi/command`, unless `pulumi-resource-command` is on the PATH.
+ *
+ * This is the journey that runs on the newest Pulumi CLI, because `providers/` depends on some of the CLI's behaviour.
  */
 import { appendFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { getCheckoutDir } from "../../lab/layout";
+import { runOrThrow } from "../../lab/shell";
 import { useExamples, type Example } from "../harness/example";
 import { expectRefusal } from "../harness/expect";
 import { useStage } from "../harness/stage";
+
+/** The first run on a machine compiles the CLI. */
+const BUILD_TIMEOUT_MS = 1_800_000;
+let newestCli: string;
+
+beforeAll(async () => {
+  const output = await runOrThrow([process.execPath, join(getCheckoutDir(), "scripts/setup/pulumi-cli.mjs")]);
+  newestCli = output.trim().split("\n").at(-1)!;
+}, BUILD_TIMEOUT_MS);
 
 const stage = useStage({ scenario: "zookeeper" });
 const installExample = useExamples(stage);
 let example: Example;
 
 beforeAll(async () => {
-  example = await installExample("new-machines");
+  example = await installExample("new-machines", newestCli);
   const { directory, shell } = example;
   for (const { name } of stage.new) {
     const { address, hostKey, keyPath } = stage.lab.inventory.hosts[name]!;
@@ -25,8 +37,6 @@ beforeAll(async () => {
   await shell.runOrThrow(
     `pulumi config set createMachine 'cat "$NAME"' && pulumi config set deleteMachine true`,
   );
-  const fake = `#!/bin/sh\nexec node ${require.resolve("../programs/fake-command-plugin.cjs")} "$@"\n`;
-  writeFileSync(join(directory, "node_modules/.bin/pulumi-resource-command"), fake, { mode: 0o755 });
   console.log(await shell.runOrThrow("pulumi version && command -v pulumi-resource-command"));
 });
 
