@@ -33,17 +33,15 @@ export function getFileEncoding({ secret }: ConfigFile): BufferEncoding {
 /** The mode of files that only the servers' user may read. */
 export const SECRET_MODE = "0400";
 
-/**
- * @param name short name of the server
- * @param javaMajor major version of the Java on the host: 8, 11, 17 …; the flags for GC logs changed in 9
- * @param profileJavaHome the host's Java, if only a login shell finds it
- */
-export function renderConfigFiles(
-  args: EnsembleArgs,
-  name: string,
-  javaMajor: number,
-  profileJavaHome?: string,
-): ConfigFile[] {
+export interface HostJava {
+  /** The major version: 8, 11, 17 … The flags for GC logs changed in 9. */
+  readonly javaMajor: number;
+  /** The directory of the host's Java, if only a login shell finds it. */
+  readonly profileJavaHome?: string;
+}
+
+/** @param name short name of the server */
+export function renderConfigFiles(args: EnsembleArgs, name: string, java: HostJava): ConfigFile[] {
   const conf = `${getReleaseDirectory(args)}/conf`;
   const owner = `${args.runAs}:`;
   const readable = { mode: "0644", owner };
@@ -55,11 +53,7 @@ export function renderConfigFiles(
       ...readable,
       ...(hasSecrets && { mode: SECRET_MODE }),
     },
-    {
-      path: `${conf}/java.env`,
-      content: renderJavaEnv(args, javaMajor, args.jvm.javaHome ?? profileJavaHome),
-      ...readable,
-    },
+    { path: `${conf}/java.env`, content: renderJavaEnv(args, java), ...readable },
     renderLoggingConfig(args, conf, readable),
     { path: `${args.dataDir}/myid`, content: `${assignServerIds(args).get(name)}\n`, mode: "0640", owner },
     ...listFilesForHost(args.files, name).map((file) => ({
@@ -148,7 +142,8 @@ function buildMetricsEntries(args: EnsembleArgs): Record<string, string> {
  * Renders java.env. zkEnv.sh sources this file. The variables are exported so that zkServer.sh passes them on to the
  * JVM.
  */
-function renderJavaEnv(args: EnsembleArgs, javaMajor: number, javaHome: string | undefined): string {
+function renderJavaEnv(args: EnsembleArgs, { javaMajor, profileJavaHome }: HostJava): string {
+  const javaHome = args.jvm.javaHome ?? profileJavaHome;
   const flags = [
     `-Xms${args.jvm.initialHeap}`,
     `-Xmx${args.jvm.maxHeap}`,

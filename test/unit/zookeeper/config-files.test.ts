@@ -9,7 +9,7 @@ const readGoldenFile = (name: string) => readFileSync(join(__dirname, "golden", 
 
 function renderFilesByName(change: Partial<EnsembleInput>, javaMajor = 17): Map<string, string> {
   return new Map(
-    renderConfigFiles(buildEnsembleArgs(change), "zk-new2", javaMajor).map(({ path, content }) => [
+    renderConfigFiles(buildEnsembleArgs(change), "zk-new2", { javaMajor }).map(({ path, content }) => [
       path.split("/").pop()!,
       content,
     ]),
@@ -55,7 +55,10 @@ test.each([
 
 test("java.env names jvm.javaHome, or else the Java of a login shell", () => {
   const findJavaHome = (javaHome?: string) =>
-    renderConfigFiles(buildEnsembleArgs({ jvm: { javaHome } }), "zk-new2", 17, "/profile")
+    renderConfigFiles(buildEnsembleArgs({ jvm: { javaHome } }), "zk-new2", {
+      javaMajor: 17,
+      profileJavaHome: "/profile",
+    })
       .map(({ content }) => /^export JAVA_HOME='?([\w/]+)/m.exec(content)?.[1])
       .join("");
   expect([findJavaHome("/jdk"), findJavaHome()]).toEqual(["/jdk", "/profile"]);
@@ -96,7 +99,11 @@ test("3.8 and newer use logback", () => {
 test("each file has the expected path, mode and owner", () => {
   const conf = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/conf";
   expect(
-    renderConfigFiles(buildEnsembleArgs(), "zk-new2", 17).map(({ path, mode, owner }) => [path, mode, owner]),
+    renderConfigFiles(buildEnsembleArgs(), "zk-new2", { javaMajor: 17 }).map(({ path, mode, owner }) => [
+      path,
+      mode,
+      owner,
+    ]),
   ).toEqual([
     [`${conf}/zoo.cfg`, "0644", "zookeeper:"],
     [`${conf}/java.env`, "0644", "zookeeper:"],

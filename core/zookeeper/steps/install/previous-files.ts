@@ -46,7 +46,7 @@ export async function readPreviousFiles(
   args: EnsembleArgs,
 ): Promise<{ readonly file: ConfigFile; readonly content: Buffer }[]> {
   // Only the paths are used, and they do not depend on the version of Java.
-  const files = renderConfigFiles(args, host.name, 0);
+  const files = renderConfigFiles(args, host.name, { javaMajor: 0 });
   const contents = await Promise.all(files.map(({ path }) => host.readFile(getPreviousPath(path))));
   return files.flatMap((file, index) => (contents[index] ? { file, content: contents[index] } : []));
 }

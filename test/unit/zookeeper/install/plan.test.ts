@@ -21,7 +21,7 @@ function buildInstalledServer(
   mode: ServerState["mode"],
   input: Partial<EnsembleInput> = {},
 ): ServerState {
-  const files = renderConfigFiles(buildEnsembleArgs(input), name, 17).map(
+  const files = renderConfigFiles(buildEnsembleArgs(input), name, { javaMajor: 17 }).map(
     ({ path, content }) => [path, content] as const,
   );
   const servingZxid = mode === "leader" || mode === "follower" ? 0x200000009n : undefined;
