@@ -584,6 +584,10 @@ export interface Pegasus {
    */
   readonly clusterRoot?: string;
   /**
+   * The host:port of every replica server, for a recovery while no meta server can run. Example: `[replica1:34801, replica2:34801, replica3:34801]`.
+   */
+  readonly replicaServers?: (string)[];
+  /**
    * Whether a recovery continues without replica servers that do not answer.
    * @default false
    */
@@ -598,11 +602,6 @@ export interface Pegasus {
    * @default false
    */
   readonly acceptLost?: boolean;
-  /**
-   * Whether a table is made, configured and dropped before and after the move.
-   * @default false
-   */
-  readonly canary?: boolean;
   /**
    * The seconds until every partition must be fully healthy again.
    * @default 300
@@ -805,7 +804,7 @@ export interface Migration {
    */
   readonly strategy?: "auto" | "live" | "snapshot" | MigrationStrategyTree | MigrationStrategyNone;
   /**
-   * Whether finalized removes the old ensemble's data.
+   * Whether finalized removes the old ensemble's data or, with the strategy tree, dumps and deletes the copied roots there.
    * @default false
    */
   readonly cleanUpSource?: boolean;

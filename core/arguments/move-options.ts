@@ -51,7 +51,12 @@ const strategySchema = z
 
 export const moveOptionsSchema = z.strictObject({
   strategy: strategySchema,
-  cleanUpSource: z.boolean().default(false).describe("whether finalized removes the old ensemble's data"),
+  cleanUpSource: z
+    .boolean()
+    .default(false)
+    .describe(
+      "whether finalized removes the old ensemble's data or, with the strategy tree, dumps and deletes the copied roots there",
+    ),
   sourceRetired: z
     .boolean()
     .default(false)

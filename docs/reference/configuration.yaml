@@ -150,7 +150,7 @@ config:
       skipBadNodes: false # `true`: recover without replica servers that do not answer (recover -b)
       skipLostPartitions: false # `true`: recover without partitions that have no replica left (recover -l)
       acceptLost: false # `true`: continue although a recovery cannot restore something, or tables have changed during a copy
-      canary: false # `true`: create, change and drop a test table before and after the move; Pegasus keeps a record of it
+      replicaServers: [replica1:34801, replica2:34801, replica3:34801] # for `recover` if no meta server can run; default: ask one
       healthTimeoutSeconds: 300 # how long to wait until every partition is healthy
       writers: { pause: [], resume: [] }
 
@@ -213,7 +213,7 @@ config:
     acceptForeignClients: false # `true`: undeclared clients may be disconnected
     makeZnodesPersistent: false # `true`: container and TTL znodes that cannot be kept as such become persistent
     acceptLoss: [] # the tokens that refusals print, each for one loss; see docs/guides/rollback.md
-    cleanUpSource: false # `true`: `finalized` also removes the old ensemble's data
+    cleanUpSource: false # `true`: `finalized` also removes the old ensemble's data or, with strategy tree, the copied roots
     sourceRetired: false # `true`: `finalized` leaves out the old hosts that cannot be reached
 
   # The folder for plan pages and reports, on the machine that runs Pulumi.

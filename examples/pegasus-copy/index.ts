@@ -34,6 +34,7 @@ const migration = new ZkDataMigration("data", {
   },
   active: "target", // "source" rolls back
   finalized: false, // true closes the rollback for good
+  cleanUpSource: true, // finalizing also dumps the copied root, and deletes it on the source
 });
 
 new ConsumerRepoint("pegasus", { migration, consumer: "pegasus" });

@@ -31,6 +31,8 @@ const migration = new ZkDataMigration("data", {
       shell: "/pegasus/run.sh shell --cluster pg-meta1:34601,pg-meta2:34601",
       method: "recover",
       acceptLost: false, // the preview refuses if a recovery would lose something, and lists it
+      // If no meta server can run any more, list every replica server:
+      // replicaServers: ["pg-rep1:34801", "pg-rep2:34801", "pg-rep3:34801"],
     },
   },
   active: "target", // "source" rolls back

@@ -252,16 +252,28 @@ function readStoredState(state: Properties): Properties {
  * - The `fence` of 0.4.0 no longer matters: a finalized migration never contacts its source, and the journal of any other is
  *   refused.
  * - The consents of 0.5.0 applied only to the update that stored them.
+ * - Pegasus's `canary` was replaced by reads that need no argument.
  */
 export function omitRemovedArguments(state: Properties): Properties {
   const entries = Object.entries(state)
     .filter(([key]) => !["fence", "acceptDataLoss", "acceptEmptyMajority"].includes(key))
-    .map(([key, value]) =>
-      ["migration", "source", "target"].includes(key) && isMap(value)
-        ? [key, omitRemovedArguments(value)]
-        : [key, value],
-    );
+    .filter(([key]) => key !== "canary" || state["kind"] !== "pegasus")
+    .map(([key, value]) => {
+      if (key === "consumers") return [key, omitFromConsumers(value)];
+      return [key, ["migration", "source", "target", "consumer"].includes(key) ? omitFromMap(value) : value];
+    });
   return Object.fromEntries(entries) as Properties;
+}
+
+function omitFromMap(value: unknown): unknown {
+  return isMap(value) ? omitRemovedArguments(value) : value;
+}
+
+/** Consumers are written as a list, or as a map by name. */
+function omitFromConsumers(consumers: unknown): unknown {
+  if (Array.isArray(consumers)) return consumers.map(omitFromMap);
+  if (!isMap(consumers)) return consumers;
+  return Object.fromEntries(Object.entries(consumers).map(([name, args]) => [name, omitFromMap(args)]));
 }
 
 /** Transforms the outputs of a create or update, or the partial state that its failure carries. */

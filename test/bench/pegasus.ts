@@ -64,7 +64,11 @@ async function benchPegasus({ runs, method, strategy }: Options): Promise<void> 
   try {
     for (const currentMethod of method ? [method] : METHODS) {
       await scene.reset();
-      if (currentMethod === "copy") await scene.setLeaseAndRestart(LEASE_SECONDS);
+      if (currentMethod === "copy")
+        await scene.setTimersAndRestart({
+          fd_lease_seconds: LEASE_SECONDS,
+          fd_grace_seconds: LEASE_SECONDS + 1,
+        });
       await scene.readStateOnceHealthy();
       const moves: Record<"forward" | "back", Move[]> = { forward: [], back: [] };
       for (let run = 1; run <= runs; run++) {

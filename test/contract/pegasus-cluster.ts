@@ -9,10 +9,10 @@ import { request } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import type { HttpReply } from "../../core/consumers/pegasus/read/http";
 import type { ShellRun } from "../../core/consumers/pegasus/read/shell";
 import { PEGASUS_BUNDLE_DIR, bundlePegasus } from "../lab/pegasus/bundle";
 import type { Release } from "../lab/pegasus/server/config";
+import type { HttpReply } from "../unit/pegasus/recorded";
 import { allocatePort } from "./free-port";
 
 export interface StandIn {

@@ -5,9 +5,7 @@
  */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { readApp } from "../unit/pegasus/read-app";
-import { readConfigOption, parseMetaHttpReply } from "../../core/consumers/pegasus/read/http";
-import { findUnhealthyTables, classifyRecovery } from "../../core/consumers/pegasus/read/findings";
+import { classifyRecovery } from "../../core/consumers/pegasus/read/findings";
 import { readGetMetaLevel, readSetMetaLevel } from "../../core/consumers/pegasus/read/meta-level";
 import { parseRecoverOutput } from "../../core/consumers/pegasus/read/recover";
 import { parseShellOutput } from "../../core/consumers/pegasus/read/shell";
@@ -15,10 +13,10 @@ import { PegasusCluster, type StandIn, httpGet, waitForValue } from "./pegasus-c
 import {
   type PegasusFixture,
   runShellCommand,
-  fetchTables,
+  fetchView,
+  isFullyReplicated,
   waitUntilHealthy,
   isLeading,
-  fetchReplicaServers,
   openPegasusFixture,
 } from "./pegasus-fixture";
 
@@ -75,9 +73,9 @@ describe("how the real servers failed", () => {
   });
 
   test("after SIGTERM, the primary exits with 0, its lock node remains, and the backup leads after the timeout", async () => {
-    const ballots = (await runShellCommand(cluster, "app t1 -d", readApp)).replicas?.map(
-      ({ ballot }) => ballot,
-    );
+    const readBallots = async () =>
+      (await fetchView(primary))?.apps.flatMap(({ partitions }) => partitions.map(({ ballot }) => ballot));
+    const ballots = await readBallots();
     expect(await cluster.stop(primary)).toBe(0);
     const lock = "/pegasus/onebox/lock/dsn.meta.server.leader";
     const [first] = await scene.listChildren(lock);
@@ -87,9 +85,7 @@ describe("how the real servers failed", () => {
     );
     [primary, backup] = [backup, primary];
     await waitUntilHealthy(primary);
-    expect(
-      (await runShellCommand(cluster, "app t1 -d", readApp)).replicas?.map(({ ballot }) => ballot),
-    ).toEqual(ballots);
+    expect(await readBallots()).toEqual(ballots);
   });
 
   test("without ZooKeeper, a meta answers /config and then aborts with 134, and /meta/cluster crashes it with 139", async () => {
@@ -98,7 +94,7 @@ describe("how the real servers failed", () => {
       const unreachable = { hosts: "127.0.0.1:1", sessionMs: 1000 };
       const meta = aborted.startMeta(0, unreachable);
       const reply = await waitForValue("the port", () => httpGet(meta.address, "/config?name=hosts_list"));
-      expect(parseMetaHttpReply(reply, readConfigOption)).toMatchObject({ value: { value: "127.0.0.1:1" } });
+      expect(JSON.parse(reply.body)).toMatchObject({ value: "127.0.0.1:1" });
       expect(await meta.ended).toBe(134);
       expect(aborted.readLog(meta)).toContain("init meta_state_service failed, err = ERR_TIMEOUT");
 
@@ -126,10 +122,7 @@ describe("how the real servers failed", () => {
     await waitForValue("waiting for recovery", () =>
       /administrator should recover/.test(cluster.readLog(primary)),
     );
-    await waitForValue(
-      "three beacons",
-      async () => (await fetchReplicaServers(primary))?.filter(({ alive }) => alive).length === 3,
-    );
+    await waitForBeacons();
     for (const command of [
       "cluster_info",
       "ls",
@@ -143,7 +136,7 @@ describe("how the real servers failed", () => {
         failure: { code: "ERR_UNDER_RECOVERY" },
       });
     }
-    expect(await fetchTables(primary)).toEqual([]);
+    expect((await httpGet(primary.address, "/meta/apps"))?.body).toContain('"total_app_count":"0"');
 
     const failed = await runShellCommand(cluster, "recover -f badport.txt", parseRecoverOutput);
     expect(classifyRecovery(failed)).toEqual({
@@ -175,10 +168,7 @@ describe("how the real servers failed", () => {
     await waitForValue("waiting for recovery", () =>
       /administrator should recover/.test(cluster.readLog(primary)),
     );
-    await waitForValue(
-      "three beacons",
-      async () => (await fetchReplicaServers(primary))?.filter(({ alive }) => alive).length === 3,
-    );
+    await waitForBeacons();
     const fewer = { kind: "fewer-replicas", partition: "2.3", has: 2, wants: 3 };
     expect(
       classifyRecovery(await runShellCommand(cluster, "recover -f good.txt", parseRecoverOutput)),
@@ -225,9 +215,16 @@ describe("how the real servers failed", () => {
     await waitForValue("ignored proposals", () =>
       replicas.some((server) => /ignore \w+ proposal for invalid state/.test(cluster.readLog(server))),
     );
-    expect(findUnhealthyTables((await fetchTables(primary)) ?? [])).not.toEqual([]);
+    expect(isFullyReplicated((await fetchView(primary))!)).toBe(false);
   });
 });
+
+/** Asks over HTTP, because a meta server that waits for `recover` answers nothing else. */
+function waitForBeacons(): Promise<unknown> {
+  return waitForValue("three beacons", async () =>
+    (await httpGet(primary.address, "/meta/nodes"))?.body.includes('"alive_node_count":"3"'),
+  );
+}
 
 /** Whether every replica of the server is INACTIVE, by the last log line about each replica. */
 function areAllReplicasInactive(server: StandIn): boolean {

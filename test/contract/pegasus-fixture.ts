@@ -2,13 +2,10 @@
  * The fixture of the stand-in's tests: a real ZooKeeper, two metas, three replica servers, and three healthy tables,
  * named as in the recordings (`stat`, `temp`, `t1`).
  */
-import { type App, readApps } from "../../core/consumers/pegasus/read/apps";
-import { parseMetaHttpReply } from "../../core/consumers/pegasus/read/http";
-import { findUnhealthyTables } from "../../core/consumers/pegasus/read/findings";
-import { type ReplicaServer, readNodes } from "../../core/consumers/pegasus/read/nodes";
 import { parseShellOutput, type Reader } from "../../core/consumers/pegasus/read/shell";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
-import { PegasusCluster, type StandIn, httpGet, waitForValue } from "./pegasus-cluster";
+import { callServer, type ClusterView } from "../lab/pegasus/server/protocol";
+import { PegasusCluster, type StandIn, waitForValue } from "./pegasus-cluster";
 import { createLoopbackDialler, startZooKeeper } from "./zookeeper";
 
 export interface PegasusFixture {
@@ -76,21 +73,20 @@ export async function runShellCommand<T>(
   return answer.value;
 }
 
-export async function fetchTables(meta: StandIn): Promise<readonly App[] | undefined> {
-  const reply = await httpGet(meta.address, "/meta/apps?detail");
-  const answer = reply && parseMetaHttpReply(reply, readApps);
-  return answer?.kind === "ok" ? answer.value : undefined;
+/** Returns what a meta server knows, through the stand-in's own protocol. Undefined unless it leads. */
+export async function fetchView(meta: StandIn): Promise<ClusterView | undefined> {
+  return (await callServer(meta.address, "view", { task: "test" })).view;
 }
 
-export async function fetchReplicaServers(meta: StandIn): Promise<readonly ReplicaServer[] | undefined> {
-  const reply = await httpGet(meta.address, "/meta/nodes");
-  const answer = reply && parseMetaHttpReply(reply, readNodes);
-  return answer?.kind === "ok" ? answer.value : undefined;
+export function isFullyReplicated({ apps }: ClusterView): boolean {
+  return apps
+    .flatMap(({ partitions }) => partitions)
+    .every(({ primary, secondaries }) => primary !== undefined && secondaries.length === 2);
 }
 
 export function waitUntilHealthy(meta: StandIn): Promise<unknown> {
   return waitForValue("three healthy tables", async () => {
-    const apps = await fetchTables(meta);
-    return apps?.length === 3 && findUnhealthyTables(apps).length === 0 && apps;
+    const view = await fetchView(meta);
+    return view?.apps.length === 3 && isFullyReplicated(view);
   });
 }

@@ -233,9 +233,8 @@ test("a dropped table that comes back has its last envs, and does not take the n
   ]);
 });
 
-test("dropped canaries and Pegasus's own placeholders need no acceptLost", async () => {
-  const names = ["pulumi_zookeeper_canary_1", "__drop_holder__2"];
-  await createTables(left, ...names.map((app_name) => ({ ...DROPPED, app_name })));
+test("Pegasus's own placeholders for dropped tables need no acceptLost", async () => {
+  await createTables(left, { ...DROPPED, app_name: "__drop_holder__1" });
   await expect(runSaveSettingsStep()).resolves.toBeUndefined();
 });
 

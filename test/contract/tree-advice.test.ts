@@ -17,6 +17,7 @@ import {
 import { OPEN_ACL, type ZooKeeperClient } from "../../core/zookeeper/protocol/client";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import { serviceHandlers } from "../../core/zookeeper/steps/service/kinds";
+import { checkRootsRemovable } from "../../core/zookeeper/steps/finalize/remove-copied-roots";
 import { treeHandlers } from "../../core/zookeeper/steps/tree/kinds";
 import { planTreeMove } from "../../core/migration/plan/tree";
 import { fixedClock, MemoryStore } from "../unit/engine/fake-execution";
@@ -71,10 +72,7 @@ interface MoveOptions {
   readonly digests?: string;
 }
 
-/**
- * Plans and runs a move. A move that fails is undone, so each command starts from scratch. @returns the error, or ""
- */
-async function runMove({ meanwhile, digests }: MoveOptions = {}): Promise<string> {
+function createRuntime(digests?: string) {
   const runtime = Object.assign(new FakeRuntime(["old", "new"]), { secret: () => digests });
   const ensembles = {
     source: createEnsemble("source", "old", old),
@@ -85,6 +83,14 @@ async function runMove({ meanwhile, digests }: MoveOptions = {}): Promise<string
     options: { ...runtime.options, strategy: { kind: "tree", roots: [root] } },
   });
   for (const host of runtime.hosts.values()) host.dial = (port) => createLoopbackDialler().dial(port);
+  return { runtime, ensembles };
+}
+
+/**
+ * Plans and runs a move. A move that fails is undone, so each command starts from scratch. @returns the error, or ""
+ */
+async function runMove({ meanwhile, digests }: MoveOptions = {}): Promise<string> {
+  const { runtime, ensembles } = createRuntime(digests);
   const fence = defineEnsembleStep({
     role: "fence",
     params: z.object({}),
@@ -162,6 +168,20 @@ test.each([
   await expectMoveToSucceed(["before", "late"]);
 });
 
+test("a client keeps writing to the abandoned ensemble: once it has stopped, the copy is whole", async () => {
+  const stop = new AbortController();
+  const keepWriting = async () => {
+    for (let n = 0; !stop.signal.aborted; n++) await source.setData(`${root}/before`, Buffer.from(`${n}`));
+  };
+  let writing: Promise<void> | undefined;
+  const failed = await runMove({ meanwhile: async () => void (writing = keepWriting()) });
+  stop.abort();
+  await writing;
+
+  expect(failed).toContain(`${root}/before`);
+  await expectMoveToSucceed(["before"]);
+});
+
 test("a znode has the name that is used to raise counters: once it is deleted, the move succeeds", async () => {
   const taken = `${root}/pulumi-zookeeper-sequence`;
   const failed = await runMove({
@@ -171,6 +191,20 @@ test("a znode has the name that is used to raise counters: once it is deleted, t
   expect(failed).toMatch(/pulumi-zookeeper-sequence: a znode of this name exists.*Delete it on both sides/);
   for (const client of [source, target]) if (await client.exists(taken)) await client.delete(taken);
   await expectMoveToSucceed(["before", "late"]);
+});
+
+test("the copied root may be deleted only if the target has it, and no client works in it", async () => {
+  const { runtime } = createRuntime();
+  const [from, to] = [runtime.ensemble("source"), runtime.ensemble("target")];
+  const check = () => checkRootsRemovable(runtime, { from, to, roots: [root] });
+  expect(await check()).toMatchObject([{ code: "cleanup-roots-not-on-target" }]);
+  await expectMoveToSucceed(["before"]);
+
+  const client = await connect(old);
+  await client.create(`${root}/lock`, null, { mode: "ephemeral" });
+  expect(await check()).toMatchObject([{ code: "cleanup-roots-in-use" }]);
+  await client.close();
+  expect(await check()).toEqual([]);
 });
 
 test("the target does not know the scheme of an ACL: once it has that provider, the znode arrives with it", async () => {

@@ -21,6 +21,15 @@ export const PEGASUS_SERVICE = "/usr/local/bin/pegasus-service";
 export const PEGASUS_ROOT = "/pegasus/lab";
 /** Seeds the Pegasus shell's pseudo-random choice of which meta server to contact. */
 export const SHELL_SEED = process.env.PULUMI_ZOOKEEPER_LAB_SEED ?? "1";
+export const LAB_TIMERS = {
+  fd_check_interval_seconds: 0.25,
+  fd_beacon_interval_seconds: 0.5,
+  fd_lease_seconds: 3,
+  fd_grace_seconds: 4,
+  config_sync_interval_ms: 1000,
+  lb_interval_ms: 500,
+  next_meta_after_ms: 170,
+};
 /** The table that the lab creates once a meta leads, in addition to the default tables `stat` and `temp`. */
 const TABLE = { name: "t1", partitions: 4, replicas: 3, envs: { "rocksdb.usage_scenario": "normal" } };
 
@@ -134,9 +143,9 @@ ports = ${layout.PEGASUS_REPLICA_PORT}
   meta_state_service_type = meta_state_service_zookeeper
   distributed_lock_service_parameters = ${PEGASUS_ROOT}/lock
   # no line recover_from_replica_server here, as in some shipped files
-  min_live_node_count_for_unfreeze = 2
+  min_live_node_count_for_unfreeze = 3
   meta_function_level_on_start = steady
-  lb_interval_ms = 500
+  lb_interval_ms = ${LAB_TIMERS.lb_interval_ms}
 
 [meta_server.apps.stat]
   app_name = stat
@@ -149,11 +158,11 @@ ports = ${layout.PEGASUS_REPLICA_PORT}
   partition_count = 8
 
 [replication]
-  fd_check_interval_seconds = 0.25
-  fd_beacon_interval_seconds = 0.5
-  fd_lease_seconds = 3
-  fd_grace_seconds = 4   # above the lease
-  config_sync_interval_ms = 1000
+  fd_check_interval_seconds = ${LAB_TIMERS.fd_check_interval_seconds}
+  fd_beacon_interval_seconds = ${LAB_TIMERS.fd_beacon_interval_seconds}
+  fd_lease_seconds = ${LAB_TIMERS.fd_lease_seconds}
+  fd_grace_seconds = ${LAB_TIMERS.fd_grace_seconds}   # above the lease
+  config_sync_interval_ms = ${LAB_TIMERS.config_sync_interval_ms}
 
 [zookeeper]
   ; the ensemble that the metas share with others
@@ -167,7 +176,7 @@ ports = ${layout.PEGASUS_REPLICA_PORT}
   slow_start_ms = 1000
   all_reported_after_ms = 5000
   ; a third of the beacon interval, as with the shipped values
-  next_meta_after_ms = 170
+  next_meta_after_ms = ${LAB_TIMERS.next_meta_after_ms}
 `;
 }
 

@@ -17,7 +17,7 @@ export const pegasusSchema = z
       .default("pegasus")
       .describe("the name of the consumer in plans and journals")
       .meta({ examples: ["profiles"] }),
-    /** Replica servers are not listed, because the migration never touches them. */
+    /** The migration never logs in to a replica server. */
     metas: hostsSchema
       .describe("the hosts of the meta servers, each by a short name")
       .meta({ examples: ["{ meta1: { connection: { host: 192.0.2.41 } } }"] }),
@@ -61,6 +61,16 @@ export const pegasusSchema = z
       .optional()
       .describe("the znode of the metadata (Pegasus is asked for it if it is left out)")
       .meta({ examples: ["/pegasus/onebox"] }),
+    /**
+     * The list for `recover -f`. It is used only if no meta server runs, as when the metadata is damaged. Otherwise the
+     * leading meta server is asked for the list.
+     */
+    replicaServers: z
+      .array(z.string().regex(/^[A-Za-z0-9][\w.-]*:\d{1,5}$/, "host:port"))
+      .min(1)
+      .optional()
+      .describe("the host:port of every replica server, for a recovery while no meta server can run")
+      .meta({ examples: ["[replica1:34801, replica2:34801, replica3:34801]"] }),
     /** Passes `-b` to `recover`. */
     skipBadNodes: acceptsLoss.describe(
       "whether a recovery continues without replica servers that do not answer",
@@ -72,20 +82,18 @@ export const pegasusSchema = z
      * although the tables differ from the record made before the metas stopped.
      */
     acceptLost: acceptsLoss.describe("whether parts of the metadata may be lost"),
-    /**
-     * Off by default, because Pegasus keeps the record of a dropped table, and keeps its replicas until the level is
-     * `lively`.
-     */
-    canary: z
-      .boolean()
-      .default(false)
-      .describe("whether a table is made, configured and dropped before and after the move"),
     healthTimeoutSeconds: z
       .number()
       .positive()
       .default(300)
       .describe("the seconds until every partition must be fully healthy again")
-      .meta({ mark: "correctable" }),
+      .meta({
+        mark: "correctable",
+        supersedes: {
+          key: "canary",
+          fix: "Remove it. Every move now reads from each table, before and afterwards. To test more, such as creating a table, add a command to `verify`.",
+        },
+      }),
     writers: writersSchema.omit({ addresses: true }).prefault({}).describe("the jobs that write"),
   })
   .meta({ title: "Pegasus" });

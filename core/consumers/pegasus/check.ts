@@ -40,9 +40,9 @@ export function checkPegasus(move: PegasusMove, healthMatters: boolean): Problem
         : checkStrategyFitsMethod(consumer, facts, route)),
     ...checkNotLeftBehind(move),
     ...checkNoStrayMetas(move),
-    ...(isRolling(move) ? facts.metas.flatMap((meta) => checkSafeToRestart(move, meta)) : []),
-    ...(healthMatters ? checkHealth(consumer, facts) : []),
-    ...(staleHosts ? [] : checkRecoveryLosses(consumer, facts)),
+    ...facts.metas.flatMap((meta) => checkSafeToRestart(move, meta)),
+    ...(healthMatters && !facts.silentReplicaServers ? checkHealth(consumer, facts) : []),
+    ...(staleHosts ? [] : [...checkRecoveryCanFinish(move), ...checkRecoveryLosses(consumer, facts)]),
   ];
 }
 
@@ -100,16 +100,18 @@ function checkNoStrayMetas({ consumer, facts, route, staleHosts }: PegasusMove):
  * applied it. With another root, the meta could lead a second, empty cluster. With the recovery flag, it would abort as soon
  * as it became the leader (`server_state::initialize_data_structure`).
  */
-function checkSafeToRestart({ consumer, facts }: PegasusMove, { name, config }: MetaFacts): Problem[] {
-  if (!config || !facts.cluster) return [];
+function checkSafeToRestart(move: PegasusMove, { name, config }: MetaFacts): Problem[] {
+  const { consumer, facts } = move;
+  // A fenced cluster's files may be half edited. Otherwise even an undo would restart the meta with this file.
+  if (!config || !facts.cluster || (!isRolling(move) && facts.fencedBy !== undefined)) return [];
   const where = `${name}:${consumer.configPath}`;
   const [root, loadedRoot] = [readClusterRoot(config), facts.cluster.info.zookeeperRoot];
   // Pegasus replaces `%name%` with a command-line argument, so such a root cannot be compared.
-  const isOtherRoot = root !== loadedRoot && !root.includes("%");
+  const isOtherRoot = isRolling(move) && root !== loadedRoot && !root.includes("%");
+  const editDisablesFlag = consumer.method === "recover" && isRolling(move);
   return [
     ...(isOtherRoot ? [unsafeToRestartProblem(where, `cluster_root = ${root}`, loadedRoot)] : []),
-    // With the method `recover`, the edit itself disables the flag.
-    ...(consumer.method !== "recover" && isRecoveryEnabled(readZooKeeperSettings(config))
+    ...(!editDisablesFlag && isRecoveryEnabled(readZooKeeperSettings(config))
       ? [unsafeToRestartProblem(where, "recover_from_replica_server = true", "false")]
       : []),
   ];
@@ -128,15 +130,17 @@ const unsafeToRestartProblem = defineProblem(
  * Refuses a `clusterRoot` that differs from the root that Pegasus reports. A recovery clears that root, so a wrong
  * value would delete another application's znodes.
  */
-function checkClusterRootMatches({ name, clusterRoot }: PegasusArgs, { cluster }: PegasusFacts): Problem[] {
-  const [given, real] = [clusterRoot, cluster?.info.zookeeperRoot].map((root) => root?.replace(/\/+$/, ""));
+function checkClusterRootMatches({ name, clusterRoot }: PegasusArgs, facts: PegasusFacts): Problem[] {
+  const config = facts.silentReplicaServers && facts.metas.find((meta) => meta.config)?.config;
+  const reported = config ? readClusterRoot(config) : facts.cluster?.info.zookeeperRoot;
+  const [given, real] = [clusterRoot, reported].map((root) => root?.replace(/\/+$/, ""));
   if (given === undefined || real === undefined || given === real) return [];
   return [
     {
       code: "pegasus-root-differs",
       where: `consumers.${name}.clusterRoot`,
       found: given,
-      expected: `${real}, as cluster_info says`,
+      expected: `${real}, as ${config ? "config.ini" : "cluster_info"} says`,
       fix: "Correct it, or leave it out.",
     },
   ];
@@ -146,6 +150,8 @@ function checkClusterRootMatches({ name, clusterRoot }: PegasusArgs, { cluster }
 export function describePegasus(move: PegasusMove): string[] {
   const { consumer, facts } = move;
   const { cluster } = facts;
+  if (facts.silentReplicaServers)
+    return [`no meta server runs; recovering from the replicaServers ${consumer.replicaServers?.join(", ")}`];
   if (!cluster) return [`no meta server answers: ${facts.silent ?? "none was asked"}`];
   const live = cluster.apps.filter((app) => app.status !== "DROPPED");
   const partitions = live.reduce((sum, app) => sum + app.partitions, 0);
@@ -248,6 +254,7 @@ function checkStrategyFitsMethod(consumer: PegasusArgs, facts: PegasusFacts, rou
         },
       ];
     }
+    if (getClusterRoot(consumer, facts) === "/") return [recoveryWithoutRootProblem(where)];
     if (route.strategy === "none") return [];
     return [
       {
@@ -277,6 +284,12 @@ function checkStrategyFitsMethod(consumer: PegasusArgs, facts: PegasusFacts, rou
   ];
 }
 
+const recoveryWithoutRootProblem = defineProblem("pegasus-recovery-without-root", (where: string) => ({
+  where,
+  message: "`method: recover` empties the cluster's root first, but cluster_root is the whole tree (/).",
+  fix: "Set method: copy on the Pegasus consumer, with a strategy that moves the whole ensemble, such as auto.",
+}));
+
 /**
  * Refuses to change the method to `copy` during a recovery. The destination's root is still empty, so a meta started
  * there would create default tables.
@@ -290,6 +303,10 @@ const halfRecoveredProblem = defineProblem("pegasus-recovery-half-done", (where:
     "you have set active back to the previous side. After that you can change the method.",
 }));
 
+const DAMAGED_METADATA_ADVICE =
+  "If the metadata in ZooKeeper is damaged, stop every meta server, set method: recover, and list every replica " +
+  "server in replicaServers.";
+
 function checkHealth(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
   if (!facts.cluster || facts.envsUnread !== undefined) {
     return [
@@ -297,7 +314,9 @@ function checkHealth(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
         code: "pegasus-not-answering",
         where: consumer.name,
         message: `Pegasus's shell did not reach a meta server that leads: ${facts.silent ?? facts.envsUnread ?? "no answer"}.`,
-        fix: "Repair the cluster, or correct the argument shell. It must be the full command that opens Pegasus's shell, including --cluster.",
+        fix:
+          "Repair the cluster, or correct the argument shell. It must be the full command that opens Pegasus's shell, including --cluster. " +
+          DAMAGED_METADATA_ADVICE,
       },
     ];
   }
@@ -307,7 +326,9 @@ function checkHealth(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
     message:
       `the cluster is not healthy: ${found}. Every node must be ALIVE and every partition fully healthy before ` +
       "the move begins.",
-    fix: "Repair the Pegasus cluster (nodes -d and ls -d in its shell show the state), and run the same command again. After the move the cause would be unclear, and `method: recover` would lose what only a dead node has.",
+    fix:
+      "Repair the Pegasus cluster (nodes -d and ls -d in its shell show the state), and run the same command again. After the move the cause would be unclear, and `method: recover` would lose what only a dead node has. " +
+      DAMAGED_METADATA_ADVICE,
   }));
 }
 
@@ -332,7 +353,36 @@ export function findHealthProblems(cluster: ClusterState, metas: readonly string
   ];
 }
 
+/** After a recovery each partition has only a primary, and takes no writes until the meta has added a secondary. */
+function checkRecoveryCanFinish({ consumer, facts }: PegasusMove): Problem[] {
+  const { name, method, skipBadNodes } = consumer;
+  if (method !== "recover" || facts.fencedBy !== undefined) return [];
+  const level = facts.cluster?.info.level ?? "steady";
+  const silent = skipBadNodes ? [] : (facts.silentReplicaServers ?? []);
+  return [
+    ...(level === "steady" || level === "lively" ? [] : [levelTooLowProblem(name, level)]),
+    ...(silent.length > 0 ? [silentReplicaServersProblem(name, silent)] : []),
+  ];
+}
+
+const levelTooLowProblem = defineProblem("pegasus-recovery-while-frozen", (where: string, level: string) => ({
+  where,
+  message: `the meta level is ${level}, at which Pegasus repairs no partition. After a recovery, no table could be written.`,
+  fix: "Run set_meta_level steady in Pegasus's shell. If cluster_info still says freezed, too few replica servers are ALIVE: start them. Then run the same command again.",
+}));
+
+const silentReplicaServersProblem = defineProblem(
+  "pegasus-replica-server-silent",
+  (name: string, servers: readonly string[]) => ({
+    where: `consumers.${name}.replicaServers`,
+    message: `the meta server's host cannot connect to ${servers.join(", ")}. A recovery rebuilds the tables from what these servers hold.`,
+    fix: "Start them, or correct the list. For a server that is gone for good, set skipBadNodes: true, which gives up what only that server holds.",
+  }),
+);
+
 const UNKNOWN_LOSS = "an unknown part of the metadata, which cannot be read on the ensemble being left";
+const DAMAGED_METADATA_LOSS =
+  "whatever only the damaged metadata had, such as the tables' current envs, duplications and backup policies";
 
 /**
  * Lists what the next recovery would lose, in either direction. A recovery in progress checks this in
@@ -341,14 +391,24 @@ const UNKNOWN_LOSS = "an unknown part of the metadata, which cannot be read on t
 function findRecoveryLosses({ method }: PegasusArgs, facts: PegasusFacts): string[] {
   const isUnderWay = facts.fencedBy !== undefined && facts.record?.recovers === true;
   if (method !== "recover" || !facts.leftHasNewest || isUnderWay || facts.returning === undefined) return [];
-  return [...(facts.recoveryLosses ?? [UNKNOWN_LOSS]), ...facts.returning];
+  const unknown = facts.silentReplicaServers ? DAMAGED_METADATA_LOSS : UNKNOWN_LOSS;
+  return [...(facts.recoveryLosses ?? [unknown]), ...facts.returning];
 }
 
 /** Describes, for the preview, how a recovery affects the metadata. */
 export function formatRecoveryImpact(consumer: PegasusArgs, facts: PegasusFacts): string[] {
   if (consumer.method !== "recover") return [];
   return [
-    "tables keep their envs; a replica server may use older ones until its next config sync (config_sync_interval_ms)",
+    ...(facts.silentReplicaServers
+      ? [
+          "NOT CHECKED without a meta server: that replicaServers is complete, that every table comes back, and that shell works",
+          "names and envs are restored from what is left of the metadata; other tables get the envs with which they were created",
+          "the level becomes steady; no meta server is started on the damaged metadata again",
+        ]
+      : [
+          "tables keep their envs; a replica server may use older ones until its next config sync (config_sync_interval_ms)",
+        ]),
+    "most primaries may end up on one replica server; the run then says how to balance them",
     ...(consumer.acceptLost ? findRecoveryLosses(consumer, facts) : []).map(
       (what) => `accepted with acceptLost: ${what}`,
     ),
@@ -361,7 +421,9 @@ function checkRecoveryLosses(consumer: PegasusArgs, facts: PegasusFacts): Proble
     code: "pegasus-recovery-would-lose",
     where: consumer.name,
     message: `a recovery would lose ${what}.`,
-    fix: "`method: recover` rebuilds Pegasus's metadata from its replica servers. To copy the metadata instead, set method: copy on the Pegasus consumer, with a strategy such as auto. Or set acceptLost: true there, after noting what would be lost so that you can set it up again.",
+    fix: facts.silentReplicaServers
+      ? "To recover without it, set acceptLost: true on the Pegasus consumer, and set it up again afterwards."
+      : "`method: recover` rebuilds Pegasus's metadata from its replica servers. To copy the metadata instead, set method: copy on the Pegasus consumer, with a strategy such as auto. Or set acceptLost: true there, after noting what would be lost so that you can set it up again.",
   }));
 }
 

@@ -64,6 +64,20 @@ export function readLockPath(config: Buffer, root: string): string {
   return getIniValue(decodeText(config).text, "meta_server", "distributed_lock_service_parameters") || root;
 }
 
+/** Returns the number of replica servers below which a meta repairs no partition. Pegasus's default is 3. */
+export function readMinLiveNodes(config: Buffer | undefined): number {
+  return readNumber(config, "meta_server", "min_live_node_count_for_unfreeze") ?? 3;
+}
+
+/** Returns how often replica servers fetch their tables' properties from the meta. Pegasus's default is 30 s. */
+export function readSyncIntervalMs(config: Buffer | undefined): number {
+  return readNumber(config, "replication", "config_sync_interval_ms") ?? 30_000;
+}
+
+function readNumber(config: Buffer | undefined, section: string, key: string): number | undefined {
+  return Number(config && getIniValue(decodeText(config).text, section, key)) || undefined;
+}
+
 export function readExplicitHostAddress(config: Buffer): string | undefined {
   return getIniValue(decodeText(config).text, "network", "explicit_host_address");
 }

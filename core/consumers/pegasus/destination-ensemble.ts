@@ -13,7 +13,7 @@ import { observeLoadedConfig } from "./loaded-config";
 import { hasPendingRestart, readAutoRestartHostsList } from "./meta-service";
 import { hasSameServers, isSameHostsList } from "./read/findings";
 import type { MetaPort } from "./running-metas";
-import { readOriginalUserConfig } from "./user-config";
+import { readUserConfig } from "./user-config";
 
 /** The ensemble that the metas are repointed to. */
 export interface DestinationEnsemble {
@@ -59,7 +59,7 @@ export async function isHostsListOfEnsemble(
 ): Promise<boolean> {
   if (hasSameServers(hostsList, ensemble.servers)) return true;
   if (!ensemble.restore) return false;
-  const userConfig = await readOriginalUserConfig(on.host, on.runtime.migration, ensemble);
+  const userConfig = await readUserConfig(on.host, on.runtime.migration, ensemble);
   return userConfig !== undefined && isSameHostsList(hostsList, readZooKeeperSettings(userConfig).hostsList);
 }
 

@@ -47,17 +47,20 @@ import { saveTableSettings } from "./steps/save-settings";
 import { setBlind } from "./steps/set-blind";
 import { startMeta } from "./steps/start-meta";
 import { stayedDown } from "./steps/stayed-down";
-import { stopMeta } from "./steps/stop-meta";
-import { tryCanary } from "./steps/try-canary";
+import { getStopStepId, stopMeta } from "./steps/stop-meta";
+import { tryReads } from "./steps/try-reads";
 import { unlockBackups } from "./steps/unlock-backups";
 import { verifyHealthy, verifyServing } from "./steps/verify-healthy";
 import { waitForLeases } from "./steps/wait-for-leases";
+import { waitForTableSync } from "./steps/wait-for-table-sync";
 
 export const pegasus = {
   schema: pegasusSchema,
   steps: [
     trialWrite,
     checkNoMetaOnDestination,
+    tryReads,
+    waitForTableSync,
     recordCluster,
     setBlind,
     stopMeta,
@@ -77,7 +80,6 @@ export const pegasus = {
     restoreLevel,
     verifyHealthy,
     verifyServing,
-    tryCanary,
   ],
   configFiles: listConfigFiles,
   selectOwn: (programs) => programs.filter(isMeta),
@@ -145,7 +147,14 @@ function findLastClusterRecord(
   { findLastResult }: ConsumerHistory,
 ): ClusterRecord | undefined {
   const last = findLastResult(getRecordStepId(name));
-  return last && { ...recordCluster.parseResult(last), ...(last.stands ? {} : { older: true }) };
+  if (!last) return undefined;
+  const record = recordCluster.parseResult(last);
+  if (!last.stands) return { ...record, older: true };
+  const stop = findLastResult(getStopStepId(record.primary));
+  return {
+    ...record,
+    stoppedAt: record.stoppedAt ?? (stop?.stands ? stopMeta.parseResult(stop).stoppedAt : undefined),
+  };
 }
 
 /** Returns the route of the last move if it left the metas running, because they were forwarded or not yet declared. */

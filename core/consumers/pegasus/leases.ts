@@ -16,7 +16,7 @@ import { getIniValue } from "../../editors/ini/parse-ini";
 import { decodeText } from "../../editors/text";
 import type { Host } from "../../host/contract";
 import { queryConfigOption } from "./query-config";
-import type { ReplicaServer } from "./read/nodes";
+import { listAliveEndpoints, type ReplicaServer } from "./read/nodes";
 
 /**
  * The values in Pegasus's stock configuration. The defaults in its code are shorter, and assuming the longer values is
@@ -53,6 +53,8 @@ export interface LeaseWindow {
    * three.
    */
   readonly servesFor: number;
+  /** If no meta comes back, the first replica server may stop serving after this time. Defaults to 15. */
+  readonly firstStopsAfter: number;
   /** After this time, every replica server has stopped serving. Defaults to 23. */
   readonly stoppedAfter: number;
   /** Whether any replica server failed to report its settings. @default false */
@@ -65,10 +67,11 @@ export interface LeaseWindow {
  */
 export function computeLeaseWindow(leases: readonly Lease[], metas: number): LeaseWindow {
   const known: readonly Lease[] = leases.length > 0 ? leases : [DEFAULT_LEASE];
+  const getLeaseEnd = (lease: Lease) =>
+    lease.fd_lease_seconds - lease.fd_check_interval_seconds - lease.fd_beacon_interval_seconds;
   const shortest = known.map((lease) => {
-    const beacon = lease.fd_beacon_interval_seconds;
-    const search = metas * ((2 * beacon) / 3 + META_RETRY_DELAY_SECONDS);
-    return lease.fd_lease_seconds - lease.fd_check_interval_seconds - beacon - search;
+    const search = metas * ((2 * lease.fd_beacon_interval_seconds) / 3 + META_RETRY_DELAY_SECONDS);
+    return getLeaseEnd(lease) - search;
   });
   // If a server's lease is unknown, use the metas' grace period as its upper bound: Pegasus requires a shorter lease.
   const longest = known.map(
@@ -78,6 +81,7 @@ export function computeLeaseWindow(leases: readonly Lease[], metas: number): Lea
   );
   return {
     servesFor: Math.max(0, Math.floor(Math.min(...shortest))),
+    firstStopsAfter: Math.max(0, Math.min(...known.map(getLeaseEnd))),
     stoppedAfter: Math.ceil(Math.max(...longest) + CHECK_MARGIN_SECONDS),
     isAssumed: known.some(({ isAssumed }) => isAssumed) || undefined,
   };
@@ -103,16 +107,10 @@ export async function observeLeases(
   nodes: readonly ReplicaServer[],
   fallback: Lease,
 ): Promise<Lease[]> {
-  const servers = nodes.flatMap(({ address, alive }) => {
-    const [, host, port] = /^(.*):(\d+)$/.exec(address) ?? [];
-    return alive && host !== undefined ? [{ host, port: Number(port) }] : [];
-  });
   return Promise.all(
-    servers.map(async ({ host, port }) => {
+    listAliveEndpoints(nodes).map(async (server) => {
       const values = await Promise.all(
-        KEYS.map(
-          async (key) => [key, await queryConfigOption({ host: through, port, address: host }, key)] as const,
-        ),
+        KEYS.map(async (key) => [key, await queryConfigOption({ host: through, ...server }, key)] as const),
       );
       const reported = new Map(values);
       const lease = parseLease((key) => reported.get(key), fallback);

@@ -10,10 +10,11 @@ import { formatOutputTail, MigrationError, type Problem } from "../../engine/err
 import type { Observation } from "../../engine/step";
 import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
+import { findListeners } from "../../host/sockets";
 import { getMigrationDirectory } from "../../journal/state-directory";
 import { observePortFree, stopServer } from "../../zookeeper/server/stop-server";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { readZooKeeperSettings } from "./config";
+import { isRecoveryEnabled, readZooKeeperSettings } from "./config";
 import * as restart from "./restart-command";
 
 /**
@@ -92,6 +93,20 @@ export async function stopService(meta: Meta): Promise<void> {
   await host.exec(restart.removeRestartDirectory, { directory: getRestartDirectory(meta) });
 }
 
+/**
+ * Call this before a meta is started for service. With the recovery flag, it would abort on becoming the leader.
+ * @throws MigrationError if the flag is on
+ */
+export async function requireRecoveryDisabled({ host, args: { path } }: Meta): Promise<void> {
+  const config = await host.readFile(path);
+  if (!config || !isRecoveryEnabled(readZooKeeperSettings(config))) return;
+  throw new MigrationError(
+    "pegasus-recovery-flag-on",
+    `${host.name}:${path}: recover_from_replica_server is true, with which the meta server would crash instead of ` +
+      "serving. It was not started. Set it to false in that file, and run the same command again.",
+  );
+}
+
 /** Starts the meta unless it runs, and waits until it listens. @throws MigrationError when the start fails */
 export async function startService(meta: Meta): Promise<void> {
   const output = await sendRestartSignal(meta, "go");
@@ -107,6 +122,17 @@ export async function startService(meta: Meta): Promise<void> {
 export async function restartService(meta: Meta): Promise<void> {
   await sendRestartSignal(meta, "cancel");
   await launchRestartTask(meta, "stop and start");
+}
+
+export const readProcessAge = defineScript<{ pid: number }>(
+  __dirname,
+  "scripts/read-process-age.sh",
+).returning(({ stdout }) => Number(stdout));
+
+/** Returns for how many seconds the meta has run, or 0 if it is stopped. */
+export async function observeUptime({ host, args: { port } }: MetaAtPort): Promise<number> {
+  const [listener] = await findListeners({ host, port });
+  return listener?.pid === undefined ? 0 : host.query(readProcessAge, { pid: listener.pid });
 }
 
 /** Whether a detached restart command is running on the meta's host. Changes nothing. */

@@ -11,7 +11,6 @@ import { HostUnreachable, MigrationError } from "../../engine/errors";
 import type { ZooKeeperClient } from "../../zookeeper/protocol/client";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { envsSchema, parseJson } from "./read/envs";
-import { isCanary } from "./read/findings";
 import type { TableSettings } from "./table-settings";
 
 /**
@@ -196,7 +195,7 @@ export function findResurrectedTables(
   tables: readonly Pick<TableSettings, "id" | "name" | "isDropped">[],
 ): string[] {
   return tables.flatMap(({ id, name = "", ...table }) =>
-    table.isDropped && !isCanary({ name }) && !name.startsWith(PLACEHOLDER)
+    table.isDropped && !name.startsWith(PLACEHOLDER)
       ? [`the deletion of the table ${name} (${id}), which would come back`]
       : [],
   );

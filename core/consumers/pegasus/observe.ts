@@ -4,22 +4,32 @@
  * Metas are queried only through the shell, because an HTTP request would crash a meta that is starting.
  */
 import { listHostNames } from "../../arguments/hosts";
-import { MigrationError, type Problem } from "../../engine/errors";
+import { ifReachable, MigrationError, type Problem } from "../../engine/errors";
 import type { Route } from "../../engine/route";
+import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
+import { isAcceptingConnections } from "../../host/sockets";
 import { checkReplaceable } from "../../journal/replaceable";
 import { getHostAddress } from "../../zookeeper/config/args";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { ConsumerMove } from "../driver";
 import type { PegasusArgs } from "./args";
-import { DEFAULT_META_PORT, readExplicitHostAddress, readLockPath, readMetaPort } from "./config";
+import {
+  DEFAULT_META_PORT,
+  readClusterRoot,
+  readExplicitHostAddress,
+  readLockPath,
+  readMetaPort,
+} from "./config";
 import { computeLeaseWindow, observeLeases, readLeaseSettings, type LeaseWindow } from "./leases";
 import { checkRequiredTools, hasPendingRestart } from "./meta-service";
 import { findResurrectedTables, isDropped, observeMetadata } from "./metadata";
 import { formatShellFailure } from "./read/answer";
 import { CLUSTER_STATE_QUERY, type Cluster } from "./read/cluster";
+import { listAliveEndpoints, type ReplicaServer } from "./read/nodes";
 import type { ClusterRecord } from "./record";
+import { areAllMetasDown } from "./running-metas";
 import { queryShell, toShellLocation, type ShellLocation } from "./shell";
 import { observeSettings } from "./table-settings";
 
@@ -64,8 +74,10 @@ export interface PegasusFacts {
   readonly returning?: readonly string[];
   /** Whether `from` has the newest metadata. If not, the destination's metadata is still valid. */
   readonly leftHasNewest: boolean;
-  /** The last record in the journal. */
+  /** The last record in the journal or, for a recovery that begins without a meta server, one made from the arguments. */
   readonly record?: ClusterRecord;
+  /** Set if such a recovery begins. Lists the declared replica servers that accept no connection. */
+  readonly silentReplicaServers?: readonly string[];
   /** The id of the move that left the cluster fenced; absent if the cluster is not fenced. */
   readonly fencedBy?: string;
   /** The route of the last move, if that move left the metas running and they have not been repointed since. */
@@ -94,18 +106,35 @@ export interface JournalFacts {
 export async function observePegasus(
   runtime: RuntimeContext,
   consumer: PegasusArgs,
-  { from, newest, fencedBy, unfencedMove, record }: JournalFacts,
+  { from, newest, fencedBy, unfencedMove, record: journaled }: JournalFacts,
 ): Promise<PegasusFacts> {
   const metas = await observeMetas(runtime, consumer);
   const shell = chooseShellLocation(consumer, metas);
   const cluster = await observeCluster(runtime, shell, metas);
   const seen = typeof cluster === "string" ? undefined : cluster;
-  const root = consumer.clusterRoot ?? seen?.info.zookeeperRoot ?? record?.root;
   const configured = metas.find((meta) => meta.config);
   const config = configured?.config;
   const lease = readLeaseSettings(config);
+  const declared =
+    !seen && fencedBy === undefined && !unfencedMove && config
+      ? await findDeclaredReplicaServers(runtime, consumer, metas)
+      : undefined;
+  const nodes = seen?.nodes ?? declared;
   const leases =
-    seen && configured ? await observeLeases(runtime.host(configured.name), seen.nodes, lease) : [lease];
+    nodes && configured ? await observeLeases(runtime.host(configured.name), nodes, lease) : [lease];
+  const leaseWindow = computeLeaseWindow(leases, metas.length);
+  const record =
+    declared && configured && config
+      ? {
+          ...DECLARED_RECORD,
+          primary: configured.name,
+          root: consumer.clusterRoot ?? readClusterRoot(config),
+          hostsList: from.connectString,
+          nodes: declared,
+          leaseSeconds: leaseWindow.stoppedAfter,
+        }
+      : journaled;
+  const root = consumer.clusterRoot ?? seen?.info.zookeeperRoot ?? record?.root;
   const settings = seen && (await observeSettings(runtime, shell, seen.apps));
   // Only a recovery needs the metadata to be inspected: a copy loses nothing, and clients may be waiting.
   const left =
@@ -118,7 +147,9 @@ export async function observePegasus(
     cluster: seen,
     silent: typeof cluster === "string" ? cluster : undefined,
     envsUnread: typeof settings === "string" ? settings : undefined,
-    leaseWindow: computeLeaseWindow(leases, metas.length),
+    leaseWindow,
+    silentReplicaServers:
+      declared && configured && (await listSilentServers(runtime.host(configured.name), declared)),
     // Leave the losses unknown if the root has no tables: such a root has lost its metadata, or is the wrong root.
     recoveryLosses: left?.holdsTables ? left.lost : undefined,
     returning: findResurrectedTables(
@@ -129,6 +160,37 @@ export async function observePegasus(
     fencedBy,
     unfencedMove,
   };
+}
+
+/** Without a meta server, no table is known. The level must be one at which Pegasus repairs partitions. */
+const DECLARED_RECORD = {
+  isDeclared: true,
+  older: true,
+  recovers: true,
+  apps: [],
+  level: "steady",
+  freezed: false,
+} as const;
+
+/**
+ * Returns the servers in `replicaServers` if a recovery has to rely on them. A meta that runs but does not answer is not
+ * enough, because the argument `shell` may simply be wrong.
+ */
+async function findDeclaredReplicaServers(
+  runtime: RuntimeContext,
+  { method, replicaServers }: PegasusArgs,
+  metas: readonly MetaFacts[],
+): Promise<ReplicaServer[] | undefined> {
+  if (method !== "recover" || !replicaServers) return undefined;
+  if (!(await ifReachable(areAllMetasDown(runtime, metas)))) return undefined;
+  return replicaServers.map((address) => ({ address, alive: true }));
+}
+
+async function listSilentServers(host: Host, servers: readonly ReplicaServer[]): Promise<string[]> {
+  const silent = listAliveEndpoints(servers).map(async ({ address, port }) =>
+    (await isAcceptingConnections({ host, address, port }, 3000)) ? [] : [`${address}:${port}`],
+  );
+  return (await Promise.all(silent)).flat();
 }
 
 function chooseShellLocation(consumer: PegasusArgs, metas: readonly MetaFacts[]): ShellLocation {

@@ -53,11 +53,11 @@ export async function refuseOverwriting(
       code: "pegasus-meta-would-be-overwritten",
       where: running.join(", "),
       message:
-        `a meta server was started on ${to.connectString}, which this move overwrites. ` +
-        `What it wrote is not on ${from.connectString}, and would be lost.`,
+        `a Pegasus meta server has run against the ensemble ${to.connectString}, and may have written metadata there. ` +
+        `This move would overwrite that with the metadata of ${from.connectString}.`,
       fix:
-        `Run pulumi up once with active as it was before (active: ${from.side}): that also copies what the meta server wrote. ` +
-        `Then set active: ${to.side} and run pulumi up again. If it wrote nothing important, set acceptLost: true on ` +
+        `You need not stop the meta server. To keep what it wrote, set active as it was before (active: ${from.side}) and run pulumi up, ` +
+        `which copies it. Then set active: ${to.side} and run pulumi up again. If it wrote nothing important, set acceptLost: true on ` +
         `the consumer ${consumer.name} instead: its writes are then overwritten, and a dump of them is kept.`,
     },
   ]);

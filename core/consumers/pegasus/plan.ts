@@ -15,8 +15,9 @@
  * If this process dies while the metas are stopped, the primary's host restarts the primary (`meta-service.ts`), which
  * requires both ensembles to be serving. The edit of the primary's file is therefore the cutover, and comes last.
  *
- * Method `recover`: stop every meta → wait for the leases to expire, and meanwhile empty the root and edit the files →
- * start one meta → `recover` → stop that meta → restore the tables' envs → disable the recovery flag → start all metas.
+ * Method `recover`: wait out recent changes to tables → stop every meta → wait for the leases to expire, and meanwhile
+ * empty the root and edit the files → start one meta → `recover` → stop that meta → restore the tables' envs → disable the
+ * recovery flag → start all metas.
  *
  * One edit sets both `hosts_list` and `recover_from_replica_server = true`, because a meta with only one of the two
  * changes would create default tables in an empty root, or exit. No meta starts before the leases have expired, because
@@ -50,14 +51,13 @@ import {
 } from "./steps/start-meta";
 import { stayedDownStep } from "./steps/stayed-down";
 import { getStopRecoveredMetaStepId, stopMetaStep, stopRecoveredMetaStep } from "./steps/stop-meta";
-import { tryCanarySteps } from "./steps/try-canary";
+import { tryReadsStep } from "./steps/try-reads";
 import { unlockBackupsSteps } from "./steps/unlock-backups";
 import { verifyHealthyStep, verifyServingStep } from "./steps/verify-healthy";
 import { waitForLeasesStep } from "./steps/wait-for-leases";
+import { waitForTableSyncStep } from "./steps/wait-for-table-sync";
 
-/**
- * Plans a trial write of each file and a canary on the current ensemble. A failure here happens before the move begins.
- */
+/** Plans a trial write of each file. A failure here happens before the move begins. */
 export function planPreflight(pegasus: PegasusMove): Stage[] {
   const { consumer, facts } = pegasus;
   return buildStages(
@@ -65,7 +65,6 @@ export function planPreflight(pegasus: PegasusMove): Stage[] {
     facts.metas.map(({ name }) =>
       trialWrite.step(pegasus, { id: `try ${name}:${consumer.configPath}`, host: name, params: {} }),
     ),
-    tryCanarySteps(pegasus, `canary ${consumer.name} before`),
   );
 }
 
@@ -76,7 +75,12 @@ export function planFence(pegasus: PegasusMove): Stage[] {
   const [primary, ...backups] = sortPrimaryFirst(facts);
   const comesBack = consumer.method !== "recover" && !movesWholeEnsemble(route);
   return [
-    ...buildStages("prepare", checkNoMetaOnDestinationSteps(pegasus)),
+    ...buildStages(
+      "prepare",
+      checkNoMetaOnDestinationSteps(pegasus),
+      [tryReadsStep(pegasus)],
+      consumer.method === "recover" ? [waitForTableSyncStep(pegasus)] : [],
+    ),
     ...buildStages(
       "fence",
       [recordClusterStep(pegasus)],
@@ -94,7 +98,7 @@ export function planRepoint(pegasus: PegasusMove): Stage[] {
 }
 
 function planRollingRestart(pegasus: PegasusMove): Stage[] {
-  const { consumer, facts, staleHosts } = pegasus;
+  const { facts, staleHosts } = pegasus;
   const metas = sortPrimaryFirst(facts);
   const edits = editConfigSteps(pegasus, { recover: false });
   const primaryLast = [...metas.slice(1), ...metas.slice(0, 1)].filter(
@@ -103,6 +107,7 @@ function planRollingRestart(pegasus: PegasusMove): Stage[] {
   const canRecord = facts.silent === undefined || facts.record !== undefined;
   return buildStages(
     "repoint",
+    canRecord ? [tryReadsStep(pegasus)] : [],
     // Record again, because the cluster may have served for days since the cutover, or been declared only afterwards.
     canRecord ? [recordClusterStep(pegasus, { strict: false })] : [],
     ...primaryLast.flatMap((meta) => [
@@ -110,7 +115,6 @@ function planRollingRestart(pegasus: PegasusMove): Stage[] {
       [restartMetaStep(pegasus, meta)],
     ]),
     [verifyServingStep(pegasus)],
-    tryCanarySteps(pegasus, `canary ${consumer.name}`),
   );
 }
 
@@ -137,8 +141,7 @@ function planStartAfterFence(pegasus: PegasusMove): Stage[] {
     ...(recover ? planRecovery(pegasus, primary) : planCutover(pegasus, primary)),
     [startPrimaryStep(pegasus, primary), ...backups.map((meta) => startBackupStep(pegasus, meta, primary))],
     [restoreLevelStep(pegasus)],
-    [verifyHealthyStep(pegasus)],
-    tryCanarySteps(pegasus, `canary ${consumer.name}`),
+    [verifyHealthyStep(pegasus, primary)],
   );
 }
 
@@ -179,9 +182,9 @@ function planRecovery(pegasus: PegasusMove, primary: MetaFacts): Step[][] {
   ];
 }
 
-/** If no meta ever led on `from`, the destination's metadata is still valid and needs no recovery. */
+/** If no meta ever led on `from`, the destination's metadata is still valid, unless it was damaged to begin with. */
 function needsRecovery({ consumer, facts }: PegasusMove): boolean {
-  return consumer.method === "recover" && facts.leftHasNewest;
+  return consumer.method === "recover" && (facts.leftHasNewest || facts.record?.isDeclared === true);
 }
 
 /**

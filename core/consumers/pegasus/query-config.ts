@@ -1,8 +1,12 @@
 /** Queries a Pegasus process for its loaded options. `/config` is safe to call while the server starts. */
+import { z } from "zod";
 import { MigrationError } from "../../engine/errors";
 import { DialFailed, type Endpoint } from "../../host/contract";
 import { requestText } from "../../host/http";
-import { parseMetaHttpReply, readConfigOption } from "./read/http";
+import { parseJson } from "./read/envs";
+
+/** For an unknown option, the body is `ERR_OBJECT_NOT_FOUND: …` instead, although the status is 200. */
+const optionSchema = z.object({ value: z.string() });
 
 /**
  * Returns undefined if the server does not report the option because it is stopped, is older than 2.5, or has HTTP
@@ -11,9 +15,7 @@ import { parseMetaHttpReply, readConfigOption } from "./read/http";
 export async function queryConfigOption(server: Endpoint, option: string): Promise<string | undefined> {
   try {
     const reply = await requestText(server, `/config?name=${option}`, { timeoutMs: 3000 });
-    const headers = { location: reply.headers.location };
-    const answer = parseMetaHttpReply({ status: reply.status, headers, body: reply.body }, readConfigOption);
-    return answer.kind === "ok" ? answer.value.value : undefined;
+    return parseJson(optionSchema, reply.body)?.value;
   } catch (error) {
     // A stopped server is an expected outcome rather than an error.
     if (error instanceof DialFailed || error instanceof MigrationError) return undefined;

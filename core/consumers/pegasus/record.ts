@@ -5,6 +5,7 @@
  */
 import { z } from "zod";
 import { MigrationError } from "../../engine/errors";
+import type { LeaseWindow } from "./leases";
 import type { App } from "./read/apps";
 import { META_LEVELS, type MetaLevel } from "./read/meta-level";
 import type { ReplicaServer } from "./read/nodes";
@@ -34,6 +35,17 @@ export interface ClusterRecord {
   readonly recovers: boolean;
   /** Seconds without a meta after which every replica server is INACTIVE. */
   readonly leaseSeconds: number;
+  /** Absent in a record of 0.5.0, like all following fields. */
+  readonly leaseWindow?: LeaseWindow;
+  /** The ids of the tables from which the shell could read. Absent if it was not tried. */
+  readonly readable?: readonly number[];
+  /** When the primary was stopped, by the operator's clock. It stays through all attempts until clients are served again. */
+  readonly stoppedAt?: string;
+  /**
+   * Whether no meta server ran, so that the record holds only the argument `replicaServers`. Neither ensemble then has
+   * metadata on which a meta server may be started without a recovery.
+   */
+  readonly isDeclared?: boolean;
 }
 
 /** Validates the fields that are passed to Pegasus's shell or to ZooKeeper. The other fields are only compared. */
@@ -42,6 +54,8 @@ const validatedFieldsSchema = z.object({
   root: z.string().startsWith("/"),
   nodes: z.array(z.object({ address: z.string().regex(/^\S+$/) })),
   apps: z.array(z.object({})),
+  readable: z.array(z.number()).optional(),
+  stoppedAt: z.iso.datetime().optional(),
 });
 
 export const recordSchema = z.custom<ClusterRecord>(

@@ -103,10 +103,10 @@ export async function queryShellOnce<T>(
   const wanted = metas.filter(({ name }) => question.through === undefined || name === question.through);
   const asked = await selectQueryableMetas(runtime, wanted);
   if (asked.length === 0) return { ok: false, failure: { kind: "nobody-to-ask" } };
-  const shellCommand = removeMetasFromCommand(
-    place.run,
-    metas.filter((meta) => !asked.includes(meta)),
-  );
+  const shellCommand = restrictCommandToMetas(place.run, {
+    asked,
+    others: metas.filter((meta) => !asked.includes(meta)),
+  });
   const { command: input, file, timeoutSeconds = SHELL_TIMEOUT_SECONDS } = question;
   const params = { shellCommand, input, hasFile: file !== undefined, fileContent: file };
   return parseShellOutput(
@@ -129,13 +129,19 @@ export const runShell = defineScript<ShellParams>(__dirname, "scripts/run-shell.
 const CLUSTER = /(--cluster(?:=|\s+)["']?)([\w.,:[\]-]+)/g;
 
 /**
- * Removes the metas from the command's `--cluster` list. Returns the command unchanged if it has no such list, or the
- * list would become empty.
+ * Reduces the command's `--cluster` list to the metas that are asked, which also drops a lost meta that is no longer
+ * declared. If the list names none of them, only the others are removed. The list never becomes empty.
  */
-export function removeMetasFromCommand(run: string, metas: readonly Pick<MetaEndpoint, "names">[]): string {
-  const gone = new Set(metas.flatMap(({ names }) => names));
+export function restrictCommandToMetas(
+  run: string,
+  metas: Readonly<Record<"asked" | "others", readonly Pick<MetaEndpoint, "names">[]>>,
+): string {
+  const isAmong = (group: keyof typeof metas, meta: string) =>
+    metas[group].some(({ names }) => names.includes(meta));
   return run.replace(CLUSTER, (whole, option: string, list: string) => {
-    const left = list.split(",").filter((meta) => !gone.has(meta));
+    const listed = list.split(",");
+    const asked = listed.filter((meta) => isAmong("asked", meta));
+    const left = asked.length > 0 ? asked : listed.filter((meta) => !isAmong("others", meta));
     return left.length === 0 ? whole : `${option}${left.join(",")}`;
   });
 }

@@ -14,7 +14,6 @@ import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { formatShellFailure, type ShellFailure } from "./read/answer";
 import type { App } from "./read/apps";
 import { buildAppEnvsQuery, envsSchema, parseJson, type Envs } from "./read/envs";
-import { isCanary } from "./read/findings";
 import { queryShell, type ShellLocation } from "./shell";
 
 const savedSchema = z.object({
@@ -97,7 +96,7 @@ export async function observeSettings(
   shell: ShellLocation,
   apps: readonly App[],
 ): Promise<TableSettings[] | string> {
-  const live = apps.filter((app) => app.status === "AVAILABLE" && !isCanary(app));
+  const live = apps.filter((app) => app.status === "AVAILABLE");
   const tablesWithEnvs = live.filter(({ envs }) => envs > 0);
   const envs: Envs[] = [];
   while (envs.length < tablesWithEnvs.length) {

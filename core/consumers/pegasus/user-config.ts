@@ -1,7 +1,7 @@
 /** Finds the user's original config.ini for the source, which may use host names or list only some of the servers. */
 import type { Host } from "../../host/contract";
 import { findSidesInServerList, readOriginal, type NamedSides } from "../../journal/originals";
-import { isRecoveryEnabled, readZooKeeperSettings } from "./config";
+import { readZooKeeperSettings } from "./config";
 
 /**
  * Returns the original that was saved before the first edit. Without an original, either the file was never edited, or
@@ -9,7 +9,7 @@ import { isRecoveryEnabled, readZooKeeperSettings } from "./config";
  * names the source.
  * @param options the connect strings of the source (`servers`) and the target (`left`)
  */
-export async function readOriginalUserConfig(
+export async function readUserConfig(
   host: Host,
   migration: string,
   options: { readonly path: string; readonly servers: string; readonly left: string },
@@ -19,10 +19,7 @@ export async function readOriginalUserConfig(
   if (original) return original;
   const file = await host.readFile(path);
   if (!file) return undefined;
-  const settings = readZooKeeperSettings(file);
-  // Only the migration enables the recovery flag, so a file with the flag is not the user's original.
-  if (isRecoveryEnabled(settings)) return undefined;
-  const named = await classifyHostsList(host, settings.hostsList, options);
+  const named = await classifyHostsList(host, readZooKeeperSettings(file).hostsList, options);
   return named.isTo && !named.isFrom ? file : undefined;
 }
 

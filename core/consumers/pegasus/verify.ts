@@ -17,7 +17,6 @@ import {
   findClusterDifferences,
   findMissingNodes,
   findUnhealthyTables,
-  isCanary,
 } from "./read/findings";
 import type { MetaLevel } from "./read/meta-level";
 import { listAliveAddresses } from "./read/nodes";
@@ -70,6 +69,8 @@ export type ClusterObservation = Observation<ClusterVerification> & {
    * Set if waiting cannot remove the difference, because the operator has to change a table or restart a meta server.
    */
   readonly isPermanent?: boolean;
+  /** What the leading meta has reported, if it runs on the destination. */
+  readonly cluster?: ClusterState;
 };
 
 /** What happened between the first record of the cluster and the verification. */
@@ -86,10 +87,18 @@ const MAX_DIFFERENCES_SHOWN = 5;
 export async function verifyCluster(
   runtime: RuntimeContext,
   expected: ExpectedClusterState,
-  { workedSince, recordedAgain = [] }: SinceRecord,
+  since: SinceRecord,
 ): Promise<ClusterObservation> {
   const cluster = await observeClusterOnDestination(runtime, expected);
   if ("done" in cluster) return cluster;
+  return { ...(await compareWithRecord(runtime, expected, { ...since, cluster })), cluster };
+}
+
+async function compareWithRecord(
+  runtime: RuntimeContext,
+  expected: ExpectedClusterState,
+  { cluster, workedSince, recordedAgain = [] }: SinceRecord & { readonly cluster: ClusterState },
+): Promise<ClusterObservation> {
   const before = expected.record;
   if (!before)
     throw new MigrationError(
@@ -121,7 +130,7 @@ export async function verifyCluster(
   if (hasLoadedTables && changedTables.length > 0) return toPermanentFailure(changedTables);
   const live = listUserTables(cluster);
   const pending = [
-    ...findClusterDifferences(cluster.info, { level: getExpectedLevel(before, cluster.info.level) }),
+    ...findClusterDifferences(cluster.info, getExpectedLevel(before, cluster.info.level)),
     ...(expected.mayLackNodes ? [] : findMissingNodes(listAliveAddresses(before.nodes), cluster.nodes)),
     ...changedTables,
     ...findUnhealthyTables(live),
@@ -148,11 +157,9 @@ export async function verifyServingCluster(
     .filter(({ id, status }) => status === "AVAILABLE" && !cluster.apps.some((app) => app.id === id))
     .map(({ id, name }) => `table ${name} (${id}) is gone`);
   if (missing.length > 0) return toPermanentFailure(missing);
-  const pending = [
-    ...findClusterDifferences(cluster.info, {}),
-    ...findUnhealthyTables(listUserTables(cluster)),
-  ];
-  return pending.length > 0 ? toFailure(pending) : toSuccess(cluster, "not compared: the metas kept serving");
+  const pending = [...findClusterDifferences(cluster.info), ...findUnhealthyTables(listUserTables(cluster))];
+  if (pending.length > 0) return { ...toFailure(pending), cluster };
+  return { ...toSuccess(cluster, "not compared: the metas kept serving"), cluster };
 }
 
 /** Returns the cluster's state if every meta runs on the destination with the recorded root, and the failure otherwise. */
@@ -182,7 +189,7 @@ async function observeClusterOnDestination(
 }
 
 function listUserTables({ apps }: ClusterState): App[] {
-  return apps.filter((app) => app.status !== "DROPPED" && !isCanary(app));
+  return apps.filter((app) => app.status !== "DROPPED");
 }
 
 function toSuccess(cluster: ClusterState, envs: string): ClusterObservation {

@@ -8,6 +8,7 @@ import { checkFenced } from "../../zookeeper/steps/fence/check-fenced";
 import { cleanSource } from "../../zookeeper/steps/finalize/clean-source";
 import { disableSource } from "../../zookeeper/steps/finalize/disable-source";
 import { markFinalized } from "../../zookeeper/steps/finalize/mark-finalized";
+import { removeCopiedRoots } from "../../zookeeper/steps/finalize/remove-copied-roots";
 import { forwardingHandlers } from "../../zookeeper/steps/forwarding/steps";
 import { ensembleHandlers } from "../../zookeeper/steps/install/kinds";
 import { tryLogin } from "../../zookeeper/steps/install/try-login";
@@ -48,7 +49,7 @@ const HANDLERS_BY_OPERATION: Readonly<Record<Operation["kind"], Handlers>> = {
   },
   finalize: {
     ...forwardingHandlers,
-    ...indexHandlersByKind([awaitQuorum, disableSource, cleanSource, markFinalized]),
+    ...indexHandlersByKind([awaitQuorum, disableSource, cleanSource, removeCopiedRoots, markFinalized]),
   },
   install: INSTALLATION_HANDLERS,
   remove: INSTALLATION_HANDLERS,

@@ -3,9 +3,11 @@
  * interrupted run has no time to query the hosts, so this process caches what it has read from and written to each
  * journal.
  */
+import { userCommand } from "../../consumers/steps/command";
 import { formatActivateCommand, getOppositeSide } from "../../engine/advice";
 import { reconstructRuns, type Entry, type JournalStore } from "../../engine/journal";
 import { formatOperation, type ActiveSide, type Move } from "../../engine/operation";
+import { listSteps } from "../../engine/step";
 import { isConsumerForwarded } from "../../engine/timeline";
 import { commit } from "../../zookeeper/steps/cutover/commit";
 import { arm } from "../../zookeeper/steps/fence/arm";
@@ -102,8 +104,25 @@ export function findWritePauseInJournal(
     pendingMove && hasFenced(pendingMove) ? describeUnfinishedPause(pendingMove, consumers) : undefined;
   const behind = consumers.filter((name) => history.awaitsRepointing(name) && !history.isReleased(name));
   if (behind.length === 0 || (pause && !pause.isUncertain)) return pause;
-  const headline = `WRITES ARE PAUSED: the data is on the ${active}, and ${behind.join(", ")} is not repointed to it yet`;
+  const state = `the data is on the ${active}, and ${behind.join(", ")} is not repointed to it yet`;
+  const headline = restartsByItself(history.findLastMoveTo(active), behind)
+    ? `WRITES MAY BE PAUSED: ${state}. ${AUTO_RESTART_NOTE}`
+    : `WRITES ARE PAUSED: ${state}`;
   return { headline, to: active };
+}
+
+const AUTO_RESTART_NOTE =
+  "It is served again once its host has restarted the stopped server, which takes seconds";
+
+/** Whether each consumer's host restarts its fenced server when this program is silent, and no writer was paused. */
+function restartsByItself(move: OperationRun<Move> | undefined, consumers: readonly string[]): boolean {
+  const fence = listSteps({ stages: move?.plan.stages.filter(({ phase }) => phase === "fence") ?? [] });
+  return consumers.every((name) => {
+    const own = fence.filter(({ params }) => params["consumer"] === name);
+    return (
+      own.some(({ params }) => params["comesBack"]) && !own.some(({ kind }) => kind === userCommand.kind)
+    );
+  });
 }
 
 /** @returns undefined if the unfinished move keeps no client from writing */
@@ -114,6 +133,8 @@ function describeUnfinishedPause(
   const { to } = move.plan.operation;
   const cause = `because the ${formatOperation(move.plan.operation)} is half done`;
   const fenced = consumers.filter((name) => !isConsumerForwarded(move, name));
+  if (fenced.length > 0 && restartsByItself(move, fenced))
+    return { headline: `WRITES MAY BE PAUSED for ${fenced.join(", ")}, ${cause}. ${AUTO_RESTART_NOTE}`, to };
   if (fenced.length > 0)
     return { headline: `WRITES ARE PAUSED: ${fenced.join(", ")} cannot write, ${cause}`, to };
   const isCommitting = move.begunSteps.some(({ kind }) => kind === commit.kind);

@@ -2,6 +2,7 @@
  * The operations of `ConsumerRepoint`: points one consumer at the migration's active side. Never moves data, and
  * refuses to run before the move has finished.
  */
+import { z } from "zod";
 import { diffConfigFiles } from "../../consumers/config-files";
 import { requiresDecision, RunFailedError } from "../../engine/advice";
 import { ifObservable, MigrationError } from "../../engine/errors";
@@ -11,9 +12,11 @@ import { describeSteps } from "../../engine/plan-text";
 import { showProgress } from "../../engine/progress";
 import { advise, DESTROY, OR, repair, SAME_COMMAND, setting, UP, type Advice } from "../../engine/remedy";
 import { listSteps } from "../../engine/step";
+import { replaceControlCharacters } from "../../engine/stored-plan";
 import {
   buildTimeline,
   findLongestPause,
+  findPauseStart,
   formatTimeline,
   isConsumerForwarded,
   listConsumerPauses,
@@ -137,7 +140,10 @@ export async function repointConsumer(session: Session, request: RepointRequest)
     const timeline = buildTimeline(run);
     const pause = findWritePause(history, consumer.name, run);
     showProgress(progress, formatTimeline(timeline));
-    if (pause && !pause.isForwarded) progress.log(formatWritesResumed(consumer.name, pause.until));
+    if (pause?.summary !== undefined)
+      progress.log(`${consumer.name}: ${replaceControlCharacters(pause.summary)}`);
+    else if (pause && !pause.isForwarded) progress.log(formatWritesResumed(consumer.name, pause.until));
+    for (const warning of listWarnings(run)) progress.log(`warning: ${consumer.name}: ${warning}`);
     return { timeline, writePauseSeconds: pause?.seconds };
   } catch (error) {
     if (!(error instanceof MigrationError) || !history.awaitsRepointing(consumer.name)) throw error;
@@ -146,6 +152,15 @@ export async function repointConsumer(session: Session, request: RepointRequest)
     const failure = { consumer: consumer.name, to, cause: error, first: adviseRestoringForwarding(down) };
     throw readHistory(runs).isReleased(consumer.name) ? new NotRestarted(failure) : new StaysFenced(failure);
   }
+}
+
+const warningsSchema = z.object({ warnings: z.array(z.string()) });
+
+/** Lists the `warnings` in the results of a run's steps. What a step logs is transient, so the operator could miss it. */
+function listWarnings({ results }: Run): string[] {
+  return [...results.values()]
+    .flatMap((result) => warningsSchema.safeParse(result).data?.warnings ?? [])
+    .map(replaceControlCharacters);
 }
 
 /** Repairs consumer files that were modified after the repointing, without pausing the writers. */
@@ -231,7 +246,7 @@ export function findWritePause(
   { runs }: History,
   consumer: string,
   repointing: Run,
-): { until: Date; seconds: number; isForwarded: boolean } | undefined {
+): { until: Date; seconds: number; isForwarded: boolean; summary?: string } | undefined {
   // Use the last finished move, because a standby or an undone rollback has not paused this consumer.
   const move = runs.findLast(({ plan, outcome }) => plan.operation.kind === "move" && outcome === "done");
   const pause = move && findLongestPause(listConsumerPauses(move, consumer, repointing));
@@ -240,5 +255,6 @@ export function findWritePause(
     until: new Date(pause.to),
     seconds: pause.seconds,
     isForwarded: isConsumerForwarded(move, consumer),
+    summary: findPauseStart(move, consumer, repointing).summary,
   };
 }

@@ -334,8 +334,10 @@ export const CHOICES: readonly string[] = [
   ...prefixArgumentPaths("consumers.clickhouse", "kind name after pauseMode canary query.insecureSkipVerify"),
   ...prefixArgumentPaths(
     "consumers.pegasus",
-    "kind name after method skipBadNodes skipLostPartitions acceptLost canary healthTimeoutSeconds",
+    "kind name after method skipBadNodes skipLostPartitions acceptLost healthTimeoutSeconds",
   ),
+  // Needs no wrong value here: it is unused while a meta server runs. See `unit/pegasus/damaged-metadata.test.ts`.
+  "consumers.pegasus.replicaServers",
   ...prefixArgumentPaths("consumers.kafka", "kind name after healthTimeoutSeconds"),
   ...prefixArgumentPaths(
     "consumers.generic",

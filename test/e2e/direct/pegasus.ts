@@ -4,11 +4,11 @@
  * The cluster's state is read through the fake servers' own protocol. Restarts of replica servers are detected from
  * their process ids and start times.
  */
-import { get } from "node:http";
-import { text } from "node:stream/consumers";
 import type { MigrationArgs } from "../../../core/migration/state/args";
+import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connect";
 import {
   formatLabConnectString,
+  PEGASUS_REPLICA_PORT,
   PEGASUS_META_PORT,
   filterByRole,
   type HostSpec,
@@ -26,10 +26,23 @@ import type { Release } from "../../lab/pegasus/server/config";
 import { callServer } from "../../lab/pegasus/server/protocol";
 import type { Arguments } from "../../lab/arguments";
 import type { Lab } from "../../lab/lab";
+import { pollUntil } from "../../lab/wait";
+import { createLabHostDialler } from "./dial";
 import { Scene } from "./scene";
 
 export type PegasusMethod = "copy" | "recover";
 type Consumer = Record<string, unknown>;
+
+/** The timers in Pegasus's stock config.ini, and the real delay before a replica server tries the next meta server. */
+export const SHIPPED_TIMERS = {
+  fd_check_interval_seconds: 2,
+  fd_beacon_interval_seconds: 3,
+  fd_lease_seconds: 20,
+  fd_grace_seconds: 22,
+  config_sync_interval_ms: 30_000,
+  lb_interval_ms: 10_000,
+  next_meta_after_ms: 1000,
+};
 
 /** The state of a cluster, which a move must not change. */
 export interface PegasusClusterState {
@@ -107,12 +120,10 @@ export class PegasusCluster {
     return this.runOnHost(primary, `echo "$1" | ${PEGASUS_RUN} shell --cluster ${leading} 2>&1`, command);
   }
 
-  /**
-   * Sets how long replica servers serve without a meta server, and how long meta servers wait for a replica server.
-   * Restarts all servers.
-   */
-  async setLeaseAndRestart(seconds: number): Promise<void> {
-    const edit = `sed -i -E 's/fd_lease_seconds = .*/fd_lease_seconds = ${seconds}/; s/fd_grace_seconds = .*/fd_grace_seconds = ${seconds + 1}/' ${PEGASUS_CONFIG}`;
+  /** Sets timers in the config.ini of every server, and restarts all servers. */
+  async setTimersAndRestart(timers: Partial<typeof SHIPPED_TIMERS>): Promise<void> {
+    const edits = Object.entries(timers).map(([key, value]) => `s/${key} = .*/${key} = ${value}/`);
+    const edit = `sed -i '${edits.join("; ")}' ${PEGASUS_CONFIG}`;
     await Promise.all(
       [...this.metas, ...this.replicaServers].map(({ name }) =>
         this.runOnHost(name, `${edit}; ${PEGASUS_SERVICE} stop; ${PEGASUS_SERVICE} start`),
@@ -130,12 +141,18 @@ export class PegasusCluster {
     );
   }
 
-  /** Returns the stdout of all meta servers since the lab's first boot, which includes any crash. */
-  async readMetaOutput(): Promise<string> {
-    const logs = await Promise.all(
-      this.metas.map(({ name }) => this.runOnHost(name, "cat /pegasus/bin/stdout.log")),
-    );
-    return logs.join("\n");
+  waitUntilListening(replicaServer: string): Promise<void> {
+    const address = `${this.lab.host(replicaServer).spec.address}:${PEGASUS_REPLICA_PORT}`;
+    return pollUntil(`${replicaServer} listens`, async () => {
+      const { err } = await callServer(address, "info", {});
+      return err === "ERR_OK" ? undefined : err;
+    });
+  }
+
+  async listChildren(side: "old" | "new", path: string): Promise<string[]> {
+    const [server] = filterByRole(this.lab.specs, `${side}-zookeeper`);
+    const client = await connectZooKeeper({ host: createLabHostDialler(server), port: 2181 });
+    return (await client.getChildren(path).finally(() => client.close())).children;
   }
 
   startOrStopServer(host: string, verb: "start" | "stop"): Promise<string> {
@@ -187,38 +204,27 @@ export class PegasusScene extends PegasusCluster {
 
   /** Builds migration arguments with Pegasus as the consumer, using `method` and the strategy that it requires. */
   buildArgs(
-    method: PegasusMethod | "rolling",
+    method: PegasusMethod,
     change: (consumer: Consumer, input: Arguments) => void = () => undefined,
   ): MigrationArgs {
     return this.scene.buildArgs((input) => {
       const consumer = (input["lab consumers"] as Arguments["consumers"])["pegasus"] ?? {};
       consumer["method"] = method;
       if (method === "recover") input["strategy"] = { kind: "none" };
-      if (method === "rolling") input["strategy"] = "auto";
       input.consumers["pegasus"] = consumer;
       change(consumer, input);
     });
   }
 }
 
-/** Parses from a run's output how long the recovery stopped reads and writes. Undefined if the output does not say. */
+/** Parses from a run's output how long the recovery stopped writes. Undefined if the output does not say. */
 export function parseOutageMs(output: string): number | undefined {
-  const seconds = /reads and writes were stopped for (\S+) s at most.* then for (\S+) s/
-    .exec(output)
-    ?.slice(1);
-  return seconds && seconds.reduce((sum, duration) => sum + Number(duration) * 1000, 0);
+  const seconds = /WRITES RESUMED: pegasus, after (\S+) s/.exec(output)?.[1];
+  return seconds === undefined ? undefined : Number(seconds) * 1000;
 }
 
 async function fetchLoadedHostsList(address: string): Promise<string> {
   const { err, hostsList } = await callServer(`${address}:${PEGASUS_META_PORT}`, "loaded", {});
   if (hostsList === undefined) throw new Error(`${address}: ${err}`);
   return hostsList;
-}
-
-export function httpGetFromMetaServer(address: string, path: string): Promise<string> {
-  return new Promise((resolve, reject) => {
-    get(`http://${address}:${PEGASUS_META_PORT}${path}`, { agent: false, timeout: 3_000 }, (reply) => {
-      text(reply).then(resolve, reject);
-    }).on("error", reject);
-  });
 }

@@ -43,6 +43,5 @@ export const FROZEN: RunPoint = {
   name: "after the freeze",
   isAt: (event) => ["zk.freeze", "zk.cutover"].some((kind) => afterStep(kind).isAt(event)),
 };
-/** The point after the first meta server has stopped, which is a backup because the primary is stopped last. */
-export const BACKUP_META_STOPPED = afterStep("stop meta");
+/** The primary is the last meta server to be stopped. */
 export const PRIMARY_META_STOPPED = afterStep("stop meta", { last: true });

@@ -4,22 +4,38 @@ import { PegasusCluster } from "../direct/pegasus";
 import { useExamples } from "../harness/example";
 import { useStage } from "../harness/stage";
 
-const stage = useStage({ znodes: 300, scenario: "pegasus" });
+const stage = useStage({ znodes: 300, scenario: "pegasus-single" });
 const installExample = useExamples(stage);
 
-test.each(["recover", "copy"])("the example for %s migrates and rolls back", async (method) => {
-  const example = await installExample(`pegasus-${method}`);
-  const { start, stop, shell } = (stage.buildConfig()["consumers"] as Record<string, Record<string, string>>)[
-    "pegasus"
-  ]!;
-  example.edit({
-    "/usr/local/bin/start-meta": start!,
-    "/usr/local/bin/stop-meta": stop!,
-    "/pegasus/run.sh shell --cluster pg-meta1:34601,pg-meta2:34601": shell!,
-    ...(method === "copy" && { "/pegasus/onebox": PEGASUS_ROOT }),
-  });
-  const pegasus = new PegasusCluster(stage.lab);
-  const before = await pegasus.readStateOnceHealthy();
+test.each(["recover", "copy"])(
+  "the example for %s migrates, is reverted and is destroyed",
+  async (method) => {
+    const example = await installExample(`pegasus-${method}`);
+    const { start, stop, shell } = (
+      stage.buildConfig()["consumers"] as Record<string, Record<string, string>>
+    )["pegasus"]!;
+    example.edit({
+      "/usr/local/bin/start-meta": start!,
+      "/usr/local/bin/stop-meta": stop!,
+      "/pegasus/run.sh shell --cluster pg-meta1:34601,pg-meta2:34601": shell!,
+      ...(method === "copy" && { "/pegasus/onebox": PEGASUS_ROOT }),
+    });
+    const pegasus = new PegasusCluster(stage.lab);
+    const before = await pegasus.readStateOnceHealthy();
 
-  await example.runRoundTrips((side) => pegasus.expectHealthyOnEnsemble(side, before));
-});
+    const expectMove = async (command: string, side: "old" | "new") => {
+      await example.succeed(`${command} --yes --skip-preview`);
+      await pegasus.expectHealthyOnEnsemble(side, before);
+    };
+    const { program } = example;
+
+    await expectMove("up", "new");
+    // The first run has checked the program's types, which is slow.
+    await example.shell.runOrThrow("export PULUMI_NODEJS_TRANSPILE_ONLY=true");
+    example.edit({ 'active: "target"': 'active: "source"' });
+    await expectMove("up", "old");
+    example.program = program;
+    await expectMove("up", "new");
+    await expectMove("destroy", "old");
+  },
+);

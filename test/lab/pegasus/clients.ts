@@ -151,6 +151,8 @@ export class PegasusClients {
   private async refreshPrimaries(): Promise<void> {
     const { apps = [], nodes = [] } = (await queryClusterView(this.metas)).view ?? {};
     const tables = apps.filter(({ status }) => status === "AVAILABLE");
+    // A recovering meta lists no tables. Forgetting the partitions would end all requests, and the outage never would.
+    if (tables.length === 0) return;
     // Map host names to IP addresses: after a recovery, a primary may be known only by a name that this machine cannot
     // resolve.
     const addresses = new Map(nodes.map(({ name, ip }) => [name, ip]));

@@ -4,17 +4,12 @@ import { classifyAnswer } from "../../../core/zookeeper/protocol/four-letter-wor
 import { readApps } from "../../../core/consumers/pegasus/read/apps";
 import { CLUSTER_STATE_QUERY } from "../../../core/consumers/pegasus/read/cluster";
 import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
-import { readConfigOption, parseMetaHttpReply } from "../../../core/consumers/pegasus/read/http";
+import { buildGetQuery } from "../../../core/consumers/pegasus/read/get";
 import { readGetMetaLevel, readSetMetaLevel } from "../../../core/consumers/pegasus/read/meta-level";
 import { readNodes } from "../../../core/consumers/pegasus/read/nodes";
 import { parseRecoverOutput } from "../../../core/consumers/pegasus/read/recover";
-import { parseShellOutput } from "../../../core/consumers/pegasus/read/shell";
-import {
-  buildRecordedClusterOutput,
-  listRecordings,
-  readRecordedHttpReply,
-  readRecordedText,
-} from "../pegasus/recorded";
+import { parseShellOutput, type Reader } from "../../../core/consumers/pegasus/read/shell";
+import { buildRecordedClusterOutput, listRecordings, readRecordedText } from "../pegasus/recorded";
 import * as fourlw from "../host/fourlw-recorded";
 import { arbitraryMangledText, expectNoCrash } from "./fuzz";
 
@@ -23,7 +18,6 @@ const SHELL = [
   ...listRecordings("shell_").map(readRecordedText),
   buildRecordedClusterOutput("shell_cluster_info.txt", "shell_nodes_d.txt"),
 ];
-const REPLIES = listRecordings("http_").map((name) => readRecordedHttpReply(name));
 
 test.each([
   ["srvr", parseSrvr],
@@ -34,7 +28,8 @@ test.each([
   expectNoCrash(arbitraryMangledText(WORDS), parse),
 );
 
-test.each<[string, (body: string) => unknown]>([
+test.each<[string, Reader<unknown>]>([
+  ["get", buildGetQuery([{ table: "t", key: "k" }]).read],
   ["ls", readApps],
   ["cluster_info", readClusterInfo],
   ["cluster_info, nodes and ls", CLUSTER_STATE_QUERY.read],
@@ -45,15 +40,5 @@ test.each<[string, (body: string) => unknown]>([
 ])("the Pegasus shell's mangled answer to %s is parsed or refused", (_, read) =>
   expectNoCrash(arbitraryMangledText(SHELL), (stdout) =>
     parseShellOutput({ code: 0, stdout, stderr: "" }, read),
-  ),
-);
-
-test.each<[string, (body: string) => unknown]>([
-  ["config", readConfigOption],
-  ["cluster", readClusterInfo],
-  ["apps", readApps],
-])("a Pegasus server's mangled HTTP answer to %s is parsed or refused", (_, read) =>
-  expectNoCrash(arbitraryMangledText(REPLIES.map(({ body }) => body)), (body) =>
-    parseMetaHttpReply({ status: 200, headers: {}, body }, read),
   ),
 );

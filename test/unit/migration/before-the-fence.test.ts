@@ -40,7 +40,6 @@ const pegasus = {
   start: "start-meta",
   stop: "stop-meta",
   shell: "run.sh shell",
-  canary: true,
 };
 const generic = {
   kind: "generic",

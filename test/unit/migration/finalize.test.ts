@@ -11,6 +11,7 @@ import { checkFinalize, reviewFinalize } from "../../../core/migration/prepare/f
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { buildFakeRun } from "../engine/fake-execution";
 import { planFinalize } from "../../../core/migration/plan/finalize";
+import { markFinalized } from "../../../core/zookeeper/steps/finalize/mark-finalized";
 import { findMigrationRoute } from "../../../core/migration/state/route";
 
 const PARTIAL = { strategy: { kind: "tree", roots: ["/pegasus"] } };
@@ -35,7 +36,7 @@ test("finalizing undoes a standby, and disables the old servers unless the move 
 });
 
 test("cleanUpSource is refused where the source serves others, also if the arguments no longer say so", async () => {
-  expect(() => buildMigrationArgs({ ...CLEANING, ...PARTIAL })).toThrow("cleanUpSource");
+  expect(() => buildMigrationArgs({ ...CLEANING, strategy: { kind: "none" } })).toThrow("cleanUpSource");
   const history = buildHistoryAfterMove(buildMigrationArgs(PARTIAL));
   const [problem] = await checkFinalize({
     runtime: fake.runtime,
@@ -44,6 +45,32 @@ test("cleanUpSource is refused where the source serves others, also if the argum
   });
   expect(problem?.message).toContain("left running for other clients");
   expect(problem?.fix).toContain("Keep the old data");
+});
+
+describe("after a move by tree", () => {
+  let history: ReturnType<typeof readHistory>;
+  beforeEach(() => void (history = buildHistoryAfterMove(buildMigrationArgs(PARTIAL))));
+
+  test.each([
+    [true, "Deletes", ["tree.removeCopiedRoots"]],
+    [false, "Keeps", []],
+  ])(
+    "cleanUpSource %s concerns only the copied roots, which the preview names",
+    async (cleanUpSource, row, kinds) => {
+      const args = buildMigrationArgs({ ...PARTIAL, finalized: true, cleanUpSource });
+      const steps = listSteps(planFinalize(args, findMigrationRoute(history), { baseline: {} }));
+      expect(steps.map(({ kind }) => kind).filter((kind) => kind !== markFinalized.kind)).toEqual(kinds);
+      const { summary } = await reviewFinalize({ runtime: fake.runtime, args, history });
+      expect(summary).toContainEqual([row, expect.stringMatching(/^\/pegasus on the source/)]);
+    },
+  );
+
+  test("cleanUpSource is refused for roots that were not copied", async () => {
+    const args = buildMigrationArgs({ ...CLEANING, strategy: { kind: "tree", roots: ["/other"] } });
+    expect(await checkFinalize({ runtime: fake.runtime, args, history })).toMatchObject([
+      { code: "source-has-other-data" },
+    ]);
+  });
 });
 
 test("cleanUpSource is refused where the source has taken writes", async () => {

@@ -48,18 +48,7 @@ test("both sides of a tree move keep serving", () => {
   expect(findFenceCheckStep("source", { strategy })).toBeUndefined();
 });
 
-const PEGASUS = {
-  kind: "pegasus",
-  method: "copy",
-  metas: buildHostArgs(["meta1"], "10.0.0.41"),
-  configPath: "/pegasus/config.ini",
-  ...{ start: "start-meta", stop: "stop-meta", shell: "run.sh shell" },
-};
-
-test.each([
-  ["clickhouse", CLICKHOUSE],
-  ["pegasus", PEGASUS],
-])(
+test.each([["clickhouse", CLICKHOUSE]])(
   "%s: the canary lives before the fence and after the repointing, and nowhere with canary: false",
   (kind, input) => {
     const listCanarySteps = (canary: boolean) => {

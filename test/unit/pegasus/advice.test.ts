@@ -93,7 +93,5 @@ test("after a recovery with losses, the rollback recovers too, and the error say
   const step = { ...recover, params: { ...recover.params, record: RECORD } };
   await expect(
     handlers["pg.recover"]!.apply(createTestContext(step, fake.runtime.withArguments(toStepArguments(args)))),
-  ).rejects.toThrow(
-    /only 2 of 3 replicas.*acceptLost: true and run pulumi up. The other side would not have it either/,
-  );
+  ).rejects.toThrow(/only 2 of 3 replicas.*other ensemble would not help.*acceptLost: true/);
 });

@@ -66,6 +66,39 @@ test("a file left by an interrupted rollback, with the recovery flag on, is not 
   expect(host.original()).toBe(buildConfig(SOURCE));
 });
 
+test("a rollback never brings the recovery flag back, whatever was saved as the original", async () => {
+  const on = "recover_from_replica_server = true\n";
+  const host = fakeMetaHost(buildConfig(TARGET, `${on}; tuned later\n`), buildConfig(SOURCE, on));
+  const options = { ...buildMigrationStepOptions(), params: { recovery: "ends", to: "source" } };
+  expect(await edit?.observe(createEditContext(options, host.runtime))).toMatchObject({ done: false });
+  await edit?.apply(createEditContext(options, host.runtime));
+  expect(host.config()).toBe(buildConfig(SOURCE, "recover_from_replica_server = false\n; tuned later\n"));
+});
+
+test("a file with the recovery flag on is not saved, and an undo still restores its servers", async () => {
+  const host = fakeMetaHost(buildConfig(SOURCE, "recover_from_replica_server = true\n; tuned later\n"));
+  const context = createEditContext(buildMigrationStepOptions("true"), host.runtime);
+  await edit?.apply(context);
+  expect(host.original()).toBeUndefined();
+  await edit?.undo?.(context);
+  expect(host.config()).toBe(buildConfig(SOURCE, "recover_from_replica_server = false\n; tuned later\n"));
+});
+
+test.each([
+  ["pg.start", "apply", { until: "leads" }],
+  ["pg.stop", "undo", { copiesOver: false, which: "backup" }],
+] as const)(
+  "%s's %s starts no meta server whose file has the recovery flag on",
+  async (kind, method, own) => {
+    const { runtime } = fakeMetaHost(buildConfig(TARGET, "recover_from_replica_server = TRUE\n"));
+    const params = { metas: [{ name: "pg-meta1", port: 34601, names: [] }], ...own };
+    const context = createPegasusStepContext(runtime, kind, { params, args: { configPath: PATH } });
+    await expect(handlers[kind]?.[method]?.(context)).rejects.toMatchObject({
+      code: "pegasus-recovery-flag-on",
+    });
+  },
+);
+
 test("a file that the user has changed since becomes the new original", async () => {
   const changed = buildConfig(SOURCE).replace("/pegasus/c", "/pegasus/d");
   const host = fakeMetaHost(changed, buildConfig(SOURCE));
@@ -122,13 +155,13 @@ describe("a rollback without a saved original", () => {
     }
   });
 
-  test("adds the recovery flag to the user's file, and removes it again", async () => {
+  test("turns the recovery flag on and off in the user's file, and keeps its list", async () => {
     const host = fakeMetaHost(buildConfig(SOURCE));
     await edit?.apply(createEditContext(buildRollbackStepOptions("true"), host.runtime));
     expect(host.config()).toContain("recover_from_replica_server = true");
     expect(host.config()).toContain(`hosts_list = ${SOURCE}`);
     await edit?.apply(createEditContext(buildRollbackStepOptions("false"), host.runtime));
-    expect(host.config()).toBe(buildConfig(SOURCE));
+    expect(host.config()).toBe(buildConfig(SOURCE, "recover_from_replica_server = false\n"));
   });
 
   test.each([

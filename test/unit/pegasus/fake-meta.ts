@@ -6,16 +6,24 @@ import { signalRestart } from "../../../core/consumers/pegasus/restart-command";
 import { runShell } from "../../../core/consumers/pegasus/shell";
 import { fakeSockets } from "../sockets";
 import type { FakeHost } from "../fake-host";
+import { answerReads } from "./recorded";
 
 export const CONFIG_PATH = "/pegasus/config.ini";
 
 /** Returns what Pegasus's shell prints for its input. */
 export type FakeShell = (input: string, shellCommand: string) => string;
 
+interface FakeMetaOptions {
+  readonly isRunning?: boolean;
+  readonly shell?: FakeShell;
+  /** Returns the outcome of a read from a table. @default "Not found" */
+  readonly read?: (table: string) => string;
+}
+
 /** Makes the host act as a meta server. Unless `shell` is given, running Pegasus's shell on the host fails the test. */
 export function fakeMeta(
   host: FakeHost,
-  { isRunning = true, shell = throwOnShellCall }: { isRunning?: boolean; shell?: FakeShell } = {},
+  { isRunning = true, shell = throwOnShellCall, read }: FakeMetaOptions = {},
 ): void {
   fakeSockets(host, { listener: isRunning ? 7 : undefined });
   host
@@ -23,7 +31,11 @@ export function fakeMeta(
     .on(readHostNames, () => [host.name])
     .on(signalRestart, () => "none")
     .on(compareFileAge, () => "older" as const)
-    .on(runShell, ({ input, shellCommand }) => ({ code: 0, stdout: shell(input, shellCommand), stderr: "" }));
+    .on(
+      runShell,
+      ({ input, shellCommand }) =>
+        answerReads(input, read) ?? { code: 0, stdout: shell(input, shellCommand), stderr: "" },
+    );
 }
 
 /** A running meta server that has loaded a file with that `hosts_list`. */

@@ -5,23 +5,23 @@ import {
   findChangedApps,
   findClusterDifferences,
   findMissingNodes,
+  findUnbalancedPrimaries,
   findUnhealthyTables,
   classifyRecovery,
   isSameHostsList,
 } from "../../../core/consumers/pegasus/read/findings";
-import { formatRecoverNodeList } from "../../../core/consumers/pegasus/read/nodes";
+import { readNodes } from "../../../core/consumers/pegasus/read/nodes";
 import type { RecoveryHint, RecoveryOutcome } from "../../../core/consumers/pegasus/read/recover";
-import { readRecordedHttpReply } from "./recorded";
+import { readRecordedShellRun, readRecordedText } from "./recorded";
+import { parseShellOutput } from "../../../core/consumers/pegasus/read/shell";
 
-const health = { partitions: 4, fullyHealthy: 4, unhealthy: 0, writeUnhealthy: 0, readUnhealthy: 0 };
+const health = { fullyHealthy: 4, writeUnhealthy: 0, readUnhealthy: 0 };
 const app: App = {
   id: 3,
   name: "t1",
   status: "AVAILABLE",
-  type: "pegasus",
   partitions: 4,
   replicas: 3,
-  stateful: true,
   envs: 0,
   health,
 };
@@ -33,7 +33,7 @@ test.each<[string, App, readonly string[]]>([
   ["not listed with -d", { ...app, health: undefined }, ["table t1 (3): its health was not listed (ls -d)"]],
   [
     "sick",
-    { ...app, health: { ...health, fullyHealthy: 1, unhealthy: 3, writeUnhealthy: 2, readUnhealthy: 1 } },
+    { ...app, health: { ...health, fullyHealthy: 1, writeUnhealthy: 2, readUnhealthy: 1 } },
     ["table t1 (3): 1 of 4 partitions are fully healthy, 2 cannot be written, 1 cannot be read"],
   ],
 ])("checks the health of a table that is %s", (_, table, findings) => {
@@ -43,7 +43,6 @@ test.each<[string, App, readonly string[]]>([
 test.each<[string, readonly App[], readonly string[]]>([
   ["nothing", [app], []],
   ["a dropped table more", [app, { ...app, id: 4, status: "DROPPED" }], []],
-  ["a canary of ours more", [app, { ...app, id: 4, name: "pulumi_zookeeper_canary_x" }], []],
   ["a table gone", [], ["table t1 (3) is gone"]],
   ["a table more", [app, { ...app, id: 4, name: "t2" }], ["table t2 (4) is new"]],
   ["a name", [{ ...app, name: "t9" }], ["table t9 (3): name was t1, is t9"]],
@@ -52,7 +51,7 @@ test.each<[string, readonly App[], readonly string[]]>([
   expect(findChangedApps([app], after)).toEqual(findings);
 });
 
-test("an UNALIVE node is reported, and is left out of the recovery's node list", () => {
+test("an UNALIVE node is reported", () => {
   const servers = [
     { address: "r1:1", alive: true },
     { address: "r2:1", alive: false },
@@ -61,27 +60,25 @@ test("an UNALIVE node is reported, and is left out of the recovery's node list",
     "replica server r2:1 is UNALIVE",
     "replica server r3:1 is not listed",
   ]);
-  expect(formatRecoverNodeList(servers)).toBe("r1:1\n");
 });
 
-test("compares cluster_info with the expected values", () => {
-  const info = readClusterInfo(readRecordedHttpReply("http_primary_cluster.txt").body);
-  const expected = {
-    zookeeperHosts: "127.0.7.100:22181",
-    zookeeperRoot: "/pegasus/onebox",
-    level: "steady",
-  } as const;
-  expect(findClusterDifferences(info, expected)).toEqual([]);
+test("compares cluster_info with the expected level", () => {
+  const answer = parseShellOutput(readRecordedShellRun("shell_cluster_info.txt"), readClusterInfo);
+  if (!answer.ok) throw new Error(answer.failure.kind);
+  expect(findClusterDifferences(answer.value, "steady")).toEqual([]);
   expect(
-    findClusterDifferences(
-      { ...info, primaryMetaServer: undefined, level: "freezed" },
-      { ...expected, zookeeperHosts: "new:2181" },
-    ),
-  ).toEqual([
-    "no meta server leads",
-    "zookeeper_hosts is 127.0.7.100:22181, expected new:2181",
-    "meta_function_level is freezed, expected steady",
+    findClusterDifferences({ ...answer.value, primaryMetaServer: undefined, level: "freezed" }, "steady"),
+  ).toEqual(["no meta server leads", "meta_function_level is freezed, expected steady"]);
+});
+
+test("the primaries of a real recovery are unbalanced, and those of a settled cluster are not", () => {
+  const recovered = readNodes(readRecordedText("nodes_after_recover.txt").replace(/^.*/, ""));
+  expect(findUnbalancedPrimaries(recovered)).toEqual([
+    "pg-rep1:34801 has 12",
+    "pg-rep2:34801 has 2",
+    "pg-rep3:34801 has 4",
   ]);
+  expect(findUnbalancedPrimaries(readNodes(readRecordedShellRun("shell_nodes_d_o.txt").written))).toEqual([]);
 });
 
 test.each([
@@ -110,12 +107,5 @@ test.each<[RecoveryOutcome, object]>([
   ],
   [{ kind: "no-reply" }, { kind: "unknown" }],
 ])("classifies a recovery that ended with %j", (outcome, verdict) => {
-  const recovery = {
-    waitSeconds: 100,
-    skipBadNodes: false,
-    skipLostPartitions: false,
-    nodes: ["r1:1"],
-    outcome,
-  };
-  expect(classifyRecovery(recovery)).toEqual(verdict);
+  expect(classifyRecovery(outcome)).toEqual(verdict);
 });

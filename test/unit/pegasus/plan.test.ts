@@ -71,6 +71,7 @@ const formatStepIdsByStage = (stages: readonly Stage[]) =>
 test("copy: blind while every meta runs, then they stop; the primary stops last and starts first", () => {
   expect(formatStepIdsByStage(planFence(buildMove("copy")))).toEqual([
     "nobody of pegasus is there",
+    "read tables of pegasus",
     "record pegasus",
     "blind pegasus",
     "stop meta m1",
@@ -90,11 +91,12 @@ test("copy: blind while every meta runs, then they stop; the primary stops last 
   ]);
 });
 
-test("the canary stores no value, so the report claims no write or read", () => {
-  const move = buildMove("copy");
-  const stages = planRepoint({ ...move, consumer: { ...move.consumer, canary: true } });
-  const canary = listSteps({ stages }).find(({ kind }) => kind === "pg.canary");
-  expect(canary?.verifies).toBe("a test table can be created, configured and dropped");
+test("recover: recent changes to the tables are waited out before anything is paused", () => {
+  const stages = planFence(buildMove("recover", buildFacts("recover"), NONE));
+  expect(formatStepIdsByStage(stages.filter(({ phase }) => phase === "prepare"))).toEqual([
+    "read tables of pegasus",
+    "table sync of pegasus",
+  ]);
 });
 
 test.each(["copy", "recover"] as const)("%s: an offline plan needs no configuration", (method) => {
@@ -138,7 +140,7 @@ test("assumes the grace period for a replica server that does not report its lea
     await observeLeases(host, [{ address: "rep1:34801", alive: true }], meta),
     2,
   );
-  expect(found).toEqual({ servesFor: 9, stoppedAfter: 65, isAssumed: true });
+  expect(found).toEqual({ servesFor: 9, firstStopsAfter: 15, stoppedAfter: 65, isAssumed: true });
   expect(
     describeImpact(buildMove("recover", { ...buildFacts("recover"), leaseWindow: found })).join(),
   ).toContain("do not report their leases");
@@ -156,7 +158,7 @@ test("waits for the recorded lease, or else the observed lease, or else the defa
     [readLeaseSettings(Buffer.from("[replication]\nfd_lease_seconds = 40\n"))],
     2,
   );
-  expect(found).toEqual({ servesFor: 29, stoppedAfter: 43 });
+  expect(found).toEqual({ servesFor: 29, firstStopsAfter: 35, stoppedAfter: 43 });
   expect(getLeaseWaitSeconds({ ...facts, record: undefined, leaseWindow: found })).toBe(43);
   expect(getLeaseWaitSeconds({ ...buildOfflineFacts(buildArgs("recover"), 9), metas: facts.metas })).toBe(9);
 });

@@ -4,7 +4,6 @@
  */
 import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
-import type { HttpReply } from "../../../core/consumers/pegasus/read/http";
 import type { ShellRun } from "../../../core/consumers/pegasus/read/shell";
 
 const DIRECTORY = join(__dirname, "recorded");
@@ -60,6 +59,13 @@ export function readRecordedStreams(name: string): ShellRun & { readonly command
   return { command: stdin.replace(/^# stdin: /gm, "").trimEnd(), stdout, stderr, code: Number(code) };
 }
 
+/** An HTTP reply, with header names in lower case. */
+export interface HttpReply {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string | undefined>>;
+  readonly body: string;
+}
+
 /** Reads an HTTP reply that was recorded with `curl -si`. */
 export function readRecordedHttpReply(name: string): HttpReply {
   const match = /^# curl .*\nHTTP\/1\.1 (\d+) .*\n([\s\S]*?)\n\n([\s\S]*?)\n?# exit status: 0\n$/.exec(
@@ -96,6 +102,22 @@ export function buildRecordedClusterOutput(info: string, nodes: string, apps = "
     return written || (/^\[[^]*?(?=^dsn exit with code 0$)/m.exec(stdout)?.[0] ?? "");
   };
   return `${PREAMBLE}${[info, nodes, apps].map(readAnswer).join("")}dsn exit with code 0\n`;
+}
+
+/** What `use` and `get` print on standard error. This is no recording, but follows Pegasus's `get_value`. */
+export function formatReadOutcome(outcome: string): string {
+  return `OK\n${outcome}\n\napp_id          : 1\npartition_index : 0\nserver          : pg-rep1:34801\n`;
+}
+
+/**
+ * Answers a run of the shell that reads records. Returns undefined for any other input.
+ * @param read returns the first line that `get` prints for a table
+ */
+export function answerReads(input: string, read = (_table: string) => "Not found"): ShellRun | undefined {
+  const tables = [...input.matchAll(/^use (\S+)\nget /gm)].map(([, table = ""]) => table);
+  if (tables.length === 0) return undefined;
+  const stderr = `OK\n${tables.map((table) => formatReadOutcome(read(table))).join("")}`;
+  return { code: 0, stdout: `${PREAMBLE}dsn exit with code 0\n`, stderr };
 }
 
 /** The lines that the shell prints before every answer. */

@@ -8,7 +8,6 @@ import { readGetMetaLevel, readSetMetaLevel } from "../../../core/consumers/pega
 import { readNodes } from "../../../core/consumers/pegasus/read/nodes";
 import { parseRecoverOutput } from "../../../core/consumers/pegasus/read/recover";
 import { parseShellOutput, type Reader } from "../../../core/consumers/pegasus/read/shell";
-import { readApp } from "./read-app";
 import { readRunExcerpt } from "./recorded";
 
 const METHOD_A = "method_A_run.txt";
@@ -18,7 +17,7 @@ test.each<[string, Reader<unknown>]>([
   ["> get_meta_level", readGetMetaLevel],
   ["> ls", readApps],
   ["> nodes -d", readNodes],
-  ["> app t1 -d", readApp],
+  ["> app t1 -d", String],
   ["> create tX -p 4", (body) => body],
   ["> set_meta_level blind", readSetMetaLevel],
 ])("while the metas wait: %s answers ERR_UNDER_RECOVERY", (from, read) => {
@@ -34,12 +33,9 @@ test("reads ERR_TRY_AGAIN for a dead port, with the hint and the closing rule on
   ).toMatchObject({
     ok: true,
     value: {
-      nodes: ["pg-rep1:34801", "pg-rep2:34802", "pg-rep3:34899"],
-      outcome: {
-        kind: "result",
-        code: "ERR_TRY_AGAIN",
-        hints: [{ kind: "bad-node", node: "pg-rep3:34899", code: "ERR_NETWORK_FAILURE", skipped: false }],
-      },
+      kind: "result",
+      code: "ERR_TRY_AGAIN",
+      hints: [{ kind: "bad-node", node: "pg-rep3:34899", code: "ERR_NETWORK_FAILURE", skipped: false }],
     },
   });
 });
@@ -51,7 +47,7 @@ test.each([
 ])("%s, %s: %s without hints", (name, from, code) => {
   expect(parseShellOutput(readRunExcerpt(name, from), parseRecoverOutput)).toMatchObject({
     ok: true,
-    value: { outcome: { kind: "result", code, hints: [] } },
+    value: { kind: "result", code, hints: [] },
   });
 });
 
@@ -68,7 +64,7 @@ test("without a reachable meta, the recovery's outcome is unknown and other comm
     ),
   ).toMatchObject({
     ok: true,
-    value: { nodes: ["pg-rep1:34801", "pg-rep2:34802", "pg-rep3:34803"], outcome: { kind: "no-reply" } },
+    value: { kind: "no-reply" },
   });
   expect(
     parseShellOutput(
@@ -84,16 +80,16 @@ test("without a reachable meta, the recovery's outcome is unknown and other comm
 test("reads a dead node and unhealthy tables after a recovery that started too early", () => {
   expect(parseShellOutput(readRunExcerpt(METHOD_A, "[08:26:08.468] nodes -d"), readNodes)).toMatchObject({
     value: [
-      { address: "pg-rep1:34801", alive: true, replicas: 15, primaries: 15, secondaries: 0 },
-      { address: "pg-rep2:34802", alive: false, replicas: 0 },
-      { address: "pg-rep3:34803", alive: true, replicas: 0 },
+      { address: "pg-rep1:34801", alive: true, primaries: 15 },
+      { address: "pg-rep2:34802", alive: false, primaries: 0 },
+      { address: "pg-rep3:34803", alive: true, primaries: 0 },
     ],
   });
   expect(parseShellOutput(readRunExcerpt(METHOD_A, "[08:26:08.348] ls -d"), readApps)).toMatchObject({
     value: [
-      { name: "stat", health: { fullyHealthy: 0, unhealthy: 4, writeUnhealthy: 4, readUnhealthy: 0 } },
-      { name: "temp", health: { fullyHealthy: 0, unhealthy: 8, writeUnhealthy: 8, readUnhealthy: 0 } },
-      { name: "t1", health: { fullyHealthy: 0, unhealthy: 4, writeUnhealthy: 4, readUnhealthy: 1 } },
+      { name: "stat", health: { fullyHealthy: 0, writeUnhealthy: 4, readUnhealthy: 0 } },
+      { name: "temp", health: { fullyHealthy: 0, writeUnhealthy: 8, readUnhealthy: 0 } },
+      { name: "t1", health: { fullyHealthy: 0, writeUnhealthy: 4, readUnhealthy: 1 } },
     ],
   });
 });

@@ -21,6 +21,7 @@ const CONFIG = `[meta_server]\ncluster_root = /pegasus/onebox\n[zookeeper]\nhost
 const FORWARDED = { strategy: "live", forwards: true } as const;
 const TREE = { strategy: "tree", roots: ["/pegasus"] } as const;
 const ROLLING_STEPS = [
+  "read tables of pegasus",
   "record pegasus",
   `edit pg-meta2:${CONFIG_PATH}`,
   "restart meta pg-meta2",
@@ -189,7 +190,7 @@ describe("a cluster that is declared after the move", () => {
     const { runtime } = fakeCluster();
     for (const host of runtime.hosts.values()) fakeMeta(host, { isRunning: false });
     const move = await observeMove({}, { method: "copy", past: buildPastWithoutFence({}), runtime });
-    expect(listStepIds(pegasus.planRepoint(move))).toEqual(ROLLING_STEPS.slice(1));
+    expect(listStepIds(pegasus.planRepoint(move))).toEqual(ROLLING_STEPS.slice(2));
   });
 
   test("is refused if it has kept working on the source", async () => {

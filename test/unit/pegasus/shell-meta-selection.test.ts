@@ -5,7 +5,7 @@
 import { GET_META_LEVEL } from "../../../core/consumers/pegasus/read/meta-level";
 import {
   queryShell,
-  removeMetasFromCommand,
+  restrictCommandToMetas,
   type ShellLocation,
 } from "../../../core/consumers/pegasus/shell";
 import { DialFailed } from "../../../core/host/contract";
@@ -120,5 +120,14 @@ test.each([
   ["run.sh shell --cluster $METAS", "run.sh shell --cluster $METAS"],
   ["run.sh shell --cluster b:1", "run.sh shell --cluster b:1"],
 ])("removes the meta b from %s", (run, without) => {
-  expect(removeMetasFromCommand(run, [{ names: ["b:1", "10.0.0.2:1"] }])).toBe(without);
+  expect(restrictCommandToMetas(run, { asked: [], others: [{ names: ["b:1", "10.0.0.2:1"] }] })).toBe(
+    without,
+  );
+});
+
+test("a lost meta that is no longer declared is removed too", () => {
+  const metas = { asked: [{ names: ["a:1"] }], others: [] };
+  expect(restrictCommandToMetas("run.sh shell --cluster lost:1,a:1", metas)).toBe(
+    "run.sh shell --cluster a:1",
+  );
 });

@@ -48,7 +48,7 @@ test("one run of the shell answers for several tables, with and without envs", (
 });
 
 test.each([
-  ["an answer is missing", PREAMBLE + extractShellAnswerBody(SOME) + END, "expected the envs of 2 tables"],
+  ["an answer is missing", PREAMBLE + extractShellAnswerBody(SOME) + END, "the envs of 2 tables"],
   ["the shell ends early", PREAMBLE + extractShellAnswerBody(SOME), "ended early"],
   [
     "a table is gone",
@@ -133,36 +133,5 @@ describe("before the metas stop", () => {
     );
     expect((await applyRecordStep(answerWithoutEnvs)).saved).toEqual({ ...EARLIER, isCurrent: false });
     expect((await applyRecordStep(() => "", { earlier })).saved).toEqual({ ...EARLIER, isCurrent: false });
-  });
-});
-
-describe("a recovery hint about a canary table", () => {
-  const CANARY = "pulumi_zookeeper_canary_run_1";
-  function recoverWithHints(hints: string) {
-    const rule = "=".repeat(29);
-    const head = `Wait seconds: 100\nSkip bad nodes: false\nSkip lost partitions: false\nNode list:\n${rule}\na:1\n${rule}\n`;
-    const runtime = fakeRunningMetas(
-      () => `${PREAMBLE}${head}Recover result: ERR_OK\n${rule}\n${hints}${rule}\n${END}`,
-    );
-    const record = {
-      ...RECORD,
-      apps: [
-        { id: 1, name: CANARY },
-        { id: 11, name: "orders" },
-      ],
-    };
-    return handlers["pg.recover"]!.apply(
-      createPegasusStepContext(runtime, "pg.recover", { params: { metas: METAS, record } }),
-    );
-  }
-  const formatFewerReplicasHint = (partition: string) =>
-    `WARNING: partition(${partition}) only collects 2/3 of replicas, may lost data\n`;
-
-  test("does not count as a loss, unlike the same hint about a user's table", async () => {
-    const renamed = `WARNING: app(1)'s old name(${CANARY}) is conflict with others, rename it to (${CANARY}__1)\n`;
-    expect(await recoverWithHints(renamed + formatFewerReplicasHint("1.0"))).toEqual({ nodes: [] });
-    await expect(
-      recoverWithHints(formatFewerReplicasHint("1.0") + formatFewerReplicasHint("11.0")),
-    ).rejects.toThrow("ERR_OK, but partition 11.0 had only 2 of 3");
   });
 });

@@ -1,8 +1,6 @@
 /**
- * Parses formats that no recording has, taken from Pegasus's source: version 2.5, partitions without a primary, and
- * recovery hints.
+ * Parses formats that no recording has, taken from Pegasus's source: version 2.5, and recovery hints.
  */
-import { readApp } from "./read-app";
 import { readApps } from "../../../core/consumers/pegasus/read/apps";
 import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
 import { parseRecoverOutput } from "../../../core/consumers/pegasus/read/recover";
@@ -23,8 +21,6 @@ cluster_name                  : c1
   ).toMatchObject({
     primaryMetaServer: "10.0.0.2:34601",
     level: "lively",
-    balanceOperations: { movePrimary: 1, copyPrimary: 2, copySecondary: 3, total: 6 },
-    totalReplicaCountStddev: 1.25,
   });
   expect(
     readApps(`[general_info]
@@ -34,37 +30,7 @@ app_id  status   app_name  app_type  partition_count  replica_count  is_stateful
 [summary]
 total_app_count  : 1
 `),
-  ).toMatchObject([
-    { id: 7, status: "DROPPED", dropExpires: "2026-02-08_00:00:00", envs: 2, atomicIdempotent: undefined },
-  ]);
-});
-
-test("reads an unhealthy partition without a primary", () => {
-  const rows = `[general]
-app_name           : t1
-app_id             : 3
-partition_count    : 1
-max_replica_count  : 3
-
-[replicas]
-pidx  ballot  replica_count  primary  secondaries
-0     9       0/3            -        []
-
-[nodes]
-node  primary  secondary  total
-      0        0          0
-
-[healthy]
-fully_healthy_partition_count    : 0
-unhealthy_partition_count        : 1
-write_unhealthy_partition_count  : 1
-read_unhealthy_partition_count   : 1
-`;
-  expect(readApp(rows)).toMatchObject({
-    replicas: [{ has: 0, wants: 3, primary: undefined, secondaries: [] }],
-    nodes: [],
-    health: { fullyHealthy: 0, unhealthy: 1 },
-  });
+  ).toMatchObject([{ id: 7, status: "DROPPED", envs: 2, atomicIdempotent: undefined }]);
 });
 
 test("reads every kind of recovery hint", () => {
@@ -82,21 +48,15 @@ test("reads every kind of recovery hint", () => {
       `${head}Wait recovery for 0 seconds\nRecover result: ERR_OK\n${rule}\n${hints.join("\n")}\n${rule}\n`,
     ),
   ).toEqual({
-    waitSeconds: 7,
-    skipBadNodes: true,
-    skipLostPartitions: true,
-    nodes: ["r1:1"],
-    outcome: {
-      kind: "result",
-      code: "ERR_OK",
-      hints: [
-        { kind: "bad-node", node: "r4:1", code: "ERR_TIMEOUT", skipped: true },
-        { kind: "fewer-replicas", partition: "1.0", has: 2, wants: 3 },
-        { kind: "lost-partition", partition: "1.1", skipped: false },
-        { kind: "lost-partition", partition: "1.2", skipped: true },
-        { kind: "other", severity: "WARNING", text: "WARNING: something new" },
-      ],
-    },
+    kind: "result",
+    code: "ERR_OK",
+    hints: [
+      { kind: "bad-node", node: "r4:1", code: "ERR_TIMEOUT", skipped: true },
+      { kind: "fewer-replicas", partition: "1.0", has: 2, wants: 3 },
+      { kind: "lost-partition", partition: "1.1", skipped: false },
+      { kind: "lost-partition", partition: "1.2", skipped: true },
+      { kind: "other", text: "WARNING: something new" },
+    ],
   });
 });
 
@@ -108,7 +68,7 @@ test("splits the 2.6 hints about two nodes that share a line with the closing ru
   expect(
     parseRecoverOutput(
       `${head}Recover result: ERR_TRY_AGAIN\n${rule}\n${formatBadNodeHint("r1:1")}${formatBadNodeHint("r2:1")}${rule}\n`,
-    ).outcome,
+    ),
   ).toEqual({
     kind: "result",
     code: "ERR_TRY_AGAIN",

@@ -1,7 +1,7 @@
 /** Tests when a config.ini without a saved original is accepted as the user's file for the source. */
 import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { isHostsListOfEnsemble } from "../../../core/consumers/pegasus/destination-ensemble";
-import { readOriginalUserConfig } from "../../../core/consumers/pegasus/user-config";
+import { readUserConfig } from "../../../core/consumers/pegasus/user-config";
 import { FakeRuntime } from "../runtime";
 import { fakeNameResolution } from "../sockets";
 
@@ -43,7 +43,7 @@ test.each([
   ["by none", "", false],
 ])("classifies a list that names its ensemble %s", async (_, servers, isUserConfig) => {
   const { runtime, host } = fakeMetaHost(buildConfig(servers));
-  const userConfig = await readOriginalUserConfig(host, runtime.migration, ARGS);
+  const userConfig = await readUserConfig(host, runtime.migration, ARGS);
   expect(userConfig?.toString()).toBe(isUserConfig ? buildConfig(servers) : undefined);
   expect(await isHostsListOfEnsemble(servers, ARGS, { runtime, host })).toBe(isUserConfig);
 });
@@ -51,9 +51,9 @@ test.each([
 test("resolves ensembles that are themselves given by host names", async () => {
   const { runtime, host } = fakeMetaHost(buildConfig("10.0.0.1:2181"));
   const args = { ...ARGS, servers: "zk-old1:2181", left: "zk-new1:2181" };
-  expect(await readOriginalUserConfig(host, runtime.migration, args)).toBeDefined();
+  expect(await readUserConfig(host, runtime.migration, args)).toBeDefined();
   expect(
-    await readOriginalUserConfig(host, runtime.migration, {
+    await readUserConfig(host, runtime.migration, {
       ...args,
       servers: args.left,
       left: args.servers,
@@ -61,16 +61,13 @@ test("resolves ensembles that are themselves given by host names", async () => {
   ).toBeUndefined();
 });
 
-test("a saved original is always the user's file, and a file with the recovery flag on never is", async () => {
-  const { runtime, host } = fakeMetaHost(
-    `${buildConfig("10.0.0.1:2181")}[meta_server]\nrecover_from_replica_server = true\n`,
-  );
-  expect(await readOriginalUserConfig(host, runtime.migration, ARGS)).toBeUndefined();
+test("a saved original is always the user's file", async () => {
+  const { runtime, host } = fakeMetaHost(buildConfig("10.0.0.1:2181"));
   host.files.set(
     `${getMigrationDirectory(runtime.migration)}/originals${PATH}`,
     Buffer.from(buildConfig("zk-older:2181")),
   );
-  expect((await readOriginalUserConfig(host, runtime.migration, ARGS))?.toString()).toBe(
+  expect((await readUserConfig(host, runtime.migration, ARGS))?.toString()).toBe(
     buildConfig("zk-older:2181"),
   );
 });

@@ -5,97 +5,114 @@ import { readApps } from "../../../core/consumers/pegasus/read/apps";
 import { saveSettings } from "../../../core/consumers/pegasus/table-settings";
 import type { JsonObject } from "../../../core/engine/step";
 import { FakeRuntime } from "../runtime";
-import { buildRecordedClusterOutput, readRecordedShellRun } from "./recorded";
-import { fakeRunningMeta } from "./fake-meta";
+import { buildRecordedClusterOutput, PREAMBLE, readRecordedShellRun, readRecordedText } from "./recorded";
+import { fakeMeta, fakeRunningMeta } from "./fake-meta";
 import { handlers, RECORD, createPegasusStepContext } from "./step-context";
 
 const SERVERS = "127.0.7.100:22181";
 
-/** A healthy cluster, recorded from a real one, that reports this level. */
-function fakeClusterAtLevel(level: string): FakeRuntime {
+const HEALTHY = buildRecordedClusterOutput("shell_cluster_info.txt", "shell_nodes_d.txt");
+
+interface Cluster {
+  /** The shell's answer about the cluster. @default that of a real, healthy cluster */
+  readonly answer?: string;
+  readonly read?: (table: string) => string;
+  readonly record?: JsonObject;
+  readonly args?: object;
+}
+
+/** Verifies a cluster whose tables are all new to the record, unless `record` lists them. It may not wait. */
+function verifyCluster({ answer = HEALTHY, read, record, args }: Cluster) {
   const runtime = new FakeRuntime(["pg-meta1"]);
   const host = runtime.host("pg-meta1");
-  const cluster = buildRecordedClusterOutput("shell_cluster_info.txt", "shell_nodes_d.txt").replace(
-    ": steady",
-    `: ${level}`,
-  );
-  fakeRunningMeta(host, SERVERS, (input) => (input.includes("cluster_info") ? cluster : ""));
-  return runtime;
-}
-
-function createVerifyStepContext(
-  level: string,
-  freezed: boolean,
-  { nodes = [] as JsonObject[], args = {} } = {},
-) {
-  const metas = [{ name: "pg-meta1", port: 34601, names: ["pg-meta1:34601"] }];
-  const record = {
-    primary: "pg-meta1",
-    level: "steady",
-    freezed,
-    root: "/pegasus/onebox",
-    nodes,
-    apps: [],
+  fakeRunningMeta(host, SERVERS, () => answer);
+  fakeMeta(host, { shell: () => answer, read });
+  const params = {
+    metas: [{ name: "pg-meta1", port: 34601, names: ["pg-meta1:34601"] }],
+    record: { ...RECORD, root: "/pegasus/onebox", older: true, leaseSeconds: 0, ...record },
   };
-  const stepping = { params: { metas, record }, args: { acceptLost: true, ...args }, target: SERVERS };
-  return {
-    ...createPegasusStepContext(fakeClusterAtLevel(level), "pg.verifyHealthy", stepping),
-    applied: true,
+  const options = {
+    params,
+    args: { method: "recover", healthTimeoutSeconds: 0.001, ...args },
+    target: SERVERS,
+  };
+  return handlers["pg.verifyHealthy"]!.apply({
+    ...createPegasusStepContext(runtime, "pg.verifyHealthy", options),
     result: (): JsonObject => ({}),
-  };
+  });
 }
 
-test.each([
-  ["steady", false, true],
-  ["freezed", false, false],
-  // A cluster that was freezed before the move passes, whether or not it has recovered since.
-  ["steady", true, true],
-  ["freezed", true, true],
-])(
-  "with the level %s and freezed recorded as %s, the verification passes: %s",
-  async (level, freezed, done) => {
-    const observation = await handlers["pg.verifyHealthy"]!.observe(createVerifyStepContext(level, freezed));
-    expect(observation.done).toBe(done);
-    if (!done) expect(observation.found).toBe("meta_function_level is freezed, expected steady");
-  },
-);
+describe("too few replica servers", () => {
+  const FROZEN =
+    PREAMBLE +
+    readRecordedText("recover_skip_bad_node_freezed.txt")
+      .replace(/^(\$|current meta) .*\n/gm, "")
+      .replace(/10\.77\..*/, SERVERS)
+      .replace(": pg-meta2", ": pg-meta1");
 
-test("after a recovery, reports the wait for the leases separately from the takeover", async () => {
-  const waited = { seconds: 23, endedAt: new Date(Date.now() - 60_000).toISOString() };
-  const logged: string[] = [];
-  const result = await handlers["pg.verifyHealthy"]!.apply({
-    ...createVerifyStepContext("steady", false),
-    has: (id) => id === "leases of pegasus",
-    result: (id): JsonObject => (id === "leases of pegasus" ? waited : {}),
-    log: (line) => logged.push(line),
+  test("a real cluster that recover -b left frozen is reported without waiting for the timeout", async () => {
+    await expect(
+      verifyCluster({ answer: FROZEN, args: { healthTimeoutSeconds: 300 } }),
+    ).rejects.toMatchObject({
+      code: "pegasus-too-few-replica-servers",
+    });
   });
-  expect(logged.join("\n")).toMatch(
-    /stopped for 23 s at most, until the leases .*, then for 6\d\.\d s, until the replica/,
+
+  test("live servers get one lease to report to the restarted meta server", async () => {
+    await expect(verifyCluster({ answer: FROZEN, record: { leaseSeconds: 23 } })).rejects.toMatchObject({
+      code: "pegasus-not-verified",
+    });
+  });
+
+  test.each(["steady", "freezed"])(
+    "a healthy cluster that was frozen before the move passes as %s",
+    async (level) => {
+      const answer = HEALTHY.replace(": steady", `: ${level}`);
+      expect(await verifyCluster({ answer, record: { freezed: true } })).toMatchObject({ level });
+    },
   );
-  expect(result).toMatchObject({ leases: expect.any(String), takingOver: expect.any(String) });
+
+  test("a replica server is gone for good, and the others hold every replica", async () => {
+    const record = { nodes: [{ address: "pg-rep4:34804", alive: true }] };
+    await expect(verifyCluster({ record })).rejects.toThrow("pg-rep4:34804 is not listed");
+    expect(await verifyCluster({ record, args: { skipBadNodes: true } })).toMatchObject({ nodesAlive: 3 });
+  });
 });
 
-test.each([
-  [false, "replica server pg-rep4:34804 is not listed"],
-  [true, "3 nodes ALIVE"],
-])(
-  "a replica server is gone for good, and the others hold every replica: skipBadNodes %s",
-  async (skipBadNodes, found) => {
-    const nodes = [{ address: "pg-rep4:34804", alive: true }];
-    const context = createVerifyStepContext("steady", false, {
-      nodes,
-      args: { method: "recover", skipBadNodes },
-    });
-    const observation = await handlers["pg.verifyHealthy"]!.observe({
-      ...context,
-      result: () => ({ ranOn: [] }),
-    });
-    expect(observation).toMatchObject({ done: skipBadNodes, found: expect.stringContaining(found) });
-  },
-);
+describe("a table that is listed as healthy but cannot be read", () => {
+  const read = (table: string) => (table === "t1" ? "ERROR: timeout" : "Not found");
+
+  test("fails the verification if it could be read before", async () => {
+    await expect(verifyCluster({ read, record: { readable: [1, 2, 3] } })).rejects.toThrow(
+      "table t1 (3) cannot be read: timeout",
+    );
+  });
+
+  test("is a warning if it was never tried", async () => {
+    expect(await verifyCluster({ read })).toMatchObject({ warnings: [expect.stringContaining("from t1,")] });
+  });
+
+  test("keeps the pause going until it is read", async () => {
+    let lastFailure = 0;
+    const outcomes = ["ERROR: timeout"];
+    const readAfterFailure = () => (
+      outcomes.length > 0 && (lastFailure = Date.now()),
+      outcomes.pop() ?? "Not found"
+    );
+    const result = await verifyCluster({ read: readAfterFailure, args: { healthTimeoutSeconds: 300 } });
+    expect(result).toMatchObject({ warnings: [] });
+    expect(Date.parse(String(result?.["writableAt"]))).toBeGreaterThan(lastFailure);
+  });
+});
+
+test("unbalanced primaries after a recovery are a warning that says how to balance them", async () => {
+  const answer = HEALTHY.replace(/^(pg-rep1\S+ +ALIVE +16 +)5/m, (_, start: string) => `${start}15`);
+  expect(await verifyCluster({ answer })).toMatchObject({
+    warnings: [expect.stringMatching(/pg-rep1:34801 has 15.*set_meta_level lively/)],
+  });
+});
 
 describe("tables that differ from the record", () => {
-  const CLUSTER = buildRecordedClusterOutput("shell_cluster_info.txt", "shell_nodes_d.txt");
   const TABLES = readApps(readRecordedShellRun("shell_ls_d_o.txt").written).map(
     ({ id, name, status, partitions, replicas }) => ({ id, name, status, partitions, replicas }),
   );
@@ -117,13 +134,13 @@ describe("tables that differ from the record", () => {
   function prepareVerification({
     apps = TABLES,
     recordedAgain,
-    firstAnswer = CLUSTER,
+    firstAnswer = HEALTHY,
     hostsList = SERVERS,
   }: Situation) {
     const runtime = new FakeRuntime(["pg-meta1"]);
     const answers = [firstAnswer];
     fakeRunningMeta(runtime.host("pg-meta1"), hostsList, (input) =>
-      input.includes("cluster_info") ? (answers.pop() ?? CLUSTER) : "",
+      input.includes("cluster_info") ? (answers.pop() ?? HEALTHY) : "",
     );
     const metas = [{ name: "pg-meta1", port: 34601, names: ["pg-meta1:34601"] }];
     const record = { ...RECORD, root: "/pegasus/onebox", apps };
@@ -149,9 +166,19 @@ describe("tables that differ from the record", () => {
     ["table t1 (3) is new", { apps: TABLES.slice(0, 2) }],
     ["replica count was 5, is 3", { apps: TABLES.map((table) => ({ ...table, replicas: 5 })) }],
     ["runs with hosts_list 192.0.2.9:2181", { hostsList: "192.0.2.9:2181" }],
-    ["zookeeper_root is /other", { firstAnswer: CLUSTER.replace(": /pegasus/onebox", ": /other") }],
+    ["zookeeper_root is /other", { firstAnswer: HEALTHY.replace(": /pegasus/onebox", ": /other") }],
   ])("reported at once: %s", async (difference, situation) => {
     await expect(prepareVerification(situation).verify()).rejects.toThrow(difference);
+  });
+
+  test("a table that is dropped during a copy is accepted with acceptLost", async () => {
+    const record = { apps: [...TABLES, GONE] };
+    await expect(verifyCluster({ record, args: { method: "copy" } })).rejects.toThrow(
+      /is gone.*acceptLost: true/,
+    );
+    expect(await verifyCluster({ record, args: { method: "copy", acceptLost: true } })).toMatchObject({
+      tables: 3,
+    });
   });
 
   test("a changed env is reported at once", async () => {
@@ -162,8 +189,8 @@ describe("tables that differ from the record", () => {
   });
 
   test("a table that the meta is still loading is waited for", async () => {
-    const firstAnswer = CLUSTER.replace(/^(3 +)AVAILABLE/m, "$1CREATING ");
-    expect(firstAnswer).not.toBe(CLUSTER);
+    const firstAnswer = HEALTHY.replace(/^(3 +)AVAILABLE/m, "$1CREATING ");
+    expect(firstAnswer).not.toBe(HEALTHY);
     expect(await prepareVerification({ firstAnswer }).verify()).toMatchObject({ tables: 3 });
   });
 

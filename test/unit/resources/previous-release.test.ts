@@ -16,6 +16,7 @@ import {
 } from "../../../core/migration/session/open";
 import { getMigrationId } from "../../../core/migration/state/args";
 import { hasStoppedSource } from "../../../core/migration/state/route";
+import { omitRemovedArguments } from "../../../providers/lifecycle/lifecycle";
 import { migrationLifecycle } from "../../../providers/zk-data-migration";
 import { monitoringLifecycle } from "../../../providers/zookeeper-monitoring";
 import { repointLifecycle } from "../../../providers/consumer-repoint";
@@ -77,6 +78,32 @@ test.each([
   expect((await migrationLifecycle.check({}, inputs)).failures).toMatchObject([
     { reason: expect.stringMatching(new RegExp(`^${where}: .*acceptLoss.*\\[argument-removed\\]`)) },
   ]);
+});
+
+describe("Pegasus's canary", () => {
+  const pegasus = {
+    kind: "pegasus",
+    metas: { meta1: { connection: { host: "192.0.2.41" } } },
+    configPath: "/pegasus/bin/config.ini",
+    start: "start-meta",
+    stop: "stop-meta",
+    shell: "run.sh shell --cluster meta1:34601",
+    method: "copy",
+  };
+  const consumers = { pegasus: { ...pegasus, canary: true } };
+
+  test("is refused with its replacement", () => {
+    expect(readConfiguration({ consumers: JSON.stringify(consumers) }).problems).toContainEqual(
+      expect.objectContaining({ code: "argument-removed", fix: expect.stringContaining("verify") }),
+    );
+  });
+
+  test("is ignored in a stored state, unlike ClickHouse's", () => {
+    const clickhouse = { kind: "clickhouse", canary: true };
+    expect(omitRemovedArguments({ migration: { consumers: { ...consumers, clickhouse } } })).toEqual({
+      migration: { consumers: { pegasus, clickhouse } },
+    });
+  });
 });
 
 test("acceptLoss: true is refused with what it takes instead", () => {

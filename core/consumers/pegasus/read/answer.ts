@@ -26,18 +26,8 @@ export type ShellFailure =
   /** The output is complete, but does not have the format of this command's answer. */
   | { readonly kind: "unreadable"; readonly text: string };
 
-/** The version and cluster information that the shell prints before the answer. */
-export interface Preamble {
-  /** For example "2.6.0-SNAPSHOT". */
-  readonly version: string;
-  readonly clusterName?: string;
-  /** The meta servers that the shell will query, as `host:port`. */
-  readonly metaServers: readonly string[];
-}
-
 export type ShellAnswer<T> =
-  | { readonly ok: true; readonly value: T; readonly preamble: Preamble }
-  | { readonly ok: false; readonly failure: ShellFailure };
+  { readonly ok: true; readonly value: T } | { readonly ok: false; readonly failure: ShellFailure };
 
 /** Thrown by every reader in this directory if the output does not have the expected format. */
 export class UnreadableAnswer extends MigrationError {
@@ -45,8 +35,23 @@ export class UnreadableAnswer extends MigrationError {
     readonly expected: string,
     readonly found: string,
   ) {
-    super("pegasus-answer-unreadable", `expected ${expected}, found ${shortenToLine(found)}`);
+    super(
+      "pegasus-answer-unreadable",
+      `Pegasus's shell ${describeUnreadableOutput(expected, found)}. ${UNREADABLE_OUTPUT_ADVICE}.`,
+    );
   }
+
+  toFailure(): ShellFailure {
+    return { kind: "unreadable", text: describeUnreadableOutput(this.expected, this.found) };
+  }
+}
+
+const UNREADABLE_OUTPUT_ADVICE =
+  "Check that the Pegasus consumer's argument `shell` passes the shell's output through unchanged, and that Pegasus is " +
+  "2.4 to 2.6";
+
+function describeUnreadableOutput(expected: string, found: string): string {
+  return `printed an answer that this program cannot read: it should have ${expected}, but has ${shortenToLine(found)}`;
 }
 
 export function formatShellFailure(failure: ShellFailure): string {
@@ -66,7 +71,7 @@ export function formatShellFailure(failure: ShellFailure): string {
     case "nobody-to-ask":
       return "no meta server runs";
     case "unreadable":
-      return `the shell's answer cannot be read: ${failure.text}`;
+      return `Pegasus's shell ${failure.text}. ${UNREADABLE_OUTPUT_ADVICE}`;
   }
 }
 

@@ -1,11 +1,11 @@
 /**
- * Reads `ls [-a] [-d]` (text, `-j`, `-o` file) and HTTP `/meta/apps[?detail]`.
+ * Reads `ls [-a] [-d]`.
  *
  * Without `-d`, Pegasus does not list the tables' health. `health` is then undefined, never "healthy".
  */
 import { z } from "zod";
 import { UnreadableAnswer } from "./answer";
-import { readCount, readFlag, readOptionalText, readText } from "./fields";
+import { readCount, readFlag, readText } from "./fields";
 import { getSectionPairs, getSectionRows, readSections, type Row } from "./sections";
 
 export interface App {
@@ -13,17 +13,11 @@ export interface App {
   readonly name: string;
   /** AVAILABLE, CREATING, DROPPING, DROPPED, … */
   readonly status: string;
-  readonly type: string;
   readonly partitions: number;
   /** How many replicas each partition should have. */
   readonly replicas: number;
-  readonly stateful: boolean;
-  /** The creation time in the server's time zone, such as `2026-11-22_08:16:21`. HTTP prints a space instead of `_`. */
-  readonly created?: string;
-  readonly dropped?: string;
-  readonly dropExpires?: string;
   readonly envs: number;
-  /** Reported only by the shell, since Pegasus 2.6. */
+  /** Reported since Pegasus 2.6. */
   readonly atomicIdempotent?: boolean;
   /** Reported only with `-d`, and only for available tables. */
   readonly health?: AppHealth;
@@ -41,9 +35,7 @@ export type TableLayout = z.infer<typeof tableLayoutSchema>;
 
 /** The number of partitions in each state. */
 export interface AppHealth {
-  readonly partitions: number;
   readonly fullyHealthy: number;
-  readonly unhealthy: number;
   readonly writeUnhealthy: number;
   readonly readUnhealthy: number;
 }
@@ -74,13 +66,8 @@ function toApp(row: Row, healthById: ReadonlyMap<number, AppHealth>): App {
     id,
     name: readText(row, "app_name"),
     status: readText(row, "status"),
-    type: readText(row, "app_type"),
     partitions: readCount(row, "partition_count"),
     replicas: readCount(row, "replica_count"),
-    stateful: readFlag(row, "is_stateful"),
-    created: readOptionalText(row, "create_time"),
-    dropped: readOptionalText(row, "drop_time"),
-    dropExpires: readOptionalText(row, "drop_expire"),
     envs: readCount(row, "envs_count"),
     atomicIdempotent: row["atomic_idempotent"] === undefined ? undefined : readFlag(row, "atomic_idempotent"),
     health: healthById.get(id),
@@ -89,9 +76,7 @@ function toApp(row: Row, healthById: ReadonlyMap<number, AppHealth>): App {
 
 function toAppHealth(row: Row): AppHealth {
   return {
-    partitions: readCount(row, "partition_count"),
     fullyHealthy: readCount(row, "fully_healthy"),
-    unhealthy: readCount(row, "unhealthy"),
     writeUnhealthy: readCount(row, "write_unhealthy"),
     readUnhealthy: readCount(row, "read_unhealthy"),
   };

@@ -1,5 +1,5 @@
 /**
- * Reads single values from a table's row. All values are text, in JSON too. A count that is not a number must be an
+ * Reads single values from a table's row. A count that is not a number must be an
  * error, since any comparison with NaN would make the health check wrong.
  */
 import { UnreadableAnswer } from "./answer";
@@ -14,12 +14,6 @@ export function readText(row: Row, column: string): string {
   return value;
 }
 
-/** Returns undefined if the column is missing, as on older servers, or is empty or `-`. */
-export function readOptionalText(row: Row, column: string): string | undefined {
-  const value = row[column];
-  return value === undefined || value === "-" || value === "" ? undefined : value;
-}
-
 /** Reads a non-negative integer. */
 export function readCount(row: Row, column: string): number {
   const value = readText(row, column);
@@ -29,12 +23,6 @@ export function readCount(row: Row, column: string): number {
 
 export function readOptionalCount(row: Row, column: string): number | undefined {
   return row[column] === undefined ? undefined : readCount(row, column);
-}
-
-export function readDecimal(row: Row, column: string): number {
-  const value = readText(row, column);
-  if (!/^-?\d+(\.\d+)?$/.test(value)) throw new UnreadableAnswer(`${column} as a number`, value);
-  return Number(value);
 }
 
 export function readFlag(row: Row, column: string): boolean {

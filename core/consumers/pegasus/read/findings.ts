@@ -6,9 +6,8 @@
  */
 import type { App, TableLayout } from "./apps";
 import type { ClusterInfo } from "./cluster-info";
-import type { MetaLevel } from "./meta-level";
 import type { ReplicaServer } from "./nodes";
-import type { Recovery, RecoveryHint } from "./recover";
+import type { RecoveryHint, RecoveryOutcome } from "./recover";
 
 /** Lists the tables that are not fully healthy, including tables whose health was not reported. */
 export function findUnhealthyTables(apps: readonly App[]): readonly string[] {
@@ -27,20 +26,18 @@ export function findUnhealthyTables(apps: readonly App[]): readonly string[] {
     });
 }
 
-/** Prefix of the names of the tables that the canary creates and drops (canary.ts). */
-export const CANARY_PREFIX = "pulumi_zookeeper_canary_";
-
-export function isCanary({ name }: Pick<App, "name">): boolean {
-  return name.startsWith(CANARY_PREFIX);
+/** Whether every partition has enough replicas for a write, according to the meta. */
+export function isWritable(apps: readonly App[]): boolean {
+  return apps.every(({ status, health }) => status === "DROPPED" || health?.writeUnhealthy === 0);
 }
 
-/** Lists missing, new and changed tables (name, status, partitions, replicas). Ignores dropped tables and canaries. */
+/** Lists missing, new and changed tables (name, status, partitions, replicas). Ignores dropped tables. */
 export function findChangedApps(
   before: readonly TableLayout[],
   after: readonly TableLayout[],
 ): readonly string[] {
   const indexUserTables = (apps: readonly TableLayout[]) =>
-    new Map(apps.filter((app) => app.status !== "DROPPED" && !isCanary(app)).map((app) => [app.id, app]));
+    new Map(apps.filter((app) => app.status !== "DROPPED").map((app) => [app.id, app]));
   const was = indexUserTables(before);
   const is = indexUserTables(after);
   const missing = [...was.values()]
@@ -68,29 +65,24 @@ export function findMissingNodes(
   });
 }
 
-/** What a cluster should report about itself. Fields that are left out are not checked. */
-export interface ExpectedCluster {
-  readonly zookeeperHosts?: string;
-  readonly zookeeperRoot?: string;
-  readonly level?: MetaLevel;
-  readonly clusterName?: string;
-}
-
-export function findClusterDifferences(info: ClusterInfo, expected: ExpectedCluster): readonly string[] {
-  const describeMismatch = (what: string, found: string | undefined, wanted: string | undefined) =>
-    wanted === undefined || found === wanted
-      ? []
-      : [`${what} is ${found ?? "not known"}, expected ${wanted}`];
+/** @param level the expected meta level; not checked if it is left out */
+export function findClusterDifferences(info: ClusterInfo, level = info.level): readonly string[] {
   return [
     ...(info.primaryMetaServer === undefined ? ["no meta server leads"] : []),
-    ...(expected.zookeeperHosts !== undefined &&
-    !isSameHostsList(info.zookeeperHosts, expected.zookeeperHosts)
-      ? [`zookeeper_hosts is ${info.zookeeperHosts}, expected ${expected.zookeeperHosts}`]
-      : []),
-    ...describeMismatch("zookeeper_root", info.zookeeperRoot, expected.zookeeperRoot),
-    ...describeMismatch("meta_function_level", info.level, expected.level),
-    ...describeMismatch("cluster_name", info.clusterName, expected.clusterName),
+    ...(info.level === level ? [] : [`meta_function_level is ${info.level}, expected ${level}`]),
   ];
+}
+
+/** Pegasus balances each table by itself, so even a balanced cluster's totals differ somewhat. */
+const MAX_PRIMARY_SHARE = 1.25;
+
+/** Lists each live server's primaries, such as `rep1:34801 has 12`, if one server has far more than its share. */
+export function findUnbalancedPrimaries(servers: readonly ReplicaServer[]): readonly string[] {
+  const live = servers.filter(({ alive }) => alive);
+  const counts = live.map(({ primaries = 0 }) => primaries);
+  const share = counts.reduce((sum, count) => sum + count, 0) / counts.length;
+  if (!counts.some((count) => count > share * MAX_PRIMARY_SHARE + 1)) return [];
+  return live.map(({ address, primaries }) => `${address} has ${primaries}`);
 }
 
 /** Whether two lists name the same servers, in any order, under the same chroot, like `a:1,b:2/x` and `b:2, a:1/x`. */
@@ -122,8 +114,7 @@ export type RecoveryVerdict =
   | { readonly kind: "unknown" }
   | { readonly kind: "failed"; readonly code: string; readonly hints: readonly RecoveryHint[] };
 
-export function classifyRecovery(recovery: Recovery): RecoveryVerdict {
-  const { outcome } = recovery;
+export function classifyRecovery(outcome: RecoveryOutcome): RecoveryVerdict {
   if (outcome.kind === "no-reply") return { kind: "unknown" };
   const { code, hints } = outcome;
   switch (code) {

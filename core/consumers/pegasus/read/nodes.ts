@@ -1,9 +1,10 @@
 /**
- * Reads `nodes [-d]` (text, `-j`, `-o` file) and HTTP `/meta/nodes[?detail]`.
+ * Reads `nodes [-d]`.
  *
  * The status is compared as a whole cell, since a search for `ALIVE` also finds `UNALIVE`. A recovery that is given a
  * dead node ends with ERR_TRY_AGAIN.
  */
+import { splitHostAndPort } from "../../../host/addresses";
 import { UnreadableAnswer } from "./answer";
 import { readCount, readOptionalCount, readText } from "./fields";
 import { getSectionPairs, getSectionRows, readSections, type Row } from "./sections";
@@ -12,10 +13,8 @@ export interface ReplicaServer {
   /** `host:port`, or `ip:port` from servers before 2.6. */
   readonly address: string;
   readonly alive: boolean;
-  /** The replica counts are reported only with `-d`. */
-  readonly replicas?: number;
+  /** The number of partitions that it leads. Reported only with `-d`. */
   readonly primaries?: number;
-  readonly secondaries?: number;
 }
 
 /** Returns the replica servers that the primary meta knows. */
@@ -40,11 +39,10 @@ export function listAliveAddresses(servers: readonly ReplicaServer[]): string[] 
   return servers.filter((server) => server.alive).map((server) => server.address);
 }
 
-/** Returns the content of the file for `recover -f`: the nodes that are alive, one per line. */
-export function formatRecoverNodeList(servers: readonly ReplicaServer[]): string {
+export function listAliveEndpoints(servers: readonly ReplicaServer[]): { address: string; port: number }[] {
   return listAliveAddresses(servers)
-    .map((address) => `${address}\n`)
-    .join("");
+    .map((server) => splitHostAndPort(server))
+    .map(([address, port]) => ({ address, port: Number(port) }));
 }
 
 function toReplicaServer(row: Row): ReplicaServer {
@@ -53,8 +51,6 @@ function toReplicaServer(row: Row): ReplicaServer {
   return {
     address: readText(row, "address"),
     alive: status === "ALIVE",
-    replicas: readOptionalCount(row, "replica_count"),
     primaries: readOptionalCount(row, "primary_count"),
-    secondaries: readOptionalCount(row, "secondary_count"),
   };
 }

@@ -1,18 +1,10 @@
 /**
- * Reads the output of `recover -f <file>`: the options, the result and every hint.
+ * Reads the output of `recover -f <file>`: the result and every hint.
  *
  * Always check the hints, even after ERR_OK: a partition with only two of three replicas is just a warning, but may
  * have lost writes. If the shell gave up waiting, the result is unknown and the meta may still be recovering.
  */
 import { shortenToLine, UnreadableAnswer } from "./answer";
-
-export interface Recovery {
-  readonly waitSeconds: number;
-  readonly skipBadNodes: boolean;
-  readonly skipLostPartitions: boolean;
-  readonly nodes: readonly string[];
-  readonly outcome: RecoveryOutcome;
-}
 
 export type RecoveryOutcome =
   | { readonly kind: "result"; readonly code: string; readonly hints: readonly RecoveryHint[] }
@@ -29,26 +21,10 @@ export type RecoveryHint =
       readonly wants: number;
     }
   /** An unrecognized hint, which is shown verbatim. */
-  | { readonly kind: "other"; readonly severity: "ERROR" | "WARNING" | "UNKNOWN"; readonly text: string };
+  | { readonly kind: "other"; readonly text: string };
 
-const RULE = "=============================";
-
-/** Parses the output of `recover`, or the file that `recover -o` wrote. */
-export function parseRecoverOutput(body: string): Recovery {
+export function parseRecoverOutput(body: string): RecoveryOutcome {
   const lines = body.split("\n").map((line) => line.trim());
-  const rule = lines.indexOf(RULE);
-  const ruleAfterNodes = lines.indexOf(RULE, rule + 1);
-  if (rule < 0 || ruleAfterNodes < 0) throw new UnreadableAnswer("a node list between two rules", body);
-  return {
-    waitSeconds: Number(readOption(lines, "Wait seconds", /^\d+$/)),
-    skipBadNodes: readOption(lines, "Skip bad nodes", /^(true|false)$/) === "true",
-    skipLostPartitions: readOption(lines, "Skip lost partitions", /^(true|false)$/) === "true",
-    nodes: lines.slice(rule + 1, ruleAfterNodes).filter((line) => line !== ""),
-    outcome: parseOutcome(lines.slice(ruleAfterNodes + 1)),
-  };
-}
-
-function parseOutcome(lines: readonly string[]): RecoveryOutcome {
   const index = lines.findIndex((line) => line.startsWith("Recover result: "));
   if (index < 0) {
     if (lines.some((line) => line.startsWith("Wait recovery failed"))) return { kind: "no-reply" };
@@ -72,27 +48,16 @@ function parseHints(lines: readonly string[]): readonly RecoveryHint[] {
 }
 
 function parseHint(line: string): RecoveryHint {
-  const severity = line.startsWith("ERROR: ")
-    ? "ERROR"
-    : line.startsWith("WARNING: ")
-      ? "WARNING"
-      : "UNKNOWN";
+  const skipped = line.startsWith("WARNING: ");
   const badNode = /from node\(([^)]+)\) failed with err\((ERR_[A-Z_]+)\)/.exec(line);
   if (badNode?.[1] !== undefined && badNode[2] !== undefined) {
-    return { kind: "bad-node", node: badNode[1], code: badNode[2], skipped: severity === "WARNING" };
+    return { kind: "bad-node", node: badNode[1], code: badNode[2], skipped };
   }
   const lost = /partition\((\d+\.\d+)\) has no replica collected/.exec(line)?.[1];
-  if (lost !== undefined) return { kind: "lost-partition", partition: lost, skipped: severity === "WARNING" };
+  if (lost !== undefined) return { kind: "lost-partition", partition: lost, skipped };
   const fewer = /partition\((\d+\.\d+)\) only collects (\d+)\/(\d+) of replicas/.exec(line);
   if (fewer?.[1] !== undefined) {
     return { kind: "fewer-replicas", partition: fewer[1], has: Number(fewer[2]), wants: Number(fewer[3]) };
   }
-  return { kind: "other", severity, text: shortenToLine(line) };
-}
-
-function readOption(lines: readonly string[], name: string, shape: RegExp): string {
-  const value = lines.find((line) => line.startsWith(`${name}: `))?.slice(name.length + 2);
-  if (value === undefined || !shape.test(value))
-    throw new UnreadableAnswer(`${name}: …`, value ?? lines.join(" "));
-  return value;
+  return { kind: "other", text: shortenToLine(line) };
 }

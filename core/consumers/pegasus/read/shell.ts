@@ -5,13 +5,7 @@
  * command's reader called. Otherwise a reader would mistake `list nodes failed, error=ERR_UNDER_RECOVERY` for an empty
  * table, and report that there are no nodes.
  */
-import {
-  shortenToLine,
-  UnreadableAnswer,
-  type Preamble,
-  type ShellAnswer,
-  type ShellFailure,
-} from "./answer";
+import { shortenToLine, UnreadableAnswer, type ShellAnswer, type ShellFailure } from "./answer";
 
 /** The exit code and output of the shell. The user's command may have merged both streams into `stdout`. */
 export interface ShellRun {
@@ -20,8 +14,12 @@ export interface ShellRun {
   readonly stderr: string;
 }
 
-/** Reads the body of one command's answer. Throws {@link UnreadableAnswer} for any other text. */
-export type Reader<T> = (body: string) => T;
+/**
+ * Reads one command's answer. Throws {@link UnreadableAnswer} for any other text.
+ * @param body standard output, without the preamble and the closing line
+ * @param stderr standard error, without log lines. Only the commands that read records answer there
+ */
+export type Reader<T> = (body: string, stderr: string) => T;
 
 /**
  * Reads a run of the shell as one answer. If there were several commands, the first failure counts. This never throws
@@ -30,13 +28,12 @@ export type Reader<T> = (body: string) => T;
 export function parseShellOutput<T>(run: ShellRun, read: Reader<T>): ShellAnswer<T> {
   const out = stripColorsAndLogLines(run.stdout);
   const err = stripColorsAndLogLines(run.stderr);
-  const opened = splitPreamble(out.lines);
-  const bodyLines = opened?.body ?? [];
-  const outputLines = [...err.lines, ...(opened ? bodyLines : out.lines)];
+  const bodyLines = skipPreamble(out.lines);
+  const outputLines = [...err.lines, ...(bodyLines ?? out.lines)];
 
   const unknown = outputLines.find((line) => line.startsWith("ERROR: invalid subcommand"));
   if (unknown !== undefined) return toFailedAnswer({ kind: "unknown-command", text: unknown });
-  if (opened === undefined)
+  if (bodyLines === undefined)
     return toFailedAnswer({ kind: "not-a-shell", exitCode: run.code, text: formatLastLines(outputLines) });
 
   const fatal = [...err.fatal, ...out.fatal][0];
@@ -53,12 +50,12 @@ export function parseShellOutput<T>(run: ShellRun, read: Reader<T>): ShellAnswer
   if (failure !== undefined) return toFailedAnswer(failure);
 
   try {
-    return { ok: true, value: read(answered.join("\n")), preamble: opened.preamble };
+    return { ok: true, value: read(answered.join("\n"), err.lines.join("\n")) };
   } catch (error) {
     if (!(error instanceof UnreadableAnswer)) throw error;
     const refused = [...err.lines, ...answered].find((line) => REFUSED_LOCALLY.test(line));
     if (refused !== undefined) return toFailedAnswer({ kind: "refused-locally", text: refused });
-    return toFailedAnswer({ kind: "unreadable", text: error.text });
+    return toFailedAnswer(error.toFailure());
   }
 }
 
@@ -94,30 +91,13 @@ const PREAMBLE = [
   /^\s*$/,
 ];
 
-/** Separates the shell's preamble from the answer, and discards anything that `run.sh` printed before the preamble. */
-function splitPreamble(
-  lines: readonly string[],
-): { preamble: Preamble; body: readonly string[] } | undefined {
+/** Returns the lines after the shell's preamble, or undefined if no shell has printed one. */
+function skipPreamble(lines: readonly string[]): readonly string[] | undefined {
   const banner = lines.findIndex((line) => /^Pegasus Shell \S+$/.test(line));
   if (banner < 0) return undefined;
   let end = banner + 1;
   while (end < lines.length && PREAMBLE.some((known) => known.test(lines[end] ?? ""))) end++;
-  const preambleLines = lines.slice(banner, end);
-  const readValueAfterPrefix = (start: string) =>
-    preambleLines
-      .find((line) => line.startsWith(start))
-      ?.slice(start.length)
-      .trim();
-  return {
-    preamble: {
-      version: readValueAfterPrefix("Pegasus Shell ") ?? "",
-      clusterName: readValueAfterPrefix("The cluster name is: "),
-      metaServers: (readValueAfterPrefix("The cluster meta list is: ") ?? "")
-        .split(",")
-        .filter((meta) => meta !== ""),
-    },
-    body: lines.slice(end),
-  };
+  return lines.slice(end);
 }
 
 const LOG_LINE = /^([DIWEF])\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d+ \(/;

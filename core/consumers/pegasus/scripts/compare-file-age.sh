@@ -1,10 +1,9 @@
 #!/bin/sh
 # Prints whether a file is `older` or `newer` than a process, or that the process has `ended`.
 #
-# Field 22 of /proc/PID/stat is the start of a process in ticks since boot, so the value for awk itself is the present.
 # The wall clock is read afterwards and ticks are rounded down, so a file written just before the start is `older`.
+. ./read-start-ticks.sh
 : "${pid?}" "${path?}"
-read_start_ticks() { awk '{ sub(/.*\) /, ""); print $20 }' "/proc/$1/stat" 2>/dev/null; }
 process=$(read_start_ticks "$pid")
 [ -n "$process" ] || { echo ended; exit 0; }
 [ -e "$path" ] || { echo newer; exit 0; }

@@ -1,6 +1,6 @@
 /** The step definer, params and accessors shared by all Pegasus steps. */
 import { z } from "zod";
-import { UnknownHost } from "../../../engine/errors";
+import { HostUnreachable, UnknownHost } from "../../../engine/errors";
 import { nameParam } from "../../../zookeeper/steps/definition/define-step";
 import { createConsumerStepDefiner, type ConsumerStepContext } from "../../define-step";
 import { pegasusSchema, type PegasusArgs } from "../args";
@@ -10,7 +10,29 @@ import { recordSchema, requireRecord } from "../record";
 import { toShellLocation, type MetaEndpoint, type ShellLocation } from "../shell";
 import type { SettingsLocation } from "../table-settings";
 
-export const definePegasusStep = createConsumerStepDefiner(pegasusSchema);
+const defineStep = createConsumerStepDefiner(pegasusSchema);
+
+/** Defines a step whose failure on a lost meta host says how to continue without that host. */
+export const definePegasusStep: typeof defineStep = (definition) =>
+  defineStep({
+    ...definition,
+    observe: (context) => adviseOnLostHost(context.consumer, definition.observe(context)),
+    apply: (context) => adviseOnLostHost(context.consumer, definition.apply(context)),
+  });
+
+/** Every meta's file must be edited, so neither repeating the command nor a rollback works while one is lost. */
+async function adviseOnLostHost<T>({ name, metas }: PegasusArgs, work: Promise<T>): Promise<T> {
+  try {
+    return await work;
+  } catch (error) {
+    if (!(error instanceof HostUnreachable) || !Object.hasOwn(metas, error.host)) throw error;
+    const { host, code, reason } = error;
+    const fix =
+      `${error.fix} A rollback needs this host too. If it is gone for good, keep it switched off, ` +
+      `remove ${host} from consumers.${name}.metas, and run pulumi up.`;
+    throw Object.keys(metas).length > 1 ? new HostUnreachable(host, { code, reason, fix }) : error;
+  }
+}
 
 /**
  * The observed endpoints of the metas. Ports are stored in the params because they come from each host's config.ini,

@@ -1,5 +1,5 @@
 /**
- * Writes the destination's servers into a meta's config.ini, or restores the user's file. For a recovery, the step also
+ * Writes the destination's servers into a meta's config.ini, or restores the user's `hosts_list`. For a recovery, the step also
  * enables the recovery flag beforehand and disables it afterwards. A meta reads its file only on start, so a start
  * follows each edit.
  */
@@ -19,6 +19,7 @@ import { applyZooKeeperSettings, readZooKeeperSettings, replaceHostsListServers 
 import { toDestinationEnsemble } from "../destination-ensemble";
 import { computeEditedConfig, mustSaveAsOriginal, type ConfigEdit } from "../edited-config";
 import type { PegasusFacts, PegasusMove } from "../observe";
+import { hasSameServers } from "../read/findings";
 import { parseHostsList } from "../user-config";
 import { definePegasusStep, type Context } from "./define";
 
@@ -90,16 +91,14 @@ export const editConfig = definePegasusStep({
     const restores = isRollback({ to });
     if (recovery === "ends") {
       return {
-        action: restores
-          ? `restore ${configPath}`
-          : `edit ${configPath}: recover_from_replica_server = false`,
+        action: `edit ${configPath}: recover_from_replica_server = false`,
         // The preview's summary shows only the last edit of a file, so this text covers both edits.
         brief: `${configPath}: hosts_list${restores ? " as it was" : ""}, and recover_from_replica_server during the recovery`,
       };
     }
-    if (restores && !recovery) return { action: `restore ${configPath}` };
+    if (restores && !recovery) return { action: `restore ${configPath}: hosts_list` };
     const brief = `${configPath}: hosts_list${recovery ? " and recover_from_replica_server = true" : ""}`;
-    return { action: `edit ${brief}`, brief, undo: restores ? undefined : "restore the original" };
+    return { action: `edit ${brief}`, brief, undo: restores ? undefined : "restore hosts_list" };
   },
   async observe(context) {
     const current = await readConfig(context);
@@ -126,10 +125,12 @@ export const editConfig = definePegasusStep({
   },
   async undo(context) {
     const edit = toConfigEdit(context);
-    // The original is saved before the first edit, so without an original nothing was edited.
-    if (!(await readOriginal(edit))) return;
-    const back = { ...edit, restore: true, recover: undefined };
-    await replaceContent(edit, await computeEditedConfig(back, await readConfig(context)));
+    const current = await readConfig(context);
+    const isEdited = hasSameServers(readZooKeeperSettings(current).hostsList, edit.servers);
+    if (!isEdited && !(await readOriginal(edit))) return;
+    const recover = edit.recover === undefined ? undefined : false;
+    const back = { ...edit, servers: edit.left, left: edit.servers, restore: true, recover };
+    await replaceContent(edit, await computeEditedConfig(back, current));
   },
   canSkipUndo: async ({ step }, failure) => isRemovedHostError(failure, step.host),
 });
@@ -141,8 +142,7 @@ function toConfigEdit(context: Context<typeof params>): ConfigEdit {
     runtime,
     params: { recovery },
   } = context;
-  const recover =
-    recovery === "begins" ? "true" : recovery || consumer.method === "recover" ? "false" : undefined;
+  const recover = recovery || consumer.method === "recover" ? recovery === "begins" : undefined;
   return { ...toDestinationEnsemble(context), host, migration: runtime.migration, recover };
 }
 

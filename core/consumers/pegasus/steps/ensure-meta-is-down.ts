@@ -16,6 +16,7 @@ import { observeLoadedConfig } from "../loaded-config";
 import {
   AUTO_RESTART_NOTE,
   observeStoppedAndBlockRestart,
+  observeUptime,
   readAutoRestartHostsList,
   stopService,
 } from "../meta-service";
@@ -31,6 +32,8 @@ const result = z.object({
   ranOn: z.array(z.string()).optional(),
   /** Whether the meta's writes on those ensembles have been copied or deliberately discarded. */
   settled: z.boolean().optional(),
+  /** For how long the primary had run again when this step stopped it. That time is no part of the pause. */
+  servedSeconds: z.number().optional(),
 });
 
 /**
@@ -71,8 +74,10 @@ export const ensureMetaIsDown = definePegasusStep({
   async apply(context) {
     for (const on of await findUsedEnsembles(context))
       await recordUnexpectedStart(context.runtime, toStoppedServer(context), on);
-    await stopService(getStepMetaServer(context));
-    return readUnexpectedStartResult(context);
+    const meta = getStepMetaServer(context);
+    const servedSeconds = meta.args.comesBack ? await observeUptime(meta) : undefined;
+    await stopService(meta);
+    return { ...(await readUnexpectedStartResult(context)), servedSeconds };
   },
 });
 

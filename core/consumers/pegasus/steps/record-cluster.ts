@@ -14,7 +14,7 @@ import { computeLeaseWindow, leaseSchema, observeLeases, readLeaseSettings } fro
 import { readConfiguredLevel } from "../level";
 import { observeCluster, type ClusterState, type PegasusMove } from "../observe";
 import { overwritingParams, refuseOverwriting, toOverwritingParams } from "../overwriting";
-import { findMissingNodes, isSameHostsList } from "../read/findings";
+import { findMissingNodes, isSameHostsList, isWritable } from "../read/findings";
 import { listAliveAddresses } from "../read/nodes";
 import { recordSchema, type ClusterRecord } from "../record";
 import { areAllMetasDown } from "../running-metas";
@@ -28,6 +28,8 @@ import {
   toClusterParams,
   type Context,
 } from "./define";
+import { getTryReadsStepId, tryReads } from "./try-reads";
+import { requireTablesSynced } from "./wait-for-table-sync";
 
 /**
  * How long to wait for replica servers to report as ALIVE to a restarted meta. That normally takes one 3 s heartbeat.
@@ -89,12 +91,12 @@ export const recordCluster = definePegasusStep({
     };
     // No meta can be queried, so reuse the record from before the metas stopped.
     if (await areAllMetasDown(runtime, metas)) {
-      const last = saved?.record ?? earlier;
+      const last = earlier?.isDeclared ? (own ?? earlier) : (saved?.record ?? earlier);
       if (last) return reuseRecord(last);
       throw new MigrationError(
         "pegasus-no-meta-runs",
         "no meta server runs, so the tables and replica servers of the Pegasus cluster cannot be listed, and no earlier run has saved them. " +
-          "Start the meta servers, and run the same command again.",
+          "Start the meta servers or, for a recovery, list the replica servers in replicaServers. Then run the same command again.",
       );
     }
     const cluster = await waitForNodeReports(context);
@@ -107,6 +109,7 @@ export const recordCluster = definePegasusStep({
           "leading meta server. Check the metas' logs, and run the same command again once one leads.",
       );
     }
+    requireTablesSynced(context, cluster.apps);
     const made = await buildClusterRecord(context, cluster);
     await recordTableSettings(context, cluster);
     // Prefer the previously recorded level. A run that starts over would find the level that it set itself, and after
@@ -116,6 +119,9 @@ export const recordCluster = definePegasusStep({
       ...made,
       level: before?.level ?? made.level,
       freezed: made.freezed || before?.freezed === true,
+      // After an interrupted repointing, a table may be unreadable only because the cluster has not recovered yet.
+      readable: before?.readable ?? made.readable,
+      stoppedAt: since !== undefined && !isWritable(cluster.apps) ? earlier?.stoppedAt : undefined,
     };
     await createMigrationDirectory(fileHost, runtime.migration);
     const text = `${JSON.stringify({ ...record, run }, undefined, 2)}\n`;
@@ -186,10 +192,11 @@ async function readSavedRecord(
  * Adapts an earlier record to this move. The record is marked `older` unless it was made on `from` and the metas have
  * not run since.
  */
-function adaptEarlierRecord(earlier: ClusterRecord, { from, consumer }: Recording): ClusterRecord {
+function adaptEarlierRecord(earlier: ClusterRecord, { from, consumer, params }: Recording): ClusterRecord {
   const recovers = consumer.method === "recover";
   const made = isSameHostsList(earlier.hostsList, from.connectString);
-  return { ...earlier, recovers, older: earlier.older === true || !made };
+  const stoppedAt = params.since === undefined ? undefined : params.earlier?.stoppedAt;
+  return { ...earlier, recovers, stoppedAt, older: earlier.older === true || !made };
 }
 
 async function buildClusterRecord(context: Recording, cluster: ClusterState): Promise<ClusterRecord> {
@@ -208,6 +215,7 @@ async function buildClusterRecord(context: Recording, cluster: ClusterState): Pr
     );
   }
   const leases = await observeLeases(runtime.host(names[0] ?? ""), cluster.nodes, lease);
+  const leaseWindow = computeLeaseWindow(leases, metas.length);
   const level = await readConfiguredLevel(runtime, shell, cluster.info.level);
   return {
     primary: cluster.primary ?? names[0] ?? "",
@@ -218,6 +226,8 @@ async function buildClusterRecord(context: Recording, cluster: ClusterState): Pr
     nodes: cluster.nodes,
     apps: cluster.apps,
     recovers: consumer.method === "recover",
-    leaseSeconds: computeLeaseWindow(leases, metas.length).stoppedAfter,
+    leaseSeconds: leaseWindow.stoppedAfter,
+    leaseWindow,
+    readable: context.resultIfAny(tryReads, getTryReadsStepId(consumer.name))?.readable,
   };
 }

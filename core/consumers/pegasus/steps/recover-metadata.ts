@@ -2,19 +2,21 @@
  * Tells the waiting meta to rebuild the metadata from the replica servers' data. The meta reports losses only once, so
  * every hint must reach the user.
  */
-import { DecisionRequiredError } from "../../../engine/advice";
+import { setTimeout as pause } from "node:timers/promises";
+import { DecisionRequiredError, formatActivateCommand } from "../../../engine/advice";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { observePortFree } from "../../../zookeeper/server/stop-server";
+import { findListeners } from "../../../host/sockets";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import type { PegasusArgs } from "../args";
+import { readMinLiveNodes } from "../config";
 import type { MetaFacts, PegasusMove } from "../observe";
 import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
-import { CANARY_PREFIX, classifyRecovery, isCanary, type RecoveryVerdict } from "../read/findings";
-import { formatRecoverNodeList } from "../read/nodes";
+import { classifyRecovery, type RecoveryVerdict } from "../read/findings";
+import { listAliveAddresses } from "../read/nodes";
 import { parseRecoverOutput, type RecoveryHint } from "../read/recover";
-import { requireRecord, type ClusterRecord } from "../record";
+import { requireRecord } from "../record";
 import { queryShell, queryShellOnce } from "../shell";
 import {
   definePegasusStep,
@@ -28,6 +30,7 @@ import {
 /** The shell's default for `recover -w`. The shell gets another 30 s to start and exit. */
 const RECOVER_WAIT_SECONDS = 100;
 const MAX_ATTEMPTS = 3;
+const WATCH_INTERVAL_MS = 1000;
 
 type Recovering = Context<typeof recordedParams>;
 
@@ -53,89 +56,119 @@ export const recoverMetadata = definePegasusStep({
   role: "copy",
   params: recordedParams,
   describe: ({ consumer }) => ({
-    action: `recover -f <the nodes that were ALIVE>${formatRecoverFlags(consumer)}`,
+    action: `recover -f <the replica servers>${formatRecoverFlags(consumer)}`,
   }),
   observe: createAlwaysApplyObserver("recovered", "not asked by this process"),
   async apply(context) {
-    const { consumer, params, log } = context;
-    const nodes = requireRecord(params).nodes.map((node) => node.address);
-    const verdict = await recoverWithRetries(context);
-    if (verdict.kind === "complete") return { nodes };
-    if (verdict.kind === "complete-with-losses") {
-      const hints = verdict.hints.filter((hint) => !isAboutCanary(hint, requireRecord(params)));
-      if (hints.length === 0) return { nodes };
-      for (const hint of hints) log(formatHint(hint));
-      if (formatRecoverFlags(consumer) === "" && !consumer.acceptLost) throw recoveredWithLossesError(hints);
-      return { nodes, hints: hints.map(formatHint) };
+    const { consumer } = context;
+    const nodes = listRecoveryNodes(context);
+    const verdict = await whileMetaRuns(context, (signal) => recoverWithRetries(context, signal));
+    switch (verdict.kind) {
+      case "complete":
+        return { nodes };
+      case "complete-with-losses":
+        if (formatRecoverFlags(consumer) === "" && !consumer.acceptLost)
+          throw recoveredWithLossesError(verdict.hints);
+        return { nodes, warnings: verdict.hints.map(formatHint) };
+      case "not-waiting":
+        if (!consumer.acceptLost) throw recoveredAlreadyError(context);
+        return { already: true };
+      default:
+        throw new MigrationError(
+          "pegasus-recovery-failed",
+          `recover: ${await formatFailure(context, verdict)}`,
+        );
     }
-    // An earlier run has already recovered, and its report of losses is gone. Continue only if the user accepts losses.
-    if (verdict.kind === "not-waiting" && consumer.acceptLost) return { already: true };
-    const text = `recover: ${formatFailure(verdict)}`;
-    if (verdict.kind === "not-waiting") throw new DecisionRequiredError("pegasus-recovered-already", text);
-    throw new MigrationError("pegasus-recovery-failed", text);
   },
 });
 
-/**
- * Whether the hint concerns a canary table and can be ignored. A dropped canary may have lost replicas, and both
- * canaries of a run have the same name.
- */
-function isAboutCanary(hint: RecoveryHint, { apps }: ClusterRecord): boolean {
-  if (hint.kind === "other") return hint.text.includes(`old name(${CANARY_PREFIX}`);
+/** A declared list is taken from the current arguments, so that the operator can correct it after a failure. */
+function listRecoveryNodes({ consumer, params }: Recovering): readonly string[] {
+  const { isDeclared, nodes } = requireRecord(params);
+  return (isDeclared ? consumer.replicaServers : undefined) ?? listAliveAddresses(nodes);
+}
+
+async function formatFailure(
+  context: Recovering,
+  verdict: Extract<RecoveryVerdict, { readonly kind: "may-be-tried-again" | "unknown" | "failed" }>,
+): Promise<string> {
+  if (verdict.kind === "unknown")
+    return `no answer within ${RECOVER_WAIT_SECONDS} s. Check the meta server's log, then run the same command again.`;
+  const hints = verdict.hints.map(formatHint).join("; ");
+  if (verdict.kind === "failed")
+    return `${verdict.code}: ${hints}. Check the meta's log; the next run empties a half-written root.`;
+  const skip = await formatSkipAdvice(context, verdict.hints);
+  return `ERR_TRY_AGAIN, nothing was written: ${hints}. Fix it and run the same command again. ${skip}`;
+}
+
+/** Offers `skipBadNodes` only if the remaining servers are enough for Pegasus to repair the partitions. */
+async function formatSkipAdvice(context: Recovering, hints: readonly RecoveryHint[]): Promise<string> {
+  const bad = hints.filter((hint) => hint.kind === "bad-node" && !hint.skipped).length;
+  if (bad === 0) return "Or set skipLostPartitions: true (-l), which makes the lost partitions empty.";
+  const remaining = listRecoveryNodes(context).length - bad;
+  const needed = readMinLiveNodes(await context.host.readFile(context.consumer.configPath));
+  if (remaining >= needed)
+    return "Or set skipBadNodes: true (-b), which gives up what only those servers hold.";
+  const back = requireRecord(context.params).isDeclared
+    ? ""
+    : ` If that takes too long, go back to the metadata on the ${context.from.side}: ${formatActivateCommand(context.from.side)}`;
   return (
-    hint.kind !== "bad-node" && apps.some((app) => isCanary(app) && hint.partition.startsWith(`${app.id}.`))
+    `Skipping them would not bring writes back: ${remaining} replica servers would remain, and Pegasus repairs no ` +
+    `partition with fewer than ${needed} (min_live_node_count_for_unfreeze).${back}`
   );
 }
 
-const ACCEPT_LOSS_ADVICE = "set acceptLost: true and run pulumi up.";
-
-function formatFailure(
-  verdict: Exclude<RecoveryVerdict, { readonly kind: "complete" | "complete-with-losses" }>,
-): string {
-  switch (verdict.kind) {
-    case "may-be-tried-again":
-      return (
-        `ERR_TRY_AGAIN, nothing was written: ${verdict.hints.map(formatHint).join("; ")}. Fix it and run the same command again; ` +
-        "or allow it with skipBadNodes: true (-b) or skipLostPartitions: true (-l), which gives up what those hold."
-      );
-    case "not-waiting":
-      return (
-        "ERR_SERVICE_ALREADY_RUNNING: an earlier try recovered the tables, but the losses that it reported were " +
-        "not accepted or not seen. " +
-        `To recover once more from the start, ${ACCEPT_LOSS_ADVICE} Or run pulumi up with the other side active.`
-      );
-    case "unknown":
-      return `no answer: the meta has ended, or took longer than ${RECOVER_WAIT_SECONDS} s. Check its log, then run the same command again.`;
-    case "failed":
-      return `${verdict.code}: ${verdict.hints.map(formatHint).join("; ")}. Check the meta's log; the next run empties a half-written root.`;
+/**
+ * Runs `work`, but fails as soon as the meta's process ends or its host is lost, because the shell would wait for its
+ * whole timeout. A supervisor may restart the meta at once, so the process ids are compared.
+ * @param work gets a signal that is aborted once nobody waits for it any more
+ */
+async function whileMetaRuns<T>(context: Recovering, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  const { host, args } = getStepMetaServer(context);
+  const listPids = async () => (await findListeners({ host, port: args.port })).map(({ pid }) => pid);
+  const started = await listPids();
+  if (started.length === 0) throw metaEndedError(context);
+  const hasEnded = async () => !(await listPids()).some((pid) => started.includes(pid));
+  const watching = new AbortController();
+  const watch = async (): Promise<never> => {
+    do await pause(WATCH_INTERVAL_MS, undefined, { signal: watching.signal });
+    while (!(await hasEnded()));
+    throw metaEndedError(context);
+  };
+  try {
+    const result = await Promise.race([work(watching.signal), watch()]);
+    if (await hasEnded()) throw metaEndedError(context);
+    return result;
+  } finally {
+    watching.abort();
   }
 }
 
 /**
  * Retries if no reply came and the meta is still waiting, which means that the shell picked a stopped meta. A meta that
- * is already recovering answers ERR_SERVICE_ALREADY_RUNNING. The meta's host is checked first, because the shell takes
- * minutes to give up on a dead meta.
+ * is already recovering answers ERR_SERVICE_ALREADY_RUNNING.
  */
-async function recoverWithRetries(context: Recovering): Promise<RecoveryVerdict> {
+async function recoverWithRetries(context: Recovering, signal: AbortSignal): Promise<RecoveryVerdict> {
   for (let attempt = 1; ; attempt++) {
-    await assertMetaRunning(context);
     const verdict = await runRecoverCommand(context);
-    if (verdict.kind !== "unknown" || attempt === MAX_ATTEMPTS) return verdict;
-    await assertMetaRunning(context);
-    if (!(await isAwaitingRecovery(context))) return verdict;
+    if (verdict.kind !== "unknown" || attempt === MAX_ATTEMPTS || signal.aborted) return verdict;
+    if (!(await isAwaitingRecovery(context)) || signal.aborted) return verdict;
     context.log("recover: no answer came, and the meta still waits for it: asking again");
   }
 }
 
 async function runRecoverCommand(context: Recovering): Promise<RecoveryVerdict> {
-  const { consumer, params, runtime } = context;
+  const { consumer, runtime } = context;
   const answer = await queryShellOnce(runtime, getShellLocation(context), {
     command: `recover -f FILE -w ${RECOVER_WAIT_SECONDS}${formatRecoverFlags(consumer)}`,
-    file: formatRecoverNodeList(requireRecord(params).nodes),
+    file: listRecoveryNodes(context)
+      .map((address) => `${address}\n`)
+      .join(""),
     read: parseRecoverOutput,
     timeoutSeconds: RECOVER_WAIT_SECONDS + 30,
   });
   if (answer.ok) return classifyRecovery(answer.value);
+  if (answer.failure.kind === "nobody-to-ask") throw metaEndedError(context);
   throw new MigrationError(
     "pegasus-recovery-unanswered",
     `recover: ${formatShellFailure(answer.failure)}. It is unknown whether Pegasus has recovered its metadata. ` +
@@ -143,12 +176,28 @@ async function runRecoverCommand(context: Recovering): Promise<RecoveryVerdict> 
   );
 }
 
-async function assertMetaRunning(context: Recovering): Promise<void> {
-  const { host, args } = getStepMetaServer(context);
-  if (!(await observePortFree({ host, port: args.port })).done) return;
-  throw new MigrationError(
+/** Replica servers that disagree about a table cannot converge without a serving meta, so a retry crashes again. */
+function metaEndedError({ host, params, from, to }: Recovering): DecisionRequiredError {
+  const advice = requireRecord(params).isDeclared
+    ? "Compare the .app-info files of their replicas, remove the servers that differ from replicaServers, and run pulumi up."
+    : `Restore the service first, and let them agree: ${formatActivateCommand(from.side)}. Then move to the ${to.side} again.`;
+  return new DecisionRequiredError(
     "pegasus-meta-ended-in-recovery",
-    `${host.name}: the meta server that waited for recover has ended. Check its log, then run the same command again.`,
+    `${host.name}: the meta server has ended while it was to rebuild Pegasus's metadata, so Pegasus serves nothing. ` +
+      "It crashes if the replica servers disagree about a table's name or replica count, and then does so every time. " +
+      `${advice} If its log shows another cause, fix that and run the same command again.`,
+  );
+}
+
+/** An earlier `recover` has succeeded, and its report of losses is gone. Only the user can accept unknown losses. */
+function recoveredAlreadyError({ consumer, host, from }: Recovering): DecisionRequiredError {
+  return new DecisionRequiredError(
+    "pegasus-recovered-already",
+    `${host.name}: the meta server has already rebuilt Pegasus's metadata from the replica servers, in an earlier attempt ` +
+      "(ERR_SERVICE_ALREADY_RUNNING). Pegasus reports missing replicas only once, and that report was lost or not " +
+      "accepted, so some writes may be missing. The meta server's log names the replica servers that answered. " +
+      `To recover again and accept what is then reported, set acceptLost: true on the consumer ${consumer.name} and run ` +
+      `pulumi up. To go back instead: ${formatActivateCommand(from.side)}`,
   );
 }
 
@@ -161,8 +210,9 @@ async function isAwaitingRecovery(context: Recovering): Promise<boolean> {
 function recoveredWithLossesError(hints: readonly RecoveryHint[]): DecisionRequiredError {
   return new DecisionRequiredError(
     "pegasus-recovered-with-losses",
-    `recover: ERR_OK, but ${hints.map(formatHint).join("; ")}. Pegasus has rebuilt its tables from the replica servers, but without what those did not report. ` +
-      `To continue without it, ${ACCEPT_LOSS_ADVICE} The other side would not have it either: going there recovers from the same replica servers.`,
+    `Pegasus has rebuilt its tables from the replica servers, but some records may be lost: ${hints.map(formatHint).join("; ")}. ` +
+      "The cluster does not serve until you accept that. Moving back to the other ensemble would not help, because that rebuilds " +
+      "the tables from the same replica servers. To accept it, set acceptLost: true on the Pegasus consumer, and run pulumi up.",
   );
 }
 

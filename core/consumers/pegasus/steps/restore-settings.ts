@@ -9,7 +9,6 @@ import type { Step } from "../../../engine/step";
 import { isDropped, readTables, RECOVERY_MARKER, withEnsembleClient, type TableZnode } from "../metadata";
 import type { PegasusMove } from "../observe";
 import { CLUSTER_INFO } from "../read/cluster-info";
-import { isCanary } from "../read/findings";
 import { queryShell } from "../shell";
 import { getSettingsPath, loadSettings, type TableSettings } from "../table-settings";
 import {
@@ -105,7 +104,7 @@ function computeRestoredTables(rebuilt: readonly TableZnode[], saved: readonly T
       );
     if (isDropped(app)) continue;
     const wanted = byId.get(id);
-    if (!wanted && !isCanary({ name: app.app_name })) unknown.push(`table ${app.app_name} (${id})`);
+    if (!wanted) unknown.push(`table ${app.app_name} (${id})`);
     const liveName = wanted?.isDropped === false ? wanted.name : undefined;
     const restored = {
       ...app,

@@ -19,7 +19,13 @@ import { observePortFree } from "../../../zookeeper/server/stop-server";
 import { nameParam } from "../../../zookeeper/steps/definition/define-step";
 import { isHostsListOfEnsemble, toDestinationEnsemble } from "../destination-ensemble";
 import { observeLoadedConfig, type LoadedMetaConfig } from "../loaded-config";
-import { LEAD_TIMEOUT_MS, restartService, startService, stopService } from "../meta-service";
+import {
+  LEAD_TIMEOUT_MS,
+  requireRecoveryDisabled,
+  restartService,
+  startService,
+  stopService,
+} from "../meta-service";
 import type { MetaFacts, PegasusMove } from "../observe";
 import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
@@ -94,6 +100,8 @@ export const startMeta = definePegasusStep({
   kind: "pg.start",
   role: "restart",
   params: startParams,
+  /** When the meta was ready, by the operator's clock. Absent if it was running already. */
+  result: z.object({ readyAt: z.iso.datetime().optional() }),
   describe({ consumer: { start, stop }, params: { until, behind } }) {
     // Only the start for a recovery has an undo: that meta has served no client, and must stop before its file is
     // restored.
@@ -108,6 +116,7 @@ export const startMeta = definePegasusStep({
   async apply(context) {
     const [state] = await Promise.all([observeProcessState(context), waitForPrimaryToListen(context)]);
     await startAndWaitUntilReady(context, state);
+    return { readyAt: new Date().toISOString() };
   },
   undo: (context) => stopService(getStepMetaServer(context)),
 });
@@ -133,6 +142,7 @@ export async function observeProcessState(context: Starting): Promise<ProcessSta
 export async function startAndWaitUntilReady(context: Starting, processState: ProcessState): Promise<void> {
   const { host, to, log } = context;
   const meta = getStepMetaServer(context);
+  if (context.params.until === "leads") await requireRecoveryDisabled(meta);
   await (processState === "outdated" ? restartService(meta) : startService(meta));
   let last = "";
   const observation = await waitFor(
@@ -179,7 +189,7 @@ interface ProcessOrigin {
   readonly isOurs: boolean;
 }
 
-export async function observeReady(context: Starting, origin: ProcessOrigin): Promise<Observation> {
+export async function observeReady(context: Starting, origin: ProcessOrigin): Promise<Observation<never>> {
   const {
     host,
     runtime,

@@ -14,6 +14,7 @@ import {
   AUTO_RESTART_NOTE,
   LEAD_TIMEOUT_MS,
   observeStoppedAndBlockRestart,
+  requireRecoveryDisabled,
   restartService,
   startService,
   stopService,
@@ -38,12 +39,18 @@ export function stopMetaStep(
   meta: MetaFacts,
   options: { readonly which: "backup" | "primary"; readonly comesBack?: boolean },
 ): Step {
-  return stopMeta.step(pegasus, {
-    id: `stop meta ${meta.name}`,
+  const step = stopMeta.step(pegasus, {
+    id: getStopStepId(meta.name),
     host: meta.name,
     params: { ...toClusterParams(pegasus), ...toOverwritingParams(pegasus), ...options },
     lasting: true,
   });
+  // On metadata that is damaged or gone, a meta would create default tables, whose ids belong to real tables.
+  return pegasus.facts.record?.isDeclared && !pegasus.facts.cluster ? { ...step, undo: undefined } : step;
+}
+
+export function getStopStepId(meta: string): string {
+  return `stop meta ${meta}`;
 }
 
 /**
@@ -69,6 +76,8 @@ export const stopMeta = definePegasusStep({
     ...overwritingParams.shape,
     which: z.enum(["backup", "primary", "recovered"]),
   }),
+  /** By the operator's clock. Absent if the meta was not running. */
+  result: z.object({ stoppedAt: z.iso.datetime().optional() }),
   describe({ consumer: { start, stop }, params: { which, comesBack } }) {
     if (which === "recovered") return { role: "prepare", action: `stop after the recovery: ${stop}` };
     return {
@@ -81,11 +90,14 @@ export const stopMeta = definePegasusStep({
     const meta = getStepMetaServer(context);
     // Check again, because a reboot may have started the meta on the destination since the cluster was recorded.
     await refuseOverwriting(context, [{ name: meta.host.name, port: meta.args.port }]);
+    const stoppedAt = new Date().toISOString();
     await stopService(meta);
+    return { stoppedAt };
   },
   async undo(context) {
     const { host, runtime, to } = context;
     const meta = getStepMetaServer(context);
+    await requireRecoveryDisabled(meta);
     await startService(meta);
     // The host may have started the meta while its file named the destination. The file has been restored since, so
     // restart the meta.

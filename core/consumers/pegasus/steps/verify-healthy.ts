@@ -2,19 +2,15 @@
  * Verifies that the cluster works on the destination and matches its recorded state. This must precede resuming the
  * writers, whose changes would invalidate the comparison.
  */
-import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { waitFor } from "../../../engine/wait";
-import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
+import type { ObservedPause } from "../../../engine/timeline";
+import { createAlwaysApplyObserver, nameParam } from "../../../zookeeper/steps/definition/define-step";
 import { toDestinationEnsemble } from "../destination-ensemble";
-import type { PegasusMove } from "../observe";
-import {
-  verifyCluster,
-  verifyServingCluster,
-  type ClusterObservation,
-  type ClusterVerification,
-  type ExpectedClusterState,
-} from "../verify";
+import type { ClusterState, MetaFacts, PegasusMove } from "../observe";
+import { computeClientPause } from "../pause";
+import { findUnbalancedPrimaries } from "../read/findings";
+import { requireRecord } from "../record";
+import { verifyCluster, verifyServingCluster, type ExpectedClusterState } from "../verify";
 import {
   clusterParams,
   definePegasusStep,
@@ -25,66 +21,92 @@ import {
   toParamsWithClusterRecord,
   type Context,
 } from "./define";
+import { ensureMetaIsDown, getMetaDownStepId } from "./ensure-meta-is-down";
 import { getRecordStepId, recordCluster } from "./record-cluster";
 import { getRecordTablesAgainStepId, hasMetaRunSinceFence, recordTablesAgain } from "./record-tables-again";
-import { getLeasesStepId, waitForLeases } from "./wait-for-leases";
+import { getStartStepId, startMeta } from "./start-meta";
+import { waitUntilVerified } from "./wait-until-verified";
 
 const VERIFIED =
-  "every meta with the new hosts_list, one leads, level, nodes, tables and envs as before, every partition fully healthy";
+  "every meta with the new hosts_list, one leads, level, nodes, tables and envs as before, every partition fully healthy, a read from each table";
 
-/** How long reads and writes were stopped during a recovery, for the report. */
-type Outage = {
-  readonly leases: string;
-  readonly takingOver: string;
-};
+/** `primary` is the meta that was started first. A plan of 0.5.0 does not name it. */
+const params = recordedParams.extend({ primary: nameParam.optional() });
+type Verifying = Context<typeof params>;
 
-export function verifyHealthyStep(pegasus: PegasusMove): Step {
+export function verifyHealthyStep(pegasus: PegasusMove, primary: MetaFacts): Step {
   return verifyHealthy.step(pegasus, {
     id: `healthy ${pegasus.consumer.name}`,
     host: pegasus.facts.shell.on,
-    params: toParamsWithClusterRecord(pegasus),
+    params: { ...toParamsWithClusterRecord(pegasus), primary: primary.name },
   });
-}
-
-function toExpectedState(context: Context<typeof recordedParams>): ExpectedClusterState {
-  const { name, method, acceptLost, skipBadNodes } = context.consumer;
-  return {
-    ...toDestinationEnsemble(context),
-    consumer: name,
-    shell: getShellLocation(context),
-    metas: listDeclaredMetas(context),
-    record: context.params.record,
-    mayReturn: method === "recover" && acceptLost,
-    mayChange: method === "recover" ? undefined : acceptLost,
-    mayLackNodes: method === "recover" && skipBadNodes,
-  };
 }
 
 export const verifyHealthy = definePegasusStep({
   kind: "pg.verifyHealthy",
   role: "verify",
-  params: recordedParams,
+  params,
   describe: () => ({
     action: `verify: ${VERIFIED}`,
     brief: VERIFIED,
-    verifies: "the cluster is unchanged",
+    verifies: "the cluster is unchanged, and its tables can be read",
   }),
-  observe: async (context) =>
-    context.applied ? observeVerification(context) : { done: false, found: "not verified yet" },
+  observe: createAlwaysApplyObserver("healthy", "not verified yet"),
   async apply(context) {
-    const result = await waitUntilVerified(
-      context,
-      () => observeVerification(context),
-      formatChangedTablesAdvice(toExpectedState(context)),
-    );
-    const stopped = measureOutage(context);
-    if (stopped) context.log(`reads and writes were stopped ${stopped.leases}, then ${stopped.takingOver}`);
-    return { ...result, ...stopped };
+    const { consumer, runtime, resultIfAny } = context;
+    const expected = toExpectedState(context);
+    const since = {
+      workedSince: hasMetaRunSinceFence(context),
+      recordedAgain: resultIfAny(recordTablesAgain, getRecordTablesAgainStepId(consumer.name))?.tables,
+    };
+    const { verification, cluster, servedAt, warnings } = await waitUntilVerified(context, {
+      observe: () => verifyCluster(runtime, expected, since),
+      record: expected.record,
+      changedTablesAdvice: formatChangedTablesAdvice(expected),
+    });
+    const imbalance = consumer.method === "recover" ? describeImbalance(cluster) : [];
+    return { ...verification, ...measurePause(context, servedAt), warnings: [...warnings, ...imbalance] };
   },
 });
 
+function toExpectedState(context: Verifying): ExpectedClusterState {
+  const { name, method, acceptLost, skipBadNodes } = context.consumer;
+  const { record } = context.params;
+  return {
+    ...toDestinationEnsemble(context),
+    consumer: name,
+    shell: getShellLocation(context),
+    metas: listDeclaredMetas(context),
+    record,
+    mayReturn: method === "recover" && acceptLost,
+    mayChange: method === "recover" ? undefined : acceptLost,
+    // The operator may have written an address differently than Pegasus prints it.
+    mayLackNodes: method === "recover" && (skipBadNodes || record?.isDeclared),
+  };
+}
+
+function measurePause(context: Verifying, servedAt: string): ObservedPause {
+  const { consumer, resultIfAny } = context;
+  const { primary = "" } = context.params;
+  return computeClientPause(requireRecord(context.params), {
+    recovers: consumer.method === "recover",
+    servedSeconds: resultIfAny(ensureMetaIsDown, getMetaDownStepId(primary))?.servedSeconds,
+    ledAt: resultIfAny(startMeta, getStartStepId(primary))?.readyAt,
+    servedAt,
+  });
+}
+
+function describeImbalance({ nodes }: ClusterState): string[] {
+  const counts = findUnbalancedPrimaries(nodes);
+  if (counts.length === 0) return [];
+  return [
+    `the recovery has left the primaries unbalanced, and they serve all reads: ${counts.join(", ")}. To balance them, run ` +
+      "`set_meta_level lively` in Pegasus's shell, wait until `nodes -d` shows even counts, and run `set_meta_level steady`.",
+  ];
+}
+
 const SERVING =
-  "every meta with the new hosts_list, one leads, no table missing, every partition fully healthy";
+  "every meta with the new hosts_list, one leads, no table missing, every partition fully healthy, a read from each table";
 
 /** The verification after a rolling restart. */
 export function verifyServingStep(pegasus: PegasusMove): Step {
@@ -99,65 +121,25 @@ export const verifyServing = definePegasusStep({
   kind: "pg.verifyServing",
   role: "verify",
   params: clusterParams,
-  describe: () => ({ action: `verify: ${SERVING}`, brief: SERVING, verifies: "the cluster is healthy" }),
+  describe: () => ({
+    action: `verify: ${SERVING}`,
+    brief: SERVING,
+    verifies: "the cluster is healthy, and its tables can be read",
+  }),
   observe: createAlwaysApplyObserver("healthy", "not verified yet"),
-  apply: (context) =>
-    waitUntilVerified(context, () =>
-      verifyServingCluster(context.runtime, {
-        ...toDestinationEnsemble(context),
-        shell: getShellLocation(context),
-        metas: listDeclaredMetas(context),
-        record: context.resultIfAny(recordCluster, getRecordStepId(context.consumer.name)),
-      }),
-    ),
+  async apply(context) {
+    const record = context.resultIfAny(recordCluster, getRecordStepId(context.consumer.name));
+    const expected = {
+      ...toDestinationEnsemble(context),
+      shell: getShellLocation(context),
+      metas: listDeclaredMetas(context),
+      record,
+    };
+    const observe = () => verifyServingCluster(context.runtime, expected);
+    const { verification, warnings } = await waitUntilVerified(context, { observe, record });
+    return { ...verification, warnings };
+  },
 });
-
-/** @throws MigrationError after `healthTimeoutSeconds`, or as soon as a difference is known to be permanent */
-async function waitUntilVerified(
-  { consumer, log }: Context,
-  observe: () => Promise<ClusterObservation>,
-  advice = "",
-): Promise<ClusterVerification> {
-  let last = "";
-  const { found, result, isPermanent } = await waitFor(
-    async () => {
-      const observation = await observe();
-      if (!observation.done && observation.found !== last) log((last = observation.found));
-      return { ...observation, done: observation.done || observation.isPermanent === true };
-    },
-    { timeoutMs: consumer.healthTimeoutSeconds * 1000, everyMs: 1000 },
-  );
-  if (result) return result;
-  const summary = isPermanent
-    ? "the cluster differs from what was expected, and waiting would not change that"
-    : `the Pegasus cluster is not healthy ${consumer.healthTimeoutSeconds} s after the metas started`;
-  throw new MigrationError(
-    "pegasus-not-verified",
-    `${summary}: ${found}. Check the metas' logs, and \`ls -d\`, \`nodes -d\`, \`ddd_diagnose\` in Pegasus's shell. Fix the cause, and run the same command again.${advice}`,
-  );
-}
-
-function observeVerification(context: Context<typeof recordedParams>): Promise<ClusterObservation> {
-  return verifyCluster(context.runtime, toExpectedState(context), {
-    workedSince: hasMetaRunSinceFence(context),
-    recordedAgain: context.resultIfAny(recordTablesAgain, getRecordTablesAgainStepId(context.consumer.name))
-      ?.tables,
-  });
-}
-
-/**
- * Measures the two parts of a recovery's outage: the wait for the leases to expire, and the time until clients were
- * served again.
- */
-function measureOutage({ consumer, resultIfAny }: Context): Outage | undefined {
-  const waited = resultIfAny(waitForLeases, getLeasesStepId(consumer.name));
-  if (!waited) return undefined;
-  const seconds = (new Date().getTime() - Date.parse(waited.endedAt)) / 1000;
-  return {
-    leases: `for ${waited.seconds} s at most, until the leases had run out`,
-    takingOver: `for ${seconds.toFixed(1)} s, until the replica servers had taken over every partition`,
-  };
-}
 
 /** A copy preserves changes to the tables, and only the operator can decide whether those changes were intended. */
 function formatChangedTablesAdvice({ mayChange }: ExpectedClusterState): string {

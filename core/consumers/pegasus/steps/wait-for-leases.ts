@@ -18,22 +18,16 @@ export function waitForLeasesStep(pegasus: PegasusMove): Step {
   const seconds = facts.record?.leaseSeconds ?? facts.leaseWindow.stoppedAfter;
   const params = { ...toClusterParams(pegasus), seconds };
   return waitForLeases.step(pegasus, {
-    id: getLeasesStepId(consumer.name),
+    id: `leases of ${consumer.name}`,
     host: facts.metas[0]?.name,
     params,
   });
-}
-
-export function getLeasesStepId(consumer: string): string {
-  return `leases of ${consumer}`;
 }
 
 export const waitForLeases = definePegasusStep({
   kind: "pg.awaitLeases",
   role: "fence",
   params: clusterParams.extend({ seconds: z.number() }),
-  /** `endedAt` is an ISO 8601 timestamp from the operator's machine. */
-  result: z.object({ seconds: z.number(), endedAt: z.string() }),
   describe: ({ params }) => ({
     action: `wait ${params.seconds} s with every meta down: until each replica server's lease has run out`,
   }),
@@ -44,7 +38,7 @@ export const waitForLeases = definePegasusStep({
     for (;;) {
       await assertAllMetasDown(context.runtime, listDeclaredMetas(context));
       const left = until - performance.now();
-      if (left <= 0) return { seconds, endedAt: new Date().toISOString() };
+      if (left <= 0) return { seconds };
       await pause(Math.min(left, 1000));
     }
   },

@@ -65,7 +65,6 @@ export class Leader {
       await this.savePartition(config);
       return { err: "ERR_OK" as const, config };
     });
-    if (written.err === "ERR_OK") setImmediate(() => void this.repairPartition(gpid));
     return written;
   }
 

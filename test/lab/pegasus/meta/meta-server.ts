@@ -185,7 +185,6 @@ export class MetaServer {
           err: "ERR_OK",
           isMaster: true,
           primary: this.process.self.name,
-          leaderSince: this.leaderSince,
         };
       },
       "start-recovery": (request) => this.startRecovery(request),

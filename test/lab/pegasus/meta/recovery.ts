@@ -44,7 +44,19 @@ export async function recoverFromReplicaServers(
   const collected = answers.flatMap(({ name, reply }) =>
     (reply.replicas ?? []).map((replica) => ({ node: resolveNode(name), replica })),
   );
+  abortOnConflictingRecords(collected);
   return rebuildApps(collected, request.skipLostPartitions, hints);
+}
+
+/** Like the real server, names no table: the assertion in `server_state::construct_apps` fails to format its message. */
+function abortOnConflictingRecords(collected: readonly CollectedReplica[]): void {
+  const apps = collected.map(({ replica }) => replica.app);
+  const records = new Set(apps.map((app) => `${app.app_id} ${app.app_name} ${app.max_replica_count}`));
+  if (records.size === new Set(apps.map((app) => app.app_id)).size) return;
+  process.stderr.write(
+    "terminate called after throwing an instance of 'fmt::v10::format_error'\n  what():  argument not found\n",
+  );
+  process.exit(134);
 }
 
 /** Derives the table and partition records from the collected replicas, without any I/O. */

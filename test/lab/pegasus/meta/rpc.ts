@@ -9,7 +9,7 @@ import type { Leader } from "./leader";
 export function buildFollowerHandlers(leader: () => string | undefined): RpcHandlers {
   return {
     ...buildHandlersWithSameReply(() => ({ err: "ERR_FORWARD_TO_OTHERS", leader: leader() })),
-    beacon: () => ({ err: "ERR_OK", isMaster: false, primary: leader() ?? "", leaderSince: 0 }),
+    beacon: () => ({ err: "ERR_OK", isMaster: false, primary: leader() ?? "" }),
   };
 }
 

@@ -20,7 +20,7 @@ export class ReplicaServer {
   private readonly metas: readonly string[];
   private readonly replicas: Replicas;
   private master: string | undefined;
-  private connectedTo: number | undefined;
+  private isConnected = false;
   private lastAcknowledged = 0;
 
   constructor(private readonly process: StandInProcess) {
@@ -89,20 +89,22 @@ export class ReplicaServer {
     // Check the lease before renewing it, in case it expired while this process was starved of CPU time.
     this.deactivateIfLeaseExpired();
     this.lastAcknowledged = sent;
-    if (this.connectedTo !== reply.leaderSince) {
-      this.connectedTo = reply.leaderSince;
+    // Only a server that had lost its lease syncs at once (`replica_stub::on_meta_server_connected`). If that sync meets
+    // a meta that waits for `recover`, the replicas stay inactive until the next periodic one.
+    if (!this.isConnected) {
+      this.isConnected = true;
       void this.syncConfig();
     }
     return getRemainingMs(interval);
   }
 
   private deactivateIfLeaseExpired(): void {
-    if (this.connectedTo === undefined) return;
+    if (!this.isConnected) return;
     // Give up the lease early if it would expire before the next check, as `failure_detector::check_all_records` does.
     const next = Date.now() + this.readDurationMs("fd_check_interval_seconds", 2);
     if (next - this.lastAcknowledged <= this.readDurationMs("fd_lease_seconds", 20)) return;
     this.process.log.error("check_all_records()", `master ${this.master} disconnected`);
-    this.connectedTo = undefined;
+    this.isConnected = false;
     this.replicas.deactivateAll();
   }
 
@@ -111,7 +113,7 @@ export class ReplicaServer {
    * recovery, nothing changes until the next periodic sync.
    */
   private async syncConfig(): Promise<void> {
-    if (this.master === undefined || this.connectedTo === undefined) return;
+    if (this.master === undefined || !this.isConnected) return;
     const stored = this.replicas.stored.map(({ gpid }) => gpid);
     const reply = await callServer(this.master, "config-sync", { node: this.process.self, stored });
     if (reply.err === "ERR_OK") await this.replicas.applyConfigs(reply.partitions ?? [], reply.apps ?? []);

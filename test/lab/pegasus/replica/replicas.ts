@@ -124,7 +124,7 @@ export class Replicas {
 
   read({ gpid, key }: Calls["read"]["request"]): Reply<"read"> {
     const replica = this.replicas.get(gpid);
-    if (replica?.status !== "PS_PRIMARY") return { err: "ERR_INVALID_STATE" };
+    if (replica?.status !== "PS_PRIMARY" || isDenied(replica, "read")) return { err: "ERR_INVALID_STATE" };
     return { err: "ERR_OK", value: replica.stored.records[key] };
   }
 
@@ -133,9 +133,11 @@ export class Replicas {
     return this.runSerialized(written.gpid, async () => {
       const replica = this.replicas.get(written.gpid);
       if (replica?.status !== "PS_PRIMARY") return { err: "ERR_INVALID_STATE" };
-      const denied = (replica.envs ?? replica.stored.app.envs)["replica.deny_client_request"];
-      if (/\*(write|all)$/.test(denied ?? "")) return { err: "ERR_INVALID_STATE" };
+      if (isDenied(replica, "write")) return { err: "ERR_INVALID_STATE" };
       const secondaries = replica.config?.secondaries ?? [];
+      // Pegasus ships `mutation_2pc_min_replica_count = 2`.
+      if (secondaries.length === 0 && replica.stored.app.max_replica_count > 1)
+        return { err: "ERR_NOT_ENOUGH_MEMBER" };
       const replies = await Promise.all(secondaries.map(({ name }) => callServer(name, "prepare", written)));
       const refused = replies.find(({ err }) => err !== "ERR_OK");
       if (refused) return { err: refused.err };
@@ -271,6 +273,11 @@ export class Replicas {
     );
     return turn;
   }
+}
+
+function isDenied({ envs, stored }: Replica, request: "read" | "write"): boolean {
+  const denied = (envs ?? stored.app.envs)["replica.deny_client_request"] ?? "";
+  return denied.endsWith(`*${request}`) || denied.endsWith("*all");
 }
 
 function joinSortedNames(nodes: readonly Node[]): string {

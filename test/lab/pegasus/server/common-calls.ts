@@ -113,6 +113,13 @@ const OPTIONS: readonly {
     default: "2",
   },
   {
+    name: "config_sync_interval_ms",
+    section: "replication",
+    type: "FV_UINT32",
+    description: "The interval in milliseconds of config syncs",
+    default: "30000",
+  },
+  {
     name: "distributed_lock_service_parameters",
     section: "meta_server",
     type: "FV_STRING",

@@ -75,7 +75,7 @@ export interface Calls {
     reply: { hint: string };
   };
   /** Sent by a replica server to a meta. */
-  beacon: { request: { node: Node }; reply: { isMaster: boolean; primary: string; leaderSince: number } };
+  beacon: { request: { node: Node }; reply: { isMaster: boolean; primary: string } };
   "config-sync": {
     request: { node: Node; stored: readonly string[] };
     /** The reply includes the table records, so that replicas pick up changed envs and names. */

@@ -12,6 +12,8 @@ export interface ShellContext {
   readonly picks: MetaPicker;
   /** The table that `use` named last. */
   currentApp?: string;
+  /** The time limit of a read, if `timeout` has set one. */
+  timeoutMs?: number;
 }
 
 /** The result of a shell command. `usage` makes the shell print the command's usage text. */

@@ -10,6 +10,7 @@ import { GIT_COMMIT, getStandInVersion } from "../server/config";
 import { formatLogPrefix } from "../server/log";
 import { splitCommandLine } from "./arguments";
 import { type Outcome, type ShellContext, writeStderr, writeStdout } from "./context";
+import { runGetCommand, runTimeoutCommand } from "./data-commands";
 import {
   runAppCommand,
   runClusterInfoCommand,
@@ -71,6 +72,8 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   drop: { usage: ["<app_name> [-r|--reserve_seconds num]"], run: runDropCommand },
   rename: { usage: ["<old_app_name> <new_app_name>"], run: runRenameCommand },
   use: { usage: ["[app_name]"], run: runUseCommand },
+  timeout: { usage: ["[time_in_ms]"], run: runTimeoutCommand },
+  get: { usage: ["<hash_key> <sort_key>"], run: runGetCommand },
   get_app_envs: { usage: ["[-j|--json]"], run: runGetAppEnvsCommand },
   del_app_envs: { usage: ["<key> [key...]"], run: runDelAppEnvsCommand },
   set_app_envs: { usage: ["<key> <value> [key value...]"], run: runSetAppEnvsCommand },

@@ -5,7 +5,12 @@ import { findMissingTools } from "../../../../core/consumers/pegasus/meta-servic
 import { readHostNames } from "../../../../core/consumers/pegasus/observe";
 import { launchRestart, signalRestart } from "../../../../core/consumers/pegasus/restart-command";
 import { runShell } from "../../../../core/consumers/pegasus/shell";
-import { buildRecordedClusterOutput, PREAMBLE, readRecordedShellRun } from "../../pegasus/recorded";
+import {
+  answerReads,
+  buildRecordedClusterOutput,
+  PREAMBLE,
+  readRecordedShellRun,
+} from "../../pegasus/recorded";
 import type { Cluster, ReplicaMachine } from "../cluster";
 import { NotModelled } from "../not-modelled";
 import { isReady, restartReplica } from "../replicas";
@@ -32,6 +37,8 @@ modelScript(launchRestart, ({ cluster, machine }, { restartScript }) => {
 
 modelScript(runShell, ({ cluster }, { shellCommand, input }) => {
   const asked = cluster.replicas.filter(({ name }) => shellCommand.includes(formatMetaAddress(name)));
+  const reads = answerReads(input, () => (asked.some(isReady) ? "Not found" : "ERROR: timeout"));
+  if (reads) return reads;
   const stdout = asked.some(isReady)
     ? answerAsPrimary(cluster, input)
     : formatAnswer("get cluster info failed, error=ERR_HANDLER_NOT_FOUND");

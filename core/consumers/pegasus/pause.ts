@@ -1,0 +1,37 @@
+/**
+ * Computes the pause that Pegasus's clients have seen. It does not begin at the fence, because replica servers keep
+ * serving until their leases expire, and it does not end when a meta server leads again. Pure.
+ */
+import type { ObservedPause } from "../../engine/timeline";
+import type { ClusterRecord } from "./record";
+
+/** What a repointing has observed. Times are ISO 8601 timestamps by the operator's clock. */
+export interface Repointed {
+  /** Whether the method is `recover`. */
+  readonly recovers: boolean;
+  /** For how long the primary served in between, because its host had restarted it. @default 0 */
+  readonly servedSeconds?: number;
+  /** When the meta server that was started first knew a leader. Absent if it was already running. */
+  readonly ledAt?: string;
+  /** When every table could be read and had enough replicas for a write. */
+  readonly servedAt: string;
+}
+
+/** For a copy within the leases, no request has failed, and the pause is the time without a meta server. */
+export function computeClientPause(
+  { stoppedAt, leaseWindow }: ClusterRecord,
+  { recovers, servedSeconds = 0, ledAt, servedAt }: Repointed,
+): ObservedPause {
+  if (stoppedAt === undefined || !leaseWindow) return { writableAt: servedAt };
+  const addSeconds = (seconds: number, limit: string) =>
+    new Date(Math.min(Date.parse(stoppedAt) + seconds * 1000, Date.parse(limit))).toISOString();
+  if (recovers) return { pausedAt: addSeconds(leaseWindow.firstStopsAfter, servedAt), writableAt: servedAt };
+  const pausedAt = addSeconds(servedSeconds, ledAt ?? servedAt);
+  const seconds = (Date.parse(ledAt ?? servedAt) - Date.parse(pausedAt)) / 1000;
+  if (ledAt === undefined || seconds > leaseWindow.servesFor) return { pausedAt, writableAt: servedAt };
+  return {
+    pausedAt,
+    writableAt: ledAt,
+    pauseSummary: `no meta server led for ${seconds.toFixed(1)} s. The leases allow ${leaseWindow.servesFor} s, so reads and writes continued`,
+  };
+}

@@ -1,0 +1,106 @@
+/**
+ * Waits, while clients are still served, until every replica server has the current properties of each table. A
+ * replica server learns of a rename or a new replica count at its next config sync, and a recovery crashes the meta
+ * server if two servers disagree (Pegasus: `server_state::construct_apps`).
+ *
+ * Pegasus does not report when a table was last changed, so the tables are watched for one whole sync interval.
+ */
+import { setTimeout as pause } from "node:timers/promises";
+import { z } from "zod";
+import { MigrationError } from "../../../engine/errors";
+import { computeFingerprint } from "../../../engine/plan-text";
+import type { Step } from "../../../engine/step";
+import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
+import { readSyncIntervalMs } from "../config";
+import { observeCluster, type PegasusMove } from "../observe";
+import { queryConfigOption } from "../query-config";
+import type { App } from "../read/apps";
+import { listAliveEndpoints, type ReplicaServer } from "../read/nodes";
+import { clusterParams, definePegasusStep, getShellLocation, toClusterParams, type Context } from "./define";
+
+const POLL_INTERVAL_MS = 5000;
+/** Allows for the reply to a config sync, and for writing it to each replica's directory. */
+const SYNC_MARGIN_MS = 1000;
+const MAX_CHANGES = 3;
+
+/** `intervalMs` applies to a replica server that does not report its own `config_sync_interval_ms`. */
+const params = clusterParams.extend({ intervalMs: z.number() });
+
+export function waitForTableSyncStep(pegasus: PegasusMove): Step {
+  const { consumer, facts } = pegasus;
+  const intervalMs = readSyncIntervalMs(facts.metas.find((meta) => meta.config)?.config);
+  return waitForTableSync.step(pegasus, {
+    id: getTableSyncStepId(consumer.name),
+    host: facts.shell.on,
+    params: { ...toClusterParams(pegasus), intervalMs },
+  });
+}
+
+function getTableSyncStepId(consumer: string): string {
+  return `table sync of ${consumer}`;
+}
+
+export const waitForTableSync = definePegasusStep({
+  kind: "pg.awaitTableSync",
+  role: "prepare",
+  params,
+  /** A fingerprint of the properties that the replica servers have. Absent if no meta server leads. */
+  result: z.object({ synced: z.string().optional() }),
+  describe: () => ({
+    action: "wait until no table has been renamed or reconfigured for one config_sync_interval_ms",
+  }),
+  observe: createAlwaysApplyObserver("the tables are unchanged", "not waited for"),
+  async apply(context) {
+    const observe = () => observeCluster(context.runtime, getShellLocation(context), []);
+    const first = await observe();
+    if (typeof first === "string") return {};
+    const quietMs = (await observeSyncIntervalMs(context, first.nodes)) + SYNC_MARGIN_MS;
+    let synced = fingerprintTables(first.apps);
+    let until = performance.now() + quietMs;
+    let changes = 0;
+    while (performance.now() < until) {
+      await pause(Math.min(POLL_INTERVAL_MS, until - performance.now()));
+      const cluster = await observe();
+      if (typeof cluster === "string" || fingerprintTables(cluster.apps) === synced) continue;
+      if (++changes > MAX_CHANGES) throw tablesChangingError();
+      synced = fingerprintTables(cluster.apps);
+      until = performance.now() + quietMs;
+    }
+    return { synced };
+  },
+});
+
+/** @throws MigrationError if a table has changed since this run waited for the replica servers */
+export function requireTablesSynced(context: Context, apps: readonly App[]): void {
+  const { synced } = context.resultIfAny(waitForTableSync, getTableSyncStepId(context.consumer.name)) ?? {};
+  if (synced !== undefined && synced !== fingerprintTables(apps)) throw tablesChangingError();
+}
+
+function fingerprintTables(apps: readonly App[]): string {
+  return computeFingerprint(
+    apps.map((app) => [app.id, app.name, app.partitions, app.replicas, app.atomicIdempotent ?? false]),
+  );
+}
+
+async function observeSyncIntervalMs(
+  context: Context<typeof params>,
+  nodes: readonly ReplicaServer[],
+): Promise<number> {
+  const { shellOn, intervalMs } = context.params;
+  const host = context.runtime.host(shellOn ?? Object.keys(context.consumer.metas)[0] ?? "");
+  const intervals = await Promise.all(
+    listAliveEndpoints(nodes).map(
+      async (server) =>
+        Number(await queryConfigOption({ host, ...server }, "config_sync_interval_ms")) || intervalMs,
+    ),
+  );
+  return Math.max(0, ...intervals);
+}
+
+function tablesChangingError(): MigrationError {
+  return new MigrationError(
+    "pegasus-tables-changing",
+    "somebody is creating, renaming or reconfiguring Pegasus's tables. A recovery would crash the meta server unless " +
+      "every replica server has learned of the last change. Stop those changes, and run the same command again.",
+  );
+}
