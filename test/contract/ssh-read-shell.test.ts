@@ -1,7 +1,7 @@
 /** The shell that runs a host's reads, with a real sshd. */
 import { randomBytes } from "node:crypto";
 import { execFileSync } from "node:child_process";
-import { writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { hostRequests, type HostRequest } from "../../core/host/ssh/requests";
 import { createInlineScript } from "./inline-script";
 import { setUpSshFixture } from "./ssh-fixture";
@@ -47,6 +47,17 @@ test("a read that hangs fails alone", async () => {
     { reason: { code: "command-timeout" } },
     { value: expect.stringContaining("root:") },
   ]);
+});
+
+test("reads do not wait for those before them that hang", async () => {
+  const marker = scene.path("stalled");
+  writeFileSync(marker, "");
+  const host = await scene.open();
+  const waitForFile = createInlineScript(`until [ ! -e ${marker} ]; do sleep 0.1; done`);
+  const hanging = [host.query(waitForFile, []), host.query(waitForFile, [])];
+  expect(String(await host.readFile("/etc/passwd"))).toContain("root:");
+  rmSync(marker);
+  await Promise.all(hanging);
 });
 
 test("a shell that is killed fails only the read that was running", async () => {

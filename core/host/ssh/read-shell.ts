@@ -23,7 +23,7 @@ const IDLE_TIMEOUT_MS = 3_000;
 const LIFE_SECONDS = 600;
 /** An older shell gets no more scripts, so that its last one ends within {@link LIFE_SECONDS}. */
 const MAX_REUSE_AGE_MS = 120_000;
-/** New reads do not queue behind a script that has run for this long, as on a disk that hangs. */
+/** No read waits behind a script that has run for this long, as on a disk that hangs. */
 const STALL_MS = 1_000;
 const START_TIMEOUT_MS = 30_000;
 
@@ -47,6 +47,8 @@ interface PendingRead extends Read {
   readonly context: ExecContext;
   readonly resolve: (result: ReadResult | Promise<ReadResult>) => void;
   readonly reject: (error: unknown) => void;
+  /** Whether another shell runs this read too, because the script before it has stalled. */
+  isDiverted: boolean;
 }
 
 /** The shells of each connection, by whether they use sudo. */
@@ -81,6 +83,7 @@ class ReadShell {
   private readonly output = new MarkSplitter(this.mark);
   /** The time limit of the running read, or of the idle shell. */
   private timer: NodeJS.Timeout | undefined;
+  private stallTimer: NodeJS.Timeout | undefined;
 
   constructor(context: ExecContext) {
     this.starting = this.start({ ...context, hostLock: undefined });
@@ -102,7 +105,8 @@ class ReadShell {
   run(context: ExecContext, read: Read): Promise<ReadResult> {
     return new Promise((resolve, reject) => {
       const command = this.render(context, read);
-      if (this.pending.push({ ...read, context, resolve, reject }) === 1) this.restartTimer();
+      if (this.pending.push({ ...read, context, resolve, reject, isDiverted: false }) === 1)
+        this.restartTimer();
       if (this.unsent.push(command) === 1) this.send(context.connection.name).catch(() => undefined);
     });
   }
@@ -160,6 +164,7 @@ class ReadShell {
 
   private restartTimer(): void {
     clearTimeout(this.timer);
+    clearTimeout(this.stallTimer);
     const { program } = this;
     if (!program || this.hasEnded) return;
     this.runningSince = performance.now();
@@ -168,6 +173,18 @@ class ReadShell {
     this.timer = running
       ? setTimeout(() => this.failFirst(createTimeoutError), running.timeoutMs)
       : setTimeout(() => this.endIdleShell(program), this.idleTimeoutMs).unref();
+    if (running) this.stallTimer = setTimeout(() => this.divertWaitingReads(), STALL_MS);
+  }
+
+  /** Repeats the waiting reads together in a shell that takes no others. Reads change nothing, so either answer will do. */
+  private divertWaitingReads(): void {
+    let shell: ReadShell | undefined;
+    for (const read of this.pending.slice(1).filter(({ isDiverted }) => !isDiverted)) {
+      shell ??= new ReadShell(read.context);
+      shell.run(read.context, read).then(read.resolve, read.reject);
+      read.isDiverted = true;
+    }
+    shell?.retire();
   }
 
   private endIdleShell(program: RemoteProgram): void {
@@ -178,8 +195,8 @@ class ReadShell {
   /** The reads behind the failed one have not begun, and move to a new shell. */
   private failFirst(createError: (read: PendingRead) => Error): void {
     const [first, ...others] = this.end();
-    first?.reject(createError(first));
-    for (const read of others) read.resolve(runRead(read.context, read));
+    if (first && !first.isDiverted) first.reject(createError(first));
+    for (const read of others) if (!read.isDiverted) read.resolve(runRead(read.context, read));
   }
 
   private failAll(error: unknown): void {
@@ -188,6 +205,7 @@ class ReadShell {
 
   private end(): PendingRead[] {
     clearTimeout(this.timer);
+    clearTimeout(this.stallTimer);
     if (!this.hasEnded) this.program?.abandon();
     this.hasEnded = true;
     return this.pending.splice(0);
