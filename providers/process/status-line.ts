@@ -63,8 +63,8 @@ export class StatusLine {
     this.tasks.delete(task);
     this.tasks.add(task);
     Object.assign(task, change);
-    // A live cutover may end before the next redraw.
-    if (change.isPaused) this.draw();
+    // A live cutover may end before the next redraw. Its first step is announced in this same tick.
+    if (change.isPaused) queueMicrotask(() => this.draw());
   }
 
   private draw(): void {
