@@ -1,4 +1,5 @@
 /** The shell that runs a host's reads, with a real sshd. */
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { randomBytes } from "node:crypto";
 import { execFileSync } from "node:child_process";
 import { rmSync, writeFileSync } from "node:fs";
@@ -16,7 +17,7 @@ test("concurrent reads share one request, and each gets its own result", async (
   const host = await scene.open();
   const echo = createInlineScript('printf %s "$1"; cat');
 
-  hostRequests.subscribe(record);
+  subscribe(hostRequests.name, record);
   const outcomes = await Promise.allSettled([
     host.query(echo, ["it's"]),
     host.readFile(scene.path("binary")).then((file) => file?.equals(content)),
@@ -25,7 +26,7 @@ test("concurrent reads share one request, and each gets its own result", async (
     host.run(["test", "-e", "/missing"], { accept: [0, 1], onlyReads: true }),
     host.query(echo, ["again"]),
   ]);
-  hostRequests.unsubscribe(record);
+  unsubscribe(hostRequests.name, record);
 
   expect(outcomes).toMatchObject([
     { value: { stdout: "it's" } },

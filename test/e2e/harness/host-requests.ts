@@ -1,4 +1,5 @@
 /** Counts the requests that this process sends to the hosts, so that a test can give them a ceiling. */
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { hostRequests, type HostRequest } from "../../../core/host/ssh/requests";
 
 /** The relay and the waits for a log repeat these until something has happened, which takes longer on a slow machine. */
@@ -18,11 +19,11 @@ export class HostRequestCounter {
   private readonly record = (request: unknown) => this.requests.push(request as HostRequest);
 
   constructor() {
-    hostRequests.subscribe(this.record);
+    subscribe(hostRequests.name, this.record);
   }
 
   stop(): void {
-    hostRequests.unsubscribe(this.record);
+    unsubscribe(hostRequests.name, this.record);
   }
 
   /** Returns the counts, without polls, and a table of the scripts with the most frequent first. */
