@@ -29,6 +29,7 @@ export class StatusLine {
   /** The task that has reported last comes last. */
   private readonly tasks = new Set<Task>();
   private readonly startedAt = performance.now();
+  private pausedAt: number | undefined;
   private timer: NodeJS.Timeout | undefined;
   private writer: LineWriter | undefined;
 
@@ -69,10 +70,13 @@ export class StatusLine {
 
   private draw(): void {
     const tasks = [...this.tasks];
+    const now = performance.now();
+    const isPaused = tasks.some((task) => task.isPaused);
+    this.pausedAt = isPaused ? (this.pausedAt ?? now) : undefined;
     const state = {
-      seconds: (performance.now() - this.startedAt) / 1000,
+      seconds: (now - (this.pausedAt ?? this.startedAt)) / 1000,
       activity: tasks.at(-1)?.activity ?? "",
-      isPaused: tasks.some(({ isPaused }) => isPaused),
+      isPaused,
     };
     this.writer ??= openLineWriter(this.terminal);
     this.writer.write(formatStatusLine(state, this.columns));
@@ -81,19 +85,22 @@ export class StatusLine {
   private async erase(): Promise<void> {
     const { writer } = this;
     clearInterval(this.timer);
-    this.timer = this.writer = undefined;
+    this.timer = this.writer = this.pausedAt = undefined;
     if (writer) await Promise.race([writer.close(), sleep(ERASE_TIMEOUT_MS)]);
   }
 }
 
-/** Formats as ` 0:42  zk1, zk2  start`, with the first part in reverse video. The text is cut off, because it must not wrap. */
+/**
+ * Formats as ` 0:42  zk1, zk2  start`, with the first part in reverse video. The text is cut off, because it must not wrap.
+ * @param state.seconds since the pause began or, without one, since the first task
+ */
 export function formatStatusLine(
   state: { readonly seconds: number; readonly activity: string; readonly isPaused: boolean },
   columns: number,
 ): string {
   const seconds = Math.floor(state.seconds);
   const clock = `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, "0")}`;
-  const badge = ` ${clock} ${state.isPaused ? "WRITES PAUSED " : ""}`.slice(0, columns - 1);
+  const badge = ` ${state.isPaused ? `WRITES PAUSED for ${seconds} s` : clock} `.slice(0, columns - 1);
   const text = ` ${replaceControlCharacters(state.activity)}`;
   const room = columns - 1 - badge.length;
   return `\x1b[7m${badge}\x1b[27m${text.length > room ? `${text.slice(0, room - 1)}…`.slice(0, room) : text}`;

@@ -158,7 +158,7 @@ test("^C in the pause reports that writes are paused, up continues, and ends wit
   const hold = await holdOn("ck1");
   const up = startInTerminalWithEventLog(["up", "--yes", "--skip-preview"]);
   await hold.waitUntilReached();
-  await up.waitForScreen(/ \d+:\d\d WRITES PAUSED +ck1 +pause writers of clickhouse/);
+  await up.waitForScreen(/ WRITES PAUSED for \d+ s +ck1 +pause writers of clickhouse/);
   const { stdout: status } = await stage.runCli("status");
   expect(status).toMatch(
     /^RUNNING +\S+@\S+, pid \d+, since [^]*to the target, step \d+ of \d+\n[^]*paused for \d+ s/,
@@ -188,7 +188,7 @@ test("^C in the pause reports that writes are paused, up continues, and ends wit
     /WRITES RESUMED: clickhouse/,
     /Rollback +pulumi config set active source && pulumi up/,
   );
-  expect(finished?.fullOutput).not.toMatch(/^ \d+:\d\d /m);
+  expect(finished?.fullOutput).not.toMatch(/^ (\d+:\d\d|WRITES PAUSED for) /m);
   const [, shown] = /writes were paused for ([\d.]+) s/.exec(finished?.fullOutput ?? "") ?? [];
   expect((await stage.pulumi.outputs())["writePauseSeconds"]).toEqual({ clickhouse: Number(shown) });
   await runAndExpectScreens(["preview"], /nothing to do: the target is active/);
