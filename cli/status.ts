@@ -83,9 +83,12 @@ export async function queryStatus(selection: StackSelection): Promise<StatusResu
     const options = { isPulumiProcess: (pid: number) => findEngineProcess(pid) !== undefined };
     if ("migration" in subject)
       return { ...(await observeStatus(subject.migration, options)), configured: subject.configured };
-    const running = await observeEnsembleOperation(subject.ensemble, options);
-    if (running) return toRunningStatus(running);
     const { lacksMigration } = subject;
+    const running = await observeEnsembleOperation(subject.ensemble, {
+      ...options,
+      isTarget: lacksMigration,
+    });
+    if (running) return toRunningStatus(running);
     const {
       ensemble,
       keptCopies,

@@ -14,6 +14,8 @@ import type { Host } from "../../host/contract";
 import { readLock, type LockState } from "../../journal/lock";
 import { numberSteps } from "../../report/model";
 import { groupRunsByReport } from "../../report/run-groups";
+import { verifyServing } from "../../zookeeper/observation/verify-serving";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
 import type { History } from "../state/history";
 import { findWritePauseInJournal } from "./status";
 
@@ -28,6 +30,8 @@ export interface RunningOperation {
   readonly step?: RunningStep;
   /** Absent unless writes are paused. The beginning is by the operator's clock, and the end by this machine's. */
   readonly writesPausedSeconds?: number;
+  /** Whether a quorum is open to clients. Absent if the servers were not asked, because they need not serve now. */
+  readonly isServing?: boolean;
 }
 
 export interface RunningStep {
@@ -101,7 +105,32 @@ export function measureCurrentPause(
   const pause = findWritePauseInJournal(history, consumers, abandoned);
   const move = pause?.to === history.active ? history.findLastMoveTo(history.active) : history.pendingMove;
   const since = pause && move && findWritesPausedTime(move);
+  return measureSecondsSince(since, now);
+}
+
+/** @param since in ISO 8601, by the operator's clock, which may be ahead of this machine's */
+export function measureSecondsSince(since: string | undefined, now = new Date()): number | undefined {
   return since ? Math.max(0, Math.round(createInterval(since, now.toISOString()).seconds)) : undefined;
+}
+
+/**
+ * Checks that an ensemble serves beside a running operation. A failure counts only if it is repeated after the journal was
+ * read again and an election has had its time, because the run may just have begun its cutover, or restarted the leader.
+ *
+ * @param findServingEnsemble reads the journal, and returns undefined while no ensemble has to serve
+ * @param clientHosts hosts to connect from, besides the ensemble's own
+ * @returns undefined if no ensemble has to serve
+ */
+export async function observeServing(
+  findServingEnsemble: () => Promise<Ensemble | undefined>,
+  clientHosts: readonly Host[] = [],
+): Promise<boolean | undefined> {
+  for (const awaitsElection of [false, true]) {
+    const ensemble = await findServingEnsemble();
+    if (!ensemble) return undefined;
+    if ((await verifyServing(ensemble, { clientHosts, awaitsElection })).acceptsWrites) return true;
+  }
+  return false;
 }
 
 function findRunningStep(

@@ -120,12 +120,14 @@ function isConsumerRun({ plan: { operation } }: Run): boolean {
   return operation.kind === "maintenance" && !operation.baseline;
 }
 
-/** Lists the consumers that were held since the last finished rebuild. */
-function listHeldConsumers(runs: readonly Run[]): string[] {
+/** Lists the runs that have held consumers since the last finished rebuild, and the unfinished rebuilds. */
+export function listRunsSinceRebuild(runs: readonly Run[]): Run[] {
   const own = runs.filter(isConsumerRun);
-  const steps = own
-    .slice(own.findLastIndex((run) => !isRebuildDue([run])) + 1)
-    .flatMap(({ plan }) => listSteps(plan));
+  return own.slice(own.findLastIndex((run) => !isRebuildDue([run])) + 1);
+}
+
+function listHeldConsumers(runs: readonly Run[]): string[] {
+  const steps = listRunsSinceRebuild(runs).flatMap(({ plan }) => listSteps(plan));
   return [
     ...new Set(steps.flatMap(({ params: { consumer } }) => (typeof consumer === "string" ? consumer : []))),
   ];

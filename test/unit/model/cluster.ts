@@ -176,6 +176,8 @@ export interface Cluster {
   /** The hosts of a replicated consumer, if the scenario has one. */
   readonly replicas: ReplicaMachine[];
   readonly leaders: Partial<Record<ActiveSide, string>>;
+  /** The owner of the lock that `status` sees. It stands for a killed command, as if that were still at its last step. */
+  lockOwner?: string;
   /** Delays elections, as if the servers that start together took the same time. */
   isElectionHeld?: boolean;
   /** The number of writes that were acknowledged to clients. */

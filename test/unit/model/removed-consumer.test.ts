@@ -1,6 +1,7 @@
 /** Removes a consumer from the arguments after a killed `pulumi up` has paused its writers. */
 import { buildCommandArgs, runPulumiUp, runStatus } from "./operator";
 import { holdConsumers, rebuildConsumers } from "../../../core/operations/ensemble/follow-members";
+import { observeEnsembleOperation } from "../../../core/operations/ensemble/status";
 import { toPlainRoster } from "../../../core/zookeeper/steps/install/roster";
 import { runInVirtualTime } from "./operator-process";
 import { prepareCluster, SCENARIOS } from "./scenarios";
@@ -71,6 +72,14 @@ test("removing a ClickHouse that awaits its rebuild warns that its writes stay p
     return lines;
   };
 
+  const observePause = async () => {
+    const locked = { ...copyCluster(cluster), lockOwner: "ana@ops1" };
+    return (await runInVirtualTime(locked, undefined, () => observeEnsembleOperation(target)))!
+      .writesPausedSeconds;
+  };
+
+  expect(await observePause()).toEqual(expect.any(Number));
   expect(await rebuildWithoutConsumers()).toEqual([expect.stringMatching(/^warning: replicas .* by hand/)]);
+  expect(await observePause()).toBeUndefined();
   expect(await rebuildWithoutConsumers()).toEqual([]);
 });

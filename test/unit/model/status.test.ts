@@ -1,9 +1,10 @@
 /** Tests that `status` finds an outage whatever Pulumi's state lacks, through the entry point of the CLI. */
 import "./operator";
-import { formatStatusRows } from "../../../core/operations/migration/status";
+import { formatRunningRows, formatStatusRows } from "../../../core/operations/migration/status";
 import { isPinned } from "./cluster";
 import { parseCommand, parseSequence } from "./explorer/sequence";
-import { createSimulator } from "./explorer/simulation";
+import { createSimulator, type Simulation } from "./explorer/simulation";
+import { electLeaders, leaveQuorum } from "./zookeeper";
 
 const simulate = createSimulator({ property: "true status" });
 const RUN_UP = { kind: "run", command: "pulumi up" };
@@ -85,5 +86,64 @@ test("status reports a wiped ensemble after source was removed, even once electi
   expect(await driver.status()).toMatchObject({
     level: "critical",
     text: expect.stringContaining("[acknowledged-writes-missing]"),
+  });
+});
+
+describe("beside a run that holds the lock", () => {
+  const MIGRATED = "default; up active=target";
+  const COMMITTED = `${MIGRATED} @ intent keep forwarding zk-old3#2 @ kill`;
+  const FINALIZED = `${MIGRATED}; up finalized=true`;
+  const ALONE = `${FINALIZED}; up source=false`;
+
+  async function observeBeside({ driver, visits }: Simulation) {
+    expect(visits.map(({ end }) => end)).toContain("killed");
+    driver.cluster.lockOwner = "ana@ops1";
+    const { level, running, findings } = await driver.status();
+    expect(findings).toEqual([{ level, text: expect.any(String) }]);
+    return { level, ...running!, writes: new Map(formatRunningRows(running!)).get("Writes") };
+  }
+
+  test.each([
+    `${MIGRATED}; power-off zk-new1 zk-new2; up active=source acceptLoss=shown @ intent seed#1 @ kill`,
+    `${COMMITTED}; power-off zk-new1 zk-new2`,
+    `${FINALIZED}; up restoreFrom=1 @ intent start zk-new3#1 @ kill`,
+    `${ALONE}; up restoreFrom=1 @ intent start zk-new3#1 @ kill`,
+  ])("an outage is critical: %s", async (sequence) => {
+    expect(await observeBeside(await reach(sequence))).toMatchObject({
+      level: "critical",
+      writes: "not possible",
+    });
+  });
+
+  test.each([
+    ["default; up; up active=target @ intent seed#1 @ kill", true],
+    [COMMITTED, true],
+    [`${MIGRATED}; up active=source @ intent seed#1 @ kill`, true],
+    [`${ALONE}; up heap=640m @ intent start zk-new1#1 @ kill`, true],
+    ["default; up @ intent start zk-new3#1 @ kill", undefined],
+  ])("routine work is a warning: %s", async (sequence, isServing) => {
+    expect(await observeBeside(await reach(sequence))).toMatchObject({
+      level: "warning",
+      isServing,
+      writes: undefined,
+    });
+  });
+
+  test("an election is no outage", async () => {
+    const simulation = await reach(COMMITTED);
+    const { cluster } = simulation.driver;
+    cluster.isElectionHeld = true;
+    cluster.servers.forEach(leaveQuorum);
+    setTimeout(() => {
+      cluster.isElectionHeld = false;
+      electLeaders(cluster);
+    }, 20_000);
+    expect(await observeBeside(simulation)).toMatchObject({ level: "warning", isServing: true });
+    expect(cluster.isElectionHeld).toBe(false);
+  });
+
+  test("the frozen servers of a cutover are not asked", async () => {
+    const { isServing, writes } = await observeBeside(await killFirstUpOncePinned());
+    expect([isServing, writes]).toEqual([undefined, expect.stringMatching(/^paused for/)]);
   });
 });

@@ -33,8 +33,10 @@ modelScript(beginTrialScript, ({ disk }) => {
 modelScript(checkToolsScript, () => undefined);
 modelScript(awaitBarrierScript, () => true);
 
-// Commands run one after the other, so nobody holds the lock while another command looks.
-modelScript(readLockScript, () => undefined);
+// Commands run one after the other, so nobody holds the lock while another command looks, unless a test says so.
+modelScript(readLockScript, ({ cluster: { lockOwner } }) =>
+  lockOwner === undefined ? undefined : { owner: lockOwner, isHeld: true, yields: false },
+);
 modelHeldScript(holdLockScript, ({ machine }) => ({ firstLine: `locked ${machine.claim?.token ?? 0}` }));
 modelHeldScript(listenOnPortsScript, ({ server: { process, launch, side } }, { args }) => {
   const taken = process && launch ? [LAYOUTS[side].clientPort, launch.quorumPort] : [];
