@@ -9,12 +9,14 @@ import { isAuthProviderKey, type Settings } from "../../zookeeper/config/setting
 import { formatClient, type Client } from "../../zookeeper/observation/clients";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
 import type { Ensemble, EnsemblePair } from "../../zookeeper/server/ensemble";
-import { getConnectionLimits, listPortPairs } from "../../zookeeper/server/forwarding-pairs";
+import {
+  DEFAULT_MAX_CLIENT_CONNECTIONS,
+  getConnectionLimits,
+  listPortPairs,
+} from "../../zookeeper/server/forwarding-pairs";
 
 /** An address gets at most half of the destination's limit, and the rest leaves room for connections that are opened later. */
 export const PLACES_PER_CONNECTION = 3;
-
-const DEFAULT_MAX_CLIENT_CONNECTIONS = 60;
 
 /** The destination's limit under which one address keeps its own limit, as far as ZooKeeper's default for it. */
 export function getRoomyLimit(perAddress: number): number {
@@ -43,12 +45,9 @@ export function checkConnectionLimit(
  * The source's limit cannot be raised for a rollback, so the clients are assumed to stay spread as they are. One that is
  * refused at an address tries the next.
  */
-export function checkSourceConnectionLimit(
-  { from, to }: EnsemblePair,
-  clients: readonly Client[],
-): Problem[] {
-  const { maxClientCnxns: limit = 0 } = to;
-  return from.servers
+export function checkSourceConnectionLimit(move: EnsemblePair, clients: readonly Client[]): Problem[] {
+  const { total: limit } = getConnectionLimits(move);
+  return move.from.servers
     .filter(
       ({ name }) =>
         !fitsThroughOneProxy(
@@ -60,10 +59,15 @@ export function checkSourceConnectionLimit(
       code: "rollback-forwarding-too-many-connections",
       where: name,
       message:
-        `the source's maxClientCnxns of ${limit} leaves too little room for the clients of this server. ` +
+        `${formatDestinationLimit(move)} leaves too little room for the clients of this server. ` +
         "With forwardClientPort, they would all come from this host's address.",
-      fix: "Give some of them the old addresses first. Or set forwardClientPort: true, to forward as many as fit.",
+      fix: "Give some of them the old addresses first. Or set forwardClientPort: true and acceptForeignClients: true, to forward as many as fit and cut off the rest.",
     }));
+}
+
+export function formatDestinationLimit(move: EnsemblePair): string {
+  const { side, maxClientCnxns } = move.to;
+  return `the ${side}'s ${maxClientCnxns === undefined ? "assumed " : ""}maxClientCnxns of ${getConnectionLimits(move).total}`;
 }
 
 function fitsThroughOneProxy(clients: readonly Client[], total: number): boolean {

@@ -4,6 +4,8 @@ import { isSecure } from "../../consumers/secure";
 import { defineProblem, ifObservable, ifReachable, Refusal, type Problem } from "../../engine/errors";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import { observeOnce, prefetch } from "../../engine/observation";
+import type { ActiveSide } from "../../engine/operation";
+import { advise, UP } from "../../engine/remedy";
 import type { Route } from "../../engine/route";
 import { isPortFiltered } from "../../host/firewall/port-filter";
 import { findReachable } from "../../host/reachable";
@@ -14,7 +16,6 @@ import { readAclSchemes } from "../../zookeeper/server/acl-schemes";
 import {
   formatServers,
   listServerNames,
-  type Ensemble,
   type EnsemblePair,
   type Server,
 } from "../../zookeeper/server/ensemble";
@@ -25,6 +26,7 @@ import {
 } from "../../zookeeper/server/forwarding-pairs";
 import { isForwardingOutdated, readForwardingState } from "../../zookeeper/server/forwarding-rules";
 import { formatSessionLossWarnings } from "../../zookeeper/steps/cutover/keep-sessions";
+import { chooseHostMark } from "../../zookeeper/steps/forwarding/try-forwarding";
 import { type MigrationArgs } from "../state/args";
 import { buildConsumerMove, isForwardedDuringMove } from "../state/consumers";
 import type { MigrationContext } from "../state/context";
@@ -214,19 +216,75 @@ export async function findForwardingOutage(context: Omit<MigrationContext, "args
   return downByAddress.every((down) => down.length > 0) ? [...new Set(downByAddress.flat())] : [];
 }
 
-/** Warns if a firewall limits who may use the source, while anyone may use a server of the target. */
-export async function warnOfUnfilteredTarget({ source, target }: ObservedMigration): Promise<string[]> {
-  const selectByFilter = async ({ servers, clientPort }: Ensemble, wanted: boolean) => {
-    const filtered = await Promise.all(
-      servers.map(({ host }) => ifReachable(isPortFiltered(host, clientPort))),
-    );
-    return { servers: servers.filter((_, index) => filtered[index] === wanted) };
-  };
-  const [filtered, open] = await Promise.all([selectByFilter(source, true), selectByFilter(target, false)]);
+/**
+ * Returns the reasons not to restore a host's forwarding, which would admit clients that were kept out. They fail no operation:
+ * the host is left as it is, and the verification reports them.
+ */
+export async function checkForwardingRepair({ from, to }: EnsemblePair, server: Server): Promise<Problem[]> {
+  const state = await ifObservable(readForwardingState(server.endpoint));
+  // Such a host only gets a new destination or new limits.
+  if (state === "kept") return [];
+  const rule = (await ifObservable(chooseHostMark(server)))?.sensitiveRule;
+  if (rule !== undefined)
+    return [
+      unsafeRepairProblem(
+        server.name,
+        `its firewall tells marked packets from others in the rule \`${rule}\`, and forwarded connections are marked`,
+        "Limit that rule to the bits that it needs, with a mask",
+      ),
+    ];
+  // A host that has lost even the forwarding's files was probably reinstalled, and may have lost its allow-list too.
+  if (state !== "none") return [];
+  const [filtered, open] = await Promise.all([
+    selectByFilter([...from.servers, ...(to.side === "source" ? to.servers : [])], true),
+    selectByFilter([server], false),
+  ]);
   if (filtered.servers.length === 0 || open.servers.length === 0) return [];
   return [
+    unsafeRepairProblem(
+      server.name,
+      `its firewall admits anyone to port ${from.clientPort}, whereas that of ${formatServers(filtered)} seems to limit the clients`,
+      "Add the same rules on this host",
+    ),
+  ];
+}
+
+const unsafeRepairProblem = defineProblem(
+  "forwarding-repair-unsafe",
+  (where: string, reason: string, remedy: string) => ({
+    where,
+    message: `the forwarding of its client port is not restored, because it could admit clients that were kept out: ${reason}.`,
+    ...advise`${remedy}, and run ${UP}.`,
+  }),
+);
+
+/** Selects the servers whose firewalls are known to limit the clients, or known not to. */
+async function selectByFilter(servers: readonly Server[], wanted: boolean) {
+  const filtered = await Promise.all(
+    servers.map(({ host, ensemble }) => ifObservable(isPortFiltered(host, ensemble.clientPort))),
+  );
+  return { servers: servers.filter((_, index) => filtered[index] === wanted) };
+}
+
+/**
+ * Warns if a firewall limits who may use the source, while anyone may use a host of the target.
+ * @param active the side that will serve. The source is then reached through the forwarding of the new hosts.
+ */
+export async function warnOfUnfilteredTarget(
+  { source, target }: Pick<ObservedMigration, "source" | "target">,
+  active: ActiveSide,
+): Promise<string[]> {
+  const filtered = await selectByFilter(source.servers, true);
+  if (filtered.servers.length === 0) return [];
+  const open = await selectByFilter(target.servers, false);
+  if (open.servers.length === 0) return [];
+  const advice =
+    active === "target"
+      ? "Add the same rules there, and admit the old hosts too"
+      : "The forwarding would let anyone reach the source. Add the same rules there, or set forwardClientPort: false";
+  return [
     `the firewall of ${formatServers(filtered)} seems to limit who may use port ${source.clientPort}, but that of ` +
-      `${formatServers(open)} admits anyone to port ${target.clientPort}. Add the same rules there, and admit the old hosts too`,
+      `${formatServers(open)} admits anyone to port ${target.clientPort}. ${advice}`,
   ];
 }
 

@@ -14,7 +14,7 @@ import {
 } from "../../zookeeper/steps/forwarding/steps";
 import { resumeExpiry, resumeExpiryStep } from "../../zookeeper/steps/service/resume-expiry";
 import { checkNewAddressesUnused } from "../preflight/forwarded-clients";
-import { findForwardingDrift } from "../preflight/forwarding";
+import { checkForwardingRepair, findForwardingDrift } from "../preflight/forwarding";
 import type { MigrationContext } from "../state/context";
 import { findForwardingPair, findForwardingSide } from "../state/forwarding";
 import { planConsumerRebuilds } from "./older-data";
@@ -80,10 +80,14 @@ async function listForwardingRemovals(context: MigrationContext): Promise<Step[]
 async function planForwardingRepair(context: MigrationContext): Promise<Step[][]> {
   const { missing, unwanted } = await findForwardingDrift(context);
   const move = findForwardingPair(context);
+  const obstacles = move
+    ? await Promise.all(missing.map((server) => checkForwardingRepair(move, server)))
+    : [];
+  const repaired = missing.filter((_, index) => obstacles[index]?.length === 0);
   return [
     unwanted.map(removeForwardingStep),
-    move ? missing.map((server) => forwardStep(move, server, { isRepair: true })) : [],
-    missing.map(keepForwardingStep),
+    move ? repaired.map((server) => forwardStep(move, server, { isRepair: true })) : [],
+    repaired.map(keepForwardingStep),
   ];
 }
 

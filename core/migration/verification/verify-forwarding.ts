@@ -11,7 +11,7 @@ import { DialFailed, type Host } from "../../host/contract";
 import type { ProxiedConnection } from "../../host/firewall/forwarding";
 import { findReachedLimits, type ReachedLimit } from "../../host/firewall/forwarding/limits";
 import { findReachable } from "../../host/reachable";
-import { createFinding, type Finding } from "../../zookeeper/observation/verify-serving";
+import { createFinding, toFinding, type Finding } from "../../zookeeper/observation/verify-serving";
 import { probePort } from "../../zookeeper/protocol/try-port";
 import type { EnsemblePair, Server, ServerStatus } from "../../zookeeper/server/ensemble";
 import {
@@ -22,7 +22,12 @@ import {
 } from "../../zookeeper/server/forwarding-pairs";
 import { readForwardedClients } from "../../zookeeper/server/forwarding-rules";
 import { prepareForwardingDefinition } from "../../zookeeper/steps/forwarding/steps";
-import { findForwardingDrift, UNDECLARED_ADDRESS_ADVICE } from "../preflight/forwarding";
+import { formatDestinationLimit } from "../preflight/check-forwarding";
+import {
+  checkForwardingRepair,
+  findForwardingDrift,
+  UNDECLARED_ADDRESS_ADVICE,
+} from "../preflight/forwarding";
 import type { MigrationContext } from "../state/context";
 import { findForwardingPair } from "../state/forwarding";
 
@@ -42,13 +47,7 @@ export async function verifyForwarding(
   // Leftovers are removed after the last repointing.
   const isRepointed = !args.consumers.some(({ name }) => history.awaitsRepointing(name));
   return [
-    ...missing.map(({ name }) =>
-      createFinding(
-        "warning",
-        `${name}: nothing keeps its client port forwarded.`,
-        advise`${UP} repairs it.`,
-      ),
-    ),
+    ...(move ? await Promise.all(missing.map((server) => describeMissingForwarding(move, server))) : []),
     ...(isRepointed ? unwanted : []).map(({ name }) =>
       createFinding(
         "warning",
@@ -60,6 +59,13 @@ export async function verifyForwarding(
       (text): Finding => ({ level: "warning", text }),
     ),
   ];
+}
+
+async function describeMissingForwarding(move: EnsemblePair, server: Server): Promise<Finding> {
+  const [obstacle] = await checkForwardingRepair(move, server);
+  if (obstacle) return toFinding("warning", obstacle);
+  const text = `${server.name}: nothing keeps its client port forwarded.`;
+  return createFinding("warning", text, advise`${UP} repairs it.`);
 }
 
 async function verifyTraffic(
@@ -91,10 +97,11 @@ async function verifyTraffic(
 
 /** Returns one line for each client address and limit, however many hosts have reached it. */
 function describeReachedLimits(
-  { from, to }: EnsemblePair,
+  move: EnsemblePair,
   proxies: readonly { readonly server: Server; readonly reached: readonly ReachedLimit[] }[],
 ): string[] {
-  const limit = `the ${to.side}'s maxClientCnxns of ${to.maxClientCnxns}`;
+  const { from, to } = move;
+  const limit = formatDestinationLimit(move);
   const raise =
     to.side === "target" ? "raise target.zooCfg.maxClientCnxns" : "give clients the old addresses";
   const describe = ({ kind, address }: ReachedLimit) =>

@@ -7,11 +7,12 @@
  * The probe is `srvr` rather than a session, because opening a session is a transaction. That transaction would change
  * the zxid that proves an ensemble unused, and the relay would treat it as a foreign write.
  */
-import { HostUnreachable, ifReachable } from "../../engine/errors";
+import { HostUnreachable, ifObservable, ifReachable } from "../../engine/errors";
 import { DialFailed, type Host } from "../../host/contract";
 import { findReachable } from "../../host/reachable";
 import { hasLeader, type SrvrAnswer } from "../protocol/srvr";
 import type { Server, ServerStatus } from "../server/ensemble";
+import { isForwardingActive, readForwardingState } from "../server/forwarding-rules";
 import { isPortClosed } from "../server/port-rule";
 
 export interface ClientAccess extends ServerStatus {
@@ -45,7 +46,8 @@ export async function observeClientAccess(
     observeServer(server),
     otherHosts[0] && queryAsClient(server, otherHosts[0], { quick: true }),
   ]);
-  if (hasLeader({ answer: first })) return { ...own, answer: first, isOpen: true, blockedFrom: [] };
+  if (hasLeader({ answer: first }) && !(await isAnsweredByOther(own)))
+    return { ...own, answer: first, isOpen: true, blockedFrom: [] };
   if (own.answer && !hasLeader(own)) return { ...own, isOpen: false, blockedFrom: [] };
 
   const reachable = await findReachable(otherHosts);
@@ -66,6 +68,13 @@ export async function observeClientAccess(
   // No other host can probe the server, so fall back to checking our firewall rule on the server's own host.
   const isOpen = (await ifReachable(isPortClosed(server.endpoint))) === false;
   return { ...own, isOpen, blockedFrom: isOpen ? [] : [server.name] };
+}
+
+/** Whether the server does not serve, and its host forwards the client address to the other ensemble. */
+async function isAnsweredByOther(own: ServerStatus): Promise<boolean> {
+  const { ensemble, endpoint } = own.server;
+  if (!ensemble.mayForward || !own.answer || hasLeader(own)) return false;
+  return isForwardingActive((await ifObservable(readForwardingState(endpoint))) ?? "none");
 }
 
 /** @returns undefined if the sshd of `from` forbids the connection, which says nothing about the server */

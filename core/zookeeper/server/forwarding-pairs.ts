@@ -36,9 +36,17 @@ export function listPortPairs({ from, to }: EnsemblePair): Forwarding["pairs"] {
   });
 }
 
-/** A limit that was never observed counts as none. */
+export const DEFAULT_MAX_CLIENT_CONNECTIONS = 60;
+
+/**
+ * 0.5.0 did not record the source's limit, and a stopped server cannot report it. As a destination, such a source is assumed to
+ * have ZooKeeper's default. Its own hosts get no limit for each address, which could lock out clients that they forward now.
+ */
 export function getConnectionLimits({ from, to }: EnsemblePair): ConnectionLimits {
-  return { perAddress: Math.max(0, from.maxClientCnxns ?? 0), total: Math.max(0, to.maxClientCnxns ?? 0) };
+  return {
+    perAddress: Math.max(0, from.maxClientCnxns ?? 0),
+    total: Math.max(0, to.maxClientCnxns ?? DEFAULT_MAX_CLIENT_CONNECTIONS),
+  };
 }
 
 /** Lists the servers whose hosts can be reached, and are set to forward. */

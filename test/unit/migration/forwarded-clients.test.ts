@@ -51,14 +51,18 @@ test.each([
 );
 
 test.each([
-  [29, []],
-  [30, ["zk-new2"]],
+  [29, 60, []],
+  [30, 60, ["zk-new2"]],
+  [30, 0, []],
+  // 0.5.0 did not record the limit.
+  [29, undefined, []],
+  [30, undefined, ["zk-new2"]],
 ])(
-  "with %d connections of one client to a new server, the source's limit of 60 is too low for %j",
-  (count, names) => {
+  "with %d connections of one client to a new server, the source's limit of %s is too low for %j",
+  (count, maxClientCnxns, names) => {
     const move = {
       from: { servers: [{ name: "zk-new1" }, { name: "zk-new2" }] },
-      to: { maxClientCnxns: 60 },
+      to: { maxClientCnxns },
     };
     const clients = Array<Client>(count).fill({
       server: "zk-new2",

@@ -1,9 +1,11 @@
 /** Tests what `forwardClientPort` chooses on hosts that can and cannot forward, in both directions. */
-import { buildCommandArgs, type Command, runPulumiUp } from "./operator";
+import { buildCommandArgs, type Command, runPulumiUp, runStatus } from "./operator";
 import { prepareCluster, SCENARIOS } from "./scenarios";
 import type { ActiveSide } from "../../../core/engine/operation";
+import { previewMigration } from "../../../core/operations/migration/preview";
+import { runInVirtualTime } from "./operator-process";
 import type { MigrationArgs } from "../../../core/migration/state/args";
-import { getMembers, type Cluster, type ServerMachine } from "./cluster";
+import { getMembers, SERVER_CONFIG, type Cluster, type ServerMachine } from "./cluster";
 import { listViolationsAfterFinish } from "./invariants";
 
 const SCENARIO = SCENARIOS.find(
@@ -127,4 +129,57 @@ test("another migration cannot use new hosts that still forward, until that has 
   );
   await move(cluster, "source", { forwardClientPort: false });
   expect(await move(cluster, "target", { id: "another" })).toEqual({ hasForwarded: true });
+});
+
+const ALLOW_LIST = "-A INPUT ! -s 10.0.0.0/24 -p tcp --dport 2181 -j DROP";
+
+async function previewRollback(cluster: Cluster, change: Partial<MigrationArgs> = {}): Promise<string> {
+  const args = { ...buildCommandArgs({ ...SCENARIO, active: "source" }), ...change };
+  return JSON.stringify(
+    await runInVirtualTime(cluster, undefined, () => previewMigration(args, { log: () => undefined })),
+  );
+}
+
+test("only acceptForeignClients lets a rollback forward more clients than the source admits", async () => {
+  const cluster = await createCluster();
+  for (const { disk } of getMembers(cluster, "source"))
+    disk.write(SERVER_CONFIG, `${String(disk.read(SERVER_CONFIG))}\nmaxClientCnxns=1\n`);
+  expect(await move(cluster, "target")).toEqual({ hasForwarded: true });
+  const required = { consumers: [], forwardClientPort: true };
+  expect((await move(cluster, "source", required)).failure).toMatch(
+    /\[rollback-forwarding-too-many-connections].*\[foreign-clients]/s,
+  );
+  const accepted = { ...required, acceptForeignClients: true };
+  expect(await previewRollback(cluster, accepted)).toContain("[rollback-forwarding-too-many-connections]");
+  expect(await move(cluster, "source", accepted)).toEqual({ hasForwarded: true });
+});
+
+test("a rollback warns of new hosts that would forward past the source's allow-list", async () => {
+  const cluster = await createCluster();
+  await move(cluster, "target");
+  for (const server of cluster.servers) server.listedRules = ALLOW_LIST;
+  expect(await previewRollback(cluster)).not.toContain("admits anyone");
+  getMembers(cluster, "target")[1]!.listedRules = undefined;
+  expect(await previewRollback(cluster)).toContain("zk-new2 admits anyone");
+});
+
+test.each([
+  ["source", "no allow-list", ""],
+  ["target", "no allow-list", ""],
+  ["source", "a rule for marks", `${ALLOW_LIST}\n-A INPUT -m mark --mark 0 -j DROP`],
+] as const)("a reinstalled host of the %s does not forward while it has %s", async (side, _, rules) => {
+  const cluster = await createCluster();
+  const active = side === "source" ? "target" : "source";
+  await move(cluster, "target");
+  await move(cluster, active);
+  for (const server of getMembers(cluster, "source")) server.listedRules = ALLOW_LIST;
+  const host = getMembers(cluster, side)[2]!;
+  Object.assign(host, { forwarding: undefined, listedRules: rules });
+  expect([(await move(cluster, active)).failure, host.forwarding]).toEqual([undefined, undefined]);
+  expect(JSON.stringify((await runStatus(cluster, { ...SCENARIO, active })).findings)).toContain(
+    "forwarding-repair-unsafe",
+  );
+  host.listedRules = ALLOW_LIST;
+  await move(cluster, active);
+  expect(host.forwarding).toMatchObject({ hasRule: true, hasKeeper: true });
 });

@@ -86,6 +86,8 @@ export interface ServerMachine extends Machine {
   forwarding?: Forwarding;
   /** Whether the kernel is unable to forward a port. */
   lacksTproxy?: boolean;
+  /** The host's own rules, as `iptables -S` lists them. They affect no connection in the model. @default none */
+  listedRules?: string;
   /** Whether the host has neither nftables nor iptables. */
   lacksFirewall?: boolean;
 }

@@ -42,3 +42,28 @@ test.each([
     forwarding: getMembers(cluster, "target").filter(({ forwarding }) => forwarding).length,
   }).toEqual(expected);
 });
+
+test("a member that has missed the end of its forwarding is repaired after finalizing", async () => {
+  const simulation = await simulate(
+    parseSequence(
+      "default; up active=target; up active=source; up active=target @ intent commit#1 @ power-off zk-new3; up finalized=true; repair zk-new3",
+    ),
+  );
+  const { driver } = simulation;
+  const returned = getMembers(driver.cluster, "target")[2]!;
+  expect(returned.forwarding).toMatchObject({ hasRule: true });
+  expect((await driver.status()).ensemble?.drift).toContainEqual(
+    expect.stringMatching(/^zk-new3: .*forwards/),
+  );
+  await simulation.perform(parseCommand("up --refresh"));
+  expect(returned.forwarding).toBeUndefined();
+  expect(await driver.status()).toMatchObject({ level: "ok", ensemble: { quorum: { serving: 3 } } });
+});
+
+test("the status of the ensemble alone does not take the source's answers for the target's", async () => {
+  const { driver } = await simulate(parseSequence(ROLLED_BACK));
+  const resources = driver.stack.resources.filter(({ name }) => name === "ensemble");
+  driver.stack = { ...driver.stack, resources };
+  const { ensemble } = await driver.status();
+  expect([ensemble?.quorum.serving, ensemble?.leader]).toEqual([0, undefined]);
+});

@@ -86,7 +86,7 @@ modelScript(listForwardedClientsScript, ({ cluster, server }) => ({
 }));
 modelScript(hasSystemdScript, () => true);
 modelScript(findBridgedPeersScript, () => []);
-modelScript(listRulesScript, () => "");
+modelScript(listRulesScript, ({ server }) => server.listedRules ?? "");
 modelHeldScript(tryForwardingScript, ({ cluster, server }, { port, toAddress }) => {
   if (server.lacksFirewall) return { firstLine: NO_FIREWALL };
   if (server.lacksTproxy) return { firstLine: "Operation not supported" };
