@@ -205,9 +205,9 @@ test("the preview warns if nothing restarts the servers after a reboot", () => {
 });
 
 test.each([
-  ["3.4.14", { forwardClientPort: true }, 1],
-  ["3.4.14", { acceptForeignClients: true }, 1],
-  ["3.4.14", {}, 0],
+  ["3.4.14", {}, 1],
+  ["3.4.14", { forwardClientPort: false, acceptForeignClients: true }, 1],
+  ["3.4.14", { forwardClientPort: false }, 0],
   ["3.6.4", { forwardClientPort: true }, 0],
 ])(
   "a live rollback to %s with %j has %i warning that dead clients keep their locks",
