@@ -129,7 +129,7 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
     run: (argv, { onlyReads, ...runOptions } = {}) => {
       const program = { name: String(argv[0]), text: 'exec "$@"', args: argv };
       return onlyReads && canShareShell(runOptions)
-        ? trackRead(runQuery(writer, program, runOptions, abbreviateCommand(argv)))
+        ? trackRead(runQuery(writer, { ...program, description: abbreviateCommand(argv) }, runOptions))
         : runInOwnChannel(program.name, () => runProgram(writer, argv, runOptions));
     },
     exec: async (script, params, runOptions = {}) => {
@@ -227,10 +227,10 @@ const READ_GRACE_MS = 250;
 
 async function runQuery(
   host: ExecContext,
-  script: NamedText,
+  script: NamedText & { readonly description?: string },
   { accept = [0] }: RunOptions,
-  description = script.name,
 ): Promise<RunResult> {
+  const { description = script.name } = script;
   const limits = { timeoutMs: 30_000, maxBytes: MAX_OUTPUT_BYTES };
   const result = await runRead(host, { ...script, ...limits, description });
   const { code, stderr } = result;
