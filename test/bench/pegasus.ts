@@ -11,7 +11,7 @@ import Table from "cli-table3";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { SHELL_SEED } from "../lab/pegasus-hosts";
 import { PegasusClients, type ClientImpact } from "../lab/pegasus/clients";
-import { PegasusScene, parseOutageMs, type PegasusMethod } from "../e2e/direct/pegasus";
+import { PegasusScene, readReportedPauseMs, type PegasusMethod } from "../e2e/direct/pegasus";
 
 interface Options {
   readonly runs: number;
@@ -106,8 +106,8 @@ async function runAndMeasureMove(
     let stopped = "";
     let reportedOutageMs = 0;
     for (let tried = 1; tried <= MAX_ATTEMPTS; tried++) {
-      const { output, failed } = await scene.scene.up(args);
-      reportedOutageMs = parseOutageMs(output) ?? 0;
+      const { failed } = await scene.scene.up(args);
+      reportedOutageMs = await readReportedPauseMs(scene);
       if (failed === "") break;
       stopped ||= failed;
     }

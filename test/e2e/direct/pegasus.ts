@@ -217,10 +217,11 @@ export class PegasusScene extends PegasusCluster {
   }
 }
 
-/** Parses from a run's output how long the recovery stopped writes. Undefined if the output does not say. */
-export function parseOutageMs(output: string): number | undefined {
-  const seconds = /WRITES RESUMED: pegasus, after (\S+) s/.exec(output)?.[1];
-  return seconds === undefined ? undefined : Number(seconds) * 1000;
+/** Reads from the journal the last pause that a repointing has reported, or 0 if there is none. */
+export async function readReportedPauseMs({ scene }: PegasusScene): Promise<number> {
+  const journal = await scene.runOnHost("zk-old1", "cat /var/lib/pulumi-zookeeper/*/journal.jsonl");
+  const [, from, to] = [...journal.matchAll(/"pausedAt":"([^"]+)","writableAt":"([^"]+)"/g)].at(-1) ?? [];
+  return from && to ? Date.parse(to) - Date.parse(from) : 0;
 }
 
 async function fetchLoadedHostsList(address: string): Promise<string> {

@@ -12,8 +12,8 @@ import { PegasusClients } from "../../lab/pegasus/clients";
 import { createLabHostDialler } from "../direct/dial";
 import { runWithFaultBetweenSteps, simulateCrashAtPoint } from "../direct/faults";
 import {
-  parseOutageMs,
   PegasusScene,
+  readReportedPauseMs,
   SHIPPED_TIMERS,
   type PegasusClusterState,
   type PegasusMethod,
@@ -151,11 +151,13 @@ describe("recover, when the meta servers fail", () => {
       expectMove("recover", "source", { healthTimeoutSeconds: 300 }),
     );
 
-    process.stdout.write(`reported ${parseOutageMs(output)} ms, clients saw ${Math.round(stoppedMs)} ms\n`);
+    const reportedMs = await readReportedPauseMs(pegasus);
+    expect(output).toContain("WRITES RESUMED: pegasus");
+    process.stdout.write(`reported ${reportedMs} ms, clients saw ${Math.round(stoppedMs)} ms\n`);
     expect(lost).toEqual([]);
     expect(stoppedMs).toBeGreaterThan(0);
     // The clients learn of a new primary only in their next round, which may wait for two timeouts of 2 s.
-    expect(parseOutageMs(output)).toBeGreaterThan(stoppedMs - 5000);
+    expect(reportedMs).toBeGreaterThan(stoppedMs - 5000);
   });
 });
 
