@@ -9,6 +9,7 @@ import {
 } from "../../../core/journal/unexpected-starts";
 import { FakeRuntime } from "../runtime";
 import { ensureMetaIsDown } from "../../../core/consumers/pegasus/steps/ensure-meta-is-down";
+import { readProcessAge } from "../../../core/consumers/pegasus/meta-service";
 import { launchRestart } from "../../../core/consumers/pegasus/restart-command";
 import { fakeMeta, fakeRunningMeta } from "../pegasus/fake-meta";
 import { createPegasusStepContext } from "../pegasus/step-context";
@@ -43,6 +44,7 @@ test("still reports the ensemble if the connection was lost while the server was
   const runtime = new FakeRuntime(["pg-meta1"]);
   const host = runtime.host("pg-meta1");
   fakeRunningMeta(host, "10.0.0.1:2181", () => "");
+  host.on(readProcessAge, () => 1);
   host.on(launchRestart, () => {
     fakeMeta(host, { isRunning: false });
     throw new Error("the connection is gone");

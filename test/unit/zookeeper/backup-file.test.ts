@@ -24,7 +24,7 @@ function writeBackupFile(content: Buffer, checksummed = content) {
 
 test("an intact backup is accepted, and streamed unchanged", async () => {
   const backup = writeBackupFile(BACKUP);
-  expect(await inspectBackup(backup)).toMatchObject({ tree: { znodes: 4, maxZxid: 5n } });
+  expect(await inspectBackup(backup)).toMatchObject({ tree: { znodes: 5, maxZxid: 5n } });
   expect((await buffer(streamBackup(backup, undefined))).subarray(16, -13)).toEqual(BACKUP.subarray(16, -13));
 });
 
