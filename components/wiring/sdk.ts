@@ -14,7 +14,6 @@ export {
   Output,
   output,
   secret,
-  unsecret,
   type Input,
   type Inputs,
   type OutputInstance,

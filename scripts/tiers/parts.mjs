@@ -60,7 +60,7 @@ const STATIC_CHECKS = [
 const CI_BASE = [SET_UP, UNIT, ...STATIC_CHECKS, toQuickPart("shellcheck"), SEQUENCES, GRIDS, WORKLOAD];
 
 /** A fixed list, because every end-to-end file imports all of core/, so any change may affect any of them. */
-const CI_E2E = ["round-trip", "up-and-destroy", "pegasus-pulumi", "init-forwarding", "example-clickhouse"];
+const CI_E2E = ["round-trip", "up-and-destroy", "pegasus-pulumi", "init-forwarding"];
 
 /** Contract tests that only `--all` runs. Each takes about a minute, and its subject has other tests in every tier. */
 const SLOW_CONTRACT_FILES = [
@@ -73,7 +73,14 @@ const SLOW_CONTRACT_FILES = [
 ];
 
 /** These start first, so that all cores finish together. */
-const LONGEST_E2E = ["cutover-faults", "host-faults", "interrupted-up", "lifecycle", "documented-commands"];
+const LONGEST_E2E = [
+  "example-clickhouse",
+  "cutover-faults",
+  "host-faults",
+  "interrupted-up",
+  "lifecycle",
+  "documented-commands",
+];
 
 function toQuickPart(name, script = name) {
   return { name, command: `npm run ${script}`, minutes: 15, runs: "quick" };

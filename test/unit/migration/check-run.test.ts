@@ -300,7 +300,7 @@ describe("after the user has changed", () => {
     const now = buildArgs({ source: { ...EXISTING_ENSEMBLE, dataDir: "/elsewhere" } });
     for (const refusal of listResumeAndUndoRefusals(run, now)) {
       expect(refusal).toContain(
-        `source.dataDir, source.dataLogDir: found "/elsewhere"; expected "${EXISTING_ENSEMBLE.dataDir}"`,
+        `source.dataDir, source.dataLogDir: this has changed from "${EXISTING_ENSEMBLE.dataDir}" to "/elsewhere"`,
       );
       expect(refusal).toContain("[run-place-changed]");
     }
@@ -314,7 +314,7 @@ describe("after the user has changed", () => {
         buildRunWithAllStepsBegun(buildArgs(), { ...REPOINT_CK, consumer: "pg" }),
         now,
       )[1],
-    ).toContain(`consumers.pg.configPath: found "/other.ini"; expected "${pg.configPath}"`);
+    ).toContain(`consumers.pg.configPath: this has changed from "${pg.configPath}" to "/other.ini"`);
   });
 
   test("the hosts of a consumer, the run is undone", () => {
