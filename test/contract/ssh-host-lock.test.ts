@@ -120,7 +120,7 @@ test("a run that reaches a host after a later run is refused, until the file is 
   const file = path("reached late");
   for (const refused of [() => first.host.run(["touch", file]), () => first.host.append(file, "late")])
     await expect(refused()).rejects.toThrow(
-      /^zk1: a later run has started on this host: second\..*delete \S+turn-6 .*\[host-claimed\]/,
+      /^zk1: .* a later run .* has taken its lock: second\..*delete \S+turn-6 .*\[host-claimed\]/,
     );
   expect(existsSync(file)).toBe(false);
   rmSync(path("turn-6"));

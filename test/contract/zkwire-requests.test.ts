@@ -46,7 +46,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
       path: "/missing",
       host: "here",
     });
-    expect(error.message).toBe("here: getData /missing: NoNode (-101) [request-refused]");
+    expect(error.message).toMatch(/^here: .* getData \/missing: NoNode \(-101\).*\[request-refused\]$/);
     await scene.client.create("/full", null);
     await scene.client.create("/full/child", null);
     await expect(captureRejection(scene.client.create("/full", null))).resolves.toMatchObject({

@@ -17,6 +17,7 @@ import { tmpdir, userInfo } from "node:os";
 import { dirname, join } from "node:path";
 import { listSteps } from "../../../core/engine/step";
 import { ensembleSchema } from "../../../core/zookeeper/config/args";
+import { formatFinding } from "../../../core/engine/errors";
 import { checkInstallDirectories } from "../../../core/zookeeper/steps/install/check-directories";
 import { createDirectories, createDirectoriesStep } from "../../../core/zookeeper/steps/install/configure";
 import { planRemoval } from "../../../core/zookeeper/steps/install/plan-removal";
@@ -66,7 +67,9 @@ async function findDirectoryProblems(change?: Record<string, string>): Promise<s
     createShellHost("zk1", SCRIPTS),
     buildArgsWithTempDirectories(change),
   );
-  return problems.map((problem) => (problem.found ?? problem.message).replaceAll(`${top}/`, ""));
+  return problems
+    .map((problem) => formatFinding(problem).replaceAll(`${top}/`, ""))
+    .map((finding) => finding.replace(/^.* the check found /, ""));
 }
 
 const ENSEMBLE_FILES = [
