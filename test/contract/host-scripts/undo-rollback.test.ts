@@ -34,7 +34,7 @@ test("after a rollback or standby is undone, the old servers still cannot start"
   await disableServer(start.host, server);
   await start.handler.apply(start.context);
   expect(await isDisabled(start.host, server)).toBe(false);
-  const toUndo = steps.filter(({ undo, kind }) => undo && kind !== "zk.closePort");
+  const toUndo = steps.filter(({ undo, kind }) => undo && !/closePort|forward/i.test(kind));
   for (const step of toUndo.reverse())
     await handlers[step.kind]!.undo?.(createTestContext(step, fake.runtime));
   expect(await isDisabled(start.host, server)).toBe(true);

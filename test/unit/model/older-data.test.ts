@@ -1,5 +1,6 @@
 /** Tests restarts on older data through all resources: after a lost majority, in a rollback, and from a backup. */
 import "./operator";
+import { readLossTokens } from "../../loss-tokens";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { getClientAddresses, getLeader, getMembers, isServing, LAYOUTS } from "./cluster";
 import { listErrorCodes } from "./explorer/driver";
@@ -154,9 +155,11 @@ describe("the accepted loss of a majority", () => {
   test("the token of an empty majority does not vouch for those hosts once they are switched off", async () => {
     const stack = await simulate(parseSequence(STANDING_ALONE));
     await run(stack, "break zk-new1 zk-new2", "wipe zk-new1 zk-new2");
-    await stack.run(parseCommand(`${CONSENT} @ intent stage older data#1 @ kill`));
+    const { preview } = await stack.copy().perform(parseCommand("up --refresh"));
+    expect(listErrorCodes(preview!.error)).toEqual(["empty-majority"]);
+    const [token] = readLossTokens(preview!.error ?? "");
     await run(stack, "power-off zk-new1 zk-new2");
-    expect(await listRefusals(stack, REPLACE)).toEqual(["dead-majority"]);
+    expect(await listRefusals(stack, `${REPLACE} target.acceptLoss=${token}`)).toEqual(["dead-majority"]);
   });
 
   test.each([`${MIGRATED}; up finalized=true`, STANDING_ALONE])(
