@@ -126,7 +126,7 @@ async function reviewInputs(written: WrittenRepoint, news: Properties): Promise<
   return acceptInputs(news, { plan: fingerprintPlanParts({ steps, ...diffs }) });
 }
 
-/** The migration has reported on all other inputs. It does not know `verify`, which runs during the write pause. */
+/** Checks only an unknown `verify`, which runs during the write pause. The migration checks every other input itself. */
 async function checkUnknownRepoint(olds: Properties, news: Properties): Promise<CheckResult> {
   const wanted: Unchecked<WrittenRepoint> = news;
   if (!hasUnknownValue(wanted.verify) || hasUnknownValue(wanted.migration))
