@@ -110,7 +110,7 @@ describe("the target's hosts", () => {
       delete getHost(target, "zk-new2").connection["hostKey"];
     });
     expect(output).toContain("hosts.zk-new2.connection.hostKey");
-    expect(output).toContain(`ssh-keyscan`);
+    expect(output).toContain("pulumi-zookeeper host-keys");
   });
 
   test("a port that is in use is refused", async () => {

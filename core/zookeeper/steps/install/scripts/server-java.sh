@@ -18,5 +18,5 @@ find_login_java() {
   JAVA_HOME=$1 PATH=$2 timeout 10 "$(command -v bash || echo sh)" -l -c '
     java=$(command -v "${JAVA_HOME:+$JAVA_HOME/bin/}java" || command -v java)
     case $java in */bin/java) ;; *) java=$(readlink -f "$java") ;; esac
-    printf "\njava=%s\n" "$java"' </dev/null 2>/dev/null | sed -n 's,^java=\(/.*\)/bin/java$,\1,p' | tail -n 1
+    [ -x "$java" ] && printf "\njava=%s\n" "$java"' </dev/null 2>/dev/null | sed -n 's,^java=\(/.*\)/bin/java$,\1,p' | tail -n 1
 }
