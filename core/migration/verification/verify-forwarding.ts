@@ -6,6 +6,7 @@
  * frees them from those addresses.
  */
 import { ifReachable, ifWorking } from "../../engine/errors";
+import { groupBy } from "../../engine/group-by";
 import { advise, UP } from "../../engine/remedy";
 import { DialFailed, type Host } from "../../host/contract";
 import type { ProxiedConnection } from "../../host/firewall/forwarding";
@@ -113,9 +114,9 @@ function describeReachedLimits(
   const lines = proxies.flatMap(({ server, reached }) =>
     reached.map((found) => [server.name, describe(found)] as const),
   );
-  return [...new Set(lines.map(([, text]) => text))].map((text) => {
-    const names = lines.flatMap(([name, other]) => (other === text ? name : []));
-    return `${names.join(", ")}: ${text}`;
+  return groupBy(lines, ([, text]) => text).map((same) => {
+    const [[, text]] = same;
+    return `${same.map(([name]) => name).join(", ")}: ${text}`;
   });
 }
 
