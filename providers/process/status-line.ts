@@ -11,7 +11,7 @@ import { replaceControlCharacters } from "../../core/engine/stored-plan";
 import { findEngineProcess } from "./engine-process";
 import { openEngineTerminal } from "./wrap";
 
-/** Pulumi overwrites the line when its table grows or scrolls. */
+/** How often the status line is redrawn, because Pulumi overwrites it when its own table grows or scrolls. */
 const REDRAW_INTERVAL_MS = 200;
 /** How long a method waits for the line to be erased. Pulumi may print a question there as soon as the method has ended. */
 const ERASE_TIMEOUT_MS = 200;

@@ -27,7 +27,7 @@ const REFUSALS_BEFORE_NEXT_LOGIN = 5;
 export interface ProgramChannel extends StartedProgram {
   /** Lets the next program start. May be called more than once. */
   free(): void;
-  /** Says whether the program only waits for input, so that it may stay on a pooled connection. */
+  /** Marks the program as idle or busy. An idle program only waits for input, and may keep running while its connection is pooled. */
   readonly setIdle: (isIdle: boolean) => void;
 }
 

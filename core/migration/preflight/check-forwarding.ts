@@ -18,7 +18,7 @@ import {
 /** An address gets at most half of the destination's limit, and the rest leaves room for connections that are opened later. */
 export const PLACES_PER_CONNECTION = 3;
 
-/** The destination's limit under which one address keeps its own limit, as far as ZooKeeper's default for it. */
+/** Returns the destination's `maxClientCnxns` at which one forwarded address still gets `perAddress` connections, up to ZooKeeper's default. */
 export function getRoomyLimit(perAddress: number): number {
   return 2 * Math.min(perAddress, DEFAULT_MAX_CLIENT_CONNECTIONS);
 }

@@ -14,7 +14,7 @@ import { listClientHosts } from "../state/consumers";
 import type { MigrationContext } from "../state/context";
 import { findForwardingPair, findForwardingSide } from "../state/forwarding";
 
-/** Returns undefined unless some hosts should forward. */
+/** Lists the clients that have connected through forwarded addresses, or returns undefined if neither ensemble should forward. */
 export async function listForwardedClients(
   context: MigrationContext,
 ): Promise<ForwardedClient[] | undefined> {

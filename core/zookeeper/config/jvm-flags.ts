@@ -24,7 +24,7 @@ export function readHeapFlags(flags: readonly string[]): { initialHeap?: string;
   );
 }
 
-/** Lists the flags that are passed on as they are. The others are merged with our own heap and GC log flags. */
+/** Lists the user's JVM flags that are passed on as they are. The others are merged with our own heap and GC log flags. */
 export function listUnmergedFlags(flags: readonly string[]): string[] {
   return splitFlags(flags).filter((word) => !HEAP_FLAG.test(word) && !JAVA_8_GC_LOG_FLAG.test(word));
 }

@@ -32,7 +32,7 @@ const result = z.object({
   ranOn: z.array(z.string()).optional(),
   /** Whether the meta's writes on those ensembles have been copied or deliberately discarded. */
   settled: z.boolean().optional(),
-  /** For how long the primary had run again when this step stopped it. That time is no part of the pause. */
+  /** How long the automatically restarted primary had been running when this step stopped it. It does not count as paused. */
   servedSeconds: z.number().optional(),
 });
 
