@@ -3,6 +3,7 @@
  * clients' addresses, and the active servers know their sessions.
  */
 import { ifReachable, ifWorking } from "../../engine/errors";
+import { groupBy } from "../../engine/group-by";
 import { isLoopback, readOwnAddresses, resolveNames } from "../../host/addresses";
 import { listTcpConnections, type SocketAddress } from "../../host/sockets";
 import { listClientPorts, usesTls } from "../config/client-ports";
@@ -136,9 +137,7 @@ export function formatForwardedClients(
   // A loopback address stands for another client on each host.
   const toKey = ({ address, through }: ForwardedClient) =>
     address && !isLoopback(address) ? address : through;
-  const groups = new Map<string, ForwardedClient[]>();
-  for (const client of clients) groups.set(toKey(client), [...(groups.get(toKey(client)) ?? []), client]);
-  return [...groups.values()].map((group) => {
+  return groupBy(clients, toKey).map((group) => {
     const connected = group.filter(({ isConnected }) => isConnected);
     const hosts = new Set((connected.length > 0 ? connected : group).map(({ through }) => through));
     const lastSeen = group
@@ -147,7 +146,7 @@ export function formatForwardedClients(
       .at(-1);
     const session = connected[0]?.session;
     const parts = [
-      `${group[0]?.address ?? "somebody"} through ${new Intl.ListFormat("en-GB").format(hosts)}`,
+      `${group[0].address ?? "somebody"} through ${new Intl.ListFormat("en-GB").format(hosts)}`,
       connected.length > 1 ? `${connected.length} connections` : session && `session ${session}`,
       lastSeen && `last seen ${lastSeen}`,
     ];
