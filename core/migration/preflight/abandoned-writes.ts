@@ -9,7 +9,7 @@ import { ABSENT } from "../../engine/fact";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { advise, OR, repair, type Remedy } from "../../engine/remedy";
-import { getEpoch } from "../../zookeeper/protocol/files/zxid-order";
+import { getEpoch, maxZxid } from "../../zookeeper/protocol/files/zxid-order";
 import { hasLeader } from "../../zookeeper/protocol/srvr";
 import { hasBackup } from "../../zookeeper/server/data/backup";
 import type { WriteBaseline } from "../../zookeeper/server/data/changes-after";
@@ -96,12 +96,21 @@ export async function readWritesSinceAbandoned(
 }
 
 /**
- * Reads client writes in the copy on a server that is still replicating. After the cutover, and for a snapshot move,
- * reports none, because the move's undo checks those cases.
+ * Reads client writes in the copy that an unfinished move has left on a server. Until its undo begins, a move answers for
+ * a copy that is not replicating: it may open that copy, and its undo guard then checks it.
  */
-async function readClientWritesInCopiedData(server: Server, { plan, found: results }: Run): Promise<Writes> {
-  const isReplicating = replicate.isIn(plan) && !tail.findResult({ results });
-  return isReplicating ? readClientWritesOnReplica(server, seed.findResult({ results })?.lastZxid) : ABSENT;
+async function readClientWritesInCopiedData(server: Server, run: Run): Promise<Writes> {
+  const results = run.found;
+  const [seeded, copied] = [seed.findResult({ results })?.lastZxid, tail.findResult({ results })?.zxid];
+  if (replicate.isIn(run.plan) && copied === undefined) return readClientWritesOnReplica(server, seeded);
+  if (!run.isUndoing) return ABSENT;
+  if (seeded === undefined) return readClientWritesOnReplica(server);
+  // A run that has started over may have a newer seed than tail.
+  if (copied !== undefined)
+    return readServerWrites(server, { zxid: String(maxZxid([BigInt(seeded), BigInt(copied)])) });
+  // An interrupted tail may have left the origin's writes. A started ensemble logs its own in a later epoch.
+  const hasBegunTail = run.begunSteps.some(({ kind }) => kind === tail.kind);
+  return readServerWrites(server, hasBegunTail ? toEndOfEpoch({ zxid: seeded }) : { zxid: seeded });
 }
 
 /** Refuses a move that would replace client writes on the given side. */

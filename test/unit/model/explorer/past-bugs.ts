@@ -577,4 +577,8 @@ export const PAST_BUGS = {
     "target=5; up active=target; up finalized=true; elect zk-new1; up replace=zk-new5:zk-new6 @ intent stop zk-new1#2 @ isolate zk-new4; up remove=zk-new4",
   "status was OK while the target served the data of an earlier stack":
     "default; up active=target; destroy; up revert=1 replace=zk-new2:zk-new5; enable zk-new1 zk-new3 zk-new5",
+  "a leaving member that survived alone did not know the id of its replacement":
+    "source=1 strategy=snapshot; up active=target; up finalized=true; up replace=zk-new2:zk-new5 @ intent stop zk-new1#2 @ power-off zk-new1 zk-new2 zk-new3; repair zk-new2; fill-disk zk-new5; up replace=zk-new1:zk-new2 replace=zk-new3:zk-new4 replace=zk-new5:zk-new6 acceptLoss=shown; repair zk-new5",
+  "a rollback replaced writes on a copy that an unfinished undo had left":
+    "target=1; up active=target; hang zk-new1; up active=source @ intent arm zk-new1#2 @ kill; up active=target; enable zk-old1 zk-old2 zk-old3; repair zk-new1; recover roll-back",
 };
