@@ -1,11 +1,11 @@
 /**
- * `node scripts/setup/language-host.mjs go|python|yaml`: finds or builds the program with which Pulumi runs that
+ * `node scripts/setup/language-host.mjs python|yaml`: finds or builds the program with which Pulumi runs that
  * language. Only one test needs these language hosts, so they are built on demand. The last line of the output must be
  * added to PATH.
  */
 import { execFileSync } from "node:child_process";
 import { chmodSync, copyFileSync, existsSync } from "node:fs";
-import { delimiter, dirname, join } from "node:path";
+import { join } from "node:path";
 import { runMain } from "../setup.mjs";
 import { buildGoPrograms, readCliDependencies, requireGo } from "./go.mjs";
 import {
@@ -20,8 +20,6 @@ import { createDirectoryAtomically, SetupError } from "./steps.mjs";
 
 const SDK = "github.com/pulumi/pulumi/sdk/v3";
 const HOSTS = {
-  // Pinned, because not every Go module proxy has later releases.
-  go: { parent: `${SDK}/go`, version: "3.60.0" },
   python: {
     parent: `${SDK}/python/cmd`,
     version: LANGUAGE_HOST_VERSION,
@@ -38,8 +36,7 @@ await runMain(async () => {
   const language = process.argv[2] ?? "";
   if (!Object.hasOwn(HOSTS, language))
     throw new SetupError(`found "${language}"; expected one of ${Object.keys(HOSTS).join(", ")}.`);
-  const compiler = language === "go" ? [dirname(requireGo())] : [];
-  console.log([await ensureLanguageHost(language), ...compiler].join(delimiter));
+  console.log(await ensureLanguageHost(language));
 });
 
 async function ensureLanguageHost(language) {

@@ -76,7 +76,6 @@ const SLOW_CONTRACT_FILES = [
 const LONGEST_E2E = [
   "example-clickhouse",
   "cutover-faults",
-  "host-faults",
   "interrupted-up",
   "lifecycle",
   "documented-commands",

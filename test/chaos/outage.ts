@@ -2,7 +2,6 @@
  * Cuts the operator off from some ZooKeeper hosts. Their servers keep running, and clients still reach them.
  *
  * The hosts reject SSH rather than drop it, so that the operator notices at once and a crash point costs no timeouts.
- * `test/e2e/faults/lost-host.ts` tries hosts that fall silent.
  */
 import type { LabHost } from "../lab/host";
 import type { Lab } from "../lab/lab";

@@ -13,11 +13,7 @@ const ERROR_LOG = "/var/log/clickhouse-server/clickhouse-server.err.log";
 const MAX_CRASH_LINES = 12;
 
 export function countClickHouseStarts(host: string): number {
-  return countInClickHouseLog(host, "Ready for connections");
-}
-
-export function countInClickHouseLog(host: string, text: string): number {
-  return readTextOrEmpty(join(getHostDir(host), "upper", LOG)).split(text).length - 1;
+  return readTextOrEmpty(join(getHostDir(host), "upper", LOG)).split("Ready for connections").length - 1;
 }
 
 /**

@@ -9,7 +9,6 @@ import { join } from "node:path";
  * - `zookeeper`: the two ensembles without a consumer.
  * - `single`: one standalone old server, and one new host.
  * - `clickhouse-single` and `pegasus-single`: the same, with consumers. For tests that are not about ensembles.
- * - `clickhouse-auxiliary`: `clickhouse`, and a standalone ZooKeeper that takes no part in the move.
  * - `apps`: the two ensembles, and two empty hosts for clients.
  * - `spares`: one standalone old server, three new hosts, and three empty hosts that can become members.
  * - `clickhouse-spares`: `clickhouse`, and two such empty hosts.
@@ -22,7 +21,6 @@ export const SCENARIOS = [
   "zookeeper",
   "single",
   "clickhouse-single",
-  "clickhouse-auxiliary",
   "pegasus-single",
   "observer",
   "apps",
@@ -32,13 +30,7 @@ export const SCENARIOS = [
 export type Scenario = (typeof SCENARIOS)[number];
 
 export type Role =
-  | "old-zookeeper"
-  | "new-zookeeper"
-  | "other-zookeeper"
-  | "clickhouse"
-  | "pegasus-meta"
-  | "pegasus-replica"
-  | "app";
+  "old-zookeeper" | "new-zookeeper" | "clickhouse" | "pegasus-meta" | "pegasus-replica" | "app";
 
 export interface HostSpec {
   readonly name: string;
@@ -109,7 +101,6 @@ export const ZK_DATA_LOG_DIR = "/opt/zookeeper/log";
 const ADDRESSES: Readonly<Record<Role, readonly [prefix: string, firstAddress: number, count: number]>> = {
   "old-zookeeper": ["zk-old", 11, 3],
   "new-zookeeper": ["zk-new", 21, 3],
-  "other-zookeeper": ["zk-other", 61, 1],
   clickhouse: ["ck", 31, 2],
   "pegasus-meta": ["pg-meta", 41, 2],
   "pegasus-replica": ["pg-rep", 51, 3],
@@ -123,7 +114,6 @@ const ROLES: Readonly<Record<Scenario, readonly Role[]>> = {
   zookeeper: ["old-zookeeper", "new-zookeeper"],
   single: ["old-zookeeper", "new-zookeeper"],
   "clickhouse-single": ["old-zookeeper", "new-zookeeper", "clickhouse"],
-  "clickhouse-auxiliary": ["old-zookeeper", "new-zookeeper", "other-zookeeper", "clickhouse"],
   "pegasus-single": ["old-zookeeper", "new-zookeeper", "pegasus-meta", "pegasus-replica"],
   observer: ["old-zookeeper", "new-zookeeper"],
   apps: ["old-zookeeper", "new-zookeeper", "app"],

@@ -95,8 +95,8 @@ export function sendLabFourLetterWord(
   host: layout.HostSpec,
   word: string,
   timeoutMs = 2_000,
-  port = layout.ZK_CLIENT_PORT,
 ): Promise<string> {
+  const port = layout.ZK_CLIENT_PORT;
   return new Promise((resolve, reject) => {
     let answer = "";
     const socket = connect({ host: host.address, port, timeout: timeoutMs }, () => socket.write(word));

@@ -21,7 +21,7 @@ export const PEGASUS_SERVICE = "/usr/local/bin/pegasus-service";
 export const PEGASUS_ROOT = "/pegasus/lab";
 /** Seeds the Pegasus shell's pseudo-random choice of which meta server to contact. */
 export const SHELL_SEED = process.env.PULUMI_ZOOKEEPER_LAB_SEED ?? "1";
-export const LAB_TIMERS = {
+const LAB_TIMERS = {
   fd_check_interval_seconds: 0.25,
   fd_beacon_interval_seconds: 0.5,
   fd_lease_seconds: 3,

@@ -151,10 +151,6 @@ export class PulumiStack {
     return this.run(["destroy", "--yes", "--skip-preview", ...args], options);
   }
 
-  refresh(args: readonly string[] = [], options?: PulumiOptions): Promise<PulumiResult> {
-    return this.run(["refresh", "--yes", "--skip-preview", ...args], options);
-  }
-
   /** The stack's state as `pulumi stack export` prints it, secrets as they are stored. */
   async export(): Promise<string> {
     return this.runOrThrow(["stack", "export"]);

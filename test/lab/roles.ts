@@ -35,10 +35,8 @@ const emptyHost: RoleSetup = {
 /** An ensemble that runs from the first boot on. */
 const runningEnsemble: RoleSetup = {
   layers: ["old-zookeeper", "class-data", "clock", "firewall", "base"],
-  put: (disk, spec, lab) => {
-    const source = spec.role === "old-zookeeper" ? lab.source : { ...lab.source, layout: undefined };
-    installOldZooKeeper(disk, filterByRole(lab.everyHost, spec.role), source, lab.znodes);
-  },
+  put: (disk, spec, lab) =>
+    installOldZooKeeper(disk, filterByRole(lab.everyHost, spec.role), lab.source, lab.znodes),
   waitUntilReady: async (hosts) => {
     if (hosts.every((host) => isEnabledAtBoot(host, "zookeeper"))) await waitForLabQuorum(hosts);
   },
@@ -47,7 +45,6 @@ const runningEnsemble: RoleSetup = {
 /** The roles are listed in the order in which they become ready: ClickHouse starts once the old ensemble serves. */
 export const ROLE_SETUPS: Readonly<Record<Role, RoleSetup>> = {
   "old-zookeeper": runningEnsemble,
-  "other-zookeeper": runningEnsemble,
   "new-zookeeper": emptyHost,
   app: emptyHost,
   clickhouse: {

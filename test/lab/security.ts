@@ -206,7 +206,7 @@ async function createKerberosRealm(made: Security, servers: readonly HostSpec[])
 }
 
 /** Runs kadmin commands on the lab's master database. The hosts' KDCs keep the copies that they were given earlier. */
-export function runKadmin(security: Security, commands: readonly string[]): Promise<string> {
+function runKadmin(security: Security, commands: readonly string[]): Promise<string> {
   return runKerberosTool(
     security,
     ["kadmin.local", "-p", "lab"],

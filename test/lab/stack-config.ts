@@ -134,7 +134,6 @@ function buildConsumerConfig(
   switch (scenario) {
     case "clickhouse":
     case "clickhouse-single":
-    case "clickhouse-auxiliary":
     case "clickhouse-spares":
       return { consumers: { clickhouse } };
     case "pegasus":

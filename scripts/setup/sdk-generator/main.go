@@ -1,4 +1,4 @@
-// sdk-generator go|python SCHEMA FOLDER writes a typed SDK with Pulumi's own generator, as `pulumi package add` does.
+// sdk-generator SCHEMA FOLDER writes a typed Python SDK with Pulumi's own generator, as `pulumi package add` does.
 // The language hosts that the set-up builds are too old for that command.
 package main
 
@@ -8,13 +8,12 @@ import (
 	"os"
 	"path/filepath"
 
-	golang "github.com/pulumi/pulumi/pkg/v3/codegen/go"
 	"github.com/pulumi/pulumi/pkg/v3/codegen/python"
 	"github.com/pulumi/pulumi/pkg/v3/codegen/schema"
 )
 
 func main() {
-	language, schemaFile, folder := os.Args[1], os.Args[2], os.Args[3]
+	schemaFile, folder := os.Args[1], os.Args[2]
 	text, err := os.ReadFile(schemaFile)
 	must(err)
 	var spec schema.PackageSpec
@@ -26,12 +25,7 @@ func main() {
 		log.Fatal(diagnostics)
 	}
 	pkg.SupportPack = true
-	var files map[string][]byte
-	if language == "go" {
-		files, err = golang.GeneratePackage("pulumi", pkg, nil)
-	} else {
-		files, err = python.GeneratePackage("pulumi", pkg, nil, nil)
-	}
+	files, err := python.GeneratePackage("pulumi", pkg, nil, nil)
 	must(err)
 	for name, content := range files {
 		path := filepath.Join(folder, name)

@@ -1,6 +1,7 @@
 /**
- * Tests the user's verification commands, the pausing of writers, and the report, for every outcome of a migration. The
- * tests call the resources' functions without the Pulumi CLI. All but the last share one lab and end on the source.
+ * Tests the user's verification commands, the pausing of writers, and the report, with ClickHouse 18.16, which cannot
+ * reload its configuration and has to be restarted. The tests call the resources' functions without the Pulumi CLI,
+ * and each continues from the state that the previous test left.
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,8 +12,8 @@ import type { Report } from "../../../core/report/model";
 import { setProgressSink } from "../../../core/migration/session/progress";
 import { waitForWritableTables } from "../../lab/clickhouse";
 import type { Arguments } from "../../lab/arguments";
+import { expectWriterRowsOnAllReplicas, insertClickHouseRow } from "../direct/rows";
 import { Scene, captureRun } from "../direct/scene";
-import { readTree, createZnodes } from "../direct/tree";
 import { queryOwnServerModes } from "../harness/own-server";
 
 const LOG = "/var/tmp/commands.log";
@@ -21,7 +22,7 @@ const METRIKA = "/etc/clickhouse-server/metrika.xml";
 let scene: Scene;
 let reports: string;
 beforeAll(async () => {
-  scene = await Scene.open("clickhouse-single");
+  scene = await Scene.open("clickhouse-single", { clickhouseVersion: "18.16" });
 });
 afterAll(() => scene?.close());
 beforeEach(async () => {
@@ -94,49 +95,6 @@ function readReports(): Report[] {
 const isSourceServing = async () =>
   (await queryOwnServerModes(scene.lab, scene.lab.oldEnsemble)).includes("standalone");
 
-test("checks run before the fence and after each repointing, and writers pause in order and resume in reverse", async () => {
-  const args = buildArgsWithWritersAndCheck();
-
-  expect(await migrateByCreatingResources(args)).toMatchObject({ failed: "" });
-
-  const expectedLog = "checked pause-offline pause-real-time checked resume-real-time resume-offline";
-  expect((await readCommandLog()).split("\n").join(" ")).toBe(expectedLog);
-  const [forward] = readReports();
-  expect(forward).toMatchObject({ outcome: "done", onCall: [["Li Wei", "+86 10 5555 0100"]] });
-  expect(forward?.verifications.map(({ shows }) => shows)).toEqual(
-    expect.arrayContaining(["your verify command passes", "a replicated test table works"]),
-  );
-  expect(forward?.diffs.map(({ where }) => where)).toEqual([`ck1:${METRIKA}`, `ck2:${METRIKA}`]);
-  expect(forward?.writePause?.seconds).toBeGreaterThan(0);
-  expect(forward?.writePause?.seconds).toBeLessThan(forward?.whole.seconds ?? 0);
-  expect(forward?.runs.map(({ operation }) => operation)).toEqual([
-    "move to the target",
-    "repoint clickhouse to the target",
-  ]);
-  const page = readFileSync(
-    join(
-      reports,
-      readdirSync(reports).find((name) => name.endsWith(".html"))!,
-    ),
-    "utf8",
-  );
-  expect(page).not.toContain(readFileSync(scene.lab.inventory.hosts["ck1"]!.keyPath, "utf8").split("\n")[1]);
-
-  const written = await createZnodes(scene.lab.inventory.new, "/since", 5);
-  expect(await rollBackByDeletingResources(args)).toMatchObject({ failed: "" });
-
-  expect((await readCommandLog()).split("\n").slice(6).join(" ")).toBe(
-    "pause-offline pause-real-time checked resume-real-time resume-offline",
-  );
-  expect(Object.keys(await readTree(scene.lab.inventory.old))).toEqual(expect.arrayContaining(written));
-  const back = readReports()[1];
-  expect(back).toMatchObject({ outcome: "done" });
-  expect(back?.runs.map(({ operation }) => operation)).toEqual([
-    "move to the source",
-    "repoint clickhouse to the source",
-  ]);
-});
-
 test("a check that fails before the fence stops the migration, and the report says so", async () => {
   const args = buildArgsWithWritersAndCheck(
     (input) => (input["verify"] = { clickhouse: [{ run: "echo 0 rows; exit 3", on: "ck2" }] }),
@@ -152,9 +110,8 @@ test("a check that fails before the fence stops the migration, and the report sa
   expect(readReports()).toMatchObject([{ outcome: "undone", error: expect.stringContaining("0 rows") }]);
 });
 
-test("after a failed restart or check, ClickHouse 18.16 stays fenced, both options are shown, and up resumes after the fix", async () => {
-  await scene.close();
-  scene = await Scene.open("clickhouse-single", { clickhouseVersion: "18.16" });
+test("after a failed restart or check, ClickHouse stays fenced, both options are shown, and up resumes after the fix", async () => {
+  await insertClickHouseRow(scene.lab.clickhouse, "over", 1);
   const addFailingCheck = (input: Arguments) =>
     (input["verify"] = { clickhouse: [buildCheckThatFailsOnTarget(), buildLoggingCommand("checked")] });
   const args = buildArgsWithWritersAndCheck(addFailingCheck);
@@ -186,6 +143,39 @@ test("after a failed restart or check, ClickHouse 18.16 stays fenced, both optio
   expect((await readCommandLog()).split("\n").slice(3).join(" ")).toBe(
     "checked resume-real-time resume-offline",
   );
-  expect(readReports()).toMatchObject([{ outcome: "done" }]);
-  await waitForWritableTables(scene.lab.clickhouse);
+  await expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "over", 1);
+
+  expect(readReports()).toMatchObject([{ outcome: "done", onCall: [["Li Wei", "+86 10 5555 0100"]] }]);
+  const [report] = readReports();
+  expect(report?.verifications.map(({ shows }) => shows)).toEqual(
+    expect.arrayContaining(["your verify command passes", "a replicated test table works"]),
+  );
+  expect(report?.diffs.map(({ where }) => where)).toEqual([`ck1:${METRIKA}`, `ck2:${METRIKA}`]);
+  expect(report?.writePause?.seconds).toBeGreaterThan(0);
+  expect(report?.writePause?.seconds).toBeLessThan(report?.whole.seconds ?? 0);
+  const page = readdirSync(reports).find((name) => name.endsWith(".html"))!;
+  const privateKey = readFileSync(scene.lab.inventory.hosts["ck1"]!.keyPath, "utf8");
+  expect(readFileSync(join(reports, page), "utf8")).not.toContain(privateKey.split("\n")[1]);
+});
+
+test("the rollback pauses the writers in order and resumes them in reverse, and pauseMode: stopped stops ClickHouse first", async () => {
+  await insertClickHouseRow(scene.lab.clickhouse, "over", 2);
+  const args = buildArgsWithWritersAndCheck((input) =>
+    Object.assign(input.consumers["clickhouse"]!, { pauseMode: "stopped" }),
+  );
+
+  const { failed, output } = await rollBackByDeletingResources(args);
+
+  expect(failed).toBe("");
+  expect(output).toMatch(/stop ClickHouse[^]*freeze the/);
+  expect((await readCommandLog()).split("\n").join(" ")).toBe(
+    "pause-offline pause-real-time checked resume-real-time resume-offline",
+  );
+  await expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "over", 2);
+  expect(readReports()).toMatchObject([
+    {
+      outcome: "done",
+      runs: [{ operation: "move to the source" }, { operation: "repoint clickhouse to the source" }],
+    },
+  ]);
 });

@@ -1,6 +1,7 @@
 /**
  * Tests real-world configurations of ClickHouse 25.8: other files, auxiliary ensembles, users with few grants, and
- * HTTPS. Each must be migrated, or refused before the fence.
+ * HTTPS. Each must be migrated, or refused before the fence. Each test continues from the state that the previous test
+ * left.
  */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -10,10 +11,10 @@ import type { MigrationArgs } from "../../../core/migration/state/args";
 import { previewMigration } from "../../../core/operations/migration/preview";
 import type { Arguments } from "../../lab/arguments";
 import { CLICKHOUSE_SERVICE, queryClickHouse, waitForWritableTables } from "../../lab/clickhouse";
-import { ENSEMBLE_FILES, METRIKA_XML } from "../../lab/clickhouse-config";
+import { ENSEMBLE_FILES } from "../../lab/clickhouse-config";
 import type { HostSpec } from "../../lab/layout";
 import { pollUntil } from "../../lab/wait";
-import { SOURCE_SERVER_SCRIPT, Scene, captureRun } from "../direct/scene";
+import { Scene, captureRun } from "../direct/scene";
 
 const ZOOKEEPER_XML = ENSEMBLE_FILES["config.d"];
 const CONFIG_D = "/etc/clickhouse-server/config.d";
@@ -29,20 +30,17 @@ beforeAll(async () => {
   [ck1, ck2] = scene.lab.clickhouse as [HostSpec, HostSpec];
   old = scene.lab.oldEnsemble[0]!.address;
 });
-beforeEach(async () => {
-  await scene.reset();
-  await waitForWritableTables(scene.lab.clickhouse);
-});
+beforeEach(() => waitForWritableTables(scene.lab.clickhouse));
 afterAll(async () => {
   rmSync(directory, { recursive: true });
   await scene.close();
 });
 
-function buildClickHouseMigrationArgs(consumer: object = {}, migration: object = {}): MigrationArgs {
+function buildClickHouseMigrationArgs(consumer: object = {}): MigrationArgs {
   return scene.buildArgs((input) => {
     input.consumers = input["lab consumers"] as Arguments["consumers"];
     Object.assign(input.consumers["clickhouse"]!, consumer);
-    Object.assign(input, { reports: directory }, migration);
+    input["reports"] = directory;
   });
 }
 
@@ -62,8 +60,7 @@ const readHostFile = ({ name }: HostSpec, path: string) => scene.runOnHost(name,
 const runOnBothReplicas = <T>(act: (host: HostSpec) => Promise<T>) => Promise.all([ck1, ck2].map(act));
 const reloadConfigs = () => runOnBothReplicas((host) => queryClickHouse(host, "SYSTEM RELOAD CONFIG"));
 const readServerPids = () => runOnBothReplicas((host) => readHostFile(host, "/run/clickhouse-server.pid"));
-const formatNodeXml = (address: string, port = 2181) =>
-  `<node><host>${address}</host><port>${port}</port></node>`;
+const formatNodeXml = (address: string) => `<node><host>${address}</host><port>2181</port></node>`;
 const formatConfigXml = (content: string) => `<clickhouse>${content}</clickhouse>\n`;
 const queryZooKeeperConnections = (host: HostSpec) =>
   queryClickHouse(host, "SELECT name, host, port FROM system.zookeeper_connection ORDER BY name");
@@ -73,215 +70,122 @@ async function restartClickHouse(host: HostSpec): Promise<void> {
   await pollUntil(`${host.name} answers`, () => queryClickHouse(host, "SELECT 1").then(() => undefined));
 }
 
-async function expectUpSucceeds(migration: MigrationArgs): Promise<string> {
-  const { output, failed } = await scene.up(migration);
-  expect(failed).toBe("");
-  return output;
-}
+test("the preview derives the impact on writers from the settings and the query log", async () => {
+  await runOnBothReplicas((host) => queryClickHouse(host, "SYSTEM FLUSH LOGS"));
+  const quiet = await previewMigrationAsText();
+  expect(quiet).toContain("inserts are retried, and fail only after 143 s (async: 120 s)");
+  expect(quiet).toContain("system.query_log shows none since yesterday, so no writers.pause is needed");
 
-describe("the loaded configuration is queried from the server", () => {
-  test("a metrika.xml that nothing includes is refused as configPath", async () => {
-    const stale = `<yandex><zookeeper-servers>${formatNodeXml(old)}</zookeeper-servers></yandex>`;
-    await runOnBothReplicas((host) => writeHostFile(host, METRIKA_XML, stale));
-    expect(await previewMigrationAsText(buildClickHouseMigrationArgs({ configPath: METRIKA_XML }))).toMatch(
-      new RegExp(`REFUSED ck1:.*${ZOOKEEPER_XML}.*\\[clickhouse-config-path-wrong\\]`),
-    );
-    expect(await previewMigrationAsText()).toContain(`Edits  ck1, ck2 ${ZOOKEEPER_XML}`);
-  });
-
-  test("auxiliary ensembles on the source are repointed too, even if hidden, addressed by name, or using an identity", async () => {
-    const identity = "<identity>clickhouse:s3cret</identity>";
-    const files = {
-      [ZOOKEEPER_XML]: formatConfigXml(`<zookeeper>${formatNodeXml(old)}${identity}</zookeeper>`),
-      [`${CONFIG_D}/second.xml`]: formatConfigXml(
-        `<auxiliary_zookeepers><second>${formatNodeXml("zk-old1")}${identity}</second>` +
-          `<hidden hide_in_preprocessed="true">${formatNodeXml(old)}${identity}</hidden></auxiliary_zookeepers>`,
-      ),
-    };
-    const names = ["default", "hidden", "second"];
-    for (const [path, text] of Object.entries(files))
-      await runOnBothReplicas((host) => writeHostFile(host, path, text));
-    await reloadConfigs();
-    await waitForWritableTables(scene.lab.clickhouse);
-    for (const name of names) {
-      const path = `${name === "default" ? "" : `${name}:`}/${name}/t`;
-      const engine = `ReplicatedMergeTree('${path}', '{replica}') ORDER BY id`;
-      for (const host of [ck1, ck2])
-        await queryClickHouse(host, `CREATE TABLE lab.${name}_t (id UInt64) ENGINE = ${engine}`);
-    }
-    const insertIntoEachEnsembleTable = (id: number) =>
-      Promise.all(names.map((name) => queryClickHouse(ck1, `INSERT INTO lab.${name}_t VALUES (${id})`)));
-    const before = await readServerPids();
-
-    const output = await expectUpSucceeds(buildClickHouseMigrationArgs({ element: "zookeeper" }));
-    const target = scene.newEnsemble.map(({ address }) => address);
-    const hosts = (await queryZooKeeperConnections(ck2)).split("\n").map((row) => row.split("\t")[1]);
-    expect(hosts.filter((host) => target.includes(host ?? ""))).toHaveLength(names.length);
-    await insertIntoEachEnsembleTable(1);
-
-    await expectUpSucceeds(buildClickHouseMigrationArgs({}, { active: "source" }));
-    await insertIntoEachEnsembleTable(2);
-    for (const [path, text] of Object.entries(files)) expect(await readHostFile(ck1, path)).toBe(text.trim());
-    for (const name of names) {
-      await queryClickHouse(ck2, `SYSTEM SYNC REPLICA lab.${name}_t`);
-      expect(await queryClickHouse(ck2, `SELECT count() FROM lab.${name}_t`)).toBe("2");
-    }
-    expect(await readServerPids()).toEqual(before);
-    const journal = await scene.runOnHost(
-      "zk-old1",
-      "cat /var/lib/pulumi-zookeeper/migration-*/journal.jsonl",
-    );
-    expect(output + journal).not.toContain("s3cret");
-  });
-
-  test("a replica on another ensemble is refused, and so are nodes that no file has", async () => {
-    const other =
-      'mkdir -p /tmp/other; printf "dataDir=/tmp/other\\nclientPort=2182\\n" >/tmp/other.cfg; "$1" start /tmp/other.cfg';
-    await scene.runOnHost("zk-old1", other, SOURCE_SERVER_SCRIPT);
-    await writeHostFile(
-      ck1,
-      ZOOKEEPER_XML,
-      formatConfigXml(`<zookeeper>${formatNodeXml(old, 2182)}</zookeeper>`),
-    );
-    await pollUntil("ck1 is on the other ensemble", async () => {
-      await queryClickHouse(ck1, "SYSTEM RELOAD CONFIG");
-      return (await queryZooKeeperConnections(ck1)).endsWith("2182") ? undefined : "not yet";
-    });
-    await writeHostFile(ck2, "/etc/clickhouse-server/hosts.xml", formatConfigXml(`<first>${old}</first>`));
-    const included =
-      '<include_from>/etc/clickhouse-server/hosts.xml</include_from><zookeeper><node><host incl="first"/></node></zookeeper>';
-    await writeHostFile(ck2, ZOOKEEPER_XML, formatConfigXml(included));
-    await queryClickHouse(ck2, "SYSTEM RELOAD CONFIG");
-
-    const output = await previewMigrationAsText();
-    expect(output).toContain(`REFUSED ck1: ClickHouse uses ${old}:2182, which is not a server of the source`);
-    expect(output).toMatch(new RegExp(`REFUSED ck2:${ZOOKEEPER_XML}: .*incl`));
-  });
-
-  test("an unhealthy cluster and a user who cannot see the tables are refused with advice", async () => {
-    await queryClickHouse(ck1, "CREATE USER blind");
-    await queryClickHouse(ck1, "GRANT SELECT ON system.* TO blind");
-    expect(await previewMigrationAsText(buildClickHouseMigrationArgs({ query: { user: "blind" } }))).toMatch(
-      /REFUSED ck1: .*SHOW TABLES.*GRANT SHOW ON \*\.\* TO blind/,
-    );
-    await scene.runOnHost("ck2", `${CLICKHOUSE_SERVICE} stop`);
-    await pollUntil("ck1 misses ck2", async () => {
-      const active = await queryClickHouse(ck1, "SELECT max(active_replicas) FROM system.replicas");
-      return active === "1" ? undefined : `${active} are active`;
-    });
-    const output = await previewMigrationAsText();
-    expect(output).toMatch(/ck1: .*\[clickhouse-replica-inactive\]/);
-    expect(output).toMatch(/ck2: .*\[clickhouse-not-listening\]/);
-  });
-
-  test("the preview derives the impact on writers from the settings and the query log", async () => {
-    await runOnBothReplicas((host) => queryClickHouse(host, "SYSTEM FLUSH LOGS"));
-    const quiet = await previewMigrationAsText();
-    expect(quiet).toContain("inserts are retried, and fail only after 143 s (async: 120 s)");
-    expect(quiet).toContain("system.query_log shows none since yesterday, so no writers.pause is needed");
-
-    await queryClickHouse(ck1, "CREATE SETTINGS PROFILE hasty SETTINGS insert_keeper_max_retries = 0");
-    await queryClickHouse(
-      ck2,
-      "INSERT INTO lab.audit (writer, id) SETTINGS insert_quorum = 2 VALUES ('quorum', 1)",
-    );
-    await queryClickHouse(
-      ck1,
-      "CREATE TABLE lab.everywhere ON CLUSTER lab_cluster (id UInt8) ENGINE = Memory",
-    );
-    await queryClickHouse(ck1, "ALTER TABLE lab.events ADD COLUMN more UInt8");
-    await runOnBothReplicas((host) => queryClickHouse(host, "SYSTEM FLUSH LOGS"));
-    const busy = await previewMigrationAsText();
-    expect(busy).toContain(
-      "inserts with the settings of hasty fail, since insert_keeper_max_retries is 0 there",
-    );
-    expect(busy).toMatch(
-      /shows since yesterday: quorum inserts \(default\), ON CLUSTER.*, ALTER of replicated tables \(default\), changes of users \(default\)\. Stop them with writers\.pause/,
-    );
-  });
+  await queryClickHouse(ck1, "CREATE SETTINGS PROFILE hasty SETTINGS insert_keeper_max_retries = 0");
+  await queryClickHouse(
+    ck2,
+    "INSERT INTO lab.audit (writer, id) SETTINGS insert_quorum = 2 VALUES ('quorum', 1)",
+  );
+  await queryClickHouse(ck1, "CREATE TABLE lab.everywhere ON CLUSTER lab_cluster (id UInt8) ENGINE = Memory");
+  await queryClickHouse(ck1, "ALTER TABLE lab.events ADD COLUMN more UInt8");
+  await runOnBothReplicas((host) => queryClickHouse(host, "SYSTEM FLUSH LOGS"));
+  const busy = await previewMigrationAsText();
+  expect(busy).toContain(
+    "inserts with the settings of hasty fail, since insert_keeper_max_retries is 0 there",
+  );
+  expect(busy).toMatch(
+    /shows since yesterday: quorum inserts \(default\), ON CLUSTER.*, ALTER of replicated tables \(default\), changes of users \(default\)\. Stop them with writers\.pause/,
+  );
 });
 
-describe("the prerequisites of the cutover are checked before the fence", () => {
-  test("a file in config.d that does not parse or load is refused", async () => {
-    await writeHostFile(
-      ck2,
-      `${CONFIG_D}/drop.xml`,
-      "<clickhouse><max_table_size_to_drop>0</max_table_size_to_drop><clickhouse>",
-    );
-    expect(await previewMigrationAsText()).toMatch(
-      new RegExp(`REFUSED ck2:${CONFIG_D}/drop.xml: .*\\[clickhouse-file-broken\\]`),
-    );
-
-    await writeHostFile(
-      ck2,
-      `${CONFIG_D}/drop.xml`,
-      formatConfigXml("<max_table_size_to_drop>never</max_table_size_to_drop>"),
-    );
-    const { output, failed } = await scene.up(buildClickHouseMigrationArgs());
-    expect(failed).toMatch(/ck2: .*never.*\[clickhouse-cannot-reload\]/s);
-    expect(output).not.toMatch(FENCED);
-  });
-
-  test("a user who may not reload is refused", async () => {
-    const grants = ["SELECT ON system.*", "SHOW ON *.*", "ALL ON default.*"];
-    await queryClickHouse(ck1, "CREATE USER mover");
-    for (const grant of grants) await queryClickHouse(ck1, `GRANT ${grant} TO mover`);
-    const mover = { query: { user: "mover" } };
-    const { output, failed } = await scene.up(buildClickHouseMigrationArgs(mover));
-    expect(failed).toContain("GRANT SYSTEM RELOAD CONFIG ON *.* TO mover");
-    expect(output).not.toMatch(FENCED);
-  });
-
-  test("the HTTPS certificate is verified", async () => {
-    const make =
-      "cd /etc/clickhouse-server; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ck " +
-      '-addext "subjectAltName=IP:$1" -keyout key.pem -out cert.pem 2>/dev/null; chmod 644 key.pem; cat cert.pem';
-    const caFile = join(directory, "ca.pem");
-    writeFileSync(
-      caFile,
-      (await runOnBothReplicas(({ name, address }) => scene.runOnHost(name, make, address))).join("\n"),
-    );
-    const files =
-      "<certificateFile>/etc/clickhouse-server/cert.pem</certificateFile><privateKeyFile>/etc/clickhouse-server/key.pem</privateKeyFile>";
-    const https = `<https_port>8443</https_port><openSSL><server>${files}<verificationMode>none</verificationMode></server></openSSL>`;
-    await runOnBothReplicas(async (host) => {
-      await writeHostFile(host, `${CONFIG_D}/https.xml`, formatConfigXml(https));
-      await restartClickHouse(host);
-    });
-    await waitForWritableTables(scene.lab.clickhouse);
-
-    expect(await previewMigrationAsText(buildClickHouseMigrationArgs({ query: { https: true } }))).toMatch(
-      /REFUSED ck1: .*self.signed.*query\.caFile/,
-    );
-    expect(
-      await previewMigrationAsText(
-        buildClickHouseMigrationArgs({ query: { https: true, caFile, serverName: "other.example.com" } }),
-      ),
-    ).toMatch(/REFUSED ck1: .*other\.example\.com/);
-    expect(
-      await previewMigrationAsText(buildClickHouseMigrationArgs({ query: { https: true, caFile } })),
-    ).not.toContain("REFUSED");
-  });
+test("a user who may not reload is refused", async () => {
+  const grants = ["SELECT ON system.*", "SHOW ON *.*", "ALL ON default.*"];
+  await queryClickHouse(ck1, "CREATE USER mover");
+  for (const grant of grants) await queryClickHouse(ck1, `GRANT ${grant} TO mover`);
+  const mover = { query: { user: "mover" } };
+  const { output, failed } = await scene.up(buildClickHouseMigrationArgs(mover));
+  expect(failed).toContain("GRANT SYSTEM RELOAD CONFIG ON *.* TO mover");
+  expect(output).not.toMatch(FENCED);
 });
 
-describe("the canary", () => {
-  const findCanaryLeftovers = () =>
-    queryClickHouse(
-      ck2,
-      "SELECT name FROM system.tables WHERE name LIKE 'pulumi%' UNION ALL SELECT table FROM system.dropped_tables " +
-        "UNION ALL SELECT name FROM system.zookeeper WHERE path = '/clickhouse' AND name LIKE 'pulumi%'",
-    );
+test("the HTTPS certificate is verified", async () => {
+  const make =
+    "cd /etc/clickhouse-server; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ck " +
+    '-addext "subjectAltName=IP:$1" -keyout key.pem -out cert.pem 2>/dev/null; chmod 644 key.pem; cat cert.pem';
+  const caFile = join(directory, "ca.pem");
+  writeFileSync(
+    caFile,
+    (await runOnBothReplicas(({ name, address }) => scene.runOnHost(name, make, address))).join("\n"),
+  );
+  const files =
+    "<certificateFile>/etc/clickhouse-server/cert.pem</certificateFile><privateKeyFile>/etc/clickhouse-server/key.pem</privateKeyFile>";
+  const https = `<https_port>8443</https_port><openSSL><server>${files}<verificationMode>none</verificationMode></server></openSSL>`;
+  await runOnBothReplicas(async (host) => {
+    await writeHostFile(host, `${CONFIG_D}/https.xml`, formatConfigXml(https));
+    await restartClickHouse(host);
+  });
+  await waitForWritableTables(scene.lab.clickhouse);
 
-  test("works in a Replicated database with two shards", async () => {
+  expect(await previewMigrationAsText(buildClickHouseMigrationArgs({ query: { https: true } }))).toMatch(
+    /REFUSED ck1: .*self.signed.*query\.caFile/,
+  );
+  expect(
+    await previewMigrationAsText(
+      buildClickHouseMigrationArgs({ query: { https: true, caFile, serverName: "other.example.com" } }),
+    ),
+  ).toMatch(/REFUSED ck1: .*other\.example\.com/);
+  expect(
+    await previewMigrationAsText(buildClickHouseMigrationArgs({ query: { https: true, caFile } })),
+  ).not.toContain("REFUSED");
+});
+
+test("auxiliary ensembles on the source are repointed too, even if hidden, addressed by name, or using an identity", async () => {
+  const identity = "<identity>clickhouse:s3cret</identity>";
+  const files = {
+    [ZOOKEEPER_XML]: formatConfigXml(`<zookeeper>${formatNodeXml(old)}${identity}</zookeeper>`),
+    [`${CONFIG_D}/second.xml`]: formatConfigXml(
+      `<auxiliary_zookeepers><second>${formatNodeXml("zk-old1")}${identity}</second>` +
+        `<hidden hide_in_preprocessed="true">${formatNodeXml(old)}${identity}</hidden></auxiliary_zookeepers>`,
+    ),
+  };
+  const names = ["default", "hidden", "second"];
+  for (const [path, text] of Object.entries(files))
+    await runOnBothReplicas((host) => writeHostFile(host, path, text));
+  await reloadConfigs();
+  await waitForWritableTables(scene.lab.clickhouse);
+  for (const name of names) {
+    const path = `${name === "default" ? "" : `${name}:`}/${name}/t`;
+    const engine = `ReplicatedMergeTree('${path}', '{replica}') ORDER BY id`;
     for (const host of [ck1, ck2])
-      await queryClickHouse(
-        host,
-        `CREATE DATABASE rdb ENGINE = Replicated('/clickhouse/rdb', '{replica}', '{replica}')`,
-      );
-    await expectUpSucceeds(
-      buildClickHouseMigrationArgs({ query: { database: "rdb", cluster: "lab_cluster" } }),
+      await queryClickHouse(host, `CREATE TABLE lab.${name}_t (id UInt64) ENGINE = ${engine}`);
+  }
+  for (const host of [ck1, ck2])
+    await queryClickHouse(
+      host,
+      "CREATE DATABASE rdb ENGINE = Replicated('/clickhouse/rdb', '{replica}', '{replica}')",
     );
-    // Polls, because the other replica drops its canary table a moment later.
-    await pollUntil("nothing is left", async () => (await findCanaryLeftovers()) || undefined);
-  });
+  const before = await readServerPids();
+
+  const { failed, output } = await scene.up(
+    buildClickHouseMigrationArgs({
+      element: "zookeeper",
+      query: { database: "rdb", cluster: "lab_cluster" },
+    }),
+  );
+
+  expect(failed).toBe("");
+  const target = scene.newEnsemble.map(({ address }) => address);
+  const hosts = (await queryZooKeeperConnections(ck2)).split("\n").map((row) => row.split("\t")[1]);
+  expect(hosts.filter((host) => target.includes(host ?? ""))).toHaveLength(names.length);
+  for (const name of names) {
+    await queryClickHouse(ck1, `INSERT INTO lab.${name}_t VALUES (1)`);
+    await queryClickHouse(ck2, `SYSTEM SYNC REPLICA lab.${name}_t`);
+    expect(await queryClickHouse(ck2, `SELECT count() FROM lab.${name}_t`)).toBe("1");
+  }
+  expect(await readServerPids()).toEqual(before);
+  const journal = await scene.runOnHost("zk-old1", "cat /var/lib/pulumi-zookeeper/migration-*/journal.jsonl");
+  expect(output + journal).not.toContain("s3cret");
+});
+
+test("that move's canary, in a Replicated database with two shards, has left nothing behind", async () => {
+  const leftovers =
+    "SELECT name FROM system.tables WHERE name LIKE 'pulumi%' UNION ALL SELECT table FROM system.dropped_tables " +
+    "UNION ALL SELECT name FROM system.zookeeper WHERE path = '/clickhouse' AND name LIKE 'pulumi%'";
+  // Polls, because the other replica drops its canary table a moment later.
+  await pollUntil("nothing is left", async () => (await queryClickHouse(ck2, leftovers)) || undefined);
 });

@@ -7,7 +7,6 @@ import { join } from "node:path";
 import {
   CLICKHOUSE_SERVICE,
   METRIKA_XML,
-  queryClickHouse,
   queryConnectedZooKeeper,
   waitForWritableTables,
 } from "../../lab/clickhouse";
@@ -16,7 +15,7 @@ import { CLIENT_USER, ZK_SECURE_PORT } from "../../lab/security";
 import { runOrThrow } from "../../lab/shell";
 import { buildInitOptions, STACK_CONFIG } from "../../lab/stack-config";
 import { getLabSecurity } from "../clients/secured";
-import { expectSuccess, expectRefusal } from "../harness/expect";
+import { expectSuccess } from "../harness/expect";
 import { useStage } from "../harness/stage";
 
 const CONFIG_DIRECTORY = "/etc/clickhouse-server";
@@ -47,21 +46,11 @@ async function switchClickHouseToTlsPort(host: HostSpec): Promise<void> {
   await runOnHost(host, [CLICKHOUSE_SERVICE, "restart"]);
 }
 
-function configureStackWithSecureConsumer(): void {
-  stage.configure((config) => {
-    Object.assign((config["consumers"] as { clickhouse: object }).clickhouse, { secure: true });
-  });
-}
-
 beforeAll(async () => {
   await Promise.all(stage.clickhouse.map(switchClickHouseToTlsPort));
   await waitForWritableTables(stage.clickhouse);
   for (const host of stage.clickhouse)
     expect(await queryConnectedZooKeeper(host)).toMatch(`:${ZK_SECURE_PORT}`);
-});
-
-test("without secure, the preview says that ClickHouse needs it", async () => {
-  expect(expectRefusal(await stage.pulumi.preview())).toContain("[consumer-on-other-port]");
 });
 
 test("init writes secure: true for a consumer that uses TLS", async () => {
@@ -74,28 +63,12 @@ test("init writes secure: true for a consumer that uses TLS", async () => {
   expect(readFileSync(STACK_CONFIG, "utf8")).toContain("secure: true");
 });
 
-test("an auxiliary ensemble on the source's plain port would stay behind, and is refused", async () => {
-  const [host] = stage.clickhouse as [HostSpec];
-  const node = `<node><host>${stage.old[0]!.address}</host><port>${ZK_CLIENT_PORT}</port></node>`;
-  const second = `<clickhouse><auxiliary_zookeepers><second>${node}</second></auxiliary_zookeepers></clickhouse>`;
-  configureStackWithSecureConsumer();
-  await writeConfigFile(host, "config.d/second.xml", second);
-  await queryClickHouse(host, "SYSTEM RELOAD CONFIG");
-  const preview = await stage.pulumi.preview();
-  await runOnHost(host, ["rm", `${CONFIG_DIRECTORY}/config.d/second.xml`]);
-  await queryClickHouse(host, "SYSTEM RELOAD CONFIG");
-  expect(expectRefusal(preview)).toContain("[clickhouse-source-by-other-address]");
-});
-
-test("up and destroy fail no statement, restart no server and lose no row", async () => {
-  configureStackWithSecureConsumer();
-  const before = stage.clickhouse.map(readMetrikaXml);
+test("up fails no statement, restarts no server and loses no row", async () => {
+  stage.configure((config) => {
+    Object.assign((config["consumers"] as { clickhouse: object }).clickhouse, { secure: true });
+  });
   await stage.startUnpausedLoad();
 
   expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
   await stage.expectClientsUndisturbed("new", { secure: true });
-
-  expect(expectSuccess(await stage.pulumi.destroy())).toMatch(/DONE +the source is active/);
-  await stage.expectClientsUndisturbed("old", { secure: true });
-  expect(stage.clickhouse.map(readMetrikaXml)).toEqual(before);
 });

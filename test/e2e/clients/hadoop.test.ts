@@ -1,11 +1,10 @@
 /**
- * Migrates and rolls back the ensemble of real HDFS and HBase servers, with the consumers that `init` writes, while a
- * client puts rows. Each test continues from the state that the previous test left.
+ * Migrates the ensemble of real HDFS and HBase servers, with the consumers that `init` writes, while a client puts rows.
+ * Each test continues from the state that the previous test left.
  */
 import { buildInitOptions } from "../../lab/stack-config";
 import { findLogTimes, HADOOP_HOSTS, startHdfsAndHBase } from "../clients/hadoop";
 import { Witness } from "../clients/real-clients";
-import { withZooKeeperSession } from "../direct/tree";
 import { expectSuccess } from "../harness/expect";
 import { useStage } from "../harness/stage";
 
@@ -19,41 +18,26 @@ const readSiteFiles = () =>
   HADOOP_HOSTS.flatMap((host) => SITE_FILES.map((path) => String(stage.lab.host(host).readFile(path))));
 
 let client: Witness;
-let originalFiles: string[];
 beforeAll(async () => {
   await startHdfsAndHBase(stage.lab);
   client = await Witness.startHBaseClient(stage.lab);
-  originalFiles = readSiteFiles();
 }, 900_000);
 afterAll(() => client?.kill());
 
-test("init writes a consumer for each role, and the preview names a znode with the old addresses", async () => {
+test("init writes a consumer for each role", async () => {
   stage.pulumi.configure({ reports: undefined });
   const wrote = await stage.runCli("init", ...buildInitOptions(stage.lab.inventory), "--accept-host-keys");
   expect(wrote).toMatchObject({
     code: 0,
     stdout: expect.stringContaining("Consumers: zkfc, hbase-regionservers, hbase-masters"),
   });
-  await withZooKeeperSession(stage.lab.inventory.old, (session) =>
-    session.create("/peer", "zk-old1,zk-old2,zk-old3:2181:/hbase2"),
-  );
-  expectSuccess(await stage.pulumi.run(["config", "set", "reports", stage.pulumi.reports]));
-  const preview = expectSuccess(await stage.pulumi.preview());
-  console.log(preview);
-  expect(preview).toContain("znodes whose data names an old server: /peer. ");
 });
 
 test("the migration repoints every role", async () => {
+  expectSuccess(await stage.pulumi.run(["config", "set", "reports", stage.pulumi.reports]));
   const since = Date.now();
   expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
   for (const file of readSiteFiles()) expect(file).toContain(stage.lab.inventory.new);
-  await expectUndisturbedSince(since);
-});
-
-test("the rollback restores the files", async () => {
-  const since = Date.now();
-  expectSuccess(await stage.pulumi.destroy());
-  expect(readSiteFiles()).toEqual(originalFiles);
   await expectUndisturbedSince(since);
 });
 

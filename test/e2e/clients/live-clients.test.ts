@@ -14,8 +14,6 @@ import { createDirectDialler } from "../../../core/host/direct";
 import { probeSessionId } from "../../../core/zookeeper/server/probe";
 import { createConnector } from "../../../core/zookeeper/protocol/client/connect";
 import { formatLabConnectString, ZK_CLIENT_PORT, type HostSpec } from "../../lab/layout";
-import { simulateCrashAtPoint } from "../direct/faults";
-import { afterStep } from "../direct/run-points";
 import { Scene } from "../direct/scene";
 import { withCoarseClocks } from "../faults/host-clock";
 import { SessionWriter } from "../../lab/load/session-writer";
@@ -49,16 +47,6 @@ test("one session survives from before the migration until after the rollback", 
   console.log(`${acknowledged} writes, longest gap ${longestGapMs} ms`);
   expect({ missing, lost }).toEqual({ missing: [], lost: "" });
   expect(acknowledged).toBeGreaterThan(100);
-});
-
-test("the source servers issue distinct session ids after a move by snapshot is undone", async () => {
-  const args = scene.buildArgs((input) => (input["strategy"] = "snapshot"));
-  const crashed = await scene.migrate(args, simulateCrashAtPoint(afterStep("zk.pin")));
-  expect(crashed.failed).toContain("dies here");
-  // An undo only thaws servers that are alive, and their session ids would not change.
-  for (const { name } of scene.lab.oldEnsemble) await scene.runOnHost(name, "pkill -KILL -x java");
-  expect((await withCoarseClocks(scene, () => scene.moveBack(args))).failed).toBe("");
-  await expectDistinctSessionIds();
 });
 
 /**

@@ -13,7 +13,6 @@ import { freezeScript, pinScript } from "../../../core/zookeeper/server/fence/fe
 const POINTS = {
   drain: [freezeScript, "parse", 2],
   pin: [pinScript, "render", 1],
-  commit: [pinScript, "parse", 2],
 } as const;
 
 export type ProtocolStep = keyof typeof POINTS;

@@ -8,7 +8,6 @@ import type { MigrationArgs } from "../../../core/migration/state/args";
 import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connect";
 import {
   formatLabConnectString,
-  PEGASUS_REPLICA_PORT,
   PEGASUS_META_PORT,
   filterByRole,
   type HostSpec,
@@ -22,11 +21,9 @@ import {
   waitForHealthyPegasus,
   queryClusterView,
 } from "../../lab/pegasus-hosts";
-import type { Release } from "../../lab/pegasus/server/config";
 import { callServer } from "../../lab/pegasus/server/protocol";
 import type { Arguments } from "../../lab/arguments";
 import type { Lab } from "../../lab/lab";
-import { pollUntil } from "../../lab/wait";
 import { createLabHostDialler } from "./dial";
 import { Scene } from "./scene";
 
@@ -105,17 +102,12 @@ export class PegasusCluster {
     );
   }
 
-  /** SHA-256 of each meta's config.ini. */
-  hashMetaConfigs(): Promise<string[]> {
-    return Promise.all(this.metas.map(({ name }) => this.runOnHost(name, `sha256sum ${PEGASUS_CONFIG}`)));
-  }
-
   /**
    * Runs a Pegasus shell command and returns its output. The shell is given only the leading meta server, because it
    * might otherwise pick a stopped server.
    */
   async runPegasusShell(command: string): Promise<string> {
-    const { primary } = await this.findMetaRoles();
+    const primary = await this.findPrimaryMeta();
     const leading = formatMetaServerList(this.metas.filter(({ name }) => name === primary));
     return this.runOnHost(primary, `echo "$1" | ${PEGASUS_RUN} shell --cluster ${leading} 2>&1`, command);
   }
@@ -131,42 +123,18 @@ export class PegasusCluster {
     );
   }
 
-  /** Makes the fake servers behave like the given release, with HTTP enabled or not. Restarts all servers. */
-  async setReleaseAndRestart(release: Release, { http }: { readonly http: boolean }): Promise<void> {
-    const edit = `sed -i '/^release = /,$d' ${PEGASUS_CONFIG}; printf 'release = ${release}\\n[http]\\nenable_http_server = ${http}\\n' >>${PEGASUS_CONFIG}`;
-    await Promise.all(
-      [...this.metas, ...this.replicaServers].map(({ name }) =>
-        this.runOnHost(name, `${edit}; ${PEGASUS_SERVICE} stop; ${PEGASUS_SERVICE} start`),
-      ),
-    );
-  }
-
-  waitUntilListening(replicaServer: string): Promise<void> {
-    const address = `${this.lab.host(replicaServer).spec.address}:${PEGASUS_REPLICA_PORT}`;
-    return pollUntil(`${replicaServer} listens`, async () => {
-      const { err } = await callServer(address, "info", {});
-      return err === "ERR_OK" ? undefined : err;
-    });
-  }
-
   async listChildren(side: "old" | "new", path: string): Promise<string[]> {
     const [server] = filterByRole(this.lab.specs, `${side}-zookeeper`);
     const client = await connectZooKeeper({ host: createLabHostDialler(server), port: 2181 });
     return (await client.getChildren(path).finally(() => client.close())).children;
   }
 
-  startOrStopServer(host: string, verb: "start" | "stop"): Promise<string> {
-    return this.runOnHost(host, `${PEGASUS_SERVICE} ${verb}`);
-  }
-
-  /** Returns the host names of the primary and the backup meta server. */
-  async findMetaRoles(): Promise<{ primary: string; backup: string }> {
+  /** Returns the host name of the primary meta server. */
+  private async findPrimaryMeta(): Promise<string> {
     const { view } = await queryClusterView(this.metas);
     const [leads = ""] = (view?.primaryMetaServer ?? "").split(":");
     // Maps an address to its host name, because Pegasus before 2.6 reports the primary by address.
-    const primary = this.metas.find(({ address }) => address === leads)?.name ?? leads;
-    const backup = this.metas.find(({ name }) => name !== primary)?.name ?? "";
-    return { primary, backup };
+    return this.metas.find(({ address }) => address === leads)?.name ?? leads;
   }
 
   /** Expects a healthy cluster whose state equals `before` and whose meta servers all use the given ensemble. */

@@ -10,13 +10,12 @@ import { ensureMonitoring } from "../../../core/operations/monitoring/deliver-mo
 import { monitoringSchema } from "../../../core/operations/monitoring/monitoring-args";
 import { formatProblem } from "../../../core/engine/errors";
 import { TEXTFILE_DIRECTORY } from "../../../core/monitoring/textfile";
-import type { Arguments } from "../../lab/arguments";
 import { findAssets } from "../../lab/assets";
 import { ZK_CLIENT_PORT } from "../../lab/layout";
 import { pollUntil } from "../../lab/wait";
 import type { Scene } from "./scene";
 
-export const PROMETHEUS_HOST = "ck1";
+export const PROMETHEUS_HOST = "app1";
 const CONFIG_DIRECTORY = "/etc/prometheus/zookeeper";
 const PORT = 9090;
 const BIN = "/usr/local/bin";
@@ -131,12 +130,8 @@ export class Prometheus {
     return body.data?.result ?? [];
   }
 
-  /**
-   * Returns the alerts that fired during the period `within`.
-   * @param selector extra label matchers, after a comma
-   */
-  async listFiredAlerts(within: string, selector = ""): Promise<Alerts> {
-    const series = await this.query(`max_over_time(ALERTS{alertstate="firing"${selector}}[${within}])`);
+  private async listFiringAlerts(): Promise<Alerts> {
+    const series = await this.query('max_over_time(ALERTS{alertstate="firing"}[3s])');
     const alerts = new Map<string, string[]>();
     for (const { metric } of series) {
       const name = metric["alertname"] ?? "?";
@@ -149,7 +144,7 @@ export class Prometheus {
   async waitUntilFiring(wanted: Readonly<Record<string, number>>): Promise<Alerts> {
     let alerts: Alerts = new Map();
     await pollUntil(`alerts ${JSON.stringify(wanted)}`, async () => {
-      alerts = await this.listFiredAlerts("3s");
+      alerts = await this.listFiringAlerts();
       const fire = Object.entries(wanted).every(([name, hosts]) => (alerts.get(name)?.length ?? 0) >= hosts);
       return fire ? undefined : `firing: ${JSON.stringify(Object.fromEntries(alerts))}`;
     });
@@ -161,12 +156,8 @@ export class Prometheus {
   }
 
   private getHostArguments(): unknown {
-    let host: unknown;
-    this.scene.buildRawArgs((args) => {
-      const lab = args["lab consumers"] as Arguments["consumers"];
-      host = (lab["clickhouse"]!["hosts"] as Record<string, unknown>)[PROMETHEUS_HOST];
-    });
-    return host;
+    const { address, sshPort, hostKey, user, keyPath } = this.scene.lab.inventory.hosts[PROMETHEUS_HOST]!;
+    return { connection: { host: address, port: sshPort, hostKey, user, privateKeyFile: keyPath } };
   }
 }
 

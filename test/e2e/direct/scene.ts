@@ -48,7 +48,7 @@ export const TARGET_SERVER_SCRIPT = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/b
 const INSTALLED_CHECKPOINT = "direct-installed";
 
 export class Scene {
-  protected constructor(
+  private constructor(
     readonly lab: Lab,
     private readonly metrics = false,
     readonly strategy?: SceneStrategy,
@@ -204,7 +204,7 @@ export class Scene {
     await Promise.all(this.newEnsemble.map(({ name }) => this.runOnHost(name, put, script)));
   }
 
-  protected move(input: MigrationArgs, to: ActiveSide, onStep?: StepListener): Promise<CapturedRun> {
+  private move(input: MigrationArgs, to: ActiveSide, onStep?: StepListener): Promise<CapturedRun> {
     return captureRun((log) => moveData(input, to, { log, step: onStep }));
   }
 }

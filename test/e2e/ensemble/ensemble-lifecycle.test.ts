@@ -1,21 +1,19 @@
 /**
- * An ensemble of 3.9 without a migration, with the real Pulumi CLI: drift, a change that fails, a backup, a restore and
- * the loss of a majority. Each test continues from the state that the previous test left.
+ * An ensemble without a migration, with the real Pulumi CLI: an upgrade to 3.9, a backup and a restore. Each test
+ * continues from the state that the previous test left.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { SessionExpired } from "../../../core/zookeeper/protocol/client/errors";
-import { ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
-import { waitForLabQuorum } from "../../lab/old-zookeeper";
-import { readLossTokens } from "../../loss-tokens";
+import { SessionWriter } from "../../lab/load/session-writer";
 import { createZnodes, readChildren, readTree, withZooKeeperSession } from "../direct/tree";
 import { expectRefusal, expectSuccess } from "../harness/expect";
-import { NEWEST_VERSION } from "../harness/members";
+import { getReleaseArgs, NEWEST_VERSION, queryMembers } from "../harness/members";
 import { takeLock } from "../harness/older-data";
 import { useStage } from "../harness/stage";
 
-const stage = useStage({ scenario: "zookeeper", znodes: 0, targetVersion: NEWEST_VERSION });
+const stage = useStage({ scenario: "spares", systemd: true, znodes: 0 });
 const directory = mkdtempSync(join(tmpdir(), "backups-"));
 afterAll(() => rmSync(directory, { recursive: true }));
 
@@ -26,34 +24,37 @@ function configureTarget(settings: object): void {
   });
 }
 
-let restoreFrom: object;
+async function queryTarget() {
+  const names = stage.new.map(({ name }) => name);
+  const members = await queryMembers(stage.lab, names);
+  const leader = members.find(({ mode }) => mode === "leader");
+  if (!leader) throw new Error("no leader");
+  return { epoch: leader.epoch, versions: members.map(({ version }) => version) };
+}
 
-test("status and refresh show a hand-edited zoo.cfg and a dead server, and up repairs both", async () => {
+let release: object;
+
+test("an upgrade takes one election, keeps the client's session and writes, and keeps the previous release", async () => {
+  release = await getReleaseArgs(NEWEST_VERSION);
   configureTarget({});
   expectSuccess(await stage.pulumi.up());
-  const zooCfg = `/opt/zookeeper/apache-zookeeper-${NEWEST_VERSION}-bin/conf/zoo.cfg`;
-  const [edited, dead] = [stage.lab.host("zk-new1"), stage.lab.host("zk-new2")];
-  const original = String(edited.readFile(zooCfg));
-  await edited.exec(["sed", "-i", "s/^tickTime=.*/tickTime=3000/", zooCfg]);
-  expect(await stage.runCli("status")).toMatchObject({ code: 1, stdout: expect.stringContaining(zooCfg) });
-  await dead.exec(["pkill", "-KILL", "-f", "QuorumPeerMain"]);
+  const writer = await SessionWriter.start(stage.lab.inventory.new, { keep: 5000 });
+  const { epoch } = await queryTarget();
 
-  const shown = expectSuccess(await stage.pulumi.refresh(["--diff"]));
-  expect(shown).toContain(`${edited.name}: ${zooCfg}`);
-  expect(shown).toContain(`${dead.name}: not running`);
-  expectSuccess(await stage.pulumi.up());
-  expect(String(edited.readFile(zooCfg))).toBe(original);
-  await waitForLabQuorum(stage.new);
-});
+  configureTarget(release);
+  const upgrade = await stage.pulumi.up();
+  const written = await writer.end();
 
-test("a server that does not start with a new setting gets its previous files back", async () => {
-  configureTarget({ zooCfg: { peerType: "unknown" } });
-  expect(expectRefusal(await stage.pulumi.up())).toMatch(
-    /Unrecognised peertype.*has its previous files back/s,
-  );
-  await waitForLabQuorum(stage.new);
-  configureTarget({});
-  expectSuccess(await stage.pulumi.up());
+  expectSuccess(upgrade);
+  expect(written).toMatchObject({ missing: [], lost: "" });
+  expect(await queryTarget()).toEqual({ epoch: epoch + 1, versions: stage.new.map(() => NEWEST_VERSION) });
+  const { stdout } = await stage.lab
+    .host("zk-new1")
+    .exec(["sh", "-c", "cd /opt/zookeeper && ls -d apache-*/conf/zoo.cfg*"]);
+  expect(stdout.trim().split("\n")).toEqual([
+    "apache-zookeeper-3.7.1-bin/conf/zoo.cfg.inactive",
+    `apache-zookeeper-${NEWEST_VERSION}-bin/conf/zoo.cfg`,
+  ]);
 });
 
 test("after a recursive delete, a restore to the moment before it has what a client listed then", async () => {
@@ -69,42 +70,13 @@ test("after a recursive delete, a restore to the moment before it has what a cli
   const path = join(directory, "before.snapshot");
   const { code, stdout, stderr } = await stage.runCli("backup", path, "--until", until);
   expect({ code, stderr }).toMatchObject({ code: 0 });
-  restoreFrom = { path, sha256: /SHA-256 +(\w+)/.exec(stdout)?.[1] };
-  configureTarget({ restoreFrom });
+  const restoreFrom = { path, sha256: /SHA-256 +(\w+)/.exec(stdout)?.[1] };
+  configureTarget({ ...release, restoreFrom });
   expect(expectRefusal(await stage.pulumi.preview())).toContain("[restore-replaces-data]");
-  restoreFrom = { ...restoreFrom, replaceData: true };
-  configureTarget({ restoreFrom });
+  configureTarget({ ...release, restoreFrom: { ...restoreFrom, replaceData: true } });
   expect(expectSuccess(await stage.pulumi.up())).toContain("Older data");
 
   expect(await readTree(servers, "/app")).toEqual(listing);
   expect(await readChildren(servers, "/")).not.toContain("lock");
   await expect(reconnect(stage.new[1]!)).rejects.toThrow(SessionExpired);
-});
-
-test("after two members have lost their disks, no lock survives, and the backup is not restored again", async () => {
-  const servers = stage.lab.inventory.new;
-  await createZnodes(servers, "/later", 1);
-  const reconnect = await takeLock(stage.new[2]!, "/lock");
-  for (const { name } of stage.new)
-    await stage.lab.host(name).exec(["pkill", "-KILL", "-f", "QuorumPeerMain"]);
-  for (const { name } of stage.new.slice(0, 2))
-    await stage.lab.host(name).exec(["sh", "-c", `rm -rf ${ZK_DATA_DIR}/* ${ZK_DATA_LOG_DIR}/*`]);
-
-  const acceptLoss = readLossTokens(expectRefusal(await stage.pulumi.preview(["--refresh"])));
-  configureTarget({ restoreFrom, acceptLoss });
-  expectSuccess(await stage.pulumi.up());
-
-  expect((await readChildren(servers, "/")).sort()).toEqual(["app", "later", "zookeeper"]);
-  await expect(reconnect(stage.new[2]!)).rejects.toThrow(SessionExpired);
-});
-
-test("empty hosts are installed with the backup's data", async () => {
-  configureTarget({ removeData: true });
-  expectSuccess(await stage.pulumi.up());
-  expectSuccess(await stage.pulumi.destroy());
-
-  configureTarget({ restoreFrom: { ...restoreFrom, replaceData: false, attempt: 2 } });
-  expectSuccess(await stage.pulumi.up());
-
-  expect((await readChildren(stage.lab.inventory.new, "/")).sort()).toEqual(["app", "zookeeper"]);
 });

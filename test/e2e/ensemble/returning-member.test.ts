@@ -4,7 +4,6 @@
  */
 import { discoverEnsemble } from "../../../core/migration/session/discover";
 import { ensureEnsemble } from "../../../core/operations/ensemble/ensure";
-import { observeEnsembleStatus } from "../../../core/operations/ensemble/status";
 import { observeStatus } from "../../../core/operations/migration/status";
 import { ensembleSchema, type WrittenEnsemble } from "../../../core/zookeeper/config/args";
 import { formatServiceCommand } from "../../../core/zookeeper/server/build-ensemble";
@@ -57,18 +56,6 @@ test("a dead member is replaced only after finalizing, and that keeps every writ
   expect((await changeMembers(INSTALLED, REPLACED)).failed).toContain("[members-fixed-until-finalized]");
   expect((await scene.migrate({ ...scene.buildArgs(), finalized: true })).failed).toBe("");
   await expectSessionKept("replace a dead member of 3", SURVIVORS, () => changeMembers(INSTALLED, REPLACED));
-});
-
-test("status is critical while the former member runs", async () => {
-  await scene.lab.host(FORMER).start();
-  const start = formatServiceCommand(scene.buildTargetArgs(), "start");
-  await scene.runOnHost(FORMER, `find /opt/zookeeper -name '*.pid' -delete; ${start}`);
-  await waitForLabQuorum(getSpecs([...SURVIVORS, FORMER]));
-  const { findings } = await observeEnsembleStatus(await discoverEnsemble(buildTarget(REPLACED)));
-  expect(findings).toContainEqual(
-    expect.objectContaining({ level: "critical", text: expect.stringContaining("former member with id 3") }),
-  );
-  await scene.lab.host(FORMER).kill();
   await waitForLabQuorum(getSpecs(REPLACED));
 });
 

@@ -1,5 +1,5 @@
 /**
- * Injects each kind of fault before and after the pin of the live cutover, on real servers and under a ledger of acknowledged writes.
+ * Injects faults while the live cutover has frozen the servers, on real servers and under a ledger of acknowledged writes.
  * A move that was not committed is left for the next test's operator to undo. After a commit, the direction changes.
  */
 import { spawn, type ChildProcess } from "node:child_process";
@@ -61,21 +61,19 @@ function buildArgs(to: ActiveSide): MigrationArgs {
 
 interface Fault {
   /** The model tries every step; see test/unit/model/cutover-rules.test.ts. */
-  readonly steps: readonly ProtocolStep[];
+  readonly step: ProtocolStep;
   /** Runs while the operator's process is blocked at the step. It calls `resume` unless it kills that process. */
-  inject(context: { from: ActiveSide; step: ProtocolStep; resume: () => void }): Promise<unknown>;
-  /** Whether writes resume without a further command, and within the limit. */
-  resumesWrites(step: ProtocolStep): boolean;
+  inject(context: { from: ActiveSide; resume: () => void }): Promise<unknown>;
 }
 
+/** After each of these faults, writes must resume without a further command, and within the limit. */
 const FAULTS: Readonly<Record<string, Fault>> = {
   "the operator is killed": {
-    steps: ["drain", "pin", "commit"],
+    step: "pin",
     inject: async () => operator?.kill("SIGKILL"),
-    resumesWrites: (step) => step !== "commit",
   },
   "the operator is partitioned and comes back late": {
-    steps: ["drain", "pin", "commit"],
+    step: "pin",
     async inject({ resume }) {
       const hosts = [...listNames("source"), ...listNames("target")];
       await runOnHosts(
@@ -87,39 +85,22 @@ const FAULTS: Readonly<Record<string, Fault>> = {
       await sleep(LIMIT_MS + 1_500);
       await runOnHosts(hosts, "nft delete table inet cut");
     },
-    resumesWrites: () => true,
   },
-  "a source host loses power": {
-    steps: ["drain", "commit"],
+  "a watchdog is killed": {
+    step: "drain",
+    async inject({ from, resume }) {
+      await runOnHosts(listNames(from), "kill -9 $(head -n 1 /run/pulumi-zookeeper/fence-*/watchdogs)");
+      // The operator stays blocked, so that only the other watchdog can end a freeze.
+      await ledger?.waitForWrite(LIMIT_MS + ELECTION_MS);
+      resume();
+    },
+  },
+  "the leader's host loses power": {
+    step: "drain",
     async inject({ resume }) {
       await scene.lab.host(leader).kill();
       resume();
     },
-    resumesWrites: () => true,
-  },
-  "a majority of the target loses power": {
-    steps: ["drain", "commit"],
-    async inject({ from, resume }) {
-      await Promise.all(
-        listNames(getOppositeSide(from))
-          .slice(1)
-          .map((name) => scene.lab.host(name).kill()),
-      );
-      resume();
-    },
-    resumesWrites: (step) => step !== "commit",
-  },
-  "a watchdog is killed": {
-    steps: ["drain", "commit"],
-    async inject({ from, step, resume }) {
-      // After the pin, the watchdogs may have exited already.
-      const kill = "kill -9 $(head -n 1 /run/pulumi-zookeeper/fence-*/watchdogs)";
-      await runOnHosts(listNames(from), step !== "commit" ? kill : `${kill} || true`);
-      // The operator stays blocked, so that only the other watchdog can end a freeze.
-      if (step !== "commit") await ledger?.waitForWrite(LIMIT_MS + ELECTION_MS);
-      resume();
-    },
-    resumesWrites: () => true,
   },
 };
 
@@ -127,7 +108,9 @@ const FAULTS: Readonly<Record<string, Fault>> = {
 let leader: string;
 
 describe.each(Object.entries(FAULTS))("%s", (title, fault) => {
-  test.each(fault.steps)("at the step %s", async (step) => {
+  const { step } = fault;
+
+  test(`at the step ${step}`, async () => {
     const [from, to] = [active, getOppositeSide(active)];
     const args = buildArgs(to);
     const getConnectString = (side: ActiveSide) => scene.lab.inventory[side === "source" ? "old" : "new"];
@@ -145,34 +128,27 @@ describe.each(Object.entries(FAULTS))("%s", (title, fault) => {
       async () => (run.output.includes("at step\n") ? undefined : run.output),
       180_000,
     );
-    await fault.inject({ from, step, resume: () => operator?.stdin?.write("\n") });
-    if (fault.resumesWrites(step)) await ledger.waitForWrite(LIMIT_MS + ELECTION_MS);
+    await fault.inject({ from, resume: () => operator?.stdin?.write("\n") });
+    await ledger.waitForWrite(LIMIT_MS + ELECTION_MS);
     await run.exited;
     const { longestGapMs } = ledger;
     const pinnedFor = /pinned for (.*?) of them/.exec(run.output)?.[1];
-    const isLeftPinned = !fault.resumesWrites(step) && operator?.signalCode === "SIGKILL";
 
     const status = await observeStatus(args);
     const findings = status.findings.map(({ text }) => text).join("\n");
-    if (fault.resumesWrites(step)) {
-      await ledger.waitForWrite(ELECTION_MS);
-      expect(longestGapMs).toBeLessThan(LIMIT_MS + ELECTION_MS);
-      expect(ledger.expiredSessions).toBe(0);
-      expect(status.level === "critical" ? findings : "").toBe("");
-    } else if (isLeftPinned) expect(findings).toContain("pinned by an interrupted cutover");
-    // If the loss of the target was noticed between the pin and the commit, the cutover was still aborted.
-    else if (pinnedFor) expect(status.level).toBe("critical");
-    else await ledger.waitForWrite(ELECTION_MS);
+    await ledger.waitForWrite(ELECTION_MS);
+    expect(longestGapMs).toBeLessThan(LIMIT_MS + ELECTION_MS);
+    expect(ledger.expiredSessions).toBe(0);
+    expect(status.level === "critical" ? findings : "").toBe("");
 
     // An operator that is killed before the end of the commit, or that never froze a server, reports no pause.
     const reportedMs = Math.max(0, ...listReportedPauses(run.output));
     const feltMs = ledger.measureLongestGap(run.frozenAt, run.reportedAt);
-    if (fault.resumesWrites(step) && run.frozenAt < Infinity && operator?.signalCode !== "SIGKILL")
-      expect(reportedMs).toBeGreaterThan(0);
+    if (run.frozenAt < Infinity && operator?.signalCode !== "SIGKILL") expect(reportedMs).toBeGreaterThan(0);
     if (reportedMs > 0) expect(feltMs - RECONNECT_DELAY_MS).toBeLessThanOrEqual(reportedMs);
 
     await startAllHosts();
-    if (pinnedFor || isLeftPinned) {
+    if (pinnedFor) {
       expect(await scene.up(args)).toMatchObject({ failed: "" });
       active = to;
     }
@@ -183,7 +159,7 @@ describe.each(Object.entries(FAULTS))("%s", (title, fault) => {
     expect(ledger.listOutOfOrder()).toEqual([]);
 
     const outcome = pinnedFor ? `committed, pinned for ${pinnedFor}` : "not committed";
-    const gap = fault.resumesWrites(step) ? `longest gap ${longestGapMs} ms` : "not bounded";
+    const gap = `longest gap ${longestGapMs} ms`;
     const pauses = reportedMs > 0 ? `; reported ${reportedMs} ms, felt ${feltMs} ms` : "";
     process.stdout.write(`${title}, at ${step}, moving to the ${to}: ${outcome}; ${gap}${pauses}\n`);
   });

@@ -1,10 +1,8 @@
 /**
- * Shifts the clocks of individual hosts. All lab hosts share this machine's kernel clock, so a host's ZooKeeper and SSH
- * sessions get their time from libfaketime. The monotonic clock and file times stay unchanged, as they do when a real
- * clock is set.
+ * Gives the source's servers coarse clocks. All lab hosts share this machine's kernel clock, so those servers get their
+ * time from libfaketime. The monotonic clock and file times stay unchanged, as they do when a real clock is set.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import type { Scene } from "../direct/scene";
 
 const OFFSET_FILE = "/etc/clock-offset";
@@ -19,24 +17,6 @@ const ENVIRONMENT = [
   "NO_FAKE_STAT=1",
 ];
 const EXPORTS = `export ${ENVIRONMENT.map((assignment) => `'${assignment}'`).join(" ")}`;
-
-/** Enables libfaketime on the hosts and reboots them. A target server uses the fake clock from its next start. */
-export async function installFakeClocks(scene: Scene, hosts: readonly string[]): Promise<void> {
-  for (const name of hosts) {
-    await shiftHostClockByDays(scene, name, 0);
-    // Extends the existing SetEnv line, because sshd would ignore a second SetEnv line.
-    await scene.runOnHost(name, 'sed -i "s|^SetEnv .*|& $*|" /etc/ssh/sshd_config', ...ENVIRONMENT);
-    if (scene.lab.host(name).spec.role === "old-zookeeper") await addToJavaEnv(scene, name, EXPORTS);
-    await scene.lab.host(name).kill();
-    await scene.lab.host(name).start();
-  }
-  await waitForLabQuorum(scene.lab.oldEnsemble);
-}
-
-/** Sets the host's fake clock to the real time plus `days`, which may be negative. */
-export async function shiftHostClockByDays(scene: Scene, name: string, days: number): Promise<void> {
-  await writeFakeTimeFile(scene, name, `${days < 0 ? "-" : "+"}${Math.abs(days)}d`);
-}
 
 /**
  * How often a coarse clock advances. The interval is much shorter than a session timeout, and long enough for two

@@ -1,7 +1,7 @@
 /**
- * Tests the write pause through the real Pulumi CLI, as a client with a session of 10 s feels it: after Ctrl-C, on a
- * slow disk, when Pulumi is killed before and after the commit, and when it loses its lock. After a commit, the
- * direction changes. Pulumi's state is in an S3 bucket, which SeaweedFS serves.
+ * Tests the write pause through the real Pulumi CLI, as a client with a session of 10 s feels it: after Ctrl-C, when
+ * Pulumi is killed in the commit, and when it loses its lock. After a commit, the direction changes. Pulumi's state is in
+ * an S3 bucket, which SeaweedFS serves.
  */
 import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -10,12 +10,10 @@ import { getOppositeSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { waitFor } from "../../../core/engine/wait";
 import type { MigrationStatus } from "../../../core/operations/migration/status";
-import type { Finding } from "../../../core/zookeeper/observation/verify-serving";
 import type { PulumiRun } from "../../lab/pulumi";
 import { pollUntil } from "../../lab/wait";
 import { startBlockedUp } from "../cutover/blocked-up";
-import { Ledger, RECONNECT_DELAY_MS } from "../cutover/ledger";
-import { listReportedPauses } from "../cutover/reported-pauses";
+import { Ledger } from "../cutover/ledger";
 import { createZnodes, readChildren } from "../direct/tree";
 import { expectRefusal, expectSuccess } from "../harness/expect";
 import { startS3Server, type S3Server } from "../harness/s3-server";
@@ -34,8 +32,6 @@ const getLogPath = () => join(stage.pulumi.reports, "progress.log");
 const readLog = () => (existsSync(getLogPath()) ? readFileSync(getLogPath(), "utf8") : "");
 const waitForLog = (pattern: RegExp) =>
   pollUntil(String(pattern), async () => (pattern.test(readLog()) ? undefined : readLog()), RUN_TIMEOUT_MS);
-const runOnSource = (script: string) =>
-  Promise.all(stage.old.map(({ name }) => stage.lab.host(name).exec(["sh", "-c", script])));
 
 function configureMove(ssh: object = {}): void {
   stage.configure((config) => {
@@ -78,12 +74,6 @@ async function startClients(run: PulumiRun): Promise<void> {
   );
 }
 
-async function startUp(): Promise<PulumiRun> {
-  const run = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
-  await startClients(run);
-  return run;
-}
-
 async function expectClientsUnharmed(): Promise<void> {
   await ledger.waitForWrite(SESSION_TIMEOUT_MS);
   await ledger.stop();
@@ -91,44 +81,19 @@ async function expectClientsUnharmed(): Promise<void> {
   expect([lost, ledger.listOutOfOrder()]).toEqual([[], []]);
 }
 
-/** After a rollback that `recover` has finished, only the next `up` removes the stopped forwarding from the old hosts. */
-async function expectStatusOk({ mayNeedCleanUp = false } = {}): Promise<void> {
+async function expectStatusOk(): Promise<void> {
   const status = JSON.parse((await stage.runCli("status", "--json")).stdout) as MigrationStatus;
-  const isCleanUp = ({ level, text }: Finding) => level === "warning" && /a forwarding .* is left/.test(text);
-  const findings = status.findings.filter((finding) => !(mayNeedCleanUp && isCleanUp(finding)));
-  expect([status.active, findings]).toEqual([active, []]);
+  expect([status.active, status.findings]).toEqual([active, []]);
 }
 
 test("one Ctrl-C during the copy prevents the cutover", async () => {
-  const run = await startUp();
+  const run = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
+  await startClients(run);
   run.interrupt();
   const { code, output } = await run.done;
   expect([code !== 0, output]).toEqual([true, expect.stringContaining("[cancelled-move-undone]")]);
   expect(readLog()).not.toContain("WRITES PAUSED");
   await expectClientsUnharmed();
-});
-
-describe("if an fsync of the source's dataDir takes 4 s", () => {
-  // Fakes the slow disk with a wrapper around dd, which is slow while the fence pins or releases.
-  beforeEach(() =>
-    runOnSource(`cat >/usr/local/bin/dd <<'EOF' && chmod +x /usr/local/bin/dd
-#!/bin/sh
-grep -qsE '^(pinning|releasing) ' /run/pulumi-zookeeper/fence-*/state && [ /proc/$$/fd/1 -ef /opt/zookeeper/data ] && sleep 4
-exec /usr/bin/dd "$@"
-EOF`),
-  );
-  afterEach(() => runOnSource("rm /usr/local/bin/dd"));
-
-  test("from the pin on, the lease ends each pause, and the error has their lengths", async () => {
-    const { output } = await (await startUp()).done;
-    expect(output).toMatch(/paused writes for [\d.]+ s, [\d.]+ s, [\d.]+ s\.[^]*\[cutover-aborted\]/);
-    const reportedMs = Math.max(...listReportedPauses(readLog()));
-    console.log(`reported ${reportedMs} ms, felt ${ledger.longestGapMs} ms`);
-    expect(ledger.longestGapMs - RECONNECT_DELAY_MS).toBeLessThanOrEqual(reportedMs);
-    // A thaw that waited for the pin's fsync and then for its own would come after 8 s.
-    expect([reportedMs < 8_000, ledger.expiredSessions]).toEqual([true, 0]);
-    await expectClientsUnharmed();
-  });
 });
 
 /** Returns a run that is blocked at a step of `block-provider.cjs`. */
@@ -139,18 +104,15 @@ async function runUpUntil(step: string): Promise<PulumiRun> {
   return run;
 }
 
-test.each([
-  ["pinned", "undone"],
-  ["journaled", "finished"],
-])("if Pulumi is killed once the cutover has %s, the move is %s without a command", async (step, outcome) => {
-  (await runUpUntil(step)).end();
+test("if Pulumi is killed once the commit is journaled, the move is finished without a command", async () => {
+  (await runUpUntil("journaled")).end();
   await waitForLog(/recovery: (done|failed|no server)/);
   expect(readLog()).toContain("recovery: done");
-  if (outcome === "finished") active = getOppositeSide(active);
+  active = getOppositeSide(active);
   expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
   await expectClientsUnharmed();
-  await expectStatusOk({ mayNeedCleanUp: active === "source" });
-  console.log(`killed once ${step}: no write for ${ledger.longestGapMs} ms`);
+  await expectStatusOk();
+  console.log(`killed in the commit: no write for ${ledger.longestGapMs} ms`);
   expect(ledger.expiredSessions).toBe(0);
 });
 

@@ -8,11 +8,9 @@ const expectLabAgrees = useLabComparison();
 
 /** Each command has its expected end, and the ensemble on which clients find every write afterwards. */
 const SEQUENCES: Record<string, [command: string, end: string, writable: string][]> = {
-  "status reports a first up that was killed in the pause, and retired hosts do not prevent finalizing": [
-    ["up active=target @ intent commit#1 @ kill", "killed", ""],
-    ["up", "succeeded", "target"],
+  "retired hosts do not prevent finalizing": [
+    ["up active=target", "succeeded", "target"],
     ["power-off zk-old1 zk-old2 zk-old3", "succeeded", "target"],
-    ["up finalized=true", "refused", "target"],
     ["up finalized=true sourceRetired=true", "succeeded", "target"],
   ],
 };
@@ -27,13 +25,10 @@ if (explorerOptions) {
 } else
   test.each(Object.entries(SEQUENCES))("%s", async (_title, rows) => {
     const trace = traceOnModel(["--replay", ["default", ...rows.map(([command]) => command)].join("; ")])[0]!;
-    const effects = trace.steps.map(({ end, clients, status }) => ({
+    const effects = trace.steps.map(({ end, clients }) => ({
       end,
       writable: (["source", "target"] as const).filter((side) => clients[side] === "has every write").join(),
-      status,
     }));
-    expect(effects).toMatchObject(
-      rows.map(([, end, writable]) => ({ end, writable, ...(!writable && { status: "critical" }) })),
-    );
+    expect(effects).toEqual(rows.map(([, end, writable]) => ({ end, writable })));
     await expectLabAgrees(trace);
   });

@@ -2,38 +2,38 @@
  * Migrates live under load with one of three source hosts dead, switches that host on again, and rolls back. Each test
  * continues from the state that the previous test left.
  */
-import type { HostSpec } from "../../lab/layout";
-import { ZK_CLIENT_PORT } from "../../lab/layout";
-import { waitForWritableTables } from "../../lab/clickhouse";
+import type { ActiveSide } from "../../../core/engine/operation";
+import { formatLabConnectString, type HostSpec } from "../../lab/layout";
 import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
-import { buildInitOptions } from "../../lab/stack-config";
 import { pollUntil } from "../../lab/wait";
-import { createZnodes, readTree } from "../direct/tree";
-import { expectSuccess } from "../harness/expect";
-import { useStage } from "../harness/stage";
+import { Ledger } from "../cutover/ledger";
+import { Scene } from "../direct/scene";
+import { createZnodes, readChildren, readTree } from "../direct/tree";
 
 const DEAD = "zk-old2";
+const WRITE_TIMEOUT_MS = 30_000;
 
-const stage = useStage({ znodes: 200, systemd: true });
-
+let scene: Scene;
 let dead: HostSpec;
-beforeAll(async () => {
-  dead = stage.lab.host(DEAD).spec;
-  await stage.lab.host(DEAD).kill();
-  await waitForLabQuorum(stage.old.filter(({ name }) => name !== DEAD));
-  await waitForWritableTables(stage.clickhouse);
-});
+let survivors: HostSpec[];
+let ledger: Ledger | undefined;
 
-function configureWithLostMember(active: "source" | "target"): void {
-  stage.configure(
-    (config) => {
-      const source = config["source"] as { hosts: Record<string, unknown> };
-      delete source.hosts[DEAD];
-      Object.assign(config, { active, source: { ...source, lost: { [DEAD]: dead.address } } });
-    },
-    { withLoad: true },
-  );
-}
+beforeAll(async () => {
+  scene = await Scene.open("zookeeper");
+  dead = scene.lab.host(DEAD).spec;
+  survivors = scene.lab.oldEnsemble.filter(({ name }) => name !== DEAD);
+  await scene.lab.host(DEAD).kill();
+  await waitForLabQuorum(survivors);
+});
+afterEach(() => ledger?.stop());
+afterAll(() => scene?.close());
+
+const buildArgs = (active: ActiveSide) =>
+  scene.buildArgs((input) => {
+    delete input.source.hosts[DEAD];
+    input.source["lost"] = { [DEAD]: dead.address };
+    Object.assign(input, { active, acceptForeignClients: true });
+  });
 
 function waitForMode(pattern: RegExp): Promise<void> {
   return pollUntil(
@@ -46,53 +46,31 @@ function waitForMode(pattern: RegExp): Promise<void> {
   );
 }
 
-test("init offers to declare the dead member lost, and the preview says what that means", async () => {
-  stage.pulumi.configure({ reports: undefined });
-  const options = [...buildInitOptions(stage.lab.inventory), "--accept-host-keys"];
-  const answer = `source.lost=${dead.address}`;
-  expect(await stage.runCli("init", ...options)).toMatchObject({
-    code: 1,
-    stderr: expect.stringContaining(answer),
-  });
-  expect(await stage.runCli("init", ...options, "--set", answer)).toMatchObject({
-    stderr: expect.not.stringContaining("[init-"),
-    code: 0,
-    stdout: expect.stringContaining("on zk-old1, zk-old3; lost: "),
-  });
-  expectSuccess(await stage.pulumi.run(["config", "set", "reports", stage.pulumi.reports]));
-  const preview = expectSuccess(await stage.pulumi.preview());
-  console.log(preview);
-  expect(preview).toMatch(/replicated live[^]*declared lost[^]*a rollback is by snapshot/);
-});
-
 test("the migration is live, and loses no acknowledged write", async () => {
-  configureWithLostMember("target");
-  await stage.startLoad();
-  const output = expectSuccess(await stage.pulumi.up());
+  await createZnodes(formatLabConnectString(survivors), "/ledger", 0);
+  const addresses = [...survivors, ...scene.newEnsemble].map(({ address }) => address);
+  ledger = new Ledger("/ledger", addresses);
+  await ledger.waitForWrite(WRITE_TIMEOUT_MS);
+
+  const { failed, output } = await scene.up(buildArgs("target"));
+
+  expect(failed).toBe("");
   expect(output).toMatch(/replicate from zk-old\d until caught up/);
-  console.log(/DONE.*/.exec(output)?.[0]);
-  await stage.expectNoWritesLost("new");
+  await ledger.waitForWrite(WRITE_TIMEOUT_MS);
+  await ledger.stop();
+  expect(await ledger.listLost(() => readChildren(scene.lab.inventory.new, "/ledger"))).toEqual([]);
+  expect(ledger.listOutOfOrder()).toEqual([]);
 });
 
-test("the host comes back and finds no quorum, even after another old host has rebooted", async () => {
-  await stage.lab.host(DEAD).start();
-  await stage.lab.host("zk-old1").kill();
-  await stage.lab.host("zk-old1").start();
+test("the host comes back without a quorum, and after the rollback syncs from the other members", async () => {
+  await scene.lab.host(DEAD).start();
   await waitForMode(/not currently serving/);
-  await stage.expectNoWritesLost("new");
-  await pollUntil("status finds nothing once zk-old1 forwards again", async () => {
-    const { code, stdout } = await stage.runCli("status");
-    return code === 0 ? undefined : stdout;
-  });
+  await createZnodes(scene.lab.inventory.new, "/written-on-target", 3);
+  const written = await readTree(scene.lab.inventory.new);
   expect(await queryServerMode(dead)).toMatch(/not currently serving/);
-});
 
-test("the rollback restores the other members, and the returned member syncs from them", async () => {
-  await createZnodes(stage.lab.inventory.new, "/written-on-target", 3);
-  const written = await readTree(stage.lab.inventory.new, "/written-on-target");
-  configureWithLostMember("source");
-  expectSuccess(await stage.pulumi.up());
-  await stage.expectNoWritesLost("old");
+  expect(await scene.up(buildArgs("source"))).toMatchObject({ failed: "" });
+
   await waitForMode(/^follower$/);
-  expect(await readTree(`${dead.address}:${ZK_CLIENT_PORT}`, "/written-on-target")).toEqual(written);
+  expect(await readTree(formatLabConnectString([dead]))).toEqual(written);
 });

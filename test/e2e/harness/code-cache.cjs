@@ -2,7 +2,7 @@
  * Lets Pulumi's Node processes start from V8's compiled code instead of from source, which saves about two seconds of
  * CPU time in each run of the CLI. Node 22 has this built in (NODE_COMPILE_CACHE), but CI runs Node 20.
  *
- * stage.ts loads this file through NODE_OPTIONS. The test `installed-elsewhere` does not, so that Node's own module
+ * stage.ts loads this file through NODE_OPTIONS. The shells of `OperatorShell` do not inherit that, so Node's own module
  * loader is still tested.
  */
 const { mkdirSync, readFileSync, renameSync, statSync, writeFileSync } = require("node:fs");

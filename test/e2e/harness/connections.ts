@@ -8,12 +8,6 @@ export async function listConnectedServers(host: LabHost): Promise<string[]> {
   return [...new Set(peers.map(({ peer }) => peer))].sort();
 }
 
-/** Returns the distinct addresses of the clients that are connected to the host's ZooKeeper server. */
-export async function listConnectedClients(host: LabHost): Promise<string[]> {
-  const peers = await listEstablishedConnections(host, `sport = :${ZK_CLIENT_PORT}`);
-  return [...new Set(peers.map(({ peer }) => peer))].sort();
-}
-
 async function listEstablishedConnections(host: LabHost, filter: string): Promise<{ peer: string }[]> {
   const { code, stdout, stderr } = await host.exec([
     "/usr/bin/ss",

@@ -1,4 +1,4 @@
-/** Assertions and options for runs of the Pulumi CLI. */
+/** Assertions for runs of the Pulumi CLI. */
 import type { PulumiResult } from "../../lab/pulumi";
 
 /** Returns the CLI's output, or throws if the command failed. */
@@ -13,9 +13,4 @@ export function expectRefusal({ code, output }: PulumiResult): string {
     throw new Error(`pulumi ended with ${code}, where it should have refused:\n${output}`);
   if (/\n *at \S+ \(/.test(output)) throw new Error(`pulumi printed a stack trace:\n${output}`);
   return output;
-}
-
-/** Builds the `--target` options that limit a Pulumi command to the given resource type. */
-export function buildPulumiTargetFlags(only: "ZooKeeperEnsemble"): string[] {
-  return ["ZooKeeperMigration", only].flatMap((type) => ["--target", `**:${type}::**`]);
 }

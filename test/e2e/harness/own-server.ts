@@ -6,7 +6,6 @@ import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
 import type { LabHost } from "../../lab/host";
 import type { Lab } from "../../lab/lab";
 import { ZK_CLIENT_PORT, type HostSpec } from "../../lab/layout";
-import { pollUntil } from "../../lab/wait";
 
 const SRVR_COMMAND = `exec 3<>/dev/tcp/${RESERVED_ADDRESS}/${ZK_CLIENT_PORT} && echo srvr >&3 && timeout 2 cat <&3`;
 
@@ -24,12 +23,4 @@ export function queryOwnServerModes(lab: Lab, hosts: readonly HostSpec[]): Promi
       return /Mode: (\w+)/.exec(answer)?.[1] ?? answer;
     }),
   );
-}
-
-/** Waits until one of the hosts' servers leads, and the others follow. */
-export function waitForOwnServersQuorum(lab: Lab, hosts: readonly HostSpec[]): Promise<void> {
-  return pollUntil(`a quorum of ${hosts.map(({ name }) => name).join(", ")}`, async () => {
-    const modes = await queryOwnServerModes(lab, hosts);
-    return modes.filter((mode) => mode !== "follower").join() === "leader" ? undefined : modes.join(", ");
-  });
 }

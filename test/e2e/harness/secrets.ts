@@ -4,7 +4,7 @@
  * disks of all hosts (including journals and logs), and in the command lines of all processes.
  */
 import { execFileSync, spawnSync } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { CLICKHOUSE_SERVICE, METRIKA_XML, waitForWritableTables } from "../../lab/clickhouse";
@@ -116,7 +116,9 @@ export function findSecretsOnHosts(stage: Stage, secrets: readonly string[]): st
 export function findSecretsInDirectory(root: string, secrets: readonly string[]): string[] {
   const patterns = secrets.flatMap((secret) => ["-e", secret]);
   const { status, stdout, stderr } = spawnSync("grep", ["-rlaF", ...patterns, root], { encoding: "utf8" });
-  if (status === null || status > 1) throw new Error(stderr);
+  // Running servers rename and delete files during the search.
+  const errors = stderr.split("\n").filter((line) => line && !line.endsWith("No such file or directory"));
+  if (status === null || errors.length > 0 || !existsSync(root)) throw new Error(`${root}: ${stderr}`);
   return stdout
     .split("\n")
     .filter(Boolean)

@@ -86,17 +86,6 @@ function diffZnodes(original: Znode, current: Znode): string[] {
   return lines;
 }
 
-/** Creates a sequential znode below `parent`, deletes it, and returns its number. */
-export function probeNextSequenceNumber(server: string, parent: string): Promise<number> {
-  return withAuthenticatedClient(server, async (client) => {
-    const path = await client.create(`${parent === "/" ? "" : parent}/probe-`, Buffer.alloc(0), {
-      mode: "persistentSequential",
-    });
-    await client.delete(path);
-    return Number(path.slice(-10));
-  });
-}
-
 interface ZnodeRead<T> {
   readonly found: T;
   /** Names of the children, without the parent's path. */

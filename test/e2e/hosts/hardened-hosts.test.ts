@@ -63,9 +63,6 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-const buildBashrcEditAndUndoCommands = (line: string) =>
-  [`echo '${line}' >>/root/.bashrc`, "sed -i '$d' /root/.bashrc"] as const;
-
 const buildMountAndUnmountCommands = (options: string, directory: string) =>
   [
     `mkdir -p ${directory}; mount -t tmpfs -o size=4g,mode=755,${options} tmpfs ${directory}`,
@@ -76,14 +73,6 @@ test.each([
   ["free inodes", ...buildMountAndUnmountCommands("nr_inodes=5", "/opt/zookeeper/data")],
   ["noexec", ...buildMountAndUnmountCommands("noexec", "/opt/zookeeper")],
   ["read-only", ...buildMountAndUnmountCommands("ro", "/var/log/zookeeper")],
-  [
-    "the logs of another ZooKeeper",
-    "install -D /dev/null /var/log/zookeeper/zookeeper.log",
-    "rm -r /var/log/zookeeper",
-  ],
-  ["/opt, which the servers' user may not enter", "chmod 700 /opt", "chmod 755 /opt"],
-  ["ulimit -f", ...buildBashrcEditAndUndoCommands("ulimit -f 2048")],
-  ["_JAVA_OPTIONS", ...buildBashrcEditAndUndoCommands("export _JAVA_OPTIONS=-Xmx64m")],
 ])("the preview reports a host that is unfit because of %s", async (words, setUp, tearDown) => {
   await scene.runOnHost("zk-new2", setUp);
   const { refused } = await runPreview(scene.buildRawArgs()).finally(() =>

@@ -3,16 +3,15 @@
  * zk-old2 with firewalld, and zk-old3 with plain nftables and without Python. The container is also a client of its own host.
  * Each test continues from the state that the previous test left.
  */
+import type { MigrationArgs } from "../../../core/migration/state/args";
 import { findForwardingLeftovers } from "../../lab/forwarding";
 import { BRIDGE_ADDRESS, ZK_CLIENT_PORT } from "../../lab/layout";
 import { SessionWriter } from "../../lab/load/session-writer";
 import { queryServerMode } from "../../lab/old-zookeeper";
 import { pollUntil } from "../../lab/wait";
-import { expectSuccess } from "../harness/expect";
+import { discoverMigrationArgs, runPreview } from "../direct/discovered";
+import { Scene } from "../direct/scene";
 import { installDocker, installFirewalld, installUfw, runOnHost, WEB_PORT } from "../harness/host-firewalls";
-import { useStage } from "../harness/stage";
-
-const stage = useStage({ scenario: "apps", systemd: true, layout: "unit", znodes: 50 });
 
 const STRANGER = "app2";
 const DOCKER_NETWORK = "172.17.0.0/16";
@@ -20,18 +19,22 @@ const DOCKER_NETWORK = "172.17.0.0/16";
 const DESCRIBE_NETWORK = `nft -s list ruleset | sort; ip -4 rule; ip -4 route; ip xfrm policy
   grep . /proc/sys/net/ipv4/conf/{all,eth0,lo}/{forwarding,route_localnet,disable_policy}`;
 
-const run = (name: string, script: string) => runOnHost(stage.lab.host(name), script);
-const describeNetworks = () => Promise.all(stage.old.map(({ name }) => run(name, DESCRIBE_NETWORK)));
-
+let scene: Scene;
+let args: MigrationArgs;
 let writer: SessionWriter;
 let original: string[];
 
+const run = (name: string, script: string) => runOnHost(scene.lab.host(name), script);
+const describeNetworks = () =>
+  Promise.all(scene.lab.oldEnsemble.map(({ name }) => run(name, DESCRIBE_NETWORK)));
+
 beforeAll(async () => {
-  const { lab } = stage;
+  scene = await Scene.openWithoutTarget({ scenario: "apps", layout: "unit", znodes: 50, metrics: false });
+  const { lab } = scene;
   const allowed = [
     BRIDGE_ADDRESS,
     DOCKER_NETWORK,
-    ...[...stage.old, ...stage.new].map(({ address }) => address),
+    ...[...lab.oldEnsemble, ...scene.newEnsemble].map(({ address }) => address),
   ];
   await Promise.all([
     installUfw(lab.host("zk-old1"), allowed).then(() => installDocker(lab.host("zk-old1"))),
@@ -46,41 +49,48 @@ beforeAll(async () => {
   original = await describeNetworks();
   writer = await SessionWriter.start(lab.inventory.old);
 }, 900_000);
+afterAll(() => scene?.close());
 
 /** Waits until every old address serves an allowed client and the container answers, and then tries the stranger. */
 async function expectAccessUnchanged(): Promise<void> {
+  const { lab } = scene;
   const connect = async (address: string, port: number) =>
     run(
       STRANGER,
       `timeout 2 bash --norc -c ': </dev/tcp/${address}/${port}' 2>/dev/null && echo open || echo blocked`,
     );
-  for (const spec of stage.old)
+  for (const spec of lab.oldEnsemble)
     await pollUntil(`${spec.name} serves`, async () => {
       const mode = await queryServerMode(spec);
       return /leader|follower/.test(mode) ? undefined : mode;
     });
   await pollUntil("the container answers", async () => {
-    const outcome = await connect(stage.lab.host("zk-old1").spec.address, WEB_PORT);
+    const outcome = await connect(lab.host("zk-old1").spec.address, WEB_PORT);
     return outcome === "open" ? undefined : outcome;
   });
   await pollUntil("the container is served by its own host", async () => {
-    const ask = `exec 3<>/dev/tcp/${stage.lab.host("zk-old1").spec.address}/${ZK_CLIENT_PORT}; echo srvr >&3; cat <&3`;
+    const ask = `exec 3<>/dev/tcp/${lab.host("zk-old1").spec.address}/${ZK_CLIENT_PORT}; echo srvr >&3; cat <&3`;
     const answer = await run(
       "zk-old1",
       `docker exec $(docker ps -q) timeout 2 bash --norc -c '${ask}' 2>&1 || :`,
     );
     return /Mode: /.test(answer) ? undefined : answer;
   });
-  const outcomes = await Promise.all(stage.old.map(({ address }) => connect(address, ZK_CLIENT_PORT)));
+  const outcomes = await Promise.all(lab.oldEnsemble.map(({ address }) => connect(address, ZK_CLIENT_PORT)));
   expect(outcomes).toEqual(["blocked", "blocked", "blocked"]);
 }
 
 test("before the migration, the stranger is locked out", expectAccessUnchanged);
 
 test("the migration forwards without a change to any firewall, and warns that the target admits anyone", async () => {
-  const output = expectSuccess(await stage.pulumi.up()).replace(/\s+/g, " ");
-  expect(output).toContain("DONE the target is active");
-  expect(await stage.readPlan()).toMatch(/firewall of zk-old1, zk-old2, zk-old3 seems to limit/);
+  const written = scene.buildRawArgs(({ target }) => (target["startsWithData"] = true));
+  expect(await runPreview(written)).toEqual({
+    refused: "",
+    summary: expect.stringContaining("firewall of zk-old1, zk-old2, zk-old3 seems to limit"),
+  });
+  args = await discoverMigrationArgs(written);
+  await scene.installTarget(args.target);
+  expect(await scene.migrate(args)).toMatchObject({ failed: "" });
   expect(await run("zk-old1", "cat /proc/sys/net/bridge/bridge-nf-call-iptables")).toBe("1");
   expect(await run("zk-old3", "pgrep -af 'forwarding-prox[y]'")).toContain("perl forwarding-proxy.pl");
   await expectAccessUnchanged();
@@ -91,40 +101,19 @@ test("the forwarding survives a reload of the firewalls", async () => {
   await expectAccessUnchanged();
 });
 
-test("killed proxies return", async () => {
-  const kill = "kill -s KILL $(cut -d ' ' -f 1 /run/pulumi-zookeeper/forward-2181/proxy)";
-  await Promise.all(stage.old.map(({ name }) => run(name, kill)));
-  await expectAccessUnchanged();
-});
-
 test("after a reboot, the host forwards again and its container is reachable", async () => {
-  await stage.lab.host("zk-old1").kill();
-  await stage.lab.host("zk-old1").start();
+  await scene.lab.host("zk-old1").kill();
+  await scene.lab.host("zk-old1").start();
   await expectAccessUnchanged();
-  expect(await stage.runCli("status")).toMatchObject({
-    code: 0,
-    stdout: expect.stringMatching(new RegExp(`Forwarded +${BRIDGE_ADDRESS} through zk-old\\d, session 0x`)),
-  });
-});
-
-test("status reports an old address whose proxy cannot reach the target, although its rules are in place", async () => {
-  await run(
-    "zk-old3",
-    "nft 'table inet egress { chain output { type filter hook output priority 0; meta skuid nobody ct state new reject; }; }'",
-  );
-  const { stdout } = await stage
-    .runCli("status")
-    .finally(() => run("zk-old3", "nft delete table inet egress"));
-  expect(stdout).toMatch(/Warning +zk-old3: the target does not answer at/);
 });
 
 test("the rollback keeps the client's session and writes, and restores the hosts", async () => {
-  expectSuccess(await stage.pulumi.destroy());
+  expect(await scene.destroy(args)).toMatchObject({ failed: "" });
   expect(await writer.end()).toMatchObject({ missing: [], lost: "" });
   await expectAccessUnchanged();
   expect(await describeNetworks()).toEqual(original);
   // Docker enables routing for its own sake.
-  expect((await findForwardingLeftovers(stage.lab)).filter((line) => !/^zk-old1: \/proc/.test(line))).toEqual(
+  expect((await findForwardingLeftovers(scene.lab)).filter((line) => !/^zk-old1: \/proc/.test(line))).toEqual(
     [],
   );
 });

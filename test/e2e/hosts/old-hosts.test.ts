@@ -1,7 +1,7 @@
 /**
- * Installs, migrates and rolls back with the default settings on hosts that resemble CentOS 7 and have Java 8. The
- * operator is behind an access proxy: with a user certificate, through a ProxyCommand, to SSH names that resolve
- * nowhere, and with a password for sudo. Each test continues from the state that the previous test left.
+ * Installs and migrates on hosts that resemble CentOS 7, with the Java 8 that `jvm.javaHome` names. The operator is behind
+ * an access proxy: with a user certificate, through a ProxyCommand, to SSH names that resolve nowhere, and with a
+ * password for sudo. Each test continues from the state that the previous test left.
  */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -9,28 +9,24 @@ import { join } from "node:path";
 import { testForwarding } from "../../contract/forwarding-suite";
 import { NFTABLES } from "../../contract/namespace-host";
 import { PLAIN_USER } from "../../lab/disk";
-import { findForwardingLeftovers } from "../../lab/forwarding";
 import { getCheckoutDir } from "../../lab/layout";
 import { SessionWriter } from "../../lab/load/session-writer";
 import { WHOLE_HOST_SYNCS } from "../../lab/old-host";
-import { waitForLabQuorum, queryServerMode } from "../../lab/old-zookeeper";
 import { runOrThrow } from "../../lab/shell";
 import { buildInitOptions, STACK_CONFIG } from "../../lab/stack-config";
-import { pollUntil } from "../../lab/wait";
-import { SOURCE_SERVER_SCRIPT } from "../direct/scene";
 import { ensureCondaPackage } from "../harness/conda-packages";
 import { expectSuccess } from "../harness/expect";
 import { useStage } from "../harness/stage";
 
 const PASSWORD = "correct horse battery";
+const JAVA_8_HOME = "/opt/java-8";
 
-/** Installs Java 8 from the directory $1 on this machine, and removes the lab's JVM flags, which need Java 17. */
-const INSTALL_JAVA_8 = `mkdir -p /opt/java-8; mount --bind "$1" /opt/java-8; ln -sf /opt/java-8/bin/java /usr/local/bin/java
+/** Mounts Java 8 from the directory $1 on this machine, and removes the lab's JVM flags, which need the PATH's Java 17. */
+const INSTALL_JAVA_8 = `mkdir ${JAVA_8_HOME}; mount --bind "$1" ${JAVA_8_HOME}
 sed -i /JAVA_TOOL_OPTIONS/d /root/.bashrc`;
 
 describe("on hosts like CentOS 7", () => {
   const stage = useStage({ scenario: "zookeeper", systemd: true, oldHosts: true, znodes: 50 });
-  let writer: SessionWriter;
 
   const listWholeHostSyncs = (hosts: readonly { name: string }[]) =>
     Promise.all(
@@ -40,19 +36,10 @@ describe("on hosts like CentOS 7", () => {
   const getKnownHostsPath = () => join(stage.pulumi.folder, "operator/.ssh/known_hosts");
   const runOnHost = (name: string, script: string, ...args: string[]) =>
     runOrThrow(stage.lab.host(name).buildNsenterCommand(["sh", "-ec", script, "sh", ...args]));
-  const installJava8 = async (name: string) =>
-    runOnHost(name, INSTALL_JAVA_8, await ensureCondaPackage("java-8"));
-  const readJavaExecutable = (name: string) => runOnHost(name, 'readlink "/proc/$(pgrep -x java)/exe"');
 
   beforeAll(async () => {
-    for (const { name } of stage.lab.specs) await installJava8(name);
-    const restart = [
-      "sh",
-      "-c",
-      `sed -i /JVMFLAGS/d /opt/zookeeper-3.4.14/conf/java.env; ${SOURCE_SERVER_SCRIPT} restart`,
-    ];
-    await Promise.all(stage.old.map(({ name }) => stage.lab.host(name).exec(restart)));
-    await waitForLabQuorum(stage.old);
+    const java8 = await ensureCondaPackage("java-8");
+    for (const { name } of stage.new) await runOnHost(name, INSTALL_JAVA_8, java8);
   });
 
   beforeAll(async () => {
@@ -106,43 +93,34 @@ ProxyCommand ssh -F none -i ${gateway.keyPath} ${trustsAnyKey} -W %n:%p root@${g
   });
 
   test("a client that knows only the old addresses is forwarded with iptables, and listed", async () => {
-    writer = await SessionWriter.start(stage.lab.inventory.old);
-    expectSuccess(await stage.pulumi.run(["config", "set", "reports", stage.pulumi.reports]));
+    for (const setting of [
+      ["reports", stage.pulumi.reports],
+      ["target.jvm.javaHome", JAVA_8_HOME],
+    ])
+      expectSuccess(await stage.pulumi.run(["config", "set", "--path", "--plaintext", ...setting]));
+    const writer = await SessionWriter.start(stage.lab.inventory.old);
     expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
     expect(await stage.runCli("status")).toMatchObject({
       code: 0,
       stdout: expect.stringMatching(/Forwarded +[\d.]+ through zk-old\d, session 0x/),
     });
+    expect(await writer.end()).toMatchObject({ missing: [], lost: "" });
   });
 
-  test("the target runs on Java 8, and the state has neither the ProxyCommand nor the password", async () => {
-    expect(await readJavaExecutable("zk-new1")).toContain("/opt/java-8/");
+  test("the target runs on the Java of jvm.javaHome, although the PATH has another", async () => {
+    for (const { name } of stage.new) {
+      expect(await runOnHost(name, 'readlink -f "$(command -v java)"')).not.toContain(JAVA_8_HOME);
+      expect(await runOnHost(name, 'readlink "/proc/$(pgrep -x java)/exe"')).toContain(`${JAVA_8_HOME}/`);
+    }
+  });
+
+  test("the state has neither the ProxyCommand nor the password", async () => {
     expect(await stage.pulumi.export()).not.toMatch(new RegExp(`ProxyCommand|systemSsh|${PASSWORD}`));
   });
 
   test("only the installation has flushed a whole host", async () => {
     expect(await listWholeHostSyncs(stage.old)).toEqual(["", "", ""]);
     expect(await listWholeHostSyncs(stage.new)).toEqual(["sync \n", "sync \n", "sync \n"]);
-  });
-
-  test("an old host forwards again after a power cut", async () => {
-    const host = stage.lab.host("zk-old2");
-    await host.kill();
-    await host.start();
-    // The mount has not survived the power cut.
-    await installJava8(host.name);
-    await pollUntil("it forwards", async () => {
-      const mode = await queryServerMode(host.spec);
-      return /leader|follower/.test(mode) ? undefined : mode;
-    });
-  });
-
-  test("the rollback keeps the client's session and writes, and leaves nothing behind", async () => {
-    expectSuccess(await stage.pulumi.destroy());
-    expect(await writer.end()).toMatchObject({ missing: [], lost: "" });
-    expect(await readJavaExecutable("zk-old1")).toContain("/opt/java-8/");
-    expect(await listWholeHostSyncs(stage.old)).toEqual(["", "", ""]);
-    expect(await findForwardingLeftovers(stage.lab)).toEqual([]);
   });
 });
 

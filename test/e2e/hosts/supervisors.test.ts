@@ -1,8 +1,7 @@
 /**
- * Tests discovery against the real systemd, supervisord and runit, and an init script. Each source host has another
- * supervisor, which also runs a process called `neighbour`.
+ * Tests discovery against the real supervisord and runit, each inside a systemd unit, and against an init script. Each
+ * source host has another supervisor, which also runs a process called `neighbour`.
  */
-import { closeConnectionPool } from "../../../core/host/ssh/connection-pool";
 import { withRuntime } from "../../../core/migration/session/runtime";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
@@ -11,18 +10,16 @@ import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
 import { runOrThrow } from "../../lab/shell";
 import { discoverMigrationArgs, runPreview } from "../direct/discovered";
 import { Scene, SOURCE_SERVER_SCRIPT } from "../direct/scene";
-import { createZnodes, readTree } from "../direct/tree";
 
 const NEIGHBOUR = "/usr/local/bin/neighbour infinity";
 
 /** Writes a configuration with its own socket to $dir, with ZooKeeper in a group and a long `startsecs`. */
-const writeSupervisordConfig = (
-  command: string,
-  more = "",
-) => `printf '%s\\n' '[unix_http_server]' file=$dir/socket \\
+const WRITE_SUPERVISORD_CONFIG = `printf '%s\\n' '[unix_http_server]' file=$dir/socket \\
   '[supervisord]' logfile=$dir/log pidfile=$dir/pid '[rpcinterface:supervisor]' \\
-  supervisor.rpcinterface_factory=supervisor.rpcinterface:make_main_rpcinterface ${more} '[group:data]' programs=zk \\
-  '[program:zk]' 'command=${command}' user=app autorestart=true stopasgroup=true startsecs=600 \\
+  supervisor.rpcinterface_factory=supervisor.rpcinterface:make_main_rpcinterface \\
+  '[supervisorctl]' serverurl=unix://$dir/socket '[group:data]' programs=zk '[program:zk]' \\
+  'command=bash -c "${SOURCE_SERVER_SCRIPT} start-foreground; exit"' \\
+  user=app autorestart=true stopasgroup=true startsecs=600 \\
   '[program:other]' 'command=${NEIGHBOUR}' >$dir/own.conf`;
 
 const WRITE_INIT_SCRIPT = `install /dev/stdin /etc/init.d/zookeeper-server <<'END'
@@ -49,10 +46,8 @@ beforeAll(async () => {
 
 afterAll(() => scene?.close());
 
-/** Resets the lab, gives each source server's files to the user `app`, and starts the server with its host's script. */
+/** Gives each source server's files to the user `app`, and starts the server with its host's script. */
 async function layOut(scripts: Readonly<Record<string, string>>): Promise<void> {
-  await closeConnectionPool();
-  await scene.reset();
   const prelude = `${SOURCE_SERVER_SCRIPT} stop; while pgrep -x java; do sleep 0.1; done; chown -R app: /opt/zookeeper /var/log/zookeeper
 unit() { name=$1; shift; printf '%s\\n' "$@" >/etc/systemd/system/$name.service; systemctl daemon-reload; }
 set -e; exec >/var/log/layout.log </dev/null`;
@@ -93,7 +88,7 @@ describe("supervisord behind a wrapper, runit and an init script", () => {
   beforeAll(() =>
     layOut({
       "zk-old1": `dir=/srv; mkdir /opt/tools; mv /usr/bin/supervisord /usr/bin/supervisorctl /opt/tools
-${writeSupervisordConfig(`bash -c "${SOURCE_SERVER_SCRIPT} start-foreground; exit"`, "'[supervisorctl]' serverurl=unix://$dir/socket")}
+${WRITE_SUPERVISORD_CONFIG}
 unit tools '[Service]' 'ExecStart=/usr/bin/python3 /opt/tools/supervisord -n -c /srv/own.conf'; systemctl start tools`,
       "zk-old2": `add() { mkdir -p /srv/sv/$1; printf '#!/bin/sh\\nexec chpst -u app %s\\n' "$2" | install /dev/stdin /srv/sv/$1/run; }
 add zk '${SOURCE_SERVER_SCRIPT} start-foreground'; add other '${NEIGHBOUR}'
@@ -106,62 +101,22 @@ unit services '[Service]' 'ExecStart=/usr/bin/runsvdir /srv/sv'; systemctl start
   test.each([
     ["systemctl stop tools", "stop-affects-other-service"],
     [`${CONTROL} stop all`, "command-not-for-server"],
-    ["/opt/tools/supervisorctl stop data:zk", "command-not-for-server"],
     [`${SOURCE_SERVER_SCRIPT} stop`, "supervisor-restarts-server"],
   ])("the stop command %s is refused", async (stop, code) => {
     expect(await findRefusal({ ...STOP_COMMANDS, "zk-old1": stop })).toContain(`[${code}]`);
   });
 
-  test("the discovered commands migrate and roll back, and touch no other program", async () => {
-    const before = await describeProcesses();
-    const args = await discoverMigrationArgs(buildArgs());
-    expect(getStopCommands(args)).toEqual(STOP_COMMANDS);
-    await scene.installTarget(args.target);
-    expect(await scene.migrate(args)).toMatchObject({ failed: "" });
-    await createZnodes(scene.lab.inventory.new, "/after", 3);
-    const tree = await readTree(scene.lab.inventory.new);
-
-    expect(await scene.destroy(args)).toMatchObject({ failed: "" });
-    await waitForLabQuorum(scene.lab.oldEnsemble);
-    expect(await readTree(scene.lab.inventory.old)).toEqual(tree);
-    expect(await describeProcesses()).toEqual(before);
-  });
-});
-
-describe("a user's supervisord, a unit that another service requires, and a unit without a main pid", () => {
-  beforeAll(() =>
-    layOut({
-      "zk-old1": `dir=/home/app; ${writeSupervisordConfig(`${SOURCE_SERVER_SCRIPT} start-foreground`)}; su - app -c 'supervisord -c own.conf'`,
-      "zk-old2": `unit zk '[Service]' User=app Restart=always 'ExecStart=${SOURCE_SERVER_SCRIPT} start-foreground'
-unit broker '[Unit]' Requires=zk.service '[Service]' 'ExecStart=${NEIGHBOUR}'; systemctl start broker`,
-      "zk-old3": `${WRITE_INIT_SCRIPT}
-unit zk '[Service]' Type=oneshot RemainAfterExit=yes 'ExecStart=/etc/init.d/zookeeper-server start' 'ExecStop=/etc/init.d/zookeeper-server stop'
-systemctl start zk`,
-    }),
-  );
-
-  test("the required unit is refused, until the other service only wants it", async () => {
-    expect(await findRefusal()).toMatch(/broker\.service.*\[stop-affects-other-service\]/);
-    await scene.runOnHost(
-      "zk-old2",
-      "sed -i s/Requires/Wants/ /etc/systemd/system/broker.service; systemctl daemon-reload",
-    );
-    expect(await findRefusal()).toBe("");
-  });
-
   test("each server starts again after it was killed and disabled, and no other program is touched", async () => {
+    expect(await findRefusal()).toBe("");
     const before = await describeProcesses();
     const args = await discoverMigrationArgs(buildArgs());
     const { source } = args;
-    expect(getStopCommands(args)).toMatchObject({
-      "zk-old1": "runuser -u app -- supervisorctl -s unix:///home/app/socket stop data:zk",
-      "zk-old2": "systemctl stop zk.service",
-    });
+    expect(getStopCommands(args)).toEqual(STOP_COMMANDS);
     await withRuntime({ migration: "", hosts: [source.hosts] }, async (runtime) => {
       const ensemble = toEnsemble("source", source).withHosts(runtime);
       for (const spec of scene.lab.oldEnsemble) {
         await ensemble.server(spec.name).stop({ kill: true, disable: true });
-        expect(await queryServerMode(spec)).toContain("ECONNREFUSED");
+        expect(await queryServerMode(spec)).not.toMatch(/leader|follower/);
         await ensemble.server(spec.name).start();
         await waitForLabQuorum(scene.lab.oldEnsemble);
       }

@@ -32,7 +32,7 @@ const GUIDE = "docs/getting-started.md";
 const PASSPHRASE = "shared by the team";
 const BOB_ID = 64_000;
 
-const stage = useStage({ systemd: true, znodes: 1_000 });
+const stage = useStage({ scenario: "zookeeper", systemd: true });
 
 const root = mkdtempSync(join(tmpdir(), "operators-"));
 const homes = { alice: join(root, "alice"), bob: join(root, "bob") };
@@ -49,7 +49,7 @@ beforeAll(async () => {
   // Bob cannot read root's home, which holds the Pulumi CLI and possibly Node.
   await runOrThrow(["cp", "-rL", findAssets().pulumiBin!, join(root, "bin")]);
   copyFileSync(process.execPath, join(root, "bin/node"));
-  const host = stage.lab.inventory.hosts["ck1"]!;
+  const host = stage.lab.inventory.hosts["zk-old1"]!;
   createHome(homes.alice, host.plainUser);
   createHome(homes.bob, host);
   // Only Alice knows the host keys. Bob gets them from the stack file.
@@ -95,7 +95,7 @@ test("init creates the project and a stack whose preview passes", async () => {
   expect(existsSync(join(projects.alice, schema))).toBe(true);
   expect(await runCommands(alice, ["pulumi preview"])).toMatch(/PREVIEW +checks passed/);
   expect(await alice.runOrThrow("pulumi-zookeeper host-keys")).toContain(
-    stage.lab.inventory.hosts["ck1"]!.hostKey,
+    stage.lab.inventory.hosts["zk-old1"]!.hostKey,
   );
 });
 
@@ -107,8 +107,10 @@ test("a plan that Alice has saved is applied by Bob in his own folder", async ()
   await alice.runOrThrow(
     `git checkout-index --all --prefix=${projects.bob}/ && cp plan.json ${projects.bob}`,
   );
-  // Alice's shell installs Bob's dependencies, because only root can use this machine's npm cache.
-  await alice.runOrThrow(`npm ci --prefix ${projects.bob}`);
+  // The links stand in for Bob's `npm ci`, which would need these two files.
+  for (const file of ["package-lock.json", `pulumi-zookeeper-${version}.tgz`])
+    expect([file, existsSync(join(projects.bob, file))]).toEqual([file, true]);
+  await alice.runOrThrow(`cp --archive --link node_modules ${projects.bob}`);
   await shareBackendWithBob();
   await bob.runOrThrow(`cd ${projects.bob} && export PULUMI_CONFIG_PASSPHRASE='${PASSPHRASE}'`);
   await bob.runOrThrow('export PATH="$PATH:$PWD/node_modules/.bin"');
@@ -117,8 +119,8 @@ test("a plan that Alice has saved is applied by Bob in his own folder", async ()
   const output = await runCommands(bob, listDocumentedCommands(GUIDE, "6. Migrate"));
   expect(output).toMatch(/DONE +the target is active.*^OK +the target is active/ms);
   // The load starts only now, because it grows this small tree enough to outdate the saved plan.
-  await stage.startUnpausedLoad();
-  await stage.expectClientsUndisturbed("new");
+  await stage.startLoad({ inserts: 0 });
+  await stage.expectNoWritesLost("new");
 });
 
 test("Alice sees Bob's migration as finished, and rolls it back", async () => {
@@ -130,17 +132,15 @@ test("Alice sees Bob's migration as finished, and rolls it back", async () => {
 
   const output = await runCommands(alice, listDocumentedCommands(GUIDE, "7. Roll back or finalize"));
   expect(output).toMatch(/DONE +the source is active/);
-  await stage.expectClientsUndisturbed("old");
+  await stage.expectNoWritesLost("old");
 });
 
-test("Bob sees the rollback, and removes the target", async () => {
+test("Bob sees the rollback", async () => {
   await shareBackendWithBob();
   // His stack file is outdated, because Alice has changed only her own.
   expect(await bob.runOrThrow("pulumi-zookeeper status")).toMatch(
     /^OK +the source is active.*^Caution .*pulumi up would migrate/ms,
   );
-  await bob.runOrThrow("pulumi destroy --skip-preview");
-  await stage.expectClientsUndisturbed("old");
 });
 
 test("every other command in the two documents is a part of .ci/run --all", async () => {
@@ -194,6 +194,6 @@ async function shareBackendWithBob(): Promise<void> {
 }
 
 function expectNothingPersonal(text: string): void {
-  const { user } = stage.lab.inventory.hosts["ck1"]!.plainUser;
+  const { user } = stage.lab.inventory.hosts["zk-old1"]!.plainUser;
   expect([root, "key-of-", `"user": "${user}"`].filter((personal) => text.includes(personal))).toEqual([]);
 }

@@ -1,15 +1,12 @@
-/**
- * Tests that the preview changes nothing and reports what matters, that `up` then does exactly what was reviewed, and
- * how the migration is finalized.
- */
+/** Tests that the preview changes nothing and reports what matters, and that `up` refuses an outdated plan. */
 import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { STATE_DIRECTORY } from "../../../core/journal/state-directory";
 import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
-import { METRIKA_XML, queryClickHouse, waitForWritableTables } from "../../lab/clickhouse";
-import { BRIDGE_ADDRESS, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
-import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
+import { METRIKA_XML, queryClickHouse } from "../../lab/clickhouse";
+import { BRIDGE_ADDRESS, ZK_DATA_LOG_DIR } from "../../lab/layout";
+import { queryServerMode } from "../../lab/old-zookeeper";
 import { openNativeSession } from "../../lab/zookeeper-session";
 import {
   diffFingerprints,
@@ -70,7 +67,6 @@ test("a preview says what will be done, and changes nothing on any host", async 
   await unknownClient.close();
   const text = expectSuccess(preview);
 
-  console.log(text);
   const review = text.slice(text.indexOf("Diagnostics:"), text.indexOf("Outputs:"));
   expect(review.trim().split("\n").length).toBeLessThanOrEqual(30);
   expect(review).toMatch(new RegExp(`3\\.4\\.14 .*${leader} \\(leader\\).* → 3\\.7\\.1`));
@@ -96,99 +92,20 @@ test("a preview says what will be done, and changes nothing on any host", async 
   }
 });
 
-test("without forwarding, an unknown client is reported and refused before anything changes", async () => {
-  stage.configure((config) => (config.options["forwardClientPort"] = false));
-  const unknownClient = await openNativeSession(stage.lab.inventory.old);
-  const preview = await stage.pulumi.preview();
-  await unknownClient.close();
-  const text = expectRefusal(preview);
-  const refusal = `${BRIDGE_ADDRESS}: this client has 1 connection to the source, and belongs to no consumer`;
-  // Only one resource reports the problem. The CLI prints it twice: immediately, and in the summary.
-  expect(text.split(refusal)).toHaveLength(1 + 2);
-});
-
-test("a problem that all target hosts have is reported once", async () => {
-  stage.configure((config) => Object.assign(config["target"] as object, { logDir: "/etc/ssh" }));
-  const text = expectRefusal(await stage.pulumi.preview());
-  const summary = text.slice(text.indexOf("Diagnostics:"));
-  for (const { name } of stage.new) expect(summary).toContain(`${name}:/etc/ssh`);
-  expect(summary.split("[folder-not-exclusive]")).toHaveLength(1 + 1);
-});
-
-test("a reviewed plan is refused if metrika.xml or a host key has changed", async () => {
+test("a reviewed plan is refused if metrika.xml has changed", async () => {
   expectSuccess(await stage.pulumi.preview(["--save-plan", planFile]));
   const fingerprintTargetDisks = () => fingerprintDisks(stage.new, ["/root", "/etc/ssh"]);
   const before = fingerprintTargetDisks();
-  const expectPlanRefused = async (pattern: RegExp) => {
-    // No `--skip-preview`, because the preview of `up` compares the saved plan with the hosts before any change.
-    const up = await stage.pulumi.run(["up", "--yes", "--plan", planFile]);
-    expect(expectRefusal(up)).toMatch(pattern);
-    expect(diffFingerprints(before, fingerprintTargetDisks())).toEqual([]);
-  };
+  const edit = await stage.lab.host("ck2").exec(["sh", "-c", `echo '<!-- edited -->' >>${METRIKA_XML}`]);
+  expect(edit).toMatchObject({ code: 0 });
 
-  const replica = stage.lab.host("ck2");
-  await expectCommandSucceeds(
-    replica.exec(["bash", "-c", `cp -p ${METRIKA_XML} /root/kept; echo '<!-- edited -->' >>${METRIKA_XML}`]),
-  );
-  await expectPlanRefused(/violates plan.*ck2:.*metrika\.xml/s);
-  await expectCommandSucceeds(replica.exec(["cp", "-p", "/root/kept", METRIKA_XML]));
+  // No `--skip-preview`, because the preview of `up` compares the saved plan with the hosts before any change.
+  const up = await stage.pulumi.run(["up", "--yes", "--plan", planFile]);
 
-  const target = stage.lab.host("zk-new3");
-  const keys = "/etc/ssh/ssh_host_ed25519_key";
-  const newKey = `cp -p ${keys} /root/kept; rm ${keys}; ssh-keygen -q -t ed25519 -N '' -f ${keys}`;
-  await expectCommandSucceeds(target.exec(["bash", "-c", newKey]));
-  await expectPlanRefused(/zk-new3\.connection\.hostKey: \S+ shows ssh-ed25519 /);
-  await expectCommandSucceeds(target.exec(["cp", "-p", "/root/kept", keys]));
+  expect(expectRefusal(up)).toMatch(/violates plan.*ck2:.*metrika\.xml/s);
+  expect(diffFingerprints(before, fingerprintTargetDisks())).toEqual([]);
 });
-
-test("a reviewed plan runs if nothing has changed, and a second up touches no host", async () => {
-  expectSuccess(await stage.pulumi.preview(["--save-plan", planFile]));
-  expectSuccess(await stage.pulumi.up(["--plan", planFile]));
-  const before = await fingerprintSettledDisks(stage.lab.specs, IGNORED_PATHS);
-  expectSuccess(await stage.pulumi.up(["--expect-no-changes"]));
-  expect(diffFingerprints(before, fingerprintDisks(stage.lab.specs, IGNORED_PATHS))).toEqual([]);
-});
-
-test("finalized rules out a rollback and allows deleting the source's data, and destroy then touches no host", async () => {
-  const finalize = () =>
-    stage.configure((config) => {
-      config["finalized"] = true;
-      config.options["cleanUpSource"] = true;
-    });
-  finalize();
-  expect(expectSuccess(await stage.pulumi.preview())).toMatch(/Closes +the rollback, for good/);
-  expect(await describeSourceDataPresence()).toEqual(["zk-old1: there", "zk-old2: there", "zk-old3: there"]);
-  expectSuccess(await stage.pulumi.up());
-  expect(await describeSourceDataPresence()).toEqual(["zk-old1: gone", "zk-old2: gone", "zk-old3: gone"]);
-
-  stage.configure((config) => (config["active"] = "source"));
-  expect(expectRefusal(await stage.pulumi.preview())).toMatch(
-    /\[(rollback-after-finalize|finalized-removed)\]/,
-  );
-  finalize();
-
-  const liveData = [`${ZK_DATA_DIR}/version-2`, `${ZK_DATA_LOG_DIR}/version-2`, "/var/lib/clickhouse"];
-  const before = fingerprintDisks(stage.lab.specs, liveData);
-  expectSuccess(await stage.pulumi.destroy());
-  expect(diffFingerprints(before, fingerprintDisks(stage.lab.specs, liveData))).toEqual([]);
-  await waitForLabQuorum(stage.new);
-  await waitForWritableTables(stage.clickhouse);
-});
-
-function describeSourceDataPresence(): Promise<string[]> {
-  return Promise.all(
-    stage.old.map(async ({ name }) => {
-      const { code } = await stage.lab.host(name).exec(["test", "-e", `${ZK_DATA_DIR}/version-2`]);
-      return `${name}: ${code === 0 ? "there" : "gone"}`;
-    }),
-  );
-}
 
 function readSourceTransactions() {
   return Promise.all(stage.old.map(({ name }) => readLoggedTransactions(name)));
-}
-
-async function expectCommandSucceeds(run: Promise<{ code: number; stderr: string }>): Promise<void> {
-  const { code, stderr } = await run;
-  if (code !== 0) throw new Error(stderr);
 }

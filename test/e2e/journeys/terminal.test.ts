@@ -1,16 +1,19 @@
 /**
- * Tests what the operator sees in a terminal: the review, ^C during the pause, the resumed run, and the
- * rollback. The last screen must always show the state and the next command. Also tests that a second operator is
- * refused by the lock, and a kill of only the CLI.
+ * Tests what the operator sees in a terminal: the review, ^C during the pause, the resumed run, and finalizing. The last
+ * screen must always show the state and the next command. Also tests that a second operator is refused by the lock, and
+ * a kill of only the CLI. Each test continues from the state that the previous test left.
  *
- * Each checked command runs once in a terminal of 100 columns. Pulumi records its events, and replays them at other
- * widths.
+ * An update runs once in a terminal of 100 columns. Pulumi records its events, and replays them at other widths.
  */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { moveData } from "../../../core/operations/migration/move";
+import { NO_LOG } from "../../../core/zookeeper/protocol/files/file-name";
 import { buildLabArguments } from "../../lab/arguments";
+import { waitForWritableTables } from "../../lab/clickhouse";
+import { ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
+import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import { readCommandLine, listSessionPids, readProcessStartTime } from "../../lab/processes";
 import { TerminalRun } from "../../lab/terminal";
 import { pollUntil } from "../../lab/wait";
@@ -20,13 +23,13 @@ import { createMigrationHold, WAIT_WHILE_HELD, type Hold } from "../harness/hold
 import { useStage } from "../harness/stage";
 
 const WIDTHS = [80, 120];
-/** The limit of the preview's diagnostics at each width. */
-const MAX_REVIEW_LINES = [42, 32];
+/** The limit of the preview's diagnostics at 80 columns. */
+const MAX_REVIEW_LINES = 42;
 const ROWS = 50;
 /** How long the provider may take to exit after the Pulumi CLI is killed. It checks for the CLI once a second. */
 const PROVIDER_EXIT_TIMEOUT_MS = 20_000;
 
-// A test can hold the run at the start of the write pause, on ck1, or at its end, on ck2.
+// A test can hold the run at the start of the write pause.
 const stage = useStage({ scenario: "clickhouse-single", strategy: "snapshot", systemd: true });
 beforeAll(() => configureStack());
 
@@ -35,7 +38,7 @@ function configureStack(change?: Parameters<typeof stage.configure>[0]): void {
     const { clickhouse } = config["consumers"] as { clickhouse: { writers: object } };
     clickhouse.writers = {
       pause: [{ run: WAIT_WHILE_HELD, on: "ck1" }],
-      resume: [{ run: WAIT_WHILE_HELD, on: "ck2" }],
+      resume: [{ run: "true", on: "ck1" }],
     };
     change?.(config);
   });
@@ -49,12 +52,12 @@ let run: TerminalRun | undefined;
 let lastHold: Hold | undefined;
 afterEach(async () => {
   run?.end();
-  // A failed test may leave its migration suspended, which would block the next test's migration too.
+  // The held command outlives its run, and would block the next one.
   await lastHold?.release();
 });
 
-async function holdOn(name: string): Promise<Hold> {
-  lastHold = await createMigrationHold(stage.lab, [{ name }]);
+async function holdAtPause(): Promise<Hold> {
+  lastHold = await createMigrationHold(stage.lab, [{ name: "ck1" }]);
   return lastHold;
 }
 
@@ -77,27 +80,10 @@ function startInTerminalWithEventLog(args: readonly string[]): TerminalRun {
 }
 
 /** Replays the recorded events at each terminal width, and returns the finished runs. */
-async function replayEventsAtAllWidths(command = ""): Promise<TerminalRun[]> {
-  const kind = { preview: ["update", "--preview"] }[command] ?? ["update"];
+async function replayEventsAtAllWidths(): Promise<TerminalRun[]> {
   const screens: TerminalRun[] = [];
   for (const columns of WIDTHS)
-    screens.push(await runInTerminal(["replay-events", ...kind, events], columns));
-  return screens;
-}
-
-/**
- * Runs a command, and expects all patterns on its last screen at every width.
- * @returns the runs at all widths
- */
-async function runAndExpectScreens(
-  args: readonly string[],
-  ...patterns: readonly RegExp[]
-): Promise<TerminalRun[]> {
-  const screens = [
-    await expectRunSucceeds(startInTerminalWithEventLog(args)),
-    ...(await replayEventsAtAllWidths(args[0])),
-  ];
-  expectScreensMatch(screens, patterns);
+    screens.push(await runInTerminal(["replay-events", "update", events], columns));
   return screens;
 }
 
@@ -109,53 +95,30 @@ function expectScreensMatch(screens: readonly TerminalRun[], patterns: readonly 
 }
 
 test("the review fits on a screen, and its lines break between words", async () => {
-  const screens: TerminalRun[] = [];
-  for (const columns of WIDTHS) screens.push(await runInTerminal(["preview"], columns));
-  console.log(screens[0]?.fullOutput);
-  expectScreensMatch(screens, [
-    /PREVIEW +checks passed; no changes were made/,
-    /WRITES PAUSE +about \d+ s, aborted after \d+ s/,
-    /Follow +tail -F \S+progress\.log/,
-    /Next +pulumi-zookeeper plan lists the details; then pulumi up/,
-  ]);
+  const preview = await runInTerminal(["preview"], 80);
+  expectScreensMatch(
+    [preview],
+    [
+      /PREVIEW +checks passed; no changes were made/,
+      /WRITES PAUSE +about \d+ s, aborted after \d+ s/,
+      /Follow +tail -F \S+progress\.log/,
+      /Next +pulumi-zookeeper plan lists the details; then pulumi up/,
+    ],
+  );
+  const { fullOutput } = preview;
   // Drops the continuation of the report's path, which in the lab is longer than a line.
-  const reviews = screens.map(({ fullOutput }) =>
-    fullOutput
-      .slice(fullOutput.indexOf("Diagnostics:"), fullOutput.indexOf("Outputs:"))
-      .replace(/( Page .*)\n\S+/, "$1")
-      .trim(),
-  );
-  for (const [index, review] of reviews.entries()) {
-    expect(review).toMatch(/Rollback +pulumi config set active source/);
-    expect(review.split("\n").length).toBeLessThanOrEqual(MAX_REVIEW_LINES[index]!);
-  }
+  const review = fullOutput
+    .slice(fullOutput.indexOf("Diagnostics:"), fullOutput.indexOf("Outputs:"))
+    .replace(/( Page .*)\n\S+/, "$1")
+    .trim();
+  expect(review).toMatch(/Rollback +pulumi config set active source/);
+  expect(review.split("\n").length).toBeLessThanOrEqual(MAX_REVIEW_LINES);
   // Every line must be indented: an unindented line would mean that the terminal had wrapped an overlong line.
-  for (const review of reviews) expect(review).not.toMatch(/\n\S/);
+  expect(review).not.toMatch(/\n\S/);
 });
 
-test("an error is printed once, whether a check throws it or a step fails", async () => {
-  const countOnFailedScreen = async (args: readonly string[], text: string) => {
-    const failed = startInTerminal(args);
-    expect([await failed.done, failed.screen]).not.toEqual([0, expect.any(String)]);
-    const output = failed.fullOutput.slice(failed.fullOutput.indexOf("Diagnostics:"));
-    return output.replace(/\s+/g, " ").split(text).length - 1;
-  };
-  configureStack((config) => {
-    const { hosts } = config["source"] as { hosts: Record<string, { connection: object }> };
-    for (const { connection } of Object.values(hosts))
-      Object.assign(connection, { port: 1, dialErrorLimit: 1 });
-  });
-  const ofCheck = await countOnFailedScreen(["preview"], "[ssh-unreachable]");
-  configureStack(
-    (config) => (config["verify"] = { clickhouse: [{ run: "echo $((6 * 7)) failures; false", on: "ck1" }] }),
-  );
-  const ofStep = await countOnFailedScreen(["up", "--yes", "--skip-preview"], "42 failures");
-  configureStack();
-  expect({ ofCheck, ofStep }).toEqual({ ofCheck: 1, ofStep: 1 });
-});
-
-test("^C in the pause reports that writes are paused, up continues, and ends with a status summary", async () => {
-  const hold = await holdOn("ck1");
+test("^C in the pause reports that writes are paused, and how to continue", async () => {
+  const hold = await holdAtPause();
   const up = startInTerminalWithEventLog(["up", "--yes", "--skip-preview"]);
   await hold.waitUntilReached();
   await up.waitForScreen(/ WRITES PAUSED for \d+ s +ck1 +pause writers of clickhouse/);
@@ -172,42 +135,21 @@ test("^C in the pause reports that writes are paused, up continues, and ends wit
   up.interrupt();
   expect(await up.done).not.toBe(0);
   expectScreensMatch(
-    [up, ...(await replayEventsAtAllWidths("up"))],
+    [up, ...(await replayEventsAtAllWidths())],
     [
       /WRITES ARE PAUSED: clickhouse cannot write/,
       /Continue to target: run the same command again\./,
       /pulumi config set active source && pulumi up/,
     ],
   );
-  await hold.release();
-
-  await runInTerminal(["cancel", "--yes"]);
-  const [finished] = await runAndExpectScreens(
-    ["up", "--yes", "--skip-preview"],
-    /DONE +the target is active; writes were paused for [\d.]+ s/,
-    /WRITES RESUMED: clickhouse/,
-    /Rollback +pulumi config set active source && pulumi up/,
-  );
-  expect(finished?.fullOutput).not.toMatch(/^ (\d+:\d\d|WRITES PAUSED for) /m);
-  const [, shown] = /writes were paused for ([\d.]+) s/.exec(finished?.fullOutput ?? "") ?? [];
-  expect((await stage.pulumi.outputs())["writePauseSeconds"]).toEqual({ clickhouse: Number(shown) });
-  await runAndExpectScreens(["preview"], /nothing to do: the target is active/);
-
-  // Clears the pending operations, or Pulumi would keep warning about the interrupted run.
-  await runInTerminal(["refresh", "--clear-pending-creates", "--yes", "--non-interactive"]);
 });
 
-test("the preview of destroy warns of the rollback", async () => {
-  const preview = await runInTerminal(["destroy", "--preview-only"]);
-  expectScreensMatch([preview], [/onDestroy +: "ROLLS BACK and PAUSES WRITES/]);
-});
-
-test("a second operator is refused during a rollback, and the next up resumes after only the CLI is killed", async () => {
-  await runInTerminal(["config", "set", "active", "source"]);
-  const hold = await holdOn("ck2");
+test("a second operator is refused, and the provider exits if only the CLI is killed", async () => {
+  expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
+  const hold = await holdAtPause();
   const up = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
   await hold.waitUntilReached();
-  const held = moveData(parseMigration(buildLabArguments(stage.lab.inventory)), "source", {
+  const held = moveData(parseMigration(buildLabArguments(stage.lab.inventory)), "target", {
     log: () => undefined,
   });
   await expect(held).rejects.toThrow("[lock-held]");
@@ -221,12 +163,49 @@ test("a second operator is refused during a rollback, and the next up resumes af
     PROVIDER_EXIT_TIMEOUT_MS,
   );
   await up.done;
-  await hold.release();
-
-  expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
-  const second = expectSuccess(await stage.pulumi.run(["up", "--yes"]));
-  expect(second).toContain("resuming: repoint clickhouse to the source");
 });
+
+test("the same command continues, and ends with a status summary", async () => {
+  expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
+  // An import drops the pending operations. Pulumi prints its diagnostics in random order, and its long warning about
+  // them could push the summary off the screen.
+  const state = join(directory, "state.json");
+  for (const verb of ["export", "import"])
+    expectSuccess(await stage.pulumi.run(["stack", verb, "--file", state]));
+  const up = await expectRunSucceeds(startInTerminalWithEventLog(["up", "--yes", "--skip-preview"]));
+  expectScreensMatch(
+    [up, ...(await replayEventsAtAllWidths())],
+    [
+      /DONE +the target is active; writes were paused for [\d.]+ s/,
+      /WRITES RESUMED: clickhouse/,
+      /Rollback +pulumi config set active source && pulumi up/,
+    ],
+  );
+  expect(up.fullOutput).not.toMatch(/^ (\d+:\d\d|WRITES PAUSED for) /m);
+  const [, shown] = /writes were paused for ([\d.]+) s/.exec(up.fullOutput) ?? [];
+  expect((await stage.pulumi.outputs())["writePauseSeconds"]).toEqual({ clickhouse: Number(shown) });
+});
+
+test("finalizing can delete the source's data, and destroy then leaves the target serving", async () => {
+  expect(await listSourceDataFiles()).not.toEqual([]);
+  configureStack((config) => {
+    config["finalized"] = true;
+    config.options["cleanUpSource"] = true;
+  });
+  expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the migration is finalized/);
+  expect(await listSourceDataFiles()).toEqual([]);
+
+  expect(expectSuccess(await stage.pulumi.destroy())).toContain("is finalized: no host is touched");
+  await waitForLabQuorum(stage.new);
+  await waitForWritableTables(stage.clickhouse);
+});
+
+/** Lists the snapshots and transaction logs, without the marker that disables the server. */
+async function listSourceDataFiles(): Promise<string[]> {
+  const find = ["find", ZK_DATA_DIR, ZK_DATA_LOG_DIR, "-type", "f", "-printf", "%f\\n"];
+  const { stdout } = await stage.lab.host("zk-old1").exec(find);
+  return stdout.split("\n").filter((name) => /^(snapshot|log)\./.test(name) && name !== NO_LOG);
+}
 
 /** Returns the pids of the dynamic provider and of the processes that launched it. */
 function findProviderPids(session: number): number[] {

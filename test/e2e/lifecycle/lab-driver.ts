@@ -156,8 +156,8 @@ export class LabDriver implements Driver {
 
   private async buildConfig(configuration: Configuration): Promise<StackConfig> {
     const { active, finalized, members, hasSource, hasConsumer, heap, version, ...rest } = configuration;
-    const { previous: _previous, isApplied: _isApplied, targetLoss, ...options } = rest;
-    const { strategy, forwarding } = this.topology;
+    const { previous: _previous, isApplied: _isApplied, targetLoss, ...edited } = rest;
+    const { strategy = this.topology.strategy, forwarding = this.topology.forwarding, ...options } = edited;
     const { lab } = this.stage;
     const { ssh, source, target } = this.stage.buildConfig() as Record<string, Record<string, object>>;
     const hosts = Object.entries(buildHostsArg(lab, Object.keys(members).sort()));

@@ -4,12 +4,11 @@ import { PegasusCluster } from "../direct/pegasus";
 import { useExamples } from "../harness/example";
 import { useStage } from "../harness/stage";
 
-const stage = useStage({ znodes: 300, scenario: "pegasus-single" });
-const installExample = useExamples(stage);
+describe.each(["recover", "copy"])("the example for %s", (method) => {
+  const stage = useStage({ znodes: 300, scenario: "pegasus-single" });
+  const installExample = useExamples(stage);
 
-test.each(["recover", "copy"])(
-  "the example for %s migrates, is reverted and is destroyed",
-  async (method) => {
+  test("migrates, is reverted and is destroyed", async () => {
     const example = await installExample(`pegasus-${method}`);
     const { start, stop, shell } = (
       stage.buildConfig()["consumers"] as Record<string, Record<string, string>>
@@ -29,13 +28,13 @@ test.each(["recover", "copy"])(
     };
     const { program } = example;
 
-    await expectMove("up", "new");
-    // The first run has checked the program's types, which is slow.
+    // Checking the program's types is slow, and test/contract/examples.test.ts does it.
     await example.shell.runOrThrow("export PULUMI_NODEJS_TRANSPILE_ONLY=true");
+    await expectMove("up", "new");
     example.edit({ 'active: "target"': 'active: "source"' });
     await expectMove("up", "old");
     example.program = program;
     await expectMove("up", "new");
     await expectMove("destroy", "old");
-  },
-);
+  });
+});

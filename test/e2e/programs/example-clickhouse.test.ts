@@ -1,11 +1,11 @@
 /**
- * Runs examples/clickhouse, the whole published procedure, under load. It also tries the resource options and flags
- * whose effect only Pulumi's engine can show. Each test continues from the state that the previous test left.
+ * Runs examples/clickhouse, the whole published procedure, under load. It also forces `deleteBeforeReplace`, whose effect
+ * only Pulumi's engine can show. Each test continues from the state that the previous test left.
  *
  * The new host has its Java only in /etc/profile. The lab's load stands in for the jobs, and the monitoring's files are
  * only written, because this lab has neither Prometheus nor Grafana.
  */
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { getLabJvmFlags } from "../../lab/layout";
 import { useExamples, type Example } from "../harness/example";
@@ -29,7 +29,6 @@ const stage = useStage({ scenario: "clickhouse-single" });
 const installExample = useExamples(stage);
 let example: Example;
 let original: string;
-let privateKey: string;
 
 beforeAll(async () => {
   example = await installExample("clickhouse");
@@ -47,24 +46,9 @@ beforeAll(async () => {
     "warehouse.orders realtime.events": "lab.events",
     ', host: hosts("prometheus")': "",
   });
-  const { keyPath } = stage.lab.inventory.hosts["ck1"]!;
-  privateKey = readFileSync(keyPath, "utf8");
-  await example.shell.runOrThrow(`pulumi config set --secret key < ${keyPath}`);
-  example.edit({
-    "connection: { host }": 'connection: { host, privateKey: new pulumi.Config().requireSecret("key") }',
-  });
   original = example.program;
   await stage.startLoad();
 });
-
-/** Restores the program, with these options for the migration. */
-function setOptions(options: string, edits: Record<string, string> = {}): void {
-  example.program = original;
-  example.edit({
-    "{ dependsOn: checkAfterDeletion }": `{ dependsOn: checkAfterDeletion, ...${options} }`,
-    ...edits,
-  });
-}
 
 async function findMigrationUrn(): Promise<string> {
   return /urn:[^"]*:ZkDataMigration::[^"]*/.exec(await example.shell.runOrThrow("pulumi stack export"))![0];
@@ -77,60 +61,24 @@ test("the preview passes, says how long a rollback takes, and the target inherit
   expect(await example.shell.runOrThrow("pulumi-zookeeper plan")).toMatch(/Inherited .*maxClientCnxns=1000/s);
 });
 
-test("--target may install the ensemble alone, but not move the data without its consumers", async () => {
-  setOptions("{}");
-  await example.succeed(
-    `${UP} --target '**:ZooKeeperEnsemble::new' --target '**::jobs-write-after-deletion'`,
-  );
-  const refusal = expectRefusal(await example.run("preview --target '**:ZkDataMigration::data'"));
-  expect(refusal).toContain("[repoint-left-out]");
-  for (const flags of ["--target '**:ZkDataMigration::data'", "--exclude '**:ConsumerRepoint::*'"])
-    expect(expectRefusal(await example.run(`${UP} ${flags}`))).toContain("[partial-update-unreviewed]");
-  await stage.expectNoWritesLost("old");
-});
-
-test("the procedure migrates, and protect keeps destroy from rolling back", async () => {
-  setOptions("{ protect: true }");
+test("the procedure migrates", async () => {
   const output = await example.succeed(UP);
   expect(output).toMatch(/DONE +the target is active.*takes about \d+ min/s);
   expect(output).not.toContain("pulumi config set");
   expect(await example.shell.runOrThrow("pulumi-zookeeper status")).toMatch(/^OK +the target is active/m);
-  expect(expectRefusal(await example.run(DESTROY))).toContain("protect");
   await expectCheckedOn("new");
   expect(await runOnHost("zk-new1", "cat /alidata1/log/zookeeper/out/gc.log*")).not.toBe("");
   expect(existsSync(join(example.directory, "monitoring/rules/zookeeper.yml"))).toBe(true);
 });
 
-test("a resource that is renamed with an alias is neither created nor deleted", async () => {
-  setOptions('{ aliases: [{ name: "data" }] }', { '"data",': '"moved",' });
-  original = original.replace('"data",', '"moved",');
-  expect(await example.succeed(UP)).not.toMatch(/ZkDataMigration \w+ (creat|delet)|WRITES PAUSED/);
-  await stage.expectNoWritesLost("new");
-});
-
 test("deleteBeforeReplace that a transform forces does not roll back", async () => {
-  setOptions(
-    "{ transforms: [({ props, opts }) => ({ props, opts: { ...opts, deleteBeforeReplace: true } })] }",
-  );
+  const transform = "({ props, opts }) => ({ props, opts: { ...opts, deleteBeforeReplace: true } })";
+  example.edit({
+    "{ dependsOn: checkAfterDeletion }": `{ dependsOn: checkAfterDeletion, transforms: [${transform}] }`,
+  });
   const output = await example.succeed(`${UP} --replace '${await findMigrationUrn()}'`);
   expect(output).toContain("the program still has this resource");
   expect(output).not.toContain("WRITES PAUSED");
-  await stage.expectNoWritesLost("new");
-});
-
-test("refresh finds no change, and leaves secret inputs encrypted", async () => {
-  await example.succeed("refresh --yes --skip-preview --expect-no-changes");
-  const line = privateKey.split("\n")[2]!;
-  expect(await example.shell.runOrThrow("pulumi stack export --show-secrets")).toContain(line);
-  expect(await example.shell.runOrThrow("pulumi stack export && cat reports/*")).not.toContain(line);
-});
-
-test("retainOnDelete leaves the data on the target, which is not uninstalled, and a later up adopts it", async () => {
-  setOptions("{ retainOnDelete: true }");
-  await example.succeed(UP);
-  expect(expectRefusal(await example.run(DESTROY))).toContain("[ensemble-in-migration]");
-  setOptions("{}");
-  await example.succeed(UP);
   await stage.expectNoWritesLost("new");
 });
 

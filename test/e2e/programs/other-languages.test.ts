@@ -1,6 +1,6 @@
 /**
- * A Python program migrates the lab's ensemble and ClickHouse, and rolls back. Programs in Go and YAML use the same
- * plugin, so they only preview. All come from examples/, and are installed as docs/guides/pulumi-programs.md describes.
+ * A Python program migrates the lab's ensemble and ClickHouse. A YAML program uses the same plugin, so it only
+ * previews. Both come from examples/, and are installed as docs/guides/pulumi-programs.md describes.
  */
 import {
   cpSync,
@@ -29,51 +29,6 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 const SDK = "sdks/zookeeper";
 
-/**
- * For each language, a function that installs a program's dependencies. `host` is the directory of Pulumi's language
- * host.
- * @returns extra directories for PATH
- */
-const DEPENDENCY_INSTALLERS: Readonly<Record<string, (program: string, host: string) => Promise<string[]>>> =
-  {
-    async python(program) {
-      await runOrThrow(["python3", "-m", "venv", join(program, "venv")]);
-      const requirements = join(program, "requirements.txt");
-      await runOrThrow([
-        join(program, "venv/bin/pip"),
-        "install",
-        "--quiet",
-        "--no-compile",
-        "-r",
-        requirements,
-        join(program, SDK),
-      ]);
-      // Puts the virtual environment on PATH, because the Python language host used here is too old for Pulumi's
-      // `virtualenv` option.
-      return [join(program, "venv/bin")];
-    },
-    async go(program, host) {
-      await runOrThrow(["env", `PATH=${host}:${process.env.PATH}`, "go", "-C", program, "mod", "tidy"]);
-      return [];
-    },
-  };
-
-test("a Go program passes the preview", async () => {
-  const pulumi = await installExample("go");
-  expectExitCodeZero(await pulumi("preview"));
-});
-
-test("a Python program migrates and rolls back without losing an acknowledged write", async () => {
-  const pulumi = await installExample("python");
-  expectExitCodeZero(await pulumi("up", "--yes", "--skip-preview"));
-  const outputs = JSON.parse((await pulumi("stack", "output", "--json")).stdout) as Record<string, unknown>;
-  expect(outputs).toMatchObject({ activeSide: "target", connectString: stage.lab.inventory.new });
-  await stage.expectNoWritesLost("new");
-
-  expectExitCodeZero(await pulumi("destroy", "--yes", "--skip-preview"));
-  await stage.expectNoWritesLost("old");
-});
-
 test("in a YAML program, a secret in a command is refused, and one in a password is not", async () => {
   const pulumi = await installExample("yaml");
   const file = join(directory, "yaml/Pulumi.yaml");
@@ -94,18 +49,25 @@ test("in a YAML program, a secret in a command is refused, and one in a password
   expectExitCodeZero(await preview({}));
 });
 
+test("a Python program migrates without losing an acknowledged write", async () => {
+  const pulumi = await installExample("python");
+  expectExitCodeZero(await pulumi("up", "--yes", "--skip-preview"));
+  const outputs = JSON.parse((await pulumi("stack", "output", "--json")).stdout) as Record<string, unknown>;
+  expect(outputs).toMatchObject({ activeSide: "target", connectString: stage.lab.inventory.new });
+  await stage.expectNoWritesLost("new");
+});
+
 /**
  * Installs the language's example program, configures it for the lab, and returns a function that runs `pulumi` on it.
  */
-async function installExample(language: string): Promise<(...args: string[]) => Promise<Output>> {
+async function installExample(language: "python" | "yaml"): Promise<(...args: string[]) => Promise<Output>> {
   const program = join(directory, language);
   cpSync(join(getCheckoutDir(), "examples", language), program, { recursive: true });
   const host = getLastLine(
     await runOrThrow([process.execPath, join(getCheckoutDir(), "scripts/setup/language-host.mjs"), language]),
   );
   symlinkSync(await installPlugin(), join(program, "node_modules"));
-  if (language in DEPENDENCY_INSTALLERS) await generateSdk(program, language);
-  const path = [...((await DEPENDENCY_INSTALLERS[language]?.(program, host)) ?? []), host];
+  const path = language === "python" ? [await installPythonDependencies(program), host] : [host];
   const pulumi = await initProgramStack(program, ...path);
   const { source, target, consumers } = buildLabArguments(stage.lab.inventory, { withLoad: true });
   const stackFile = join(program, "Pulumi.test.yaml");
@@ -120,13 +82,26 @@ async function installExample(language: string): Promise<(...args: string[]) => 
   return pulumi;
 }
 
+/**
+ * @returns the virtual environment's directory for PATH, because the Python language host used here is too old for
+ *   Pulumi's `virtualenv` option
+ */
+async function installPythonDependencies(program: string): Promise<string> {
+  await generateSdk(program);
+  await runOrThrow(["python3", "-m", "venv", join(program, "venv")]);
+  const bin = join(program, "venv/bin");
+  const packages = ["-r", join(program, "requirements.txt"), join(program, SDK)];
+  await runOrThrow([join(bin, "pip"), "install", "--quiet", "--no-compile", ...packages]);
+  return bin;
+}
+
 /** Imitates `pulumi package add`: passes the package's schema to Pulumi's SDK generator. */
-async function generateSdk(program: string, language: string): Promise<void> {
+async function generateSdk(program: string): Promise<void> {
   const generator = getLastLine(
     await runOrThrow([process.execPath, join(getCheckoutDir(), "scripts/setup/sdk-generator.mjs")]),
   );
   const schema = join(program, "node_modules/pulumi-zookeeper/cli/plugin/schema.json");
-  await runOrThrow([generator, language, schema, join(program, SDK)]);
+  await runOrThrow([generator, schema, join(program, SDK)]);
 }
 
 /**

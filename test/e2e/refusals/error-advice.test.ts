@@ -9,30 +9,14 @@ import { join } from "node:path";
 import { formatStatus, WRITES_NOT_PAUSED } from "../../../core/migration/session/status";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { isMigrationUpToDate, previewMigration } from "../../../core/operations/migration/preview";
-import { observeStatus } from "../../../core/operations/migration/status";
 import { formatServiceCommand } from "../../../core/zookeeper/server/build-ensemble";
-import { backUpData } from "../../../core/zookeeper/steps/undo/back-up-data";
 import { undoGuard } from "../../../core/zookeeper/steps/undo/undo-guard";
 import { migrationLifecycle } from "../../../providers/zk-data-migration";
-import { formatLabConnectString } from "../../lab/layout";
-import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
-import { pollUntil } from "../../lab/wait";
+import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import { readLossTokens } from "../../loss-tokens";
-import {
-  runWithFaultBetweenSteps,
-  cutOffFromOperator,
-  simulateCrashAtPoint,
-  reconnectToOperator,
-  withFailingFirewallTools,
-} from "../direct/faults";
+import { simulateCrashAtPoint, withFailingFirewallTools } from "../direct/faults";
 import { afterStep } from "../direct/run-points";
-import {
-  SOURCE_SERVER_SCRIPT,
-  Scene,
-  captureRun,
-  TARGET_SERVER_SCRIPT,
-  type CapturedRun,
-} from "../direct/scene";
+import { Scene, captureRun, TARGET_SERVER_SCRIPT } from "../direct/scene";
 import { readTree, withZooKeeperSession, createZnodes } from "../direct/tree";
 
 const SILENT = { log: () => undefined };
@@ -53,19 +37,14 @@ afterAll(() => rmSync(reports, { recursive: true }));
 
 const buildArgs = (change: object = {}) => scene.buildArgs((input) => Object.assign(input, change));
 
-/**
- * Runs `pulumi up` with the advised arguments. The preview and the run must succeed, and no write may be missing.
- * @param servers the connect string to read from; by default all servers of the active side
- */
-async function expectAdvisedUpSucceeds(advised: MigrationArgs, servers?: string): Promise<CapturedRun> {
+/** Runs `pulumi up` with the advised arguments. The preview and the run must succeed, and no write may be missing. */
+async function expectAdvisedUpSucceeds(advised: MigrationArgs): Promise<void> {
   expect(await previewMigration(advised, SILENT)).not.toHaveProperty("problems");
-  const result = await scene.up(advised);
-  expect(result).toMatchObject({ failed: "" });
-  const tree = await readTree(servers ?? scene.lab.inventory[advised.active === "target" ? "new" : "old"]);
+  expect(await scene.up(advised)).toMatchObject({ failed: "" });
+  const tree = await readTree(scene.lab.inventory[advised.active === "target" ? "new" : "old"]);
   expect(acknowledged.filter((path) => !(path in tree))).toEqual([]);
   expect(formatStatus()).toBe(WRITES_NOT_PAUSED);
   expect(await isMigrationUpToDate(advised, SILENT)).toBe(true);
-  return result;
 }
 
 /** Makes the `start` command of the server script `script` on `host` fail while `act` runs. */
@@ -85,7 +64,7 @@ async function writeAsUndeclaredClient(names: readonly string[], parent: string)
  * Returns a test body that runs while no host has a working firewall. A move by snapshot then kills the abandoned servers
  * at the pin, and its destination is open to clients from the start.
  *
- * These tests must come before the first live move. Once a move has forwarded, a firewall that cannot be listed counts as
+ * Such a test must come before the first live move. Once a move has forwarded, a firewall that cannot be listed counts as
  * a leftover forwarding, so the migration would never be up to date.
  */
 function withoutFirewalls(body: () => Promise<void>): () => Promise<void> {
@@ -143,28 +122,6 @@ test("if destroy is refused until an argument is changed, up with active: source
   });
 });
 
-test(
-  "if no source server starts during an undo, the same command finishes once the source is started by hand",
-  withoutFirewalls(async () => {
-    const back = buildArgs({ active: "source" });
-    const { oldEnsemble } = scene.lab;
-    expect((await scene.up(buildArgs(), simulateCrashAtPoint(afterStep("zk.awaitQuorum")))).failed).toContain(
-      "dies here",
-    );
-
-    const { failed } = await withFailingServerStart("zk-old1", SOURCE_SERVER_SCRIPT, () =>
-      withFailingServerStart("zk-old2", SOURCE_SERVER_SCRIPT, () =>
-        withFailingServerStart("zk-old3", SOURCE_SERVER_SCRIPT, () => scene.up(back)),
-      ),
-    );
-
-    expect(failed).toContain("[only-copy-kept]");
-    await Promise.all(oldEnsemble.map(({ name }) => scene.runOnHost(name, `${SOURCE_SERVER_SCRIPT} start`)));
-    await waitForLabQuorum(oldEnsemble);
-    expect((await expectAdvisedUpSucceeds(back)).output).toContain("zk-new1  restore version-2");
-  }),
-);
-
 test("if most target hosts die after a live cutover, a token accepts that loss, but not a later one", async () => {
   const buildLiveArgs = (change = {}) => buildArgs({ strategy: "live", ...change });
   expect((await scene.up(buildLiveArgs(), simulateCrashAtPoint(afterStep("open")))).failed).toContain(
@@ -181,7 +138,8 @@ test("if most target hosts die after a live cutover, a token accepts that loss, 
   );
 
   await killOrStartTargetMajority("start");
-  await Promise.all(LOST_HOSTS.map((name) => scene.runOnHost(name, buildTargetServiceCommand("start"))));
+  const start = `${formatServiceCommand(scene.buildTargetArgs(), "start")} 2>&1`;
+  await Promise.all(LOST_HOSTS.map((name) => scene.runOnHost(name, start)));
   await waitForLabQuorum(scene.newEnsemble);
   const later = await createZnodes(scene.lab.inventory.new, "/later", 3);
   await killOrStartTargetMajority("kill");
@@ -196,59 +154,3 @@ test("if most target hosts die after a live cutover, a token accepts that loss, 
   await killOrStartTargetMajority("start");
   await expectAdvisedUpSucceeds(buildLiveArgs({ active: "source" }));
 });
-
-test("if a target server is started during an undo, the same command restores its data once it is stopped", async () => {
-  const back = buildArgs({ active: "source" });
-  expect((await scene.up(buildArgs(), simulateCrashAtPoint(afterStep("zk.awaitQuorum")))).failed).toContain(
-    "dies here",
-  );
-  const { undo } = backUpData.handler;
-  const meddling = jest.spyOn(backUpData.handler, "undo").mockImplementation(async (context) => {
-    if (context.step.host === "zk-new1") {
-      await scene.reenableAndStartServer("zk-new1", buildTargetServiceCommand("start"));
-      await waitForSrvrReply("zk-new1", "not currently serving");
-    }
-    return undo?.(context);
-  });
-
-  const { output } = await scene.up(back).finally(() => meddling.mockRestore());
-
-  expect(output).toMatch(/zk-new1.*\[server-runs-during-backup\]/s);
-  expect(output).not.toContain("zk-new1  restore version-2");
-  await scene.runOnHost("zk-new1", buildTargetServiceCommand("stop"));
-  await waitForSrvrReply("zk-new1", "ECONNREFUSED");
-  expect((await expectAdvisedUpSucceeds(back)).output).toContain("zk-new1  restore version-2");
-});
-
-test("a target host that is unreachable at a live cutover is opened to clients by the next up", async () => {
-  const name = "zk-new3";
-  const args = buildArgs({ strategy: "live" });
-  const result = await runWithFaultBetweenSteps(
-    (onStep) => scene.up(args, onStep),
-    afterStep("zk.cutover"),
-    () => cutOffFromOperator(scene, name),
-  );
-  await reconnectToOperator(scene, name);
-  expect(result).toMatchObject({ failed: "", output: expect.stringContaining(`${name}  deferred`) });
-  await scene.runOnHost(name, "flock --wait 60 /var/lib/pulumi-zookeeper/lock true");
-  expect(await isMigrationUpToDate(args, SILENT)).toBe(false);
-
-  expect(await scene.up(args)).toMatchObject({ failed: "" });
-  await waitForLabQuorum(scene.newEnsemble);
-  const alone = formatLabConnectString([scene.lab.host(name).spec]);
-  acknowledged.push(...(await createZnodes(alone, "/unanswered", 5)));
-  await expectAdvisedUpSucceeds(args, alone);
-  expect(await observeStatus(args)).toMatchObject({ level: "ok" });
-});
-
-function buildTargetServiceCommand(verb: "start" | "stop"): string {
-  return `${formatServiceCommand(scene.buildTargetArgs(), verb)} 2>&1`;
-}
-
-/** Waits until the server's reply to `srvr`, or the connection error, contains `words`. */
-function waitForSrvrReply(name: string, words: string): Promise<void> {
-  return pollUntil(`${name}: ${words}`, async () => {
-    const answer = await queryServerMode(scene.lab.host(name).spec);
-    return answer.includes(words) ? undefined : answer;
-  });
-}

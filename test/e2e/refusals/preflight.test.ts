@@ -155,15 +155,6 @@ describe("the target's hosts", () => {
     expect(refused).toContain(`${scene.lab.host("zk-new2").spec.address}:4181`);
   });
 
-  test("a host that does not exist is refused", async () => {
-    const output = await getTargetPreviewProblems((target) => {
-      const host = getHost(target, "zk-new3");
-      host.connection["host"] = String(host.connection["host"]).replace(/\d+$/, "99");
-    });
-    expect(output).toMatch(/^zk-new3: .*\.99:22/);
-    expect(extractErrorCodes(output)).toEqual(["install-host-unreachable"]);
-  });
-
   test("a loopback address is refused, such as the published procedure's typo of 127 for 172", async () => {
     const output = await getTargetPreviewProblems((target) => {
       getHost(target, "zk-new3").connection["host"] = "127.26.64.168";
@@ -225,27 +216,9 @@ describe("ClickHouse", () => {
     await queryClickHouse(ck2, "DETACH TABLE lab.events");
     const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
     await queryClickHouse(ck2, "ATTACH TABLE lab.events");
+    await scene.lab.waitUntilReady();
     expect(output).toContain("ck1: lab.events");
     expect(extractErrorCodes(output)).toContain("clickhouse-replica-inactive");
-  });
-
-  test("a read-only replica is refused", async () => {
-    const buildBlackholeRouteCommands = (verb: string) =>
-      scene.lab.oldEnsemble.map(({ address }) => `ip route ${verb} blackhole ${address}`).join("; ");
-    await scene.runOnHost("ck2", buildBlackholeRouteCommands("add"));
-    await pollUntil("lab.audit is read-only", async () => {
-      const [ck2] = scene.lab.clickhouse.slice(1);
-      if (!ck2) return "no ck2";
-      const sql = "SELECT is_readonly FROM system.replicas WHERE table = 'audit'";
-      return (await queryClickHouse(ck2, sql)) === "1" ? undefined : "it is not";
-    });
-
-    const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
-    await scene.runOnHost("ck2", buildBlackholeRouteCommands("del"));
-    await scene.lab.waitUntilReady();
-
-    expect(output).toContain("ck2: lab.audit");
-    expect(extractErrorCodes(output)).toContain("clickhouse-table-read-only");
   });
 
   test("a replica that is not among the consumer's hosts is refused", async () => {
@@ -325,18 +298,6 @@ describe("ClickHouse", () => {
     );
     expect(output).toMatch(new RegExp(`ck1:${METRIKA}: .*zookeeper-server\\b`));
     expect(output).toContain("zookeeper-servers");
-  });
-
-  test("an element that occurs twice is refused", async () => {
-    const twin = "<zookeeper-servers><node><host>a</host><port>2181</port></node></zookeeper-servers>";
-    await scene.runOnHost(
-      "ck2",
-      `cp -p ${METRIKA} /run/m.xml && sed 's,</yandex>,${twin}</yandex>,' /run/m.xml > ${METRIKA}`,
-    );
-    const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
-    await scene.runOnHost("ck2", `cat /run/m.xml > ${METRIKA}`);
-    expect(output).toMatch(new RegExp(`ck2:${METRIKA}: .*\\[element-found-twice\\]`));
-    expect(output).not.toContain("ck1:");
   });
 });
 

@@ -1,6 +1,6 @@
 /**
  * The three resources in a user's own program. Pulumi's mocks replace its engine, so this shows what is requested, and what
- * is refused before that. test/e2e/programs/example-clickhouse.test.ts has the options that only the engine implements.
+ * is refused before that. test/e2e/programs/example-clickhouse.test.ts forces `deleteBeforeReplace` in the engine.
  */
 import * as pulumi from "@pulumi/pulumi";
 import { ConsumerRepoint, ZkDataMigration, ZooKeeperEnsemble, ZooKeeperMigration } from "../../../components";

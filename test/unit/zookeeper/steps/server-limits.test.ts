@@ -30,3 +30,13 @@ test.each([
     expect(checkTreeLoadable("zk-old1", getLimitsForVersion(version, true), summary)).toEqual([]);
   },
 );
+
+test("a znode that exceeds the destination's jute.maxbuffer is refused with a limit that is enough", async () => {
+  const { summary } = await summarizeSnapshot("s", streamRecordedSnapshot("3.9.3-gz", "snapshot.2e.gz"));
+  const tree = { ...summary, largest: { path: "/big", bytes: 3_000_000 } };
+  const limits = getLimitsForVersion("3.10.0");
+  expect(checkTreeLoadable("zk-old1", limits, tree)).toMatchObject([
+    { code: "znode-too-large", where: "/big", fix: expect.stringContaining("-Djute.maxbuffer=4194304") },
+  ]);
+  expect(checkTreeLoadable("zk-old1", { ...limits, juteMaxBuffer: 4_194_304 }, tree)).toEqual([]);
+});
