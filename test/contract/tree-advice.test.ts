@@ -17,11 +17,16 @@ import {
 import { OPEN_ACL, type ZooKeeperClient } from "../../core/zookeeper/protocol/client";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import { serviceHandlers } from "../../core/zookeeper/steps/service/kinds";
-import { checkRootsRemovable } from "../../core/zookeeper/steps/finalize/remove-copied-roots";
+import {
+  checkRootsRemovable,
+  removeCopiedRoots,
+  removeCopiedRootsStep,
+} from "../../core/zookeeper/steps/finalize/remove-copied-roots";
 import { treeHandlers } from "../../core/zookeeper/steps/tree/kinds";
+import { verifyCopy } from "../../core/zookeeper/steps/tree/verify-copy";
 import { planTreeMove } from "../../core/migration/plan/tree";
 import { fixedClock, MemoryStore } from "../unit/engine/fake-execution";
-import { fakeEnsemble, FakeRuntime } from "../unit/runtime";
+import { createTestContext, fakeEnsemble, FakeRuntime } from "../unit/runtime";
 import { createLoopbackDialler, startZooKeeper, type ZooKeeper } from "./zookeeper";
 
 jest.mock("../../core/zookeeper/steps/tree/save-dump", () => ({
@@ -29,7 +34,8 @@ jest.mock("../../core/zookeeper/steps/tree/save-dump", () => ({
   async saveDump(_runtime: unknown, _file: unknown, dump: AsyncIterable<Buffer>) {
     let bytes = 0;
     for await (const part of dump) bytes += part.length;
-    return { path: "nowhere", bytes };
+    await mockAfterDump?.();
+    return { path: "nowhere", bytes, sha256: "" };
   },
 }));
 
@@ -45,6 +51,9 @@ let target: ZooKeeperClient;
 /** The root znode of the current test. */
 let root: string;
 let tests = 0;
+/** The result of the last successful move's final copy. */
+let finalCopy: { readonly copiedZxid?: string } = {};
+let mockAfterDump: (() => Promise<unknown>) | undefined;
 
 beforeAll(async () => {
   [old, next] = await Promise.all([startZooKeeper("3.4.14", { settings: SASL }), startZooKeeper("3.7.1")]);
@@ -55,6 +64,7 @@ afterAll(async () => {
   await Promise.all([old.stop(), next.stop()]);
 });
 beforeEach(async () => {
+  mockAfterDump = undefined;
   root = await source.create(`/app${++tests}`, null);
   await source.create(`${root}/before`, Buffer.from("written before the move"));
 });
@@ -111,7 +121,10 @@ async function runMove({ meanwhile, digests }: MoveOptions = {}): Promise<string
   const journal = await Journal.begin(new MemoryStore(), { run: "run-1", owner: "ana", plan }, fixedClock);
   const handlers = { ...serviceHandlers, ...treeHandlers, ...indexHandlersByKind([fence]) };
   return execute({ plan, journal, handlers, runtime, progress: { log: () => undefined } }).then(
-    () => "",
+    (results) => {
+      finalCopy = verifyCopy.findResult({ results }) ?? {};
+      return "";
+    },
     (error: Error) => error.message,
   );
 }
@@ -193,18 +206,50 @@ test("a znode has the name that is used to raise counters: once it is deleted, t
   await expectMoveToSucceed(["before", "late"]);
 });
 
-test("the copied root may be deleted only if the target has it, and no client works in it", async () => {
-  const { runtime } = createRuntime();
-  const [from, to] = [runtime.ensemble("source"), runtime.ensemble("target")];
-  const check = () => checkRootsRemovable(runtime, { from, to, roots: [root] });
-  expect(await check()).toMatchObject([{ code: "cleanup-roots-not-on-target" }]);
-  await expectMoveToSucceed(["before"]);
+describe("deleting the copied root", () => {
+  function prepareCleanUp() {
+    const { runtime } = createRuntime();
+    const copied = { from: runtime.ensemble("source"), to: runtime.ensemble("target"), roots: [root] };
+    const step = removeCopiedRootsStep(copied, finalCopy.copiedZxid);
+    return {
+      check: async (copy = finalCopy) =>
+        (await checkRootsRemovable(runtime, copied, copy)).map(({ code }) => code),
+      remove: () => removeCopiedRoots.handler.apply(createTestContext(step, runtime)),
+    };
+  }
 
-  const client = await connect(old);
-  await client.create(`${root}/lock`, null, { mode: "ephemeral" });
-  expect(await check()).toMatchObject([{ code: "cleanup-roots-in-use" }]);
-  await client.close();
-  expect(await check()).toEqual([]);
+  test("needs the target to have it, and no client to work in it", async () => {
+    expect(await prepareCleanUp().check()).toContain("cleanup-roots-not-on-target");
+    expect(await runMove({ meanwhile: createLateZnode })).toBe("");
+    const { check, remove } = prepareCleanUp();
+    expect(await check({})).toEqual(["cleanup-roots-written"]);
+
+    const client = await connect(old);
+    await client.create(`${root}/lock`, null, { mode: "ephemeral" });
+    expect(await check()).toEqual(["cleanup-roots-in-use"]);
+    await client.close();
+    // An interrupted clean-up has deleted a part.
+    await source.delete(`${root}/before`);
+    expect(await remove()).toMatchObject({ removed: 2 });
+  });
+
+  describe.each([
+    ["late", () => createLateZnode()],
+    ["before", () => source.setData(`${root}/before`, Buffer.from("written late"))],
+  ])("keeps the znode %s", (name, write) => {
+    beforeEach(async () => expect(await runMove()).toBe(""));
+
+    test("if it was written since the copy", async () => {
+      await write();
+      expect(await prepareCleanUp().check()).toEqual(["cleanup-roots-written"]);
+    });
+
+    test("if it is written after the dump", async () => {
+      mockAfterDump = write;
+      await expect(prepareCleanUp().remove()).rejects.toMatchObject({ code: "tree-znode-written" });
+      expect(String((await source.getData(`${root}/${name}`)).data)).toBe("written late");
+    });
+  });
 });
 
 test("the target does not know the scheme of an ACL: once it has that provider, the znode arrives with it", async () => {

@@ -49,6 +49,11 @@ export const UNKNOWN_SCHEME = {
   fix: "Configure the authentication provider (sasl, x509) on both ensembles, or remove these entries from the ACLs. 3.4 also rejects an ip entry with a mask.",
 } as const;
 
+export const ZNODE_WRITTEN = {
+  code: "tree-znode-written",
+  fix: "Stop the client that writes there (`cons` lists the clients), and run the same command again.",
+} as const;
+
 const ADVICE: Readonly<Record<number, Advice>> = {
   [Code.noAuth]: {
     code: "tree-access-denied",
@@ -70,6 +75,7 @@ const ADVICE: Readonly<Record<number, Advice>> = {
     explanation: "Somebody creates children below what is being removed.",
     fix: "Stop the clients that write or own ephemeral znodes there (`cons` lists the clients), and run the same command again.",
   },
+  [Code.badVersion]: { ...ZNODE_WRITTEN, explanation: "Somebody writes to what is being removed." },
   [Code.invalidAcl]: { ...UNKNOWN_SCHEME, explanation: "It does not know a scheme of the copied ACLs." },
   [Code.noChildrenForEphemerals]: {
     code: "tree-parent-ephemeral",

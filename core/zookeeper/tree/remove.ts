@@ -4,6 +4,8 @@
  * Nothing is removed from a subtree that contains an ephemeral, because a client is still using the subtree.
  */
 import { Refusal } from "../../engine/errors";
+import type { BriefStat, MultiOp } from "../protocol/client";
+import { TreeStoppedError, ZNODE_WRITTEN } from "./errors";
 import { joinChildPath, type Namespace } from "./namespace";
 import { READER_SESSIONS, validateRootPaths } from "./options";
 import { TreeReader } from "./read";
@@ -13,10 +15,16 @@ import { ephemeralConflictError } from "./znode-errors";
 
 /**
  * Deletes the roots and everything below. Roots that do not exist count as done.
+ * @param upToZxid if set, a znode that was created or set after this transaction is never deleted
  * @returns how many znodes were deleted
+ * @throws TreeStoppedError at such a znode, part way
  * @throws Refusal if clients still hold ephemerals. Nothing was deleted then
  */
-export async function removeTree(namespace: Namespace, roots: readonly string[]): Promise<number> {
+export async function removeTree(
+  namespace: Namespace,
+  roots: readonly string[],
+  upToZxid?: bigint,
+): Promise<number> {
   validateRootPaths(namespace, roots);
   const { ephemerals } = await surveyTree(namespace, roots);
   if (ephemerals > 0) {
@@ -33,7 +41,7 @@ export async function removeTree(namespace: Namespace, roots: readonly string[])
   try {
     const writer = await TreeWriter.open(namespace, 1);
     try {
-      return await removeSubtrees(reader, writer, roots);
+      return await removeSubtrees(reader, writer, roots, upToZxid);
     } finally {
       await writer.close();
     }
@@ -44,24 +52,26 @@ export async function removeTree(namespace: Namespace, roots: readonly string[])
 
 /**
  * Deletes these paths and their descendants. Ephemerals among `paths` are left in place.
- * @throws TreeStoppedError if a descendant is ephemeral
+ * @throws TreeStoppedError if a descendant is ephemeral, or was written after `upToZxid`
  */
 export async function removeSubtrees(
   reader: TreeReader,
   writer: TreeWriter,
   paths: readonly string[],
+  upToZxid?: bigint,
 ): Promise<number> {
   const described = await reader.readMetadata(paths);
   const persistent = paths.filter((_, index) => described[index]?.stat.ephemeralOwner === 0n);
   let removed = 0;
-  let batch: string[] = [];
+  let batch: MultiOp[] = [];
   const flush = async () => {
-    await writer.apply(batch.map((path) => ({ kind: "delete", path })));
+    await writer.apply(batch);
     removed += batch.length;
     batch = [];
   };
-  for await (const path of walkChildrenFirst(reader, persistent)) {
-    batch.push(path);
+  for await (const { path, stat } of walkChildrenFirst(reader, persistent)) {
+    if (upToZxid !== undefined && stat.mzxid > upToZxid) throw znodeWrittenError(reader.namespace, path);
+    batch.push({ kind: "delete", path, version: upToZxid === undefined ? undefined : stat.version });
     if (batch.length >= BATCH_LIMITS.count) await flush();
   }
   await flush();
@@ -72,7 +82,10 @@ export async function removeSubtrees(
  * Yields the paths and their descendants, children before parents. Lists only a few directories at a time, so a large
  * tree is never in memory as a whole.
  */
-async function* walkChildrenFirst(reader: TreeReader, paths: readonly string[]): AsyncGenerator<string> {
+async function* walkChildrenFirst(
+  reader: TreeReader,
+  paths: readonly string[],
+): AsyncGenerator<{ readonly path: string; readonly stat: BriefStat }> {
   for (const window of splitIntoBatches(paths, BATCH_LIMITS, (path) => path.length)) {
     const described = await reader.readMetadata(window);
     for (const [index, path] of window.entries()) {
@@ -86,7 +99,15 @@ async function* walkChildrenFirst(reader: TreeReader, paths: readonly string[]):
           (listed?.children ?? []).map((name) => joinChildPath(path, name)),
         );
       }
-      yield path;
+      yield { path, stat };
     }
   }
+}
+
+function znodeWrittenError({ name }: Namespace, path: string): TreeStoppedError {
+  return new TreeStoppedError({
+    ...ZNODE_WRITTEN,
+    where: `${name}: ${path}`,
+    message: "a client has written this znode while the tree was being removed, so the znode was kept.",
+  });
 }

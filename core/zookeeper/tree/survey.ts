@@ -23,6 +23,8 @@ export interface TreeSurvey {
   /** The total size of the znodes' data. */
   readonly bytes: number;
   readonly largest?: { readonly path: string; readonly bytes: number };
+  /** The znode that was created or set last, excluding ephemerals. */
+  readonly newest?: { readonly path: string; readonly zxid: bigint };
   readonly ephemerals: number;
   /** The first 20 znodes whose ACL is masked for these identities. A copy would stop at such a znode. */
   readonly masked: readonly string[];
@@ -60,6 +62,7 @@ class Survey implements TreeVisitor<Directory> {
   readonly frontier = new Frontier<Directory>(WALK_OPTIONS);
   readonly meter: ProgressMeter;
   private largest: TreeSurvey["largest"];
+  private newest: TreeSurvey["newest"];
   private ephemerals = 0;
   private readonly masked: string[] = [];
   private readonly restricted: string[] = [];
@@ -101,12 +104,13 @@ class Survey implements TreeVisitor<Directory> {
   }
 
   result(): TreeSurvey {
-    const { largest, ephemerals, masked, restricted, meter } = this;
+    const { largest, newest, ephemerals, masked, restricted, meter } = this;
     const optionalSchemes = [...this.schemes.values()];
     return {
       znodes: meter.znodes,
       bytes: meter.bytes,
       largest,
+      newest,
       ephemerals,
       masked,
       restricted,
@@ -122,6 +126,7 @@ class Survey implements TreeVisitor<Directory> {
     this.meter.znodes++;
     this.meter.bytes += stat.dataLength;
     if (stat.dataLength > (this.largest?.bytes ?? 0)) this.largest = { path, bytes: stat.dataLength };
+    if (stat.mzxid > (this.newest?.zxid ?? 0n)) this.newest = { path, zxid: stat.mzxid };
     if (hasMaskedDigest(acl) && this.masked.length < MAX_EXAMPLES) this.masked.push(path);
     if (isRestricted(acl, this.identities) && this.restricted.length < MAX_EXAMPLES)
       this.restricted.push(path);

@@ -110,13 +110,17 @@ export function readStat(from: JuteReader): Stat {
 }
 
 /** The part of a stat that reading a whole tree needs. */
-export type BriefStat = Pick<Stat, "cversion" | "ephemeralOwner" | "dataLength" | "numChildren">;
+export type BriefStat = Pick<
+  Stat,
+  "mzxid" | "version" | "cversion" | "ephemeralOwner" | "dataLength" | "numChildren"
+>;
 
 /** Reads only the {@link BriefStat} fields, because decoding whole stats is noticeably slow for 100 000 znodes. */
 export function readBriefStat(from: JuteReader): BriefStat {
-  const beforeCversion = 4 * 8 + 4;
   const stat = {
-    cversion: from.skip(beforeCversion).int(),
+    mzxid: from.skip(8).long(),
+    version: from.skip(2 * 8).int(),
+    cversion: from.int(),
     ephemeralOwner: from.skip(4).long(),
     dataLength: from.int(),
     numChildren: from.int(),

@@ -8,25 +8,35 @@ import { z } from "zod";
 import { defineProblem, Refusal, type Problem } from "../../../engine/errors";
 import { advise, OR, repair, SAME_COMMAND, unset, UP } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
+import { replaceControlCharacters } from "../../../engine/stored-plan";
 import { hasLeader } from "../../protocol/srvr";
 import { formatServers, listServerNames, type Ensemble } from "../../server/ensemble";
 import { dumpTree, removeTree, surveyTree } from "../../tree";
 import { listReplacedRoots, readRootStamps, type RootStamp } from "../../tree/root-stamps";
+import { zxidParam } from "../definition/define-step";
 import type { RuntimeContext } from "../definition/runtime";
 import { saveDump } from "../tree/save-dump";
 import { buildTreeCopySpec, defineTreeStep, type TreePart } from "../tree/tree-args";
 
 type CopiedRoots = Omit<TreePart, "excluded">;
 
-export function removeCopiedRootsStep(copied: CopiedRoots): Step {
-  return removeCopiedRoots.step(copied, { params: {}, pointOfNoReturn: true });
+/** What the final copy has recorded. */
+interface FinalCopy {
+  /** The roots as the copy left them on the target. */
+  readonly stamps?: readonly RootStamp[];
+  /** The source's last transaction that the copy has. If it is unknown, no znode counts as copied. */
+  readonly copiedZxid?: string;
+}
+
+export function removeCopiedRootsStep(copied: CopiedRoots, copiedZxid: string | undefined): Step {
+  return removeCopiedRoots.step(copied, { params: { copiedZxid }, pointOfNoReturn: true });
 }
 
 export const removeCopiedRoots = defineTreeStep({
   kind: "tree.removeCopiedRoots",
   id: "remove copied roots",
   role: "cleanup",
-  params: z.object({}),
+  params: z.object({ copiedZxid: zxidParam.optional() }),
   /** `dump` is `host:path`. Empty if the source had none of the roots. */
   result: z.object({ dump: z.string(), sha256: z.string(), removed: z.number() }).partial(),
   describe: ({ roots, from }) => ({
@@ -40,8 +50,8 @@ export const removeCopiedRoots = defineTreeStep({
     return { done: znodes === 0, found: `${znodes} znodes` };
   },
   async apply(context) {
-    const { runtime, run, roots } = context;
-    const problems = await checkRootsRemovable(runtime, context);
+    const { runtime, run, roots, params } = context;
+    const problems = await checkRootsRemovable(runtime, context, params);
     if (problems.length > 0) throw new Refusal(problems);
     const { from, host } = await connectToServing(runtime, context);
     const { path, sha256 } = await saveDump(
@@ -49,23 +59,28 @@ export const removeCopiedRoots = defineTreeStep({
       { host, name: `source-roots-${run}` },
       dumpTree(from, roots),
     );
-    return { dump: `${host.name}:${path}`, sha256, removed: await removeTree(from, roots) };
+    // A znode that is unchanged since the copy is also in the dump.
+    const removed = await removeTree(from, roots, BigInt(params.copiedZxid ?? 0));
+    return { dump: `${host.name}:${path}`, sha256, removed };
   },
 });
 
 /**
- * Refuses the deletion while a client uses the roots on the source, or if the target no longer has them.
- * @param stamps the roots as the copy left them on the target
+ * Refuses the deletion while a client uses the roots on the source, if one has written there since the copy, or if the
+ * target no longer has them.
+ *
+ * Deletions since the copy do not count, because they leave nothing to lose. Expiring sessions, such as those in Pegasus's
+ * lock queue, and an interrupted clean-up delete znodes too.
  */
 export async function checkRootsRemovable(
   runtime: RuntimeContext,
   copied: CopiedRoots,
-  stamps: readonly RootStamp[] = [],
+  { stamps = [], copiedZxid }: FinalCopy,
 ): Promise<Problem[]> {
   const { roots } = copied;
   try {
     const { from, to } = await connectToServing(runtime, copied);
-    const [onSource, onTarget, replaced, { ephemerals }] = await Promise.all([
+    const [onSource, onTarget, replaced, { ephemerals, newest }] = await Promise.all([
       readRootStamps(from, roots),
       readRootStamps(to, roots),
       listReplacedRoots(to, stamps),
@@ -77,6 +92,9 @@ export async function checkRootsRemovable(
     return [
       ...(lost.length > 0 ? [rootsNotOnTargetProblem(lost)] : []),
       ...(ephemerals > 0 ? [rootsInUseProblem(roots, ephemerals)] : []),
+      ...(newest && newest.zxid > BigInt(copiedZxid ?? 0)
+        ? [rootsWrittenProblem(newest.path, copiedZxid)]
+        : []),
     ];
   } catch (error) {
     if (error instanceof Refusal) return [...error.problems];
@@ -115,6 +133,18 @@ const rootsNotOnTargetProblem = defineProblem("cleanup-roots-not-on-target", (ro
   message: `the target no longer has the copy of ${roots.join(", ")}, so the source may have data that the target lacks.`,
   ...advise`To keep that data, ${KEEP_ROOTS}`,
 }));
+
+const rootsWrittenProblem = defineProblem(
+  "cleanup-roots-written",
+  (path: string, copiedZxid: string | undefined) => ({
+    where: "cleanUpSource",
+    message:
+      copiedZxid === undefined
+        ? "the journal does not say up to which transaction the roots were copied, so the source may have data that the target lacks."
+        : `a client has written ${replaceControlCharacters(path)} on the source since the migration's copy, so the source may have data that the target lacks.`,
+    ...advise`To finalize, ${KEEP_ROOTS} Delete the znodes yourself once no client writes there and nobody needs them.`,
+  }),
+);
 
 const rootsInUseProblem = defineProblem(
   "cleanup-roots-in-use",

@@ -7,6 +7,7 @@ import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { compareTrees, type TreeComparison } from "../../tree/compare";
 import { copyTree } from "../../tree/copy";
+import type { Namespace } from "../../tree/namespace";
 import { formatTreeProgress } from "../../tree/progress";
 import { readRootStamps, rootStampSchema } from "../../tree/root-stamps";
 import { createAlwaysApplyObserver, zxidParam } from "../definition/define-step";
@@ -30,7 +31,13 @@ export const verifyCopy = defineTreeStep({
   preview: { name: "verifying the copied data", runs: "never" },
   role: "verify",
   params: treeParams,
-  result: z.object({ znodes: z.number(), bytes: z.number(), stamps: z.array(rootStampSchema).optional() }),
+  result: z.object({
+    znodes: z.number(),
+    bytes: z.number(),
+    stamps: z.array(rootStampSchema).optional(),
+    /** The copy has every write of `from` up to this transaction. Absent in a result of 0.5.0. */
+    copiedZxid: zxidParam.optional(),
+  }),
   describe: () => ({
     action:
       "copy what has changed since, remove what is gone; read both sides again: same paths, data and ACLs, no sequence counter " +
@@ -45,8 +52,9 @@ export const verifyCopy = defineTreeStep({
       const paths = { ...context.params, roots: spec.roots };
       await requireNoExpiringZnodes(context.from, paths, checked === undefined ? undefined : BigInt(checked));
     }
+    const copiedZxid = String(await readLastZxid(spec.from));
     const copied = await copyAndVerify(spec, context.log);
-    return { ...copied, stamps: await readRootStamps(spec.to, spec.roots) };
+    return { ...copied, copiedZxid, stamps: await readRootStamps(spec.to, spec.roots) };
   },
 });
 
@@ -67,6 +75,16 @@ export async function copyAndVerify(
   const compared = await compareTrees({ ...copied, options: { excluded } });
   if (!compared.equal) throw new MigrationError("tree-differs", formatDifferences(compared));
   return { znodes: compared.znodes, bytes: compared.bytes };
+}
+
+async function readLastZxid(namespace: Namespace): Promise<bigint> {
+  const client = await namespace.open();
+  try {
+    await client.sync();
+    return client.session.lastZxid;
+  } finally {
+    await client.close();
+  }
 }
 
 function formatDifferences({ counts, differences }: TreeComparison): string {
