@@ -162,7 +162,7 @@ export interface HostLockOptions {
   readonly owner: string;
   /** The fencing token: a positive integer that is higher than that of every earlier run. */
   readonly token: number;
-  /** Aborted when another run may have begun. Connections through the host then end. @default never */
+  /** Aborted when another run may have begun. Connections through the host then end, and it is not claimed. @default never */
   readonly lost?: AbortSignal;
   /** How long to wait for commands of earlier runs. @default 120 */
   readonly lockTimeoutSeconds?: number;

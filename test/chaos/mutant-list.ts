@@ -81,6 +81,14 @@ const LOCK_MUTANTS: readonly Mutant[] = [
     title: "freezes no server",
   },
   {
+    name: "lock: a run that another stack has shut out leaves its pin",
+    file: "core/migration/session/session.ts",
+    text: "await lock.checkClaims();",
+    instead: "await Promise.resolve();",
+    caughtBy: RULE_TESTS,
+    title: "takes no flock there",
+  },
+  {
     name: "lock: a run that has lost its lock leaves its pin",
     file: "core/operations/migration/recover.ts",
     text: "!mayHavePinned) throw",

@@ -53,7 +53,9 @@ export class SshHostLock implements HostLock {
     private readonly options: HostLockOptions,
   ) {}
 
-  claim(): Promise<void> {
+  async claim(): Promise<void> {
+    // A run without the lock could shut out the run that has it now.
+    if (!this.claiming) this.options.lost?.throwIfAborted();
     this.claiming ??= this.tryLock(0, { isClaimed: false }).catch((error: unknown) => {
       this.claiming = undefined;
       throw error;

@@ -1,7 +1,9 @@
 /** The journal and the lock on several hosts, some of which are down. Every operation needs a majority of the hosts. */
 import type { Entry } from "../../../core/engine/journal";
 import { JOURNAL_FORMAT } from "../../../core/engine/stored-plan";
-import { lockHosts } from "../../../core/journal/lock";
+import { SshHostLock } from "../../../core/host/ssh/host-lock";
+import type { ExecContext } from "../../../core/host/ssh/program";
+import { lockHosts, LockLost } from "../../../core/journal/lock";
 import { RemoteJournal } from "../../../core/journal/remote-journal";
 import { withSession } from "../../../core/migration/session/session";
 import { buildTestPlan } from "../engine/fake-execution";
@@ -221,6 +223,25 @@ test("chooses a token above those of the hosts, even if this machine's clock is 
   const binding = jest.spyOn(hosts[0]!, "withHostLock");
   await lockHosts(hosts, "ana");
   expect(binding).toHaveBeenCalledWith(expect.objectContaining({ token: ahead + 1 }));
+});
+
+test("the time that a run has waited for a host does not raise its token", async () => {
+  const hosts = createHosts(3);
+  const startedAt = Date.UTC(2026, 0);
+  jest.useFakeTimers({ now: startedAt });
+  hosts[2]!.spawn = () => {
+    jest.setSystemTime(startedAt + 600_000);
+    return Promise.reject(new Error("no route"));
+  };
+  const binding = jest.spyOn(hosts[0]!, "withHostLock");
+  await lockHosts(hosts, "ana").finally(() => jest.useRealTimers());
+  expect(binding).toHaveBeenCalledWith(expect.objectContaining({ token: startedAt }));
+});
+
+test("a run that has lost its lock does not contact a host to claim it", async () => {
+  const lost = AbortSignal.abort(new LockLost(["zk2"]));
+  const hostLock = new SshHostLock({} as ExecContext, { file: "/turn", owner: "ana", token: 1, lost });
+  await expect(hostLock.claim()).rejects.toMatchObject({ code: "lock-lost" });
 });
 
 test("refuses the lock unless earlier holders are shut out of a majority", async () => {

@@ -190,6 +190,27 @@ describe("a run that loses its lock", () => {
     expect(listViolations("source")).toEqual([]);
   });
 
+  test.each([[["zk-old1", "zk-old2", "zk-old3"]], [["zk-old2", "zk-old3"]]])(
+    "to a claim of %j by another stack, which takes no flock there, resumes writes",
+    async (claimed) => {
+      const { cluster, up, listViolations } = await setUp();
+      const original = Reflect.get(RemoteJournal.prototype, "append");
+      let hasClaimed = false;
+      jest.spyOn(RemoteJournal.prototype, "append").mockImplementation(async function (
+        this: RemoteJournal,
+        ...args
+      ) {
+        if (hasClaimed || !cluster.servers.some(isPinned)) return original.apply(this, args);
+        hasClaimed = true;
+        for (const server of cluster.servers.filter(({ name }) => claimed.includes(name)))
+          server.claim = { token: server.claim!.token + 1, owner: "another stack" };
+        return loseMessage("zk-old1");
+      });
+      expect(await up()).toMatch(/\[lock-lost\]$/);
+      expect([cluster.servers.filter(isPinned), listViolations("source")]).toEqual([[], []]);
+    },
+  );
+
   test("with the hosts of a rollback's destination still releases its pin", async () => {
     const { cluster, up } = await setUp(findScenario("rollback (live)"));
     const failure = await up((script) => {

@@ -154,7 +154,9 @@ export class ModelHost implements Host {
   async readFile(path: string): Promise<Buffer | undefined> {
     await this.simulateRoundTrip({ lock: "claimed" });
     if (path.endsWith("/fib_trie")) return formatFibTrie(this.address);
-    return this.machine.disk.read(stripProcessRoot(path));
+    const { claim, disk } = this.machine;
+    if (path === HOST_LOCK_FILE) return claim && Buffer.from(`${claim.token} ${claim.owner}\n`);
+    return disk.read(stripProcessRoot(path));
   }
 
   async readStream(path: string, { start = 0 }: ReadOptions = {}): Promise<Readable> {
@@ -318,6 +320,7 @@ export class ModelHost implements Host {
     if (hostLock?.file !== HOST_LOCK_FILE) return;
     const { token, owner } = hostLock;
     if (!hostLock.isClaimed) {
+      hostLock.lost?.throwIfAborted();
       if (machine.claim && token <= machine.claim.token)
         throw new HostClaimed(name, machine.claim.owner, hostLock.file);
       machine.claim = { token, owner };
