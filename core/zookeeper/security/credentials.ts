@@ -92,7 +92,8 @@ export function toPlannedServerConfig(host: Host, args: EnsembleArgs): ServerCon
     if (content === undefined) throw new Refusal([fileMissingProblem(host.name, path, setting)]);
     return content;
   };
-  return { host, settings: getConfiguredSettings(args), javaHome: args.jvm.javaHome, readFile };
+  const { jvm, runAs } = args;
+  return { host, settings: getConfiguredSettings(args), javaHome: jvm.javaHome, runAs, readFile };
 }
 
 const fileGoneProblem = defineProblem(

@@ -17,6 +17,8 @@ export interface ServerConfig {
   readonly pid?: number;
   /** The `jvm.javaHome` of a planned server. */
   readonly javaHome?: string;
+  /** The `runAs` of a planned server. */
+  readonly runAs?: string;
   /**
    * @param setting the setting that names the file, for error messages
    * @throws Refusal if the file does not exist
@@ -131,7 +133,7 @@ function unreadableStoreError(
       fix:
         pid === undefined
           ? `Correct the file, or ${setting}.type in zooCfg. Its password goes into secretSettings, as ${setting}.password.`
-          : "Put back the file that the server was started with.",
+          : "Put back the file that the server was started with. If keytool is missing, install a JDK as root.",
     },
   ]);
 }
@@ -143,6 +145,7 @@ const runKeytoolScript = defineScript<{
   storeType: string;
   pid?: number;
   javaHome?: string;
+  runAs?: string;
   exportPassword?: string;
 }>(__dirname, "scripts/run-keytool.sh").returning((output) => output);
 
@@ -158,7 +161,8 @@ async function runKeytool(server: ServerConfig, store: Store, exportPassword = "
   const hash = createHash("sha256").update(`${exportPassword} ${store.type}`).update(stdin).digest("hex");
   const known = keytoolOutputCache.get(hash);
   if (known !== undefined) return known;
-  const params = { storeType: store.type, pid: server.pid, javaHome: server.javaHome, exportPassword };
+  const { pid, javaHome, runAs } = server;
+  const params = { storeType: store.type, pid, javaHome, runAs, exportPassword };
   const { code, stdout, stderr } = await server.host.exec(runKeytoolScript, params, { stdin, accept: "any" });
   if (code !== 0) throw unreadableStoreError(server, store, (stdout || stderr).trim().split("\n")[0] ?? "");
   keytoolOutputCache.set(hash, stdout);

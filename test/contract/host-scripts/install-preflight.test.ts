@@ -8,6 +8,7 @@ import { checkPreflight } from "../../../core/zookeeper/steps/install/check-pref
 import type { HostFacts, ObservedHost } from "../../../core/zookeeper/steps/install/preflight";
 import { inspectHosts } from "../../../core/zookeeper/steps/install/preflight";
 import { inspectJava } from "../../../core/zookeeper/steps/install/java";
+import { readCertificateChain, type ServerConfig } from "../../../core/zookeeper/security/stores";
 import { isDisabled, disableServer } from "../../../core/zookeeper/server/disable";
 import { buildInstallArguments } from "../../../core/zookeeper/steps/definition/arguments";
 import { type EnsembleArgs } from "../../../core/zookeeper/config/args";
@@ -125,20 +126,6 @@ test.each([
   expect(facts?.seen?.otherVersion).toBe(other);
 });
 
-test("finds the version of a JVM that prints other lines first", async () => {
-  const java = `java() {
-  echo "Picked up JAVA_TOOL_OPTIONS: -Dlog4j2.formatMsgNoLookups=true" >&2
-  echo 'openjdk version "17.0.15" 2025-04-15' >&2
-}`;
-  const runtime = new FakeRuntime(["zk1"]);
-  runtime.hosts.set("zk1", createShellHost("zk1", SCRIPTS, java));
-  const [facts] = await observeHosts(
-    runtime,
-    buildEnsembleArgs({ hosts: { zk1: { connection: { host: "10.0.0.21" } } } }),
-  );
-  expect(facts?.seen?.java?.major).toBe(17);
-});
-
 describe("a JDK that is unpacked by hand", () => {
   let top: string;
   beforeEach(() => {
@@ -150,9 +137,9 @@ describe("a JDK that is unpacked by hand", () => {
   });
   afterEach(() => rmSync(top, { recursive: true }));
 
-  function inspect(jvm: Partial<EnsembleArgs["jvm"]>) {
+  function inspect(jvm: Partial<EnsembleArgs["jvm"]>, runAs = "daemon") {
     const hideJava = `export HOME=${top}; command() { [ "$2" != java ] && which "$2"; }`;
-    const args = buildEnsembleArgs({ jvm, service: "systemd", runAs: "daemon" });
+    const args = buildEnsembleArgs({ jvm, service: "systemd", runAs });
     return inspectJava(createShellHost("zk1", SCRIPTS, hideJava), args);
   }
 
@@ -161,6 +148,49 @@ describe("a JDK that is unpacked by hand", () => {
     expect(await inspect({})).toMatchObject({ java, profileJavaHome: `${top}/jdk` });
     expect(await inspect({ javaHome: `${top}/jdk` })).toMatchObject({ java, profileJavaHome: undefined });
     expect(await inspect({ javaHome: top })).toEqual({ javaError: `there is no ${top}/bin/java` });
+  });
+
+  test("may print other lines before its version", async () => {
+    const lines = [
+      "Picked up JAVA_TOOL_OPTIONS: -Dlog4j2.formatMsgNoLookups=true",
+      'openjdk version "11.0.2"',
+    ];
+    writeFileSync(join(top, "jdk/bin/java"), `#!/bin/sh\nprintf '%s\\n' '${lines.join("' '")}' >&2\n`);
+    expect((await inspect({})).java?.major).toBe(11);
+  });
+
+  describe("runs as root only if root controls it", () => {
+    const PRINT_USER = `#!/bin/sh\necho "fake version \\"$(id -un)\\""; [ "$1" = -version ]\n`;
+    const giveToAnotherUser = (path: string) => execFileSync("chown", ["bin", join(top, path)]);
+    beforeEach(() => {
+      for (const program of ["java", "keytool"])
+        writeFileSync(join(top, "jdk/bin", program), PRINT_USER, { mode: 0o755 });
+    });
+
+    function openKeyStore(server: Pick<ServerConfig, "javaHome" | "runAs" | "pid">) {
+      const host = createShellHost("zk1", ["run-keytool.sh"], `export JAVA_HOME=${top}/jdk`);
+      const settings = new Map([["ssl.keyStore.location", "/store.jks"]]);
+      const readFile = async () => Buffer.from("store");
+      return readCertificateChain({ host, settings, readFile, ...server }, "ssl");
+    }
+
+    test.each(["jdk", "jdk/bin/java"])("java, if another user owns %s", async (path) => {
+      expect((await inspect({})).java?.version).toBe("root");
+      giveToAnotherUser(path);
+      expect((await inspect({})).java?.version).toBe("daemon");
+      expect((await inspect({ javaHome: `${top}/jdk` })).java?.version).toBe("daemon");
+      expect((await inspect({}, "not-created-yet")).java?.version).toBe("nobody");
+    });
+
+    test("keytool, which gets a running server's password only from root or that server's user", async () => {
+      const javaHome = `${top}/jdk`;
+      await expect(openKeyStore({ javaHome, runAs: "daemon" })).rejects.toThrow('version "root"');
+      giveToAnotherUser("jdk/bin/keytool");
+      await expect(openKeyStore({ javaHome, runAs: "daemon" })).rejects.toThrow('version "daemon"');
+      await expect(openKeyStore({ runAs: "not-created-yet" })).rejects.toThrow('version "nobody"');
+      // No process has this pid, so the server's own keytool is not found.
+      await expect(openKeyStore({ pid: 2 ** 22 })).rejects.toThrow("does not belong to root");
+    });
   });
 
   test("is refused if the servers' user may not run it", async () => {

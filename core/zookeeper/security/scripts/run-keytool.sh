@@ -1,24 +1,29 @@
 #!/bin/sh
 # Opens a Java key store or trust store. Standard input is a line with the password, followed by the store.
 # Prints its certificates, or, with $export_password, the whole store as PKCS12 in base64. $pid is that of the server,
-# if it runs, and $java_home is that of a planned server, if it is set.
+# if it runs, and $java_home and $run_as are those of a planned server, if they are set.
 . ../../discovery/process-owner.sh
 . ../../steps/install/scripts/server-java.sh
-: "${store_type?}" "${pid?}" "${java_home?}" "${export_password?}"
+: "${store_type?}" "${pid?}" "${java_home?}" "${run_as?}" "${export_password?}"
 
 IFS= read -r STORE_PASSWORD; export STORE_PASSWORD; unset JAVA_TOOL_OPTIONS
 directory=$(mktemp -d -p /dev/shm 2>/dev/null || mktemp -d) || exit 1
 trap 'rm -rf "$directory"' EXIT; trap 'exit 1' HUP PIPE TERM
 cat >"$directory/store"
 # Prefer the server's own Java, unless an update has removed it. It runs as the server's user, who may be able to replace it.
+owner=
 if [ -n "$pid" ] && owner=$(get_process_owner "$pid") && [ -n "$owner" ] &&
   own=$(readlink "/proc/$pid/exe") && [ -x "${own%/*}/keytool" ]; then
   java=$own user=$owner
-  chown "$user" "$directory/store" "$directory" || exit 1
 else
   select_java "" "$java_home"
-  java=$(readlink -f "$(command -v "$java" || command -v java)") user=$(id -un)
+  java=$(readlink -f "$(command -v "$java" || command -v java)")
+  # A planned server gives its password to this Java anyway, but a running server does not.
+  [ -z "$pid" ] || [ -z "$java" ] || is_controlled_by "${java%/*}/keytool" ${owner:+"$owner"} ||
+    { echo "the server's Java has no keytool, and ${java%/*}/keytool is missing or does not belong to root"; exit 1; }
+  user=$(choose_java_user "${java%/*}/keytool" "${owner:-$run_as}")
 fi
+chown "$user" "$directory/store" "$directory" || exit 1
 keytool=${java%/*}/keytool PATH=$PATH:/usr/sbin:/sbin
 run_keytool() { runuser -u "$user" -- "$keytool" -J-Duser.language=en -J-XX:TieredStopAtLevel=1 "$@" 2>&1 </dev/null; }
 

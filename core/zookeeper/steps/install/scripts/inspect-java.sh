@@ -6,10 +6,11 @@
 : "${service?}" "${java_home?}" "${user?}" "${log_directories?}"
 
 print_error() { echo "$output" | grep -v '^Picked up ' | sed -n "/./{s/^/$1=/p;q}"; }
-# A user that is yet to be created will have the rights of nobody. A login without root is refused anyway.
-test_as_user() {
-  [ "$(id -u)" != 0 ] || runuser -u "$(id -un "$user" 2>/dev/null || echo nobody)" -- test "$@"
-}
+# A login without root is refused anyway.
+test_as_user() { [ "$(id -u)" != 0 ] || runuser -u "$(get_server_user "$user")" -- test "$@"; }
+run_java() {
+  if [ "$(id -u)" != 0 ] || [ "$java_user" = root ]; then "$java" "$@"; else runuser -u "$java_user" -- "$java" "$@"; fi
+} </dev/null 2>&1
 
 select_java "$service" "$java_home"
 command -v "$java" >/dev/null || { [ "$java" = java ] || echo "failed=there is no $java"; exit 0; }
@@ -20,8 +21,12 @@ for directory in $log_directories; do
   # A relative path would depend on where the server is started.
   { [ "${directory#/}" != "$directory" ] && [ -d "$directory" ] && test_as_user -w "$directory"; } || echo "unwritable=$directory"
 done
-if ! output=$("$java" "$@" -version 2>&1); then
+java=$(command -v "$java") PATH=$PATH:/usr/sbin:/sbin
+java_user=$(choose_java_user "$java" "$user")
+# Another user may be unable to enter root's home.
+cd / || exit 1
+if ! output=$(run_java "$@" -version); then
   print_error refused
-  output=$("$java" -version 2>&1) || print_error failed
+  output=$(run_java -version) || print_error failed
 fi
 echo "$output" | grep ' version "' || true
