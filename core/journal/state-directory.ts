@@ -24,6 +24,3 @@ export async function createMigrationDirectory(host: Host, migration: string): P
   await host.exec(makePrivateDirectoryScript, { path: directory });
   return directory;
 }
-
-/** Written to every server of the target when a migration is finalized. Such an ensemble is never removed. */
-export const FINALIZED_MARKER_FILE = `${STATE_DIRECTORY}/finalized.json`;

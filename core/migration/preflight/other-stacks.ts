@@ -40,7 +40,13 @@ export interface OtherInstallation {
   readonly stack: string;
   readonly directories: readonly string[];
   readonly ports: readonly number[];
+  readonly installed: FixedArguments;
 }
+
+/** The directories and ports that cannot change once an ensemble is installed. A standalone server may have no quorum ports. */
+type FixedArguments = Partial<
+  Pick<WrittenEnsemble, "installDir" | "dataDir" | "dataLogDir" | "clientPort" | "peerPort" | "electionPort">
+>;
 
 /** Identifies the stack that asks. */
 export interface OwnStack {
@@ -85,6 +91,13 @@ export async function findOtherInstallations(
   return (await Promise.all(found)).flat();
 }
 
+/** Lists the ids of the ensembles that were installed by 0.5.0 or earlier, which recorded no directory with their owner. */
+export async function listLegacyEnsembles(host: Host): Promise<string[]> {
+  return (await readJournalCopies(host))
+    .filter(({ entries }) => entries.some((entry) => entry.event === "owned" && !entry.installDir))
+    .map(({ id }) => id);
+}
+
 /** The ownership entries of one ensemble on one host. */
 interface JournalCopy {
   readonly host: Host;
@@ -121,10 +134,14 @@ async function readNeeds({ host, id }: JournalCopy, installDir: string) {
     const readPorts = (...keys: string[]) => keys.flatMap((key) => Number(settings.get(key)) || []);
     const dataDir = settings.get("dataDir") ?? "";
     const clientPorts = readPorts("clientPort", "secureClientPort");
-    if (!clientPorts.some((clientPort) => getEnsembleId({ clientPort, dataDir }) === id)) continue;
+    const clientPort = clientPorts.find((port) => getEnsembleId({ clientPort: port, dataDir }) === id);
+    if (clientPort === undefined) continue;
+    const dataLogDir = settings.get("dataLogDir") ?? dataDir;
     const quorumPorts = parseMembers(settings).flatMap(({ ports }) => ports);
+    const [peerPort, electionPort] = quorumPorts;
     return {
-      directories: [installDir, dataDir, settings.get("dataLogDir") ?? dataDir],
+      installed: { installDir, dataDir, dataLogDir, clientPort, peerPort, electionPort },
+      directories: [installDir, dataDir, dataLogDir],
       ports: [...clientPorts, ...readPorts("metricsProvider.httpPort"), ...quorumPorts],
     };
   }
@@ -157,9 +174,26 @@ export function checkOtherInstallations(
   return others.flatMap((other) => {
     const shared = listSharedArguments(args, other);
     const conflicts = installed.includes(other.host) ? other.id === getEnsembleId(args) : shared.length > 0;
-    return conflicts && other.stack !== args.takeOverFrom ? otherStackProblem(other, shared) : [];
+    if (!conflicts) return [];
+    if (other.stack !== args.takeOverFrom) return otherStackProblem(other, shared);
+    // With other values, this stack would install another ensemble over that one, which would also keep its owner.
+    const differing = Object.entries(other.installed).filter(
+      ([name, value]) => value !== undefined && value !== args[name as keyof FixedArguments],
+    );
+    return differing.length > 0 ? takeoverDiffersProblem(other, differing) : [];
   });
 }
+
+const takeoverDiffersProblem = defineProblem(
+  "takeover-arguments-differ",
+  ({ host, stack }: OtherInstallation, differing: readonly (readonly [string, string | number])[]) => ({
+    where: host,
+    message: `takeOverFrom names the stack ${stack}, but its ensemble here was installed with other directories or ports. A takeover cannot change them.`,
+    fix:
+      `Set the installed values, and run the same command again: ${differing.map((entry) => entry.join(": ")).join(", ")}. ` +
+      "For a second ensemble, remove takeOverFrom, and choose directories and ports that the first does not use.",
+  }),
+);
 
 const otherStackProblem = defineProblem(
   "owned-by-another-stack",

@@ -3,7 +3,6 @@
  * former, because the source has all of that data. A rehearsal may have used a different source, and therefore a
  * different journal.
  */
-import { listHostNames } from "../../arguments/hosts";
 import { ifReachable, type Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import { movesWholeEnsemble } from "../../engine/route";
@@ -24,7 +23,7 @@ import { toCurrentHosts } from "../state/recorded-members";
 import { checkOverwrittenWrites } from "./abandoned-writes";
 import { checkNoClients, checkNoZnodes, type CopiedTree } from "./check-unused";
 import { classifyClients } from "./clients";
-import { findMigrationsOnHosts } from "./found-migrations";
+import { findMigrationsOfEnsemble } from "./found-migrations";
 
 /** Returns the problems that forbid replacing all the target's data. */
 export async function checkTargetReplaceable(
@@ -77,7 +76,7 @@ async function findHistories({ runtime, args, history }: MigrationContext): Prom
     toCurrentHosts(run.plan, listSteps(run.plan), runtime.ensemble("target").servers).some(
       ({ kind, host }) => (kind === awaitQuorum.kind || kind === start.kind) && host in hosts,
     );
-  const others = (await findMigrationsOnHosts(runtime, listHostNames(hosts)))
+  const others = (await findMigrationsOfEnsemble(runtime, args.target))
     .filter(({ folder }) => folder !== getMigrationDirectory(runtime.migration))
     .map((migration) => migration.history)
     .filter((other) => other.isSettledOn("source") && other.runs.some(isMoveToTheseHosts));

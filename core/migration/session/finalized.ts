@@ -2,7 +2,7 @@
  * Handles a finalized migration. Its old hosts may be switched off or reused, so they are never contacted again. Marker
  * files on the target's hosts record the finalization, even if Pulumi's state is lost.
  */
-import { z } from "zod";
+import { posix } from "node:path";
 import { listHostNames } from "../../arguments/hosts";
 import {
   defineProblem,
@@ -14,11 +14,23 @@ import {
 } from "../../engine/errors";
 import { advise, restore, UP } from "../../engine/remedy";
 import type { Host } from "../../host/contract";
-import { FINALIZED_MARKER_FILE } from "../../journal/state-directory";
-import { DEFAULT_CLIENT_PORT } from "../../zookeeper/config/args";
+import {
+  getFinalizedMarkFile,
+  LEGACY_MARK_FILE,
+  migrationIdSchema,
+  readFinalizedMark,
+  writeFinalizedMark,
+} from "../../journal/finalized-marks";
+import { DEFAULT_CLIENT_PORT, getEnsembleId } from "../../zookeeper/config/args";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { writeFinalizedMark } from "../../zookeeper/steps/finalize/mark-finalized";
-import { findMigrationsOnHosts } from "../preflight/found-migrations";
+import {
+  findMigrationsOfEnsemble,
+  findMigrationsOnHosts,
+  isTargetOf,
+  listPlansWithPlaces,
+  type EnsembleIdentity,
+} from "../preflight/found-migrations";
+import { listLegacyEnsembles } from "../preflight/other-stacks";
 import { checkOperation, FINALIZED } from "../state/allowed-operations";
 import { getMigrationId, hasSource, type MigrationArgs, type WrittenMigration } from "../state/args";
 import { discoverEnsemble } from "./discover";
@@ -31,10 +43,9 @@ import { withRuntime } from "./runtime";
  * @throws Refusal if the migration is not finalized and `source` is omitted
  */
 export async function findFinalizedId(written: WrittenMigration): Promise<string | undefined> {
-  const marks = await withTargetRuntime(written, (_, hosts) =>
-    gatherOrRefuse(hosts.map((host) => ifReachable(readFinalizedMark(host)))),
+  const { ids, unreachable } = await withTargetRuntime(written, (runtime) =>
+    readMarks(runtime, written.target),
   );
-  const ids = marks.flatMap((mark) => mark?.id ?? []);
   if (hasSource(written)) {
     if (ids.length === 0 || ids.includes(getMigrationId(written)))
       return ids.find((id) => id === getMigrationId(written));
@@ -43,34 +54,33 @@ export async function findFinalizedId(written: WrittenMigration): Promise<string
     return ids.find((id) => id === getMigrationId({ ...written, target }));
   }
   if (ids.length > 0) return ids[0];
-  const unreachable = listHostNames(written.target.hosts).filter((_, index) => !marks[index]);
   throw new Refusal([sourceStillNeededProblem(unreachable)]);
 }
 
 /** Marks the hosts that an interrupted run has missed, or that were rebuilt since. Skips unreachable and broken hosts. */
 export async function restoreFinalizedMarks(written: WrittenMigration, id: string): Promise<void> {
   await withTargetRuntime(written, (_, hosts) =>
-    gatherOrRefuse(hosts.map((host) => ifWorking(restoreMarkIfMissing(host, id)))),
+    gatherOrRefuse(hosts.map((host) => ifWorking(restoreMarkIfMissing(host, written.target, id)))),
   );
 }
 
-/** Returns the ids of the finalized migrations that the runtime's reachable hosts are marked with. */
+/** Returns the ids of the finalized migrations that the reachable hosts have marked for the runtime's ensemble. */
 export async function readFinalizedIds(runtime: RuntimeContext): Promise<string[]> {
-  const marks = await gatherOrRefuse(
-    runtime.hostNames.map((name) => ifReachable(readFinalizedMark(runtime.host(name)))),
-  );
-  return marks.flatMap((mark) => mark?.id ?? []);
+  return (await readMarks(runtime, runtime.installed())).ids;
 }
 
 /** Passes the marker on to new and rebuilt members, so that it outlasts the hosts on which it was written. */
 export async function copyFinalizedMarks(runtime: RuntimeContext, names: readonly string[]): Promise<void> {
   const [id] = await readFinalizedIds(runtime);
   if (id !== undefined)
-    await gatherOrRefuse(names.map((name) => restoreMarkIfMissing(runtime.host(name), id)));
+    await gatherOrRefuse(
+      names.map((name) => restoreMarkIfMissing(runtime.host(name), runtime.installed(), id)),
+    );
 }
 
-async function restoreMarkIfMissing(host: Host, id: string): Promise<void> {
-  if ((await readFinalizedMark(host)).id === undefined) await writeFinalizedMark(host, id);
+async function restoreMarkIfMissing(host: Host, ensemble: EnsembleIdentity, id: string): Promise<void> {
+  const file = getFinalizedMarkFile(getEnsembleId(ensemble));
+  if ((await readFinalizedMark(host, file)) === undefined) await writeFinalizedMark(host, file, id);
 }
 
 /** Completes the arguments of a finalized migration. Its source has no hosts, so nothing can dial them. */
@@ -86,7 +96,7 @@ export async function discoverFinalized(written: WrittenMigration): Promise<Migr
 /** Refuses a consumer that is added after finalizing, since repointing it would need the old ensemble. */
 export async function checkWasRepointed(written: WrittenMigration, consumer: string): Promise<Problem[]> {
   const migrations = await withTargetRuntime(written, (runtime) =>
-    findMigrationsOnHosts(runtime, runtime.hostNames),
+    findMigrationsOfEnsemble(runtime, written.target),
   );
   const wasRepointed = migrations.some(({ history }) => history.getPlacement(consumer).on === "target");
   return wasRepointed
@@ -106,16 +116,54 @@ function withTargetRuntime<T>(
   );
 }
 
-/** Validate the id strictly, because it comes from an untrusted file and becomes part of a path. */
-const markSchema = z.object({ migration: z.string().regex(/^migration-[0-9a-f]{12}$/) });
+/** Reads the ids of the ensemble's finalized migrations from the runtime's hosts. */
+async function readMarks(runtime: RuntimeContext, ensemble: EnsembleIdentity) {
+  const files = [getFinalizedMarkFile(getEnsembleId(ensemble)), LEGACY_MARK_FILE];
+  const marks = await gatherOrRefuse(
+    runtime.hostNames.map((name) =>
+      ifReachable(Promise.all(files.map((file) => readFinalizedMark(runtime.host(name), file)))),
+    ),
+  );
+  const legacy = runtime.hostNames.flatMap((name, index) => {
+    const id = marks[index]?.[1];
+    return id === undefined ? [] : { name, id };
+  });
+  return {
+    ids: [
+      ...marks.flatMap((mark) => mark?.[0] ?? []),
+      ...(await resolveLegacyMarks(runtime, ensemble, legacy)),
+    ],
+    unreachable: runtime.hostNames.filter((_, index) => !marks[index]),
+  };
+}
 
-async function readFinalizedMark(host: Host): Promise<{ readonly id?: string }> {
-  const text = String((await host.readFile(FINALIZED_MARKER_FILE)) ?? "");
-  try {
-    return { id: markSchema.safeParse(JSON.parse(text)).data?.migration };
-  } catch {
-    return {};
-  }
+/** Returns the ids of the ensemble's own migrations that these marks stand for. */
+async function resolveLegacyMarks(
+  runtime: RuntimeContext,
+  ensemble: EnsembleIdentity,
+  marks: readonly { readonly name: string; readonly id: string }[],
+): Promise<string[]> {
+  const names = marks.map(({ name }) => name);
+  const migrations = (await findMigrationsOnHosts(runtime, names)).flatMap((migration) => {
+    const id = migrationIdSchema.safeParse(posix.basename(migration.folder)).data;
+    const plan = listPlansWithPlaces(migration).at(-1);
+    return id && plan
+      ? { id, isOwn: isTargetOf(plan, ensemble), finalized: migration.history.finalized }
+      : [];
+  });
+  // 0.5.0 wrote no mark for a second ensemble on a host, whose finalization is therefore only in its journal.
+  const own = migrations.filter(
+    ({ id, isOwn, finalized }) => isOwn && (finalized || marks.some((mark) => mark.id === id)),
+  );
+  // A host that has joined after finalizing has no journal of the migration. Unless it shows another owner, the mark counts.
+  const unexplained = marks.filter((mark) => !migrations.some(({ id }) => id === mark.id));
+  const owners = await gatherOrRefuse(
+    unexplained.map(({ name }) => ifReachable(listLegacyEnsembles(runtime.host(name)))),
+  );
+  const inherited = unexplained.filter(
+    (_, index) => !owners[index]?.length || owners[index].includes(getEnsembleId(ensemble)),
+  );
+  return [...own, ...inherited].map(({ id }) => id);
 }
 
 const sourceStillNeededProblem = defineProblem("source-still-needed", (unreachable: readonly string[]) => ({

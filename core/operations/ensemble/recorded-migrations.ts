@@ -7,7 +7,7 @@ import { MigrationError } from "../../engine/errors";
 import { advise, OR, UP } from "../../engine/remedy";
 import { getMigrationDirectory } from "../../journal/state-directory";
 import { isOpeningDeferred } from "../../migration/preflight/abandoned-side";
-import { findMigrationsOnHosts, type FoundMigration } from "../../migration/preflight/found-migrations";
+import { findMigrationsOfEnsemble, type FoundMigration } from "../../migration/preflight/found-migrations";
 import { readFinalizedIds } from "../../migration/session/finalized";
 import { findWritePauseInJournal } from "../../migration/session/status";
 import { findServingSide } from "../../migration/state/history";
@@ -57,7 +57,7 @@ export async function verifyRecordedMigrations(
 
 async function findRecordedMigrations(runtime: RuntimeContext, isTarget: boolean) {
   const [migrations, finalizedIds] = await Promise.all([
-    findMigrationsOnHosts(runtime, runtime.hostNames),
+    findMigrationsOfEnsemble(runtime, runtime.installed(), runtime.hostNames),
     readFinalizedIds(runtime),
   ]);
   const finalized = migrations.find(({ folder }) => finalizedIds.map(getMigrationDirectory).includes(folder));

@@ -4,7 +4,9 @@
  */
 import { dirname } from "node:path";
 import type { ActiveSide } from "../../../core/engine/operation";
+import { getFinalizedMarkFile } from "../../../core/journal/finalized-marks";
 import { STATE_DIRECTORY } from "../../../core/journal/state-directory";
+import { getEnsembleId } from "../../../core/zookeeper/config/args";
 import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
 import type { FenceState } from "../../../core/zookeeper/server/fence/fence";
 import { buildEnsembleArgs, buildHostArgs, EXISTING_ENSEMBLE } from "../zookeeper/samples";
@@ -42,6 +44,8 @@ export const LAYOUTS = {
   },
   target: { version: "3.7.1", clientPort, dataDir, dataLogDir },
 } as const;
+
+export const FINALIZED_MARK_FILE = getFinalizedMarkFile(getEnsembleId(LAYOUTS.target));
 
 /** The log file in which a target server reports the zxid and digest of the tree that it has loaded. */
 export const SERVER_LOG = `${logDir}/zookeeper.log`;

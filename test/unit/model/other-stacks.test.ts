@@ -116,6 +116,21 @@ test("takeOverFrom admits a stack with another name, and the first is then refus
   expect([await first.destroy(), listProcesses()]).toEqual(["succeeded", before]);
 });
 
+test.each([
+  ["dataDir", "/srv/zk/data", "/opt/zookeeper/data"],
+  ["dataLogDir", "/srv/zk/log", "/opt/zookeeper/log"],
+  ["installDir", "/srv/zk", "/opt/zookeeper"],
+  ["clientPort", 2182, 2181],
+  ["electionPort", 3889, 4181],
+])("takeOverFrom with another %s is refused with the installed value", async (name, wanted, found) => {
+  applyEvent(cluster, { name: "disable", args: ["zk-new1", "zk-new2", "zk-new3"] });
+  const before = listProcesses();
+  expect(await openStack("second").up({ takeOverFrom: "zk/first", [name]: wanted })).toMatch(
+    new RegExp(`${name}: ${found}\\b.*\\[takeover-arguments-differ\\]`),
+  );
+  expect(listProcesses()).toEqual(before);
+});
+
 test("a renamed stack keeps its ensemble, and its old name no longer has it after a change", async () => {
   const renamed = openStack("renamed", firstState);
   for (const changes of [{}, {}, { jvm: { initialHeap: "512m", maxHeap: "512m" } }])

@@ -1,9 +1,10 @@
 /** Once a migration is finalized, none of its resources contacts the old hosts, whatever has changed. */
 import { CLICKHOUSE, fake, buildMigrationArgs, NEW, OLD } from "../migration/fake-migration";
-import { FINALIZED_MARKER_FILE } from "../../../core/journal/state-directory";
+import { getFinalizedMarkFile } from "../../../core/journal/finalized-marks";
 import { getMigrationId } from "../../../core/migration/state/args";
 import { migrationSchema } from "../../../core/migration/state/schema";
 import { discoverFinalized } from "../../../core/migration/session/finalized";
+import { getEnsembleId } from "../../../core/zookeeper/config/args";
 import type { CheckResult, Properties } from "../../../providers/lifecycle/lifecycle";
 import { migrationLifecycle } from "../../../providers/zk-data-migration";
 import { repointLifecycle } from "../../../providers/consumer-repoint";
@@ -12,13 +13,14 @@ import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs } from "../zookeep
 const FINALIZED = { source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), finalized: true };
 const { source: _, ...WITHOUT_SOURCE } = FINALIZED;
 const STATE = { ...FINALIZED, plan: { steps: "abc" }, timeline: [] };
+const getMarkFile = () => getFinalizedMarkFile(getEnsembleId(buildMigrationArgs().target));
 
 const listFailureCodes = ({ failures }: CheckResult) =>
   failures.map(({ reason }) => /\[([\w-]+)\]$/.exec(reason)?.[1]);
 
 function writeFinalizedMarkers(names: readonly string[], id = getMigrationId(buildMigrationArgs())): void {
   for (const name of names)
-    fake.runtime.host(name).files.set(FINALIZED_MARKER_FILE, Buffer.from(JSON.stringify({ migration: id })));
+    fake.runtime.host(name).files.set(getMarkFile(), Buffer.from(JSON.stringify({ migration: id })));
 }
 
 /** Removes the old hosts from the fake runtime, so that any attempt to contact them throws. */
@@ -63,7 +65,7 @@ test.each([
     id: getMigrationId(buildMigrationArgs()),
     outs: { activeSide: "target" },
   });
-  expect(NEW.filter((name) => fake.runtime.host(name).files.has(FINALIZED_MARKER_FILE))).toEqual(NEW);
+  expect(NEW.filter((name) => fake.runtime.host(name).files.has(getMarkFile()))).toEqual(NEW);
 });
 
 test("status finds the journal without the source", async () => {

@@ -4,10 +4,11 @@
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
-import type { Host } from "../../../host/contract";
-import { createMigrationDirectory, FINALIZED_MARKER_FILE } from "../../../journal/state-directory";
+import { getFinalizedMarkFile, writeFinalizedMark } from "../../../journal/finalized-marks";
+import { getEnsembleId } from "../../config/args";
 import type { Server } from "../../server/ensemble";
 import { defineServerStep } from "../definition/define-step";
+import type { Arguments } from "../definition/runtime";
 
 export function markFinalizedStep(server: Server): Step {
   return markFinalized.step({ server }, { id: `mark ${server.name}`, params: {}, pointOfNoReturn: true });
@@ -18,14 +19,13 @@ export const markFinalized = defineServerStep({
   role: "cleanup",
   params: z.object({}),
   describe: () => ({ action: "mark the rollback as closed" }),
-  async observe({ host }) {
-    const done = (await host.readFile(FINALIZED_MARKER_FILE)) !== undefined;
+  async observe({ runtime, host }) {
+    const done = (await host.readFile(getMarkFile(runtime))) !== undefined;
     return { done, found: done ? "marked" : "not marked" };
   },
-  apply: ({ runtime, host }) => writeFinalizedMark(host, runtime.migration),
+  apply: ({ runtime, host }) => writeFinalizedMark(host, getMarkFile(runtime), runtime.migration),
 });
 
-export async function writeFinalizedMark(host: Host, migration: string): Promise<void> {
-  const mark = { migration, journal: await createMigrationDirectory(host, migration) };
-  await host.writeFile(FINALIZED_MARKER_FILE, `${JSON.stringify(mark)}\n`, { mode: "0600" });
+function getMarkFile(args: Arguments): string {
+  return getFinalizedMarkFile(getEnsembleId(args.installed()));
 }

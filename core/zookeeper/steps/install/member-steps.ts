@@ -3,13 +3,17 @@
  * steps find the release on the host, and do not take it from the arguments.
  */
 import { z } from "zod";
-import { MigrationError } from "../../../engine/errors";
+import { ifObservable, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
 import { removePath } from "../../../host/safe-paths";
 import { defineScript } from "../../../host/script";
 import { removeDiscovered } from "../../../journal/discovered";
-import { FINALIZED_MARKER_FILE } from "../../../journal/state-directory";
+import {
+  getFinalizedMarkFile,
+  readFinalizedMark,
+  removeFinalizedMarks,
+} from "../../../journal/finalized-marks";
 import { getEnsembleId, type EnsembleArgs } from "../../config/args";
 import { UNIT_PATH } from "../../config/config-files";
 import { findServerProcesses } from "../../discovery/process";
@@ -151,7 +155,18 @@ export const retire = defineInstallStep({
     if (!applied) return { done: false, found: "not retired yet" };
     return (await server.isDisabled()) ? server.observeStopped() : { done: false, found: "not disabled" };
   },
-  apply: retireMember,
+  async apply(context) {
+    // The members that stay were marked before this run began, also if only 0.5.0 had marked them.
+    const { runtime, installed } = context;
+    const file = getFinalizedMarkFile(getEnsembleId(installed));
+    const marks = await Promise.all(
+      runtime.hostNames.map((name) => ifObservable(readFinalizedMark(runtime.host(name), file))),
+    );
+    await retireMember(
+      context,
+      marks.flatMap((id) => id ?? []),
+    );
+  },
 });
 
 export interface MemberContext {
@@ -160,11 +175,12 @@ export interface MemberContext {
   readonly installed: EnsembleArgs;
 }
 
-export async function retireMember(context: MemberContext): Promise<void> {
+/** @param finalizedIds the ensemble's finalized migrations */
+export async function retireMember(context: MemberContext, finalizedIds: readonly string[]): Promise<void> {
   const { host, installed } = context;
   // Another ensemble that is later installed on this host must not take these files for its own.
   await removeDiscovered([host], getEnsembleId(installed));
-  await removePath(host, FINALIZED_MARKER_FILE);
+  await removeFinalizedMarks(host, getEnsembleId(installed), finalizedIds);
   await (await findInstalledServer(context)).stop({ disable: true });
   if (installed.service !== "systemd" || !(await inspectInstallation(host, installed)).hasUnit) return;
   await host.exec(disableUnitScript, { unitPath: UNIT_PATH });

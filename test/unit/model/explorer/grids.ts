@@ -2,8 +2,7 @@
  * Kills each operation in every distinct state of the hosts, and continues with every combination of a fault and a next
  * command. Unlike random sequences, a grid cannot miss the one moment at which an ordinary fault does harm.
  */
-import { FINALIZED_MARKER_FILE } from "../../../../core/journal/state-directory";
-import { isDisabled, type Cluster } from "../cluster";
+import { FINALIZED_MARK_FILE, isDisabled, type Cluster } from "../cluster";
 import { hasFault } from "./events";
 import { parseCommand, parseSequence } from "./sequence";
 import { createSimulator, type Simulation } from "./simulation";
@@ -148,7 +147,7 @@ function describeHosts({ servers }: Cluster): string {
         fence?.state,
         forwarding?.hasRule,
         isDisabled(server),
-        disk.exists(FINALIZED_MARKER_FILE),
+        disk.exists(FINALIZED_MARK_FILE),
         members,
         process ? 0 : copies,
       ];

@@ -4,12 +4,11 @@ import { loadStackMigration } from "../../../../cli/stack-state";
 import { queryStatus } from "../../../../cli/status";
 import { getOppositeSide } from "../../../../core/engine/advice";
 import type { ActiveSide } from "../../../../core/engine/operation";
-import { FINALIZED_MARKER_FILE } from "../../../../core/journal/state-directory";
 import { discardStandby, runStandby } from "../../../../core/operations/migration/standby";
 import { createCaller, setProgressSink } from "../../../../core/migration/session/progress";
 import { EMPTY_STATE, FakeEngine, type Resource } from "../../../chaos/fake-engine";
 import { CONSUMER_CONFIG, startConsumer } from "../clients";
-import { copyCluster, createEmptyCluster, LAYOUTS, type Cluster } from "../cluster";
+import { copyCluster, createEmptyCluster, FINALIZED_MARK_FILE, LAYOUTS, type Cluster } from "../cluster";
 import { settleCluster } from "../invariants";
 import { COMMAND_TIMEOUT_MS, OperatorProcess, ProcessKilled } from "../operator-process";
 import { leaveQuorum, startExistingEnsemble } from "../zookeeper";
@@ -149,7 +148,7 @@ export class ModelDriver implements Driver {
     if (configuration.restoreFrom !== undefined) {
       const { content, argument } = buildBackup(configuration.restoreFrom);
       this.files.set(argument.path, content.toString("latin1"));
-      const isAllowed = this.cluster.servers.some(({ disk }) => disk.exists(FINALIZED_MARKER_FILE));
+      const isAllowed = this.cluster.servers.some(({ disk }) => disk.exists(FINALIZED_MARK_FILE));
       if (!isPreview && (isAllowed || !configuration.hasSource))
         this.ledger.requestRestore(configuration.restoreFrom);
     }

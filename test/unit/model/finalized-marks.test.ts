@@ -1,0 +1,121 @@
+/** A finalized migration counts only for its own ensemble, although its hosts may have a second one. */
+import "./operator";
+import { getFinalizedMarkFile, LEGACY_MARK_FILE } from "../../../core/journal/finalized-marks";
+import { findMigrationsOfEnsemble } from "../../../core/migration/preflight/found-migrations";
+import { withEnsembleRuntime } from "../../../core/operations/ensemble/members";
+import { isFinalized, observeSituation } from "../../../core/operations/ensemble/observe";
+import { retireReturnedMember } from "../../../core/operations/ensemble/returned-members";
+import { getEnsembleId, type EnsembleArgs } from "../../../core/zookeeper/config/args";
+import { buildEnsembleArgs } from "../zookeeper/samples";
+import { FINALIZED_MARK_FILE, getMembers, LAYOUTS, type Cluster } from "./cluster";
+import { parseCommand, parseSequence } from "./explorer/sequence";
+import { createSimulator } from "./explorer/simulation";
+import { runInVirtualTime } from "./operator-process";
+
+const simulate = createSimulator();
+
+const MIGRATED = "default; up active=target";
+const FINALIZED = `${MIGRATED}; up finalized=true`;
+const REPLACE = "up replace=zk-new1:zk-new4";
+const MEMBERS = ["zk-new1", "zk-new2", "zk-new3"];
+const SECOND = { clientPort: 2182, dataDir: "/srv/zk/data" };
+
+const findServer = ({ servers }: Cluster, name: string) => servers.find((server) => server.name === name)!;
+
+function buildArgs(cluster: Cluster, names: readonly string[], changes = {}): EnsembleArgs {
+  const hosts = names.map(
+    (name) => [name, { connection: { host: findServer(cluster, name).address } }] as const,
+  );
+  return buildEnsembleArgs({ hosts: Object.fromEntries(hosts), ...changes });
+}
+
+function observe(cluster: Cluster, names: readonly string[], changes = {}) {
+  const args = buildArgs(cluster, names, changes);
+  return runInVirtualTime(cluster, undefined, () =>
+    withEnsembleRuntime(args, async (runtime) => ({
+      isMarked: await isFinalized(runtime),
+      state: (await observeSituation(runtime)).state,
+      migrations: (await findMigrationsOfEnsemble(runtime, args)).length,
+    })),
+  );
+}
+
+const UNRELATED = { isMarked: false, state: "installed", migrations: 0 };
+
+/** Leaves the hosts as 0.5.0 did: with one mark each, and with owners that have no directory. */
+function downgrade(cluster: Cluster): void {
+  for (const { disk } of getMembers(cluster, "target")) {
+    disk.move(FINALIZED_MARK_FILE, LEGACY_MARK_FILE);
+    for (const path of disk.listByAge(/ensemble-\w+\/journal\.jsonl$/)) {
+      const text = String(disk.read(path)).replace(/,"installDir":"[^"]*"/g, "");
+      disk.remove(path);
+      disk.append(path, text);
+    }
+  }
+}
+
+test("an open migration counts for its source and its target, and not for a second ensemble", async () => {
+  const { cluster } = (await simulate(parseSequence(MIGRATED))).driver;
+  expect(await observe(cluster, MEMBERS)).toMatchObject({ state: "migrated" });
+  expect(await observe(cluster, MEMBERS, SECOND)).toEqual(UNRELATED);
+  expect(await observe(cluster, MEMBERS, { dataDir: SECOND.dataDir })).toEqual(UNRELATED);
+  const old = getMembers(cluster, "source").map(({ name }) => name);
+  expect(await observe(cluster, old, SECOND)).toEqual(UNRELATED);
+  for (const dataDir of [LAYOUTS.source.dataDir, "/link/to/data"])
+    expect(await observe(cluster, old, { dataDir })).toMatchObject({ state: "migrated" });
+});
+
+describe.each([
+  ["this release", () => undefined],
+  ["0.5.0", downgrade],
+])("a mark of %s", (_, edit) => {
+  const listMarks = (cluster: Cluster, name: string) =>
+    findServer(cluster, name).disk.listByAge(/\/finalized/);
+
+  test.each([
+    ["the first members", FINALIZED, MEMBERS],
+    ["a member that has joined later", `${FINALIZED}; ${REPLACE}`, ["zk-new4"]],
+  ])("on %s counts only for its ensemble", async (_where, sequence, names) => {
+    const { cluster } = (await simulate(parseSequence(sequence))).driver;
+    edit(cluster);
+    expect(await observe(cluster, names)).toMatchObject({ isMarked: true, state: "finalized" });
+    expect(await observe(cluster, names, SECOND)).toEqual(UNRELATED);
+  });
+
+  test("moves to a member's replacement", async () => {
+    const simulation = await simulate(parseSequence(FINALIZED));
+    const { cluster } = simulation.driver;
+    edit(cluster);
+    expect((await simulation.perform(parseCommand(REPLACE))).outcome?.error).toBe("");
+    expect([listMarks(cluster, "zk-new1"), listMarks(cluster, "zk-new4")]).toEqual([
+      [],
+      [FINALIZED_MARK_FILE],
+    ]);
+  });
+
+  test("stays when a second ensemble retires its member on that host", async () => {
+    const { cluster } = (await simulate(parseSequence(FINALIZED))).driver;
+    edit(cluster);
+    const before = listMarks(cluster, "zk-new1");
+    const { disk, address } = findServer(cluster, "zk-new1");
+    const second = buildArgs(cluster, MEMBERS.slice(1), SECOND);
+    disk.write(getFinalizedMarkFile(getEnsembleId(second)), '{"migration":"migration-0123456789ab"}');
+    // The model has no second server to stop, and the marks are removed before that.
+    await runInVirtualTime(cluster, undefined, () =>
+      retireReturnedMember(second, { connection: { host: address } }),
+    ).catch(() => undefined);
+    expect(listMarks(cluster, "zk-new1")).toEqual(before);
+  });
+});
+
+test("an ensemble that 0.5.0 has finalized beside another, without a mark of its own, stays finalized", async () => {
+  const { cluster } = (await simulate(parseSequence(FINALIZED))).driver;
+  downgrade(cluster);
+  for (const name of MEMBERS) {
+    const { disk } = findServer(cluster, name);
+    const [path = ""] = disk.listByAge(/migration-\w+\/journal\.jsonl$/);
+    const other = path.replace(/migration-\w+/, "migration-0123456789ab");
+    disk.append(other, String(disk.read(path)).replaceAll(LAYOUTS.target.dataDir, SECOND.dataDir));
+  }
+  expect(await observe(cluster, MEMBERS, { dataDir: SECOND.dataDir })).toMatchObject({ isMarked: true });
+});
