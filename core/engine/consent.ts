@@ -35,7 +35,7 @@ export class Consent {
   constructor(
     private readonly subject: string,
     private readonly key: TokenSetting,
-    private readonly tokens: readonly string[] = [],
+    private tokens: readonly string[] = [],
   ) {}
 
   accepts(loss: Loss): boolean {
@@ -43,6 +43,11 @@ export class Consent {
     if (!this.tokens.includes(token)) return false;
     this.accepted.set(token, loss);
     return true;
+  }
+
+  /** Accepts no loss from now on, for the part of an operation that the user has not asked for. */
+  revoke(): void {
+    this.tokens = [];
   }
 
   /** Describes the loss, and how to accept it. The command keeps the tokens that this operation has needed so far. */

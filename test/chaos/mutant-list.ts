@@ -923,6 +923,22 @@ export const MUTANTS: readonly Mutant[] = [
     caughtBy: "test/unit/pegasus/shell.test.ts",
   },
   {
+    name: "acceptLost also accepts that a recovery finds too few replicas",
+    file: "core/consumers/pegasus/steps/recover-metadata.ts",
+    text: 'kind === "fewer-replicas")',
+    instead: 'kind === "other")',
+    caughtBy: "test/unit/pegasus/recover-metadata.test.ts",
+    title: "need a token",
+  },
+  {
+    name: "cleanUpSource deletes a znode that was written after the dump",
+    file: "core/zookeeper/steps/finalize/remove-copied-roots.ts",
+    text: "removeTree(from, roots, BigInt(params.copiedZxid ?? 0))",
+    instead: "removeTree(from, roots)",
+    caughtBy: "test/contract/tree-advice.test.ts",
+    title: "after the dump",
+  },
+  {
     name: "Pegasus's tables are not recorded again after a meta has come back",
     file: "core/consumers/pegasus/steps/record-tables-again.ts",
     text: "root === undefined || !hasMetaRunSinceFence(context)",

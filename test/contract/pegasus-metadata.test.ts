@@ -3,7 +3,7 @@
  * (recorded/recover_loses_envs.txt), and the steps bring it back. The other tests write znodes as Pegasus's sources do.
  */
 import type { JsonObject } from "../../core/engine/step";
-import { observeMetadata, RECOVERY_MARKER } from "../../core/consumers/pegasus/metadata";
+import { observeMetadata, observeOtherMetas, RECOVERY_MARKER } from "../../core/consumers/pegasus/metadata";
 import { readApps } from "../../core/consumers/pegasus/read/apps";
 import { buildAppEnvsQuery } from "../../core/consumers/pegasus/read/envs";
 import { findUnhealthyTables } from "../../core/consumers/pegasus/read/findings";
@@ -19,6 +19,7 @@ import {
   fakeEnsembleFromConnectString,
   handlers,
   createPegasusStepContext,
+  RECORD,
 } from "../unit/pegasus/step-context";
 
 jest.setTimeout(90_000);
@@ -50,12 +51,16 @@ interface StepOptions {
   readonly path?: string;
   readonly servers?: readonly string[];
   readonly acceptLost?: boolean;
+  readonly record?: JsonObject;
 }
 
 /** Applies a step, and expects it to be observed as done afterwards. No meta is running. */
-async function applyStep(kind: string, { root, path = "/config.ini", servers, acceptLost }: StepOptions) {
+async function applyStep(
+  kind: string,
+  { root, path = "/config.ini", servers, acceptLost, record }: StepOptions,
+) {
   const stepping = {
-    params: { metas: [{ name: "meta", port: 34601, names: [] }] },
+    params: { metas: [{ name: "meta", port: 34601, names: [] }], ...(record && { record }) },
     args: { clusterRoot: root, configPath: path, acceptLost },
     source: formatConnectString(servers),
     target: formatConnectString(servers),
@@ -244,6 +249,24 @@ test("a root that was recovered but not restored is not trusted", async () => {
   await createZnode(`${left}/${RECOVERY_MARKER}`);
   await runSaveSettingsStep();
   expect(await restoreTables([{}])).toMatchObject([{ envs: { of: "then" } }]);
+});
+
+test("damaged metadata gives its names and envs to no table", async () => {
+  await createTables(left, { app_name: "temp", envs: { default_ttl: "60" } });
+  await runSaveSettingsStep({ record: { ...RECORD, isDamaged: true }, acceptLost: true });
+  const orders = { app_name: "orders", envs: { users: "alice" } };
+  const [table] = await restoreTables([orders], { acceptLost: true });
+  expect([table?.["app_name"], table?.["envs"]]).toEqual([orders.app_name, orders.envs]);
+});
+
+test("the lock's queue reveals other meta servers, but not stopped ones or restored lock nodes", async () => {
+  const queue = `${left}/dsn.meta.server.leader`;
+  const listOthers = () => observeOtherMetas(getEnsemble(), queue, [{ names: ["stopped:1"] }]);
+  expect(await listOthers()).toEqual([]);
+  await createZnode(`${queue}/LOCKNODE`, "restored:1");
+  for (const owner of ["stopped:1", "other:1"])
+    await zookeeper.client.create(`${queue}/LOCKNODE`, Buffer.from(owner), { mode: "ephemeralSequential" });
+  expect(await listOthers()).toEqual(["other:1"]);
 });
 
 test("uses the leading meta's record if the abandoned ensemble dies after the metas have stopped", async () => {

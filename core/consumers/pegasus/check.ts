@@ -7,7 +7,8 @@ import {
   isRecoveryEnabled,
   parseChroot,
   readClusterRoot,
-  readLockPath,
+  readLockQueuePath,
+  readServerList,
   readZooKeeperSettings,
 } from "./config";
 import type { ClusterState, MetaFacts, PegasusFacts, PegasusMove } from "./observe";
@@ -42,7 +43,13 @@ export function checkPegasus(move: PegasusMove, healthMatters: boolean): Problem
     ...checkNoStrayMetas(move),
     ...facts.metas.flatMap((meta) => checkSafeToRestart(move, meta)),
     ...(healthMatters && !facts.silentReplicaServers ? checkHealth(consumer, facts) : []),
-    ...(staleHosts ? [] : [...checkRecoveryCanFinish(move), ...checkRecoveryLosses(consumer, facts)]),
+    ...(staleHosts
+      ? []
+      : [
+          ...checkAllMetasDeclared(move),
+          ...checkRecoveryCanFinish(move),
+          ...checkRecoveryLosses(consumer, facts),
+        ]),
   ];
 }
 
@@ -353,6 +360,35 @@ export function findHealthProblems(cluster: ClusterState, metas: readonly string
   ];
 }
 
+/**
+ * Without a leader to ask, only config.ini and the lock's queue can reveal a meta server that `metas` omits. That server
+ * would keep leading on the ensemble being left, beside the recovered cluster.
+ */
+function checkAllMetasDeclared({ consumer, facts }: PegasusMove): Problem[] {
+  if (!facts.silentReplicaServers) return [];
+  const { metas, otherMetas = [] } = facts;
+  if (otherMetas.length > 0) return [undeclaredMetaRunsProblem(consumer.name, otherMetas)];
+  return metas.flatMap(({ name, config }) => {
+    const listed = config ? readServerList(config) : [];
+    if (listed.length <= metas.length) return [];
+    return {
+      code: "pegasus-meta-undeclared",
+      where: `${name}:${consumer.configPath}`,
+      message: `server_list names ${listed.length} meta servers (${listed.join(", ")}), while metas names ${metas.length}. One that is left out could lead a second cluster.`,
+      fix: `Add the others to consumers.${consumer.name}.metas. If one is gone for good, keep it switched off, and remove it from server_list.`,
+    };
+  });
+}
+
+export const undeclaredMetaRunsProblem = defineProblem(
+  "pegasus-undeclared-meta-runs",
+  (name: string, owners: readonly string[]) => ({
+    where: `consumers.${name}.metas`,
+    message: `the meta server ${owners.join(", ")} is not listed here, but holds or awaits Pegasus's lock in ZooKeeper. After a recovery, two meta servers would lead.`,
+    fix: "Stop it, add it to metas, and run pulumi up. If it has only just stopped, wait until its ZooKeeper session has expired.",
+  }),
+);
+
 /** After a recovery each partition has only a primary, and takes no writes until the meta has added a secondary. */
 function checkRecoveryCanFinish({ consumer, facts }: PegasusMove): Problem[] {
   const { name, method, skipBadNodes } = consumer;
@@ -382,7 +418,7 @@ const silentReplicaServersProblem = defineProblem(
 
 const UNKNOWN_LOSS = "an unknown part of the metadata, which cannot be read on the ensemble being left";
 const DAMAGED_METADATA_LOSS =
-  "whatever only the damaged metadata had, such as the tables' current envs, duplications and backup policies";
+  "whatever only the damaged metadata had, such as the tables' current envs, duplications, backup policies and the deletion of tables";
 
 /**
  * Lists what the next recovery would lose, in either direction. A recovery in progress checks this in
@@ -402,7 +438,10 @@ export function formatRecoveryImpact(consumer: PegasusArgs, facts: PegasusFacts)
     ...(facts.silentReplicaServers
       ? [
           "NOT CHECKED without a meta server: that replicaServers is complete, that every table comes back, and that shell works",
-          "names and envs are restored from what is left of the metadata; other tables get the envs with which they were created",
+          ...(facts.otherMetas
+            ? []
+            : ["NOT CHECKED without the old ensemble: that no other meta server holds the lock there"]),
+          "the damaged metadata is not read: tables get the envs that an earlier move has saved, or else those with which they were created",
           "the level becomes steady; no meta server is started on the damaged metadata again",
         ]
       : [
@@ -443,7 +482,7 @@ export function getClusterZnodes(
   const chroot = parseChroot(readZooKeeperSettings(config).hostsList);
   return {
     root: `${chroot}${root}`,
-    queue: `${chroot}${readLockPath(config, root).replace(/\/+$/, "")}/dsn.meta.server.leader`,
+    queue: `${chroot}${readLockQueuePath(config, root)}`,
   };
 }
 

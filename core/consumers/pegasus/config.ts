@@ -64,6 +64,17 @@ export function readLockPath(config: Buffer, root: string): string {
   return getIniValue(decodeText(config).text, "meta_server", "distributed_lock_service_parameters") || root;
 }
 
+/** Returns the znode below which the metas queue for their lock, without the chroot. */
+export function readLockQueuePath(config: Buffer, root: string): string {
+  return `${readLockPath(config, root).replace(/\/+$/, "")}/dsn.meta.server.leader`;
+}
+
+/** Returns the `host:port` of every meta server of the cluster. */
+export function readServerList(config: Buffer): string[] {
+  const list = getIniValue(decodeText(config).text, "meta_server", "server_list") ?? "";
+  return list.split(/[\s,]+/).filter(Boolean);
+}
+
 /** Returns the number of replica servers below which a meta repairs no partition. Pegasus's default is 3. */
 export function readMinLiveNodes(config: Buffer | undefined): number {
   return readNumber(config, "meta_server", "min_live_node_count_for_unfreeze") ?? 3;

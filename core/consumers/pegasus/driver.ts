@@ -144,11 +144,13 @@ export const pegasus = {
  */
 function findLastClusterRecord(
   { name }: PegasusArgs,
-  { findLastResult }: ConsumerHistory,
+  { findLastResult, fencedBy }: ConsumerHistory,
 ): ClusterRecord | undefined {
   const last = findLastResult(getRecordStepId(name));
   if (!last) return undefined;
-  const record = recordCluster.parseResult(last);
+  const recorded = recordCluster.parseResult(last);
+  // Once the cluster is no longer fenced, its metadata has been rebuilt, or the damage has to be declared again.
+  const record = fencedBy === undefined ? { ...recorded, isDamaged: undefined } : recorded;
   if (!last.stands) return { ...record, older: true };
   const stop = findLastResult(getStopStepId(record.primary));
   return {

@@ -8,6 +8,7 @@
  */
 import { z } from "zod";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
+import { replaceControlCharacters } from "../../engine/stored-plan";
 import type { ZooKeeperClient } from "../../zookeeper/protocol/client";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { envsSchema, parseJson } from "./read/envs";
@@ -118,6 +119,34 @@ export async function observeMetadata(
     if (error instanceof MigrationError) return undefined;
     throw error;
   }
+}
+
+/**
+ * Lists the `host:port` of the meta servers in the lock's queue, other than the `stopped` ones. Those are ignored because
+ * a stopped meta's lock node remains until its session expires.
+ * @returns undefined if no server can be read
+ */
+export async function observeOtherMetas(
+  ensemble: Ensemble,
+  queue: string,
+  stopped: readonly { readonly names: readonly string[] }[],
+): Promise<string[] | undefined> {
+  try {
+    const owners = await withEnsembleClient(ensemble, (client) => readLockOwners(client, queue));
+    return owners.filter((owner) => !stopped.some(({ names }) => names.includes(owner)));
+  } catch (error) {
+    if (error instanceof MigrationError) return undefined;
+    throw error;
+  }
+}
+
+async function readLockOwners(client: ZooKeeperClient, queue: string): Promise<string[]> {
+  const paths = (await listChildren(client, queue)).map((name) => `${queue}/${name}`);
+  const [owners, nodes] = await Promise.all([client.getDataBatch(paths), client.getACLBatch(paths)]);
+  // A restored backup may have persistent lock nodes, which belong to no process.
+  return owners.flatMap((owner, index) =>
+    owner && nodes[index]?.stat.ephemeralOwner ? replaceControlCharacters(String(owner)) : [],
+  );
 }
 
 async function readMetadata(

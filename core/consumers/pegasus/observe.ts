@@ -20,11 +20,12 @@ import {
   readClusterRoot,
   readExplicitHostAddress,
   readLockPath,
+  readLockQueuePath,
   readMetaPort,
 } from "./config";
 import { computeLeaseWindow, observeLeases, readLeaseSettings, type LeaseWindow } from "./leases";
 import { checkRequiredTools, hasPendingRestart } from "./meta-service";
-import { findResurrectedTables, isDropped, observeMetadata } from "./metadata";
+import { findResurrectedTables, isDropped, observeMetadata, observeOtherMetas } from "./metadata";
 import { formatShellFailure } from "./read/answer";
 import { CLUSTER_STATE_QUERY, type Cluster } from "./read/cluster";
 import { listAliveEndpoints, type ReplicaServer } from "./read/nodes";
@@ -78,6 +79,8 @@ export interface PegasusFacts {
   readonly record?: ClusterRecord;
   /** Set if such a recovery begins. Lists the declared replica servers that accept no connection. */
   readonly silentReplicaServers?: readonly string[];
+  /** For such a recovery, the meta servers outside `metas` that queue for the lock on `from`; undefined if unknown. */
+  readonly otherMetas?: readonly string[];
   /** The id of the move that left the cluster fenced; absent if the cluster is not fenced. */
   readonly fencedBy?: string;
   /** The route of the last move, if that move left the metas running and they have not been repointed since. */
@@ -132,13 +135,14 @@ export async function observePegasus(
           hostsList: from.connectString,
           nodes: declared,
           leaseSeconds: leaseWindow.stoppedAfter,
+          knownTables: journaled && listKnownTables(journaled),
         }
       : journaled;
   const root = consumer.clusterRoot ?? seen?.info.zookeeperRoot ?? record?.root;
   const settings = seen && (await observeSettings(runtime, shell, seen.apps));
   // Only a recovery needs the metadata to be inspected: a copy loses nothing, and clients may be waiting.
   const left =
-    consumer.method === "recover" && root !== undefined && config
+    consumer.method === "recover" && root !== undefined && config && !record?.isDamaged
       ? await observeMetadata(from, { root, lock: readLockPath(config, root) })
       : undefined;
   return {
@@ -150,6 +154,10 @@ export async function observePegasus(
     leaseWindow,
     silentReplicaServers:
       declared && configured && (await listSilentServers(runtime.host(configured.name), declared)),
+    otherMetas:
+      declared && config && root !== undefined
+        ? await observeOtherMetas(from, readLockQueuePath(config, root), metas)
+        : undefined,
     // Leave the losses unknown if the root has no tables: such a root has lost its metadata, or is the wrong root.
     recoveryLosses: left?.holdsTables ? left.lost : undefined,
     returning: findResurrectedTables(
@@ -162,9 +170,14 @@ export async function observePegasus(
   };
 }
 
-/** Without a meta server, no table is known. The level must be one at which Pegasus repairs partitions. */
+function listKnownTables({ apps, knownTables }: ClusterRecord): ClusterRecord["knownTables"] {
+  return knownTables ?? apps.filter((app) => !isDropped(app)).map(({ id, name }) => ({ id, name }));
+}
+
+/** Without a meta server, the current tables are unknown. The level must be one at which Pegasus repairs partitions. */
 const DECLARED_RECORD = {
   isDeclared: true,
+  isDamaged: true,
   older: true,
   recovers: true,
   apps: [],

@@ -184,7 +184,7 @@ function planRecovery(pegasus: PegasusMove, primary: MetaFacts): Step[][] {
 
 /** If no meta ever led on `from`, the destination's metadata is still valid, unless it was damaged to begin with. */
 function needsRecovery({ consumer, facts }: PegasusMove): boolean {
-  return consumer.method === "recover" && (facts.leftHasNewest || facts.record?.isDeclared === true);
+  return consumer.method === "recover" && (facts.leftHasNewest || facts.record?.isDamaged === true);
 }
 
 /**

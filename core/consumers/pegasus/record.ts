@@ -41,11 +41,15 @@ export interface ClusterRecord {
   readonly readable?: readonly number[];
   /** When the primary was stopped, by the operator's clock. It stays through all attempts until clients are served again. */
   readonly stoppedAt?: string;
-  /**
-   * Whether no meta server ran, so that the record holds only the argument `replicaServers`. Neither ensemble then has
-   * metadata on which a meta server may be started without a recovery.
-   */
+  /** Whether no meta server ran, so that `nodes` is the argument `replicaServers`, and `apps` is empty. */
   readonly isDeclared?: boolean;
+  /**
+   * Whether neither ensemble has metadata that may be trusted, or on which a meta server may be started. Set with
+   * `isDeclared`, but only until a repointing has finished.
+   */
+  readonly isDamaged?: boolean;
+  /** With `isDeclared`, the live tables of an earlier record. They may have been renamed or dropped since. */
+  readonly knownTables?: readonly Pick<App, "id" | "name">[];
 }
 
 /** Validates the fields that are passed to Pegasus's shell or to ZooKeeper. The other fields are only compared. */
@@ -55,6 +59,7 @@ const validatedFieldsSchema = z.object({
   nodes: z.array(z.object({ address: z.string().regex(/^\S+$/) })),
   apps: z.array(z.object({})),
   readable: z.array(z.number()).optional(),
+  knownTables: z.array(z.object({ id: z.number(), name: z.string() })).optional(),
   stoppedAt: z.iso.datetime().optional(),
 });
 

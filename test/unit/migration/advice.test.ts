@@ -5,6 +5,7 @@
  */
 import { fake, NEW, setServerState } from "./fake-migration";
 import { DecisionRequiredError } from "../../../core/engine/advice";
+import type { Loss } from "../../../core/engine/consent";
 import { HostUnreachable, Refusal, MigrationError } from "../../../core/engine/errors";
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { Lifecycle, Properties } from "../../../providers/lifecycle/lifecycle";
@@ -15,6 +16,7 @@ import { setProgressSink } from "../../../core/migration/session/progress";
 import { createFakeServerSocket } from "../zookeeper/fake-client-port";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { play, buildToyStage, toy } from "./toy-consumer";
+import { readLossTokens } from "../../loss-tokens";
 import { fakeIdleHost } from "../sockets";
 import { FakeHost } from "../fake-host";
 
@@ -129,6 +131,31 @@ test("after an automatic rollback, up moves again", async () => {
   failing = { target: BROKEN };
   expect(await simulatePulumiUp("target", ROLL_BACK)).toMatch(/Rolled back.*run pulumi up again/);
   await clearFailuresAndExpectUpToSucceed("target", ROLL_BACK);
+});
+
+test("a repointing accepts the loss that its token names, but the automatic rollback accepts none", async () => {
+  const loss: Loss = {
+    kind: "toy",
+    continues: "target",
+    run: undefined,
+    hosts: [],
+    zxid: undefined,
+    outcome: "empty",
+  };
+  const handler = handlers[play.kind]!;
+  jest.replaceProperty(handlers, play.kind, {
+    ...handler,
+    async apply(context) {
+      const { consent } = context.runtime;
+      if (SIDES.some((side) => side === context.step.id) && !consent.accepts(loss))
+        throw new DecisionRequiredError("fake-loss", "Records are missing.", { advice: consent.offer(loss) });
+      return handler.apply(context);
+    },
+  });
+  const acceptLoss = readLossTokens(await simulatePulumiUp("target"));
+  failing = { target: BROKEN };
+  expect(await simulatePulumiUp("target", { ...ROLL_BACK, acceptLoss })).toMatch(/fake-failure.*fake-loss/s);
+  await clearFailuresAndExpectUpToSucceed("source", { acceptLoss });
 });
 
 test("a step that needs a decision is the only one to give advice", async () => {

@@ -28,6 +28,11 @@ import { handlers, RECORD } from "./step-context";
 import { fakeIdleHost } from "../sockets";
 import { FakeHost } from "../fake-host";
 
+jest.mock("../../../core/consumers/pegasus/meta-service", () => ({
+  ...jest.requireActual<object>("../../../core/consumers/pegasus/meta-service"),
+  stopService: jest.fn(),
+}));
+
 // The fake servers have no tree.
 jest.mock("../../../core/migration/preflight/tree-copy", () => ({ checkTreeRollback: async () => [] }));
 
@@ -93,5 +98,5 @@ test("after a recovery with losses, the rollback recovers too, and the error say
   const step = { ...recover, params: { ...recover.params, record: RECORD } };
   await expect(
     handlers["pg.recover"]!.apply(createTestContext(step, fake.runtime.withArguments(toStepArguments(args)))),
-  ).rejects.toThrow(/only 2 of 3 replicas.*other ensemble would not help.*acceptLost: true/);
+  ).rejects.toThrow(/only 2 of 3 replicas.*other ensemble would not help.*acceptLoss/);
 });

@@ -1,4 +1,7 @@
 /** Tests what each answer of `recover` leads to, and that the step notices a dead meta server without the shell. */
+import { stopService } from "../../../core/consumers/pegasus/meta-service";
+import { withEnsembleClient } from "../../../core/consumers/pegasus/metadata";
+import { Consent } from "../../../core/engine/consent";
 import { runShell } from "../../../core/consumers/pegasus/shell";
 import type { JsonObject } from "../../../core/engine/step";
 import { FakeRuntime } from "../runtime";
@@ -6,6 +9,18 @@ import { fakeSockets } from "../sockets";
 import { CONFIG_PATH, fakeMeta } from "./fake-meta";
 import { PREAMBLE } from "./recorded";
 import { createPegasusStepContext, handlers, RECORD } from "./step-context";
+
+jest.mock("../../../core/consumers/pegasus/meta-service", () => ({
+  ...jest.requireActual<object>("../../../core/consumers/pegasus/meta-service"),
+  stopService: jest.fn(),
+}));
+// The fake ensembles have no tree.
+jest.mock("../../../core/consumers/pegasus/metadata", () => ({
+  ...jest.requireActual<object>("../../../core/consumers/pegasus/metadata"),
+  withEnsembleClient: jest.fn(),
+}));
+
+beforeEach(() => jest.mocked(stopService).mockClear());
 
 const RULE = "=".repeat(29);
 const BAD_NODE =
@@ -17,14 +32,21 @@ const FEWER_REPLICAS = "WARNING: partition(1.0) only collects 2/3 of replicas, m
 const buildNodes = (count: number) =>
   Array.from({ length: count }, (_, index) => ({ address: `r${index + 1}:1`, alive: true }));
 
-function prepareRecovery(answer: string, args: object = {}, record: JsonObject = {}) {
+function prepareRecovery(
+  answer: string,
+  args: object = {},
+  record: JsonObject = {},
+  { token = "", since = "move-1" } = {},
+) {
   const runtime = new FakeRuntime(["pg-meta1", "pg-meta2"]);
+  runtime.withArguments({ consent: new Consent(runtime.migration, "options.acceptLoss", [token]) });
   const host = runtime.host("pg-meta1");
   host.files.set(CONFIG_PATH, Buffer.from("[meta_server]\nmin_live_node_count_for_unfreeze = 3\n"));
   fakeMeta(host, { shell: () => `${PREAMBLE}Recover result: ${answer}\ndsn exit with code 0\n` });
   const params = {
     metas: [{ name: "pg-meta1", port: 34601, names: [] }],
     record: { ...RECORD, nodes: buildNodes(3), ...record },
+    since,
   };
   const context = createPegasusStepContext(runtime, "pg.recover", {
     params,
@@ -34,6 +56,15 @@ function prepareRecovery(answer: string, args: object = {}, record: JsonObject =
 }
 
 const withHint = (code: string, hint: string) => `${code}\n${RULE}\n${hint}\n${RULE}`;
+
+/** Expects a refusal that has stopped the meta server, and returns its token. */
+async function expectLossRefused({ recover }: ReturnType<typeof prepareRecovery>): Promise<string> {
+  jest.mocked(stopService).mockClear();
+  const error = await recover().catch((caught: Error) => caught);
+  expect(error).toMatchObject({ code: "pegasus-recovered-with-losses" });
+  expect(stopService).toHaveBeenCalledTimes(1);
+  return /acceptLoss\W+(\w{8})/.exec(String(error?.message))![1]!;
+}
 
 describe("the answer", () => {
   test.each([
@@ -59,22 +90,37 @@ describe("the answer", () => {
     expect(host.getCalls(runShell)).toMatchObject([{ input: expect.stringMatching(/ -l$/) }]);
   });
 
-  test("two replicas of three need acceptLost, and are then reported as a warning", async () => {
-    const answer = withHint("ERR_OK", FEWER_REPLICAS);
-    await expect(prepareRecovery(answer).recover()).rejects.toMatchObject({
-      code: "pegasus-recovered-with-losses",
-    });
-    expect(await prepareRecovery(answer, { acceptLost: true }).recover()).toMatchObject({
-      warnings: [expect.stringContaining("partition 1.0")],
+  test.each([{}, { acceptLost: true }, { skipBadNodes: true }, { skipLostPartitions: true }])(
+    "two replicas of three need a token with %j, and are then reported as a warning",
+    async (args) => {
+      const answer = withHint("ERR_OK", FEWER_REPLICAS);
+      const token = await expectLossRefused(prepareRecovery(answer, args));
+      expect(await prepareRecovery(answer, args, {}, { token }).recover()).toMatchObject({
+        warnings: [expect.stringContaining("partition 1.0")],
+      });
+      await expectLossRefused(prepareRecovery(answer.replace("2/3", "1/3"), args, {}, { token }));
+      await expectLossRefused(prepareRecovery(answer, args, {}, { token, since: "move-2" }));
+    },
+  );
+
+  test("a known table that has not come back needs a token, and a renamed one does not", async () => {
+    jest.mocked(withEnsembleClient).mockResolvedValue([
+      { id: 1, app: { app_name: "renamed", status: "app_status::AS_AVAILABLE" } },
+      { id: 2, app: { app_name: "__drop_holder__2", status: "app_status::AS_DROPPED" } },
+    ]);
+    const prepare = (id: number, token?: string) =>
+      prepareRecovery("ERR_OK", { acceptLost: true }, { knownTables: [{ id, name: "orders" }] }, { token });
+    expect(await prepare(1).recover()).toMatchObject({ warnings: [] });
+    const token = await expectLossRefused(prepare(2));
+    expect(await prepare(2, token).recover()).toMatchObject({
+      warnings: [expect.stringContaining("orders")],
     });
   });
 
-  test("a recovery that has already run needs acceptLost", async () => {
-    const answer = "ERR_SERVICE_ALREADY_RUNNING";
-    await expect(prepareRecovery(answer).recover()).rejects.toMatchObject({
-      code: "pegasus-recovered-already",
-    });
-    expect(await prepareRecovery(answer, { acceptLost: true }).recover()).toEqual({ already: true });
+  test("a recovery that has already run is repeated, even with acceptLost", async () => {
+    const { recover } = prepareRecovery("ERR_SERVICE_ALREADY_RUNNING", { acceptLost: true });
+    await expect(recover()).rejects.toMatchObject({ code: "pegasus-recovered-already" });
+    expect(stopService).toHaveBeenCalledTimes(1);
   });
 });
 

@@ -3,13 +3,18 @@
  * every hint must reach the user.
  */
 import { setTimeout as pause } from "node:timers/promises";
+import { z } from "zod";
 import { DecisionRequiredError, formatActivateCommand } from "../../../engine/advice";
+import type { Loss } from "../../../engine/consent";
 import { MigrationError } from "../../../engine/errors";
+import { advise } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
 import { findListeners } from "../../../host/sockets";
-import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
+import { createAlwaysApplyObserver, nameParam } from "../../../zookeeper/steps/definition/define-step";
 import type { PegasusArgs } from "../args";
 import { readMinLiveNodes } from "../config";
+import { stopService } from "../meta-service";
+import { isDropped, readTables, withEnsembleClient } from "../metadata";
 import type { MetaFacts, PegasusMove } from "../observe";
 import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
@@ -20,6 +25,7 @@ import { requireRecord } from "../record";
 import { queryShell, queryShellOnce } from "../shell";
 import {
   definePegasusStep,
+  getMetadataRoot,
   getShellLocation,
   getStepMetaServer,
   recordedParams,
@@ -32,14 +38,16 @@ const RECOVER_WAIT_SECONDS = 100;
 const MAX_ATTEMPTS = 3;
 const WATCH_INTERVAL_MS = 1000;
 
-type Recovering = Context<typeof recordedParams>;
+/** `since` is the id of the move that stopped the metas. */
+const params = recordedParams.extend({ since: nameParam.optional() });
+type Recovering = Context<typeof params>;
 
 /** The step runs on the host of the waiting meta, whose log shows the outcome. */
 export function recoverMetadataStep(pegasus: PegasusMove, meta: MetaFacts): Step {
   return recoverMetadata.step(pegasus, {
     id: `recover ${pegasus.consumer.name}`,
     host: meta.name,
-    params: toParamsWithClusterRecord(pegasus),
+    params: { ...toParamsWithClusterRecord(pegasus), since: pegasus.facts.fencedBy },
     pointOfNoReturn: true,
     // Pegasus reports a recovery's losses only once. If the journal lacks that report, the recovery must be repeated.
     replansIfInterrupted: true,
@@ -54,25 +62,22 @@ function formatRecoverFlags({ skipBadNodes, skipLostPartitions }: PegasusArgs): 
 export const recoverMetadata = definePegasusStep({
   kind: "pg.recover",
   role: "copy",
-  params: recordedParams,
+  params,
   describe: ({ consumer }) => ({
     action: `recover -f <the replica servers>${formatRecoverFlags(consumer)}`,
   }),
   observe: createAlwaysApplyObserver("recovered", "not asked by this process"),
   async apply(context) {
-    const { consumer } = context;
     const nodes = listRecoveryNodes(context);
     const verdict = await whileMetaRuns(context, (signal) => recoverWithRetries(context, signal));
     switch (verdict.kind) {
       case "complete":
-        return { nodes };
+        return { nodes, warnings: await requireLossesAccepted(context, []) };
       case "complete-with-losses":
-        if (formatRecoverFlags(consumer) === "" && !consumer.acceptLost)
-          throw recoveredWithLossesError(verdict.hints);
-        return { nodes, warnings: verdict.hints.map(formatHint) };
+        return { nodes, warnings: await requireLossesAccepted(context, verdict.hints) };
       case "not-waiting":
-        if (!consumer.acceptLost) throw recoveredAlreadyError(context);
-        return { already: true };
+        await stopService(getStepMetaServer(context));
+        throw recoveredAlreadyError(context);
       default:
         throw new MigrationError(
           "pegasus-recovery-failed",
@@ -81,6 +86,49 @@ export const recoverMetadata = definePegasusStep({
     }
   },
 });
+
+/**
+ * Requires a token for missing replicas and tables. The consumer's flags do not cover them, because those are set before
+ * anybody can know that the list of replica servers is incomplete.
+ * @returns descriptions of the accepted losses
+ */
+async function requireLossesAccepted(context: Recovering, hints: readonly RecoveryHint[]): Promise<string[]> {
+  const { consumer, runtime, to } = context;
+  const missing = await findMissingTables(context);
+  const losses = [...hints.map(formatHint), ...missing];
+  const isCoveredByFlags =
+    missing.length === 0 &&
+    !hints.some(({ kind }) => kind === "fewer-replicas") &&
+    (consumer.acceptLost || formatRecoverFlags(consumer) !== "");
+  if (losses.length === 0 || isCoveredByFlags) return losses;
+  const loss: Loss = {
+    kind: "pegasus-recovery",
+    continues: to.side,
+    run: context.params.since,
+    hosts: [],
+    zxid: undefined,
+    evidence: [consumer.name, listRecoveryNodes(context).toSorted(), losses.toSorted()],
+    outcome: `with only the records of ${consumer.name} that this recovery has found`,
+  };
+  if (runtime.consent.accepts(loss)) return losses;
+  // A running meta would serve these tables, and overwrite the missing replicas when it repairs the partitions. With the
+  // meta stopped, the next run starts over and recovers again.
+  await stopService(getStepMetaServer(context));
+  throw recoveredWithLossesError(context, losses, loss);
+}
+
+/** Pegasus gives no hint about a table of which it has found no replica at all. */
+async function findMissingTables(context: Recovering): Promise<string[]> {
+  const { knownTables = [] } = requireRecord(context.params);
+  if (knownTables.length === 0) return [];
+  const rebuilt = await withEnsembleClient(context.to, (client) =>
+    readTables(client, getMetadataRoot(context)),
+  );
+  const live = new Set(rebuilt.filter(({ app }) => app && !isDropped(app)).map(({ id }) => id));
+  return knownTables
+    .filter(({ id }) => !live.has(id))
+    .map(({ id, name }) => `table ${name} (${id}), which an earlier move has recorded, is gone`);
+}
 
 /** A declared list is taken from the current arguments, so that the operator can correct it after a failure. */
 function listRecoveryNodes({ consumer, params }: Recovering): readonly string[] {
@@ -189,15 +237,13 @@ function metaEndedError({ host, params, from, to }: Recovering): DecisionRequire
   );
 }
 
-/** An earlier `recover` has succeeded, and its report of losses is gone. Only the user can accept unknown losses. */
-function recoveredAlreadyError({ consumer, host, from }: Recovering): DecisionRequiredError {
-  return new DecisionRequiredError(
+/** An earlier `recover` has succeeded, and its report of losses is gone. */
+function recoveredAlreadyError({ host }: Recovering): MigrationError {
+  return new MigrationError(
     "pegasus-recovered-already",
     `${host.name}: the meta server has already rebuilt Pegasus's metadata from the replica servers, in an earlier attempt ` +
-      "(ERR_SERVICE_ALREADY_RUNNING). Pegasus reports missing replicas only once, and that report was lost or not " +
-      "accepted, so some writes may be missing. The meta server's log names the replica servers that answered. " +
-      `To recover again and accept what is then reported, set acceptLost: true on the consumer ${consumer.name} and run ` +
-      `pulumi up. To go back instead: ${formatActivateCommand(from.side)}`,
+      "(ERR_SERVICE_ALREADY_RUNNING). Pegasus reports missing replicas only once, and that report was lost, so the " +
+      "meta server was stopped. To recover again, run the same command again.",
   );
 }
 
@@ -207,12 +253,22 @@ async function isAwaitingRecovery(context: Recovering): Promise<boolean> {
 }
 
 /** The recovery returned ERR_OK but may have lost data, which only the user can accept. */
-function recoveredWithLossesError(hints: readonly RecoveryHint[]): DecisionRequiredError {
+function recoveredWithLossesError(
+  { runtime, params, to }: Recovering,
+  losses: readonly string[],
+  loss: Loss,
+): DecisionRequiredError {
+  const avoidLoss = requireRecord(params).isDeclared
+    ? "If a replica server is missing from replicaServers, add it, and run pulumi up. "
+    : "";
   return new DecisionRequiredError(
     "pegasus-recovered-with-losses",
-    `Pegasus has rebuilt its tables from the replica servers, but some records may be lost: ${hints.map(formatHint).join("; ")}. ` +
-      "The cluster does not serve until you accept that. Moving back to the other ensemble would not help, because that rebuilds " +
-      "the tables from the same replica servers. To accept it, set acceptLost: true on the Pegasus consumer, and run pulumi up.",
+    `Pegasus has rebuilt its tables from the replica servers, but some records may be lost: ${losses.join("; ")}. ` +
+      "The meta server was stopped again, so the cluster does not serve. Moving back to the other ensemble would not help, " +
+      "because that rebuilds the tables from the same replica servers.",
+    {
+      advice: advise`${avoidLoss}To proceed without those records, active must be ${to.side}. ${runtime.consent.offer(loss)}`,
+    },
   );
 }
 

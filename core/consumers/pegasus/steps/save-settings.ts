@@ -2,6 +2,8 @@
  * Saves the table settings from the ensemble `from`. With every meta down, these settings are final, and include
  * dropped tables and changes made after the cluster was recorded. If `from` cannot be read, the settings saved from the
  * leading meta are kept. This step is also the last check of what the recovery would lose.
+ *
+ * Damaged metadata is never read. It may be an old backup, or hold default tables whose ids belong to real tables.
  */
 import { DecisionRequiredError } from "../../../engine/advice";
 import type { Step } from "../../../engine/step";
@@ -43,7 +45,9 @@ export const saveTableSettings = definePegasusStep({
       "the meta server's config.ini",
     );
     const [left, saved] = await Promise.all([
-      observeMetadata(from, { root, lock: readLockPath(config, root) }),
+      context.params.record?.isDamaged
+        ? undefined
+        : observeMetadata(from, { root, lock: readLockPath(config, root) }),
       loadSettings(runtime, getSettingsLocation(context)),
     ]);
     const read = left?.tables ?? [];
@@ -81,7 +85,7 @@ function selectUsableSettings(saved: SavedSettings | undefined): TableSettings[]
 }
 
 function formatEnvsFallbackMessage(saved: SavedSettings | undefined): string {
-  const begin = "the abandoned ensemble has no readable envs";
+  const begin = "the abandoned ensemble has no usable envs";
   if (!saved) return `${begin}: tables get those with which their replicas were created`;
   return `${begin}: tables get those ${saved.isCurrent ? "from before the metas stopped" : "of the last move"}`;
 }

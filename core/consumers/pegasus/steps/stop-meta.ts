@@ -46,7 +46,7 @@ export function stopMetaStep(
     lasting: true,
   });
   // On metadata that is damaged or gone, a meta would create default tables, whose ids belong to real tables.
-  return pegasus.facts.record?.isDeclared && !pegasus.facts.cluster ? { ...step, undo: undefined } : step;
+  return pegasus.facts.record?.isDamaged && !pegasus.facts.cluster ? { ...step, undo: undefined } : step;
 }
 
 export function getStopStepId(meta: string): string {

@@ -4,45 +4,64 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { z } from "zod";
-import { MigrationError } from "../../../engine/errors";
+import { MigrationError, Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { observePortFree } from "../../../zookeeper/server/stop-server";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import type { RuntimeContext } from "../../../zookeeper/steps/definition/runtime";
+import { getClusterZnodes, undeclaredMetaRunsProblem } from "../check";
+import { observeOtherMetas } from "../metadata";
 import type { PegasusMove } from "../observe";
 import type { MetaPort } from "../running-metas";
-import { clusterParams, definePegasusStep, listDeclaredMetas, toClusterParams } from "./define";
+import { clusterParams, definePegasusStep, listDeclaredMetas, toClusterParams, type Context } from "./define";
+
+const params = clusterParams.extend({
+  seconds: z.number(),
+  /** The znode of the lock's queue on `from`. Set if no leader has confirmed that `metas` is complete. */
+  queue: z.string().startsWith("/").optional(),
+});
 
 export function waitForLeasesStep(pegasus: PegasusMove): Step {
   const { consumer, facts } = pegasus;
   const seconds = facts.record?.leaseSeconds ?? facts.leaseWindow.stoppedAfter;
-  const params = { ...toClusterParams(pegasus), seconds };
+  const queue = facts.record?.isDeclared ? getClusterZnodes(consumer, facts)?.queue : undefined;
   return waitForLeases.step(pegasus, {
     id: `leases of ${consumer.name}`,
     host: facts.metas[0]?.name,
-    params,
+    params: { ...toClusterParams(pegasus), seconds, queue },
   });
 }
 
 export const waitForLeases = definePegasusStep({
   kind: "pg.awaitLeases",
   role: "fence",
-  params: clusterParams.extend({ seconds: z.number() }),
+  params,
   describe: ({ params }) => ({
     action: `wait ${params.seconds} s with every meta down: until each replica server's lease has run out`,
   }),
   observe: createAlwaysApplyObserver("every lease has run out", "not waited for"),
   async apply(context) {
     const { seconds } = context.params;
+    await assertNoOtherMeta(context);
     const until = performance.now() + seconds * 1000;
     for (;;) {
       await assertAllMetasDown(context.runtime, listDeclaredMetas(context));
       const left = until - performance.now();
-      if (left <= 0) return { seconds };
+      if (left <= 0) break;
       await pause(Math.min(left, 1000));
     }
+    await assertNoOtherMeta(context);
+    return { seconds };
   },
 });
+
+/** An unreadable `from` passes, because a recovery is the way out of a lost ensemble. `server_list` was checked instead. */
+async function assertNoOtherMeta(context: Context<typeof params>): Promise<void> {
+  const { queue } = context.params;
+  if (queue === undefined) return;
+  const others = (await observeOtherMetas(context.from, queue, listDeclaredMetas(context))) ?? [];
+  if (others.length > 0) throw new Refusal([undeclaredMetaRunsProblem(context.consumer.name, others)]);
+}
 
 async function assertAllMetasDown(runtime: RuntimeContext, metas: readonly MetaPort[]): Promise<void> {
   for (const { name, port } of metas) {
