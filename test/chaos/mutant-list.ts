@@ -380,6 +380,22 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
     title: "an installation started an outdated copy",
   },
   {
+    name: "deferred work forwards without checking the firewall",
+    file: "core/migration/state/history.ts",
+    text: "!startsForwarding(step)",
+    instead: "(true || startsForwarding(step))",
+    caughtBy: "test/unit/model/auto-forwarding.test.ts",
+    title: "has missed the cutover",
+  },
+  {
+    name: "an undo restarts a server that has lost its data",
+    file: "core/zookeeper/steps/service/stop.ts",
+    text: "(await isEmptied(server, context.params))",
+    instead: "false",
+    caughtBy: "test/unit/model/older-data.test.ts",
+    title: "never restarts a target",
+  },
+  {
     name: "deferred work opens a server beside a restarted ensemble",
     file: "core/migration/prepare/deferred.ts",
     text: "(await checkAbandonedSideStopped(context)).length > 0",

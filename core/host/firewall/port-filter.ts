@@ -1,6 +1,6 @@
 /**
  * Estimates from a host's own firewall rules whether they admit only some clients to a port. The rules are not evaluated
- * in order, so the answer is good enough for a warning, but not for a refusal.
+ * in order, so the answer is good enough to warn or to withhold a forwarding, but must not rule out a move.
  */
 import { join } from "node:path";
 import type { Host } from "../contract";

@@ -4,7 +4,6 @@ import { isSecure } from "../../consumers/secure";
 import { defineProblem, ifObservable, ifReachable, Refusal, type Problem } from "../../engine/errors";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import { observeOnce, prefetch } from "../../engine/observation";
-import type { ActiveSide } from "../../engine/operation";
 import { advise, UP } from "../../engine/remedy";
 import type { Route } from "../../engine/route";
 import { isPortFiltered } from "../../host/firewall/port-filter";
@@ -266,26 +265,37 @@ async function selectByFilter(servers: readonly Server[], wanted: boolean) {
   return { servers: servers.filter((_, index) => filtered[index] === wanted) };
 }
 
-/**
- * Warns if a firewall limits who may use the source, while anyone may use a host of the target.
- * @param active the side that will serve. The source is then reached through the forwarding of the new hosts.
- */
-export async function warnOfUnfilteredTarget(
-  { source, target }: Pick<ObservedMigration, "source" | "target">,
-  active: ActiveSide,
-): Promise<string[]> {
-  const filtered = await selectByFilter(source.servers, true);
-  if (filtered.servers.length === 0) return [];
-  const open = await selectByFilter(target.servers, false);
-  if (open.servers.length === 0) return [];
-  const advice =
-    active === "target"
-      ? "Add the same rules there, and admit the old hosts too"
-      : "The forwarding would let anyone reach the source. Add the same rules there, or set forwardClientPort: false";
+type BothEnsembles = Pick<ObservedMigration, "source" | "target">;
+
+export async function warnOfUnfilteredTarget(ensembles: BothEnsembles): Promise<string[]> {
+  const found = await describeUnfilteredTarget(ensembles);
+  return found ? [`${found}. Add the same rules there, and admit the old hosts too`] : [];
+}
+
+/** The source sees only the new hosts' addresses, so their firewalls alone decide who reaches it through the forwarding. */
+export async function checkTargetKeepsAllowList(ensembles: BothEnsembles): Promise<Problem[]> {
+  const found = await describeUnfilteredTarget(ensembles);
+  if (!found) return [];
   return [
-    `the firewall of ${formatServers(filtered)} seems to limit who may use port ${source.clientPort}, but that of ` +
-      `${formatServers(open)} admits anyone to port ${target.clientPort}. ${advice}`,
+    {
+      code: "rollback-forwarding-unfiltered",
+      where: "target",
+      message: `${found}. With forwardClientPort, anyone could reach the source through the new hosts.`,
+      fix: "Add the same rules on the new hosts. Or set forwardClientPort: false to roll back without forwarding.",
+    },
   ];
+}
+
+/** @returns undefined unless a firewall limits who may use the source, while anyone may use a host of the target */
+async function describeUnfilteredTarget({ source, target }: BothEnsembles): Promise<string | undefined> {
+  const filtered = await selectByFilter(source.servers, true);
+  if (filtered.servers.length === 0) return undefined;
+  const open = await selectByFilter(target.servers, false);
+  if (open.servers.length === 0) return undefined;
+  return (
+    `the firewall of ${formatServers(filtered)} seems to limit who may use port ${source.clientPort}, but that of ` +
+    `${formatServers(open)} admits anyone to port ${target.clientPort}`
+  );
 }
 
 /** Warns of the addresses that clients dial although the stack does not name them, such as a floating one. */

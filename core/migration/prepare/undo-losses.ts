@@ -12,6 +12,7 @@ import { listServerNames } from "../../zookeeper/server/ensemble";
 import { readLastLoggedZxid } from "../../zookeeper/server/last-logged";
 import { findEmptyMajority, toMemberData } from "../../zookeeper/server/member-data";
 import { seed } from "../../zookeeper/steps/seed/seed";
+import { hasStoppedEmptiedServer } from "../../zookeeper/steps/service/stop";
 import { backUpData, describeOriginLoss } from "../../zookeeper/steps/undo/back-up-data";
 import { predictGuardedLoss, toResultReader } from "../../zookeeper/steps/undo/data-guard";
 import { predictDestinationLoss } from "../../zookeeper/steps/undo/undo-guard";
@@ -36,14 +37,15 @@ async function findOriginLoss(context: MigrationContext, move: Run): Promise<Los
   const running = servers.filter((facts) => hasProcess(facts) && facts.seen?.answer.kind !== "notServing");
   const isRunning = running.length >= origin.quorum;
   const seeded = seed.findResult({ results: move.found })?.lastZxid;
-  const isEmpty = () =>
-    findEmptyMajority(origin, members, seeded === undefined ? undefined : BigInt(seeded)).length > 0;
+  const isEmpty = async () =>
+    findEmptyMajority(origin, members, seeded === undefined ? undefined : BigInt(seeded)).length > 0 ||
+    hasStoppedEmptiedServer(move, origin);
   const servesLess = async () =>
     move.begunSteps.some(({ kind }) => kind === backUpData.kind) &&
     (await describeOriginLoss(origin, toResultReader(move))) !== undefined;
   const hasLost =
     (await predictGuardedLoss(move, origin)) !== undefined ||
-    (!isRollbackNext(context) && (isRunning ? await servesLess() : isEmpty()));
+    (!isRollbackNext(context) && (await (isRunning ? servesLess() : isEmpty())));
   if (!hasLost) return undefined;
 
   const ends = await Promise.all(
@@ -51,7 +53,8 @@ async function findOriginLoss(context: MigrationContext, move: Run): Promise<Los
   );
   const zxid = maxZxid(ends);
   const kept = members.filter((_, index) => zxid > 0n && ends[index] === zxid).map(({ name }) => name);
-  const loss = { kind: "origin-data", continues: side, run: move.id };
+  // Before another rollback, the loss is only provisional, so its token must not accept the final one.
+  const loss = { kind: "origin-data", continues: side, run: move.id, evidence: isRollbackNext(context) };
   const copy = `The move's copy on the ${getOppositeSide(side)} is given up`;
   // The zxid of an ensemble that serves keeps changing.
   if (isRunning) return { ...loss, hosts: [], zxid: undefined, outcome: `with what it serves now. ${copy}` };
@@ -73,13 +76,14 @@ export function isRollbackNext({ args, history }: MigrationContext): boolean {
 
 /** Returns the advice for each loss of the unfinished move's undo that the user has not accepted. */
 export async function offerUndoLosses(context: MigrationContext): Promise<Advice[]> {
-  const { runtime, history } = context;
-  const losses = await listUndoLosses(context);
+  const { runtime, args, history } = context;
+  // A move that stays is undone only if its origin is asked for, so the tokens must be those of that request.
+  const active = history.pendingMove?.kept ? history.active : args.active;
+  const first = active === args.active ? "" : advise`, with ${setting("active", active)}`;
+  const losses = await listUndoLosses({ ...context, args: { ...args, active } });
   return losses
     .filter((loss) => !runtime.consent.accepts(loss))
     .map((loss) => {
-      const isFinishing = history.pendingMove?.kept === true && context.args.active !== history.active;
-      const first = isFinishing ? advise`, with ${setting("active", history.active)}` : "";
       const isWritten = loss.kind === "discarded-writes" && loss.zxid !== undefined;
       const stop = isWritten ? " Stop the clients first, because each write changes the token." : "";
       return advise`${OR}If that cannot be repaired, the move can be undone at a loss${first}.${stop} ${runtime.consent.offer(loss)}`;

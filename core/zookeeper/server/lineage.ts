@@ -55,7 +55,7 @@ export function servesOtherTree(
 export function hasEmptiedFiles(
   files: DataFiles,
   lastZxid: bigint,
-  { seed, zxid = 0n }: DataBaseline,
+  { seed, zxid = 0n }: { readonly seed?: { readonly zxid: bigint }; readonly zxid?: bigint },
 ): boolean {
   if (!seed || !hasStartedEmpty(files, seed.zxid)) return false;
   const hasReceived = files.snapshots.some((file) => !isBefore(file, seed.zxid));

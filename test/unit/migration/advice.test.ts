@@ -172,7 +172,7 @@ describe.each(SIDES)("up with active: %s", (side) => {
     Object.defineProperty(failing, "target", { get: injectPauseFailure });
     const failed = await simulatePulumiUp("target", ROLL_BACK);
     expect(failed).toMatch(/failed too.*Continue to source: pulumi config set active source/s);
-    expect(failed).not.toContain("Repeating the command resumes the rollback");
+    expect(failed).not.toContain("Repeating the command continues the rollback");
     await clearFailuresAndExpectUpToSucceed(side, ROLL_BACK);
   });
 
@@ -188,7 +188,7 @@ describe.each(SIDES)("up with active: %s", (side) => {
   test("after a rollback that stopped past its fence", async () => {
     await clearFailuresAndExpectUpToSucceed("target");
     failing = { pause: BROKEN };
-    expect(await simulatePulumiUp("source")).toContain("Repeating the command resumes the rollback");
+    expect(await simulatePulumiUp("source")).toContain("Repeating the command continues the rollback");
     await clearFailuresAndExpectUpToSucceed(side);
   });
 

@@ -6,6 +6,7 @@ import { previewMigration } from "../../../core/operations/migration/preview";
 import { runInVirtualTime } from "./operator-process";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { getMembers, SERVER_CONFIG, type Cluster, type ServerMachine } from "./cluster";
+import { boot, powerOff } from "./faults";
 import { listViolationsAfterFinish } from "./invariants";
 
 const SCENARIO = SCENARIOS.find(
@@ -154,13 +155,37 @@ test("only acceptForeignClients lets a rollback forward more clients than the so
   expect(await move(cluster, "source", accepted)).toEqual({ hasForwarded: true });
 });
 
-test("a rollback warns of new hosts that would forward past the source's allow-list", async () => {
+test("a rollback does not forward past the source's allow-list", async () => {
   const cluster = await createCluster();
   await move(cluster, "target");
   for (const server of cluster.servers) server.listedRules = ALLOW_LIST;
   expect(await previewRollback(cluster)).not.toContain("admits anyone");
   getMembers(cluster, "target")[1]!.listedRules = undefined;
-  expect(await previewRollback(cluster)).toContain("zk-new2 admits anyone");
+  expect(await previewRollback(cluster)).toContain("[rollback-forwarding-unfiltered]");
+  const undeclared = { consumers: [], forwardClientPort: true };
+  expect((await move(cluster, "source", undeclared)).failure).toMatch(
+    /\[rollback-forwarding-unfiltered].*\[foreign-clients]/s,
+  );
+  expect(await move(cluster, "source", { ...undeclared, acceptForeignClients: true })).toEqual({
+    hasForwarded: false,
+  });
+});
+
+test("a host that has missed the cutover and was reinstalled does not forward without its allow-list", async () => {
+  const cluster = await createCluster();
+  const source = getMembers(cluster, "source");
+  for (const server of source) server.listedRules = ALLOW_LIST;
+  const host = source[2]!;
+  const atCrashPoint = () => {
+    if (host.forwarding?.hasRule && !host.outage) powerOff(host);
+  };
+  expect(await runPulumiUp(cluster, { ...SCENARIO, active: "target", atCrashPoint })).toBeUndefined();
+  boot(cluster, host);
+  Object.assign(host, { forwarding: undefined, listedRules: "" });
+  expect([(await move(cluster, "target")).failure, host.forwarding]).toEqual([undefined, undefined]);
+  host.listedRules = ALLOW_LIST;
+  await move(cluster, "target");
+  expect(host.forwarding).toMatchObject({ hasRule: true, hasKeeper: true });
 });
 
 test.each([

@@ -112,6 +112,52 @@ describe("a rollback that accepts a loss", () => {
       await run(reverted, `repair ${NEW}`, "up active=target acceptLoss=false", "up active=source");
     });
   });
+
+  const OPENED = `${ROLL_BACK} @ intent joined zk-old1 zk-old2 zk-old3#1 @ kill`;
+
+  test.each([`${ROLL_BACK} @ intent stage older data#1 @ kill`, OPENED])(
+    "never restarts a target that has lost its data: %s",
+    async (killed) => {
+      const emptied = `strategy=snapshot; up active=target; wipe ${NEW}`;
+      const stack = await simulate(parseSequence(emptied));
+      openSession(stack, "target");
+      await run(stack, `disable ${NEW}`);
+      await stack.run(parseCommand(killed));
+      expect(stack.visits.at(-1)?.end).toBe("killed");
+      await run(stack, "up");
+      expect(stack.driver.ledger).toMatchObject({ side: "source", isWritable: true });
+    },
+  );
+
+  test("returns to a target that has lost its data only with another token", async () => {
+    const stack = await simulate(parseSequence(`strategy=snapshot; up active=target; wipe ${NEW}`));
+    openSession(stack, "target");
+    await run(stack, `disable ${NEW}`);
+    await stack.run(parseCommand(`${ROLL_BACK} @ intent stage older data#1 @ kill`));
+    const listServing = () => getMembers(stack.driver.cluster, "target").filter(isServing);
+    const { outcome } = await stack.perform(parseCommand("up active=target"));
+    expect(listServing()).toEqual([]);
+    await stack.perform(parseCommand(`up options.acceptLoss=${readLossTokens(outcome?.error)[0]}`));
+    expect(listServing()).toHaveLength(3);
+  });
+
+  test("keeps what clients have written on the source, and offers a token to give it up", async () => {
+    const stack = await simulate(
+      parseSequence(`forwarding=false; up active=target; power-off ${NEW}; ${OPENED}; repair ${NEW}`),
+    );
+    const { acknowledged } = stack.driver.cluster;
+    expect(readLossTokens(await run(stack, "up active=target"))).toHaveLength(1);
+    expect(stack.driver.ledger).toMatchObject({ side: "target", isWritable: true });
+    expect(stack.driver.cluster.acknowledged).toBeGreaterThanOrEqual(acknowledged);
+  });
+
+  test("is finished without a server that fails after clients have written", async () => {
+    const stack = await simulate(
+      parseSequence(`forwarding=false consumer=true; up active=target; power-off ${NEW}; ${OPENED}`),
+    );
+    await run(stack, "break zk-old2", "up");
+    expect(stack.driver.cluster.consumer.areWritersPaused).toBe(false);
+  });
 });
 
 describe("the accepted loss of a majority", () => {
@@ -204,6 +250,14 @@ describe("the accepted loss of a majority", () => {
       expect(await run(stack, UNDO)).toMatch(/Older data +the 5 znodes of zk-new3/);
       expectClientExpires(stack, "target", seenZxid);
       expect(stack.driver.ledger).toMatchObject({ side: "target", isWritable: true });
+    });
+
+    test("needs another token than an undo that another rollback follows", async () => {
+      const { stack } = await loseFencedMajority();
+      const readTokens = async (side: ActiveSide) =>
+        readLossTokens((await run(stack, `preview active=${side}`)).replace(/\s+/g, " "));
+      const [provisional, final] = [await readTokens("source"), await readTokens("target")];
+      expect(new Set([...provisional, ...final]).size).toBe(2);
     });
 
     test("keeps the servers disabled until the undo has stopped the source", async () => {

@@ -115,6 +115,10 @@ const keepForwardingDefinition = defineServerStep({
   apply: ({ server }) => startForwardingKeeper(server.endpoint),
 });
 
+export function startsForwarding({ kind }: Step): boolean {
+  return kind === forward.kind || kind === keepForwardingDefinition.kind;
+}
+
 /** Stops the forwarding on a host whose own server is about to accept clients again. */
 export function stopForwardingStep(server: Server): Step {
   return stopForwardingDefinition.step(

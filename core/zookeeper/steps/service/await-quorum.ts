@@ -1,6 +1,7 @@
 /** Waits until the started servers form one ensemble, with one leader and every other server synced. */
 import { z } from "zod";
 import type { Stage, Step } from "../../../engine/step";
+import { isProcessUp } from "../../protocol/srvr";
 import { listServerNames, type Ensemble, type Server } from "../../server/ensemble";
 import type { StartOrder } from "../../server/member-data";
 import { awaitAllServersJoined, observeAllServersJoined } from "../../server/quorum";
@@ -8,15 +9,33 @@ import { listLateJoiners } from "../../server/start-order";
 import { defineEnsembleStep, nameParam } from "../definition/define-step";
 import { getLeaseRemainingMs } from "../fence/freeze";
 
+const params = z.object({
+  servers: z.array(nameParam),
+  timeoutMs: z.number(),
+  /** Whether only the running servers must join, provided that they are a quorum. */
+  skipsStopped: z.literal(true).optional(),
+});
+
+type Params = z.output<typeof params>;
+
 /**
  * Plans the wait for one leader and synced followers.
  * @param via the host under which progress and the journal show this step
  */
-export function awaitQuorumStep(ensemble: Ensemble, via: Pick<Server, "name">, timeoutMs: number): Step {
+export function awaitQuorumStep(
+  ensemble: Ensemble,
+  via: Pick<Server, "name">,
+  timeoutMs: number,
+  { skipsStopped }: Pick<Params, "skipsStopped"> = {},
+): Step {
   const servers = listServerNames(ensemble);
   return awaitQuorum.step(
     { ensemble },
-    { id: `joined ${servers.join(" ")}`, host: via.name, params: { servers, timeoutMs } },
+    {
+      id: `joined ${servers.join(" ")}`,
+      host: via.name,
+      params: { servers, timeoutMs, ...(skipsStopped && { skipsStopped }) },
+    },
   );
 }
 
@@ -24,17 +43,30 @@ export const awaitQuorum = defineEnsembleStep({
   kind: "zk.awaitQuorum",
   role: "check",
   preview: { name: "whether the servers form a quorum", runs: "unlessHostsChange" },
-  params: z.object({ servers: z.array(nameParam), timeoutMs: z.number() }),
-  describe: ({ params }) => ({
-    action: `wait for one leader and ${params.servers.length - 1} synced followers`,
+  params,
+  describe: ({ params: { servers } }) => ({
+    action: `wait for one leader and ${servers.length - 1} synced followers`,
   }),
-  observe: ({ ensemble, params }) => observeAllServersJoined(ensemble.selectServers(params.servers)),
-  apply: ({ ensemble, params: { servers, timeoutMs }, maxWaitMs = Infinity, resultIfAny }) =>
-    awaitAllServersJoined(
-      ensemble.selectServers(servers),
-      Math.min(timeoutMs, maxWaitMs, getLeaseRemainingMs({ resultIfAny })),
-    ),
+  observe: async (context) =>
+    observeAllServersJoined(await selectAwaitedServers(context.ensemble, context.params)),
+  async apply(context) {
+    const { ensemble, maxWaitMs = Infinity } = context;
+    await awaitAllServersJoined(
+      await selectAwaitedServers(ensemble, context.params),
+      Math.min(context.params.timeoutMs, maxWaitMs, getLeaseRemainingMs(context)),
+    );
+  },
 });
+
+async function selectAwaitedServers(
+  ensemble: Ensemble,
+  { servers, skipsStopped }: Params,
+): Promise<Ensemble> {
+  const all = ensemble.selectServers(servers);
+  if (!skipsStopped) return all;
+  const running = all.selectServers(listServerNames({ servers: (await all.status()).filter(isProcessUp) }));
+  return running.voters.servers.length >= ensemble.quorum ? running : all;
+}
 
 /**
  * Plans how the members without data join once the others are started. Before each member starts, all running members

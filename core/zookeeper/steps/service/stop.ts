@@ -3,13 +3,17 @@
  * after its files were copied would be lost.
  */
 import { z } from "zod";
-import { HostUnreachable } from "../../../engine/errors";
-import { listSteps, type Observation, type Plan, type Step } from "../../../engine/step";
+import { HostUnreachable, ifReachable, MigrationError } from "../../../engine/errors";
+import type { Run } from "../../../engine/journal";
+import { buildStages, listSteps, type Observation, type Plan, type Step } from "../../../engine/step";
 import { pathExists } from "../../../host/exists";
 import { discardClosedState } from "../../server/closed";
 import { hasBackup } from "../../server/data/backup";
+import { listServerFiles } from "../../server/data/data-directory";
 import { getStartBlockingTxnLogPath } from "../../server/disable";
 import type { Ensemble, Server } from "../../server/ensemble";
+import { hasEmptiedFiles } from "../../server/lineage";
+import { toMemberData } from "../../server/member-data";
 import { hasServingQuorum, waitForLeader } from "../../server/quorum";
 import { restartMember, toManualStartError } from "../../server/start-order";
 import { STOP_PROBE_TIMEOUT_MS } from "../../server/stopped";
@@ -17,6 +21,7 @@ import {
   defineServerStep,
   isAboutToApply,
   NOT_APPLIED_YET,
+  zxidParam,
   type StepContextFor,
 } from "../definition/define-step";
 import { seed } from "../seed/seed";
@@ -30,6 +35,8 @@ const params = z.object({
   isFinal: z.boolean().optional(),
   /** Whether to disable the server because its ensemble is being abandoned. */
   disable: z.boolean().optional(),
+  /** The snapshot that a move gave the server. An undo does not start it on files that have begun empty since. */
+  seedZxid: zxidParam.optional(),
 });
 
 type StopStepOptions = z.output<typeof params>;
@@ -66,6 +73,28 @@ export function listRetiredHosts(plan: Plan): string[] {
   );
 }
 
+/** Whether the run has stopped a server that its undo would refuse to start. */
+export async function hasStoppedEmptiedServer({ begunSteps }: Run, ensemble: Ensemble): Promise<boolean> {
+  const verdicts = ensemble.servers.map((server) => {
+    const step = begunSteps.find(({ id }) => id === getStopStepId(server));
+    return ifReachable(
+      isEmptied(server, stop.findParams({ stages: buildStages("fence", step ? [step] : []) })),
+    );
+  });
+  return (await Promise.all(verdicts)).includes(true);
+}
+
+/** Such a server may have logs, so `restartMember` would trust it. */
+async function isEmptied(
+  { name, host, ensemble }: Server,
+  { seedZxid }: StopStepOptions = {},
+): Promise<boolean> {
+  if (seedZxid === undefined) return false;
+  const files = await listServerFiles(host, ensemble);
+  const { fileZxid = 0n } = toMemberData(name, { ...files, answer: { kind: "refused" } });
+  return hasEmptiedFiles(files, fileZxid, { seed: { zxid: BigInt(seedZxid) } });
+}
+
 function getStopStepId({ name }: Pick<Server, "name">): string {
   return `stop ${name}`;
 }
@@ -91,6 +120,11 @@ export const stop = defineServerStep({
   async undo(context) {
     const { server } = context;
     try {
+      if (!server.ensemble.mayServeWithoutData && (await isEmptied(server, context.params)))
+        throw new MigrationError(
+          "emptied-server-not-started",
+          `${server.name} was not started, because it has lost its data since the migration. Restore its files, or bring back the servers that have the data, and run the same command again.`,
+        );
       const seededZxid = context.resultIfAny(seed)?.lastZxid;
       await restartMember(server, {
         peers: server.ensemble,

@@ -1,7 +1,8 @@
 /**
  * Keeps an undo from losing writes that clients have made on the destination.
  *
- * A move by snapshot needs this guard if it cannot close its destination. Any client that knows its addresses can write to it, whether declared or not. An undo,
+ * A move needs this guard if it starts its destination open to clients: by snapshot without a firewall, or on the
+ * destination's own files. Any client that knows its addresses can write to it, whether declared or not. An undo,
  * or a run that starts over, would replace that data, so both first stop the destination and then read its logs. If a
  * client has written, the destination is restarted and the move is past its point of no return.
  */
@@ -23,8 +24,8 @@ import {
   readWritesSince,
   type Writes,
 } from "../../server/writes-since";
-import { defineEnsembleStep, type StepContextFor } from "../definition/define-step";
-import type { MoveArgs, MoveFacts } from "../definition/move";
+import { defineEnsembleStep, zxidParam, type StepContextFor } from "../definition/define-step";
+import type { MoveArgs, ReachableHosts } from "../definition/move";
 import { namesParam } from "../definition/params";
 import { checkNoUnfencedQuorum } from "../fence/unfenced-quorum";
 import { tail } from "../tail/tail";
@@ -32,6 +33,8 @@ import { tail } from "../tail/tail";
 const params = z.object({
   /** Names of the destination servers that the move starts. */
   servers: namesParam,
+  /** The zxid that they start from. @default the result of the tail */
+  zxid: zxidParam.optional(),
 });
 
 type Context = StepContextFor<typeof params, { readonly ensemble: Ensemble }>;
@@ -39,9 +42,15 @@ type Context = StepContextFor<typeof params, { readonly ensemble: Ensemble }>;
 /**
  * Plans the step whose undo checks the destination for clients' writes. Must be planned in the stage that starts the
  * servers.
+ * @param startZxid required in a plan without a tail
  */
-export function undoGuardStep({ to }: MoveArgs, { reachableTo: servers }: MoveFacts): Step {
-  return undoGuard.step({ ensemble: to }, { host: servers[0], params: { servers }, guardsUndo: true });
+export function undoGuardStep(
+  { to }: MoveArgs,
+  { reachableTo: servers }: ReachableHosts,
+  startZxid?: bigint,
+): Step {
+  const guarded = { servers, ...(startZxid !== undefined && { zxid: String(startZxid) }) };
+  return undoGuard.step({ ensemble: to }, { host: servers[0], params: guarded, guardsUndo: true });
 }
 
 export const undoGuard = defineEnsembleStep({
@@ -57,7 +66,7 @@ export const undoGuard = defineEnsembleStep({
   apply: async () => undefined,
   async undo(context) {
     // Without a tail result, the destination never had all the data and so was never opened.
-    const zxid = context.resultIfAny(tail)?.zxid;
+    const zxid = context.params.zxid ?? context.resultIfAny(tail)?.zxid;
     if (zxid === undefined) return;
     const stopped = await stopDestination(context);
     const writes = await readWrites(context, stopped, zxid);
@@ -81,10 +90,10 @@ export const undoGuard = defineEnsembleStep({
 
 /** Returns the loss for which the guard would refuse to undo the run, if there is one. Stops no server. */
 export async function predictDestinationLoss(run: Run, destination: Ensemble): Promise<Loss | undefined> {
-  const zxid = tail.findResult({ results: run.found })?.zxid;
+  const guarded = undoGuard.findParams(run.plan);
+  const zxid = guarded?.zxid ?? tail.findResult({ results: run.found })?.zxid;
   if (zxid === undefined || !run.begunSteps.some(({ kind }) => kind === undoGuard.kind)) return undefined;
-  const names = undoGuard.findParams(run.plan)?.servers ?? [];
-  const servers = destination.servers.filter(({ name }) => names.includes(name));
+  const servers = destination.servers.filter(({ name }) => guarded?.servers.includes(name));
   const writes = await readWritesSince({ servers, quorum: destination.quorum }, { zxid });
   if (writes.state === "absent") return undefined;
   return describeDiscardedWrites({ side: destination.side, servers }, zxid, run.id);

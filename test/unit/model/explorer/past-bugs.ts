@@ -581,4 +581,6 @@ export const PAST_BUGS = {
     "source=1 strategy=snapshot; up active=target; up finalized=true; up replace=zk-new2:zk-new5 @ intent stop zk-new1#2 @ power-off zk-new1 zk-new2 zk-new3; repair zk-new2; fill-disk zk-new5; up replace=zk-new1:zk-new2 replace=zk-new3:zk-new4 replace=zk-new5:zk-new6 acceptLoss=shown; repair zk-new5",
   "a rollback replaced writes on a copy that an unfinished undo had left":
     "target=1; up active=target; hang zk-new1; up active=source @ intent arm zk-new1#2 @ kill; up active=target; enable zk-old1 zk-old2 zk-old3; repair zk-new1; recover roll-back",
+  "an undo stranded what clients had written after a rollback to the source's own files":
+    "forwarding=false; up active=target; power-off zk-new1 zk-new2 zk-new3; up active=source acceptLoss=shown @ intent joined zk-old1 zk-old2 zk-old3#1 @ kill; repair zk-new1 zk-new2 zk-new3; up active=target; recover finalize",
 };
