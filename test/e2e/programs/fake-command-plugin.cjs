@@ -17,6 +17,13 @@ function runCreate(inputs) {
   return { ...inputs, stdout: inputs.create ? runCommand(inputs.create, inputs).trimEnd() : "" };
 }
 
+/** The real plugin's schema makes `connection` a secret even while it is unknown, and a saved plan compares that too. */
+function markSecrets({ connection, ...inputs }) {
+  if (connection === undefined) return inputs;
+  const value = runtime.unwrapRpcSecret(connection);
+  return { ...inputs, connection: { [runtime.specialSigKey]: runtime.specialSecretSig, value } };
+}
+
 function diffInputs({ stdout: _stdout, ...olds }, news) {
   const replaces = isDeepStrictEqual(olds.triggers, news.triggers) ? [] : ["triggers"];
   return { changes: !isDeepStrictEqual(olds, news), replaces };
@@ -25,7 +32,7 @@ function diffInputs({ stdout: _stdout, ...olds }, news) {
 void provider.main(
   {
     version: "1.2.1",
-    check: async (_urn, _olds, inputs) => ({ inputs }),
+    check: async (_urn, _olds, inputs) => ({ inputs: markSecrets(inputs) }),
     diff: async (_id, _urn, olds, news) => diffInputs(olds, news),
     create: async (urn, inputs) => ({ id: urn.split("::").at(-1), outs: runCreate(inputs) }),
     update: async (_id, _urn, _olds, news) => ({ outs: runCreate(news) }),
