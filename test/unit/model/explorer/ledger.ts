@@ -40,7 +40,9 @@ export class Ledger {
   side: ActiveSide = "source";
   hasUsedTarget = false;
   /** The tokens of the running command. Only `up` has any. */
-  tokens: readonly string[] = [];
+  private tokens: readonly string[] = [];
+  /** The servers that looked switched off when that command began. */
+  private offAtStart: readonly string[] = [];
   /** What each token that was printed has named. */
   private offers: ReadonlyMap<string, NamedLoss> = new Map();
   /** Whether any disk has been wiped in this sequence. */
@@ -84,6 +86,13 @@ export class Ledger {
   /** Whether an ensemble that was enabled by hand has writes of its own. Replacing them takes a consent. */
   get hasStrayWrites(): boolean {
     return this.hasAbandonedWrites || this.isServedByHand;
+  }
+
+  beginCommand(tokens: readonly string[] = []): void {
+    this.tokens = tokens;
+    this.offAtStart = getMembers(this.cluster, "target")
+      .filter(({ outage, isLoginBroken, process }) => outage || (isLoginBroken && !process))
+      .map(({ name }) => name);
   }
 
   /** Records what the hosts hold of the data that each token in this text names. */
@@ -200,10 +209,12 @@ export class Ledger {
 
   /**
    * A quorum that nothing can reach cannot be fenced, and hosts without a network look as if they were off. The user has
-   * vouched that they are, so their return counts as a start by hand.
+   * vouched that they are and stay so. Their return, even during the command, therefore counts as a start by hand.
    */
   private excuseUnfencedTarget(): void {
-    const off = getMembers(this.cluster, "target").filter(({ launch, outage }) => launch && outage);
+    const off = getMembers(this.cluster, "target").filter(
+      ({ name, launch, outage }) => launch && (outage || this.offAtStart.includes(name)),
+    );
     if (!off.some((server) => isMajorityFor(server, off))) return;
     for (const server of off) server.isEnabledByHand = true;
     this.unfenced = off.map(({ name }) => name);

@@ -73,7 +73,7 @@ export class ModelDriver implements Driver {
 
   async up(request: UpRequest, interrupt?: Interrupter): Promise<Outcome> {
     const { ledger } = this;
-    ledger.tokens = listTokens(request.configuration);
+    ledger.beginCommand(listTokens(request.configuration));
     const outcome = await this.runProcess((engine) => this.runProgram(engine, request, false), interrupt);
     const open = findOpenServer(this.cluster, request.configuration.active);
     ledger.hasAcceptedEmptyTree ||= ledger.accepts(0) && open !== undefined && !open.process!.tree.counter;
@@ -82,7 +82,7 @@ export class ModelDriver implements Driver {
 
   destroy(interrupt?: Interrupter): Promise<Outcome> {
     this.runningStandby = undefined;
-    this.ledger.tokens = [];
+    this.ledger.beginCommand();
     return this.runProcess((engine) => engine.destroy(), interrupt);
   }
 
@@ -111,7 +111,7 @@ export class ModelDriver implements Driver {
   }
 
   recoverWrites(interrupt?: Interrupter): Promise<Outcome> {
-    this.ledger.tokens = [];
+    this.ledger.beginCommand();
     return this.runProcess(() => recoverStack({}, createCaller("recover")), interrupt);
   }
 
