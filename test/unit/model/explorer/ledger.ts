@@ -218,6 +218,8 @@ export class Ledger {
     if (!off.some((server) => isMajorityFor(server, off))) return;
     for (const server of off) server.isEnabledByHand = true;
     this.unfenced = off.map(({ name }) => name);
+    // Servers that are cut off together keep serving whoever can reach them.
+    this.hasTwoHistories ||= off.some((server) => isServing(server) && server.isPartitioned);
   }
 
   private checkOpening(side: ActiveSide): void {
@@ -234,10 +236,10 @@ export class Ledger {
     const wroteByHand =
       other === this.side && getMembers(cluster, other).some(({ isEnabledByHand }) => isEnabledByHand);
     this.hasTwoHistories ||= this.isInEvent && wroteByHand && writes < cluster.acknowledged;
-    if (this.hasTwoHistories) return;
     const isRestart = this.isInEvent && side === this.side;
     if (!isRestart && this.listAcceptedLosses().some(({ isVouched }) => isVouched))
       this.excuseUnfencedTarget();
+    if (this.hasTwoHistories) return;
     if (this.openSides.includes(other)) {
       const summary = `the ${side} opens while the ${other} accepts writes${isOpenedByHand(other) ? " after a start by hand" : ""}`;
       this.violation ??= { property: "one writer", summary };
