@@ -85,7 +85,7 @@ const CHANGES: readonly Change[] = [
     before: FIVE,
     after: { members: [3, 4, 5, 6, 7] },
     dead: [1, 2],
-    elections: 3,
+    elections: 2,
     interrupts: true,
   },
   {

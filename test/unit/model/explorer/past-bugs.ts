@@ -585,4 +585,6 @@ export const PAST_BUGS = {
     "forwarding=false; up active=target; power-off zk-new1 zk-new2 zk-new3; up active=source acceptLoss=shown @ intent joined zk-old1 zk-old2 zk-old3#1 @ kill; repair zk-new1 zk-new2 zk-new3; up active=target; recover finalize",
   "an unreachable member that had missed an addition stayed listed while another one was replaced":
     "target=5 strategy=snapshot; up active=target; up finalized=true; up readdress=zk-new2:zk-new7 @ intent start zk-new5#2 @ power-off zk-new2; isolate zk-new2; isolate zk-new4; up readdress=zk-new4:zk-new6 @ intent confirm zk-new1#1 @ isolate zk-new1; reboot zk-new2",
+  "two members that were cut off together could have led a survivor while they were replaced":
+    "target=5; up active=target; up finalized=true; isolate zk-new1 zk-new5; up replace=zk-new1:zk-new6 replace=zk-new5:zk-new7",
 };
