@@ -124,9 +124,7 @@ export async function findInterruptedRestart(
   // In any other state, a move has disabled the servers.
   const mayServe = known.isTarget ? ["migrated", "finalized"] : ["installed", "migrated", "finalized"];
   if (!mayServe.includes(situation.state) || !(await isQuorumDisabled(ensemble))) return undefined;
-  const runs = (await readRuns(runtime)).filter(({ plan }) => plan.operation.kind !== "maintenance");
-  const unfinished = runs.slice(runs.findLastIndex(({ outcome }) => outcome) + 1);
-  const attempts = unfinished.filter(({ plan }) => stageOlderData.isIn(plan));
+  const attempts = (await readUnfinishedRuns(runtime)).filter(({ plan }) => stageOlderData.isIn(plan));
   const data = attempts.flatMap(({ plan }) => stageOlderData.findParams(plan) ?? []).at(-1);
   if (!data || (await hasQuorumInEpoch(runtime, data))) return undefined;
   const changing = [retire.kind, configure.kind, activateOlderData.kind];
@@ -180,6 +178,12 @@ async function hasQuorumInEpoch(
 
 async function readRuns(runtime: RuntimeContext): Promise<Run[]> {
   return reconstructRuns(await readJournal(runtime, runtime.hostNames));
+}
+
+/** Reads the runs since the last one that has ended. Maintenance does not count. */
+async function readUnfinishedRuns(runtime: RuntimeContext): Promise<Run[]> {
+  const runs = (await readRuns(runtime)).filter(({ plan }) => plan.operation.kind !== "maintenance");
+  return runs.slice(runs.findLastIndex(({ outcome }) => outcome) + 1);
 }
 
 /**
@@ -287,8 +291,14 @@ async function findSurvivors(
 ): Promise<Ensemble> {
   const { runtime, roster, servers } = observation;
   const { added } = buildRestartRound(roster, servers);
+  // A host that an interrupted change has joined may have the newest data, although only lost members list it.
+  const joined = (await readUnfinishedRuns(runtime)).flatMap(({ plan }) =>
+    plan.operation.kind === "install" && !stageOlderData.isIn(plan) ? (plan.operation.members ?? []) : [],
+  );
   const wasMember = (name: string) =>
-    interrupted && !interrupted.restores ? interrupted.donors.includes(name) : !added.includes(name);
+    interrupted && !interrupted.restores
+      ? interrupted.donors.includes(name)
+      : !added.includes(name) || joined.includes(getHostAddress(roster.args.hosts, name));
   const isSurvivor = async (state: ServerState) => {
     const { name, data } = state;
     const { fileZxid = 0n } = data;

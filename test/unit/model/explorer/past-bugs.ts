@@ -587,4 +587,6 @@ export const PAST_BUGS = {
     "target=5 strategy=snapshot; up active=target; up finalized=true; up readdress=zk-new2:zk-new7 @ intent start zk-new5#2 @ power-off zk-new2; isolate zk-new2; isolate zk-new4; up readdress=zk-new4:zk-new6 @ intent confirm zk-new1#1 @ isolate zk-new1; reboot zk-new2",
   "two members that were cut off together could have led a survivor while they were replaced":
     "target=5; up active=target; up finalized=true; isolate zk-new1 zk-new5; up replace=zk-new1:zk-new6 replace=zk-new5:zk-new7",
+  "a restart after a lost majority ignored the newer data of a host that an interrupted change had joined":
+    "default; up active=target; up finalized=true; up replace=zk-new3:zk-new5 @ intent stop zk-new3#2 @ kill; power-off zk-new1 zk-new2; up replace=zk-new1:zk-new3 replace=zk-new2:zk-new4 acceptLoss=shown",
 };
