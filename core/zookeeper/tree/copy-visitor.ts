@@ -253,7 +253,7 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
   }
 
   private async removeExtras(paths: readonly string[]): Promise<void> {
-    const removed = await removeSubtrees(this.to, this.writer, paths);
+    const removed = await removeSubtrees({ reader: this.to, writer: this.writer }, paths);
     this.counts.removed += removed;
   }
 

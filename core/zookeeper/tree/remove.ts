@@ -41,7 +41,7 @@ export async function removeTree(
   try {
     const writer = await TreeWriter.open(namespace, 1);
     try {
-      return await removeSubtrees(reader, writer, roots, upToZxid);
+      return await removeSubtrees({ reader, writer }, roots, upToZxid);
     } finally {
       await writer.close();
     }
@@ -55,8 +55,7 @@ export async function removeTree(
  * @throws TreeStoppedError if a descendant is ephemeral, or was written after `upToZxid`
  */
 export async function removeSubtrees(
-  reader: TreeReader,
-  writer: TreeWriter,
+  { reader, writer }: { readonly reader: TreeReader; readonly writer: TreeWriter },
   paths: readonly string[],
   upToZxid?: bigint,
 ): Promise<number> {

@@ -3,7 +3,6 @@
  * every hint must reach the user.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { z } from "zod";
 import { DecisionRequiredError, formatActivateCommand } from "../../../engine/advice";
 import type { Loss } from "../../../engine/consent";
 import { MigrationError } from "../../../engine/errors";

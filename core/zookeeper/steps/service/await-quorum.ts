@@ -25,8 +25,7 @@ type Params = z.output<typeof params>;
 export function awaitQuorumStep(
   ensemble: Ensemble,
   via: Pick<Server, "name">,
-  timeoutMs: number,
-  { skipsStopped }: Pick<Params, "skipsStopped"> = {},
+  { timeoutMs, skipsStopped }: Omit<Params, "servers">,
 ): Step {
   const servers = listServerNames(ensemble);
   return awaitQuorum.step(
@@ -80,7 +79,7 @@ export function planEmptyMemberJoins(
   { planStart, timeoutMs }: { readonly planStart: (name: string) => Stage[]; readonly timeoutMs: number },
 ): Stage[] {
   return listLateJoiners(ensemble, order).flatMap(({ name, awaited }): Stage[] => [
-    { phase: "start", steps: awaited ? [awaitQuorumStep(awaited, { name }, timeoutMs)] : [] },
+    { phase: "start", steps: awaited ? [awaitQuorumStep(awaited, { name }, { timeoutMs })] : [] },
     ...planStart(name),
   ]);
 }
