@@ -129,7 +129,7 @@ const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "a replacement takes the id of a member that could not be disabled",
     file: "core/zookeeper/steps/install/roster.ts",
-    text: "chooseUnusedId([...ids.values(), ...Object.values(myIds ?? {})], records);\n    const rival = findOtherHolder(holders, id, address);",
+    text: "chooseUnusedId([after, ...ids.values(), ...Object.values(myIds ?? {})], records);\n    const rival = findOtherHolder(holders, id, address);",
     instead: "1;\n    const rival = findOtherHolder([], id, address);",
     caughtBy: "test/unit/model/ensemble-changes.test.ts",
     title: "whenever it returns",

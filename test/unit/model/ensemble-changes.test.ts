@@ -490,6 +490,7 @@ test("the preview shows every added line, and the restarts in their order", asyn
 test.each<[string, State, State, number[], string]>([
   ["shrinking to 2", THREE, { members: [1, 2] }, [], "change-loses-quorum"],
   ["removing a dead member of 3", THREE, { members: [2, 3] }, [1], "change-loses-quorum"],
+  ["removing two dead members of 5", FIVE, THREE, [4, 5], "change-loses-quorum"],
   ["replacing a dead majority", THREE, { members: [3, 4, 5] }, [1, 2], "dead-majority"],
   ["the id of a dead member", THREE, { members: [2, 3, 4], myIds: { zk4: 1 } }, [1], "myid-of-former-member"],
   ["another id for a member", THREE, { ...THREE, myIds: { zk1: 9 } }, [], "installed-ids-changed"],

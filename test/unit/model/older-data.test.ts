@@ -215,7 +215,10 @@ describe("the accepted loss of a majority", () => {
       expect(await listRefusals(stack.copy(), REPLACE)).toEqual(["dead-majority"]);
       await run(stack, `${REPLACE} acceptLoss=shown`);
       const serving = getMembers(stack.driver.cluster, "target").filter(isServing);
-      expect(serving.map(({ launch }) => launch!.voterIds.toSorted())).toEqual(Array(3).fill([3, 4, 5]));
+      // The survivor skips the ids that a change without it may have issued.
+      expect(serving.map(({ launch }) => new Set(launch!.voterIds))).toEqual(
+        Array(3).fill(new Set([3, 14, 15])),
+      );
       expect(stack.driver.ledger.isWritable).toBe(true);
       // Nothing can keep them from serving until the next up, so the ledger must not count that.
       for (const server of stack.driver.cluster.servers) server.isEnabledByHand = server.outage !== undefined;

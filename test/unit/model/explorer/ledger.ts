@@ -64,6 +64,8 @@ export class Ledger {
   /** Whether such writes are left on a stopped ensemble. */
   private hasAbandonedWrites = false;
   private latestStored = 0;
+  /** The number of writes that {@link side} had when it last served. */
+  private lastServed?: number;
   private isInEvent = false;
   private openSides: readonly ActiveSide[] = [];
 
@@ -197,6 +199,7 @@ export class Ledger {
   checkOpenEnsembles(): void {
     const { cluster, openSides: before } = this;
     this.openSides = SIDES.filter((side) => countServedWrites(cluster, side) !== undefined);
+    this.lastServed = countServedWrites(cluster, this.side) ?? this.lastServed;
     const remaining = countServedWrites(cluster, getOppositeSide(this.side));
     if (this.hasGivenUpStrayWrites && remaining !== undefined && !this.openSides.includes(this.side)) {
       this.hasAbandonedWrites ||= remaining < cluster.acknowledged;
@@ -222,6 +225,16 @@ export class Ledger {
     this.hasTwoHistories ||= off.some((server) => isServing(server) && server.isPartitioned);
   }
 
+  /** Whether ZooKeeper itself has gone on with these writes after a lost majority, and no reachable server has more. */
+  private hasZooKeeperFallenBackTo(writes: number): boolean {
+    const reachable = getMembers(this.cluster, this.side).filter(({ outage }) => !outage);
+    return (
+      this.hasLostMajority &&
+      this.lastServed === writes &&
+      reachable.every((server) => (countWrites(server) ?? 0) <= writes)
+    );
+  }
+
   private checkOpening(side: ActiveSide): void {
     const { cluster } = this;
     const writes = countServedWrites(cluster, side)!;
@@ -245,7 +258,8 @@ export class Ledger {
       this.violation ??= { property: "one writer", summary };
     }
     if (writes === cluster.acknowledged) return;
-    if (this.accepts(writes)) cluster.acknowledged = this.latestStored = writes;
+    if (this.accepts(writes) || (side !== this.side && this.hasZooKeeperFallenBackTo(writes)))
+      cluster.acknowledged = this.latestStored = writes;
     else if (side !== this.side || !this.hasLostMajority)
       this.violation ??= {
         property: "durability",
