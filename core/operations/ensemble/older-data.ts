@@ -37,7 +37,12 @@ import { configure } from "../../zookeeper/steps/install/configure";
 import type { Voter } from "../../zookeeper/steps/install/installation";
 import { retire } from "../../zookeeper/steps/install/member-steps";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
-import { selectAuthoritative, selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
+import {
+  isMajorityLost,
+  selectAuthoritative,
+  selectMembers,
+  type Roster,
+} from "../../zookeeper/steps/install/roster";
 import type { Round } from "../../zookeeper/steps/install/rounds";
 import {
   activateOlderData,
@@ -82,10 +87,9 @@ export async function findRestartCause(observation: EnsembleObservation): Promis
   if (interrupted?.mustFinish) return { kind: "interrupted", earlier: interrupted.data };
   const isLost = ({ address }: { readonly address: string }) =>
     roster.lost.some((name) => getHostAddress(roster.args.hosts, name) === address);
-  const lists = listMemberLists(roster.args, servers);
-  const isMajorityLost =
-    lists.length > 0 && lists.every((voters) => voters.filter(isLost).length >= voters.length / 2);
-  return isMajorityLost ? { kind: "dead majority" } : undefined;
+  return isMajorityLost(listMemberLists(roster.args, servers), isLost)
+    ? { kind: "dead majority" }
+    : undefined;
 }
 
 /** The one round in which the wanted members restart. No list of members is in use meanwhile, so any change is safe. */
