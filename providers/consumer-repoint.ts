@@ -126,7 +126,10 @@ async function reviewInputs(written: WrittenRepoint, news: Properties): Promise<
   return acceptInputs(news, { plan: fingerprintPlanParts({ steps, ...diffs }) });
 }
 
-/** Checks only an unknown `verify`, which runs during the write pause. The migration checks every other input itself. */
+/**
+ * Previews a repointing whose inputs are not all known yet. The migration reports every unknown input except the `verify`
+ * commands, so only those are checked here. They run during the write pause.
+ */
 async function checkUnknownRepoint(olds: Properties, news: Properties): Promise<CheckResult> {
   const wanted: Unchecked<WrittenRepoint> = news;
   if (!hasUnknownValue(wanted.verify) || hasUnknownValue(wanted.migration))

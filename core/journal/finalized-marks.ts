@@ -31,7 +31,11 @@ export async function writeFinalizedMark(host: Host, file: string, migration: st
   await host.writeFile(file, `${JSON.stringify(mark)}\n`, { mode: "0600" });
 }
 
-/** @param finalizedIds the ensemble's finalized migrations. A legacy mark that names another belongs to another ensemble. */
+/**
+ * Removes the ensemble's mark from a host. The legacy mark is removed only if it names one of `finalizedIds`, because it may
+ * belong to another ensemble on that host.
+ * @param finalizedIds the ids of this ensemble's finalized migrations
+ */
 export async function removeFinalizedMarks(
   host: Host,
   ensembleId: string,

@@ -51,7 +51,7 @@ let target: ZooKeeperClient;
 /** The root znode of the current test. */
 let root: string;
 let tests = 0;
-/** The result of the last successful move's final copy. */
+/** What the copy step of the last successful move has recorded. The clean-up needs its zxid. */
 let finalCopy: { readonly copiedZxid?: string } = {};
 let mockAfterDump: (() => Promise<unknown>) | undefined;
 

@@ -96,8 +96,8 @@ export async function readWritesSinceAbandoned(
 }
 
 /**
- * Reads client writes in the copy that an unfinished move has left on a server. Until its undo begins, a move answers for
- * a copy that is not replicating: it may open that copy, and its undo guard then checks it.
+ * Reads client writes in the copy that an unfinished move has left on a server. A copy that is not replicating is
+ * read only once the move's undo has begun. Before that, the move itself may have opened it, and its undo guard checks it.
  */
 async function readClientWritesInCopiedData(server: Server, run: Run): Promise<Writes> {
   const results = run.found;

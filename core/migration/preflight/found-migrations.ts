@@ -56,7 +56,7 @@ export async function findMigrationsOnHosts(
   });
 }
 
-/** What tells an ensemble from the others on its hosts, as in `getEnsembleId`. */
+/** The arguments that identify an ensemble: its hosts, and the port and directory from which `getEnsembleId` is derived. */
 export type EnsembleIdentity = Pick<EnsembleArgs, "hosts" | "clientPort" | "dataDir">;
 
 /** Like {@link findMigrationsOnHosts}, but leaves out the migrations whose plans name only other ensembles. */

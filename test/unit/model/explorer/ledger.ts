@@ -41,7 +41,7 @@ export class Ledger {
   hasUsedTarget = false;
   /** The tokens of the running command. Only `up` has any. */
   private tokens: readonly string[] = [];
-  /** The servers that looked switched off when that command began. */
+  /** The servers that looked switched off when the running command began. */
   private offAtStart: readonly string[] = [];
   /** What each token that was printed has named. */
   private offers: ReadonlyMap<string, NamedLoss> = new Map();
@@ -221,7 +221,7 @@ export class Ledger {
     if (!off.some((server) => isMajorityFor(server, off))) return;
     for (const server of off) server.isEnabledByHand = true;
     this.unfenced = off.map(({ name }) => name);
-    // Servers that are cut off together keep serving whoever can reach them.
+    // A quorum that is partitioned off as a whole still serves the clients on its side of the partition.
     this.hasTwoHistories ||= off.some((server) => isServing(server) && server.isPartitioned);
   }
 
