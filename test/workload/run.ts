@@ -1,6 +1,10 @@
 /** One run: a generated workload goes through the chosen data paths, to the target's release and back. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { gte } from "semver";
+import { getVersionDir } from "../../core/zookeeper/server/data/data-directory";
 import type { Ensemble } from "../contract/zookeeper-ensemble";
+import { readRecordedFile } from "../unit/zookeeper/protocol/recorded";
 import { checkBackup, startSnapshotMove } from "./files";
 import { LiveMove, type FaultCounts } from "./live";
 import { Random } from "./random";
@@ -47,7 +51,7 @@ export async function runWorkload(
       const seed = `${options.seed}/${origin === source ? "forward" : "back"}`;
       log(`${origin.version} (${origin.charset}) to ${to.version}`);
       await from?.restartWith(listJvmOptions(origin, { expires: true }));
-      from ??= await (await scene.createEnsemble(origin, { expires: true })).start();
+      from ??= await startSource(scene, origin);
       workload.moveTo(seed, origin, listClientPorts(from));
       from = await runMove({ scene, seed, workload, from, origin, to, log }, options, faults);
     }
@@ -57,6 +61,17 @@ export async function runWorkload(
   workload.stop();
   const directories = await scene.close({ keepsFiles: error !== undefined });
   return { ...workload.counts, ...faults, failure: error === undefined ? undefined : { error, directories } };
+}
+
+/**
+ * The servers get an empty snapshot, which 3.4.14 does not write by itself. If a server's first snapshot came after an
+ * election, its files would look as if older snapshots had been purged, and `findZxidGap` would reject its log.
+ */
+async function startSource(scene: Scene, side: Side): Promise<Ensemble> {
+  const ensemble = await scene.createEnsemble(side, { expires: true });
+  for (const { dataLogDir } of ensemble.servers)
+    writeFileSync(join(getVersionDir(dataLogDir), "snapshot.0"), readRecordedFile("3.4.5", "snapshot.0"));
+  return ensemble.start();
 }
 
 /** @returns the destination of the live move, which goes on as the origin of the next move */
