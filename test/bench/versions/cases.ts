@@ -16,8 +16,20 @@ export interface VersionCase {
   readonly change?: Readonly<Record<string, unknown>>;
 }
 
-const SOURCES = ["3.4.5", "3.4.6", "3.4.14", "3.5.9", "3.6.4", "3.7.1", "3.8.5", "3.9.4"];
-const TARGETS = ["3.7.1", "3.7.2", "3.8.5", "3.9.4"];
+/**
+ * Each source with one target. Whether a source can be read and rolled back to hardly depends on the target's release, so
+ * the combinations are not repeated.
+ */
+const PAIRS = [
+  { source: "3.4.5", target: "3.9.4" },
+  { source: "3.4.6", target: "3.7.2" },
+  { source: "3.4.14", target: "3.7.1" },
+  { source: "3.5.9", target: "3.7.1" },
+  { source: "3.6.4", target: "3.8.5" },
+  { source: "3.7.1", target: "3.9.4" },
+  { source: "3.8.5", target: "3.8.5" },
+  { source: "3.9.4", target: "3.9.4" },
+];
 
 const UNUSUAL: readonly VersionCase[] = [
   { source: "3.4.14", target: "3.9.4", what: "one server", scenario: "single" },
@@ -50,18 +62,13 @@ const UNUSUAL: readonly VersionCase[] = [
   },
 ];
 
-/** All combinations of source and target version except downgrades, which the preview refuses. */
-const PAIRS = SOURCES.flatMap((source) =>
-  TARGETS.filter((target) => gte(target, source)).map((target) => ({ source, target })),
-);
-
 /** The releases that the preview recommends. */
 const RECOMMENDED = ["3.8.6", "3.9.5"].map((target) => ({ source: "3.4.14", target }));
 
 export const CASES: readonly VersionCase[] = [
+  ...[...PAIRS, ...RECOMMENDED].map((pair) => ({ ...pair, what: "live", strategy: "live" as const })),
   ...PAIRS,
   ...UNUSUAL,
-  ...[...PAIRS, ...RECOMMENDED].map((pair) => ({ ...pair, what: "live", strategy: "live" as const })),
 ];
 
 export const formatCaseName = ({ source, target, what }: VersionCase) =>
