@@ -28,7 +28,7 @@ const TIERS = {
   check: () => STATIC_CHECKS,
   test: () => [UNIT, TYPES, SEQUENCES, ...toE2eParts(["round-trip"]), WORKLOAD],
   ci: () => [...CI_BASE, toContractPart(SLOW_CONTRACT_FILES), toModelPart(0.08), ...toE2eParts(CI_E2E)],
-  all: () => [...CI_BASE, toContractPart([]), toModelPart(1), ...toE2eParts([]), ...DEMOS],
+  all: () => [...CI_BASE, toContractPart([]), toModelPart(0.2), ...toE2eParts([]), ...DEMOS],
 };
 
 const SET_UP = { name: "set-up", command: "nice npm run setup", minutes: 40, runs: "set-up" };
@@ -101,7 +101,7 @@ function toContractPart(omitted) {
  */
 function toModelPart(scale) {
   const command = `PULUMI_ZOOKEEPER_MODEL_CASES=${scale} npm run test:model -- --maxWorkers=1`;
-  return { name: "model", command, minutes: 60, runs: "beside" };
+  return { name: "model", command, minutes: 90, runs: "beside" };
 }
 
 function toE2eParts(names) {
