@@ -74,6 +74,7 @@ const SLOW_CONTRACT_FILES = [
 
 /** These start first, so that all cores finish together. */
 const LONGEST_E2E = [
+  "examples-pegasus",
   "example-clickhouse",
   "cutover-faults",
   "interrupted-up",
@@ -86,7 +87,7 @@ function toQuickPart(name, script = name) {
 }
 
 function toLabPart(name, command) {
-  return { name, command, minutes: 25, runs: "long", usesLab: true };
+  return { name, command, minutes: 35, runs: "long", usesLab: true };
 }
 
 function toContractPart(omitted) {
