@@ -589,4 +589,10 @@ export const PAST_BUGS = {
     "target=5; up active=target; up finalized=true; isolate zk-new1 zk-new5; up replace=zk-new1:zk-new6 replace=zk-new5:zk-new7",
   "a restart after a lost majority ignored the newer data of a host that an interrupted change had joined":
     "default; up active=target; up finalized=true; up replace=zk-new3:zk-new5 @ intent stop zk-new3#2 @ kill; power-off zk-new1 zk-new2; up replace=zk-new1:zk-new3 replace=zk-new2:zk-new4 acceptLoss=shown",
+  "a change of settings started an outdated target during a move that had not touched it yet":
+    "firewall=false; up active=target; up active=source; up active=target @ intent try fence#2 @ kill; enable zk-new1 zk-new2; hang zk-new1 zk-new3; up heap=512m",
+  "a change of settings restarted a target that a move had emptied":
+    "firewall=false; up active=target; up active=source; up active=target @ intent seed#2 @ kill; enable zk-new1 zk-new2; hang zk-new1; up heap=512m",
+  "a change of settings restarted a target on a copy that its move had not started":
+    "firewall=false; up active=target @ intent freeze#1 @ kill; enable zk-new1 zk-new2; hang zk-new1; up heap=512m",
 };
