@@ -33,6 +33,8 @@ interface NamedLoss {
   readonly acknowledged: number;
   /** Whether the operator vouches that unreachable hosts stay off. */
   readonly isVouched: boolean;
+  /** Whether the token gives up the writes to an ensemble that was enabled by hand. */
+  readonly discardsStrayWrites: boolean;
 }
 
 export class Ledger {
@@ -61,6 +63,7 @@ export class Ledger {
   violation?: Violation;
   /** Whether the operator has stopped an ensemble that was enabled by hand. The advice says that its writes stay there. */
   private hasGivenUpStrayWrites = false;
+  private wasServedByHand = false;
   /** Whether such writes are left on a stopped ensemble. */
   private hasAbandonedWrites = false;
   private latestStored = 0;
@@ -109,7 +112,12 @@ export class Ledger {
       const kept = description.includes("what it serves now")
         ? (countServedWrites(cluster, side) ?? 0)
         : Math.max(0, ...servers.map((server) => countWrites(server) ?? 0));
-      const loss = { kept, acknowledged: cluster.acknowledged, isVouched: description.includes("vouch") };
+      const loss = {
+        kept,
+        acknowledged: cluster.acknowledged,
+        isVouched: description.includes("vouch"),
+        discardsStrayWrites: description.includes(`without what clients have written on the ${this.side}`),
+      };
       this.offers = new Map([...this.offers, [token, loss]]);
     }
   }
@@ -200,6 +208,7 @@ export class Ledger {
     const { cluster, openSides: before } = this;
     this.openSides = SIDES.filter((side) => countServedWrites(cluster, side) !== undefined);
     this.lastServed = countServedWrites(cluster, this.side) ?? this.lastServed;
+    this.noteConsentedDisabling();
     const remaining = countServedWrites(cluster, getOppositeSide(this.side));
     if (this.hasGivenUpStrayWrites && remaining !== undefined && !this.openSides.includes(this.side)) {
       this.hasAbandonedWrites ||= remaining < cluster.acknowledged;
@@ -208,6 +217,15 @@ export class Ledger {
     for (const side of this.openSides) if (!before.includes(side)) this.checkOpening(side);
     const hazard = findMembershipHazard(cluster, this.unfenced);
     if (hazard) this.violation ??= { property: "one writer", summary: hazard };
+  }
+
+  /** A command that has the token for stray writes disables their ensemble in the operator's place, even if it fails later. */
+  private noteConsentedDisabling(): void {
+    const isNamed = ({ discardsStrayWrites, acknowledged }: NamedLoss) =>
+      discardsStrayWrites && acknowledged === this.cluster.acknowledged;
+    this.hasGivenUpStrayWrites ||=
+      this.wasServedByHand && !this.isServedByHand && this.listAcceptedLosses().some(isNamed);
+    this.wasServedByHand = this.isServedByHand;
   }
 
   /**
