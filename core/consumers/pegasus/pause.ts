@@ -15,12 +15,17 @@ export interface Repointed {
   readonly ledAt?: string;
   /** When every table could be read and had enough replicas for a write. */
   readonly servedAt: string;
+  /** Whether the verification saw a table out of service, as after the crash of a replica server. @default false */
+  readonly sawOutage?: boolean;
 }
 
-/** For a copy within the leases, no request has failed, and the pause is the time without a meta server. */
+/**
+ * For a copy within the leases, the pause is the time without a meta server. Its summary does not claim that every
+ * request succeeded, because a resumed run does not know what an earlier verification saw.
+ */
 export function computeClientPause(
   { stoppedAt, leaseWindow }: ClusterRecord,
-  { recovers, servedSeconds = 0, ledAt, servedAt }: Repointed,
+  { recovers, servedSeconds = 0, ledAt, servedAt, sawOutage }: Repointed,
 ): ObservedPause {
   if (stoppedAt === undefined || !leaseWindow) return { writableAt: servedAt };
   const addSeconds = (seconds: number, limit: string) =>
@@ -28,10 +33,11 @@ export function computeClientPause(
   if (recovers) return { pausedAt: addSeconds(leaseWindow.firstStopsAfter, servedAt), writableAt: servedAt };
   const pausedAt = addSeconds(servedSeconds, ledAt ?? servedAt);
   const seconds = (Date.parse(ledAt ?? servedAt) - Date.parse(pausedAt)) / 1000;
-  if (ledAt === undefined || seconds > leaseWindow.servesFor) return { pausedAt, writableAt: servedAt };
+  if (ledAt === undefined || sawOutage || seconds > leaseWindow.servesFor)
+    return { pausedAt, writableAt: servedAt };
   return {
     pausedAt,
     writableAt: ledAt,
-    pauseSummary: `no meta server led for ${seconds.toFixed(1)} s. The leases allow ${leaseWindow.servesFor} s, so reads and writes continued`,
+    pauseSummary: `no meta server led for ${seconds.toFixed(1)} s. Replica servers keep serving for ${leaseWindow.servesFor} s without one`,
   };
 }

@@ -16,7 +16,7 @@ import { buildFakeRun } from "../engine/fake-execution";
 import { parseMigration } from "../inputs";
 import { buildSampleRun } from "../report/sample";
 import { buildEnsembleInput, buildHostArgs, EXISTING_ENSEMBLE } from "../zookeeper/samples";
-import { formatReadOutcome, PREAMBLE } from "./recorded";
+import { formatReadOutcome, PREAMBLE, readRecordedStreams } from "./recorded";
 
 const buildTables = (count: number, partitions: number) =>
   Array.from({ length: count }, (_, id) => ({ id, name: `t${id}`, status: "AVAILABLE", partitions }) as App);
@@ -46,6 +46,14 @@ test("the outcomes of get are read from either stream, and a missing one is neve
   expect(parse("", formatReadOutcome("Not found"))).toMatchObject({ ok: false });
 });
 
+test("the real shell's get is read for a missing key, a value and a missing table", () => {
+  const { read } = buildGetQuery(chooseTableReads(buildTables(3, 1)));
+  expect(parseShellOutput(readRecordedStreams("get_two_streams.txt"), read)).toEqual({
+    ok: true,
+    value: [undefined, undefined, "app not exist"],
+  });
+});
+
 const at = (seconds: number) => new Date(Date.parse("2026-11-28T01:00:00Z") + seconds * 1000).toISOString();
 const RECORD = {
   stoppedAt: at(0),
@@ -62,6 +70,12 @@ test.each([
     true,
   ],
   ["a copy beyond the leases lasts until the tables are served", { ledAt: at(25) }, [0, 60], false],
+  [
+    "a copy with an outage lasts until the tables are served",
+    { ledAt: at(3), sawOutage: true },
+    [0, 60],
+    false,
+  ],
 ])("the pause of %s", (_, repointed, [from = 0, to = 0], hasContinued) => {
   const pause = computeClientPause(RECORD, { recovers: false, servedAt: at(60), ...repointed });
   expect(pause).toMatchObject({ pausedAt: at(from), writableAt: at(to) });

@@ -104,7 +104,7 @@ export function buildRecordedClusterOutput(info: string, nodes: string, apps = "
   return `${PREAMBLE}${[info, nodes, apps].map(readAnswer).join("")}dsn exit with code 0\n`;
 }
 
-/** What `use` and `get` print on standard error. This is no recording, but follows Pegasus's `get_value`. */
+/** What `use` and `get` print on standard error, in the format of `get_two_streams.txt`. */
 export function formatReadOutcome(outcome: string): string {
   return `OK\n${outcome}\n\napp_id          : 1\npartition_index : 0\nserver          : pg-rep1:34801\n`;
 }

@@ -7,7 +7,7 @@ import type { ObservedPause } from "../../../engine/timeline";
 import { createAlwaysApplyObserver, nameParam } from "../../../zookeeper/steps/definition/define-step";
 import { toDestinationEnsemble } from "../destination-ensemble";
 import type { ClusterState, MetaFacts, PegasusMove } from "../observe";
-import { computeClientPause } from "../pause";
+import { computeClientPause, type Repointed } from "../pause";
 import { findUnbalancedPrimaries } from "../read/findings";
 import { requireRecord } from "../record";
 import { verifyCluster, verifyServingCluster, type ExpectedClusterState } from "../verify";
@@ -59,13 +59,14 @@ export const verifyHealthy = definePegasusStep({
       workedSince: hasMetaRunSinceFence(context),
       recordedAgain: resultIfAny(recordTablesAgain, getRecordTablesAgainStepId(consumer.name))?.tables,
     };
-    const { verification, cluster, servedAt, warnings } = await waitUntilVerified(context, {
+    const { verification, cluster, servedAt, sawOutage, warnings } = await waitUntilVerified(context, {
       observe: () => verifyCluster(runtime, expected, since),
       record: expected.record,
       changedTablesAdvice: formatChangedTablesAdvice(expected),
     });
     const imbalance = consumer.method === "recover" ? describeImbalance(cluster) : [];
-    return { ...verification, ...measurePause(context, servedAt), warnings: [...warnings, ...imbalance] };
+    const pause = measurePause(context, { servedAt, sawOutage });
+    return { ...verification, ...pause, warnings: [...warnings, ...imbalance] };
   },
 });
 
@@ -85,14 +86,14 @@ function toExpectedState(context: Verifying): ExpectedClusterState {
   };
 }
 
-function measurePause(context: Verifying, servedAt: string): ObservedPause {
+function measurePause(context: Verifying, service: Pick<Repointed, "servedAt" | "sawOutage">): ObservedPause {
   const { consumer, resultIfAny } = context;
   const { primary = "" } = context.params;
   return computeClientPause(requireRecord(context.params), {
     recovers: consumer.method === "recover",
     servedSeconds: resultIfAny(ensureMetaIsDown, getMetaDownStepId(primary))?.servedSeconds,
     ledAt: resultIfAny(startMeta, getStartStepId(primary))?.readyAt,
-    servedAt,
+    ...service,
   });
 }
 

@@ -20,6 +20,8 @@ interface VerifiedCluster {
   readonly cluster: ClusterState;
   /** When every partition first had enough replicas for a write, and every table could be read. */
   readonly servedAt: string;
+  /** Whether a partition lacked the replicas for a write, or a read failed that had worked before the move. */
+  readonly sawOutage: boolean;
   readonly warnings: readonly string[];
 }
 
@@ -47,7 +49,8 @@ export async function waitUntilVerified(
   // A table that was not tried before the move may never have allowed the shell's reads.
   if (result && cluster && !service.failed.some(({ id }) => record?.readable?.includes(id))) {
     const servedAt = service.servedAt ?? new Date().toISOString();
-    return { verification: result, cluster, servedAt, warnings: service.listWarnings(cluster) };
+    const { sawOutage } = service;
+    return { verification: result, cluster, servedAt, sawOutage, warnings: service.listWarnings(cluster) };
   }
   const summary = isPermanent
     ? "the cluster differs from what was expected, and waiting would not change that"
@@ -61,6 +64,7 @@ export async function waitUntilVerified(
 /** Finds out when clients are served again, which is usually long before every partition is fully healthy. */
 class ServiceProbe {
   servedAt: string | undefined;
+  sawOutage = false;
   /** The reads that have not succeeded yet. */
   failed: readonly FailedRead[] = [];
 
@@ -70,8 +74,12 @@ class ServiceProbe {
   ) {}
 
   async probe({ apps }: ClusterState): Promise<void> {
-    if (!isWritable(apps)) this.servedAt = undefined;
-    if (!isWritable(apps) || this.servedAt !== undefined) return;
+    if (!isWritable(apps)) {
+      this.servedAt = undefined;
+      this.sawOutage = true;
+      return;
+    }
+    if (this.servedAt !== undefined) return;
     const isPending = (id: number, key: string) =>
       this.failed.length === 0 || this.failed.some((read) => read.id === id && read.key === key);
     const reads = chooseTableReads(apps).filter(
@@ -79,6 +87,7 @@ class ServiceProbe {
     );
     this.failed = await runTableReads(this.context.runtime, getShellLocation(this.context), reads);
     if (this.failed.length === 0) this.servedAt = new Date().toISOString();
+    if (this.failed.some(({ id }) => this.record?.readable?.includes(id))) this.sawOutage = true;
   }
 
   listWarnings({ apps }: ClusterState): string[] {

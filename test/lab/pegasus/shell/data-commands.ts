@@ -1,6 +1,5 @@
 /**
- * Commands that read records: `get` and its `timeout`. Their output follows Pegasus's source (data_operations.cpp and
- * global_properties.cpp), because we have not recorded a real shell's answers to them.
+ * Commands that read records: `get` and its `timeout`. Their output follows the recording `get_two_streams.txt`.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { callServer } from "../server/protocol";
