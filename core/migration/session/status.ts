@@ -111,8 +111,7 @@ export function findWritePauseInJournal(
   return { headline, to: active };
 }
 
-const AUTO_RESTART_NOTE =
-  "It is served again once its host has restarted the stopped server, which takes seconds";
+const AUTO_RESTART_NOTE = "If the move has left a server stopped, its host restarts it within seconds";
 
 /** Whether each consumer's host restarts its fenced server when this program is silent, and no writer was paused. */
 function restartsByItself(move: OperationRun<Move> | undefined, consumers: readonly string[]): boolean {
