@@ -69,6 +69,7 @@ export async function startNamespaceHost(
       .join(":"),
     XTABLES_LIBDIR: join(FIREWALL, LIBRARY_DIR, "xtables"),
   };
+  const started: ChildProcess[] = [];
   const host = new FakeHost(name);
   host.fallback = (script, params, { stdin }) => {
     const { text, args } = script.render(params);
@@ -84,9 +85,14 @@ export async function startNamespaceHost(
     host,
     pid,
     run: (command) => spawnSync("nsenter", [...enter, command], { encoding: "utf8", env }),
-    start: (command) => spawn("nsenter", [...enter, command], { env }),
+    start(command) {
+      const child = spawn("nsenter", [...enter, command], { env });
+      started.push(child);
+      return child;
+    },
     stop() {
-      first.kill("SIGKILL");
+      // nsenter stops itself when its child is frozen, and then outlives the namespace.
+      for (const child of [first, ...started]) child.kill("SIGKILL");
       rmSync(directory, { recursive: true });
     },
   };
