@@ -28,7 +28,7 @@ const TIERS = {
   check: () => STATIC_CHECKS,
   test: () => [UNIT, TYPES, SEQUENCES, ...toE2eParts(["round-trip"]), WORKLOAD],
   ci: () => [...CI_BASE, toContractPart(SLOW_CONTRACT_FILES), toModelPart(0.08), ...toE2eParts(CI_E2E)],
-  all: () => [...CI_BASE, toContractPart([]), toModelPart(0.2), ...toE2eParts([]), ...DEMOS],
+  all: () => [...CI_BASE, toContractPart([]), toModelPart(0.1), ...toE2eParts([]), DEMOS],
 };
 
 const SET_UP = { name: "set-up", command: "nice npm run setup", minutes: 40, runs: "set-up" };
@@ -42,10 +42,11 @@ const GRIDS = {
   minutes: 120,
   runs: "idle",
 };
-const DEMOS = [
-  { ...toLabPart("demo", "npm run demo"), usesPulumi: true },
-  { ...toLabPart("demo-keep", "npm run demo -- --keep && npm run lab -- down"), usesPulumi: true },
-];
+/** One part, because the clients of two demos at once overload two cores, and both then take several times as long. */
+const DEMOS = {
+  ...toLabPart("demo", "npm run demo && npm run demo -- --keep && npm run lab -- down"),
+  usesPulumi: true,
+};
 
 /** The slowest come first, so that no slow check starts last. */
 const STATIC_CHECKS = [
