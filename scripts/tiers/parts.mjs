@@ -42,7 +42,7 @@ const GRIDS = {
   minutes: 120,
   runs: "idle",
 };
-/** One part, because the clients of two demos at once overload two cores, and both then take several times as long. */
+/** The two demos run one after the other. In parallel, their ClickHouse clients overload a machine with two cores. */
 const DEMOS = {
   ...toLabPart("demo", "npm run demo && npm run demo -- --keep && npm run lab -- down"),
   usesPulumi: true,

@@ -46,8 +46,7 @@ export async function waitUntilVerified(
     },
     { timeoutMs: consumer.healthTimeoutSeconds * 1000, everyMs: 1000 },
   );
-  // A table that was not tried before the move may never have allowed the shell's reads.
-  if (result && cluster && !service.failed.some(({ id }) => record?.readable?.includes(id))) {
+  if (result && cluster && !service.hasNewReadFailure) {
     const servedAt = service.servedAt ?? new Date().toISOString();
     const { sawOutage } = service;
     return { verification: result, cluster, servedAt, sawOutage, warnings: service.listWarnings(cluster) };
@@ -73,6 +72,11 @@ class ServiceProbe {
     private readonly record: ClusterRecord | undefined,
   ) {}
 
+  /** Whether a table that was readable before the move cannot be read. Other tables may never have allowed the shell's reads. */
+  get hasNewReadFailure(): boolean {
+    return this.failed.some(({ id }) => this.record?.readable?.includes(id));
+  }
+
   async probe({ apps }: ClusterState): Promise<void> {
     if (!isWritable(apps)) {
       this.servedAt = undefined;
@@ -87,7 +91,7 @@ class ServiceProbe {
     );
     this.failed = await runTableReads(this.context.runtime, getShellLocation(this.context), reads);
     if (this.failed.length === 0) this.servedAt = new Date().toISOString();
-    if (this.failed.some(({ id }) => this.record?.readable?.includes(id))) this.sawOutage = true;
+    if (this.hasNewReadFailure) this.sawOutage = true;
   }
 
   listWarnings({ apps }: ClusterState): string[] {

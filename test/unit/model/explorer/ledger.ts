@@ -63,9 +63,10 @@ export class Ledger {
   violation?: Violation;
   /** Whether the operator has stopped an ensemble that was enabled by hand. The advice says that its writes stay there. */
   private hasGivenUpStrayWrites = false;
-  private wasServedByHand = false;
   /** Whether such writes are left on a stopped ensemble. */
   private hasAbandonedWrites = false;
+  /** The value of {@link isServedByHand} at the previous check. */
+  private wasServedByHand = false;
   private latestStored = 0;
   /** The number of writes that {@link side} had when it last served. */
   private lastServed?: number;
