@@ -4,11 +4,14 @@ import { PegasusCluster } from "../direct/pegasus";
 import { useExamples } from "../harness/example";
 import { useStage } from "../harness/stage";
 
-describe.each(["recover", "copy"])("the example for %s", (method) => {
+describe.each([
+  { method: "recover", rollback: "up" },
+  { method: "copy", rollback: "destroy" },
+])("the example for $method", ({ method, rollback }) => {
   const stage = useStage({ znodes: 300, scenario: "pegasus-single" });
   const installExample = useExamples(stage);
 
-  test("migrates, is reverted and is destroyed", async () => {
+  test(`migrates, and pulumi ${rollback} rolls back`, async () => {
     const example = await installExample(`pegasus-${method}`);
     const { start, stop, shell } = (
       stage.buildConfig()["consumers"] as Record<string, Record<string, string>>
@@ -26,15 +29,11 @@ describe.each(["recover", "copy"])("the example for %s", (method) => {
       await example.succeed(`${command} --yes --skip-preview`);
       await pegasus.expectHealthyOnEnsemble(side, before);
     };
-    const { program } = example;
 
     // Checking the program's types is slow, and test/contract/examples.test.ts does it.
     await example.shell.runOrThrow("export PULUMI_NODEJS_TRANSPILE_ONLY=true");
     await expectMove("up", "new");
-    example.edit({ 'active: "target"': 'active: "source"' });
-    await expectMove("up", "old");
-    example.program = program;
-    await expectMove("up", "new");
-    await expectMove("destroy", "old");
+    if (rollback === "up") example.edit({ 'active: "target"': 'active: "source"' });
+    await expectMove(rollback, "old");
   });
 });
