@@ -23,6 +23,8 @@ interface Measurement {
   readonly rehearsal?: number;
 }
 
+/** The decimal point distinguishes the step's final line from its `running for 10 s`. */
+const REHEARSAL_DURATION = /rehearse the rollback.* (\d+\.\d) s$/m;
 const MAX_RATIO = 0.25;
 
 export function createStandbyCommand(): Command {
@@ -57,7 +59,7 @@ function measureMigration(options: Options, { usesStandby }: { usesStandby: bool
       const standby = usesStandby ? new StandbyProcess(stack) : undefined;
       try {
         await standby?.waitUntilReady({ timeoutMs: UP_TIMEOUT_MS });
-        const rehearsal = standby && Number(/rehearse the rollback.* ([\d.]+) s$/m.exec(standby.output)?.[1]);
+        const rehearsal = standby && Number(REHEARSAL_DURATION.exec(standby.output)?.[1]);
         return { up: await timeUp("target"), idleUp, rehearsal };
       } finally {
         await standby?.kill();

@@ -98,7 +98,7 @@ export class Scene {
     input["lab consumers"] = consumers;
     change(input);
     delete input["lab consumers"];
-    keepLargeSessionsSafe(input, this.lab.inventory);
+    keepLargeSessionsSafe(input.target, this.lab.inventory);
     return input;
   }
 
