@@ -8,13 +8,15 @@ describe("the follower to restart", () => {
   /** @param modes of zk1, zk2 and so on */
   function choose(
     modes: string,
-    { clientsOn = [] as string[], setting = "tickTime", lostNames = [] as string[] } = {},
+    { clientsOn = [] as string[], settings = {}, lostNames = [] as string[], nodeCount = 100 } = {},
   ) {
     const servers = modes.split(" ").map((mode, index) => ({
       server: { name: `zk${index + 1}`, ...(mode === "observer" && { observer: true }) },
       seen: {
-        answer: mode === "down" ? { kind: "refused" } : { kind: "serving", mode },
-        config: knownFact({ entries: new Map([[setting, "1"]]) }),
+        answer: mode === "down" ? { kind: "refused" } : { kind: "serving", mode, nodeCount },
+        config: knownFact({
+          entries: new Map(Object.entries({ tickTime: "2000", initLimit: "10", ...settings })),
+        }),
       },
     }));
     const clients = clientsOn.map((server) => ({ server }) as Client);
@@ -41,7 +43,18 @@ describe("the follower to restart", () => {
   });
 
   test("does not exist in a hierarchical quorum", () => {
-    expect(choose("leader follower follower", { setting: "weight.1" }).obstacle).toContain("hierarchical");
+    expect(choose("leader follower follower", { settings: { "weight.1": "1" } }).obstacle).toContain(
+      "hierarchical",
+    );
+  });
+
+  test("does not exist if it could not sync the tree within initLimit", () => {
+    const nodeCount = 5_000_000;
+    expect(choose("leader follower follower", { nodeCount }).obstacle).toContain("Raise initLimit");
+    expect(choose("standalone", { nodeCount }).obstacle).toContain("cannot spare a server");
+    expect(choose("leader follower follower", { nodeCount, settings: { initLimit: "30" } })).toEqual({
+      follower: "zk2",
+    });
   });
 });
 
