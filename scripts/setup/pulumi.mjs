@@ -101,7 +101,7 @@ async function buildCliFromSource(installed) {
     );
   }
   console.log(
-    "  pulumi         building the CLI from Go modules: 3 to 6 minutes on two cores, once on this machine",
+    "  pulumi         building the CLI from Go modules: 3 to 10 minutes on two cores, once on this machine",
   );
   await createDirectoryAtomically(paths.getBuiltPulumiDir(), async (directory) => {
     const bin = join(directory, "bin");

@@ -29,6 +29,7 @@ export class Report {
   constructor(parts, { keepLogs }) {
     this.#parts = parts;
     this.#keepLogs = keepLogs;
+    if (!keepLogs) console.log("The log of a part that passes is deleted, unless you pass --keep-logs.");
     console.log(`${parts.length} parts. Their logs are in ${this.#logDirectory}`);
   }
 

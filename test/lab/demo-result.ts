@@ -8,7 +8,7 @@ export interface Move extends StatementStats {
   readonly restarts: number;
 }
 
-const COLUMN_HEADINGS = { up: "there (up)", destroy: "back (destroy)" };
+const COLUMN_HEADINGS = { up: "migration", destroy: "rollback" };
 const COLUMN_WIDTH = 18;
 
 /** Formats the table with one column per move. */

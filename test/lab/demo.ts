@@ -102,6 +102,7 @@ async function runPulumi(stack: PulumiStack, command: "preview" | Move["command"
   }
   if (command === "preview")
     console.log(/^ *PREVIEW +checks passed[^]*?(?=\n *Next )/m.exec(output)?.[0] ?? output);
+  else log(/(?<=DONE +)\S.*/.exec(output)?.[0] ?? output);
 }
 
 /**
@@ -112,6 +113,9 @@ async function printAndVerifyResult({ lab, load }: Demo, moves: readonly Move[])
   const { rows, missing } = await load.verify(lab.inventory, lab.inventory.old);
   printHeading("What the clients noticed");
   console.log(formatResultTable(moves));
+  console.log(
+    "  An insert waits longer than ZooKeeper pauses, because ClickHouse reconnects and then retries.",
+  );
   if (missing.length === 0) console.log(`  All ${rows} acknowledged rows are on both replicas, each once.`);
   console.log(`  The plan and every step are in ${STEPS_LOG_RELATIVE}`);
   const { failures } = load.getStatementStats();

@@ -156,7 +156,8 @@ function formatClients({ consumerHosts, otherClients }: ReviewBrief): string {
     .slice(0, 2)
     .concat(otherClients.length > 2 ? [`${otherClients.length - 2} more on the page`] : []);
   const consumers = consumerHosts.length > 0 ? [`${consumerHosts.join(", ")}: consumers`] : [];
-  return [...consumers, ...(shown.length > 0 ? shown : ["no others"])].join("; ");
+  if (shown.length > 0) return [...consumers, ...shown].join("; ");
+  return consumers.length > 0 ? `${consumers[0]}; no others` : "none are connected";
 }
 
 /**

@@ -31,7 +31,9 @@ test("it rehearses the rollback and seeds the target, and status shows the lag",
   await stage.startLoad({ inserts: 0 });
   standby = new StandbyProcess(stage.pulumi);
   await standby.waitUntilReady();
-  expect(standby.output).toMatch(/rehearsal: restarts the follower with the fewest clients, now zk-old\d/);
+  expect(standby.output).toMatch(
+    /rehearsal: tests the rollback by restarting the follower with the fewest clients, now zk-old\d/,
+  );
   expect(standby.output).toMatch(REHEARSED);
   expect(standby.output).toMatch(SEEDED);
 
