@@ -53,7 +53,7 @@ describe("the rehearsal", () => {
     const cluster = copyCluster(before);
     let killed: Cluster | undefined;
     const log = (line: string) => {
-      const follower = /restarting (\S+)/.exec(line)?.[1];
+      const follower = /restarting (\S+)$/.exec(line)?.[1];
       if (!follower) return;
       killed = copyCluster(cluster);
       killed.servers.find(({ name }) => name === follower)!.process = undefined;
