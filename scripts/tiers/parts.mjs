@@ -28,7 +28,7 @@ const TIERS = {
   check: () => STATIC_CHECKS,
   test: () => [UNIT, TYPES, SEQUENCES, ...toE2eParts(["round-trip"]), WORKLOAD],
   ci: () => [...CI_BASE, toContractPart(SLOW_CONTRACT_FILES), toModelPart(0.08), ...toE2eParts(CI_E2E)],
-  all: () => [...CI_BASE, toContractPart([]), toModelPart(0.1), ...toE2eParts([]), DEMOS],
+  all: () => [...CI_BASE, toContractPart([]), toModelPart(0.1), ...toE2eParts([], [DEMOS])],
 };
 
 const SET_UP = { name: "set-up", command: "nice npm run setup", minutes: 40, runs: "set-up" };
@@ -74,13 +74,14 @@ const SLOW_CONTRACT_FILES = [
 ];
 
 /** These start first, so that all cores finish together. */
-const LONGEST_E2E = [
+const LONGEST_PARTS = [
   "examples-pegasus",
   "example-clickhouse",
   "cutover-faults",
   "interrupted-up",
   "lifecycle",
   "documented-commands",
+  "demo",
 ];
 
 function toQuickPart(name, script = name) {
@@ -106,9 +107,11 @@ function toModelPart(scale) {
   return { name: "model", command, minutes: 90, runs: "beside" };
 }
 
-function toE2eParts(names) {
-  const isShort = ({ name }) => Number(!LONGEST_E2E.includes(name));
+/** @param {Part[]} otherParts parts that share the labs, and are ordered together with the files */
+function toE2eParts(names, otherParts = []) {
+  const isShort = ({ name }) => Number(!LONGEST_PARTS.includes(name));
   return selectE2eFiles(names)
-    .toSorted((first, second) => isShort(first) - isShort(second))
-    .map(({ name, usesPulumi }) => ({ ...toLabPart(name, `npm run test:journeys -- ${name}`), usesPulumi }));
+    .map(({ name, usesPulumi }) => ({ ...toLabPart(name, `npm run test:journeys -- ${name}`), usesPulumi }))
+    .concat(otherParts)
+    .toSorted((first, second) => isShort(first) - isShort(second));
 }
