@@ -114,7 +114,7 @@ async function printAndVerifyResult({ lab, load }: Demo, moves: readonly Move[])
   printHeading("What the clients noticed");
   console.log(formatResultTable(moves));
   console.log(
-    "  An insert waits longer than ZooKeeper pauses, because ClickHouse reconnects and then retries.",
+    "  The pause and the slowest insert include the time that ClickHouse needs to reconnect.",
   );
   if (missing.length === 0) console.log(`  All ${rows} acknowledged rows are on both replicas, each once.`);
   console.log(`  The plan and every step are in ${STEPS_LOG_RELATIVE}`);
