@@ -113,9 +113,7 @@ async function printAndVerifyResult({ lab, load }: Demo, moves: readonly Move[])
   const { rows, missing } = await load.verify(lab.inventory, lab.inventory.old);
   printHeading("What the clients noticed");
   console.log(formatResultTable(moves));
-  console.log(
-    "  The pause and the slowest insert include the time that ClickHouse needs to reconnect.",
-  );
+  console.log("  The pause and the slowest insert include the time that ClickHouse needs to reconnect.");
   if (missing.length === 0) console.log(`  All ${rows} acknowledged rows are on both replicas, each once.`);
   console.log(`  The plan and every step are in ${STEPS_LOG_RELATIVE}`);
   const { failures } = load.getStatementStats();
