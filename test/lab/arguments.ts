@@ -44,12 +44,12 @@ export function buildLabArguments(inventory: Inventory, options: StackOptions = 
       host.connection = { ...login, ...host.connection };
     }
   }
-  keepLargeSessionsSafe(args.target, inventory);
+  inheritCloseSessionTxn(args.target, inventory);
   return args;
 }
 
-/** Sets what the target of an old source would inherit, and must have, for the programs that skip discovery. */
-export function keepLargeSessionsSafe(target: Record<string, unknown>, { source }: Inventory): void {
+/** Turns `closeSessionTxn` off on the target if the source is too old to have it, for the programs that skip discovery. */
+export function inheritCloseSessionTxn(target: Record<string, unknown>, { source }: Inventory): void {
   if (hasReleaseTrait(source.version, "closeSessionTxn")) return;
   target["zooCfg"] = { [CLOSE_SESSION_TXN]: "false", ...(target["zooCfg"] as object | undefined) };
 }

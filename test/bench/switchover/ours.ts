@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { moveData, repointOrRollBack } from "../../../core/operations/migration/move";
-import { keepLargeSessionsSafe } from "../../lab/arguments";
+import { inheritCloseSessionTxn } from "../../lab/arguments";
 import type { ClickHouseVersion } from "../../lab/clickhouse-config";
 import type { Inventory } from "../../lab/inventory";
 import { buildStackConfig } from "../../lab/stack-config";
@@ -45,7 +45,7 @@ export function buildSwitchoverArgs(
   const { ssh = {}, source = {}, target = {}, consumers = {} } = config;
   const login = { user: ssh["user"], privateKey: readFileSync(String(ssh["privateKeyFile"]), "utf8") };
   const clickhouse = consumers["clickhouse"] as Plain;
-  keepLargeSessionsSafe(target, inventory);
+  inheritCloseSessionTxn(target, inventory);
   return parseMigration({
     source: addSshLoginToHosts(source, login),
     target: addSshLoginToHosts(target, login),

@@ -18,7 +18,12 @@ import type { Lab, LabOptions } from "../../lab/lab";
 import { bootLab } from "../../lab/lab";
 import { filterByRole, ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec, type Scenario } from "../../lab/layout";
 import { queryServerMode, waitForLabQuorum } from "../../lab/old-zookeeper";
-import { buildLabArguments, keepLargeSessionsSafe, type Arguments, type Ensemble } from "../../lab/arguments";
+import {
+  buildLabArguments,
+  inheritCloseSessionTxn,
+  type Arguments,
+  type Ensemble,
+} from "../../lab/arguments";
 import { completeEnsembleArgs } from "../../../core/zookeeper/discovery/complete";
 
 /** The outcome of a run and the lines that it logged. */
@@ -98,7 +103,7 @@ export class Scene {
     input["lab consumers"] = consumers;
     change(input);
     delete input["lab consumers"];
-    keepLargeSessionsSafe(input.target, this.lab.inventory);
+    inheritCloseSessionTxn(input.target, this.lab.inventory);
     return input;
   }
 
