@@ -81,6 +81,7 @@ const LONGEST_PARTS = [
   "interrupted-up",
   "lifecycle",
   "documented-commands",
+  "other-languages",
   "demo",
 ];
 

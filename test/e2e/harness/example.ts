@@ -129,7 +129,10 @@ async function install(stage: Stage, example: Example): Promise<void> {
     getCheckoutDir(),
   ]);
   copyFileSync(path, join(directory, "apache-zookeeper-3.7.1-bin.tar.gz"));
-  await shell.runOrThrow(`cd ${directory} && npm install --prefix . ./pulumi-zookeeper-*.tgz`);
+  // Install scripts would compile ssh2's optional addons, which is slow. documented-commands.test.ts runs them.
+  await shell.runOrThrow(
+    `cd ${directory} && npm install --ignore-scripts --prefix . ./pulumi-zookeeper-*.tgz`,
+  );
   await shell.runOrThrow('export PATH="$PATH:$PWD/node_modules/.bin"');
   const fake = `#!/bin/sh\nexec node ${require.resolve("../programs/fake-command-plugin.cjs")} "$@"\n`;
   writeFileSync(join(directory, "node_modules/.bin/pulumi-resource-command"), fake, { mode: 0o755 });
