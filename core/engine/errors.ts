@@ -7,7 +7,7 @@ import { repair, type Advice, type Remedy } from "./remedy";
 
 /**
  * A stable identifier for a kind of error, such as `source-member-undeclared`. Write each code as a literal, in one
- * place only: `npm run reference` collects the literals into docs/reference/errors.md.
+ * place only, so that a search finds where it is raised. A unit test checks this.
  */
 export type ErrorCode = `${string}-${string}`;
 

@@ -1,5 +1,4 @@
-/** Generates the files that are made from the schemas of the arguments, the list of codes and the dashboard. Returns their texts by path. */
-import { renderCodesPage } from "./codes";
+/** Generates the files that are made from the schemas of the arguments, the table of states and the dashboard. Returns their texts by path. */
 import { buildDashboard } from "./dashboard/dashboard";
 import { Model } from "./model";
 import { buildPackageSchema } from "./package-schema";
@@ -16,7 +15,6 @@ export function generateReferenceFiles(): Readonly<Record<string, string>> {
     "cli/plugin/schema.json": formatJson(buildPackageSchema(model)),
     "core/monitoring/dashboard.json": formatJson(buildDashboard()),
     "docs/reference/resources.md": renderReferencePage(model),
-    "docs/reference/errors.md": renderCodesPage(),
     "docs/reference/states.md": renderStatesPage(),
     // This must come last, because it adds types that only the stack has.
     "docs/stack.schema.json": formatJson(buildStackJsonSchema(model)),

@@ -1,4 +1,4 @@
-import { extractCodes, findCodes, listExplainedCodes } from "../../../scripts/reference/codes";
+import { extractCodes, findCodes, listExplainedCodes } from "./error-codes";
 
 const defined = findCodes();
 
