@@ -35,7 +35,7 @@ await runMain(async () => {
 
 /** Copies the host scripts into dist/, because the compiled modules load them relative to their own location. */
 function copyHostScripts() {
-  const isDirectoryOrScript = (path) => statSync(path).isDirectory() || /\.(sh|awk|pl|py)$/.test(path);
+  const isDirectoryOrScript = (path) => statSync(path).isDirectory() || /\.(sh|awk|py)$/.test(path);
   for (const directory of ["cli", "core"])
     cpSync(join(CHECKOUT, directory), join(CHECKOUT, "dist", directory), {
       recursive: true,

@@ -12,7 +12,7 @@ exports.hashSources = function hashSources() {
     .flatMap((directory) =>
       readdirSync(join(root, directory), { recursive: true })
         .map((name) => join(directory, String(name)))
-        .filter((name) => /\.(tsx?|json|sh|awk|pl|py)$/.test(name)),
+        .filter((name) => /\.(tsx?|json|sh|awk|py)$/.test(name)),
     )
     .sort();
   const hash = createHash("sha256");

@@ -7,18 +7,15 @@ import { ifReachable } from "../engine/errors";
 import type { Host } from "./contract";
 import { defineScript, readShellText } from "./script";
 
-export const listenOnPortsScript = defineScript<{ perl: string; python: string; args: readonly number[] }>(
+export const listenOnPortsScript = defineScript<{ program: string; args: readonly number[] }>(
   __dirname,
   "scripts/listen.sh",
 );
 
 export interface TemporaryListeners {
-  /**
-   * The ports that were free and are now bound. Undefined if the host has neither Perl nor Python, or cannot be
-   * reached.
-   */
+  /** The ports that were free and are now bound. Undefined if the host has no Python, or cannot be reached. */
   readonly ports?: readonly number[];
-  /** Whether the host was reached and has neither Perl nor Python. */
+  /** Whether the host was reached and has no Python. */
   readonly lacksInterpreter: boolean;
   release(): Promise<void>;
 }
@@ -28,9 +25,8 @@ export async function openTemporaryListeners(
   host: Host,
   ports: readonly number[],
 ): Promise<TemporaryListeners> {
-  const perl = readShellText(join(__dirname, "scripts/listen.pl"));
-  const python = readShellText(join(__dirname, "scripts/listen.py"));
-  const held = await ifReachable(host.spawn(listenOnPortsScript, { perl, python, args: ports }));
+  const program = readShellText(join(__dirname, "scripts/listen.py"));
+  const held = await ifReachable(host.spawn(listenOnPortsScript, { program, args: ports }));
   const [word, ...bound] = held?.firstLine.trim().split(" ") ?? [];
   return {
     ports: word === "listening" ? bound.map(Number) : undefined,

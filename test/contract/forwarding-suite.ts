@@ -161,9 +161,7 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
       "left",
     ]);
     expect(run(old, `ps -o user= -p ${PROXY_PID}`)).toBe("nobody");
-    expect(run(old, `ps -o supgrp= -o args= -p ${PROXY_PID}`)).toMatch(
-      toolset.hidden ? /^nogroup +perl / : /^- +python/,
-    );
+    expect(run(old, `ps -o supgrp= -o args= -p ${PROXY_PID}`)).toMatch(/^- +\S+python/);
   });
 
   test("remote and local clients are forwarded past a closed port, except at the reserved address", async () => {

@@ -5,10 +5,8 @@ import { buildIptablesToolset, NFTABLES } from "./namespace-host";
 describe.each([
   ["nftables", NFTABLES],
   ["iptables alone, and bash as sh", buildIptablesToolset("legacy", { sh: "/bin/bash" })],
+  [
+    "iptables, and a fake nft that cannot load the forwarding",
+    buildIptablesToolset("nft", { nft: `${__dirname}/scripts/fake-old-nft.sh` }),
+  ],
 ])("with %s", (_, toolset) => testForwarding(() => toolset));
-
-describe("with iptables, a fake nft that cannot load the forwarding, and Perl instead of Python", () =>
-  testForwarding(() => ({
-    ...buildIptablesToolset("nft", { nft: `${__dirname}/scripts/fake-old-nft.sh` }),
-    hidden: /^python/,
-  })));

@@ -4,7 +4,7 @@
  */
 import { execFileSync, spawn, spawnSync, type ChildProcess, type SpawnSyncReturns } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { findAssets, LIBRARY_DIR } from "../lab/assets";
@@ -15,8 +15,6 @@ const FIREWALL = join(findAssets().labPackages, "firewall/usr");
 export interface Toolset {
   /** The programs at the front of PATH, by name. */
   readonly programs: Readonly<Record<string, string>>;
-  /** The programs of /usr/bin that the host lacks. */
-  readonly hidden?: RegExp;
   /** Another `usr` directory, whose libraries take precedence. */
   readonly usr?: string;
   /** A command that empties the whole firewall, as a reload does. */
@@ -54,7 +52,6 @@ export async function startNamespaceHost(
 ): Promise<NamespaceHost> {
   const directory = mkdtempSync(join(tmpdir(), "firewall-"));
   for (const [program, path] of Object.entries(toolset.programs)) symlinkSync(path, join(directory, program));
-  const ordinary = toolset.hidden ? linkProgramsExcept(toolset.hidden, directory) : "/usr/bin:/bin";
   const boot = 'mount -t tmpfs run /run && mount -t tmpfs lib /var/lib && ip link set lo up && exec "$@"';
   const namespaces = ["--net", "--pid", "--mount-proc", "--kill-child"];
   const first = spawn("unshare", [...namespaces, "sh", "-c", boot, "sh", process.execPath, "-e", server]);
@@ -62,7 +59,7 @@ export async function startNamespaceHost(
   const pid = first.pid!;
   const enter = ["-t", String(pid), "--net", "--mount", `--pid=/proc/${pid}/ns/pid_for_children`, "sh", "-c"];
   const env = {
-    PATH: `${directory}:${ordinary}:/usr/sbin`,
+    PATH: `${directory}:/usr/bin:/bin:/usr/sbin`,
     LD_LIBRARY_PATH: [toolset.usr ?? [], FIREWALL]
       .flat()
       .map((usr) => join(usr, LIBRARY_DIR))
@@ -96,15 +93,6 @@ export async function startNamespaceHost(
       rmSync(directory, { recursive: true });
     },
   };
-}
-
-/** @returns a new directory in `parent` that replaces /usr/bin */
-function linkProgramsExcept(hidden: RegExp, parent: string): string {
-  const directory = join(parent, "bin");
-  mkdirSync(directory);
-  for (const name of readdirSync("/usr/bin"))
-    if (!hidden.test(name)) symlinkSync(join("/usr/bin", name), join(directory, name));
-  return directory;
 }
 
 /** Connects the hosts through a bridge on the first, and gives them the addresses 192.0.2.1, 192.0.2.2 and so on. */

@@ -1,7 +1,7 @@
 /**
  * Installs, migrates, repoints and rolls back as an unprivileged user, who has dash as the shell, has only the sudoers
- * list of SECURITY.md, and reaches every host through a jump host. No host has curl, rsync or python, the umask
- * is strict, and a watchdog restarts the source's servers. The files left on
+ * list of SECURITY.md, and reaches every host through a jump host. No host has curl, rsync or Perl, the consumers' hosts
+ * have no Python, the umask is strict, and a watchdog restarts the source's servers. The files left on
  * the hosts must have the right owners and modes.
  *
  * All arguments except the user's own commands contain shell metacharacters, spaces, quotes and Unicode, which must
@@ -48,14 +48,17 @@ beforeAll(async () => {
         buildSudoers(PLAIN_USER),
         `/etc/sudoers.d/${PLAIN_USER}`,
       );
-      await scene.runOnHost(name, HIDE_PROGRAMS_SCRIPT, "curl", "wget", "rsync", "python3", "perl", "nc");
+      await scene.runOnHost(name, HIDE_PROGRAMS_SCRIPT, "curl", "wget", "rsync", "perl", "nc");
     }),
   );
   for (const { name } of scene.lab.oldEnsemble) {
     await createSymlink(name, ZK_DATA_DIR, DATA);
     await createSymlink(name, ZK_DATA_LOG_DIR, LOGS);
   }
-  for (const { name } of scene.lab.clickhouse) await createSymlink(name, METRIKA_XML, CONFIG);
+  for (const { name } of scene.lab.clickhouse) {
+    await scene.runOnHost(name, HIDE_PROGRAMS_SCRIPT, "python3");
+    await createSymlink(name, METRIKA_XML, CONFIG);
+  }
   copyFileSync(scene.lab.inventory.distribution.path, tarball);
 });
 afterAll(async () => {

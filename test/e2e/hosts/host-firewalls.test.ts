@@ -1,6 +1,6 @@
 /**
  * Migrates and rolls back on old hosts that admit only some clients: zk-old1 with ufw and an unrelated Docker container,
- * zk-old2 with firewalld, and zk-old3 with plain nftables and without Python. The container is also a client of its own host.
+ * zk-old2 with firewalld, and zk-old3 with plain nftables. The container is also a client of its own host.
  * Each test continues from the state that the previous test left.
  */
 import type { MigrationArgs } from "../../../core/migration/state/args";
@@ -42,8 +42,7 @@ beforeAll(async () => {
     run(
       "zk-old3",
       `nft 'table inet owner { chain input { type filter hook input priority 0; iif lo accept
-        tcp dport ${ZK_CLIENT_PORT} ip saddr != { ${allowed.join(", ")} } reject; }; }'
-      rm /usr/bin/python3`,
+        tcp dport ${ZK_CLIENT_PORT} ip saddr != { ${allowed.join(", ")} } reject; }; }'`,
     ),
   ]);
   original = await describeNetworks();
@@ -92,7 +91,6 @@ test("the migration forwards without a change to any firewall, and warns that th
   await scene.installTarget(args.target);
   expect(await scene.migrate(args)).toMatchObject({ failed: "" });
   expect(await run("zk-old1", "cat /proc/sys/net/bridge/bridge-nf-call-iptables")).toBe("1");
-  expect(await run("zk-old3", "pgrep -af 'forwarding-prox[y]'")).toContain("perl forwarding-proxy.pl");
   await expectAccessUnchanged();
 });
 

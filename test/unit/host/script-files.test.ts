@@ -7,7 +7,7 @@ const ROOT = join(__dirname, "../../..");
 
 /** Captures the directory argument and the file name of a `defineScript` call. */
 const DEFINITION = /\bdefineScript(?:<[^(]*>)?\(\s*(\w+),\s*"([^"]+)"/g;
-const DIRECT_READ = /\bjoin\(__dirname, "([^"]+\.(?:sh|pl|py))"\)/g;
+const DIRECT_READ = /\bjoin\(__dirname, "([^"]+\.(?:sh|py))"\)/g;
 const INCLUDE = /^\. (\S+)$/gm;
 
 const files = ["core", "cli", "stacks"].flatMap((directory) =>

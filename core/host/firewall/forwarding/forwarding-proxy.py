@@ -1,5 +1,4 @@
 # A TCP proxy for Python 2.7 and 3, which accepts the connections that a TPROXY rule diverts to it. See index.ts.
-# forwarding-proxy.pl must change with this file.
 #
 # - `serve ADDRESS MARK PAIRS...` prints `PID IPV4_PORT [IPV6_PORT]` once it listens, and continues in the background.
 #   SIGUSR1 makes it close all connections.

@@ -119,16 +119,12 @@ export function renderKeeper(params: ForwardingParams): string {
 }
 
 export function getProxyParams() {
-  return {
-    pythonProxy: readShellText(join(__dirname, "forwarding-proxy.py")),
-    perlProxy: readShellText(join(__dirname, "forwarding-proxy.pl")),
-    mark: PROXIED_MARK,
-  };
+  return { proxyProgram: readShellText(join(__dirname, "forwarding-proxy.py")), mark: PROXIED_MARK };
 }
 
 /** Whether this is the command line of the proxy, whose connections are really those of its clients. */
 export function isProxyCommand(args: readonly string[]): boolean {
-  return args[3] === "forwarding-proxy.py" || args[1] === "forwarding-proxy.pl";
+  return args[3] === "forwarding-proxy.py";
 }
 
 function parseProxyClients(output: ScriptOutput): ProxyClients {

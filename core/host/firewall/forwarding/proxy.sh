@@ -1,7 +1,8 @@
 # shellcheck shell=sh disable=SC2154 # forwarding.sh sets `run`, `state`, `address` and `pairs`
-# Starts, queries and stops the proxy: forwarding-proxy.py or, without Python, forwarding-proxy.pl. It holds
-# `$run/proxy.lock` while it runs, and `$run/proxy` has its pid and the ports on which it listens.
-: "${python_proxy?}" "${perl_proxy?}" "${mark?}"
+# Starts, queries and stops the proxy, forwarding-proxy.py. It holds `$run/proxy.lock` while it runs, and `$run/proxy`
+# has its pid and the ports on which it listens.
+. ../../python.sh
+: "${proxy_program?}" "${mark?}"
 
 # The path is relative, so that the proxy has no arguments for `pkill -f zookeeper` to match. The caller's locks must not
 # stay held, so their descriptors are closed.
@@ -9,12 +10,7 @@
 run_proxy_program() (
   cd "$run" && exec 3>&- 4>&- 5>&- 6>&- 7>&- 8>&- || exit
   ulimit -n 131072 2>/dev/null || ulimit -n "$(ulimit -H -n)"
-  for python in python3 /usr/libexec/platform-python python python2; do
-    ! command -v "$python" >/dev/null || exec "$python" -E -S forwarding-proxy.py "$@"
-  done
-  ! command -v perl >/dev/null || LC_ALL=C exec perl forwarding-proxy.pl "$@"
-  echo "neither python nor perl" >&2
-  exit 1
+  python=$(find_python) && exec "$python" -E -S forwarding-proxy.py "$@"
 )
 # shellcheck disable=SC2034 # nft.sh and iptables.sh use the ports
 has_proxy() { is_locked "$run/proxy.lock" && [ -s "$run/proxy" ] && read -r proxy_pid proxy_port proxy_port6 <"$run/proxy"; }
@@ -24,8 +20,7 @@ is_proxy_answering() { has_proxy && run_proxy_program clients >/dev/null 2>&1; }
 publish_limits() { [ ! -e "$state/limits" ] || { read -r current_limits <"$state/limits" && echo "$current_limits" 1<>"$run/limits"; }; }
 start_proxy() {
   ! has_proxy || return 0
-  printf '%s\n' "$python_proxy" >"$run/forwarding-proxy.py" && printf '%s\n' "$perl_proxy" >"$run/forwarding-proxy.pl" &&
-    rm -f "$run/control" "$run/proxy" || return 1
+  printf '%s\n' "$proxy_program" >"$run/forwarding-proxy.py" && rm -f "$run/control" "$run/proxy" || return 1
   # shellcheck disable=SC2086 # the pairs are a list of words
   { flock -w 5 9 && run_proxy_program serve "$address" "$mark" $pairs >"$run/proxy"; } 9>>"$run/proxy.lock" && has_proxy
 }

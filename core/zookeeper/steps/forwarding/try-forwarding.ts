@@ -142,7 +142,7 @@ const cannotForwardProblem = defineProblem("forwarding-not-possible", (where: st
   where,
   message:
     `this host cannot forward a port: ${reason}. ` +
-    "Forwarding needs Python or Perl, nftables or iptables, a kernel with TPROXY, and a firewall that accepts " +
+    "Forwarding needs Python, nftables or iptables, a kernel with TPROXY, and a firewall that accepts " +
     "loopback connections.",
   fix: "Provide what is missing, and run the same command again. Or set forwardClientPort: false, and list every client application under consumers, so that the migration gives it the target's addresses.",
 }));
@@ -150,9 +150,9 @@ const cannotForwardProblem = defineProblem("forwarding-not-possible", (where: st
 const cannotListenProblem = defineProblem("forwarding-not-testable", (where: string) => ({
   where,
   message:
-    "this host has neither perl nor python. Forwarding needs one of them to accept a trial connection while " +
+    "this host has no Python. Forwarding needs it to accept a trial connection while " +
     "ZooKeeper is stopped.",
-  fix: "Install Perl or Python there, and run the same command again. Or set forwardClientPort: false, and list every client application under consumers, so that the migration gives it the target's addresses.",
+  fix: "Install Python there, and run the same command again. Or set forwardClientPort: false, and list every client application under consumers, so that the migration gives it the target's addresses.",
 }));
 
 /** Warns about hosts without systemd, where nothing restores the forwarding after a reboot. */

@@ -88,7 +88,7 @@ async function tryPorts(
 }
 
 const CANNOT_LISTEN =
-  "a firewall that rejects connections was not ruled out, since there is no perl or python to listen with";
+  "a firewall that rejects connections was not ruled out, since there is no Python to listen with";
 
 /** The state of a port as seen from its own host. Unreachable hosts are reported elsewhere. */
 interface PortState {
