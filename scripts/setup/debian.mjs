@@ -40,6 +40,11 @@ const OPTIONAL_PACKAGES = {
   firewalld: ["firewalld"],
   dns: ["dnsmasq-base"],
 };
+/** Optional groups from Debian 11, without the dependencies that Debian 12 has too. */
+const DEBIAN_11_PACKAGES = {
+  "old-nftables": ["nftables", "libnftables1"],
+  "old-python": ["python2.7-minimal", "libpython2.7-minimal", "libpython2.7-stdlib", "libffi7"],
+};
 /** Since Debian 12 these directories are symlinks into /usr, which a real directory in an overlay layer would hide. */
 const MERGED_INTO_USR = ["bin", "sbin", "lib", "lib64"];
 
@@ -74,7 +79,9 @@ export async function ensureOptionalPackages(group) {
   const directory = join(paths.getLabPackagesDir(), group);
   if (!existsSync(directory))
     await createDirectoryAtomically(directory, (temporary) =>
-      downloadAndUnpack(temporary, OPTIONAL_PACKAGES[group]),
+      group in DEBIAN_11_PACKAGES
+        ? unpackFromDebian11(temporary, DEBIAN_11_PACKAGES[group])
+        : downloadAndUnpack(temporary, OPTIONAL_PACKAGES[group]),
     );
   return directory;
 }
@@ -85,8 +92,8 @@ export async function unpackGo(directory) {
   return join(directory, "usr/lib/go-1.19");
 }
 
-/** Unpacks nftables 0.9.8 into `directory`, from Debian 11 on this machine's mirror and with package lists of its own. */
-export async function unpackOldNftables(directory) {
+/** Unpacks packages from Debian 11 on this machine's mirror, with package lists of its own. */
+async function unpackFromDebian11(directory, packages) {
   const archives = join(directory, ".archives");
   mkdirSync(join(archives, "lists/partial"), { recursive: true });
   // `indextargets` reports only lists that have been downloaded, and a fresh machine has none.
@@ -104,8 +111,8 @@ export async function unpackOldNftables(directory) {
     "Dir::Cache": archives,
   }).flatMap(([name, value]) => ["-o", `${name}=${value}`]);
   await runAptGet([...options, "update"], "reading the package lists of Debian 11");
-  const packages = ["nftables/bullseye", "libnftables1/bullseye"];
-  await runAptGet([...options, "download", ...packages], "downloading nftables 0.9.8", archives);
+  const names = packages.map((name) => `${name}/bullseye`);
+  await runAptGet([...options, "download", ...names], `downloading ${packages[0]} of Debian 11`, archives);
   unpackDebs(archives, directory);
   rmSync(archives, { recursive: true });
 }

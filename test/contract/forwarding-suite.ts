@@ -27,6 +27,7 @@ import {
 import { closeClientPort, isPortClosed, openClientPort } from "../../core/zookeeper/server/port-rule";
 import { pollUntil } from "../lab/wait";
 import { connectHosts, startNamespaceHost, type NamespaceHost, type Toolset } from "./namespace-host";
+import { PYTHON_3 } from "./pythons";
 
 const [CLIENT, OLD, NEW] = ["192.0.2.1", "192.0.2.2", "192.0.2.3"];
 const [STRANGER, SECOND_CLIENT, SECOND_OLD] = ["192.0.2.66", "192.0.2.11", "192.0.2.22"];
@@ -161,7 +162,9 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
       "left",
     ]);
     expect(run(old, `ps -o user= -p ${PROXY_PID}`)).toBe("nobody");
-    expect(run(old, `ps -o supgrp= -o args= -p ${PROXY_PID}`)).toMatch(/^- +\S+python/);
+    expect(run(old, `ps -o supgrp= -o args= -p ${PROXY_PID}`)).toMatch(
+      new RegExp(`^- +\\S+/${(toolset.python ?? PYTHON_3).program} `),
+    );
   });
 
   test("remote and local clients are forwarded past a closed port, except at the reserved address", async () => {

@@ -9,12 +9,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { findAssets, LIBRARY_DIR } from "../lab/assets";
 import { FakeHost } from "../unit/fake-host";
+import { PYTHON_3, type Python } from "./pythons";
 
 const FIREWALL = join(findAssets().labPackages, "firewall/usr");
 
 export interface Toolset {
   /** The programs at the front of PATH, by name. */
   readonly programs: Readonly<Record<string, string>>;
+  /** @default this machine's Python 3 */
+  readonly python?: Python;
   /** Another `usr` directory, whose libraries take precedence. */
   readonly usr?: string;
   /** A command that empties the whole firewall, as a reload does. */
@@ -59,7 +62,7 @@ export async function startNamespaceHost(
   const pid = first.pid!;
   const enter = ["-t", String(pid), "--net", "--mount", `--pid=/proc/${pid}/ns/pid_for_children`, "sh", "-c"];
   const env = {
-    PATH: `${directory}:/usr/bin:/bin:/usr/sbin`,
+    PATH: `${directory}:${(toolset.python ?? PYTHON_3).directory}:/usr/bin:/bin:/usr/sbin`,
     LD_LIBRARY_PATH: [toolset.usr ?? [], FIREWALL]
       .flat()
       .map((usr) => join(usr, LIBRARY_DIR))

@@ -90,7 +90,7 @@ test("the old nftables comes from this machine's mirror, although apt has no lis
   // The script deletes its sources.list, so the fake records that too.
   const recordSources = `\n[ ! -e sources.list ] || /bin/cat sources.list >>"$CALLS"`;
   writeFileSync(join(machine, "apt-get"), FAKE_APT_GET + recordSources);
-  await runOrThrow(buildCommand("old-nftables.mjs"));
+  await runOrThrow(buildCommand("lab-packages.mjs", "old-nftables"));
   expect(readCalls()).toContain("] http://mirror.example.com/debian/ bullseye main");
 });
 

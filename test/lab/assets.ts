@@ -85,7 +85,16 @@ export async function ensureClickHouse(
 }
 
 /** The optional groups of Debian packages in scripts/setup/debian.mjs. */
-export type PackageGroup = "kerberos" | "supervisors" | "zookeeperd" | "docker" | "ufw" | "firewalld" | "dns";
+export type PackageGroup =
+  | "kerberos"
+  | "supervisors"
+  | "zookeeperd"
+  | "docker"
+  | "ufw"
+  | "firewalld"
+  | "dns"
+  | "old-nftables"
+  | "old-python";
 
 /** Returns the directory of an unpacked group of Debian packages, which is downloaded on first use. */
 export async function ensurePackageGroup(group: PackageGroup): Promise<string> {

@@ -107,6 +107,7 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
   const { version: layoutVersion, targetVersion, packages } = SOURCE_LAYOUTS[layout];
   const sourceVersion = options.sourceVersion ?? (options.security === "tls" ? "3.6.4" : layoutVersion);
   const packagesDir = packages && (await ensurePackageGroup(packages));
+  if (options.oldHosts) await ensurePackageGroup("old-python");
   const assets = await ensureAssets(
     { sourceVersion, targetVersion: options.targetVersion ?? targetVersion },
     log,

@@ -1,9 +1,11 @@
 /**
- * Makes a lab host resemble CentOS 7, which no registry serves: bash is `sh`, the only firewall is legacy iptables, and
- * fakes reject the options that its coreutils, util-linux, iproute2 and systemd lack. The kernel stays this machine's.
+ * Makes a lab host resemble CentOS 7, which no registry serves: bash is `sh`, the only firewall is legacy iptables,
+ * Python is 2.7, and fakes reject the options that its coreutils, util-linux, iproute2 and systemd lack. The kernel stays
+ * this machine's.
  */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
+import { ensurePackageGroup } from "./assets";
 import type { Disk } from "./disk";
 import { runOrThrow } from "./shell";
 
@@ -21,6 +23,10 @@ export async function installOldTools(disk: Disk): Promise<void> {
   disk.createSymlink("/usr/bin/sh", "bash");
   for (const name of ["iptables", "ip6tables"])
     disk.createSymlink(`/usr/sbin/${name}`, "xtables-legacy-multi");
+  const python = join(await ensurePackageGroup("old-python"), "usr");
+  await runOrThrow(["cp", "-a", join(python, "bin"), join(python, "lib"), disk.resolvePath("/usr")]);
+  for (const name of ["python", "python2"]) disk.createSymlink(`/usr/bin/${name}`, "python2.7");
   // In an overlay, this device is a whiteout, which hides the file of the lower layers.
-  await runOrThrow(["mknod", disk.resolvePath("/usr/sbin/nft"), "c", "0", "0"]);
+  for (const path of ["/usr/sbin/nft", "/usr/bin/python3"])
+    await runOrThrow(["mknod", disk.resolvePath(path), "c", "0", "0"]);
 }

@@ -8,8 +8,8 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { testForwarding } from "../../contract/forwarding-suite";
 import { NFTABLES } from "../../contract/namespace-host";
+import { ensurePackageGroup } from "../../lab/assets";
 import { PLAIN_USER } from "../../lab/disk";
-import { getCheckoutDir } from "../../lab/layout";
 import { SessionWriter } from "../../lab/load/session-writer";
 import { WHOLE_HOST_SYNCS } from "../../lab/old-host";
 import { runOrThrow } from "../../lab/shell";
@@ -104,6 +104,7 @@ ProxyCommand ssh -F none -i ${gateway.keyPath} ${trustsAnyKey} -W %n:%p root@${g
       code: 0,
       stdout: expect.stringMatching(/Forwarded +[\d.]+ through zk-old\d, session 0x/),
     });
+    expect(await runOnHost("zk-old1", "pgrep -af 'forwarding-prox[y]'")).toContain("/python2.7 ");
     expect(await writer.end()).toMatchObject({ missing: [], lost: "" });
   });
 
@@ -126,7 +127,6 @@ ProxyCommand ssh -F none -i ${gateway.keyPath} ${trustsAnyKey} -W %n:%p root@${g
 
 describe("forwarding with nftables 0.9.8", () =>
   testForwarding(async () => {
-    const output = await runOrThrow([process.execPath, join(getCheckoutDir(), "scripts/old-nftables.mjs")]);
-    const usr = join(output.trim().split("\n").at(-1)!, "usr");
+    const usr = join(await ensurePackageGroup("old-nftables"), "usr");
     return { ...NFTABLES, programs: { nft: join(usr, "sbin/nft") }, usr };
   }));

@@ -8,6 +8,9 @@ agent=/opt/cloudera/cm-agent
 install_packages
 mkdir -p $agent/bin $agent/service/zookeeper /var/lib/cloudera-scm-agent
 mv /usr/bin/supervisord /usr/bin/supervisorctl $agent/bin
+# The agent brings a Python of its own, because the host may have no python3.
+ln -s /usr/bin/python3.11 $agent/bin/python
+sed -i "1c #!$agent/bin/python" $agent/bin/supervisord $agent/bin/supervisorctl
 rm -r /etc/supervisor /etc/init.d/supervisor /lib/systemd/system/supervisor.service
 
 useradd -r zookeeper
@@ -29,7 +32,7 @@ exec java -cp "\$CONF_DIR:$RELEASE/conf:$RELEASE/*:$RELEASE/lib/*" $JVMFLAGS -Dj
 END
 
 install /dev/stdin $agent/bin/cm <<'END'
-#!/usr/bin/python3
+#!/opt/cloudera/cm-agent/bin/python
 """`cm proc_watcher COMMAND…` runs a role beside a `cm redactor`, passes SIGTERM on, and exits with the role."""
 import signal, subprocess, sys
 if sys.argv[1] == "redactor":
@@ -66,5 +69,5 @@ rm /run/cm-socket
 END
 
 write_unit cloudera-scm-supervisord '[Service]' WorkingDirectory=-/var/run/cloudera-scm-agent/supervisor \
-  ExecStartPre=$agent/bin/restore-files "ExecStart=/usr/bin/python3 $agent/bin/../bin/supervisord -n"
+  ExecStartPre=$agent/bin/restore-files "ExecStart=$agent/bin/python $agent/bin/../bin/supervisord -n"
 enable_units cloudera-scm-supervisord

@@ -246,7 +246,7 @@ def write_heartbeat(descriptor, second):
 
 def read_limits(descriptor):
     os.lseek(descriptor, 0, os.SEEK_SET)
-    match = re.match(r"(\d+) (\d+)\n", os.read(descriptor, 64).decode("latin-1"))
+    match = re.match(b"([0-9]+) ([0-9]+)\n", os.read(descriptor, 64))
     return match and tuple(map(int, match.groups()))
 
 
